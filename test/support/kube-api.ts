@@ -119,7 +119,7 @@ export class KubeServer {
     })
   }
 
-  #answer({ method = '', url = '' }: IncomingMessage, body: string, response: ServerResponse): void {
+  #answer({ method = '', url = '', headers }: IncomingMessage, body: string, response: ServerResponse): void {
     const end = (status: number, value: object) => response.writeHead(status).end(JSON.stringify(value))
     const { pathname: path, searchParams } = new URL(url, this.#url)
     const there = this.objects.get(path)
@@ -128,7 +128,9 @@ export class KubeServer {
     if (searchParams.has('watch')) return void this.#watch(path, Number(searchParams.get('resourceVersion')), response)
     if (method === 'GET' && there !== undefined) return void end(200, there)
     if (method === 'GET' && /s$/.test(path) && !/\/(?:leases|events|secrets)\/./.test(path)) {
-      return void end(200, this.#page(path, searchParams))
+      const page = this.#page(path, searchParams)
+      const isNull = page.items.length === 0 && headers.accept?.includes('PartialObjectMetadataList')
+      return void end(200, isNull ? { ...page, items: null } : page)
     }
     if (method === 'GET') return void end(404, { message: 'there is none' })
     if (method === 'DELETE') {
@@ -145,7 +147,7 @@ export class KubeServer {
     return void (isNew ? end(200, this.put(path, sent)) : end(409, {}))
   }
 
-  #page(path: string, query: URLSearchParams): object {
+  #page(path: string, query: URLSearchParams) {
     const all = [...this.objects].flatMap(([at, object]) => (isIn(path, at) ? [object] : []))
     const from = Number(query.get('continue') ?? 0)
     const to = from + Number(query.get('limit'))

@@ -65,7 +65,7 @@ function problemsOf({ Cluster, Pod, State, Rival, FailingWatches }: ControllerSt
   const cluster = Cluster === '' ? "the servers' Kubernetes cluster" : `Kubernetes cluster "${Cluster}"`
   const problems: FederationProblem[] = []
   if (State === 'expired') {
-    const removal = Cluster && `; if the cluster is lost, run \`hanse operator kubernetes remove ${Cluster}\``
+    const removal = `; if the cluster is gone, run \`hanse operator kubernetes remove ${Cluster || '""'}\``
     problems.push({
       Code: 'CONTROLLER_ABSENT',
       Message: `No controller of ${cluster} has renewed its lease for ${CONTROLLER_LEASE.expiryMs / SECOND_MS} seconds, so changes of its pods and resources have no effect`,

@@ -69,13 +69,19 @@ export const remove: Command = {
   name: 'operator kubernetes remove',
   usage: 'NAME',
   help: `Removes the instances, records, config entries and ACL objects of a cluster that is lost, or that was uninstalled while the servers
-were unreachable. A controller that still runs would attach the cluster again. Requires a management token.`,
+were unreachable. A controller that still runs would attach the cluster again. Requires a management token.
+The empty name only forgets the controller of a cluster that no longer runs the servers.`,
   flags: { ...API_FLAGS, 'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation in a terminal' } },
   args: [1, 1],
   flagsAnywhere: true,
   run: (context) =>
     withAgentApi(context, async (agent) => {
       const [name] = context.args
+      if (name === '') {
+        await agent.send('Error removing the lease', 'DELETE', KUBERNETES_CLUSTERS_RESOURCE.path)
+        context.print('The servers no longer expect a controller in their own cluster')
+        return 0
+      }
       const { Clusters } = await agent.get(LIST_FAILED, KUBERNETES_CLUSTERS_RESOURCE)
       const cluster = Clusters?.find(({ Name }) => Name === name)
       if (cluster === undefined) {

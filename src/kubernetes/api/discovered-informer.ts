@@ -3,15 +3,18 @@
  * when the CRD is installed, upgraded or deleted.
  */
 import { raceWithAbort, sleep } from '#base'
+import type { FailingWatch } from '#codec'
 import { kubernetesError } from '../errors.ts'
 import { Informer, type InformerDependencies, type InformerOptions } from './informer.ts'
 import type { KubeObject, KubeResourceType } from './kube-api.ts'
 import { awaitWithWatchdogPaused } from './progress.ts'
+import type { TrackedWatch } from './watch-set.ts'
 
 /** Poll interval while a CRD is missing. The controller has no RBAC permission to watch CRDs. */
 const POLL_MS = 5_000
 /** For this many poll intervals, a 404 may be a fault of the API server or of a proxy before it. */
 const GRACE_POLLS = 12
+const NOT_SERVED = 'the API server responds with 404 for an installed CRD'
 
 export interface OptionalCrdInformerOptions<T> extends Omit<InformerOptions<T>, 'onObject' | 'onNotServed'> {
   /** The API versions that the caller can read, the preferred one first. Defaults to `resource.version`. */
@@ -19,7 +22,11 @@ export interface OptionalCrdInformerOptions<T> extends Omit<InformerOptions<T>, 
   readonly pollMs?: number
 }
 
-export class OptionalCrdInformer<T extends KubeObject> {
+export class OptionalCrdInformer<T extends KubeObject> implements TrackedWatch {
+  /** While the CRD is served, its informer reports the age. */
+  readonly ageMs = 0
+  /** Set while an installed CRD is not served, so that the cache is frozen. */
+  failure: FailingWatch | undefined
   readonly #options: OptionalCrdInformerOptions<T>
   readonly #dependencies: InformerDependencies
   readonly #known = Promise.withResolvers<void>()
@@ -36,8 +43,11 @@ export class OptionalCrdInformer<T extends KubeObject> {
     this.#dependencies = dependencies
     this.#ready = raceWithAbort(this.#known.promise, dependencies.signal)
     this.#ready.catch(() => undefined)
+    dependencies.watches?.add(this)
     // Ignore the rejection, because the loop fails only when the signal aborts.
-    this.#follow().catch(() => undefined)
+    this.#follow()
+      .catch(() => undefined)
+      .finally(() => dependencies.watches?.delete(this))
   }
 
   /** Resolves once the objects have been listed, or the CRD is known to be missing. */
@@ -64,6 +74,17 @@ export class OptionalCrdInformer<T extends KubeObject> {
     return this.#served?.informer.get(name, namespace)
   }
 
+  get kind(): string {
+    return this.#options.resource.kind
+  }
+
+  /** Covers the time between informers. @throws if objects may exist that no informer has listed */
+  async catchUp(): Promise<void> {
+    const { resource, versions = [resource.version] } = this.#options
+    if (this.failure) throw new Error(this.failure.Error)
+    if (this.#isMissing && !(await this.#isCrdGone(versions, true))) throw new Error('its CRD may have been installed')
+  }
+
   async #follow(): Promise<void> {
     const { clock, log, signal } = this.#dependencies
     const { resource, versions = [resource.version], pollMs = POLL_MS, onChange } = this.#options
@@ -84,7 +105,9 @@ export class OptionalCrdInformer<T extends KubeObject> {
         this.#known.resolve()
         onChange()
       }
-      if (hasLasted && !this.#isMissing) log.warn('the API server responds with 404 for an installed CRD', { crd })
+      const AgeMs = Math.ceil(clock.nowMs() - notFoundSinceMs)
+      this.failure = this.#isMissing ? undefined : { Kind: this.kind, AgeMs, Error: NOT_SERVED }
+      if (hasLasted && !this.#isMissing) log.warn(NOT_SERVED, { crd })
       await sleep(clock, this.#isMissing || hasLasted ? pollMs : pollMs / 10, signal)
     }
   }
@@ -107,6 +130,7 @@ export class OptionalCrdInformer<T extends KubeObject> {
     const onChange = () => {
       if (this.#isMissing) log.info('a CRD has been installed', { crd: `${resource.plural}.${resource.group}` })
       this.#isMissing = false
+      this.failure = undefined
       this.#served = served
       this.#known.resolve()
       this.#options.onChange()

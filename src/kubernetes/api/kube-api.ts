@@ -188,7 +188,8 @@ export class KubeApi {
         pathOf(resource, namespace) + queryOf({ labelSelector, fieldSelector, limit: String(pageSize), continue: next })
       const { status, text } = await this.#send('GET', path, isMetadataOnly ? { accept: METADATA_TYPES } : {})
       const page = parsed<ObjectList<T>>('GET', path, status, text)
-      for (const object of page.items) if (filter(object)) items.push(trim ? trim(object) : object)
+      // An empty list of metadata has null.
+      for (const object of page.items ?? []) if (filter(object)) items.push(trim ? trim(object) : object)
       next = page.metadata.continue ?? ''
       if (next === '') return { metadata: page.metadata, items }
     }

@@ -15,7 +15,7 @@ import { ToKubernetesReconciler } from './to-kubernetes.ts'
 
 const NAMES_POLL_MS = 2 * SECOND_MS
 
-type Tasks = Pick<LeaderTasks, 'settings' | 'dependencies' | 'start' | 'localAclReady'> & {
+type Tasks = Pick<LeaderTasks, 'settings' | 'dependencies' | 'start' | 'startPublisher' | 'localAclReady'> & {
   readonly servers: Pick<LeaderTasks['servers'], 'as'>
 }
 
@@ -34,7 +34,7 @@ export function startCatalogSyncTasks(tasks: Tasks, registration: RegistrationIn
   if (toConsul) {
     const informers = registration?.services ?? new ServiceInformers(() => false, settings.catalogSync, dependencies)
     const services = new ToCatalogReconciler(settings, { informers, names }, dependencies, () => task.trigger())
-    const task = tasks.start('synced Services in the catalog', CATALOG_RESYNC_MS, async () =>
+    const task = tasks.startPublisher('synced Services in the catalog', CATALOG_RESYNC_MS, async () =>
       services.reconcile(await clientOf(tasks)),
     )
   }

@@ -25,7 +25,6 @@ import { startAttachTask } from '../external/attach-task.ts'
 import { startServerDiscovery } from '../external/server-discovery.ts'
 import { ReleaseSealer } from '../recovery/release-sealer.ts'
 import { CATALOG_RESYNC_MS, PodRegistrationReconciler } from '../registration/pod-registrations.ts'
-import { extractRecordLimitMessage } from '../registration/record-catalog.ts'
 import { RegistrationInformers } from '../registration/registration-informers.ts'
 import { APPLICATION_AUTH_METHOD, buildDesiredAclObjects } from './acl/acl-objects.ts'
 import {
@@ -430,10 +429,12 @@ class Leader {
     const policies = new NamespacePolicyController(this.#options.settings, this.#tasks.dependencies, () =>
       task.trigger(),
     )
-    const task = this.#tasks.startPublisher('audit mode and port exceptions', CATALOG_RESYNC_MS, async () => {
+    const run = async () => {
       await this.#tasks.localAclReady.promise
       await policies.reconcile(this.#tasks.servers.as('local'))
-    })
+    }
+    // A refused policy leaves the former one open, and a removed label has no object to report that.
+    const task = this.#tasks.startPublisher('audit mode and port exceptions', CATALOG_RESYNC_MS, run, () => false)
   }
 
   #startPodTasks(informers: RegistrationInformers): void {
@@ -457,9 +458,12 @@ class Leader {
         if (pods.namespaces !== undefined) this.#gateways.setPodNamespaces(pods.namespaces)
       }
     }
-    const isRejection = (error: unknown) =>
-      kubernetesError.is(error, 'POD_REFUSED') || extractRecordLimitMessage(error) !== undefined
-    const task = this.#tasks.startPublisher('injected pods in the catalog', CATALOG_RESYNC_MS, run, isRejection)
+    const task = this.#tasks.startPublisher(
+      'injected pods in the catalog',
+      CATALOG_RESYNC_MS,
+      run,
+      () => pods.hasWrittenAll,
+    )
     this.#tasks.startTokenCleanup('injected pods', APPLICATION_AUTH_METHOD, () => pods.pods())
   }
 

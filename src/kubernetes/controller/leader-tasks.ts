@@ -11,6 +11,7 @@ import type { InformerDependencies } from '../api/informer.ts'
 import { managementTokenSecretRef, secretNames } from '../api/object-names.ts'
 import { type Pod, SERVICES } from '../api/resources.ts'
 import { deleteOrphanedTokens, deleteUnqualifiedNameTokens, podExists } from '../injection/pod-tokens.ts'
+import { isRefusal } from '../registration/concurrent-writes.ts'
 import { NodeLocalityCache } from '../registration/node-localities.ts'
 import { APPLICATION_AUTH_METHOD, usesServiceAccountIdentity } from './acl/acl-objects.ts'
 import type { Publisher } from './catch-up.ts'
@@ -110,7 +111,7 @@ export class LeaderTasks {
     name: string,
     everyMs: number,
     run: ReconcileTask['run'],
-    isReportedOnObject: Publisher['isReportedOnObject'] = () => false,
+    isReportedOnObject: Publisher['isReportedOnObject'] = isRefusal,
   ): Reconciler {
     const task = this.start(name, everyMs, run)
     this.publishers.push({ task, isReportedOnObject })

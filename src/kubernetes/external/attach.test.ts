@@ -119,7 +119,10 @@ async function startCluster(context: TestContext, name: string, subnet: number) 
       new KubeSecretStore(settings, allSecretNames(settings), dependencies),
     )
     tasks.servers.useAddresses(externalServers.hosts)
-    const attachment = startAttachTask(tasks).catch(() => undefined)
+    const attachment = startAttachTask(tasks).then(
+      ({ claim: _, ...place }) => place,
+      () => undefined,
+    )
     if (change) {
       await tasks.nextRun.promise.then(change)
       tasks.nextRun = Promise.withResolvers()

@@ -17,7 +17,6 @@ import { isAttached, readAttachedClusters } from './cluster-claim.ts'
 const ACL_OBJECTS = nonNullList(struct('ACLObject', { ID: string, Name: string, Description: string }))
 /** The path segments for one object and for the list. Roles link policies, and so come first. */
 const ACL_KINDS = { role: 'roles', policy: 'policies' }
-const HANDOVER_MS = 5_000
 const LEASE_POLL_MS = 500
 const ACLS_DISABLED_STATUS = 401
 
@@ -61,8 +60,7 @@ export async function detachUnlessCopy(
     const waitedMs = clock.nowMs() - startedMs
     const holder = (await readControllers(client))?.find(({ Cluster }) => Cluster === claim.Name)
     if (holder === undefined || holder.State === 'expired') break
-    // The original's lease is released for a moment when its leader changes.
-    if (holder.State === 'stopped' && Math.max(waitedMs, holder.RenewalAgeMs) >= HANDOVER_MS) break
+    // A released lease proves nothing: the original's next leader may be about to start.
     if (holder.State !== 'stopped' && holder.RenewalAgeMs >= 0 && holder.RenewalAgeMs < waitedMs)
       return [
         `Nothing was removed from the servers: a controller of cluster "${claim.Name}" still runs, in pod "${holder.Pod}"`,

@@ -10,12 +10,21 @@ const MAX_CONCURRENCY = 16
  * servers.
  */
 const MAX_REJECTIONS = 64
+const REFUSAL_STATUSES: readonly unknown[] = [400, 409, 413]
 
 /** An item that the servers rejected. */
 export interface RejectedWrite<T> {
   readonly item: T
   readonly error: unknown
 }
+
+/** Whether the servers refused a write for its content, as opposed to failing to process it. */
+export const isRefusal = (error: unknown): boolean =>
+  clientError.is(error, 'API_STATUS') && REFUSAL_STATUSES.includes(error.facts['statusCode'])
+
+/** Whether forEachConcurrently() has written every item, except those that the servers refused. */
+export const areAllRefusals = (rejections: readonly RejectedWrite<unknown>[]): boolean =>
+  rejections.length < MAX_REJECTIONS && rejections.every(({ error }) => isRefusal(error))
 
 /**
  * Runs `work` on all items with bounded concurrency. A rejected item does not stop the others.

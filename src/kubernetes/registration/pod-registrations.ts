@@ -9,6 +9,7 @@ import { PODS, SERVICES } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { DesiredCatalogModel, type NamespacesByServiceName } from './cluster-model.ts'
+import { areAllRefusals } from './concurrent-writes.ts'
 import { restrictingServicesOf } from './earlier-identities.ts'
 import { EndpointHandover } from './endpoint-handover.ts'
 import { InheritedPods } from './inherited-pods.ts'
@@ -63,6 +64,7 @@ export class PodRegistrationReconciler {
   #isPlanned = false
   /** The error from reading the KubernetesService records. If set, the next run retries the read. */
   #recordsError: unknown
+  readonly #written = { pods: false, records: false }
 
   constructor(
     settings: InjectionSettings,
@@ -104,6 +106,11 @@ export class PodRegistrationReconciler {
     return this.#isPlanned ? this.#model.namespaces : undefined
   }
 
+  /** Whether the last run has written everything, except what the servers refused and an Event reports. */
+  get hasWrittenAll(): boolean {
+    return this.#written.pods && this.#written.records
+  }
+
   /** Returns the desired records of the Service `<namespace>/<name>`. Complete once `namespaces` is defined. */
   readonly recordsOf = (key: string) => this.#model.outcomeOf(key).records
 
@@ -130,6 +137,7 @@ export class PodRegistrationReconciler {
    * @throws POD_REFUSED, after all other pods have been written; errors from reaching the servers
    */
   async reconcile(client: HttpClient): Promise<void> {
+    this.#written.records = false
     await raceWithAbort(Promise.all([this.#informers.ready, this.#nodes?.ready]), this.#dependencies.signal)
     await this.#read(client)
     // The stored records say which port of each Service is its main port.
@@ -280,6 +288,7 @@ export class PodRegistrationReconciler {
       const rejections = await this.#records.write(client, pending, (key) =>
         early.has(key) ? this.#recordsWithoutAddresses(key) : this.recordsOf(key),
       )
+      this.#written.records = areAllRefusals(rejections)
       for (const { item: key, error } of rejections) {
         const reason = extractRecordLimitMessage(error)
         if (reason !== undefined) report(key, kubernetesError('SERVICE_RECORD_LIMIT', { reason }))
@@ -312,6 +321,7 @@ export class PodRegistrationReconciler {
         },
         (uid) => restrictingServicesOf(model.planOf(uid)),
       )
+      this.#written.pods = areAllRefusals(rejections)
       const errors = rejections.map(({ item: uid, error }) => {
         const refused = kubernetesError('POD_REFUSED', {
           id: model.planOf(uid)?.pod.metadata.name ?? uid,

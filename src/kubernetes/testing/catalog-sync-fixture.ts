@@ -82,7 +82,10 @@ export function startCatalogSync(options: CatalogSyncOptions, signal: AbortSigna
   }
   const localAclReady = new Latch(signal)
   localAclReady.resolve()
-  startCatalogSyncTasks({ settings, dependencies, start, localAclReady, servers: { as: () => client } }, informers)
+  startCatalogSyncTasks(
+    { settings, dependencies, start, startPublisher: start, localAclReady, servers: { as: () => client } },
+    informers,
+  )
   return observed
 }
 

@@ -65,6 +65,11 @@ export class GatewayApiController {
     return this.#plan !== undefined && !this.#plan.unknownKinds.includes('Gateway')
   }
 
+  /** Whether RBAC allows listing every kind. A single referenced object may still be forbidden. */
+  get knowsAllKinds(): boolean {
+    return this.#plan?.unknownKinds.length === 0
+  }
+
   /** @throws KINDS_FORBIDDEN if the plan had to do without a kind */
   assertNothingUnknown(): void {
     if (this.#plan === undefined) return

@@ -6,6 +6,8 @@ import { HOUR_MS, MINUTE_MS, resolveWorkloadOptions, SECOND_MS } from '#base'
 import { fetchActiveGossipKey } from '#federation'
 import { Informer } from '../../api/informer.ts'
 import { PODS, type Pod, SERVICES, type Service } from '../../api/resources.ts'
+import { kubernetesError } from '../../errors.ts'
+import { isRefusal } from '../../registration/concurrent-writes.ts'
 import type { NamespacesByServiceName } from '../../registration/pod-registrations.ts'
 import { COMPONENT_AUTH_METHOD } from '../acl/acl-objects.ts'
 import { reconcileApiGatewayAcl } from '../acl/acl-setup.ts'
@@ -164,7 +166,7 @@ export class GatewayReconcileTasks {
     const services = new Informer<Service>({ resource: SERVICES, ...query, onChange }, this.#tasks.dependencies)
     const { nodes } = this.#tasks
     nodes?.onChange(onChange)
-    const task = this.#tasks.start('edge gateways in the catalog', 30 * SECOND_MS, async () => {
+    const run = async () => {
       await Promise.all([pods.ready, services.ready, nodes?.ready, this.#tasks.localAclReady.promise])
       const problems: unknown[] = []
       for (const gateway of this.edgeGateways) {
@@ -183,7 +185,9 @@ export class GatewayReconcileTasks {
         )
       }
       for (const problem of problems) throw problem
-    })
+    }
+    const isOneGateways = (error: unknown) => isRefusal(error) || kubernetesError.is(error, 'GATEWAY_NAME_TAKEN')
+    const task = this.#tasks.startPublisher('edge gateways in the catalog', 30 * SECOND_MS, run, isOneGateways)
     return task
   }
 
@@ -248,10 +252,16 @@ export class GatewayReconcileTasks {
     const start = (name: string, run: () => Promise<void>) => this.#tasks.start(name, 30 * SECOND_MS, run)
     const publish = (name: string, run: () => Promise<void>) => this.#tasks.startPublisher(name, 30 * SECOND_MS, run)
     const records = publish('Gateway API records', async () => gateways.publish(await local()))
-    const permissions = publish('Gateway API permissions', async () => {
+    const checkPermissions = async () => {
       await planned.promise
       gateways.assertNothingUnknown()
-    })
+    }
+    const permissions = this.#tasks.startPublisher(
+      'Gateway API permissions',
+      30 * SECOND_MS,
+      checkPermissions,
+      () => gateways.knowsAllKinds,
+    )
     const names = publish('backends outside Kubernetes', async () => gateways.readMeshNames(await local()))
     const defaultClass = new DefaultGatewayClassInstaller(this.#tasks.settings, this.#tasks.dependencies, () =>
       creation.trigger(),
