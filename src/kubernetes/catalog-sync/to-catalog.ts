@@ -3,12 +3,12 @@
  * them with the catalog periodically, because other clients can write to it and servers can lose data.
  */
 import { errorMessageOf, foldCase } from '#base'
-import { clientError, type HttpClient } from '#client'
+import type { HttpClient } from '#client'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import { NODES, SERVICES } from '../api/resources.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
-import { forEachConcurrently } from '../registration/concurrent-writes.ts'
+import { forEachConcurrently, isRefusal } from '../registration/concurrent-writes.ts'
 import { CATALOG_RESYNC_MS } from '../registration/pod-registrations.ts'
 import { RegistrationEventReporter } from '../registration/registration-events.ts'
 import type { ServiceInformers } from '../registration/service-informers.ts'
@@ -30,8 +30,6 @@ import { SyncedCatalog, type SyncedService } from './synced-catalog.ts'
 const SERVICES_PER_ROUND = 8
 /** Node objects are large: each lists all of its container images. */
 const NODES_PER_PAGE = 100
-/** The statuses with which the servers reject the content of a transaction, and change nothing. */
-const INVALID_STATUSES: readonly unknown[] = [400, 409, 413]
 
 const trimNode = ({ metadata, status }: AddressedNode): AddressedNode => ({
   metadata: { name: metadata.name },
@@ -154,7 +152,7 @@ export class ToCatalogReconciler {
     })
     // The next change or resync retries a rejected Service.
     for (const { item: key, error } of rejections) {
-      if (!clientError.is(error, 'API_STATUS') || !INVALID_STATUSES.includes(error.facts['statusCode'])) throw error
+      if (!isRefusal(error)) throw error
       const problem = kubernetesError('SYNC_INCOMPLETE', { reason: errorMessageOf(error) })
       this.#events.set(key, this.#services.get(key)?.metadata, problem)
     }

@@ -13,8 +13,8 @@ import { SIDECAR_PORTS } from '#base'
 import { clientError, type HttpClient, nonNullList } from '#client'
 import { string, struct } from '#codec'
 import { POD_CONTENT_HASH_META_KEY, POD_MANAGED_BY_META_VALUE, POD_UID_META_KEY, podFactsIn } from '#mesh'
-import { CONFLICT, TXN_REQUEST, transact } from './catalog-transactions.ts'
-import { forEachConcurrently, type RejectedWrite } from './concurrent-writes.ts'
+import { TXN_REQUEST, transact } from './catalog-transactions.ts'
+import { forEachConcurrently, isRefusal, type RejectedWrite } from './concurrent-writes.ts'
 import { earlierFieldOf, isProxy, type NamedInstance, withEarlierIdentities } from './earlier-identities.ts'
 import { InheritedPods } from './inherited-pods.ts'
 import { InstanceIdAllocator, SIDECAR_SUFFIX } from './instance-ids.ts'
@@ -24,8 +24,6 @@ import { type CatalogRegistration, USES_QUALIFIED_NAMES_META_KEY } from './pod-i
 /** Maximum JSON size of one pod's registrations: the servers' default size limit for a transaction. */
 const MAX_POD_CHARACTERS = 512 * 1024
 const TOO_LARGE = 413
-/** The statuses with which the servers reject the content of a transaction. */
-const INVALID_STATUSES: readonly unknown[] = [400, CONFLICT, TOO_LARGE]
 
 /** The query that lists catalog nodes. Used to find the synthetic nodes on which pods are registered. */
 const NODES = { path: '/v1/catalog/nodes', kind: nonNullList(struct('Node', { Node: string, Address: string })) }
@@ -217,8 +215,7 @@ export class PodCatalogCache {
       try {
         await this.#writePod(client, uid, withContents(registrations))
       } catch (error) {
-        if (clientError.is(error, 'API_STATUS') && INVALID_STATUSES.includes(error.facts['statusCode']))
-          await this.#deleteOtherServices(client, uid, registrations)
+        if (isRefusal(error)) await this.#deleteOtherServices(client, uid, registrations)
         throw error
       }
       pending.delete(uid)
