@@ -204,6 +204,7 @@ export { isDatacenterInUse } from './operator/takeover.ts'
 export { GRPC_TRUST_BUNDLES_PATH, TrustBundleHandler } from './operator/trust-bundles.ts'
 export { type AclFilteredReply, AclPermissions, type AuthorizationContext, filterVisibleItems } from './permissions.ts'
 export { proxyAcknowledgements } from './proxies/acknowledgements.ts'
+export { enforcesIntentions, servedNames } from './proxies/affected-proxies.ts'
 export * as proxies from './proxies/proxies.ts'
 export {
   hasRegisteredProxies,

@@ -11,6 +11,7 @@ import type {
   ConsulServer,
   ConsulServerProbe,
   DatacenterMap,
+  DeregisteredProxy,
   IssuedCert,
   ProxyDisconnection,
   ProxyNack,
@@ -202,6 +203,7 @@ export interface ProxyDirectory {
   /** Lists the proxies connected to this server. */
   list(): readonly ConnectedProxy[]
   disconnections(): readonly ProxyDisconnection[]
+  deregistered(): readonly DeregisteredProxy[]
   /** Whether a route is held back until another datacenter's mesh gateways know its new subset. */
   holdsRoutes(): boolean
   /** Whether the node has an agent of Consul, which configures its proxies itself. */

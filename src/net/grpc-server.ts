@@ -214,7 +214,12 @@ class GrpcConnection {
   #keepAlive(stream: Duplex): void {
     let waiting = false
     const timer = this.#clock.every(this.#limits.pingMs, () => {
-      if (waiting || this.#session.destroyed) return this.#session.destroy()
+      if (waiting || this.#session.destroyed) {
+        // Unlike a client that has closed its connection, this one may still run.
+        const reason = new GrpcError(GRPC_STATUS.unavailable, 'the client does not respond to pings')
+        for (const call of this.#calls) call.abort(reason)
+        return this.#session.destroy()
+      }
       waiting = true
       this.#session.ping((error) => {
         waiting = error !== null

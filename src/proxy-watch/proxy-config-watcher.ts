@@ -179,6 +179,11 @@ export class ProxyConfigWatcher {
     this.disconnections.record(node, id, reason, progress)
   }
 
+  /** Records that an authorized proxy has ended its connection itself. */
+  exited({ id, node = this.#here.nodeName }: RegisteredProxyRef, reason: string): void {
+    this.disconnections.exited(node, id, reason)
+  }
+
   /**
    * Returns a proxy's config: immediately if the proxy does not have it yet, otherwise when the config changes or the
    * wait expires.
@@ -286,6 +291,7 @@ export class ProxyConfigWatcher {
           if (snapshot.structure !== structure || !isStillGranted()) {
             const grantNow = await this.#authorizeCurrent(name, registered, client, auditor)
             if (grantNow?.key !== grant.key) break
+            if (!endPresence && !signal.aborted) this.disconnections.admitted(proxy)
             endPresence ??= this.#reportPresence(proxy)
             auditor?.granted(grantNow.caller, snapshot.proxyConfig)
             structure = snapshot.structure
@@ -344,15 +350,18 @@ export class ProxyConfigWatcher {
   }
 
   /**
-   * Handles a sidecar's shutdown notification. Resolves when the catalog is updated.
+   * Handles a sidecar's shutdown notification, which a client agent sends for an Envoy. Resolves when the catalog is
+   * updated.
    *
    * @throws UNKNOWN_PROXY; PERMISSION_DENIED or ACL_NOT_FOUND if the token lacks `service:write` on the sidecar's
    *   service
    */
   async markStopping(name: RegisteredProxyRef, token: string): Promise<void> {
-    const { node, service } = this.#find(name).value
+    const { node, service } =
+      this.disconnections.formerRegistration(name.node ?? this.#here.nodeName, name.id) ?? this.#find(name).value
     await this.#authorize(service, token)
     this.#subscribers.remove(service.ID, node.Node)
+    this.exited(name, 'it has closed its connection')
     // A client agent marks its own sidecars.
     if (node.Node === this.#here.nodeName) await this.#dependencies.presence.markStopping(name.id)
   }

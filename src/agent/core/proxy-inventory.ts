@@ -2,7 +2,7 @@
  * Lists the Envoy and built-in proxies that are connected to this server, and whether each has its configuration.
  */
 import { type Clock, formatHostPort, HANSE_BUILD_SUFFIX, type Metrics } from '#base'
-import type { ProxyDisconnection, ProxyUpstream } from '#codec'
+import type { DeregisteredProxy, ProxyDisconnection, ProxyUpstream } from '#codec'
 import {
   type ConnectedProxy,
   type ConnectedProxyState,
@@ -57,7 +57,7 @@ export class ProxyInventory implements ProxyDirectory {
     this.states = new ProxyStateMonitor({
       ...dependencies,
       proxies: this,
-      forget: (isOver) => this.#sources?.proxyConfigs.disconnections.forget(isOver),
+      forget: (isOver) => this.#sources?.proxyConfigs.disconnections.forget(isOver, this.list()),
     })
   }
 
@@ -86,6 +86,10 @@ export class ProxyInventory implements ProxyDirectory {
 
   disconnections(): readonly ProxyDisconnection[] {
     return this.#sources?.proxyConfigs.disconnections.list() ?? []
+  }
+
+  deregistered(): readonly DeregisteredProxy[] {
+    return this.#sources?.proxyConfigs.disconnections.deregistered() ?? []
   }
 
   holdsRoutes(): boolean {

@@ -120,8 +120,21 @@ export const ProxyDisconnection = struct('ProxyDisconnection', {
   Reason: string,
   /** Whether the proxy had a configuration. If not, any client may have named the proxy. */
   WasConfigured: bool,
+  /** Whether the proxy ended the connection itself, and has not come back. */
+  HasExited: bool,
 })
 export type ProxyDisconnection = ReturnType<typeof ProxyDisconnection.of>
+
+/** A sidecar or terminating gateway that a server has configured, and that has left the catalog since. */
+export const DeregisteredProxy = struct('DeregisteredProxy', {
+  Node: string,
+  ID: string,
+  Kind: string,
+  /** The services whose intentions a sidecar enforced, or a gateway's own name. */
+  Services: list(string),
+  IsPod: bool,
+})
+export type DeregisteredProxy = ReturnType<typeof DeregisteredProxy.of>
 
 /** With an `Index`, a proxy counts as current once it has acknowledged the changes up to that index. */
 export const ProxySurveyRequest = struct('ProxySurveyRequest', {
@@ -138,6 +151,8 @@ export const ProxySurvey = struct('ProxySurvey', {
   ConnectedMs: list(int),
   Lagging: list(LaggingProxy),
   Disconnections: list(ProxyDisconnection),
+  /** Only for a request with an `Index`. */
+  Deregistered: list(DeregisteredProxy),
   /** Whether the server holds back a route, until another datacenter's mesh gateways know its new subset. */
   HoldsRoutes: bool,
 })
@@ -157,7 +172,7 @@ export const AcknowledgementsRequest = struct('AcknowledgementsRequest', {
 })
 export type AcknowledgementsRequest = ReturnType<typeof AcknowledgementsRequest.of>
 
-/** The change is in effect in the datacenter if `Pending` is 0 and `Obstacles` is empty. */
+/** The change is in effect in the datacenter if `Pending` is 0 and `Obstacles` and `Gaps` are empty. */
 export const AcknowledgementsReply = struct('AcknowledgementsReply', {
   Datacenter: string,
   /** An index of this datacenter that includes the change. */
@@ -169,6 +184,12 @@ export const AcknowledgementsReply = struct('AcknowledgementsReply', {
   Proxies: list(ProxyStatus),
   /** Other reasons why the change is not known to be in effect. */
   Obstacles: list(string),
+  /** Describes the instances that may accept calls, but that no change reaches. They do not hinder an allow. */
+  Gaps: list(string),
+  /** How many of the affected proxies do not serve `Name`, such as those of its callers. */
+  NotServing: int,
+  /** If no proxy serves `Name`, the services with that name in other namespaces. */
+  SimilarNames: list(string),
   /** The datacenters of the federation, including those that are unreachable. */
   Datacenters: list(string),
 })

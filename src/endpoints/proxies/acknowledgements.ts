@@ -4,19 +4,22 @@
  * The first request makes the datacenter catch up with the primary, and returns an index that includes every write
  * before that request. The client repeats the request with that index until no affected proxy is pending.
  */
-import { foldCase, intentionPatternCovers, isWildcardName } from '#base'
+import { foldCase, intentionPatternCovers, isWildcardName, splitQualifiedName } from '#base'
 import { AcknowledgementsReply, AcknowledgementsRequest } from '#codec'
+import type { ReadTx } from '#state'
 import { canReadInstance } from '../acl-filters.ts'
 import { logicalServiceName } from '../catalog/service-topology.ts'
 import { endpointError } from '../errors.ts'
 import { type CallContext, defineCallOperation } from '../operation.ts'
 import type { AclPermissions } from '../permissions.ts'
-import { affectedBy } from './affected-proxies.ts'
+import { affectedBy, servesNameOf } from './affected-proxies.ts'
+import { type EnforcementGap, findEnforcementGaps } from './enforcement-gaps.ts'
 import { oncePerProcess, type RegisteredProxyState, resolveProxyStates, toProxyStatus } from './proxy-states.ts'
 import { surveyDatacenter } from './survey.ts'
 
 const MAX_LISTED = 100
 const MAX_CALLERS = 100
+const MAX_SIMILAR_NAMES = 5
 
 /** The reply counts proxies that the token may not read, or it would confirm a change that they lack. */
 function authorize({ Name }: AcknowledgementsRequest, permissions: AclPermissions): void {
@@ -32,17 +35,40 @@ function authorize({ Name }: AcknowledgementsRequest, permissions: AclPermission
 }
 
 /** A member datacenter passes the reply on to its client, whose token it has checked only for `Name`. */
-function mayList(
-  { node, service }: RegisteredProxyState,
-  { Name }: AcknowledgementsRequest,
-  permissions: AclPermissions,
-): boolean {
-  const name = logicalServiceName(service)
+function mayList(node: string, name: string, { Name }: AcknowledgementsRequest, permissions: AclPermissions): boolean {
   const isChecked = permissions.member === undefined || Name === '' || intentionPatternCovers(Name, name)
-  return isChecked && canReadInstance(permissions, node.Node, name)
+  return isChecked && canReadInstance(permissions, node, name)
 }
 
-/** A proxy that has not started gets the change with its first configuration, and one that has stopped needs none. */
+function describeGaps(
+  gaps: readonly EnforcementGap[],
+  args: AcknowledgementsRequest,
+  permissions: AclPermissions,
+): readonly string[] {
+  const listed = gaps.filter(({ node, service }) => mayList(node, service, args, permissions)).slice(0, MAX_LISTED)
+  const others = gaps.length - listed.length
+  return [
+    ...listed.map(({ text }) => text),
+    ...(others > 0
+      ? [`Instances that the change does not reach, not listed here or hidden from this token: ${others}`]
+      : []),
+  ]
+}
+
+function similarNames(
+  tx: ReadTx,
+  { Name }: AcknowledgementsRequest,
+  { member, allows }: AclPermissions,
+): readonly string[] {
+  if (member !== undefined) return []
+  const shortName = (name: string) => foldCase(splitQualifiedName(name).name)
+  return [...tx.services.names().keys()]
+    .filter((each) => shortName(each) === shortName(Name) && foldCase(each) !== foldCase(Name))
+    .filter((each) => allows.serviceRead(each) && tx.services.connectFor(each).length > 0)
+    .slice(0, MAX_SIMILAR_NAMES)
+}
+
+/** A proxy that has not started gets the change with its first configuration. A stopping one may be a gap. */
 const isRunning = ({ server, phase }: RegisteredProxyState) =>
   server !== undefined || (phase !== 'starting' && phase !== 'stopping')
 
@@ -61,11 +87,18 @@ export const proxyAcknowledgements = defineCallOperation({
     if (obstacle) return AcknowledgementsReply.of({ Datacenter, Datacenters, Obstacles: [obstacle] })
     const Index = args.Index || Math.max(1, state.index)
     const found = await surveyDatacenter(ports, { Index, Keys: null })
-    const affected = state
-      .read((tx) =>
-        oncePerProcess(resolveProxyStates(tx, found, ports.proxies, clock.wallMs()).filter(affectedBy(tx, args))),
-      )
-      .value.filter(isRunning)
+    const { affected, serving, gaps, SimilarNames } = state.read((tx) => {
+      const states = resolveProxyStates(tx, found, ports.proxies, clock.wallMs()).filter(affectedBy(tx, args))
+      const all = oncePerProcess(states)
+      const servesName = servesNameOf(tx, args)
+      const serving = oncePerProcess(states.filter((proxy) => isRunning(proxy) && servesName(proxy.service))).length
+      return {
+        affected: all.filter(isRunning),
+        serving,
+        gaps: findEnforcementGaps(tx, found, args, all),
+        SimilarNames: serving === 0 ? similarNames(tx, args, permissions) : [],
+      }
+    }).value
     const pending = affected.filter((proxy) => proxy.state !== 'current')
     const holdsRoutes = args.Kind !== 'service-intentions' && found.surveys.some(({ survey }) => survey.HoldsRoutes)
     return AcknowledgementsReply.of({
@@ -75,9 +108,12 @@ export const proxyAcknowledgements = defineCallOperation({
       Acknowledged: affected.length - pending.length,
       Pending: pending.length,
       Proxies: pending
-        .filter((proxy) => mayList(proxy, args, permissions))
+        .filter(({ node, service }) => mayList(node.Node, logicalServiceName(service), args, permissions))
         .slice(0, MAX_LISTED)
         .map(toProxyStatus),
+      Gaps: describeGaps(gaps, args, permissions),
+      NotServing: affected.length - serving,
+      SimilarNames,
       Obstacles: [
         ...(state.index < Index ? ['the responding server has not applied the change'] : []),
         ...(holdsRoutes ? ["a route waits until another datacenter's mesh gateways know its new subset"] : []),

@@ -10,29 +10,69 @@ import type { RegisteredProxyState } from './proxy-states.ts'
 
 const ROUTING_KINDS = ['service-router', 'service-splitter', 'service-resolver'] as const
 
-type Change = Pick<AcknowledgementsRequest, 'Kind' | 'Name' | 'Callers'>
+export type Change = Pick<AcknowledgementsRequest, 'Kind' | 'Name' | 'Callers'>
+
+/** Whether a proxy is of a kind that accepts calls from the mesh, and decides them. */
+export const enforcesIntentions = ({ Kind }: NodeService): boolean =>
+  Kind === 'connect-proxy' || Kind === 'terminating-gateway'
+
+/** Returns the services whose intentions a sidecar's registration enforces, or a gateway's own name. */
+export const servedNames = (service: NodeService): readonly string[] => [
+  logicalServiceName(service),
+  ...podFactsOf(service).earlierDestinations,
+]
+
+/** Returns the names of the terminating gateways that serve a destination, which may be a wildcard. */
+export function terminatingGatewaysOf(tx: ReadTx, destination: string): ReadonlySet<string> {
+  const isLinked = ({ Name }: { readonly Name: string }) => Name === '*' || intentionPatternCovers(destination, Name)
+  return new Set(
+    tx.configEntries
+      .ofKind('terminating-gateway')
+      .filter(({ Services }) => Services?.some(isLinked))
+      .map((entry) => foldCase(entry.Name)),
+  )
+}
+
+function enforcesFor(tx: ReadTx, destination: string): (service: NodeService) => boolean {
+  const gateways = terminatingGatewaysOf(tx, destination)
+  return (service) =>
+    service.Kind === 'terminating-gateway'
+      ? gateways.has(foldCase(service.Service))
+      : service.Kind === 'connect-proxy' &&
+        servedNames(service).some((each) => intentionPatternCovers(destination, each))
+}
+
+/** Returns a filter for the affected proxies that show that the service of a change exists. */
+export function servesNameOf(tx: ReadTx, { Kind, Name }: Change): (service: NodeService) => boolean {
+  if (Name === '' || (Kind !== '' && Kind !== 'service-intentions')) return () => true
+  const isNamed = (name: string) => intentionPatternCovers(Name, name)
+  const isDestination = enforcesFor(tx, Name)
+  // A terminating gateway with a wildcard is affected by every name, also by a misspelled one.
+  const exists =
+    [...tx.services.names().keys()].some(isNamed) ||
+    tx.configEntries.ofKind('service-defaults').some((each) => each.Destination && isNamed(each.Name))
+  return (service) =>
+    (Kind === '' && isNamed(logicalServiceName(service))) ||
+    (isDestination(service) && (exists || service.Kind === 'connect-proxy'))
+}
 
 /** Returns a filter for the proxies that must acknowledge a change. */
-export function affectedBy(tx: ReadTx, { Kind, Name, Callers }: Change): (proxy: RegisteredProxyState) => boolean {
+export function affectedBy(
+  tx: ReadTx,
+  { Kind, Name, Callers }: Change,
+): (proxy: Pick<RegisteredProxyState, 'service' | 'server'>) => boolean {
   const name = foldCase(Name)
   const isOwn = (service: NodeService) => foldCase(logicalServiceName(service)) === name
   const [defaults] = tx.configEntries.ofKind('proxy-defaults')
   const modes = new Map(tx.configEntries.ofKind('service-defaults').map((each) => [foldCase(each.Name), each.Mode]))
   const isTransparent = ({ Proxy: { Mode, DestinationServiceName } }: NodeService) =>
     (Mode || modes.get(foldCase(DestinationServiceName)) || defaults?.Mode) === 'transparent'
+  const isDestination = enforcesFor(tx, Name)
   if (Kind === 'service-intentions') {
-    const isDestination = (each: string) => intentionPatternCovers(Name, each)
-    const gateways = new Set(
-      tx.configEntries
-        .ofKind('terminating-gateway')
-        .filter(({ Services }) => Services?.some((linked) => linked.Name === '*' || isDestination(linked.Name)))
-        .map((entry) => foldCase(entry.Name)),
-    )
     return ({ service, server }) => {
-      if (service.Kind === 'terminating-gateway') return gateways.has(foldCase(service.Service))
+      if (isDestination(service)) return true
       if (service.Kind !== 'connect-proxy') return false
       const own = logicalServiceName(service)
-      if ([own, ...podFactsOf(service).earlierDestinations].some(isDestination)) return true
       // Only the destination enforces an intention, so a caller without a server delays nothing.
       return (
         server !== undefined && isTransparent(service) && !!Callers?.some((each) => intentionPatternCovers(each, own))
@@ -50,6 +90,7 @@ export function affectedBy(tx: ReadTx, { Kind, Name, Callers }: Change): (proxy:
       isTransparent(service) ||
       !!service.Proxy.Upstreams?.some(({ DestinationName }) => mayLeadThere(DestinationName))
   }
-  if (Kind === 'ingress-gateway' || (Kind === '' && Name !== '')) return ({ service }) => isOwn(service)
+  if (Kind === '' && Name !== '') return ({ service }) => isOwn(service) || isDestination(service)
+  if (Kind === 'ingress-gateway') return ({ service }) => isOwn(service)
   return () => true
 }

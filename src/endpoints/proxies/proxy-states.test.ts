@@ -9,6 +9,7 @@ import { POD_UID_META_KEY, podConfigOf, STARTING_CHECK_NOTES } from '#mesh'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
 import { affectedBy } from './affected-proxies.ts'
+import { findEnforcementGaps } from './enforcement-gaps.ts'
 import { ATTENTION_AFTER_MS, oncePerProcess, resolveProxyStates } from './proxy-states.ts'
 import { type DatacenterSurvey, proxyKey } from './survey.ts'
 
@@ -174,4 +175,28 @@ test('a change affects the proxies that enforce it or route by it', async (conte
   assert.deepEqual(affected('service-resolver', 'shop_api'), ['job', 'shop_api', 'shop_web'])
   assert.deepEqual(affected('', 'db'), ['db'])
   assert.equal(affected('proxy-defaults', 'global').length, 4)
+})
+
+test('a terminating pod is a gap until its Envoy exits, and a deleted one only while it is connected', async (context) => {
+  const { state, register, resolve, lost } = await catalog(context)
+  const Config = podConfigOf({ isTerminating: true })
+  for (const id of ['cut', 'exited']) await register(id, { ...pod(id), Proxy: { Config } }, { Status: 'critical' })
+  const survey = ProxySurvey.of({
+    Lagging: [lagging('forced', 'behind', NOW_MS)],
+    Disconnections: [lost('cut'), { ...lost('exited'), HasExited: true }, lost('deleted')],
+    Deregistered: ['deleted', 'forced'].map((ID) => ({
+      Node: 'n1',
+      ID,
+      Kind: 'connect-proxy',
+      Services: [ID],
+      IsPod: true,
+    })),
+  })
+  const found = { surveys: [{ server: 's1', survey }], silent: [], older: [] }
+  const affected = resolve([survey])
+  const gaps = state.read((tx) => findEnforcementGaps(tx, found, { Kind: '', Name: '', Callers: [] }, affected)).value
+  assert.deepEqual(
+    gaps.map(({ service }) => service),
+    ['cut', 'forced'],
+  )
 })

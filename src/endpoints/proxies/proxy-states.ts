@@ -35,6 +35,8 @@ export interface RegisteredProxyState extends ServiceInstance {
   readonly reason: string
   readonly phase: '' | 'starting' | 'stopping' | 'external'
   readonly needsAttention: boolean
+  /** Set for a stopping proxy without a server, if nothing shows that it has stopped. */
+  readonly mayStillServe?: boolean
 }
 
 type Verdict = Omit<RegisteredProxyState, 'key' | 'node' | 'service'>
@@ -115,7 +117,7 @@ export const toProxyStatus = (proxy: RegisteredProxyState): ProxyStatus =>
   })
 
 /** A server notices a dead connection only after a minute, so a proxy's newest connection decides. */
-function newestStreams({ surveys }: DatacenterSurvey): ReadonlyMap<string, Stream> {
+export function newestStreams({ surveys }: DatacenterSurvey): ReadonlyMap<string, Stream> {
   const streams = new Map<string, Stream>()
   const offer = (key: string, stream: Stream) => {
     if (stream.connectedMs >= (streams.get(key)?.connectedMs ?? 0)) streams.set(key, stream)
@@ -132,7 +134,7 @@ function newestStreams({ surveys }: DatacenterSurvey): ReadonlyMap<string, Strea
 }
 
 /** A proxy that is refused tries one server after another. Keeps the latest reason, and the earliest time. */
-function latestDisconnections({ surveys }: DatacenterSurvey): ReadonlyMap<string, ProxyDisconnection> {
+export function latestDisconnections({ surveys }: DatacenterSurvey): ReadonlyMap<string, ProxyDisconnection> {
   const latest = new Map<string, ProxyDisconnection>()
   for (const each of surveys.flatMap(({ survey }) => survey.Disconnections ?? [])) {
     const other = latest.get(each.Key) ?? each
@@ -161,6 +163,15 @@ function isStopping(tx: ReadTx, { node, service }: ServiceInstance): boolean {
         (CheckID === SIDECAR_RULES_CHECK_PREFIX + service.ID && Status === 'critical'),
     )
 }
+
+/** Whether an instance seems to be down. Maintenance and the checks of its node say nothing about its process. */
+export const failsOwnCheck = (tx: ReadTx, { node, service }: ServiceInstance): boolean =>
+  tx.checks
+    .forInstance(node.Node, service.ID)
+    .some(
+      ({ CheckID, ServiceID, Status, Type }) =>
+        Status === 'critical' && ServiceID !== '' && Type !== 'alias' && !MAINTENANCE_CHECK.test(CheckID),
+    )
 
 interface MissingFacts extends DatacenterSurvey {
   readonly disconnections: ReadonlyMap<string, ProxyDisconnection>
@@ -204,7 +215,14 @@ function missing(
   })
   const hasRun = last?.WasConfigured === true
   const sinceMs = (hasRun ? last.SinceMs : context?.missingSinceMs(proxyKey(node.Node, service.ID))) ?? 0
-  if (isStopping(tx, instance)) return quiet('disconnected', 'stopping', 'it is stopping, or in maintenance', sinceMs)
+  if (isStopping(tx, instance)) {
+    // The check of a terminating pod fails while its Envoy still serves.
+    const hasStopped = hasRun ? last.HasExited : !isPod && failsOwnCheck(tx, instance)
+    return {
+      ...quiet('disconnected', 'stopping', 'it is stopping, or in maintenance', sinceMs),
+      mayStillServe: !hasStopped,
+    }
+  }
   const checksOf = (each: ServiceInstance) =>
     tx.checks.forInstance(node.Node, each.service.ID).filter(({ ServiceID }) => ServiceID !== '')
   const isUnready = (each: ServiceInstance) =>

@@ -54,7 +54,15 @@ function surveyOwn({ proxies }: Ports, { Index, Keys }: ProxySurveyRequest): Pro
     }
   }
   const Disconnections = (proxies?.disconnections() ?? []).filter(({ Key }) => isWanted(Key))
-  return { CurrentKeys, ConnectedMs, Lagging, Disconnections, HoldsRoutes: proxies?.holdsRoutes() ?? false }
+  const Deregistered = (Index > 0 && proxies?.deregistered()) || []
+  return {
+    CurrentKeys,
+    ConnectedMs,
+    Lagging,
+    Disconnections,
+    Deregistered,
+    HoldsRoutes: proxies?.holdsRoutes() ?? false,
+  }
 }
 
 /** Collects the surveys of all servers. */

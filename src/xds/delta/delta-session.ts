@@ -124,10 +124,11 @@ export class DeltaSession {
     this.#changed.resolve()
   }
 
-  end(failure: unknown): void {
+  end(failure: unknown, isClosedByEnvoy = false): void {
     const reason =
       failure === undefined ? 'its xDS stream has closed' : `its xDS stream failed: ${errorMessageOf(failure)}`
     this.#dependencies.proxyConfigs.disconnected(this.#name, this.#progress, reason)
+    if (isClosedByEnvoy && this.#progress.wasSent) this.#dependencies.proxyConfigs.exited(this.#name, reason)
     this.#pacer.close()
     this.#laneBudget.end()
     this.#onListenerReport?.()
@@ -383,7 +384,11 @@ export class DeltaSession {
           ? "the catalog lacks its agent's current registration"
           : errorMessageOf(error)
         if (!isUnknown) throw error
+        // A deregistered proxy gets no new roots, so a CA rotation must not wait for it.
+        this.#trust?.end()
         await proxyConfigs.waitUntilRegistered(this.#name, signal)
+        this.#trust?.end()
+        this.#trust = undefined
       }
       return 0
     }

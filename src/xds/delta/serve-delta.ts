@@ -66,7 +66,8 @@ export async function* serveDeltaXds(dependencies: DeltaXdsDependencies, call: G
   } finally {
     end(undefined)
     call.signal.removeEventListener('abort', onGone)
-    session?.end(failure)
+    // A relayed stream also closes when its agent stops, so that agent reports an exit itself.
+    session?.end(failure, failure === undefined && !call.relay)
     memory?.close()
     dependencies.admission?.end(call)
   }

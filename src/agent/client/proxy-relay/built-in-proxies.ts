@@ -73,8 +73,7 @@ export function relayBuiltInProxies({ proxies, configs, reports, log }: Dependen
     },
 
     async reportProxyStopping(id, token) {
-      const metadata = metadataOf(token, id)
-      await send(configs, { path: BUILT_IN_PROXY_METHODS.stopping, metadata, body: NO_BODY })
+      await reportStopping(configs, metadataOf(token, id))
       await proxies.markStopping(id)
     },
 
@@ -94,6 +93,11 @@ export function relayBuiltInProxies({ proxies, configs, reports, log }: Dependen
       }
     },
   }
+}
+
+/** Notifies a server that a proxy is exiting. @throws PROXY_RELAY_FAILED, or the server's error */
+export async function reportStopping(servers: ServerConnections, metadata: Request['metadata']): Promise<void> {
+  await send(servers, { path: BUILT_IN_PROXY_METHODS.stopping, metadata, body: NO_BODY })
 }
 
 /** @throws PROXY_RELAY_FAILED, or the server's error */

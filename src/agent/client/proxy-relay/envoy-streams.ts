@@ -6,17 +6,19 @@
  */
 import type { Duplex } from 'node:stream'
 import { isDeepStrictEqual } from 'node:util'
-import { type Clock, type Logger, type Metrics, type Random, RetryLoop, type RetryPolicy } from '#base'
+import { type Clock, errorMessageOf, type Logger, type Metrics, type Random, RetryLoop, type RetryPolicy } from '#base'
 import {
   GRPC_PREFIX_BYTES,
   GRPC_STATUS,
   type GrpcCall,
   type GrpcClientCall,
   GrpcError,
+  netError,
   RateLimitedLog,
   readChunk,
   TOKEN_METADATA_KEY,
 } from '#net'
+import { reportStopping } from './built-in-proxies.ts'
 import { peekNamedProxy } from './envoy-identity.ts'
 import type { LocalProxies } from './local-proxies.ts'
 import type { ServerConnections } from './server-connections.ts'
@@ -65,21 +67,36 @@ export class EnvoyStreams {
     const metadata = proxies.envoyMetadata(token, id)
     const changed = new AbortController()
     const unwatch = proxies.onChange(() => {
-      if (isDeepStrictEqual(proxies.envoyMetadata(token, id), metadata)) return
+      // The stream of a deregistered proxy stays open, which shows the server for how long that Envoy still runs.
+      if (!proxies.has(id) || isDeepStrictEqual(proxies.envoyMetadata(token, id), metadata)) return
       changed.abort(new GrpcError(GRPC_STATUS.unavailable, 'the registration of this proxy has changed'))
     })
     const signal = AbortSignal.any([call.signal, changed.signal])
     const attendance = proxies.attend(id, token)
     let isDenied = false
+    let isAccepted = false
+    const onAccepted = () => {
+      isAccepted = true
+      attendance.accepted()
+    }
     try {
-      await this.#pipeXds(id, { path: call.path, signal }, envoy, metadata, attendance.accepted)
+      await this.#pipeXds(id, { path: call.path, signal }, envoy, metadata, onAccepted)
     } catch (error) {
       isDenied = isDenial(error)
       throw error
     } finally {
       unwatch()
       attendance.end(isDenied)
+      if (isAccepted && netError.is(call.signal.reason, 'RPC_CLIENT_GONE')) await this.#reportExit(id, token)
     }
+  }
+
+  /** A server cannot see whether Envoy or this agent has closed a stream. */
+  async #reportExit(proxy: string, token: string): Promise<void> {
+    const { configs, proxies, log } = this.#dependencies
+    await reportStopping(configs, proxies.metadata(token, proxy)).catch((error: unknown) =>
+      log.debug('failed to report that an Envoy has exited', { proxy, error: errorMessageOf(error) }),
+    )
   }
 
   async #pipeXds(
