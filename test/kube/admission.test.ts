@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { silentLogger, systemClock, systemRandom } from '#base'
-import { ClusterTools } from '#k8s-commands'
+import { ClusterTools, listPodsWithoutSidecar } from '#k8s-commands'
 import {
   checkAdmission,
   checkFailedCreates,
@@ -185,6 +185,18 @@ test('Windows pods are admitted without a sidecar, and are not reported as lacki
   await create('windows', ...specs.map((spec, index) => object('Pod', { containers: [APP], ...spec }, `iis-${index}`)))
   assert.doesNotMatch(JSON.stringify(await toolsIn('windows').get(['pods'])), /envoy/)
   assert.deepEqual(await checkUninjectedPods(settings, tools), [])
+})
+
+test('-wait names a pod that lacks its sidecar, unless it opts out or is in another namespace', async () => {
+  await createNamespace('late')
+  await create('late', object('Pod', { containers: [APP] }, 'db'))
+  const list = async (service = '') => (await listPodsWithoutSidecar(tools, undefined, service)).join('\n')
+  assert.equal(await list(), '')
+  await tools.kubectl(['label', 'namespace', 'late', `${CONNECT_INJECT_KEY}=true`])
+  for (const service of ['', 'late_db']) assert.match(await list(service), /^pod late\/db: has no sidecar/)
+  assert.equal(await list('shop_db'), '')
+  await toolsIn('late').kubectl(['annotate', 'pod', 'db', `${CONNECT_INJECT_KEY}=false`])
+  assert.equal(await list(), '')
 })
 
 const workload = (kind: string, name: string, spec = {}, fields = {}) => {

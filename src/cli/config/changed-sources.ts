@@ -1,9 +1,10 @@
 /**
- * Finds the callers that a write of service-intentions may have allowed. `-wait` waits for their proxies too.
+ * Finds the callers that a write of service-intentions may have allowed or denied, which decides what `-wait` needs.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { any, list, string, struct } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
+import type { Change } from '../connect/acknowledgements.ts'
 import { configEntryApiPath } from './entry-name.ts'
 
 /** With more callers, the URL could become too long. */
@@ -22,14 +23,42 @@ export function readSources(agent: AgentApi, name: string): Promise<readonly Sou
   )
 }
 
+const onlyIn = (these: readonly Source[], those: readonly Source[]) =>
+  these.filter((source) => !those.some((other) => isDeepStrictEqual(source, other)))
+
+/** Returns the effect of one intention. L7 permissions that only allow may still replace a wider allow. */
+export function effectOfIntention({
+  Action,
+  Permissions,
+}: {
+  readonly Action: string
+  readonly Permissions: unknown
+}): Change['effect'] {
+  if (Action === 'allow') return 'allow'
+  const onlyAllows =
+    Action === '' && Array.isArray(Permissions) && Permissions.every((each) => each?.Action === 'allow')
+  return onlyAllows ? 'unknown' : 'deny'
+}
+
+/** Returns the effect of a write. One that changes no source may repeat a deny that was not confirmed. */
+export function effectOfWrite(
+  before: readonly Source[] | undefined,
+  after: readonly Source[] | undefined,
+): Change['effect'] {
+  if (!before || !after) return 'deny'
+  const [added, removed] = [onlyIn(after, before), onlyIn(before, after)]
+  const isRepeated = added.length + removed.length === 0
+  const effects = (isRepeated ? after : added).map(effectOfIntention)
+  if (effects.includes('deny') || removed.some(({ Action }) => Action !== 'deny')) return 'deny'
+  return isRepeated || effects.includes('unknown') ? 'unknown' : 'allow'
+}
+
 /** Returns the sources that are new or changed and do not deny, and those that no longer restrict. */
 export function callersThatMayGain(
   before: readonly Source[] | undefined,
   after: readonly Source[] | undefined,
 ): readonly string[] {
   if (!before || !after) return ['*']
-  const onlyIn = (these: readonly Source[], those: readonly Source[]) =>
-    these.filter((source) => !those.some((other) => isDeepStrictEqual(source, other)))
   const sources = [
     ...onlyIn(after, before).filter(({ Action }) => Action !== 'deny'),
     ...onlyIn(before, after).filter(({ Action }) => Action !== 'allow'),

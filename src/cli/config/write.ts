@@ -6,7 +6,7 @@ import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { awaitChanges, WAIT_EXITS, WAIT_FLAGS, waitTimeoutMs } from '../connect/acknowledgements.ts'
 import { getHclOrJsonStringField, readHclOrJsonFile } from '../entry-text.ts'
-import { callersThatMayGain, readSources } from './changed-sources.ts'
+import { callersThatMayGain, effectOfWrite, readSources } from './changed-sources.ts'
 import { warnOfDrains } from './drain-warnings.ts'
 import { CAS_FLAGS, casQueryFromFlags, configEntryNameOrDefault } from './entry-name.ts'
 
@@ -36,8 +36,10 @@ written in the primary datacenter and replicated from there.`,
       if (written) print(`Config entry written: ${label}`)
       else warn(`Config entry not updated: ${label}`)
       if (!written) return 1
-      const callers = callersThatMayGain(sourcesBefore, await sourcesOf())
-      return awaitChanges(agent, [{ kind, name, callers }], timeoutMs, context)
+      const sourcesAfter = await sourcesOf()
+      const callers = callersThatMayGain(sourcesBefore, sourcesAfter)
+      const effect = effectOfWrite(sourcesBefore, sourcesAfter)
+      return awaitChanges(agent, [{ kind, name, callers, effect }], timeoutMs, context)
     })
   },
 }

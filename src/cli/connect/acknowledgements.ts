@@ -1,7 +1,15 @@
 /**
  * The `-wait` flag: waits until the proxies of all datacenters have acknowledged a change.
  */
-import { errorMessageOf, escapeControlCharacters, MINUTE_MS, raceWithAbort, sleep, systemClock } from '#base'
+import {
+  errorMessageOf,
+  escapeControlCharacters,
+  MINUTE_MS,
+  raceWithAbort,
+  sleep,
+  splitQualifiedName,
+  systemClock,
+} from '#base'
 import { PROXY_ACKNOWLEDGEMENTS_RESOURCE } from '#client'
 import { AcknowledgementsReply, type ProxyStatus } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
@@ -16,7 +24,8 @@ const LAST_REQUEST_MS = 3_000
 /** The exit status of a command whose change is stored, but is not known to be in effect. */
 export const NOT_ACKNOWLEDGED = 2
 export const WAIT_EXITS = {
-  [NOT_ACKNOWLEDGED]: 'with -wait: a proxy or datacenter has not acknowledged the change in time',
+  [NOT_ACKNOWLEDGED]:
+    'with -wait: a proxy or datacenter has not acknowledged the change in time, or no proxy enforces a deny',
 }
 export const WAIT_FLAGS: FlagSpecs = {
   wait: { kind: 'bool', help: 'Wait until the affected proxies of all datacenters have acknowledged the change' },
@@ -29,6 +38,8 @@ export interface Change {
   readonly name: string
   /** For intentions, the sources that may have gained access. */
   readonly callers?: readonly string[]
+  /** A deny needs a proxy that serves `name`. Only an allow is confirmed despite instances that it does not reach. */
+  readonly effect: 'allow' | 'deny' | 'unknown'
 }
 
 /** Returns when `-wait` ends, or undefined without that flag. Call it before the change. @throws ARGUMENTS, FLAG_VALUE */
@@ -39,16 +50,43 @@ export function waitTimeoutMs(flags: Flags): number | undefined {
   return undefined
 }
 
-export const isAcknowledged = ({ Index, Pending, Obstacles }: AcknowledgementsReply): boolean =>
-  Index > 0 && Pending === 0 && !Obstacles?.length
+const isAcknowledged = ({ Index, Pending, Obstacles, Gaps }: AcknowledgementsReply, { effect }: Change): boolean =>
+  Index > 0 && Pending === 0 && !Obstacles?.length && (effect === 'allow' || !Gaps?.length)
 
-/** Returns the last result of each datacenter. Datacenters are polled independently, so that none delays another. */
+/** Whether every datacenter has reported that it has no proxy for the change. One datacenter with a proxy is enough. */
+const isUnserved = (results: readonly AcknowledgementsReply[]): boolean =>
+  results.every(
+    ({ Index, Obstacles, Acknowledged, Pending, NotServing }) =>
+      Index > 0 && !Obstacles?.length && Acknowledged + Pending <= NotServing,
+  )
+
+/** Whether the results of all datacenters show that a change is in effect. */
+export const isConfirmed = (results: readonly AcknowledgementsReply[], change: Change): boolean =>
+  results.every((each) => isAcknowledged(each, change)) && !(change.effect === 'deny' && isUnserved(results))
+
+/** Returns the last result of each datacenter. A deny also waits for its service's first proxy, which may be starting. */
 export async function waitForAcknowledgements(
   agent: AgentApi,
-  { kind, name, callers = [] }: Change,
+  change: Change,
   deadlineMs: number,
   signal: AbortSignal,
 ): Promise<readonly AcknowledgementsReply[]> {
+  for (;;) {
+    const results = await pollDatacenters(agent, change, deadlineMs, signal)
+    const leftMs = deadlineMs - systemClock.nowMs()
+    if (isConfirmed(results, change) || leftMs <= 0) return results
+    await sleep(systemClock, Math.min(POLL_MS.longest, leftMs), signal)
+  }
+}
+
+/** Datacenters are polled independently, so that none delays another. */
+async function pollDatacenters(
+  agent: AgentApi,
+  change: Change,
+  deadlineMs: number,
+  signal: AbortSignal,
+): Promise<readonly AcknowledgementsReply[]> {
+  const { kind, name, callers = [] } = change
   const late = new AbortController()
   const timer = systemClock.after(Math.max(0, deadlineMs - systemClock.nowMs()) + LAST_REQUEST_MS, () =>
     late.abort(new Error('it did not respond')),
@@ -74,7 +112,7 @@ export async function waitForAcknowledgements(
         })
       }
       const leftMs = deadlineMs - systemClock.nowMs()
-      if (isAcknowledged(last) || leftMs <= 0) return last
+      if (isAcknowledged(last, change) || leftMs <= 0) return last
       await sleep(systemClock, Math.min(pauseMs, leftMs), signal)
     }
   }
@@ -107,25 +145,42 @@ export function describeProxyState({ ID, Node, State, StateSince, Reason }: Prox
 
 const proxies = (count: number) => `${count} ${count === 1 ? 'proxy' : 'proxies'}`
 
+function describeUnserved(results: readonly AcknowledgementsReply[], { kind, name }: Change): string {
+  const where = results.map(({ Datacenter }) => Datacenter).join(', ')
+  if (name === '' || (kind !== '' && kind !== 'service-intentions'))
+    return `No connected proxy is affected in ${where}.`
+  const similar = [...new Set(results.flatMap(({ SimilarNames }) => SimilarNames ?? []))]
+    .map(splitQualifiedName)
+    .map((each) => `"${each.namespace}/${each.name}"`)
+  return `No connected proxy serves "${name}" in ${where}.${similar.length > 0 ? ` Did you mean ${similar.join(' or ')}?` : ''}`
+}
+
 /** Prints the results of waitForAcknowledgements(). @returns the exit status */
 export function reportAcknowledgements(
   results: readonly AcknowledgementsReply[],
+  change: Change,
   { print, warn }: Pick<CommandContext, 'print' | 'warn'>,
 ): number {
-  const done = results.filter(isAcknowledged).map((each) => `${proxies(each.Acknowledged)} in ${each.Datacenter}`)
-  if (done.length === results.length) {
+  const done = results
+    .filter((each) => isAcknowledged(each, change))
+    .map((each) => `${proxies(each.Acknowledged)} in ${each.Datacenter}`)
+  const unserved = isUnserved(results) ? [describeUnserved(results, change)] : []
+  if (isConfirmed(results, change)) {
     print(escapeControlCharacters(`Acknowledged by all affected proxies: ${done.join(', ')}.`))
+    const gaps = results.flatMap(({ Datacenter, Gaps }) => (Gaps ?? []).map((gap) => `${Datacenter}: ${gap}`))
+    for (const note of [...unserved, ...gaps]) warn(escapeControlCharacters(`Note: ${note}`))
     return 0
   }
-  const lines = results.flatMap(({ Datacenter, Pending, Proxies, Obstacles }) => {
+  const lines = results.flatMap(({ Datacenter, Pending, Proxies, Obstacles, Gaps }) => {
     const others = Pending - (Proxies?.length ?? 0)
     return [
       ...(Obstacles ?? []),
+      ...(Gaps ?? []),
       ...(Proxies ?? []).map(describeProxyState),
       ...(others > 0 ? [`${proxies(others)} not listed here, or hidden from this token, did not acknowledge`] : []),
     ].map((line) => `  ${Datacenter || 'the local datacenter'}: ${line}`)
   })
-  const rest = done.length === 0 ? [] : [`Acknowledged by ${done.join(', ')}.`]
+  const rest = done.length === 0 || unserved.length > 0 ? unserved : [`Acknowledged by ${done.join(', ')}.`]
   warn(
     escapeControlCharacters(
       ['Timed out: the change is not known to be in effect everywhere.', ...lines, ...rest].join('\n'),
@@ -146,7 +201,7 @@ export async function awaitChanges(
   let status = 0
   for (const change of changes) {
     const results = await waitForAcknowledgements(agent, change, deadlineMs, context.signal)
-    status = Math.max(status, reportAcknowledgements(results, context))
+    status = Math.max(status, reportAcknowledgements(results, change, context))
   }
   return status
 }

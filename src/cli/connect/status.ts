@@ -12,8 +12,9 @@ import type { Command, CommandContext } from '../command.ts'
 import { resolveServiceArguments } from '../namespaces.ts'
 import { kubectlFromContextFlag, TRAFFIC_SOURCE_FLAGS } from '../traffic/source.ts'
 import {
+  type Change,
   describeProxyState,
-  isAcknowledged,
+  isConfirmed,
   NOT_ACKNOWLEDGED,
   reportAcknowledgements,
   WAIT_EXITS,
@@ -29,6 +30,7 @@ const STATE_HEAD = ['State', 'State Since', 'Certificate Expires']
 /** A command in a server pod must end before `kubectl exec` is stopped. */
 const MAX_POD_WAIT_MS = 15 * SECOND_MS
 const RESOURCE_POLL_MS = 500
+const POD_POLL_MS = 2 * SECOND_MS
 
 const WaitResult = struct('WaitResult', { Acknowledgements: list(AcknowledgementsReply) })
 
@@ -81,12 +83,15 @@ function pretty(found: ProxiesReply): string {
 const isHealthy = (found: ProxiesReply): boolean =>
   !found.Silent?.length && allOf(found).every(({ Refusals, NeedsAttention }) => !Refusals?.length && !NeedsAttention)
 
+/** Any of the changes so far may be a deny, so a named service must have a proxy. */
+const allChanges = (service = ''): Change => ({ kind: '', name: service, effect: service === '' ? 'unknown' : 'deny' })
+
 async function readFromAgent(context: CommandContext, omitsUpstreams: boolean, deadlineMs: number | undefined) {
   const { flags, signal } = context
   let result: Result = { found: ProxiesReply.of() }
   await withAgentApi(context, async (agent) => {
     const [service] = await resolveServiceArguments(agent, ERROR_PREFIX, flags.list('service').slice(-1))
-    const change = { kind: '', name: service ?? '' }
+    const change = allChanges(service)
     const acknowledgements =
       deadlineMs === undefined ? undefined : await waitForAcknowledgements(agent, change, deadlineMs, signal)
     const query = { service, 'omit-upstreams': omitsUpstreams || undefined }
@@ -102,7 +107,7 @@ async function readFromCluster(
   omitsUpstreams: boolean,
   deadlineMs: number | undefined,
 ): Promise<Result> {
-  const { listUnsyncedResources, runHanseInServerPod } = await import('#k8s-commands')
+  const { listPodsWithoutSidecar, listUnsyncedResources, runHanseInServerPod } = await import('#k8s-commands')
   const passed = ['service', 'datacenter'].flatMap((name) => (flags.has(name) ? `-${name}=${flags.string(name)}` : []))
   const words = ['connect', 'status', '-format=json', ...passed, ...(omitsUpstreams ? ['-omit-upstreams'] : [])]
   const read = async (...more: readonly string[]) => {
@@ -124,9 +129,11 @@ async function readFromCluster(
   }
   for (;;) {
     const { found, acknowledgements = [] } = await read('-wait', `-timeout=${Math.min(leftMs(), MAX_POD_WAIT_MS)}ms`)
-    const unsynced = Obstacles.length === 0 ? [] : [AcknowledgementsReply.of({ Datacenter: cluster.name, Obstacles })]
-    if (leftMs() === 0 || acknowledgements.every(isAcknowledged))
-      return { found, acknowledgements: [...unsynced, ...acknowledgements] }
+    const all = [...Obstacles, ...(await listPodsWithoutSidecar(cluster, flags.string('release'), service))]
+    const ofCluster = all.length === 0 ? [] : [AcknowledgementsReply.of({ Datacenter: cluster.name, Obstacles: all })]
+    const results = [...ofCluster, ...acknowledgements]
+    if (leftMs() === 0 || isConfirmed(results, allChanges(service))) return { found, acknowledgements: results }
+    await sleep(systemClock, Math.min(POD_POLL_MS, leftMs()), signal)
   }
 }
 
@@ -136,7 +143,7 @@ export const command: Command = {
 unsupported or unknown. The reason for each state but "current" appears below the table.
 
 With -wait, first waits until the proxies of all datacenters have acknowledged every change so far. With -context, that includes the
-custom resources that the cluster's controller has yet to sync.`,
+custom resources that the cluster's controller has yet to sync, and the pods that should have a sidecar but have none.`,
   exits: {
     1: 'an Envoy rejected its configuration or is unsupported, a proxy has been behind or disconnected for 30 seconds, or a server did not respond',
     ...WAIT_EXITS,
@@ -167,8 +174,9 @@ custom resources that the cluster's controller has yet to sync.`,
       print(encodeGoJson({ ...Object(ProxiesReply.toJson(found)), ...Object(waited) }, { indent: JSON_INDENT }))
     } else print(escapeControlCharacters(pretty(found)))
     if (!acknowledgements) return isHealthy(found) ? 0 : 1
-    if (isJson) return acknowledgements.every(isAcknowledged) ? 0 : NOT_ACKNOWLEDGED
+    const change = allChanges(flags.string('service'))
+    if (isJson) return isConfirmed(acknowledgements, change) ? 0 : NOT_ACKNOWLEDGED
     print('')
-    return reportAcknowledgements(acknowledgements, context)
+    return reportAcknowledgements(acknowledgements, change, context)
   },
 }

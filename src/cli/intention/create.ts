@@ -6,6 +6,7 @@ import { Intention } from '#codec'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
+import { effectOfIntention } from '../config/changed-sources.ts'
 import { awaitChanges, type Change, WAIT_EXITS, WAIT_FLAGS, waitTimeoutMs } from '../connect/acknowledgements.ts'
 import { readHclOrJsonFile } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
@@ -140,7 +141,12 @@ export const command: Command = {
         if (!replaced) await agent.send(doing, 'POST', INTENTIONS_RESOURCE.path, { body: bodyOf(intention) })
         print(`Created: ${formatIntention(intention)}`)
         const callers = intention.Action === 'deny' ? [] : [intention.SourceName]
-        changes.push({ kind: 'service-intentions', name: intention.DestinationName, callers })
+        changes.push({
+          kind: 'service-intentions',
+          name: intention.DestinationName,
+          callers,
+          effect: effectOfIntention(intention),
+        })
       }
       return awaitChanges(agent, changes, timeoutMs, context)
     })

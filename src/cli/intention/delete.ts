@@ -24,11 +24,13 @@ export const command: Command = {
       // Read the intention first, because the read detects an agent that does not support -source-datacenter. Such an
       // agent would ignore the flag and delete the wrong intention: the one that applies to all source datacenters.
       const needsRead = context.flags.has('source-datacenter') || (timeoutMs !== undefined && named.args.length === 1)
-      const found = needsRead ? await findIntention(agent, ERROR_PREFIX, named) : undefined
+      const reading = needsRead || timeoutMs !== undefined ? findIntention(agent, ERROR_PREFIX, named) : undefined
+      const found = await (needsRead ? reading : reading?.catch(() => undefined))
       await agent.send(ERROR_PREFIX, 'DELETE', path, { query })
       context.print('Intention deleted.')
       const [source = '', name = ''] = found ? [found.SourceName, found.DestinationName] : named.args
-      return awaitChanges(agent, [{ kind: 'service-intentions', name, callers: [source] }], timeoutMs, context)
+      const effect = found?.Action === 'deny' ? 'allow' : 'deny'
+      return awaitChanges(agent, [{ kind: 'service-intentions', name, callers: [source], effect }], timeoutMs, context)
     })
   },
 }
