@@ -62,6 +62,7 @@ export { type ChildProcessExit, killProcessGroupOnExit, runChildProcess, Truncat
 export { type Random, seededRandom, shuffled, systemRandom, uuid } from './random.ts'
 export { countRecomputation, type RecomputationStage } from './recomputations.ts'
 export { HIDDEN_TEXT, redactSecrets } from './redact.ts'
+export { isAclNotFound, isUnknownRpcMethod } from './remote-errors.ts'
 export { REPLACEMENT_SUFFIX, replaceFile, replaceFileAsync } from './replace-file.ts'
 export {
   CPU_CORE_COUNT,

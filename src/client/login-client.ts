@@ -2,7 +2,9 @@
  * An HTTP client that logs in with an identity provider's credential (a Kubernetes ServiceAccount token), and logs in
  * again when the servers no longer know its ACL token.
  */
+
 import { readFileSync } from 'node:fs'
+import { isAclNotFound } from '#base'
 import { decodeFileText } from '#codec'
 import { clientError } from './errors.ts'
 import { type ClientResponse, HttpClient, type HttpClientOptions, type RequestOptions } from './http-client.ts'
@@ -18,9 +20,6 @@ export interface LoginOptions {
   /** Metadata shown in the token's description. */
   readonly meta?: Readonly<Record<string, string>>
 }
-
-/** Matches the servers' error for a token that was deleted or is not known yet. */
-const UNKNOWN_TOKEN = /ACL not found/
 
 /** An HttpClient that sends the token from its login, unless a request specifies its own token. */
 export class AutoLoginHttpClient extends HttpClient {
@@ -39,7 +38,7 @@ export class AutoLoginHttpClient extends HttpClient {
     if (options.token !== undefined) return super.request(method, path, options)
     const used = this.#loggedIn()
     const response = await super.request(method, path, { ...options, token: await used })
-    if (response.status !== 403 || !UNKNOWN_TOKEN.test(response.body.toString('utf8'))) return response
+    if (response.status !== 403 || !isAclNotFound(response.body.toString('utf8'))) return response
     if (this.#token === used) this.#token = undefined
     return super.request(method, path, { ...options, token: await this.#loggedIn() })
   }

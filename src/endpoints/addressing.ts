@@ -2,6 +2,7 @@
  * Extracts the RPC service, ACL token and target datacenter from a request, and classifies the errors that other
  * datacenters return.
  */
+import { isAclNotFound } from '#base'
 import type { DatacenterFieldAccessors, OperationScope } from './operation.ts'
 import type { AuthorizationContext } from './permissions.ts'
 
@@ -41,7 +42,7 @@ export function classifyRemoteError(text: string): RemoteCode {
   if (text.endsWith('Supplied token does not exist')) return 'REMOTE_LOGGED_OUT'
   if (REMOTE_NOT_FOUND_PATTERN.test(text)) return 'REMOTE_NOT_FOUND'
   if (REMOTE_CONFLICT_PATTERN.test(text)) return 'REMOTE_CHANGED'
-  return /Permission denied|ACL not found/.test(text) ? 'REMOTE_REFUSED' : 'REMOTE_ERROR'
+  return text.includes('Permission denied') || isAclNotFound(text) ? 'REMOTE_REFUSED' : 'REMOTE_ERROR'
 }
 
 export function tokenFromArgs(args: object): string {

@@ -7,7 +7,7 @@
  * regain its data at any moment.
  */
 import { aclError } from '#acl'
-import { errorMessageOf, type HanseError } from '#base'
+import { type HanseError, isAclNotFound } from '#base'
 import type { PrimaryCARoots } from '#codec'
 import type { State } from '#state'
 import { isTrustedPrimary, readFollowedPrimary } from './operator/known-primary.ts'
@@ -55,7 +55,7 @@ export class PrimaryVerifier {
     try {
       return await this.#lookup(lookup, isTrusted)
     } catch (error) {
-      if (!wasGood || !isTokenNotFound(error)) throw error
+      if (!wasGood || !isAclNotFound(error)) throw error
       if (!(await isTrusted())) return undefined
       // Repeat the lookup, because the primary may have regained its data since the first lookup.
       return this.#lookup(lookup, isTrusted)
@@ -96,9 +96,4 @@ export class PrimaryVerifier {
     const { state, primaryDatacenter } = this.#options
     return state.read((tx) => isTrustedPrimary(tx, primaryDatacenter, roots)).value
   }
-}
-
-/** Returns whether a local or remote error means that the token does not exist. */
-export function isTokenNotFound(error: unknown): boolean {
-  return aclError.is(error, 'ACL_NOT_FOUND') || /ACL not found/.test(errorMessageOf(error))
 }

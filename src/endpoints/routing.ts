@@ -4,7 +4,7 @@
  * Source: docs/protocol/rpc.md §7.
  */
 
-import { errorMessageOf, foldCase } from '#base'
+import { errorMessageOf, foldCase, isUnknownRpcMethod } from '#base'
 import { netError } from '#net'
 import { classifyRemoteError, type DatacenterRoutingFields, datacenterFromArgs } from './addressing.ts'
 import { appendCallerDatacenter } from './caller-datacenter.ts'
@@ -132,7 +132,7 @@ export function createLeaderForwarder(
       return await call(appendCallerDatacenter(name, callerDatacenter)).catch((error: unknown) => {
         // Retry without the `@<datacenter>` suffix. A leader that runs an earlier release neither recognizes nor needs
         // it.
-        if (netError.is(error, 'RPC_REMOTE') && errorMessageOf(error).startsWith("rpc: can't find ")) return call(name)
+        if (netError.is(error, 'RPC_REMOTE') && isUnknownRpcMethod(error)) return call(name)
         throw error
       })
     } catch (error) {

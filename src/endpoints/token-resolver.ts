@@ -31,7 +31,7 @@ import {
   parseTokenAssertion,
   policiesForDatacenter,
 } from '#acl'
-import { BoundedMap, type Clock, clientNetworkKey, errorMessageOf, type Logger, MINUTE_MS } from '#base'
+import { BoundedMap, type Clock, clientNetworkKey, errorMessageOf, isAclNotFound, type Logger, MINUTE_MS } from '#base'
 import type { ACLPolicy, ACLRole, ACLToken, ACLTokenResponse, ResolvedToken } from '#codec'
 import type { ReadTx, State, Watch } from '#state'
 import { unknownTokenError } from './acl/bootstrap-marker.ts'
@@ -42,7 +42,7 @@ import { type AclSettingsAndTokens, hasTokenReplication } from './acl-settings.t
 import { endpointError } from './errors.ts'
 import { FairSemaphore, type SemaphoreLimits } from './fair-semaphore.ts'
 import { AclPermissions, ALL_PERMISSIONS } from './permissions.ts'
-import { isTokenNotFound, type PrimaryVerifier } from './primary-verifier.ts'
+import type { PrimaryVerifier } from './primary-verifier.ts'
 
 /** Maximum cached tokens. The least recently used is evicted. */
 export const MAX_CACHED_TOKENS = 32_768
@@ -295,7 +295,7 @@ export class TokenResolver {
       ).value
       return this.#cache(secret, Token, policies, ttlLifetime())
     } catch (error) {
-      if (isTokenNotFound(error)) {
+      if (isAclNotFound(error)) {
         this.#resolved.delete(secret)
         if (aclError.is(error, 'ACL_NOT_FOUND')) throw error
         throw primaryVerifier.isUndecided ? primaryVerifier.refusal() : aclError('ACL_NOT_FOUND', { subject: '' })

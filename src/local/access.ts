@@ -7,7 +7,7 @@
  * so that revoked tokens stay revoked.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
-import { errorCodeOf, systemRandom, uuid } from '#base'
+import { errorCodeOf, isAclNotFound, systemRandom, uuid } from '#base'
 import type { HttpClient } from '#client'
 import { datacenterFilePaths } from './datacenter-files.ts'
 import { localError } from './errors.ts'
@@ -30,7 +30,6 @@ service_prefix "" { policy = "read" }
 agent_prefix "" { policy = "read" }`
 
 const EXISTS = /already (exists|in use)/
-const NOT_FOUND = /ACL not found/
 const TOKEN_LINK_FIELDS = ['Policies', 'Roles', 'ServiceIdentities', 'NodeIdentities', 'TemplatedPolicies']
 const ALREADY_BOOTSTRAPPED = /bootstrap no longer allowed/
 
@@ -132,7 +131,7 @@ export async function setDnsToken(client: HttpClient, plan: DatacenterPlan): Pro
 export async function tokenRevocationReason(client: HttpClient): Promise<string | undefined> {
   const answer = await client.request('GET', '/v1/acl/token/self')
   const text = answer.body.toString('utf8')
-  if (answer.status === 403 && NOT_FOUND.test(text)) return 'the token was deleted'
+  if (answer.status === 403 && isAclNotFound(text)) return 'the token was deleted'
   if (answer.status !== 200) throw new Error(`unexpected status ${answer.status}: ${text.trim()}`)
   const token: Readonly<Record<string, unknown>> = JSON.parse(text)
   const granting = TOKEN_LINK_FIELDS.map((key) => token[key]).some((links) => Array.isArray(links) && links.length > 0)

@@ -1,7 +1,7 @@
 /**
  * Finds and probes the Consul servers of this datacenter.
  */
-import { errorMessageOf, formatHostPort, parseHostPort } from '#base'
+import { errorMessageOf, formatHostPort, isUnknownRpcMethod, parseHostPort } from '#base'
 import { type ConsulServer, ConsulServerProbe, EmptyReadRequest, encode } from '#codec'
 import { status } from '#endpoints'
 import { type LocalServerRpcClient, parseServerMember } from '#federation'
@@ -33,7 +33,7 @@ export async function probeConsulServer(
     return ConsulServerProbe.of({ Name, State: 'unknown', Error: `a Hanse server listens at ${Address}` })
   } catch (error) {
     const reason = errorMessageOf(error)
-    if (netError.is(error, 'RPC_REMOTE') && reason.includes("can't find service"))
+    if (netError.is(error, 'RPC_REMOTE') && isUnknownRpcMethod(error))
       return ConsulServerProbe.of({ Name, State: 'running' })
     // A stopping server closes its port first, but fails the calls on a pooled connection until it exits.
     const isPooled = netError.is(error) && !error.code.startsWith('DIAL_')

@@ -7,7 +7,7 @@
  * the user creates.
  */
 import { existsSync, readFileSync } from 'node:fs'
-import { type Clock, errorMessageOf } from '#base'
+import { type Clock, errorMessageOf, isAclNotFound } from '#base'
 import {
   ACL_LOGIN_RESOURCE,
   ACL_TOKEN_SELF_RESOURCE,
@@ -126,7 +126,7 @@ export class PodAclTokenCache {
     const { status, body } = await this.#withClient((client) =>
       client.request('GET', ACL_TOKEN_SELF_RESOURCE.path, { token }),
     )
-    return status === 403 && body.toString('utf8').includes('ACL not found')
+    return status === 403 && isAclNotFound(body.toString('utf8'))
   }
 
   async #logOutIfOld(file: string): Promise<void> {

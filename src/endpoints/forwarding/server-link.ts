@@ -5,7 +5,7 @@
  * The link then repeats the call with the plain name, and classifies errors by their text.
  */
 import { aclError } from '#acl'
-import { type Clock, errorMessageOf, HanseError, MINUTE_MS } from '#base'
+import { type Clock, HanseError, isUnknownRpcMethod, MINUTE_MS } from '#base'
 import { decode, encode } from '#codec'
 import { isLocalLimitError, netError } from '#net'
 import { classifyRemoteError } from '../addressing.ts'
@@ -19,8 +19,6 @@ const PLAIN_METHODS_MS = 5 * MINUTE_MS
 /** Timeout of the small calls that a request waits for: settings and tokens. */
 const LOOKUP_TIMEOUT_MS = 5_000
 const TOO_MANY_REQUESTS = 429
-
-export const isUnknownMethod = (error: unknown): boolean => /^rpc: can't find /.test(errorMessageOf(error))
 
 /** Whether an error says nothing about the requested data, which may therefore still be as last seen. */
 export function isTransientError(error: unknown): boolean {
@@ -99,7 +97,7 @@ export class ServerLink {
         throw notFresh
       }
       if (isPlain) throw errorFromText(text)
-      if (!isUnknownMethod(error) || !text.endsWith(method)) throw decodeDetailedError(text) ?? errorFromText(text)
+      if (!isUnknownRpcMethod(error) || !text.endsWith(method)) throw decodeDetailedError(text) ?? errorFromText(text)
       this.#plainUntilMs = this.#clock.nowMs() + PLAIN_METHODS_MS
       return this.send(call)
     }

@@ -4,7 +4,9 @@
  *
  * Source: docs/protocol/rpc.md §10 "ACL".
  */
+
 import { ANONYMOUS_SECRET, aclError, expandToken, policiesForDatacenter } from '#acl'
+import { isUnknownRpcMethod } from '#base'
 import {
   ACLPolicyBatchGetRequest,
   ACLRoleBatchGetRequest,
@@ -16,7 +18,7 @@ import { policyResolve } from '../acl/policies.ts'
 import { roleResolve } from '../acl/roles.ts'
 import { tokenRead } from '../acl/tokens.ts'
 import { resolveToken } from '../operator/client-agents.ts'
-import { isUnknownMethod, type ServerLink } from './server-link.ts'
+import type { ServerLink } from './server-link.ts'
 
 /**
  * @param own - whether the calls may use the capacity that is reserved for the agent
@@ -31,7 +33,7 @@ export async function lookUpToken(
   try {
     if (!link.isPlain) return await link.lookup(resolveToken, DCSpecificRequest.of({ Token: secret }), own)
   } catch (error) {
-    if (!isUnknownMethod(error)) throw error
+    if (!isUnknownRpcMethod(error)) throw error
   }
   return lookUpInSteps(link, datacenter, secret || ANONYMOUS_SECRET, own)
 }

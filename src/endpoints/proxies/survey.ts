@@ -2,11 +2,10 @@
  * Hanse.ProxySurvey: collects the states of the proxies from all servers of the datacenter. proxy-states.ts compares
  * the result with the catalog.
  */
-import { errorMessageOf, foldCase } from '#base'
+import { errorMessageOf, foldCase, isUnknownRpcMethod } from '#base'
 import { decode, encode, ProxySurvey, ProxySurveyRequest, type UnresponsiveServer } from '#codec'
 import { defineCallOperation } from '../operation.ts'
 import type { DatacenterServer, OperationDependencies, ServerCluster } from '../operation-dependencies.ts'
-import { isUnknownRpcMethodError } from '../traffic/queries.ts'
 
 type Ports = Pick<OperationDependencies, 'servers' | 'proxies'>
 
@@ -89,8 +88,6 @@ async function fetchSurvey(
     const reply = await servers.call(server, ownProxySurvey.name, encode(ProxySurveyRequest, args))
     return { server: server.name, survey: decode(ProxySurvey, reply) }
   } catch (error) {
-    return isUnknownRpcMethodError(error)
-      ? { older: server.name }
-      : { Node: server.name, Reason: errorMessageOf(error) }
+    return isUnknownRpcMethod(error) ? { older: server.name } : { Node: server.name, Reason: errorMessageOf(error) }
   }
 }

@@ -4,7 +4,7 @@
  * Source: docs/protocol/rpc.md §12.
  */
 import { Readable } from 'node:stream'
-import { errorMessageOf } from '#base'
+import { errorMessageOf, isAclNotFound } from '#base'
 import {
   decode,
   encode,
@@ -50,9 +50,6 @@ export function restoreModeOf(op: number): RestoreMode | undefined {
   return [...modes, ...modes.map((mode) => ({ ...mode, dropPeerings: true }))].find((mode) => restoreOp(mode) === op)
 }
 
-/** Matches ACL errors from other datacenters. */
-const ACL_ERROR_PATTERN = /^Permission denied|ACL not found/
-
 /**
  * Saves a snapshot of another datacenter or, if `archive` is given, restores that archive there. After a restore, the
  * returned archive is empty.
@@ -83,7 +80,10 @@ export async function requestRemoteSnapshot(
     if (error !== '')
       throw (
         decodeDetailedError(error) ??
-        endpointError(ACL_ERROR_PATTERN.test(error) ? 'REMOTE_REFUSED' : 'REMOTE_ERROR', { text: error })
+        endpointError(
+          error.startsWith('Permission denied') || isAclNotFound(error) ? 'REMOTE_REFUSED' : 'REMOTE_ERROR',
+          { text: error },
+        )
       )
     const saved = Readable.from(rest, { objectMode: false })
     saved.once('close', () => {

@@ -5,7 +5,7 @@
  * If a datacenter fails to respond, the query still succeeds after a few seconds at most, and the result's coverage
  * list reports the failure.
  */
-import { errorMessageOf } from '#base'
+import { errorMessageOf, isUnknownRpcMethod } from '#base'
 import {
   type DatacenterTrafficResult,
   type OutsideCaller,
@@ -22,7 +22,7 @@ import {
 import { endpointError } from '../errors.ts'
 import type { CallContext } from '../operation.ts'
 import { collectDatacenterTraffic, queryDatacenterTraffic, SERVER_QUERY_TIMEOUT_MS } from './partial-results.ts'
-import { isUnknownRpcMethodError, requireTrafficQueryState, runWithTimeout, sanitizeRemoteMessage } from './queries.ts'
+import { requireTrafficQueryState, runWithTimeout, sanitizeRemoteMessage } from './queries.ts'
 import { MAX_EDGE_COUNTERS_PER_RESPONSE, MAX_NON_REPORTING_SERVICES } from './query-limits.ts'
 import { REDACTED_SOURCE_SERVICE, TrafficEdgeFilter, type TrafficQueryFilter } from './visibility.ts'
 
@@ -157,7 +157,7 @@ async function queryDatacenter(
     if ((part.Tallies?.length ?? 0) > args.MaxTallies) throw new Error('the response has more edges than requested')
     return validatedContribution(context, datacenter, args, part)
   } catch (error) {
-    if (isUnknownRpcMethodError(error))
+    if (isUnknownRpcMethod(error))
       return failedContribution(datacenter, 'unsupported', 'it runs an earlier release of Hanse')
     return failedContribution(
       datacenter,

@@ -6,7 +6,7 @@
  * because a secondary datacenter may be compromised, and because any client can pose as a server if `verify_incoming`
  * is off.
  */
-import { errorMessageOf } from '#base'
+import { errorMessageOf, isUnknownRpcMethod } from '#base'
 import { blockingQueryClientKey } from '#cache'
 import {
   DatacenterTrafficResult,
@@ -27,7 +27,7 @@ import { ANY_DATACENTER, type CallContext, defineCallOperation } from '../operat
 import type { DatacenterServer, ServerCluster } from '../operation-dependencies.ts'
 import { computeTrafficReportCoverage, countReportingProxiesByService } from './coverage.ts'
 import { trafficError } from './errors.ts'
-import { isUnknownRpcMethodError, requireTrafficQueryState, runWithTimeout, trafficQueryCacheKey } from './queries.ts'
+import { requireTrafficQueryState, runWithTimeout, trafficQueryCacheKey } from './queries.ts'
 import { MAX_EDGE_COUNTERS_PER_RESPONSE, MAX_NON_REPORTING_SERVICES } from './query-limits.ts'
 import { authorizeServiceFilter, TrafficEdgeFilter, validateTrafficQueryFilter } from './visibility.ts'
 
@@ -123,7 +123,7 @@ async function outcomeOf(
     const part = await runWithTimeout(context.clock, SERVER_QUERY_TIMEOUT_MS, ask)
     return part.IsDisabled ? { server, problem: DISABLED } : { server, part }
   } catch (error) {
-    return { server, problem: isUnknownRpcMethodError(error) ? 'runs an earlier release' : errorMessageOf(error) }
+    return { server, problem: isUnknownRpcMethod(error) ? 'runs an earlier release' : errorMessageOf(error) }
   }
 }
 

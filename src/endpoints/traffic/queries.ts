@@ -1,9 +1,7 @@
 /**
  * Helpers shared by the federation, datacenter and server stages of a traffic query.
  */
-import { type Clock, credentialHash, errorMessageOf, escapeControlCharacters, raceWithAbort } from '#base'
-import { netError } from '#net'
-import { endpointError } from '../errors.ts'
+import { type Clock, credentialHash, escapeControlCharacters, raceWithAbort } from '#base'
 import type { CallContext } from '../operation.ts'
 import { trafficError } from './errors.ts'
 import type { TrafficQueryState } from './query-state.ts'
@@ -33,12 +31,6 @@ export async function runWithTimeout<R>(clock: Clock, timeoutMs: number, task: (
   } finally {
     timer.cancel()
   }
-}
-
-/** Whether a server responded that it does not know the operation. */
-export function isUnknownRpcMethodError(error: unknown): boolean {
-  const isResponse = netError.is(error, 'RPC_REMOTE') || endpointError.is(error, 'REMOTE_ERROR')
-  return isResponse && errorMessageOf(error).includes("rpc: can't find ")
 }
 
 /** Truncates and escapes a message from another datacenter, so that it is safe to print on one terminal line. */

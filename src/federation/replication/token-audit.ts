@@ -11,8 +11,8 @@
  * (primary-identity.ts). The audit never uses one token's permissions to read other objects, so intentions, and
  * policies that only local tokens link to, are not updated until replication recovers.
  */
-import { ANONYMOUS_ACCESSOR, aclError } from '#acl'
-import { type Clock, errorMessageOf, type Logger } from '#base'
+import { ANONYMOUS_ACCESSOR } from '#acl'
+import { type Clock, errorMessageOf, isAclNotFound, type Logger } from '#base'
 import { type ACLPolicy, type ACLRole, type ACLToken, ACLTokenGetRequest, codecError } from '#codec'
 import { acl, endpointError, type RpcEndpoints } from '#endpoints'
 import { netError } from '#net'
@@ -225,7 +225,7 @@ export class ReplicatedTokenVerifier {
       const deletedPolicies = SourceRoots ? [...linked].filter((id) => !policies.some(({ ID }) => ID === id)) : []
       return { token: { ...token, SecretID: own.SecretID }, policies, roles, deletedPolicies }
     } catch (error) {
-      if (aclError.is(error, 'ACL_NOT_FOUND') || /ACL not found/.test(errorMessageOf(error))) return 'revoked'
+      if (isAclNotFound(error)) return 'revoked'
       if (!codecError.is(error)) throw error
       round.onUnreadable(own, error)
       return 'unreadable'

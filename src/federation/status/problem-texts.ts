@@ -3,6 +3,7 @@
  *
  * No I/O. The messages name the setting on both sides and never contain key material.
  */
+import { isAclNotFound } from '#base'
 import type { FollowedPrimary } from '#codec'
 import type { ConfigMismatchEvent } from '#gossip'
 import { netError } from '#net'
@@ -201,7 +202,7 @@ export function diagnoseReplicationFailure(
       ? ['ACLs (except global tokens, which are still checked against the primary)']
       : []),
   ]
-  const isDenied = /ACL not found|Permission denied|replication token/.test(each.join())
+  const isDenied = isAclNotFound(each.join()) || /Permission denied|replication token/.test(each.join())
   const revocations = affected.length === 0 ? '' : `revocations of ${affected.join(' and ')} are not applied, and `
   return {
     Code: 'NOT_COPIED',

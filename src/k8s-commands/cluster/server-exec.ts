@@ -3,6 +3,7 @@
  * servers, they run in a controller pod, whose environment points to the servers.
  */
 
+import { isAclNotFound } from '#base'
 import {
   type ControllerSettings,
   decodeSecretValue,
@@ -147,7 +148,7 @@ export async function execInServerPod(
     return { level: 'problem', what: 'federation', text: output.trim(), hint }
   }
   // Handle "ACL not found" separately below: it can mean that the server has not replicated the token yet.
-  if (!/ACL not found/.test(output))
+  if (!isAclNotFound(output))
     return isExternal
       ? failureInController(output.trim(), settings)
       : { level: 'problem', what: 'federation', text: output.trim() }

@@ -7,7 +7,17 @@
  */
 import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
-import { type Clock, HOUR_MS, type Logger, MINUTE_MS, type Random, SECOND_MS, uuid, waitForAbort } from '#base'
+import {
+  type Clock,
+  HOUR_MS,
+  isAclNotFound,
+  type Logger,
+  MINUTE_MS,
+  type Random,
+  SECOND_MS,
+  uuid,
+  waitForAbort,
+} from '#base'
 import { CertificateExpiryTracker } from '#ca'
 import { ACL_TOKEN_SELF_RESOURCE, type HttpClient } from '#client'
 import { KubernetesCluster } from '#codec'
@@ -393,7 +403,7 @@ class Leader {
 
   async #checkReplicationToken(client: HttpClient): Promise<void> {
     const { status, body } = await client.request('GET', ACL_TOKEN_SELF_RESOURCE.path)
-    if (status !== 403 || !/ACL not found/.test(body.toString('utf8'))) return
+    if (status !== 403 || !isAclNotFound(body.toString('utf8'))) return
     const { secretName: secret, secretKey: key } = this.#tasks.names.replicationToken
     throw kubernetesError('REPLICATION_TOKEN_UNKNOWN', { secret, key })
   }

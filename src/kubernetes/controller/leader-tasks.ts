@@ -3,7 +3,7 @@
  * readiness.
  */
 
-import { errorMessageOf, MINUTE_MS } from '#base'
+import { isAclNotFound, MINUTE_MS } from '#base'
 import { ACL_TOKEN_SELF_RESOURCE, type HttpClient } from '#client'
 import type { KubernetesCluster } from '#codec'
 import { withClusterName } from '#mesh'
@@ -97,7 +97,7 @@ export class LeaderTasks {
       try {
         await run(signal)
       } catch (error) {
-        if (/ACL not found/.test(errorMessageOf(error))) this.#accessLost()
+        if (isAclNotFound(error)) this.#accessLost()
         throw error
       }
     }

@@ -2,7 +2,7 @@
  * Keeps a secondary from following a primary that has forgotten a change of trust, as after a rebuild from an old
  * backup. Replication would bring back retired CAs and revoked tokens, and delete newer denies.
  */
-import { type Defaults, errorMessageOf } from '#base'
+import { type Defaults, isUnknownRpcMethod } from '#base'
 import { isPrimaryOutdated, OUTDATED_PRIMARY_KEY } from '#endpoints'
 import { hasForgottenTrust, lastTrustChange } from '#state'
 import { membershipError } from '../errors.ts'
@@ -27,7 +27,7 @@ export async function requireCurrentPrimary(
   }
   const summary = await summaries.request(primary).catch((error: unknown) => {
     // A server of Hanse 0.2.0 keeps no history.
-    if (/can't find (?:method|service)/.test(errorMessageOf(error))) return undefined
+    if (isUnknownRpcMethod(error)) return undefined
     throw error
   })
   const isOutdated =

@@ -2,7 +2,7 @@
  * Reconciles ACL objects through the servers' HTTP API: creates missing objects, corrects drift and leaves objects
  * owned by others unchanged.
  */
-import { errorMessageOf, HanseError } from '#base'
+import { errorMessageOf, HanseError, isAclNotFound } from '#base'
 import {
   ACL_TOKEN_SELF_RESOURCE,
   type ApiResource,
@@ -285,7 +285,7 @@ export async function aclTokenExists(client: HttpClient, token: string): Promise
   const { status, body } = await client.request('GET', ACL_TOKEN_SELF_RESOURCE.path, { token })
   const text = body.toString('utf8').trim()
   if (status === 200) return true
-  if (status === 403 && /ACL not found/.test(text)) return false
+  if (status === 403 && isAclNotFound(text)) return false
   throw kubernetesError('SERVERS_NOT_READY', { reason: text })
 }
 
