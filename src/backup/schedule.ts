@@ -6,9 +6,11 @@
  * of one backup per interval. Servers with separate disks each write a complete series. A restart does not reset the
  * schedule.
  */
+
 import { once } from 'node:events'
 import type { Readable } from 'node:stream'
 import { type Clock, errorMessageOf, HOUR_MS, type Logger, type Metrics, type Random, sleep } from '#base'
+import { failureReasonOf, type ProblemData } from '#client'
 import { type Attachments, attachFiles } from '#snapshot'
 import type { BackupDestination } from './destination.ts'
 import { directoryBackupDestination } from './directory.ts'
@@ -77,7 +79,7 @@ export interface BackupDependencies {
 }
 
 /** A problem that `hanse federation status` shows when backups to a destination are overdue or failing. */
-export interface BackupProblem {
+export interface BackupProblem extends ProblemData {
   readonly Code: 'BACKUP_LATE' | 'BACKUP_OUTDATED' | 'BACKUP_NOT_PRUNED'
   readonly Message: string
   readonly Hint: string
@@ -174,6 +176,7 @@ export class BackupSchedule {
     return [
       {
         Code: 'BACKUP_OUTDATED',
+        Reason: hasFailed ? failureReasonOf(failure) : '',
         Message: `the newest backup in ${destination.location} predates ${change}${hasFailed ? ` (${failure})` : ''}`,
         Hint: DESTINATION_HINT,
       },
@@ -191,6 +194,7 @@ export class BackupSchedule {
             : `the newest backup is from ${new Date(newestWallMs).toISOString()}`
         return {
           Code: 'BACKUP_LATE',
+          Reason: failureReasonOf(failure),
           Message: `backups to ${destination.location} are late: ${newest}${failure === '' ? '' : ` (${failure})`}`,
           Hint: DESTINATION_HINT,
         }

@@ -12,6 +12,7 @@ import {
   type Kind,
   list,
   map,
+  PROBLEM_DATA_FIELDS,
   PromotionReadiness,
   pointer,
   SecurityFeatureStatus,
@@ -64,6 +65,7 @@ const Problem = struct('Problem', {
   Remedy: nonNullList(RemedyStep),
   /** The code of the root cause, if the problem follows from another in the same status. */
   CausedBy: string,
+  ...PROBLEM_DATA_FIELDS,
 })
 const ReachedLimit = struct('ReachedLimit', {
   Service: string,
@@ -216,6 +218,10 @@ export const CallDiagnosisHop = struct('Hop', {
   /** "observed" or "inferred". */
   Evidence: string,
   Doubt: string,
+  /** A `HopCode`, or empty. Servers up to 0.4.0 set neither this nor `Service`. */
+  Code: string,
+  /** The destination for which an intention must allow the call. */
+  Service: string,
 })
 export type CallDiagnosisHop = ReturnType<typeof CallDiagnosisHop.of>
 

@@ -3,11 +3,14 @@
  *
  * A consequence is not printed, so a rule must not match a problem that would remain after its cause is repaired.
  */
+import type { ProblemData, ProblemReason } from './problem-data.ts'
+import { resolveProblemData } from './text-adapter.ts'
 
 /** What the rules know about a problem. */
 export interface Symptom {
   readonly code: string
-  /** Starts with `Server "NAME"` if the problem concerns one server. */
+  readonly data?: ProblemData | undefined
+  /** No rule sees it: it only stands in for missing data. */
   readonly text: string
   /** The datacenter that has the problem, or to which a connection fails. */
   readonly datacenter: string
@@ -19,7 +22,8 @@ export interface Symptom {
   readonly endsWith?: string | undefined
 }
 
-type Condition = (cause: Symptom, effect: Symptom) => boolean
+type Facts = Omit<Symptom, 'text' | 'data'> & Required<ProblemData>
+type Condition = (cause: Facts, effect: Facts) => boolean
 
 interface Rule {
   readonly causes: readonly string[]
@@ -28,36 +32,28 @@ interface Rule {
   readonly when: readonly Condition[]
 }
 
-const sameMatch =
-  (pattern: RegExp): Condition =>
-  (cause, effect) => {
-    const found = pattern.exec(cause.text)?.[0]
-    return found !== undefined && found === pattern.exec(effect.text)?.[0]
-  }
-const reports =
-  (pattern: RegExp): Condition =>
-  (_, { text }) =>
-    pattern.test(text)
+const same =
+  (field: keyof ProblemData): Condition =>
+  (cause, effect) =>
+    cause[field] !== '' && cause[field] === effect[field]
+const hasReason =
+  (...reasons: readonly ProblemReason[]): Condition =>
+  (_, { Reason }) =>
+    reasons.some((each) => each === Reason)
 
 const sameDatacenter: Condition = (cause, effect) => cause.datacenter === effect.datacenter
-const namesDatacenter: Condition = (cause, effect) => cause.text.includes(`"${effect.datacenter}"`)
-const sameServer = sameMatch(/^Server "[^"]+"/)
-const sameAddress = sameMatch(/(?:[\w.-]+|\[[\da-f:]+\]):\d+\b/)
+const namesDatacenter: Condition = ({ Datacenter, Peer }, { datacenter }) =>
+  datacenter !== '' && [Datacenter, Peer].includes(datacenter)
 const issuedIt: Condition = ({ keyId }, { endsWith }) => Boolean(keyId) && keyId === endsWith
-const holdsEtcd: Condition = ({ text }) => text.endsWith('. It holds the data of etcd')
-const isItsPod: Condition = ({ subject }, { text }) => subject === `pod ${/^Server "([^"]+)"/.exec(text)?.[1]}`
-const listsOnlyItsPod: Condition = ({ subject }, { text }) =>
-  subject === `pod ${/: "([^"]+)" at [^,]+$/.exec(text)?.[1]}`
-const reportsNoSpace = reports(/no space|ENOSPC/i)
-const reportsExpiry = reports(/expired/)
-const reportsNoServer = reports(
-  /ECONNREFUSED|ECONNRESET|EHOSTUNREACH|ENOTFOUND|connection refused|no response within|No cluster leader|no server/i,
-)
-const reportsNoPath = reports(/No path to datacenter|Remote DC has no server/i)
-const isOnlyUnready = reports(/^Running, not ready(?:$|: (?:Readiness|Startup) probe)/)
-const OUTBOUND_ONLY = /^Outbound-only datacenter "([^"]+)"/
-const sameMember = sameMatch(OUTBOUND_ONLY)
-const isItsHub: Condition = ({ datacenter }, { text }) => text.includes(`its hub "${datacenter}" is unreachable`)
+const holdsEtcd: Condition = ({ Reason }) => Reason === 'holds-etcd'
+const isItsPod: Condition = ({ subject }, { Server }) => subject === `pod ${Server}`
+const reportsNoSpace = hasReason('no-space')
+const reportsExpiry = hasReason('expired')
+const reportsNoServer = hasReason('no-server', 'no-store')
+const reportsNoPath = hasReason('no-path')
+const isOnlyUnready = hasReason('only-unready')
+const sameMember = same('Datacenter')
+const isItsHub: Condition = ({ datacenter }, { Reason, Peer }) => Reason === 'hub-unreachable' && Peer === datacenter
 const isLocal: Condition = (_, { datacenter }) => datacenter === ''
 
 const NO_CONNECTION = [
@@ -78,7 +74,7 @@ const NO_RECONCILIATION = ['TASK_FAILING', 'RESOURCE_NOT_SYNCED']
 const RULES: readonly Rule[] = [
   // Between datacenters
   { causes: [...NO_CONNECTION, 'ACL_MISSING_HERE'], effects: NO_REPLICATION, when: [sameDatacenter] },
-  { causes: ['GATEWAY_UNREACHABLE'], effects: ['GATEWAY_UNREACHABLE'], when: [sameAddress] },
+  { causes: ['GATEWAY_UNREACHABLE'], effects: ['GATEWAY_UNREACHABLE'], when: [same('Address')] },
   {
     causes: ['GOSSIP_KEY_DIFFERS', 'GOSSIP_KEY_MISSING_HERE', 'GOSSIP_KEY_MISSING_THERE'],
     effects: ['DATACENTER_UNKNOWN'],
@@ -87,7 +83,7 @@ const RULES: readonly Rule[] = [
   { causes: ['MEMBER_REMOVED', 'MEMBER_OUTDATED'], effects: ['CA_DIFFERS', 'NOT_COPIED'], when: [namesDatacenter] },
 
   // Tunnels
-  { causes: ['TUNNELS_NOT_ACCEPTED'], effects: ['DATACENTER_SILENT'], when: [reports(/because it has no hub/)] },
+  { causes: ['TUNNELS_NOT_ACCEPTED'], effects: ['DATACENTER_SILENT'], when: [hasReason('no-hub')] },
   { causes: NO_CONNECTION, effects: ['DATACENTER_SILENT'], when: [isItsHub] },
   { causes: ['TUNNEL_GATEWAY_MISSING', 'TUNNEL_DOWN'], effects: ['DATACENTER_SILENT'], when: [sameMember] },
   { causes: ['TUNNEL_GATEWAY_MISSING'], effects: ['TUNNEL_DOWN'], when: [sameMember] },
@@ -95,9 +91,9 @@ const RULES: readonly Rule[] = [
   { causes: ['TUNNEL_DOWN'], effects: ['SERVER_FAILED', 'DATACENTER_UNKNOWN'], when: [sameDatacenter] },
 
   // Servers and their proxies
-  { causes: ['SERVER_OUTDATED'], effects: ['PROXY_BEHIND'], when: [reports(/^These proxies use an outdated server/)] },
-  { causes: ['PROXY_DISCONNECTED'], effects: ['SIDECAR_WITHOUT_RULES'], when: [sameMatch(/"[^"]+" on node "[^"]+"/)] },
-  { causes: ['SERVER_OUTDATED'], effects: [...NO_BACKUP, 'NOT_COPIED'], when: [reports(/etcd .* is not responding/)] },
+  { causes: ['SERVER_OUTDATED'], effects: ['PROXY_BEHIND'], when: [hasReason('server-outdated')] },
+  { causes: ['PROXY_DISCONNECTED'], effects: ['SIDECAR_WITHOUT_RULES'], when: [same('Proxy')] },
+  { causes: ['SERVER_OUTDATED'], effects: [...NO_BACKUP, 'NOT_COPIED'], when: [hasReason('no-store')] },
 
   // Space
   {
@@ -105,7 +101,7 @@ const RULES: readonly Rule[] = [
     effects: [...NO_BACKUP, 'NOT_COPIED', ...NO_RECONCILIATION],
     when: [reportsNoSpace],
   },
-  { causes: ['DISK_FULL'], effects: ['SERVER_OUTDATED'], when: [sameServer, holdsEtcd] },
+  { causes: ['DISK_FULL'], effects: ['SERVER_OUTDATED'], when: [same('Server'), holdsEtcd] },
 
   // Certificates
   {
@@ -127,9 +123,9 @@ const RULES: readonly Rule[] = [
   },
 
   // Kubernetes
-  { causes: ['CA_ENDS', 'CA_EXPIRED'], effects: ['CONTROLLER_CA_ENDS'], when: [sameMatch(/\d{4}-\d\d-\d\dT[\d:.]+Z/)] },
+  { causes: ['CA_ENDS', 'CA_EXPIRED'], effects: ['CONTROLLER_CA_ENDS'], when: [same('NotAfter')] },
   { causes: ['SERVER_POD_DOWN'], effects: ['NO_SERVER_READY'], when: [sameDatacenter] },
-  { causes: ['SERVER_POD_DOWN'], effects: ['SERVER_FAILED'], when: [sameDatacenter, listsOnlyItsPod] },
+  { causes: ['SERVER_POD_DOWN'], effects: ['SERVER_FAILED'], when: [sameDatacenter, isItsPod] },
   { causes: ['SERVER_POD_DOWN'], effects: ['SERVER_SILENT'], when: [isItsPod] },
   { causes: ['NO_SERVER_READY', 'SERVER_OUTDATED'], effects: NO_RECONCILIATION, when: [reportsNoServer] },
   { causes: ['CONTROLLER_POD_DOWN'], effects: ['NO_CONTROLLER_LEADER'], when: [] },
@@ -142,15 +138,20 @@ const RULES: readonly Rule[] = [
   { causes: NO_CONNECTION, effects: NO_RECONCILIATION, when: [reportsNoPath] },
 ]
 
+const factsOf = ({ text, data, ...rest }: Symptom): Facts => ({
+  ...rest,
+  ...resolveProblemData({ ...data, Code: rest.code, Message: text }),
+})
+
 /**
  * Maps each problem that follows from another to the code of its root cause. Of problems that explain each other, the
  * first is the root cause, so every consequence has one that is not in the map.
  */
 export function findRootCauses<T>(problems: readonly T[], describe: (problem: T) => Symptom): ReadonlyMap<T, string> {
-  const symptoms = new Map(problems.map((each) => [each, describe(each)]))
+  const symptoms = new Map(problems.map((each) => [each, factsOf(describe(each))]))
   const byCode = Map.groupBy(symptoms.values(), ({ code }) => code)
-  const causes = new Map<Symptom, Symptom>()
-  const rootOf = (symptom: Symptom): Symptom => {
+  const causes = new Map<Facts, Facts>()
+  const rootOf = (symptom: Facts): Facts => {
     const cause = causes.get(symptom)
     return cause ? rootOf(cause) : symptom
   }

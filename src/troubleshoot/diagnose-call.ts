@@ -23,6 +23,7 @@ import {
   doubted,
   type HopDiagnosis,
   observed,
+  SEE_FEDERATION_STATUS,
   shellQuote,
   unknownHop,
   warningHop,
@@ -159,11 +160,11 @@ function caHop(datacenter: string, result: FetchResult<IndexedCARoots>, nowMs: n
   if (!active) {
     const Hint = "the datacenter's servers need connect { enabled = true }; a secondary gets its CA from the primary"
     const text = `${datacenter} has no certificate authority, so no sidecar can get a certificate`
-    return brokenHop('certificate', text, { Hint, Command: 'hanse federation status' })
+    return brokenHop('certificate', text, { Hint, ...SEE_FEDERATION_STATUS })
   }
   if (Date.parse(active.NotAfter) < nowMs) {
     const text = `the root certificate of ${datacenter} expired at ${active.NotAfter}`
-    return brokenHop('certificate', text, { Command: 'hanse federation status' })
+    return brokenHop('certificate', text, SEE_FEDERATION_STATUS)
   }
   return workingHop('certificate', `${datacenter} issues certificates for trust domain ${TrustDomain}`)
 }
@@ -188,7 +189,7 @@ function trustHop(
     return workingHop('certificate', `${datacenter} and ${name} trust each other's certificates`)
   }
   const text = `${datacenter} and ${name} do not trust each other's certificates: their trust domains are ${own?.TrustDomain} and ${theirs.TrustDomain}`
-  return brokenHop('certificate', text, { Command: 'hanse federation status' })
+  return brokenHop('certificate', text, SEE_FEDERATION_STATUS)
 }
 
 function routingHops(facts: CallFacts): readonly HopDiagnosis[] {
@@ -199,7 +200,7 @@ function routingHops(facts: CallFacts): readonly HopDiagnosis[] {
   if (mayCallParent === undefined || fetchedValueOr(mayCallParent, true)) return hops
   const text = `intentions do not allow ${source} to call ${destination}, so the caller’s sidecar does not apply the Gateway API routes`
   const Command = `hanse intention create -allow ${shellQuote(source)} ${shellQuote(destination)}`
-  return [brokenHop('intention', text, { Command }), ...hops]
+  return [brokenHop('intention', text, { Code: 'INTENTION_MISSING', Service: destination, Command }), ...hops]
 }
 
 function chainHops({ question, chain, clusters: ways, protocol, ports }: CallFacts): readonly HopDiagnosis[] {
@@ -276,7 +277,11 @@ function proxyConfigHops({ question, caller, upstreamId, clusters: ways }: CallF
     const text = `the sidecar "${lacking.proxy.ID}" has received no healthy endpoint of ${destination}, although healthy instances exist`
     const Hint = `the sidecar's token may lack permissions: it needs the service identity of ${source}, or service:read and node:read on the destination`
     return [
-      brokenHop('endpoints', text, { Hint, Command: `hanse acl token create -service-identity ${shellQuote(source)}` }),
+      brokenHop('endpoints', text, {
+        Code: 'PROXY_LACKS_ENDPOINTS',
+        Hint,
+        Command: `hanse acl token create -service-identity ${shellQuote(source)}`,
+      }),
     ]
   }
   const unready = proxies.length > received.length

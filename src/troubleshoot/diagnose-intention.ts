@@ -15,7 +15,7 @@ import {
 } from '#mesh'
 import { diagnoseFailedQuery, sidecarRegistrationOf } from './diagnose-service.ts'
 import { type CallFacts, fetchedValueOr, type TargetFacts } from './facts.ts'
-import { brokenHop, type HopDiagnosis, shellQuote, unknownHop, workingHop } from './hop.ts'
+import { brokenHop, type HopDiagnosis, type Remedy, shellQuote, unknownHop, workingHop } from './hop.ts'
 import { destinationProtocol, findServicePort } from './protocol.ts'
 import { findUpstream } from './upstream.ts'
 
@@ -32,6 +32,11 @@ export function diagnoseIntention(
     name === facts.question.destination ? facts.question.port : 0,
     sidecars[0],
   )
+  /** INTENTION_DENIES says that the service has its own config entry, which a new one would conflict with. */
+  const denied = (text: string, remedy: Remedy, by?: Intention) => {
+    const Code = by && foldCase(by.DestinationName) === foldCase(name) ? 'INTENTION_DENIES' : 'INTENTION_MISSING'
+    return brokenHop('intention', text, { ...remedy, Code, Service: name })
+  }
   const pair = `${shellQuote(source)} ${shellQuote(name)}`
   if (!('value' in isAllowed)) return diagnoseFailedQuery('intention', `whether ${source} may call ${name}`, isAllowed)
   if (!('value' in intentions)) {
@@ -43,7 +48,7 @@ export function diagnoseIntention(
         `${source} is not allowed to call ${name} at L4; L7 permissions may allow some requests`,
         { Hint },
       )
-    return brokenHop('intention', `${source} may not call ${name}`, {
+    return denied(`${source} may not call ${name}`, {
       Hint,
       Command: `hanse intention create -replace -allow ${pair}`,
     })
@@ -55,7 +60,7 @@ export function diagnoseIntention(
   if (allowed && !isAllowed.value && isHeadless) {
     const text = `the headless Service ${name} denies ${source}, because another Service on the same pod port restricts that caller`
     const Hint = `an intention whose destination is exactly "${name}" overrides the inherited restriction`
-    return brokenHop('intention', text, { Hint, Command: `hanse intention create -allow ${pair}` })
+    return denied(text, { Hint, Command: `hanse intention create -allow ${pair}` })
   }
   const allowsSome = fetchedValueOr(allowsSomeRequests ?? isAllowed, false)
   const hasPermissions = (intention?.Permissions ?? []).length > 0
@@ -66,7 +71,7 @@ export function diagnoseIntention(
   if (!isAllowed.value && allowsSome && !hasPermissions)
     return unknownHop('intention', `L7 permissions decide each request: those for ${origin}`, inherited)
   if (!isAllowed.value && !allowsSome && (shares ? allowed || hasPermissions : allowed && intention))
-    return brokenHop('intention', `an intention denies the call: one for ${origin}`, inherited)
+    return denied(`an intention denies the call: one for ${origin}`, inherited)
   if (isAllowed.value && !allowed && shares)
     return workingHop(
       'intention',
@@ -75,12 +80,12 @@ export function diagnoseIntention(
   if (!intention) {
     if (isAllowed.value && needsIntentionToItself(facts, target.Datacenter)) {
       const text = `${source} has no route to itself: a service needs an intention to call itself, even if the default policy allows the call`
-      return brokenHop('intention', text, { Command: `hanse intention create -allow ${pair}` })
+      return denied(text, { Command: `hanse intention create -allow ${pair}` })
     }
     if (isAllowed.value)
       return workingHop('intention', `no intention matches this call, and the default policy allows it`)
     const text = `no intention allows ${source} to call ${name}`
-    return brokenHop('intention', text, { Command: `hanse intention create -allow ${pair}` })
+    return denied(text, { Command: `hanse intention create -allow ${pair}` })
   }
   const trustDomain = fetchedValueOr(facts.authority, undefined)?.TrustDomain ?? ''
   const rules = {
@@ -95,20 +100,20 @@ export function diagnoseIntention(
   const which = `the intention from ${callersOf(intention)} to "${intention.DestinationName}"`
   if (!decidesByRequest(intention)) {
     if (passes) return workingHop('intention', `${which} allows it`)
-    return brokenHop('intention', `${which} denies it`, remedyOf(intention, source, name))
+    return denied(`${which} denies it`, remedyOf(intention, source, name), intention)
   }
   if (!isL7Protocol(protocol)) {
     const text = `${which} has L7 permissions, but ${name} uses protocol ${protocol}`
     const fix = findServicePort(ports, facts.question.port)?.Fix
     const Hint = `${fix || `set Protocol = "http" in the config entry service-defaults/${name}`}, or use an L4 allow intention`
-    return brokenHop('intention', text, { Hint, Command: readCommand(intention) })
+    return denied(text, { Hint, Command: readCommand(intention) }, intention)
   }
   const what = `${request.method} ${request.target}`
   if (passes) return workingHop('intention', `${which} has L7 permissions, which allow ${what}`)
   const Hint = intention.JWT
     ? 'some requests are allowed only with a JWT'
     : 'a different request may be allowed: try -method and -path'
-  return brokenHop('intention', `${which} does not allow ${what}`, { Hint, Command: readCommand(intention) })
+  return denied(`${which} does not allow ${what}`, { Hint, Command: readCommand(intention) }, intention)
 }
 
 /**

@@ -3,15 +3,16 @@
  */
 import type { CheckServiceNode, NodeService } from '#codec'
 import { type FetchFailure, fetchedValueOr, type ServiceFacts } from './facts.ts'
-import { brokenHop, type HopDiagnosis, pluralize, unknownHop, workingHop } from './hop.ts'
+import { brokenHop, type HopDiagnosis, pluralize, type Remedy, unknownHop, workingHop } from './hop.ts'
 
 /** A service definition that registers a service with a sidecar. */
 const definitionOf = (name: string) =>
   JSON.stringify({ service: { name, port: 8080, connect: { sidecar_service: {} } } })
 
-function registerRemedy(name: string, datacenter: string) {
+function registerRemedy(name: string, datacenter: string): Remedy {
   const file = `${name.replaceAll(/[^\w.-]/g, '-')}.json`
   return {
+    Code: 'NOT_IN_MESH',
     Hint: `in ${datacenter}, write this service definition to ${file}, with the actual port of the service: ${definitionOf(name)}`,
     Command: `hanse services register ${file}`,
   }
@@ -49,6 +50,7 @@ export function diagnoseFailedQuery(
 ): HopDiagnosis {
   if (isNowhere)
     return brokenHop(name, `cannot check ${what}: the datacenter is unknown to the servers`, {
+      Code: 'FEDERATION_PROBLEM',
       Command: 'hanse catalog datacenters',
     })
   return unknownHop(name, `cannot check ${what}: ${error.message}`)

@@ -157,7 +157,10 @@ export function diagnoseSidecars(
   if (lag !== undefined) {
     const text = further.length > 0 ? `${lag}, and ${further.length} more are not current` : lag
     const Hint = 'a running proxy keeps its last configuration; its log shows why it does not get or apply the new one'
-    return [...nacks, observed(unknownHop('sidecar', text, { Hint, Command: 'hanse connect status' }))]
+    return [
+      ...nacks,
+      observed(unknownHop('sidecar', text, { Code: 'PROXY_NOT_CURRENT', Hint, Command: 'hanse connect status' })),
+    ]
   }
   const why = connections.flatMap((each) => (each.kind === 'unknown' ? [each.why] : []))[0]
   if (why !== undefined)
@@ -179,6 +182,7 @@ function connectionText(name: string, all: readonly ProxyConnection[]): string {
 function absentHop(name: string, { Node, Service }: CheckServiceNode): HopDiagnosis {
   const id = Service?.Proxy.DestinationServiceID || name
   return brokenHop('sidecar', `no proxy is running for the sidecar "${Service?.ID}" of ${name} on node ${Node?.Node}`, {
+    Code: 'PROXY_NOT_RUNNING',
     Hint: 'start the proxy on that node; if the proxy is already running, its log shows why it receives no configuration',
     Command: sidecarStartCommand(id),
   })
@@ -203,7 +207,7 @@ function nackHops(
     const text = `Envoy "${ID}" on node ${Node} rejected its ${what} (NACK): ${Reason}`
     const Hint = 'Envoy keeps running without this update; fix the setting mentioned in the error'
     if (!names.some(concerns)) return warningHop('sidecar', `${text} (this call is not affected)`, { Hint })
-    return brokenHop('sidecar', text, { Hint, Command: 'hanse connect status' })
+    return brokenHop('sidecar', text, { Code: 'PROXY_NOT_CURRENT', Hint, Command: 'hanse connect status' })
   })
 }
 

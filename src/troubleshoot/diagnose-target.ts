@@ -15,6 +15,8 @@ import {
   type HopDiagnosis,
   observed,
   pluralize,
+  type Remedy,
+  SEE_FEDERATION_STATUS,
   shellQuote,
   unknownHop,
   warningHop,
@@ -64,10 +66,8 @@ export function diagnoseTargetHealth(facts: TargetFacts): HopDiagnosis {
   return observed(brokenHop('endpoints', `${none}: ${text}`, remedy))
 }
 
-interface Failure {
+interface Failure extends Remedy {
   readonly text: string
-  readonly Hint?: string
-  readonly Command?: string
 }
 
 /**
@@ -98,8 +98,10 @@ function failureOfCheck({ CheckID, Name, Node, Output, ServiceID, Type }: Health
   const output = Output.trim().split('\n')[0]?.slice(0, MAX_OUTPUT_CHARACTERS) || 'nothing'
   const text = `check "${Name}"${ServiceID === '' ? ` of node ${Node}` : ` of "${ServiceID}"`} reports: ${output}`
   const isOfSidecar = ServiceID !== '' && ServiceID !== id
-  if (isOfSidecar && (Type === 'tcp' || Type === 'sidecar')) return { text, Hint, Command: sidecarStartCommand(id) }
-  return { text, Hint: `fix the problem that the check reports on node ${Node}` }
+  if (isOfSidecar && (Type === 'tcp' || Type === 'sidecar'))
+    return { text, Code: 'PROXY_NOT_RUNNING', Hint, Command: sidecarStartCommand(id) }
+  const Code = Type === 'kubernetes-readiness' ? 'POD_NOT_READY' : ''
+  return { text, Code, Hint: `fix the problem that the check reports on node ${Node}` }
 }
 
 /** Returns a mesh gateway's LAN or WAN address. */
@@ -128,9 +130,10 @@ export function diagnoseMeshGateways(
   if (hops.length === 0) {
     const text = `${target.Service} in ${Datacenter} is called directly, without mesh gateways: its sidecars must be reachable from ${datacenter}`
     const Hint = 'to go through gateways, set MeshGateway { Mode = "local" } in the config entry proxy-defaults/global'
-    if (!facts.topology.isOutboundOnly(Datacenter)) return [warningHop('gateway', text, { Hint })]
+    if (!facts.topology.isOutboundOnly(Datacenter))
+      return [warningHop('gateway', text, { Code: 'GATEWAY_BYPASSED', Hint })]
     const bypass = `${Datacenter} is outbound-only, but the mesh gateway mode "none" dials the sidecars of ${target.Service} directly`
-    return [brokenHop('gateway', bypass, { Hint })]
+    return [brokenHop('gateway', bypass, { Code: 'GATEWAY_BYPASSED', Hint })]
   }
   // The choice among hubs depends on which is the primary, and only the status says that.
   if (!('value' in facts.status) && hops.some(({ isHub }) => isHub) && facts.topology.hubs.length > 1)
@@ -175,21 +178,25 @@ function gatewayHop(facts: CallFacts, hop: GatewayHop, theirs: GatewaysByDatacen
     if (gateways.isPartial) return unknownHop('gateway', `the mesh gateways of ${of} are not visible with this token`)
     if ((theirs[of] ?? []).length > 0 && of !== datacenter) {
       const text = `${datacenter} has not received the addresses of the mesh gateways of ${of}`
-      return brokenHop('gateway', text, { Command: 'hanse federation status' })
+      return brokenHop('gateway', text, SEE_FEDERATION_STATUS)
     }
-    return brokenHop('gateway', `${of} has no mesh gateway`, { Hint: `start one in ${of}`, Command })
+    return brokenHop('gateway', `${of} has no mesh gateway`, {
+      Code: 'GATEWAY_DOWN',
+      Hint: `start one in ${of}`,
+      Command,
+    })
   }
   const healthy = known.filter((gateway) => isHealthy(gateway, false))
   const names = (all: readonly CheckServiceNode[]) => all.map((each) => addressOf(each, side)).join(', ')
   if (healthy.length === 0) {
     const text = `no mesh gateway of ${of} is healthy: ${names(known)}`
-    return observed(brokenHop('gateway', text, { Hint: `start it in ${of}`, Command }))
+    return observed(brokenHop('gateway', text, { Code: 'GATEWAY_DOWN', Hint: `start it in ${of}`, Command }))
   }
   const reachable = healthy.filter((gateway) => deadGateways[addressOf(gateway, side)] === undefined)
   const [first] = healthy
   if (reachable.length === 0 && first) {
     const text = `no mesh gateway of ${of} is reachable from ${datacenter}: ${deadGateways[addressOf(first, side)]}`
-    return observed(brokenHop('gateway', text, { Command: 'hanse federation status' }))
+    return observed(brokenHop('gateway', text, SEE_FEDERATION_STATUS))
   }
   return workingHop('gateway', `traffic goes through the mesh gateways of ${of}: ${names(reachable)}`)
 }

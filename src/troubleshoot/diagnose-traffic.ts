@@ -11,6 +11,7 @@ import {
   type HopDiagnosis,
   observed,
   pluralize,
+  type Remedy,
   unknownHop,
   warningHop,
   workingHop,
@@ -136,7 +137,7 @@ function hopOfCalls(
   const { passed, denied, notHttp, errors, ofApplication, unanswered, empty } = outcomes
   const failed = FAILURES.reduce((sum, [kind]) => sum + outcomes[kind], 0)
   const between = `from ${source} to ${destination}`
-  const Command = 'hanse traffic -edges -codes'
+  const details: Remedy = { Code: 'CALLS_FAILING', Command: 'hanse traffic -edges -codes' }
   const delivered = passed + ofApplication
   // The destination's figures cover all its callers, so they explain only calls that reached its sidecar.
   const isUnexplained = delivered === 0 && errors + unanswered + empty > 0
@@ -166,7 +167,7 @@ function hopOfCalls(
     const hop = passed === 0 ? (isRecent ? brokenHop : unknownHop) : isRecent ? unknownHop : warningHop
     const cause = `${source} sends TLS or other non-HTTP bytes, but its sidecar expects ${facts.routed ? 'http' : protocol}`
     const httpPorts = facts.ports.ports.filter(({ Protocol }) => isL7Protocol(Protocol))
-    return doubted(hop('traffic', `${text}: ${cause}`, { Hint: tcpHint(facts) }), doubtAboutPort(httpPorts))
+    return doubted(hop('traffic', `${text}: ${cause}`, tcpRemedy(facts)), doubtAboutPort(httpPorts))
   }
   const remaining = failed - notHttp - ofApplication - (hasProxyChangedSince(facts, startMs) ? denied : 0)
   if (remaining === 0) {
@@ -176,20 +177,20 @@ function hopOfCalls(
         : 'they may be older than the current configuration, or concern another port or path'
     // Envoy can send status 500 too, for example if an extension's authorizer is down.
     if (passed === 0 && codes.has('500') && period === TRAFFIC_PERIODS[0])
-      return unknownHop('traffic', text, { Hint: `check the logs of ${destination} and of its sidecar`, Command })
-    return warningHop('traffic', text, { Hint, Command })
+      return unknownHop('traffic', text, { Hint: `check the logs of ${destination} and of its sidecar`, ...details })
+    return warningHop('traffic', text, { Hint, ...details })
   }
   const mayHaveRetried =
     outcomes.unconnected > 0 && edges.some(({ Connections }) => Connections > 0) && hasSeveralInstances(facts)
   if (delivered === 0)
     return doubted(
-      period.failedHop('traffic', text, { Command }),
+      period.failedHop('traffic', text, details),
       mayHaveRetried
         ? 'the sidecar may have retried them at another instance'
         : doubtAboutFailures(facts, denied === failed, startMs),
     )
   const isMostly = remaining >= delivered && period.failedHop !== warningHop
-  return (isMostly ? unknownHop : warningHop)('traffic', text, { Command })
+  return (isMostly ? unknownHop : warningHop)('traffic', text, details)
 }
 
 const hasSeveralInstances = ({ clusters }: CallFacts): boolean =>
@@ -227,10 +228,13 @@ function unreachableApplication({ received, clusters }: CallFacts): string | und
   return instances.find(({ Figures }) => Figures.FailedConnections > 0)?.Instance
 }
 
-function tcpHint({ question: { destination }, protocol: { port }, routed }: CallFacts): string {
-  if (routed) return 'a Gateway API route makes this port HTTP: call it without TLS, or delete the route'
-  if (port) return `if port ${port.Port} serves TLS, set its appProtocol to tcp in the Service`
-  return `if ${destination} serves TLS, set its protocol to tcp in the config entry service-defaults/${destination}`
+function tcpRemedy({ question: { destination }, protocol: { port }, routed }: CallFacts): Remedy {
+  if (routed) return { Hint: 'a Gateway API route makes this port HTTP: call it without TLS, or delete the route' }
+  if (port) return { Hint: `if port ${port.Port} serves TLS, set its appProtocol to tcp in the Service` }
+  return {
+    Code: 'SERVICE_NOT_HTTP',
+    Hint: `if ${destination} serves TLS, set its protocol to tcp in the config entry service-defaults/${destination}`,
+  }
 }
 
 /** Whether the proxies of one end have all acknowledged a change since the period's first calls. */

@@ -1,12 +1,19 @@
 /**
  * Diagnoses the steps of a call that enter or leave an outbound-only datacenter, from what the tunnel agents report.
  */
-import { listTunnels } from '#client'
+import { listTunnels, resolveProblemData } from '#client'
 import { diagnoseFailedQuery } from './diagnose-service.ts'
 import type { CallFacts } from './facts.ts'
-import { brokenHop, doubted, type HopDiagnosis, observed, unknownHop, warningHop, workingHop } from './hop.ts'
-
-const Command = 'hanse federation status'
+import {
+  brokenHop,
+  doubted,
+  type HopDiagnosis,
+  observed,
+  SEE_FEDERATION_STATUS,
+  unknownHop,
+  warningHop,
+  workingHop,
+} from './hop.ts'
 
 /** Checks the tunnel into the destination's datacenter, as its hub observes it. */
 export function diagnoseTunnel({ question, topology, hubStatus, gateways }: CallFacts, member: string): HopDiagnosis {
@@ -22,7 +29,7 @@ export function diagnoseTunnel({ question, topology, hubStatus, gateways }: Call
   if (!('value' in hubStatus)) return diagnoseFailedQuery('gateway', what, hubStatus)
   const { Problems, Datacenters } = hubStatus.value
   const old = Problems.find(
-    ({ Code, Message }) => Code === 'TUNNELS_UNSUPPORTED' && Message.startsWith(`Datacenter "${from}"`),
+    (each) => each.Code === 'TUNNELS_UNSUPPORTED' && resolveProblemData(each).Datacenter === from,
   )
   if (old) {
     const text = `${from} runs Consul or a release before 0.4.0, so it cannot use ${what}`
@@ -36,7 +43,11 @@ export function diagnoseTunnel({ question, topology, hubStatus, gateways }: Call
       // A tunnel that has just died is still in the last report.
       return Datacenters.find(({ Name }) => Name === member)?.RPC.OK
         ? observed(workingHop('gateway', `${what} is up, with a round trip of ${RoundTripMs} ms`))
-        : unknownHop('gateway', `${what} was last reported up, but no server responds through it`, { Command })
+        : unknownHop(
+            'gateway',
+            `${what} was last reported up, but no server responds through it`,
+            SEE_FEDERATION_STATUS,
+          )
     case 'partial':
       return observed(warningHop('gateway', `some gateways of ${hub} have no tunnel from ${member}${reason}`, remedy))
     case 'down': {
@@ -45,9 +56,13 @@ export function diagnoseTunnel({ question, topology, hubStatus, gateways }: Call
       return doubted(hop, hasFallback ? 'another hub may relay the call' : '')
     }
     case 'connecting':
-      return unknownHop('gateway', `${what} is being opened${reason}`, { Command })
+      return unknownHop('gateway', `${what} is being opened${reason}`, SEE_FEDERATION_STATUS)
     default:
-      return unknownHop('gateway', `no tunnel agent of ${hub} has recently reported on ${member}`, { Command })
+      return unknownHop(
+        'gateway',
+        `no tunnel agent of ${hub} has recently reported on ${member}`,
+        SEE_FEDERATION_STATUS,
+      )
   }
 }
 
@@ -64,12 +79,16 @@ export function diagnoseOutboundCaller({ question, topology, status }: CallFacts
   const { State, LastError } = tunnel?.observed ?? {}
   const subject = `${from} is outbound-only`
   if (!State)
-    return [unknownHop('gateway', `${subject}, and has no tunnel that shows whether its agents work`, { Command })]
+    return [
+      unknownHop('gateway', `${subject}, and has no tunnel that shows whether its agents work`, SEE_FEDERATION_STATUS),
+    ]
   if (State === 'unknown')
-    return [unknownHop('gateway', `${subject}, and its tunnel agents have not reported recently`, { Command })]
+    return [
+      unknownHop('gateway', `${subject}, and its tunnel agents have not reported recently`, SEE_FEDERATION_STATUS),
+    ]
   if (State === 'down' || State === 'connecting') {
     const text = `${subject}, and its tunnel agents are not connected to hub ${tunnel?.hub}${LastError && `: ${LastError}`}`
-    return [observed(unknownHop('gateway', text, { Hint: tunnel?.problem?.Hint ?? '', Command }))]
+    return [observed(unknownHop('gateway', text, { Hint: tunnel?.problem?.Hint ?? '', ...SEE_FEDERATION_STATUS }))]
   }
   if (!status.value.Datacenters.find(({ Name }) => Name === to)?.Tunnel?.IsRelayed)
     return [workingHop('gateway', `${subject}: its tunnel agents dial the next gateways`)]

@@ -1,6 +1,7 @@
 /**
  * One step (hop) in the diagnosis of a call, as shown to the user.
  */
+import type { HopCode } from '#client'
 
 /** What a hop checks. The names are listed in the order in which a call passes through the hops. */
 export type HopName =
@@ -34,9 +35,17 @@ export interface HopDiagnosis {
   readonly Evidence: 'observed' | 'inferred'
   /** For a broken hop, why calls may succeed nevertheless, as a clause; otherwise empty. */
   readonly Doubt: string
+  /** Identifies a finding whose remedy depends on the platform; otherwise empty. */
+  readonly Code: HopCode | ''
+  /** For a denied call, the destination for which an intention must allow it; otherwise empty. */
+  readonly Service: string
 }
 
-type Remedy = Partial<Pick<HopDiagnosis, 'Hint' | 'Command'>>
+/** What a hop says about its repair. */
+export type Remedy = Partial<Pick<HopDiagnosis, 'Hint' | 'Command' | 'Code' | 'Service'>>
+
+/** The remedy of a hop that the federation's status explains. */
+export const SEE_FEDERATION_STATUS: Remedy = { Code: 'FEDERATION_PROBLEM', Command: 'hanse federation status' }
 
 const hopOf =
   (State: HopState) =>
@@ -48,6 +57,8 @@ const hopOf =
     Command: '',
     Evidence: 'inferred',
     Doubt: '',
+    Code: '',
+    Service: '',
     ...remedy,
   })
 

@@ -1,8 +1,10 @@
 /**
  * Exchanges the problems that only one server can observe, so that every server's status covers the datacenter.
  */
+
 import { type Clock, errorMessageOf, SECOND_MS, type Timer } from '#base'
 import type { CertificateKind } from '#ca'
+import { failureReasonOf, problemDataOf, resolveProblemData } from '#client'
 import { decode, EmptyReadRequest, encode, RaftStats, ServerProblem } from '#codec'
 import { type DatacenterServer, reportsLostStore, type ServerCluster, status } from '#endpoints'
 import { type FederationProblem, findCertificateExpiryProblems } from '#federation'
@@ -41,6 +43,7 @@ type Settings = Pick<RuntimeConfig, 'datacenter' | 'primaryDatacenter' | 'domain
 /** Reports a server that has lost its store. */
 export const outdatedProblem = (name: string): FederationProblem => ({
   Code: 'SERVER_OUTDATED',
+  Server: name,
   Message: `Server "${name}" has lost its store, so it receives no changes`,
   Hint: "check etcd's quorum, and this server's connection to etcd and to the other servers",
 })
@@ -80,8 +83,8 @@ export class PeerProblems {
       ...findCertificateExpiryProblems(expiries, this.#config),
       ...controllers.problems(),
     ]
-    return problems.map(({ Code, Message, Hint, KeyID = '', EndsWith = '' }) =>
-      ServerProblem.of({ Code, Message, Hint, KeyID, EndsWith }),
+    return problems.map(({ Code, Message, Hint, KeyID = '', EndsWith = '', ...data }) =>
+      ServerProblem.of({ Code, Message, Hint, KeyID, EndsWith, ...problemDataOf(data) }),
     )
   }
 
@@ -94,7 +97,7 @@ export class PeerProblems {
     )
     const reported = [...Map.groupBy(reports, ({ problem }) => problem.Message).values()].flatMap((same) => {
       const problem = same[0]?.problem
-      if (problem === undefined || problem.Message.startsWith('Server "')) return problem ?? []
+      if (problem === undefined || resolveProblemData(problem).Server !== '') return problem ?? []
       const names = same.map(({ name }) => `"${name}"`).sort()
       return { ...problem, Message: `Server${names.length > 1 ? 's' : ''} ${names.join(', ')}: ${problem.Message}` }
     })
@@ -109,6 +112,8 @@ export class PeerProblems {
         ? []
         : {
             Code: 'SERVER_SILENT',
+            Server: name,
+            Reason: failureReasonOf(failure.reason),
             Message: `Server "${name}" gossips but does not answer RPCs, so the state of its certificates and disk is unknown: ${failure.reason}`,
             Hint: "check that server's log and certificate, and that its server port is reachable from here",
           },

@@ -37,6 +37,8 @@ export function findDiskProblem(
     if (!lack) continue
     return {
       Code,
+      Server: nodeName,
+      ...(holdsEtcd && { Reason: 'holds-etcd' }),
       Message: `Server "${nodeName}": the disk of "${path}" is ${state}, with less than ${lack} free${holdsEtcd ? '. It holds the data of etcd' : ''}`,
       Hint: 'enlarge the disk, or delete other files from it, such as old backups and audit logs. Writes fail while no space is left',
     }

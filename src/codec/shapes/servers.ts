@@ -101,6 +101,26 @@ export type ProxyLoad = ReturnType<typeof ProxyLoad.of>
 export const LeafExpiry = struct('LeafExpiry', { NotAfterMs: uint, IsComplete: bool })
 export type LeafExpiry = ReturnType<typeof LeafExpiry.of>
 
+/** The facts of a problem that programs read in place of its message. Each is empty unless it applies. */
+export const PROBLEM_DATA_FIELDS = {
+  /** The node name, if the problem concerns exactly one server. */
+  Server: string,
+  /** The "host:port" to which a connection fails. */
+  Address: string,
+  /** Distinguishes the problems of one code: a `ProblemReason`. */
+  Reason: string,
+  /** In a problem between two datacenters, the one that has it. */
+  Datacenter: string,
+  /** The other of the two, such as the primary or a hub. */
+  Peer: string,
+  /** The first of the listed proxies, as "NODE/ID". */
+  Proxy: string,
+  /** The kind of the certificate that expires. */
+  Certificate: string,
+  /** When it expires, in RFC 3339. */
+  NotAfter: string,
+}
+
 /** Hanse extension: a problem that only one server can observe, such as a full disk. See `FederationProblem`. */
 export const ServerProblem = struct('ServerProblem', {
   Code: string,
@@ -108,6 +128,7 @@ export const ServerProblem = struct('ServerProblem', {
   Hint: string,
   KeyID: string,
   EndsWith: string,
+  ...PROBLEM_DATA_FIELDS,
 })
 export type ServerProblem = ReturnType<typeof ServerProblem.of>
 

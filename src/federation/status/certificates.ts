@@ -145,6 +145,8 @@ export function findCertificateExpiryProblems(
         Code: advice.isConfiguredCa ? caCode : 'CERTIFICATE_ENDS',
         Message: `${advice.title}: ${ends.join(', ')}${more}${first.endsWith ? ', with its CA' : ''}`,
         Hint: advice.hint(context, isExpired),
+        Certificate: first.kind,
+        NotAfter: stamp(first.notAfterMs),
         KeyID: first.keyId,
         ...(first.endsWith && { EndsWith: first.endsWith }),
       },

@@ -24,6 +24,7 @@ export function withConsequencesMarked(view: FederationView): FederationView {
 function marker(datacenters: ReadonlyMap<FederationProblem, string>) {
   const causes = findRootCauses([...datacenters.keys()], (problem) => ({
     code: problem.Code,
+    data: problem,
     text: problem.Message,
     datacenter: datacenters.get(problem) ?? '',
     keyId: problem.KeyID,

@@ -361,6 +361,7 @@ export class FederationDiagnostics {
       name,
       { ...this.#options, isDirect: direct !== undefined },
       through ? lastGateway : undefined,
+      lastGateway,
     )
   }
 
@@ -371,7 +372,7 @@ export class FederationDiagnostics {
     const dead = members.flatMap((member) => {
       const server = member.status === 'failed' ? parseServerMember(member) : undefined
       return server?.datacenter === name
-        ? [`"${server.node}" at ${formatHostPort(server.address, server.rpcPort)}`]
+        ? [{ node: server.node, address: formatHostPort(server.address, server.rpcPort) }]
         : []
     })
     return dead.length === 0 ? [] : [diagnoseFailedServers(name, dead)]

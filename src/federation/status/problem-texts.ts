@@ -3,7 +3,9 @@
  *
  * No I/O. The messages name the setting on both sides and never contain key material.
  */
+
 import { isAclNotFound } from '#base'
+import { failureReasonOf } from '#client'
 import type { FollowedPrimary } from '#codec'
 import type { ConfigMismatchEvent } from '#gossip'
 import { netError } from '#net'
@@ -26,10 +28,11 @@ export function datacenterOfMember(node: string | undefined): string | undefined
   return node === undefined || dot < 0 ? undefined : node.slice(dot + 1)
 }
 
+const peerOf = ({ node }: ConfigMismatchEvent, { datacenter, primaryDatacenter }: DiagnosisContext) =>
+  datacenterOfMember(node) ?? (datacenter === primaryDatacenter ? undefined : primaryDatacenter)
+
 function describePeer(event: ConfigMismatchEvent, context: DiagnosisContext): string {
-  const other =
-    datacenterOfMember(event.node) ??
-    (context.datacenter === context.primaryDatacenter ? undefined : context.primaryDatacenter)
+  const other = peerOf(event, context)
   const at = event.address ? ` (${event.address})` : ''
   return other === undefined || other === context.datacenter ? `another datacenter${at}` : `datacenter "${other}"${at}`
 }
@@ -38,22 +41,26 @@ function describePeer(event: ConfigMismatchEvent, context: DiagnosisContext): st
 export function diagnoseConfigMismatch(event: ConfigMismatchEvent, context: DiagnosisContext): FederationProblem {
   const own = `datacenter "${context.datacenter}"`
   const other = describePeer(event, context)
+  const sides = { Datacenter: context.datacenter, Peer: peerOf(event, context) ?? '' }
   switch (event.kind) {
     case 'encryption-key':
       return {
         Code: 'GOSSIP_KEY_DIFFERS',
+        ...sides,
         Message: `Gossip encryption key (setting "encrypt"): ${own} and ${other} have different keys`,
         Hint: `install the primary's key (gossipEncryptionKey in the federation secret) in ${context.datacenter === context.primaryDatacenter ? other : own} while its servers are running. Run: hanse keyring -install KEY, then hanse keyring -use KEY. Changing "encrypt" is not enough, because a server ignores that setting once it has a keyring`,
       }
     case 'encryption-missing-here':
       return {
         Code: 'GOSSIP_KEY_MISSING_HERE',
+        ...sides,
         Message: `Gossip encryption key (setting "encrypt"): ${other} has a key, but ${own} has none`,
         Hint: `set "encrypt" in ${own} to the primary's key (gossipEncryptionKey in the federation secret), and restart its servers`,
       }
     case 'encryption-missing-there':
       return {
         Code: 'GOSSIP_KEY_MISSING_THERE',
+        ...sides,
         Message: `Gossip encryption key (setting "encrypt"): ${own} has a key, but ${other} has none`,
         Hint: `set "encrypt" in ${other} to the same key, and restart its servers`,
       }
@@ -206,6 +213,7 @@ export function diagnoseReplicationFailure(
   const revocations = affected.length === 0 ? '' : `revocations of ${affected.join(' and ')} are not applied, and `
   return {
     Code: 'NOT_COPIED',
+    Reason: failureReasonOf(each.join()),
     Message: `Replication from primary datacenter "${primaryDatacenter}" is failing, so ${revocations}changes do not reach "${datacenter}". Errors by data type: ${each.join('; ')}`,
     Hint: isDenied
       ? `give "${datacenter}" a replication token that is valid in "${primaryDatacenter}" and can read everything. To set the token, run: hanse acl set-agent-token replication TOKEN`
@@ -229,10 +237,16 @@ export function diagnoseUnreadableRecords(
 }
 
 /** Reports failed servers in a datacenter that still has live ones. */
-export function diagnoseFailedServers(datacenter: string, dead: readonly string[]): FederationProblem {
+export function diagnoseFailedServers(
+  datacenter: string,
+  dead: readonly { readonly node: string; readonly address: string }[],
+): FederationProblem {
+  const [only] = dead.length === 1 ? dead : []
+  const names = dead.map(({ node, address }) => `"${node}" at ${address}`)
   return {
     Code: 'SERVER_FAILED',
-    Message: `Failed servers in datacenter "${datacenter}": ${dead.join(', ')}`,
+    ...(only && { Server: only.node, Address: only.address }),
+    Message: `Failed servers in datacenter "${datacenter}": ${names.join(', ')}`,
     Hint: 'restart the failed servers; to remove one permanently, run in its datacenter: hanse force-leave NAME',
   }
 }
@@ -248,6 +262,7 @@ const CERTIFICATE_FAILURES = new Set(['DIAL_UNKNOWN_CA', 'DIAL_REJECTED', 'DIAL_
  *
  * @param code - a #net error code
  * @param through - the local mesh gateway's "host:port" if it accepted the connection, so that the failure is beyond it
+ * @param address - the "host:port" that was dialed
  */
 export function diagnoseDialFailure(
   code: string,
@@ -255,6 +270,7 @@ export function diagnoseDialFailure(
   datacenter: string,
   context: DiagnosisContext,
   through?: string,
+  address = '',
 ): FederationProblem {
   const known = netError.codes.find((each) => each === code)
   const own = `datacenter "${context.datacenter}"`
@@ -278,12 +294,14 @@ export function diagnoseDialFailure(
     case 'DIAL_REJECTED':
       return {
         Code: 'CA_DIFFERS',
+        Reason: failureReasonOf(error),
         Message: `Certificate authority (setting "ca_file"): ${own} and ${other} do not trust the same CA: ${error}`,
         Hint: "issue the certificates of every datacenter from the primary's CA (caCert and caKey in the federation secret)",
       }
     case 'DIAL_EXPIRED':
       return {
         Code: 'CERTIFICATE_EXPIRED',
+        Reason: 'expired',
         Message: `Server certificate (setting "cert_file") of ${other}: ${error}`,
         Hint: error.includes('its CA')
           ? REPLACE_CA_HINT
@@ -302,12 +320,14 @@ export function diagnoseDialFailure(
     case 'DIAL_UNREACHABLE':
       return {
         Code: 'GATEWAY_UNREACHABLE',
+        Address: address,
         Message: `Mesh gateway on the path to ${other}: ${error}`,
         Hint: gatewayHint(datacenter, context),
       }
     case 'DIAL_PROXY':
       return {
         Code: 'GATEWAY_UNREACHABLE',
+        Address: address,
         Message: `HTTP proxy on the path to ${other}: ${error}`,
         Hint: `check that the proxy in HTTPS_PROXY is running, accepts the credentials, and allows CONNECT to the gateways' port; ${gatewayHint(datacenter, context)}`,
       }

@@ -14,12 +14,14 @@ export function findStaleSidecarProblems(state: State): readonly FederationProbl
   const checks = state
     .read((tx) => tx.checks.inState('warning'))
     .value.filter(({ CheckID }) => CheckID.startsWith(SIDECAR_RULES_CHECK_PREFIX))
-  if (checks.length === 0) return []
+  const [first] = checks
+  if (first === undefined) return []
   const named = checks.slice(0, MAX_NAMED).map(({ ServiceID, Node }) => `"${ServiceID}" on node "${Node}"`)
   const more = checks.length > MAX_NAMED ? ` and ${checks.length - MAX_NAMED} more` : ''
   return [
     {
       Code: 'SIDECAR_WITHOUT_RULES',
+      Proxy: `${first.Node}/${first.ServiceID}`,
       Message: `These sidecars are not requesting configuration updates, so they may not enforce newer intentions: ${named.join(', ')}${more}`,
       Hint: "check each sidecar's log: the sidecar may not be running, its agent may be unreachable, or its token may have been deleted or restricted",
     },

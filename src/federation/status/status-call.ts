@@ -2,7 +2,7 @@
  * The Hanse.FederationStatus RPC: returns a server's view of the federation. Only datacenter A knows whether its
  * connections to datacenter B work, so each datacenter has to be queried.
  */
-import { FederationStatus as StatusReply } from '#client'
+import { problemDataOf, FederationStatus as StatusReply } from '#client'
 import { DCSpecificRequest } from '#codec'
 import { type CallOperation, traffic } from '#endpoints'
 import { federationError } from '../errors.ts'
@@ -50,12 +50,13 @@ export const toStatusReply = (view: FederationStatus): StatusReply => ({
 })
 
 /** Converts a problem to its wire form, which has no optional fields. */
-export const toProblemReply = ({ Code, Message, Hint, Remedy = [], CausedBy = '' }: FederationProblem) => ({
+export const toProblemReply = ({ Code, Message, Hint, Remedy = [], CausedBy = '', ...data }: FederationProblem) => ({
   Code,
   Message,
   Hint,
   Remedy: Remedy.map((step) => ({ Stdout: '', ...step })),
   CausedBy,
+  ...problemDataOf(data),
 })
 
 const withRemedies = <T extends { readonly Problems: readonly FederationProblem[] }>({ Problems, ...rest }: T) => ({

@@ -3,7 +3,7 @@
  * expiry, and problems with the setting to change.
  */
 import type { CertificateKind } from '#ca'
-import type { DatacenterTunnel } from '#client'
+import type { DatacenterTunnel, ProblemData } from '#client'
 import type { PromotionReadiness, SecurityFeatureStatus } from '#codec'
 import type { RemedyStep } from './remedy.ts'
 
@@ -11,7 +11,7 @@ import type { RemedyStep } from './remedy.ts'
 export type DatacenterHealthState = 'ok' | 'degraded' | 'unreachable'
 
 /** A problem, described for the operator. */
-export interface FederationProblem {
+export interface FederationProblem extends ProblemData {
   readonly Code: string
   /** Description of the problem, naming the affected setting and datacenters. */
   readonly Message: string

@@ -1,7 +1,7 @@
 /**
  * Replaces the servers' hints that refer to files and processes with what to do in a cluster. Pure.
  */
-import type { FederationStatus } from '#client'
+import { type FederationStatus, resolveProblemData } from '#client'
 import { LOCAL_CA_HINT } from '#kubernetes'
 
 const DISK_HINT = "enlarge the server's PersistentVolumeClaim, or delete old backups and audit logs from its volume"
@@ -16,20 +16,25 @@ const HINTS: Readonly<Record<string, string>> = {
   DISK_LOW: DISK_HINT,
 }
 
+/** What a setting or a log is called in a cluster. */
+const NAMES = [
+  ['"primary_gateways"', 'global.federation.primaryGateways'],
+  ['HTTPS_PROXY', 'global.federation.httpsProxy'],
+  ["the tunnel agent's log", 'the log of the container "tunnel" of the mesh gateway pods'],
+] as const
+
 /** Returns the hint for a problem of `hanse federation status`. */
-export function kubernetesHintOf({ Code, Message, Hint, Remedy }: FederationStatus['Problems'][number]): string {
+export function kubernetesHintOf(problem: FederationStatus['Problems'][number]): string {
+  const { Code, Hint, Remedy } = problem
+  const { Certificate, Reason } = resolveProblemData(problem)
   if (Remedy.some(({ Args }) => Args.includes('-invitation-file')))
     return `${Hint}. Instead of the last command, a cluster can get the invitation in its Secret: see docs/guides/federate.md`
   if (Code === 'OWN_DATA' && Remedy.some(({ Args }) => Args.includes('-invited')))
     return 'run "hanse k8s federate" again: it prints the data, the value of -keep-data that merges it, and the command that discards it'
-  if (['CA_ENDS', 'CA_EXPIRED'].includes(Code) && Message.includes('Local CA')) return LOCAL_CA_HINT
-  if (Code === 'CERTIFICATE_ENDS' && Message.includes('cert_file"'))
+  if (['CA_ENDS', 'CA_EXPIRED'].includes(Code) && Certificate === 'local CA') return LOCAL_CA_HINT
+  if (Code === 'CERTIFICATE_ENDS' && ['server', 'https', 'grpc'].includes(Certificate))
     return 'the controller renews this certificate unless you supply it, so check its log. If the CA expires too, run: hanse federation rotate local-ca'
-  return (
-    HINTS[Code] ??
-    Hint.replaceAll('"primary_gateways"', 'global.federation.primaryGateways')
-      .replaceAll('HTTPS_PROXY', 'global.federation.httpsProxy')
-      .replaceAll("the tunnel agent's log", 'the log of the container "tunnel" of the mesh gateway pods')
-      .replace(/(To see (?:its dial error|the tunnel), .*: hanse) federation status$/, '$1 k8s status')
-  )
+  const hint = HINTS[Code] ?? NAMES.reduce((text, [name, inCluster]) => text.replaceAll(name, inCluster), Hint)
+  const isOfTunnel = Code === 'TUNNEL_DOWN' || Reason === 'behind-hub'
+  return isOfTunnel ? hint.replaceAll('hanse federation status', 'hanse k8s status') : hint
 }

@@ -2,7 +2,7 @@
  * Adapts the hints in a call diagnosis to Kubernetes. The servers write their hints for services that run on VMs.
  */
 import { foldCase, resolveNaming, splitQualifiedName } from '#base'
-import type { CallDiagnosis } from '#client'
+import { type CallDiagnosis, type HopCode, withHopCode } from '#client'
 import { ANNOTATION_PREFIX, CONSUL_API_GROUP, type ControllerSettings, type KubeObject } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { ALL_NAMESPACES_ARGS, listObjectsIfAllowed } from '../cluster/mesh-pods.ts'
@@ -35,38 +35,40 @@ interface ServiceIntentions extends KubeObject {
 const RESOURCE = `serviceintentions.${CONSUL_API_GROUP}`
 
 /** Replaces a hop's hint and suggested command with their Kubernetes equivalents. @throws TOOL_FAILED, TOOL_MISSING */
-export async function withKubernetesHints(hop: CallHop, context: CallHintContext): Promise<CallHop> {
+export async function withKubernetesHints(received: CallHop, context: CallHintContext): Promise<CallHop> {
+  const hop = withHopCode(received, context.destination.service)
   if (hop.State === 'works') return hop
   const { tools, settings, datacenter } = context
-  const runs = (command: string) => hop.Command.startsWith(`hanse ${command}`)
+  const is = (code: HopCode) => hop.Code === code
   const contextFlag = tools.context === undefined ? '' : ` -context ${quoteShellWord(tools.context)}`
   const own = (command: string) =>
     `hanse k8s ${command}${contextFlag}${tools.namespace === 'consul' ? '' : ` -namespace ${quoteShellWord(tools.namespace)}`}`
   const elsewhere = datacenter === undefined || datacenter === settings.datacenter ? '' : `, also in ${datacenter}`
   const check = (Hint: string) => ({ ...hop, Hint: `${Hint}; check the pods${elsewhere}`, Command: own('check') })
-  if (hop.Name === 'intention' && hop.State === 'broken' && settings.customResources)
+  if ((is('INTENTION_MISSING') || is('INTENTION_DENIES')) && settings.customResources)
     return { ...hop, ...(await intentionAdvice(hop, context)) }
   if (hop.Name === 'upstream') return { ...hop, Hint: upstreamHint(context), Command: '' }
-  if (runs('services register')) {
+  if (is('NOT_IN_MESH')) {
     const { hasQualifiedNames } = resolveNaming(settings.injection)
     const naming = hasQualifiedNames ? '; specify a service in another namespace as NAMESPACE/NAME' : ''
     return check(`the service needs a running pod with a sidecar${naming}`)
   }
-  if (runs('connect proxy -gateway'))
+  if (is('GATEWAY_DOWN'))
     return { ...hop, Hint: 'that cluster needs meshGateway.enabled and a ready gateway pod', Command: own('status') }
-  if (runs('connect proxy') || runs('connect status'))
-    return check(runs('connect status') ? hop.Hint : "the pod's Envoy is not connected")
-  if (hop.Name === 'traffic' && hop.Hint.includes('service-defaults/'))
+  if (is('PROXY_NOT_CURRENT')) return check(hop.Hint)
+  if (is('PROXY_NOT_RUNNING')) return check("the pod's Envoy is not connected")
+  if (is('SERVICE_NOT_HTTP'))
     return {
       ...hop,
       Hint: `if ${context.destination.service} serves TLS, set the protocol in its ServiceDefaults to tcp`,
     }
-  if (runs('traffic')) return { ...hop, Command: `${hop.Command}${contextFlag}` }
-  if (runs('acl token')) return check("if the sidecar's ACL token continues to lack permissions, recreate the pod")
-  if (runs('federation status') || runs('catalog datacenters')) return { ...hop, Command: own('status') }
-  if (hop.Name === 'gateway' && hop.State === 'warning')
+  if (is('CALLS_FAILING')) return { ...hop, Command: `${hop.Command}${contextFlag}` }
+  if (is('PROXY_LACKS_ENDPOINTS'))
+    return check("if the sidecar's ACL token continues to lack permissions, recreate the pod")
+  if (is('FEDERATION_PROBLEM')) return { ...hop, Command: own('status') }
+  if (is('GATEWAY_BYPASSED'))
     return { ...hop, Hint: 'to go through gateways, set meshGateway.mode to "local" in the ProxyDefaults resource' }
-  if (hop.Name === 'endpoints' && hop.Text.includes(' reports: Pod "')) {
+  if (is('POD_NOT_READY')) {
     const Command = formatKubectlCommand(tools, 'get', 'pods', '--namespace', context.destination.namespace)
     return { ...hop, Hint: 'a pod receives calls only while it is ready and a Service selects it', Command }
   }
@@ -97,8 +99,7 @@ async function intentionAdvice(hop: CallHop, context: CallHintContext): Promise<
   const { settings, tools } = context
   const isQualified = resolveNaming(settings.injection).hasQualifiedNames
   // A resolver may have redirected the call, and the intention must be for the redirect target.
-  const service = /^hanse intention create .* ([\w.-]+)$/.exec(hop.Command)?.[1] ?? context.destination.service
-  const to = resourceName({ ...context.destination, service }, settings)
+  const to = resourceName({ ...context.destination, service: hop.Service }, settings)
   const from = resourceName(context.source, settings)
   const names = (given: { readonly name?: string; readonly namespace?: string }, owner: KubeObject, end: typeof to) =>
     foldCase(given.name ?? '') === foldCase(end.name) &&
@@ -122,7 +123,7 @@ async function intentionAdvice(hop: CallHop, context: CallHintContext): Promise<
   }
   // Do not suggest a new resource if the service-intentions config entry already exists. Such an entry belongs to a
   // resource in another cluster or was written through the API.
-  if (hop.Text.includes(` to "${service}"`)) return {}
+  if (hop.Code === 'INTENTION_DENIES') return {}
   const resource = {
     ...{ apiVersion: `${CONSUL_API_GROUP}/v1alpha1`, kind: 'ServiceIntentions', metadata: to },
     spec: { destination: { name: to.name }, sources: [source] },

@@ -3,7 +3,7 @@
  * then from the servers' state.
  */
 import { splitQualifiedName } from '#base'
-import { CallDiagnosis, CallDiagnosisHop } from '#client'
+import { CallDiagnosis, CallDiagnosisHop, protocolOfL7Hop } from '#client'
 import { ProxiesReply } from '#codec'
 import {
   type ControllerSettings,
@@ -198,8 +198,9 @@ function virtualAddress(
  * from the service's config entries. On a TCP port, an intention with L7 permissions denies every connection.
  */
 function onPort(hop: CallHop, service: string, { tcpPort, appProtocol }: CallDestination): CallHop {
-  if (hop.Name !== 'intention' || !hop.Text.includes('has L7 permissions')) return hop
-  if (appProtocol !== undefined && hop.Text.endsWith('uses protocol tcp')) {
+  const assumed = protocolOfL7Hop(hop)
+  if (assumed === undefined) return hop
+  if (appProtocol !== undefined && assumed === 'tcp') {
     const Text = `the intention to "${service}" has L7 permissions, which allow or deny each ${appProtocol} request`
     return {
       ...hop,

@@ -73,12 +73,16 @@ function describe(divergence: Divergence, acls: boolean): FederationProblem {
     case 'member':
       return {
         Code: 'MEMBER_OUTDATED',
+        Datacenter: datacenter,
+        Peer: primary,
         Message: `Datacenter "${datacenter}" is running, but does not catch up with primary "${primary}". It may have missed a rotation, promotion or invitation, or one of the two may come from an older backup`,
         ...remedy('to give it the current trust', ...invitation),
       }
     case 'removed':
       return {
         Code: 'MEMBER_REMOVED',
+        Datacenter: datacenter,
+        Peer: primary,
         Message: `Datacenter "${datacenter}" has left the federation of primary "${primary}", or was evicted`,
         // Readmission is a decision, not a repair.
         Hint: remedy('only if it should be a member again', ...invitation).Hint,
