@@ -60,6 +60,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The datacenter {{ $labels.datacenter }} is unreachable"
+      - alert: HanseDatacenterStateUnknown
+        expr: hanse_federation_unknown == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The reachability or replication lag of {{ $labels.datacenter }} is unknown"
       - alert: HanseSecondaryDegraded
         expr: hanse_federation_degraded == 1
         for: 5m

@@ -19,6 +19,10 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       "1 if this server can reach the remote datacenter's servers, otherwise 0.",
       'datacenter',
     ),
+    'hanse.federation.unknown': gauge(
+      '1 if this server [has not observed](../operations/troubleshooting.md#unknown-values) whether the datacenter is reachable, or how far replication from it lags, otherwise 0.',
+      'datacenter',
+    ),
     'hanse.mesh.runway_seconds': gauge(
       'How long calls would continue without servers: the time until the first service certificate of any live server in this datacenter expires.',
     ),
@@ -40,7 +44,10 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       'Bytes that the local mesh gateways reported receiving from a remote datacenter.',
       'datacenter',
     ),
-    'hanse.replication.lag_seconds': gauge("A secondary's replication lag, in seconds.", 'type'),
+    'hanse.replication.lag_seconds': gauge(
+      "A secondary's replication lag, in seconds. Until the leader's first successful round, it is absent, or the time for which that leader has been failing.",
+      'type',
+    ),
     'hanse.replication.unreadable': gauge("Number of the primary's records that a secondary cannot replicate.", 'type'),
     'consul.leader.replication.TYPE.status': gauge(
       '1 if the last replication round succeeded, otherwise 0. `TYPE` is the replicated data, such as `config-entries`, `acl-policies`, `acl-roles` or `acl-tokens`.',
@@ -129,7 +136,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
   'Leadership and storage': {
     'consul.server.isLeader': gauge('1 if this server is the leader, otherwise 0.'),
     'consul.raft.state.leader': counter('Times that this server became the leader.'),
-    'consul.autopilot.healthy': gauge('1 if all servers are healthy, otherwise 0.'),
+    'consul.autopilot.healthy': gauge('1 if all servers are healthy, otherwise 0. Only the leader reports it.'),
     'consul.autopilot.failure_tolerance': gauge('Number of servers that can fail without an outage.'),
     'consul.raft.applied_index': gauge('The index of the last write that this server has applied.'),
     'consul.raft.apply': counter(

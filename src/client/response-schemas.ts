@@ -76,7 +76,9 @@ const ReachedLimit = struct('ReachedLimit', {
   Message: string,
   Hint: string,
 })
-const Gateway = struct('Gateway', { Address: string, Healthy: bool, Source: string, LastError: string })
+/** The fields of the same object whose values the server has not observed. They keep their types for older clients. */
+const Unknown = nonNullList(string)
+const Gateway = struct('Gateway', { Address: string, Healthy: bool, Source: string, LastError: string, Unknown })
 const ReplicationType = struct('ReplicationType', {
   Running: bool,
   Index: int,
@@ -84,6 +86,7 @@ const ReplicationType = struct('ReplicationType', {
   LastError: string,
   LagSeconds: float,
   Unreadable: nonNullList(string),
+  Unknown,
 })
 
 /** A datacenter's part in tunnels, and the tunnels between it and the responding datacenter. */
@@ -133,6 +136,7 @@ export const DatacenterStatus = struct('Datacenter', {
   /** Replication status by data type; null if nothing is replicated from this datacenter. */
   Replication: map(ReplicationType),
   Problems: nonNullList(Problem),
+  Unknown,
 })
 export type DatacenterStatus = ReturnType<typeof DatacenterStatus.of>
 
@@ -150,7 +154,7 @@ export const CertificateStatus = struct('Certificate', {
 export type CertificateStatus = ReturnType<typeof CertificateStatus.of>
 
 const history = {
-  Traffic: nonNullMap(struct('Traffic', { Connections: int, SentPerSecond: int, ReceivedPerSecond: int })),
+  Traffic: nonNullMap(struct('Traffic', { Connections: int, SentPerSecond: int, ReceivedPerSecond: int, Unknown })),
   Changes: nonNullList(struct('Change', { At: string, Code: string, Message: string })),
   ChangesSince: string,
 }
@@ -173,6 +177,7 @@ export const FederationStatus = struct('FederationStatus', {
   Datacenters: nonNullList(DatacenterStatus),
   Certificates: nonNullList(CertificateStatus),
   Problems: nonNullList(Problem),
+  Unknown,
   ReachedLimits: nonNullList(ReachedLimit),
   Promotion: pointer(PromotionReadiness),
   Protections: nonNullList(SecurityFeatureStatus),

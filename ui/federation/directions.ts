@@ -95,6 +95,7 @@ function directionOf({ from, live }: DatacenterStatusReport, to: string, calls: 
     return known('unknown', UNKNOWN_REASONS[live.error.status] ?? `unknown: ${from} is not responding`)
   }
   if (status === undefined) return known('unknown', live.value === undefined ? 'loading' : 'never connected')
+  if (status.State === 'unknown') return known('unknown', 'unknown')
   if (!status.RPC.OK) return known('critical', 'broken')
   const health = healthOfDatacenter(status)
   return known(health, health === 'passing' ? 'connected' : 'connected, with problems')

@@ -54,7 +54,11 @@ export function findDatacenterStatus(
 
 /** Maps a datacenter's state to a health value. */
 export function healthOfDatacenter(status: Pick<DatacenterStatus, 'State'> | undefined): Health {
-  if (status === undefined) return 'unknown'
+  if (status === undefined || status.State === 'unknown') return 'unknown'
   if (status.State === 'ok') return 'passing'
   return status.State === 'unreachable' ? 'critical' : 'warning'
 }
+
+/** Whether the server has not observed a field. During an upgrade, an earlier server may respond without the list. */
+export const isUnknown = ({ Unknown }: { readonly Unknown?: readonly string[] }, field: string): boolean =>
+  Unknown?.includes(field) === true

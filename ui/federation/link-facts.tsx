@@ -9,7 +9,7 @@ import { TrafficText } from '../parts/traffic-cells.tsx'
 import { ElapsedTime, formatByteRate, formatMilliseconds } from '../parts/units.tsx'
 import { certificateName } from './certificate-names.ts'
 import type { DatacenterLink, LinkDirection } from './directions.ts'
-import type { DatacenterStatusReport } from './federation.ts'
+import { type DatacenterStatusReport, isUnknown } from './federation.ts'
 import { MeshGatewayList, ReplicationState, serverCountsText } from './status-parts.tsx'
 import { TunnelState, tunnelLabel } from './tunnels.tsx'
 
@@ -74,7 +74,7 @@ function State({ direction: { health, words, status } }: { readonly direction: L
     <>
       <HealthIcon health={health} words={words} />
       <p class="soft said">
-        {Since !== '' && (
+        {Since !== '' && LastSuccessSeconds !== null && (
           <>
             for <ElapsedTime since={Since} />,{' '}
           </>
@@ -90,7 +90,9 @@ function Traffic({ direction: { traffic } }: { readonly direction: LinkDirection
   const { Connections, SentPerSecond, ReceivedPerSecond } = traffic
   return (
     <>
-      {formatByteRate(SentPerSecond)} sent, {formatByteRate(ReceivedPerSecond)} received
+      {isUnknown(traffic, 'SentPerSecond')
+        ? 'rate unknown'
+        : `${formatByteRate(SentPerSecond)} sent, ${formatByteRate(ReceivedPerSecond)} received`}
       <div class="soft">{pluralize(Connections, 'open connection')}</div>
     </>
   )

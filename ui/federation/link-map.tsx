@@ -16,7 +16,7 @@ import {
 import { formatByteRate, formatMilliseconds } from '../parts/units.tsx'
 import type { TrafficStats } from '../server/traffic.ts'
 import { type DatacenterLink, linkCallStats, linkThroughput } from './directions.ts'
-import { healthOfDatacenter } from './federation.ts'
+import { healthOfDatacenter, isUnknown } from './federation.ts'
 import {
   buildLinkSvgPaths,
   chooseMapDimensions,
@@ -176,11 +176,13 @@ interface DatacenterBoxProps {
 function DatacenterBox({ name, status, at: [x, y], sizes: { box, letters } }: DatacenterBoxProps) {
   const [width, height] = box
   const gateways = status?.Gateways ?? []
-  const healthy = gateways.filter(({ Healthy }) => Healthy).length
-  const count =
+  const healthy = gateways.filter((each) => each.Healthy && !isUnknown(each, 'Healthy')).length
+  const isUnobserved = healthy === 0 && gateways.some((each) => isUnknown(each, 'Healthy'))
+  const known =
     healthy === gateways.length
       ? pluralize(healthy, 'gateway')
       : `${healthy} of ${pluralize(gateways.length, 'gateway')}`
+  const count = isUnobserved ? 'unknown' : known
   const role = tunnelRoleText(status)
   // The box has no room for the longer role beside the count.
   const words = role === 'hub' ? `${role}, ${count}` : (role ?? count)

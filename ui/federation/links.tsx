@@ -8,7 +8,7 @@ import { ElapsedTime, formatMilliseconds } from '../parts/units.tsx'
 import { useLiveQuery } from '../server/live.ts'
 import { useTraffic } from '../server/traffic.ts'
 import { buildDatacenterLinks, type DatacenterLink } from './directions.ts'
-import { type DatacenterStatusReport, findDatacenterStatus } from './federation.ts'
+import { type DatacenterStatusReport, findDatacenterStatus, isUnknown } from './federation.ts'
 import { DatacenterLinkDetails } from './link-facts.tsx'
 import { FederationMap } from './link-map.tsx'
 import type { DatacenterCoordinates } from './round-trip.ts'
@@ -98,7 +98,8 @@ function DatacenterFilter({ names, value, onChoose }: DatacenterFilterProps) {
 function Row({ link, end }: { readonly link: DatacenterLink; readonly end: string | undefined }) {
   const { directions, health, rttMs: tookMs } = link
   const names = directions.map(({ from }) => from).filter((name) => name !== end)
-  const since = directions.find((direction) => direction.health === 'critical')?.status?.RPC.Since
+  const since = directions.find(({ health, status }) => health === 'critical' && status && !isUnknown(status, 'Since'))
+    ?.status?.RPC.Since
   return (
     <>
       <HealthIcon health={health} />

@@ -1,9 +1,11 @@
 /**
  * Components for a datacenter's status: servers, mesh gateways and replication.
  */
+
 import type { DatacenterStatus } from '#client'
 import { HealthIcon } from '../parts/health.tsx'
 import { RelativeTime } from '../parts/parts.tsx'
+import { isUnknown } from './federation.ts'
 
 /** The number of alive and failed servers in gossip. */
 export function serverCountsText({ Gossip: { Alive, Failed } }: DatacenterStatus): string {
@@ -26,9 +28,12 @@ export function MeshGatewayList({
   if (gateways.length === 0) return <>none known</>
   return (
     <ul>
-      {gateways.map(({ Address, Healthy, LastError }) => (
+      {gateways.map(({ Address, Healthy, LastError, ...gateway }) => (
         <li key={Address}>
-          <HealthIcon health={Healthy ? 'passing' : 'critical'} words={Address} />
+          <HealthIcon
+            health={isUnknown(gateway, 'Healthy') ? 'unknown' : Healthy ? 'passing' : 'critical'}
+            words={Address}
+          />
           {LastError !== '' && <p class="soft said">{LastError}</p>}
         </li>
       ))}
@@ -46,9 +51,12 @@ interface ReplicationStateProps {
 }
 
 /** Shows the status of replication from a datacenter. */
-export function ReplicationState({ status: { Replication }, isDetailed = false }: ReplicationStateProps) {
-  const types = Object.entries(Replication ?? {}).sort(([, left], [, right]) => right.LagSeconds - left.LagSeconds)
+export function ReplicationState({ status, isDetailed = false }: ReplicationStateProps) {
+  const types = Object.entries(status.Replication ?? {}).sort(
+    ([, left], [, right]) => right.LagSeconds - left.LagSeconds,
+  )
   const [worst] = types
+  if (isUnknown(status, 'Replication') && !worst?.[1].LagSeconds) return <HealthIcon health="unknown" words="unknown" />
   if (worst === undefined) return <span class="soft">none</span>
   const late = types.filter(([, { LagSeconds }]) => LagSeconds > 0)
   if (late.length === 0) {
@@ -63,10 +71,13 @@ export function ReplicationState({ status: { Replication }, isDetailed = false }
     <ul>
       {(isDetailed ? types : [worst]).map(([type, { LagSeconds, LastSuccess }]) => (
         <li key={type}>
-          <HealthIcon health={LagSeconds > 0 ? 'warning' : 'passing'} words={isDetailed ? wordsOf(type) : 'behind'} />
+          <HealthIcon
+            health={LagSeconds > 0 ? 'warning' : LastSuccess === '' ? 'unknown' : 'passing'}
+            words={isDetailed ? wordsOf(type) : 'behind'}
+          />
           {LagSeconds > 0 && (
             <p class="soft">
-              {LastSuccess === '' ? 'not replicated yet' : ['as of ', <RelativeTime key="at" at={LastSuccess} />]}
+              {LastSuccess === '' ? 'last success unknown' : ['as of ', <RelativeTime key="at" at={LastSuccess} />]}
             </p>
           )}
         </li>

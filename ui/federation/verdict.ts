@@ -10,7 +10,9 @@ type Broken = readonly [string, string]
 export function describeBrokenLinks(views: readonly DatacenterStatusReport[]): string | undefined {
   const responding = views.filter(({ live: { error } }) => error === undefined)
   const broken = responding.flatMap(({ from, live: { value } }) =>
-    (value?.Datacenters ?? []).filter(({ RPC }) => !RPC.OK).map(({ Name }): Broken => [from, Name]),
+    (value?.Datacenters ?? [])
+      .filter(({ RPC, State }) => !RPC.OK && State !== 'unknown')
+      .map(({ Name }): Broken => [from, Name]),
   )
   const [first] = broken
   if (first === undefined) return undefined

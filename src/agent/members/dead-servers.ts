@@ -88,12 +88,14 @@ export function startDeadServerCleanup(
   { expected }: { readonly expected: number },
 ): () => void {
   let busy = false
+  let isStopped = false
   const missing = new MissingServerTracker()
   const look = async () => {
     if (busy) return
     busy = true
     try {
       const { healthy, failureTolerance, servers: found } = await operator.collectServerHealth(servers)
+      if (isStopped) return
       metrics.gauge('consul.autopilot.healthy', healthy ? 1 : 0)
       metrics.gauge('consul.autopilot.failure_tolerance', failureTolerance)
       const config = operator.readAutopilotConfig({ state, ports: { servers } })
@@ -119,5 +121,10 @@ export function startDeadServerCleanup(
     }
   }
   const timer = clock.every(INTERVAL_MS, () => void look())
-  return () => timer.cancel()
+  return () => {
+    isStopped = true
+    timer.cancel()
+    metrics.dropGauge('consul.autopilot.healthy')
+    metrics.dropGauge('consul.autopilot.failure_tolerance')
+  }
 }

@@ -10,11 +10,11 @@ const KILO = 1_000
 
 /** Renders the traffic reported by mesh gateways, one row per datacenter. Empty if no gateway has reported. */
 export function formatGatewayTrafficTable({ Traffic }: FederationStatus): string {
-  const rows = Object.entries(Traffic).map(([name, { Connections, SentPerSecond, ReceivedPerSecond }]) => [
+  const rows = Object.entries(Traffic).map(([name, { Connections, SentPerSecond, ReceivedPerSecond, Unknown }]) => [
     name,
     String(Connections),
-    `${(SentPerSecond / KILO).toFixed(1)} kB/s`,
-    `${(ReceivedPerSecond / KILO).toFixed(1)} kB/s`,
+    Unknown.includes('SentPerSecond') ? 'unknown' : `${(SentPerSecond / KILO).toFixed(1)} kB/s`,
+    Unknown.includes('ReceivedPerSecond') ? 'unknown' : `${(ReceivedPerSecond / KILO).toFixed(1)} kB/s`,
   ])
   return rows.length === 0 ? '' : formatColumns([['Through Gateways To', 'Connections', 'Sent', 'Received'], ...rows])
 }

@@ -15,11 +15,20 @@ const DC1: DatacenterStatus = {
   Local: false,
   State: 'ok',
   Since: SINCE,
-  Gateways: [{ Address: '10.0.1.1:8443', Healthy: true, Source: 'federation-state', LastError: '' }],
+  Unknown: [],
+  Gateways: [{ Unknown: [], Address: '10.0.1.1:8443', Healthy: true, Source: 'federation-state', LastError: '' }],
   Gossip: { Alive: 1, Failed: 0, Left: 0 },
   RPC: { OK: true, LastSuccessSeconds: 0.2, LastError: '', Since: SINCE },
   Replication: {
-    'federation-states': { Running: true, Index: 12, LastSuccess: SINCE, LastError: '', Unreadable: [], LagSeconds: 0 },
+    'federation-states': {
+      Running: true,
+      Index: 12,
+      LastSuccess: SINCE,
+      LastError: '',
+      Unreadable: [],
+      Unknown: [],
+      LagSeconds: 0,
+    },
   },
   Problems: [],
 }
@@ -28,7 +37,8 @@ const DC2: DatacenterStatus = {
   Name: 'dc2',
   Primary: false,
   Local: true,
-  Gateways: [{ Address: '10.0.2.1:8443', Healthy: true, Source: 'local', LastError: '' }],
+  Unknown: [],
+  Gateways: [{ Unknown: [], Address: '10.0.2.1:8443', Healthy: true, Source: 'local', LastError: '' }],
   Replication: null,
 }
 const DC3: DatacenterStatus = {
@@ -37,7 +47,16 @@ const DC3: DatacenterStatus = {
   Local: false,
   State: 'unreachable',
   Since: '',
-  Gateways: [{ Address: '10.0.3.1:8443', Healthy: false, Source: 'federation-state', LastError: 'connection refused' }],
+  Unknown: [],
+  Gateways: [
+    {
+      Unknown: [],
+      Address: '10.0.3.1:8443',
+      Healthy: false,
+      Source: 'federation-state',
+      LastError: 'connection refused',
+    },
+  ],
   Gossip: { Alive: 0, Failed: 1, Left: 2 },
   RPC: { OK: false, LastSuccessSeconds: 14.26, LastError: 'connection refused', Since: SINCE },
   Problems: [
@@ -61,6 +80,7 @@ const SERVER: CertificateStatus = {
 const status = (Datacenters: readonly DatacenterStatus[], more: Partial<FederationStatus> = {}) =>
   toStatusReply({
     Runway: null,
+    Unknown: [],
     Traffic: {},
     Changes: [],
     ChangesSince: SINCE,
@@ -149,7 +169,7 @@ test('federation status: shows lagging or stopped replication', async () => {
 test('federation status: an RPC path that never worked, no gateways, missing lists', async () => {
   const RPC = { OK: false, LastSuccessSeconds: null, LastError: '', Since: '' }
   const { stdout } = await ask({ ...status([]), Datacenters: [{ Name: 'dc9', RPC }], Problems: null })
-  assert.match(stdout, /\ndc9 +secondary +- +0\/0 +0 alive +never worked +-\n\nNo mesh gateways are known\.\n$/)
+  assert.match(stdout, /\ndc9 +secondary +- +0\/0 +0 alive +failing +-\n\nNo mesh gateways are known\.\n$/)
 })
 
 test('federation status: shows gateway traffic and the latest changes', async () => {
@@ -160,7 +180,7 @@ test('federation status: shows gateway traffic and the latest changes', async ()
   })
   const { stdout } = await ask(
     status([DC1], {
-      Traffic: { dc1: { Connections: 3, SentPerSecond: 1_234, ReceivedPerSecond: 99 } },
+      Traffic: { dc1: { Connections: 3, SentPerSecond: 1_234, ReceivedPerSecond: 99, Unknown: [] } },
       Changes: [6, 5, 4, 3, 2, 1].map(change),
     }),
   )

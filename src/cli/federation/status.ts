@@ -22,10 +22,15 @@ import { formatTunnels } from './tunnels.ts'
 const ERROR_PREFIX = 'Error querying federation status'
 const JSON_INDENT = '    '
 const EMPTY_CELL = '-'
+const JUST_STARTED =
+  'This server started less than a minute ago, so it may not have noticed silent proxies or servers yet.'
 /** Leaf certificates are numerous and renew automatically, so the table shows only those that expire first. */
 const MAX_LEAFS_SHOWN = 3
 
 const orNothing = (text: string): string => (text === '' ? EMPTY_CELL : text)
+
+const ifKnown = (Unknown: readonly string[], field: string, text: string): string =>
+  Unknown.includes(field) ? 'unknown' : text
 
 function gossip({ Gossip: { Alive, Failed, Left } }: DatacenterStatus): string {
   const parts = [`${Alive} alive`, ...(Failed > 0 ? [`${Failed} failed`] : []), ...(Left > 0 ? [`${Left} left`] : [])]
@@ -35,9 +40,7 @@ function gossip({ Gossip: { Alive, Failed, Left } }: DatacenterStatus): string {
 function rpc({ RPC, Local }: DatacenterStatus): string {
   if (Local) return 'local'
   if (RPC.OK) return 'ok'
-  return RPC.LastSuccessSeconds === null
-    ? 'never worked'
-    : `failing, worked ${formatSeconds(RPC.LastSuccessSeconds)} ago`
+  return RPC.LastSuccessSeconds === null ? 'failing' : `failing, worked ${formatSeconds(RPC.LastSuccessSeconds)} ago`
 }
 
 function replication({ Replication }: DatacenterStatus): string {
@@ -55,7 +58,9 @@ function role({ Primary, NonMember, Local, Tunnel }: DatacenterStatus): string {
 
 function gatewayCount({ Gateways, Local, Tunnel }: DatacenterStatus): string {
   if (Tunnel?.Role === 'outbound' && !Local) return 'tunnel'
-  return `${Gateways.filter(({ Healthy }) => Healthy).length}/${Gateways.length}`
+  const known = Gateways.filter(({ Unknown }) => !Unknown.includes('Healthy'))
+  const healthy = known.filter(({ Healthy }) => Healthy).length
+  return healthy === 0 && known.length < Gateways.length ? 'unknown' : `${healthy}/${Gateways.length}`
 }
 
 function overview({ Datacenters }: FederationStatus): string {
@@ -63,21 +68,21 @@ function overview({ Datacenters }: FederationStatus): string {
     each.Name,
     role(each),
     each.State,
-    orNothing(each.Since),
+    ifKnown(each.Unknown, 'Since', orNothing(each.Since)),
     gatewayCount(each),
     gossip(each),
-    rpc(each),
-    replication(each),
+    ifKnown(each.Unknown, 'RPC', rpc(each)),
+    ifKnown(each.Unknown, 'Replication', replication(each)),
   ])
   return formatColumns([['Datacenter', 'Role', 'State', 'Since', 'Gateways', 'Gossip', 'RPC', 'Replication'], ...rows])
 }
 
 function gateways({ Datacenters, DirectGossip }: FederationStatus): string {
   const rows = Datacenters.flatMap(({ Name, Gateways }) =>
-    Gateways.map(({ Address, Healthy, Source, LastError }) => [
+    Gateways.map(({ Address, Healthy, Source, LastError, Unknown }) => [
       Name,
       Address,
-      Healthy ? 'healthy' : 'unhealthy',
+      ifKnown(Unknown, 'Healthy', Healthy ? 'healthy' : 'unhealthy'),
       Source,
       orNothing(LastError),
     ]),
@@ -89,13 +94,13 @@ function gateways({ Datacenters, DirectGossip }: FederationStatus): string {
 
 function replications({ Datacenters }: FederationStatus): string {
   const rows = Datacenters.flatMap(({ Name, Replication, RPC }) =>
-    Object.entries(Replication ?? {}).map(([type, { Running, Index, LastSuccess, LastError, LagSeconds }]) => [
+    Object.entries(Replication ?? {}).map(([type, { Running, Index, LastSuccess, LastError, LagSeconds, Unknown }]) => [
       Name,
       type,
       Running ? 'running' : 'stopped',
-      String(Index),
-      orNothing(LastSuccess),
-      formatSeconds(LagSeconds),
+      ifKnown(Unknown, 'Index', String(Index)),
+      ifKnown(Unknown, 'LastSuccess', orNothing(LastSuccess)),
+      ifKnown(Unknown, 'LagSeconds', formatSeconds(LagSeconds)),
       // Hide the last replication error if a later replication round has resolved it, or if the primary is unreachable.
       (Running && LagSeconds === 0) || !RPC.OK ? EMPTY_CELL : orNothing(LastError),
     ]),
@@ -197,6 +202,7 @@ As seen by ${status.Node} in ${status.Datacenter}`
     formatGatewayTrafficTable(status),
     certificates(status),
     runway(status),
+    status.Unknown.includes('Problems') ? JUST_STARTED : '',
     formatStatusChangesTable(status),
     formatSecurityFeatures(status.Protections),
     formatPromotionReadiness(status.Promotion),
@@ -215,7 +221,7 @@ export const command: Command = {
   name: 'federation status',
   help: `Shows the agent's view of each datacenter in the federation, the traffic through the mesh gateways, the expiry of the local
 datacenter's certificates, recent changes, and which protections are in effect. For each problem, names the setting involved and how
-to fix it. A problem that follows from another appears only in JSON. Exits with status 1 if a datacenter is degraded or unreachable, or
+to fix it. A problem that follows from another appears only in JSON. Exits with status 1 if a datacenter is degraded, unreachable or unknown, or
 if there is any problem. Also lists the limits that local proxies have recently reached, which do not affect the exit status.`,
   flags: {
     ...HTTP_CLIENT_FLAGS,

@@ -122,7 +122,7 @@ export function formatAutopilotState(state: AutopilotState): string {
       `      Node Type:       ${server.NodeType}`,
       `      Node Status:     ${server.NodeStatus}`,
       `      Healthy:         ${server.Healthy}`,
-      `      Last Contact:    ${server.LastContact}`,
+      `      Last Contact:    ${server.Healthy || server.LastTerm > 0 ? server.LastContact : 'unknown'}`,
       `      Last Term:       ${server.LastTerm}`,
       `      Last Index:      ${server.LastIndex}`,
       '      Meta',

@@ -21,8 +21,9 @@ const HEADER = ['Node', 'ID', 'Address', 'State', 'Voter', 'RaftProtocol', 'Comm
 function peersText(servers: readonly RaftServer[]): string {
   const leaderIndex = servers.find(({ Leader }) => Leader)?.LastIndex
   const rows = servers.map(({ Node, ID, Address, Leader, Voter, ProtocolVersion, LastIndex }) => {
-    const behind = Math.max(0, (leaderIndex ?? LastIndex) - LastIndex)
-    const trails = Leader ? '-' : `${behind} commits`
+    // A server that does not respond has the index 0.
+    const behind = leaderIndex && LastIndex ? `${Math.max(0, leaderIndex - LastIndex)} commits` : 'unknown'
+    const trails = Leader ? '-' : behind
     const state = Leader ? 'leader' : 'follower'
     return [Node, ID, Address, state, String(Voter), ProtocolVersion, String(LastIndex), trails]
   })

@@ -22,12 +22,13 @@ function report(Address: string, [Connections, BytesSent, BytesReceived]: readon
 
 test('rates cover the time since the last report, sum all gateways, and ignore unknown datacenters', async () => {
   report('10.0.0.1:8443', [2, 1_000_000, 5_000_000])
-  const none = { Connections: 0, SentPerSecond: 0, ReceivedPerSecond: 0 }
+  const Unknown = ['SentPerSecond', 'ReceivedPerSecond']
+  const none = { Unknown, Connections: 0, SentPerSecond: 0, ReceivedPerSecond: 0 }
   assert.deepEqual(traffic.status, { dc2: { ...none, Connections: 2 }, constructor: none })
   await clock.advance(5_000)
   report('10.0.0.1:8443', [3, 1_010_000, 5_000_500])
   report('10.0.0.2:8443', [1, 70, 70])
-  assert.deepEqual(traffic.status.dc2, { Connections: 4, SentPerSecond: 2_000, ReceivedPerSecond: 100 })
+  assert.deepEqual(traffic.status.dc2, { Connections: 4, SentPerSecond: 2_000, ReceivedPerSecond: 100, Unknown })
   assert.equal(metrics.counters.get('hanse.federation.bytes_sent;datacenter=dc2')?.sum, 10_000)
 
   // A restarted gateway counts from 0.
@@ -39,7 +40,7 @@ test('rates cover the time since the last report, sum all gateways, and ignore u
   await clock.advance(2_000)
   assert.deepEqual(traffic.status, {})
   traffic.measure()
-  assert.equal(metrics.gauges.get('hanse.federation.connections;datacenter=dc2')?.value, 0)
+  assert.equal(metrics.gauges.get('hanse.federation.connections;datacenter=dc2'), undefined)
 })
 
 test('the bytes of a delta report are all new', async () => {
@@ -48,7 +49,7 @@ test('the bytes of a delta report are all new', async () => {
   traffic.report(delta)
   await clock.advance(5_000)
   traffic.report(delta)
-  assert.deepEqual(traffic.status.dc2, { Connections: 1, SentPerSecond: 1_000, ReceivedPerSecond: 100 })
+  assert.deepEqual(traffic.status.dc2, { Connections: 1, SentPerSecond: 1_000, ReceivedPerSecond: 100, Unknown: [] })
 })
 
 test("a tunnel agent's report leaves the figures of its Envoy alone", async () => {

@@ -44,11 +44,8 @@ export class GatewayTrafficCollector {
   /** The last report of each gateway, the newest last. */
   readonly #reports = new BoundedMap<string, Report>({ maxEntries: MAX_GATEWAYS })
 
-  /**
-   * The datacenters that have a traffic gauge. A datacenter's gauge must be reset to 0 when gateways stop reporting
-   * traffic for that datacenter.
-   */
-  readonly #gauged = new Set<string>()
+  /** The datacenters that have a traffic gauge. */
+  #gauged: readonly string[] = []
 
   constructor(dependencies: GatewayTrafficDependencies) {
     this.#dependencies = dependencies
@@ -88,6 +85,7 @@ export class GatewayTrafficCollector {
         Connections: now.Connections,
         SentPerSecond: perSecond(sent),
         ReceivedPerSecond: perSecond(received),
+        Unknown: seconds > 0 ? [] : ['SentPerSecond', 'ReceivedPerSecond'],
       })
       // Use a gateway's first report only as the baseline: the previous leader may already have counted that traffic.
       if (before === undefined && !IsDelta) continue
@@ -98,15 +96,14 @@ export class GatewayTrafficCollector {
     this.measure()
   }
 
-  /** Updates the traffic gauges, even if gateways have stopped reporting. */
+  /** Updates the traffic gauges, and drops those for which no gateway reports to this server. */
   measure(): void {
     const { status } = this
-    for (const datacenter of Object.keys(status)) this.#gauged.add(datacenter)
-    for (const datacenter of this.#gauged) {
-      this.#dependencies.metrics.gauge('hanse.federation.connections', status[datacenter]?.Connections ?? 0, {
-        datacenter,
-      })
-    }
+    const { metrics } = this.#dependencies
+    for (const datacenter of this.#gauged) metrics.dropGauge('hanse.federation.connections', { datacenter })
+    for (const [datacenter, { Connections }] of Object.entries(status))
+      metrics.gauge('hanse.federation.connections', Connections, { datacenter })
+    this.#gauged = Object.keys(status)
   }
 }
 
@@ -116,6 +113,7 @@ function added(one: GatewayTrafficStatus | undefined, other: GatewayTrafficStatu
     Connections: one.Connections + other.Connections,
     SentPerSecond: one.SentPerSecond + other.SentPerSecond,
     ReceivedPerSecond: one.ReceivedPerSecond + other.ReceivedPerSecond,
+    Unknown: [...new Set([...one.Unknown, ...other.Unknown])],
   }
 }
 

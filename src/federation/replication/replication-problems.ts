@@ -37,14 +37,12 @@ export interface ReplicationDiagnosticsDependencies {
 export class ReplicationDiagnostics {
   readonly #options: DiagnosisContext
   readonly #dependencies: ReplicationDiagnosticsDependencies
-  readonly #startedWallMs: number
   /** When this server noticed the operator's decision for a primary; infinite while it waits for one. */
   #decidedWallMs = 0
 
   constructor(options: DiagnosisContext, dependencies: ReplicationDiagnosticsDependencies) {
     this.#options = options
     this.#dependencies = dependencies
-    this.#startedWallMs = dependencies.clock.wallMs()
   }
 
   /** Returns the replication status of each record type. @param isReachable - whether the primary is reachable */
@@ -52,7 +50,7 @@ export class ReplicationDiagnostics {
     const now = this.#dependencies.clock.wallMs()
     const types = Object.entries(this.#dependencies.replication()).map(([name, type]) => {
       const works = isReachable && type.lastSuccessWallMs !== undefined && type.failingSinceWallMs === undefined
-      const behindMs = works ? 0 : now - (type.lastSuccessWallMs ?? this.#startedWallMs)
+      const behindMs = works ? 0 : now - (type.lastSuccessWallMs ?? type.failingSinceWallMs ?? now)
       const status: ReplicationTypeStatus = {
         Running: type.running,
         Index: type.index,
@@ -60,6 +58,7 @@ export class ReplicationDiagnostics {
         LastError: type.lastError,
         Unreadable: type.unreadable,
         LagSeconds: Math.max(0, Math.round(behindMs / 1000)),
+        Unknown: type.lastSuccessWallMs === undefined ? ['Index', 'LastSuccess', 'LagSeconds', 'Unreadable'] : [],
       }
       return [name, status] as const
     })

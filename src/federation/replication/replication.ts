@@ -197,6 +197,11 @@ export class Replicator<T extends ReplicatedRecord> {
   stop(): void {
     this.#stop.abort(new Error('replication was stopped'))
     this.#status = { ...this.#status, running: false }
+    // Only the next leader observes these.
+    const { metrics } = this.#dependencies
+    metrics.dropGauge(`consul.leader.replication.${this.#type.name}.index`)
+    metrics.dropGauge(`consul.leader.replication.${this.#type.name}.status`)
+    metrics.dropGauge('hanse.replication.unreadable', { type: this.#type.name })
     this.#notifyWaiting(this.#waiting.splice(0), false)
   }
 
@@ -317,6 +322,7 @@ export class Replicator<T extends ReplicatedRecord> {
         throw error
       }
     }
+    this.#stop.signal.throwIfAborted()
     const theirs = new Set(this.#rejected.size === 0 ? [] : items.map(type.keyOf))
     for (const key of this.#rejected.keys()) if (!theirs.has(key)) this.#rejected.delete(key)
     this.#reportUnreadable(new Map([...this.#rejected, ...unreadable]))

@@ -97,7 +97,7 @@ export class ReplicationManager {
     return this.#options.primaryDatacenter
   }
 
-  /** Clears the replication status cached from the leader. Called when the primary changes. */
+  /** Clears the replication status cached from the leader. Called when the primary or the leader changes. */
   forgetLeaderStatus(): void {
     this.#leaderStatus = {}
   }
@@ -226,6 +226,7 @@ export class ReplicationManager {
   }
 
   stop(): void {
+    this.forgetLeaderStatus()
     this.#unsubscribe()
     this.#audit?.cancel()
     for (const replicator of this.#replicators.splice(0)) replicator.stop()
@@ -288,7 +289,7 @@ export class ReplicationManager {
     }
   }
 
-  /** Fetches the status from the leader, unless this server is the leader. Failures are ignored. */
+  /** Fetches the status from the leader, unless this server is the leader. After a failure, it is unknown. */
   async fetchLeaderStatus(endpoints: RpcEndpoints): Promise<void> {
     if (this.#replicators.length > 0) return
     try {
@@ -308,6 +309,7 @@ export class ReplicationManager {
         ]),
       )
     } catch (error) {
+      this.forgetLeaderStatus()
       this.#dependencies.log.debug('failed to get the replication status from the leader', {
         error: errorMessageOf(error),
       })

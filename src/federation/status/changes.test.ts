@@ -19,7 +19,8 @@ function datacenter(Name: string, Since: string, LastError = '', gateways: reado
     Local: Name === 'dc2',
     State: 'ok',
     Since,
-    Gateways: gateways.map((Address) => ({ Address, Healthy: true, Source: 'local', LastError: '' })),
+    Gateways: gateways.map((Address) => ({ Address, Healthy: true, Source: 'local', LastError: '', Unknown: [] })),
+    Unknown: [],
     Gossip: { Alive: 1, Failed: 0, Left: 0 },
     RPC: { OK: LastError === '', LastSuccessSeconds: LastError === NEVER ? null : 1, LastError, Since },
     Replication: null,
@@ -36,7 +37,15 @@ const view = (
   Certificates: readonly CertificateStatus[] = [],
   Datacenter = 'dc2',
 ): FederationView => ({
-  ...{ Datacenter, PrimaryDatacenter: 'dc1', Domain: 'consul', Node: 's', GossipEncrypted: true, Problems: [] },
+  ...{
+    Datacenter,
+    PrimaryDatacenter: 'dc1',
+    Domain: 'consul',
+    Node: 's',
+    Unknown: [],
+    GossipEncrypted: true,
+    Problems: [],
+  },
   Datacenters,
   Certificates,
 })

@@ -2,6 +2,7 @@
  * Federation diagnostics: combines the state of gossip, dialing and replication into one status, and logs each problem
  * without repeating it.
  */
+
 import { BoundedMap, type Clock, formatHostPort, type Logger, type Metrics } from '#base'
 import type { CertificateExpiry } from '#ca'
 import type { TunnelObservation } from '#client'
@@ -19,6 +20,7 @@ import { parseServerMember, serversWithout } from '../wan/servers.ts'
 import { findDatacenterIntentionProblems, findNamespaceWildcardProblems, findOlderConsulProblems } from './callers.ts'
 import { findCertificateExpiryProblems, toCertificateStatus } from './certificates.ts'
 import { readExpectedDatacenters } from './expected-datacenters.ts'
+import { FederationGauges } from './gauges.ts'
 import { withMemberHint } from './member-hints.ts'
 import {
   type DiagnosisContext,
@@ -71,6 +73,8 @@ const JOINING_PROBLEMS = new Set([
  * datacenter but is missing from the LAN pool.
  */
 const WAN_ONLY_GRACE_MS = 3_000
+/** Silent proxies, servers and tunnel agents become problems after grace periods, which begin again at a restart. */
+const WARM_UP_MS = 60_000
 
 export interface FederationDiagnosticsOptions extends DiagnosisContext {
   readonly nodeName: string
@@ -110,6 +114,13 @@ interface SeenMismatch {
 
 const stamp = (wallMs: number | undefined): string => (wallMs === undefined ? '' : new Date(wallMs).toISOString())
 
+/** `Since` is the last change of reachability, so it dates neither another fault nor an outage older than this server. */
+function withUnknownSince(status: DatacenterStatus): DatacenterStatus {
+  const { State, RPC, Unknown } = status
+  const isObserved = State === 'ok' || (State === 'unreachable' && RPC.LastSuccessSeconds !== null)
+  return isObserved ? status : { ...status, Unknown: [...Unknown, 'Since'] }
+}
+
 export class FederationDiagnostics {
   readonly #options: FederationDiagnosticsOptions
   readonly #dependencies: FederationDiagnosticsDependencies
@@ -120,14 +131,16 @@ export class FederationDiagnostics {
   readonly #startedWallMs: number
   readonly #replication: ReplicationDiagnostics
   #wanOnlySinceMs: number | undefined
-  /** The datacenters that currently have a `hanse.federation.reachable` gauge. */
-  #measured: readonly string[] = []
+  readonly #gauges: FederationGauges
+  readonly #startedMs: number
   readonly #cancel: (() => void)[] = []
 
   constructor(options: FederationDiagnosticsOptions, dependencies: FederationDiagnosticsDependencies) {
     this.#options = options
     this.#dependencies = dependencies
     this.#startedWallMs = dependencies.clock.wallMs()
+    this.#startedMs = dependencies.clock.nowMs()
+    this.#gauges = new FederationGauges(dependencies.metrics)
     this.#replication = new ReplicationDiagnostics(options, dependencies)
   }
 
@@ -177,6 +190,7 @@ export class FederationDiagnostics {
       GossipEncrypted: wan?.encrypted ?? this.#dependencies.lan.encrypted,
       Datacenters: [...names].sort().map((name) => this.#datacenter(name, stopped?.get(name) ?? [])),
       Certificates: certificates.map(toCertificateStatus),
+      Unknown: this.#dependencies.clock.nowMs() - this.#startedMs < WARM_UP_MS ? ['Problems'] : [],
       Problems: [
         ...this.#generalProblems(),
         ...findStaleSidecarProblems(this.#dependencies.state),
@@ -194,7 +208,8 @@ export class FederationDiagnostics {
         ...(this.#dependencies.serverProblems?.() ?? []),
       ],
     }
-    return withTunnels(view, this.#dependencies.tunnelPlan(), tunnels)
+    const whole = withTunnels(view, this.#dependencies.tunnelPlan(), tunnels)
+    return { ...whole, Datacenters: whole.Datacenters.map(withUnknownSince) }
   }
 
   /** Returns why a secondary is degraded; undefined if it is not. */
@@ -206,29 +221,6 @@ export class FederationDiagnostics {
     if (why !== undefined && (path?.reachable || this.#dependencies.identity.unacceptedPrimary)) return why
     if (path === undefined || path.reachable) return undefined
     return `primary "${primaryDatacenter}" unreachable since ${stamp(path.sinceWallMs)}`
-  }
-
-  /** Updates the gauges for problems and reachability and, in a secondary, for replication lag. */
-  #measure(status: FederationView): void {
-    const { metrics } = this.#dependencies
-    const { datacenter, primaryDatacenter } = this.#options
-    const problems = [status, ...status.Datacenters].reduce((sum, { Problems }) => sum + Problems.length, 0)
-    metrics.gauge('hanse.federation.problems', problems)
-    const others = status.Datacenters.filter(({ Local }) => !Local)
-    for (const name of this.#measured) metrics.dropGauge('hanse.federation.reachable', { datacenter: name })
-    for (const { Name, RPC } of others)
-      metrics.gauge('hanse.federation.reachable', RPC.OK ? 1 : 0, { datacenter: Name })
-    this.#measured = others.map(({ Name }) => Name)
-    if (datacenter === primaryDatacenter) return
-    metrics.gauge(
-      'hanse.federation.primary_replaced',
-      this.#dependencies.identity.unacceptedPrimary === undefined ? 0 : 1,
-    )
-    metrics.gauge('hanse.federation.degraded', this.degraded() === undefined ? 0 : 1)
-    const primary = status.Datacenters.find(({ Name }) => Name === primaryDatacenter)
-    for (const [type, { LagSeconds }] of Object.entries(primary?.Replication ?? {})) {
-      metrics.gauge('hanse.replication.lag_seconds', LagSeconds, { type })
-    }
   }
 
   /**
@@ -315,12 +307,18 @@ export class FederationDiagnostics {
     const copies = !local && name === primaryDatacenter ? this.#replication.status(rpcOk) : null
     const known = local || router.servers(name).length > 0
     const copying = copies === null ? stopped : this.#replication.list(rpcOk)
-    const lagging = copies !== null && Object.values(copies).some((type) => type.LastSuccess === '')
-    const state: DatacenterHealthState = !rpcOk
-      ? 'unreachable'
-      : gossip.Failed > 0 || gossip.Alive === 0 || lagging || copying.length > 0
-        ? 'degraded'
-        : 'ok'
+    // A datacenter without a live server in gossip is unreachable without any call.
+    const isUntried = !local && path === undefined && gossip.Alive > 0
+    const types = Object.values(copies ?? {})
+    const unreplicated = types.filter(({ LastSuccess }) => LastSuccess === '')
+    const isLagUnknown = copies !== null && (types.length === 0 || unreplicated.length > 0)
+    const hasFault =
+      gossip.Failed > 0 ||
+      gossip.Alive === 0 ||
+      copying.length > 0 ||
+      unreplicated.some(({ LastError }) => LastError !== '')
+    const ifReachable = hasFault ? 'degraded' : isLagUnknown ? 'unknown' : 'ok'
+    const state: DatacenterHealthState = rpcOk ? ifReachable : isUntried ? 'unknown' : 'unreachable'
     return {
       Name: name,
       Primary: name === primaryDatacenter,
@@ -337,6 +335,7 @@ export class FederationDiagnostics {
         Since: local ? stamp(this.#startedWallMs) : stamp(path?.sinceWallMs),
       },
       Replication: copies,
+      Unknown: [...(isUntried ? ['RPC'] : []), ...(isLagUnknown ? ['Replication'] : [])],
       Problems: [
         ...(failure ? [failure] : this.#unknownDatacenterProblems(name, known, path !== undefined)),
         ...(local ? [] : this.#accessControl(name)),
@@ -413,7 +412,10 @@ export class FederationDiagnostics {
     const address = formatHostPort(gateway.host, gateway.port)
     const route = gateway.source === 'local' ? undefined : reachability.route(datacenter, address)
     const error = reachability.gateway(address)?.error ?? route?.error ?? ''
-    return { Address: address, Healthy: error === '', Source: gateway.source, LastError: error }
+    // The health that a datacenter has published, like an earlier dial, counts only while that datacenter responds.
+    const isVouched = reachability.path(datacenter)?.reachable && (gateway.source !== 'configured' || route?.answered)
+    const Unknown = error !== '' || gateway.source === 'local' || isVouched ? [] : ['Healthy']
+    return { Address: address, Healthy: error === '', Source: gateway.source, LastError: error, Unknown }
   }
 
   #gossip(name: string): DatacenterStatus['Gossip'] {
@@ -442,7 +444,10 @@ export class FederationDiagnostics {
   #check(): void {
     const status = this.status()
     this.#dependencies.onCheck(status)
-    this.#measure(status)
+    this.#gauges.publish(status, {
+      isDegraded: this.degraded() !== undefined,
+      isPrimaryReplaced: this.#dependencies.identity.unacceptedPrimary !== undefined,
+    })
     const now = this.#dependencies.clock.nowMs()
     const lasting = status.Datacenters.filter(({ Name }) => this.#sinceMs(Name) >= LOG_AFTER_MS).flatMap(
       ({ Name, Problems }) =>

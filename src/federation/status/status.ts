@@ -8,7 +8,13 @@ import type { PromotionReadiness, SecurityFeatureStatus } from '#codec'
 import type { RemedyStep } from './remedy.ts'
 
 /** Whether a datacenter is reachable, and whether it needs attention. */
-export type DatacenterHealthState = 'ok' | 'degraded' | 'unreachable'
+export type DatacenterHealthState = 'ok' | 'degraded' | 'unreachable' | 'unknown'
+
+/** An object whose values may be placeholders or lower bounds, as after a restart or a change of leader. */
+interface PartlyObserved {
+  /** The names of the fields that this server has not observed. */
+  readonly Unknown: readonly string[]
+}
 
 /** A problem, described for the operator. */
 export interface FederationProblem extends ProblemData {
@@ -28,7 +34,7 @@ export interface FederationProblem extends ProblemData {
 }
 
 /** A datacenter's mesh gateway, and the result of the last connection to it. */
-export interface GatewayConnectionStatus {
+export interface GatewayConnectionStatus extends PartlyObserved {
   readonly Address: string
   readonly Healthy: boolean
   readonly Source: 'federation-state' | 'pushed' | 'configured' | 'local'
@@ -36,20 +42,20 @@ export interface GatewayConnectionStatus {
 }
 
 /** Replication progress for one type of record. */
-export interface ReplicationTypeStatus {
+export interface ReplicationTypeStatus extends PartlyObserved {
   readonly Running: boolean
   readonly Index: number
   /** RFC 3339 time of the last successful round; empty if there was none. */
   readonly LastSuccess: string
   readonly LastError: string
-  /** Seconds since the last successful round; 0 while replication works. */
+  /** Seconds since the last successful round; 0 while replication works. If unknown, how long it has been failing. */
   readonly LagSeconds: number
   /** Records that could not be replicated, each with the reason. */
   readonly Unreadable: readonly string[]
 }
 
 /** This server's view of one datacenter. */
-export interface DatacenterStatus {
+export interface DatacenterStatus extends PartlyObserved {
   readonly Name: string
   readonly Primary: boolean
   /** Whether the datacenter is in the WAN pool but does not follow this primary. Only possible without gateways. */
@@ -90,7 +96,7 @@ export interface CertificateStatus {
 }
 
 /** Traffic to and from another datacenter through the local mesh gateways. Rates are in bytes per second. */
-export interface GatewayTrafficStatus {
+export interface GatewayTrafficStatus extends PartlyObserved {
   /** Currently open connections. */
   readonly Connections: number
   readonly SentPerSecond: number
@@ -137,7 +143,7 @@ export interface FederationStatus extends FederationView, FederationChangeHistor
 }
 
 /** One server's view of the federation at one point in time. */
-export interface FederationView {
+export interface FederationView extends PartlyObserved {
   readonly Datacenter: string
   readonly PrimaryDatacenter: string
   readonly Domain: string

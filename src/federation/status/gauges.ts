@@ -1,0 +1,48 @@
+/**
+ * Publishes a view of the federation as gauges. A value that was not observed has no gauge.
+ */
+import type { Metrics } from '#base'
+import type { FederationView } from './status.ts'
+
+/** What only a secondary reports. */
+export interface SecondaryStanding {
+  readonly isDegraded: boolean
+  readonly isPrimaryReplaced: boolean
+}
+
+/** The gauges of one server. */
+export class FederationGauges {
+  readonly #metrics: Metrics
+  #published: Parameters<Metrics['dropGauge']>[] = []
+
+  constructor(metrics: Metrics) {
+    this.#metrics = metrics
+  }
+
+  /** Replaces all gauges, so that none outlives its datacenter, or this one's role as a secondary. */
+  publish(view: FederationView, { isDegraded, isPrimaryReplaced }: SecondaryStanding): void {
+    for (const series of this.#published.splice(0)) this.#metrics.dropGauge(...series)
+    const gauge: Metrics['gauge'] = (name, value, labels) => {
+      this.#metrics.gauge(name, value, labels)
+      this.#published.push([name, labels])
+    }
+    gauge('hanse.federation.problems', [view, ...view.Datacenters].flatMap(({ Problems }) => Problems).length)
+    const others = view.Datacenters.filter(({ Local }) => !Local)
+    for (const { Name: datacenter, RPC, Unknown } of others) {
+      gauge('hanse.federation.unknown', Number(Unknown.includes('RPC') || Unknown.includes('Replication')), {
+        datacenter,
+      })
+      if (!Unknown.includes('RPC')) gauge('hanse.federation.reachable', Number(RPC.OK), { datacenter })
+    }
+    const primary = others.find(({ Primary }) => Primary)
+    if (primary === undefined) return
+    gauge('hanse.federation.primary_replaced', Number(isPrimaryReplaced))
+    const isCutOff = isDegraded || primary.State === 'unreachable'
+    if (isCutOff || !primary.Unknown.includes('Replication')) gauge('hanse.federation.degraded', Number(isCutOff))
+    for (const [type, { LagSeconds, Unknown }] of Object.entries(primary.Replication ?? {})) {
+      // A lower bound is published too, or a restart during an outage would silence the alert for good.
+      if (LagSeconds > 0 || !Unknown.includes('LagSeconds'))
+        gauge('hanse.replication.lag_seconds', LagSeconds, { type })
+    }
+  }
+}
