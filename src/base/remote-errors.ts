@@ -8,7 +8,11 @@ export const isAclNotFound = (error: unknown): boolean => errorMessageOf(error).
 
 /**
  * Whether a server responded that it does not have an RPC method. Each server that forwards the error may add a prefix.
- * The text does not count within quotes, where other errors repeat a caller's input.
+ * Only the start of the text counts: other errors quote a caller's input, which must not select a fallback.
+ *
+ * @param missing - "service" if the server must lack all methods of the service
  */
-export const isUnknownRpcMethod = (error: unknown): boolean =>
-  /rpc: can't find (?:method|service) [^"]*$/.test(errorMessageOf(error))
+export const isUnknownRpcMethod = (error: unknown, missing: 'service' | '' = ''): boolean =>
+  errorMessageOf(error)
+    .replace(/^(?:rpc error making call: )*/, '')
+    .startsWith(`rpc: can't find ${missing}`)

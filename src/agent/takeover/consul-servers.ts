@@ -33,7 +33,7 @@ export async function probeConsulServer(
     return ConsulServerProbe.of({ Name, State: 'unknown', Error: `a Hanse server listens at ${Address}` })
   } catch (error) {
     const reason = errorMessageOf(error)
-    if (netError.is(error, 'RPC_REMOTE') && isUnknownRpcMethod(error))
+    if (netError.is(error, 'RPC_REMOTE') && isUnknownRpcMethod(error, 'service'))
       return ConsulServerProbe.of({ Name, State: 'running' })
     // A stopping server closes its port first, but fails the calls on a pooled connection until it exits.
     const isPooled = netError.is(error) && !error.code.startsWith('DIAL_')

@@ -135,7 +135,7 @@ function obstacleOf(error: unknown): string {
   const text = errorMessageOf(error)
   if (text.includes('this token is local to'))
     return 'its state is unknown, because the token is local to another datacenter: wait in the primary datacenter'
-  const isOlder = isUnknownRpcMethod(text) || /\b404\b/.test(text)
+  const isOlder = isUnknownRpcMethod(text.slice(text.indexOf('(') + 1)) || /\b404\b/.test(text)
   return isOlder ? 'its state is unknown: its servers or the agent run Consul, or a release before 0.4.0' : text
 }
 
