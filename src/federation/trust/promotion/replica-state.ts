@@ -51,6 +51,7 @@ function knownLag(core: TrustCore, { replicators, reachability }: ReplicaStateDe
 async function catchUp({ replicators }: ReplicaStateDependencies): Promise<string> {
   replicators.wake()
   const types = Object.keys(replicators.status)
+  if (types.length === 0) return 'its leader has not started to replicate'
   const worked = await Promise.all(types.map((type) => replicators.replicateNow(type)))
   const failed = types.find((_, at) => !worked[at])
   return failed === undefined ? '' : `the replication of ${failed} is failing: ${replicators.status[failed]?.lastError}`
