@@ -252,6 +252,6 @@ test('the page on disaster recovery has the same commands', () => {
 
 test('the test has run every command of the page', () => {
   // test/kube/trust-guide.test.ts runs this one.
-  page.next('sh', 'primary federation promote')
+  page.next('sh', 'hanse federation promote -context')
   assert.deepEqual(page.rest, [])
 })

@@ -46,10 +46,12 @@ function use(pattern: RegExp): string {
   return found
 }
 
-const withPrimary = (command: string) => `set -o pipefail; ${use(/^primary\(\)/)}\n${command}`
+/** Runs a command that has no `-context` in the primary. */
+const PRIMARY = `primary() { kubectl get secret consul-bootstrap-acl-token --context dc1 --namespace consul --output jsonpath='{.data.token}' | base64 --decode | kubectl exec --stdin consul-server-0 --context dc1 --namespace consul -- sh -c 'CONSUL_HTTP_TOKEN=$(cat) hanse "$@"' sh "$@"; }`
+const withPrimary = (command: string) => `set -o pipefail; ${PRIMARY}\n${command}`
 const run = (pattern: RegExp, more = '') => clusters.sh(withPrimary(`${use(pattern)} ${more}`))
 const untilMembers = (what: string, expected: RegExp) =>
-  clusters.until(what, withPrimary('primary federation members'), (text) => expected.test(text))
+  clusters.until(what, withPrimary('hanse federation members -context dc1'), (text) => expected.test(text))
 const rolledOut = (each: Installation) =>
   clusters.sh(
     ['statefulset/consul-server', 'deployment/consul-controller']
@@ -92,7 +94,7 @@ test("the page's values render, and its ProxyDefaults is accepted", () => {
 
 test('a rotation updates the federation secret and its copy, and every pod can restart', async (t) => {
   const before = [dc1.secrets(), dc2.secrets()] as const
-  await withoutFailedCalls(clusters, t, () => run(/^primary federation rotate all$/))
+  await withoutFailedCalls(clusters, t, () => run(/^hanse federation rotate -context dc1 all$/))
   const inSecret = (...keys: readonly string[]) => keys.map((key) => `consul-federation/${key}`)
   assert.deepEqual(changedKeys(before[0], dc1.secrets()), [
     'consul-acl-replication-acl-token/token',
@@ -110,7 +112,7 @@ test('a secondary is converted without a failed call, and loses its auth method 
   const methods = withPrimary('primary acl auth-method list')
   assert.match(clusters.sh(methods), /auth-method-dc2/)
   await withoutFailedCalls(clusters, t, async () => {
-    run(/^primary federation invite/)
+    run(/^hanse federation invite -context dc1/)
     run(/^helm upgrade .*invitation/)
     rolledOut(dc2)
     await untilMembers('dc2 is converted', /^dc2 +secondary +invitation \(converted\)/m)
@@ -121,7 +123,7 @@ test('a secondary is converted without a failed call, and loses its auth method 
   await untilSynced(clusters, 'dc2', 'api', /^True/)
   allowWeb(clusters, 'dc2', 'billing')
   await untilSynced(clusters, 'dc2', 'billing', /^False NotGrantedError/)
-  run(/^primary federation grant/, '-add ""')
+  run(/^hanse federation grant -context dc1/, '-add ""')
   await untilSynced(clusters, 'dc2', 'billing', /^True/)
 })
 
@@ -174,7 +176,7 @@ test('both CAs come from cert-manager, which renews them without a restart or a 
   clusters.sh(dc1.kubectl('apply --filename company.json'))
   clusters.write('cas.yaml', use(/^kind: Certificate$/m))
 
-  const members = () => JSON.parse(clusters.sh(withPrimary('primary federation members -format json')))
+  const members = () => JSON.parse(clusters.sh(withPrimary('hanse federation members -context dc1 -format json')))
   const activeServerCA = (): string =>
     members().ServerCAs.find(({ Active, Source }: { Active: boolean; Source: string }) => Active && Source === 'files')
       ?.ID
@@ -211,13 +213,13 @@ test('both CAs come from cert-manager, which renews them without a restart or a 
 })
 
 test('an evicted cluster is installed again with Helm, and joins with an invitation', async () => {
-  clusters.sh(withPrimary('primary federation evict -auto-approve dc2'))
+  clusters.sh(withPrimary('hanse federation evict -context dc1 -auto-approve dc2'))
   clusters.clean(['dc2'])
   run(/^kubectl create namespace/)
   const values = use(/^ {2}datacenter: dc2$/m).replace(/^ {2}defaults: "[\d.]+"/m, LIKE_PRIMARY)
   clusters.write('invited.yaml', `${values}connectInject: { enabled: true }\n`)
   assert.throws(() => run(/^hanse k8s preflight/), /PROBLEM +invitation: .*not found/)
-  run(/^primary federation invite/)
+  run(/^hanse federation invite -context dc1/)
   assert.match(run(/^hanse k8s preflight/), /^ok +invitation: from primary "dc1"/m)
   // The chart's default of three servers shows that all of them get the identity and the gossip keys.
   run(/^helm install .*invited\.yaml/, '--set meshGateway.replicas=1,controller.replicas=1')
@@ -230,7 +232,7 @@ test('the controllers follow a promotion', async (t) => {
   allowWeb(clusters, 'dc2', 'ledger')
   await untilSynced(clusters, 'dc2', 'ledger', /^False NotGrantedError/)
   await withoutFailedCalls(clusters, t, async () => {
-    await clusters.until('dc2 is promoted', withPrimary(use(/^primary federation promote/)))
+    await clusters.until('dc2 is promoted', withPrimary(use(/^hanse federation promote -context dc1/)))
     allowWeb(clusters, 'dc1', 'orders')
     await untilSynced(clusters, 'dc1', 'orders', /^True/)
     await untilSynced(clusters, 'dc2', 'ledger', /^True/)

@@ -1,11 +1,13 @@
 /**
  * `hanse federation evict`: revokes a compromised or lost datacenter's access to the federation.
  */
+
 import { withAgentApi } from '../agent-api.ts'
 import type { Command } from '../command.ts'
+import { withContextFlag } from './in-cluster.ts'
 import { DATACENTER_REMOVAL_FLAGS, runDatacenterRemoval } from './remove-member.ts'
 
-export const command: Command = {
+export const command: Command = withContextFlag({
   name: 'federation evict',
   usage: 'DATACENTER',
   help: `Revokes a secondary datacenter's access to the federation, without its cooperation. All other datacenters close their
@@ -19,4 +21,4 @@ harmless. Run it against any datacenter but the evicted one, with a global token
   flags: DATACENTER_REMOVAL_FLAGS,
   run: (context) =>
     withAgentApi(context, (agent) => runDatacenterRemoval(context, agent, 'evict', context.args[0] ?? '')),
-}
+})

@@ -2,6 +2,7 @@
  * `hanse federation exposed`: lists the possibly compromised tokens and auth methods that remain valid after
  * `federation rotate -compromised`. The operator chooses whether to delete or keep them.
  */
+
 import { escapeControlCharacters } from '#base'
 import type { ApiResource } from '#client'
 import { CompromisedCredentials, encodeGoJson } from '#codec'
@@ -10,6 +11,7 @@ import { API_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { confirm } from '../confirm.ts'
+import { withContextFlag } from './in-cluster.ts'
 
 const EXPOSED: ApiResource<CompromisedCredentials> = { path: '/v1/federation/exposed', kind: CompromisedCredentials }
 
@@ -29,7 +31,7 @@ function exposedText({ Datacenter, Tokens, AuthMethods }: CompromisedCredentials
   ])
 }
 
-export const command: Command = {
+export const command: Command = withContextFlag({
   name: 'federation exposed',
   help: `Lists a datacenter's exposed (possibly compromised) tokens and auth methods. These existed before you ran
 \`hanse federation rotate -compromised\`, and the rotation did not revoke them. An attacker may have read or created them.
@@ -71,4 +73,4 @@ its binding rules.
       return 0
     })
   },
-}
+})

@@ -1,11 +1,13 @@
 /**
  * `hanse federation grant`: lets a datacenter that joined by invitation write the config entries of selected services.
  */
+
 import { foldCase } from '#base'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
+import { withContextFlag } from './in-cluster.ts'
 import { FEDERATION_MEMBER_FLAGS, requireDatacenterFlag } from './invite.ts'
 import { MEMBERS } from './members.ts'
 
@@ -37,7 +39,7 @@ function edited(before: readonly string[], add: readonly string[], remove: reado
   return after
 }
 
-export const command: Command = {
+export const command: Command = withContextFlag({
   name: 'federation grant',
   help: `Lets a datacenter that joined by invitation write the config entries and intentions of selected services, for requests
 made with that datacenter's local tokens. Note that these config entries take effect in all datacenters.
@@ -78,4 +80,4 @@ With ACLs, the command needs a global token with acl:write and operator:write.`,
       return 0
     })
   },
-}
+})

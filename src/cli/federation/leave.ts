@@ -1,12 +1,14 @@
 /**
  * `hanse federation leave`: removes a secondary datacenter from the federation, so that it can be decommissioned.
  */
+
 import { AGENT_SELF_RESOURCE } from '#client'
 import { withAgentApi } from '../agent-api.ts'
 import type { Command } from '../command.ts'
+import { withContextFlag } from './in-cluster.ts'
 import { DATACENTER_REMOVAL_FLAGS, runDatacenterRemoval } from './remove-member.ts'
 
-export const command: Command = {
+export const command: Command = withContextFlag({
   name: 'federation leave',
   usage: '[DATACENTER]',
   help: `Permanently removes a secondary DATACENTER (default: the agent's datacenter) from the federation. The other datacenters
@@ -22,4 +24,4 @@ Run it against the primary, so that an invited datacenter does not see the token
         context.args[0] ?? (await agent.get('Error leaving federation', AGENT_SELF_RESOURCE)).Config.Datacenter
       return await runDatacenterRemoval(context, agent, 'leave', name)
     }),
-}
+})

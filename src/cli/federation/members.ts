@@ -1,6 +1,7 @@
 /**
  * `hanse federation members`: lists the current and former member datacenters, how they joined, and their certificates.
  */
+
 import type { ApiResource } from '#client'
 import { encodeGoJson, type FederationMemberSummary, FederationMembers, ZERO_TIME } from '#codec'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
@@ -8,6 +9,7 @@ import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
+import { withContextFlag } from './in-cluster.ts'
 import { formatSecurityFeatures } from './protections.ts'
 
 const ERROR_PREFIX = 'Error listing federation members'
@@ -84,7 +86,7 @@ async function fetchMembers(agent: AgentApi): Promise<FederationMembers> {
   return await agent.get(ERROR_PREFIX, MEMBERS, { dc: local.Primary }).catch(() => local)
 }
 
-export const command: Command = {
+export const command: Command = withContextFlag({
   name: 'federation members',
   help: `Lists current and former member datacenters. For each, shows how it joined, its server certificate, the issuers of its
 service certificates, and whether it has applied the primary's latest change. Also shows any key or CA rotation in progress,
@@ -110,4 +112,4 @@ member list, with "unknown" in the Report column.`,
       return 0
     })
   },
-}
+})

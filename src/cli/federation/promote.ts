@@ -2,12 +2,14 @@
  * `hanse federation promote`: promotes a secondary datacenter to primary, either in a planned switchover or as a
  * failover after the primary is lost.
  */
+
 import { PromoteDatacenterReply } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
 import type { Command } from '../command.ts'
 import { confirm } from '../confirm.ts'
 import { cliError } from '../errors.ts'
 import { TRAFFIC_SOURCE_FLAGS } from '../traffic/source.ts'
+import { withContextFlag } from './in-cluster.ts'
 import { PROMOTE_FAILED, PROMOTE_TIMEOUT_MS, promoteWithKeyFile, sendSignedRequest } from './signed-promotion.ts'
 
 function outcomeText(
@@ -31,7 +33,7 @@ function outcomeText(
   return lines.join('\n')
 }
 
-export const command: Command = {
+export const command: Command = withContextFlag({
   name: 'federation promote',
   usage: 'DATACENTER',
   help: `The current primary briefly stops accepting global writes, waits until DATACENTER has replicated everything, and becomes a
@@ -86,8 +88,8 @@ The command works in any datacenter. With ACLs enabled, it needs a global token 
     }
     const hasKey = flags.has('key-file')
     if (hasKey && !body.PrimaryLost) throw cliError('ARGUMENTS', { message: '-key-file needs -primary-lost' })
-    const needsKey = ['new-token-file', 'context'].find((name) => flags.has(name))
-    if (needsKey && !hasKey) throw cliError('ARGUMENTS', { message: `-${needsKey} needs -key-file` })
+    if (flags.has('new-token-file') && !hasKey)
+      throw cliError('ARGUMENTS', { message: '-new-token-file needs -key-file' })
     if (!(await confirm(context, `Make "${Candidate}" the primary datacenter?`))) return 1
     if (hasKey) {
       context.print(outcomeText(await promoteWithKeyFile(context, Candidate), true))
@@ -103,4 +105,4 @@ The command works in any datacenter. With ACLs enabled, it needs a global token 
       return 0
     })
   },
-}
+})

@@ -2,6 +2,7 @@
  * `hanse federation status`: shows the mesh gateway, gossip, RPC and replication state of each datacenter, certificate
  * expiry, and detected problems.
  */
+
 import {
   type CertificateStatus,
   type DatacenterStatus,
@@ -16,6 +17,7 @@ import type { Command } from '../command.ts'
 import { formatSeconds, humanDuration } from '../human-duration.ts'
 import { omittedConsequences } from '../omitted-consequences.ts'
 import { formatGatewayTrafficTable, formatStatusChangesTable } from './history.ts'
+import { withContextFlag } from './in-cluster.ts'
 import { formatPromotionReadiness, formatSecurityFeatures } from './protections.ts'
 import { formatTunnels } from './tunnels.ts'
 
@@ -217,7 +219,7 @@ function isHealthy(status: FederationStatus): boolean {
   return problemsOf(status).length === 0 && status.Datacenters.every(({ State }) => State === 'ok')
 }
 
-export const command: Command = {
+export const command: Command = withContextFlag({
   name: 'federation status',
   help: `Shows the agent's view of each datacenter in the federation, the traffic through the mesh gateways, the expiry of the local
 datacenter's certificates, recent changes, and which protections are in effect. For each problem, names the setting involved and how
@@ -240,4 +242,4 @@ if there is any problem. Also lists the limits that local proxies have recently 
       return isHealthy(status) ? 0 : 1
     })
   },
-}
+})

@@ -26,6 +26,8 @@ export interface ToolRunOptions {
   readonly input?: string | Uint8Array
   /** Receives stdout, which is then neither limited nor returned. */
   readonly onOutput?: (chunk: Buffer) => void
+  /** Also receives stderr, as it arrives. */
+  readonly onErrorOutput?: (chunk: Buffer) => void
   readonly timeoutMs?: number
 }
 
@@ -81,7 +83,7 @@ export class ClusterTools {
   #run(
     program: string,
     args: readonly string[],
-    { input = '', onOutput, timeoutMs = TIMEOUT_MS }: ToolRunOptions = {},
+    { input = '', onOutput, onErrorOutput, timeoutMs = TIMEOUT_MS }: ToolRunOptions = {},
   ): Promise<string> {
     const { promise, resolve, reject } = Promise.withResolvers<string>()
     const timeout = AbortSignal.timeout(timeoutMs)
@@ -96,6 +98,7 @@ export class ClusterTools {
     }
     child.stdout.on('data', onOutput ?? collect('stdout', output))
     child.stderr.on('data', collect('stderr', errors))
+    if (onErrorOutput) child.stderr.on('data', onErrorOutput)
     child.stdin.on('error', () => {
       // The process exited without reading stdin; its exit status reports the cause.
     })

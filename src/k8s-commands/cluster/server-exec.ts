@@ -19,7 +19,7 @@ import {
   type Secret,
   type SecretKeyRef,
 } from '#kubernetes'
-import type { ClusterTools } from './cluster-tools.ts'
+import type { ClusterTools, ToolRunOptions } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
 import { listObjects } from './mesh-pods.ts'
 
@@ -91,22 +91,35 @@ export async function findExecTarget(
   return server && { settings, server }
 }
 
-function runScript(script: string, token: string, { metadata }: Pod, container: string, tools: ClusterTools) {
+function runScript(
+  script: string,
+  token: string,
+  { metadata }: Pod,
+  container: string,
+  tools: ClusterTools,
+  streams?: ToolRunOptions,
+) {
   // Pass the token on stdin, because other processes on the node can see command-line arguments.
-  const shell = ['sh', '-c', `CONSUL_HTTP_TOKEN=$(cat) ${script} 2>&1 || true`]
+  const shell = ['sh', '-c', `CONSUL_HTTP_TOKEN=$(cat) ${script}${streams ? '' : ' 2>&1 || true'}`]
   const words = ['exec', '--stdin', metadata.name, '--container', container, '--', ...shell]
-  return tools.kubectl(words, { input: token, timeoutMs: EXEC_TIMEOUT_MS })
+  return tools.kubectl(words, { input: token, timeoutMs: EXEC_TIMEOUT_MS, ...streams })
 }
 
 const lastControllerCommand = new WeakMap<ClusterTools, Promise<unknown>>()
 
 /** At its memory limit the whole container is killed, so commands run one at a time, and with a small heap. */
-function runInController(command: string, token: string, pod: PodWithLimits, tools: ClusterTools): Promise<string> {
+function runInController(
+  command: string,
+  token: string,
+  pod: PodWithLimits,
+  tools: ClusterTools,
+  streams?: ToolRunOptions,
+): Promise<string> {
   const container = pod.spec?.containers?.find(({ name }) => name === CONTROLLER_CONTAINER)
   const limit = parseQuantity(container?.resources?.limits?.memory)
   const heap = limit ? ` --max-old-space-size=${Math.ceil((limit * HEAP_SHARE) / MIB)}` : ''
   const script = `NODE_OPTIONS="$NODE_OPTIONS --max-semi-space-size=2${heap}" ${command}`
-  const run = () => runScript(script, token, pod, CONTROLLER_CONTAINER, tools)
+  const run = () => runScript(script, token, pod, CONTROLLER_CONTAINER, tools, streams)
   const output = lastControllerCommand.get(tools)?.then(run, run) ?? run()
   lastControllerCommand.set(tools, output)
   return output
@@ -117,6 +130,7 @@ function runInController(command: string, token: string, pod: PodWithLimits, too
  *
  * @param command - a shell command line; must not contain unquoted external input
  * @param outputStart - how the command's output begins on success; by default it is a JSON object
+ * @param streams - receive the output instead; a failed command then throws TOOL_FAILED
  * @returns the command's output, or a finding if the command failed
  */
 export async function execInServerPod(
@@ -124,6 +138,7 @@ export async function execInServerPod(
   { settings, server }: ServerExecTarget,
   tools: ClusterTools,
   outputStart = '{',
+  streams?: ToolRunOptions,
 ): Promise<string | Finding> {
   const key = managementTokenSecretRef(settings)
   const isExternal = hasExternalServers(settings)
@@ -134,8 +149,8 @@ export async function execInServerPod(
   if (token === undefined)
     return unusableToken(settings, key, `key "${key.secretKey}" not found in Secret "${key.secretName}"`)
   const output = await (isExternal
-    ? runInController(command, token, server, tools)
-    : runScript(command, token, server, 'consul', tools))
+    ? runInController(command, token, server, tools, streams)
+    : runScript(command, token, server, 'consul', tools, streams))
   if (output.startsWith(outputStart)) return output
   // The primary has been replaced: the management token comes from a new primary cluster, which this datacenter does
   // not replicate from.

@@ -1,6 +1,8 @@
 /**
- * Runs `hanse` commands against the servers of a Helm release, and parses their JSON output.
+ * Runs `hanse` commands against the servers of a Helm release, and parses or relays their output.
  */
+import type { Writable } from 'node:stream'
+import { HOUR_MS } from '#base'
 import { parseGoJson } from '#codec'
 import { type ControllerSettings, kubernetesError } from '#kubernetes'
 import type { ClusterTools } from './cluster-tools.ts'
@@ -11,6 +13,8 @@ import { quoteShellWord } from './waiting-pods.ts'
 /** Matches the CLI's error for an unknown command. The second alternative is the wording of version 0.1.0. */
 const UNKNOWN_COMMAND = /^(?:Unknown command |Run ".*": there is no such command)/
 const UNKNOWN_FLAG = /^Unknown flag "([^"]+)"/
+/** A rotation can wait for hours for a member. */
+const RELAY_TIMEOUT_MS = 24 * HOUR_MS
 
 async function requireTarget(settings: ControllerSettings, tools: ClusterTools): Promise<ServerExecTarget> {
   const target = await findExecTarget(settings, tools)
@@ -61,4 +65,38 @@ export async function runHanseInServerPod(
       }
     : { reason: answer.text, hint: answer.hint ?? '' }
   throw kubernetesError('SERVER_COMMAND_FAILED', { command, pod: target.server.metadata.name, ...cause })
+}
+
+/**
+ * Runs `hanse` with these arguments in a server or controller pod, and relays its output as it arrives.
+ *
+ * @param onPod - receives the pod's name before the command starts
+ * @returns 0 if the command has succeeded, otherwise 1
+ * @throws RELEASE_UNKNOWN, SERVERS_NOT_READY, TOOL_FAILED, TOOL_MISSING
+ */
+export async function relayHanseFromServerPod(
+  words: readonly string[],
+  release: string | undefined,
+  tools: ClusterTools,
+  { stdout, stderr }: { readonly stdout: Writable; readonly stderr: Writable },
+  onPod: (name: string) => void,
+): Promise<number> {
+  const target = await requireTarget(await readReleaseSettings(release, tools), tools)
+  onPod(target.server.metadata.name)
+  let isExplained = false
+  try {
+    const answer = await execInServerPod(['hanse', ...words.map(quoteShellWord)].join(' '), target, tools, '', {
+      timeoutMs: RELAY_TIMEOUT_MS,
+      onOutput: (chunk) => stdout.write(chunk),
+      onErrorOutput: (chunk) => {
+        isExplained = true
+        stderr.write(chunk)
+      },
+    })
+    if (typeof answer !== 'string') throw kubernetesError('SERVERS_NOT_READY', { reason: answer.text })
+    return 0
+  } catch (error) {
+    if (isExplained && kubernetesError.is(error, 'TOOL_FAILED')) return 1
+    throw error
+  }
 }

@@ -1,0 +1,45 @@
+/**
+ * Gives a `hanse federation` command the flag `-context`, which runs it in a server pod with the management token.
+ */
+import type { Command, Flags } from '../command.ts'
+import { confirm } from '../confirm.ts'
+import { cliError } from '../errors.ts'
+import { kubectlFromContextFlag, TRAFFIC_SOURCE_FLAGS } from '../traffic/source.ts'
+
+/** The pod has no terminal, so the question that the command would ask is asked here. */
+const needsConfirmation = (command: Command, flags: Flags): boolean =>
+  command.name === 'federation exposed'
+    ? ['delete-tokens', 'delete-auth-methods', 'keep'].some((name) => flags.has(name))
+    : 'auto-approve' in command.flags && !flags.bool('dry-run')
+
+/** Adds `-context` and the flags that select a release. */
+export const withContextFlag = (command: Command): Command => ({
+  ...command,
+  flags: { ...TRAFFIC_SOURCE_FLAGS, ...command.flags },
+  async run(context) {
+    const { flags, args, warn } = context
+    // A promotion key must stay on this machine, so that command reaches the pod itself.
+    if (flags.has('key-file')) return command.run(context)
+    const tools = await kubectlFromContextFlag(context)
+    if (tools === undefined) return command.run(context)
+    if (
+      flags.bool('compromised') &&
+      ['all', 'replication'].includes(args[0] ?? '') &&
+      !flags.has('new-token-file') &&
+      !flags.bool('dry-run')
+    )
+      throw cliError('ARGUMENTS', {
+        message: 'With -context, -compromised needs -new-token-file, a path in the pod such as /tmp/new.token',
+      })
+    const given = Object.keys(command.flags)
+      .filter((name) => !(name in TRAFFIC_SOURCE_FLAGS))
+      .flatMap((name) => flags.list(name).map((value) => `-${name}=${value}`))
+    const question = `Run "hanse ${[command.name, ...given, ...args].join(' ')}" in ${tools.name}?`
+    if (needsConfirmation(command, flags) && !(await confirm(context, question))) return 1
+    const { relayHanseFromServerPod } = await import('#k8s-commands')
+    const words = [...command.name.split(' '), ...given, '--', ...args]
+    return relayHanseFromServerPod(words, flags.string('release'), tools, context, (pod) => {
+      if (flags.has('new-token-file')) warn(`-new-token-file refers to a file in pod ${pod}.`)
+    })
+  },
+})
