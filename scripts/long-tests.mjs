@@ -20,6 +20,7 @@ export const LONG_TESTS = [
     'backups chaos dashboard envoy-gateway-moves envoy-name-migration envoy-service-returns local-ca rotate success-rate up-envoy',
   ),
   ...inFolder('e2e-agent', 'bad-start check-interruptions'),
+  ...inFolder('servers', 'status-unknown'),
   ...inFolder(
     'e2e-local',
     'certificates disaster-recovery mesh-identity mismatch promote-without-acls resume return snapshot stranger-primary up',

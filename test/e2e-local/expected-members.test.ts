@@ -22,6 +22,9 @@ test('a restarted primary reports a member that is down, and admits that it may 
   await eventually('dc2 is a member', async () =>
     assert.match(JSON.stringify(await dc1.client.json('GET', '/v1/federation/members')), /"Datacenter":"dc2"/),
   )
+  const gateways = async () =>
+    (await dc1.client.get(FEDERATION_STATUS_RESOURCE)).Datacenters[1]?.Gateways.map(({ Unknown }) => Unknown)
+  await eventually('its gateway is known', async () => assert.deepEqual(await gateways(), [[]]))
   for (const each of [dc2, dc1]) await each.server?.stop('SIGKILL')
   dc1.startServer()
   await dc1.ready()
@@ -29,6 +32,7 @@ test('a restarted primary reports a member that is down, and admits that it may 
   const status = () => dc1.client.get(FEDERATION_STATUS_RESOURCE)
   const { Datacenters, Runway } = await status()
   assert.deepEqual([Datacenters[1]?.State, Datacenters[1]?.Problems.length, Runway], ['unreachable', 1, null])
+  assert.deepEqual(await gateways(), [['Healthy']])
   await dc1.client.expect('GET', '/v1/agent/connect/ca/leaf/web')
   const { Seconds = 0, IsComplete } = (await status()).Runway ?? {}
   assert.deepEqual([Math.round(Seconds / 3_600), IsComplete], [72, false])

@@ -24,7 +24,7 @@ test("-context runs the command in a pod with the cluster's token, and relays it
   const print = (value: object) => `printf %s '${JSON.stringify(value)}'`
   const settings = { name: 'consul', release: 'consul', namespace: 'consul', datacenter: 'dc1', acls: { manage: true } }
   const pod = { metadata: { name: 's1' }, status: { conditions: [{ type: 'Ready', status: 'True' }] } }
-  script('hanse', `CONSUL_HTTP_ADDR=${agent.ports.http[0]} exec '${process.execPath}' '${HANSE}' "$@"`)
+  script('hanse', `CONSUL_HTTP_ADDR=${agent.ports.http[0]} exec '${HANSE}' "$@"`)
   script(
     'kubectl',
     `case "$2 $5 $6" in
@@ -35,7 +35,9 @@ test("-context runs the command in a pod with the cluster's token, and relays it
     esac`,
   )
   const run = (...words: string[]) =>
-    promisify(execFile)(join(bin, 'hanse'), ['federation', ...words], { env: { PATH: `${bin}:/usr/bin:/bin` } })
+    promisify(execFile)(join(bin, 'hanse'), ['federation', ...words], {
+      env: { ...process.env, PATH: `${bin}:${process.env['PATH']}` },
+    })
 
   assert.equal(JSON.parse((await run('status', '-context', 'east', '-format', 'json')).stdout).Node, 's1')
   await assert.rejects(run('evict', '-context', 'east', "it's gone"), {

@@ -246,3 +246,11 @@ test('federation status: prints a root cause once, and its consequences only as 
   assert.match(stdout, /^Not shown: 1 that follows from the above/m)
   assert.match((await ask(body, ['-format=json'])).stdout, /"CausedBy": "GATEWAY_UNREACHABLE"/)
 })
+
+test('federation status: a value that was not observed is printed as unknown', async () => {
+  const Gateways = DC1.Gateways.map((each) => ({ ...each, Unknown: ['Healthy'] }))
+  const unseen = { ...DC1, State: 'unknown', Gateways, Unknown: ['Since', 'RPC', 'Replication'] }
+  const { stdout } = await ask({ Datacenters: [unseen], Unknown: ['Problems'] })
+  assert.match(stdout, /\ndc1 +primary +unknown +unknown +unknown +\d alive +unknown +unknown\n/)
+  assert.match(stdout, /:8443 +unknown .*started less than a minute ago/s)
+})

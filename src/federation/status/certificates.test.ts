@@ -46,6 +46,8 @@ test('findCertificateExpiryProblems() names the certificate, its expiry and the 
   assert.deepEqual(findCertificateExpiryProblems([certificate(2)], CONTEXT), [
     {
       Code: 'CERTIFICATE_ENDS',
+      Certificate: 'server',
+      NotAfter: '2026-11-25T00:00:00.000Z',
       Message: 'Server certificate (setting "cert_file"): "server.dc2.consul" expires 2026-11-25T00:00:00.000Z',
       Hint: `create a new certificate with "hanse tls cert create -server -dc dc2 -node '*'", replace the files, then run "hanse reload". With the CA's key beside "ca_file", the server renews it until the CA expires`,
       KeyID: 'aa:bb',
