@@ -12,6 +12,8 @@ import type { PlaintextConnection } from './log-entries.ts'
 
 /** How long an address keeps its meaning after its pod is gone, because Envoy buffers its log. */
 const LATE_ENTRY_MS = 15_000
+/** How long connections are remembered without an entry. Envoy logs an open one every 30 seconds, and can lose entries. */
+const SILENT_CONNECTION_MS = 600_000
 const MAX_RECENT_ADDRESSES = 10_000
 
 type Origin = Pick<OutsideCaller, 'Origin' | 'Caller'>
@@ -33,11 +35,14 @@ export class PlaintextCallerResolver {
   readonly #state: State
   readonly #clock: Clock
   readonly #recent = new BoundedMap<string, { owner: Owner; seenMs: number }>({ maxEntries: MAX_RECENT_ADDRESSES })
+  /** The pod that last connected from an address to a service's port. */
+  readonly #openers: BoundedMap<string, Owner>
   #owners: StateReadResult<ReadonlyMap<string, Owner>> | undefined
 
   constructor(state: State, clock: Clock) {
     this.#state = state
     this.#clock = clock
+    this.#openers = new BoundedMap({ maxEntries: MAX_RECENT_ADDRESSES, maxIdle: { ms: SILENT_CONNECTION_MS, clock } })
   }
 
   /** @param sidecars - the registrations of the called pod, starting with its identity */
@@ -50,7 +55,8 @@ export class PlaintextCallerResolver {
     const servesPort = (each: NodeService) =>
       each.Proxy.LocalServicePort === Port || namedPorts(each).some((named) => named.Port === Port)
     const Address = canonicalHost(source)
-    const { joinedNamespace, ...origin } = this.#ownerOf(Address)
+    const owner = isRefused ? this.#ownerOf(Address) : this.#openerOf(Address, `${Service}:${Port}`, isNew)
+    const { joinedNamespace, ...origin } = owner
     // Another namespace restarts its pods on its own schedule.
     const isForeign = joinedNamespace !== undefined && joinedNamespace !== intentionNamespace(Service)
     const PortServices = sidecars.filter(servesPort).map(nameOf)
@@ -63,6 +69,16 @@ export class PlaintextCallerResolver {
       Connections: Number(isNew),
       IsRefused: isRefused,
     }
+  }
+
+  /** An open connection keeps its caller, because Envoy goes on logging it if the caller's pod vanishes without a FIN. */
+  #openerOf(address: string, destination: string, isNew: boolean): Owner {
+    const key = `${address} ${destination}`
+    const current = this.#ownerOf(address)
+    const owner = isNew ? current : (this.#openers.get(key) ?? current)
+    if (owner === OUTSIDE) this.#openers.delete(key)
+    else this.#openers.set(key, owner)
+    return owner
   }
 
   #ownerOf(address: string): Owner {
