@@ -45,10 +45,6 @@ export class RegistrationFiles {
     }
   }
 
-  has(kind: RegistrationFileKind, id: string): boolean {
-    return this.#present.has(this.#path(kind, id))
-  }
-
   /** Writes a record's file atomically. @throws LOCAL_FILE_UNWRITABLE */
   save(kind: RegistrationFileKind, id: string, value: unknown): void {
     const path = this.#path(kind, id)

@@ -96,8 +96,7 @@ async function changeRandomly(local: RegisteredServices, random: Random, isServe
       () => local.updateTtl(checkId, one(['passing', 'warning', 'critical']), text()),
       () => local.serviceMaintenance(serviceId, one([true, false]), text()),
       () => local.nodeMaintenance(one([true, false]), text()),
-      // A server stores a service's checks in its definition, so they return after a restart (health-checks.md).
-      () => (isServer && checkId.startsWith('service:') ? undefined : local.deregisterCheck(checkId)),
+      () => local.deregisterCheck(checkId),
       () => local.deregisterService(serviceId),
     ])()
   } catch (error) {

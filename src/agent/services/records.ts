@@ -27,7 +27,18 @@ export interface StoredTtlState {
   readonly expiresWallMs: number
 }
 
-export const serviceToJson = AgentServiceDefinition.toJson
+export function serviceToJson(definition: AgentServiceDefinition, removedChecks: readonly string[] = []): unknown {
+  return {
+    ...jsonMembers(AgentServiceDefinition.toJson(definition)),
+    ...(removedChecks.length > 0 && { removedChecks }),
+  }
+}
+
+/** Returns the IDs of a persisted service's deregistered checks. */
+export function removedChecksFromJson(json: unknown): readonly string[] {
+  const { removedChecks } = jsonMembers(json)
+  return Array.isArray(removedChecks) ? removedChecks.filter((id) => typeof id === 'string') : []
+}
 
 /** Parses a persisted service registration. @throws the errors of `fromJson()` and `validateServiceDefinition()` */
 export function serviceFromJson(json: unknown, rules: DefinitionValidationOptions): AgentServiceDefinition {

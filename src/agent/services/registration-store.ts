@@ -10,6 +10,8 @@ import type { ServiceRegistrationPlan } from './services.ts'
 export interface StoredService {
   readonly definition: AgentServiceDefinition
   readonly token?: string
+  /** The IDs of the checks in the definition that have been deregistered or replaced. */
+  readonly removedChecks?: readonly string[]
   /** For a sidecar that is stored apart from its service, the ID of that service. */
   readonly parent?: string | undefined
 }

@@ -344,10 +344,14 @@ export class LocalRegistry {
     for (const entry of this.checks.entries()) {
       if (configured(entry) && !wantedChecks.has(entry.record.CheckID)) this.removeCheck(entry.record.CheckID)
     }
-    for (const { entry } of plans) this.#takeOver(entry.service.ID, wantedChecks)
+    for (const id of wanted) {
+      const replaced = this.services.get(id)
+      if (replaced?.parent !== undefined && !wanted.has(replaced.parent)) this.#detach(replaced)
+      this.#takeOver(id, wantedChecks)
+    }
+    for (const id of wantedChecks) this.#store.removeCheck(id)
     this.#applyPlans(plans, 'as defined')
     for (const spec of specs) {
-      this.#store.removeCheck(spec.id)
       if (spec.serviceId === '' || this.service(spec.serviceId)) this.checks.put(spec, 'configuration')
       else
         this.#dependencies.log.warn('check will not run until its service is registered', {
@@ -475,10 +479,13 @@ export class LocalRegistry {
       throw localServiceError('SERVICE_OF_CHECK', { id: serviceId })
   }
 
-  #restoreService({ definition, token, parent }: StoredService): void {
+  #restoreService({ definition, token, parent, removedChecks = [] }: StoredService): void {
     const plans = this.services.plan(definition, 'http', this.#rules('http'), { token: token ?? '' })
     this.#applyPlans(
-      plans.map((plan) => (parent ? { ...plan, entry: { ...plan.entry, parent } } : plan)),
+      plans.map(({ entry, checks }) => ({
+        entry: parent ? { ...entry, parent } : entry,
+        checks: checks.filter(({ id }) => !removedChecks.includes(id)),
+      })),
       'as defined',
     )
     const owner = parent === undefined ? undefined : this.services.get(parent)

@@ -233,3 +233,38 @@ test('concurrent registrations each write a separate, complete file', async (con
   assert.equal(names.length, 50)
   for (const name of names) JSON.parse(readFileSync(join(at.dataDir, 'services', name), 'utf8'))
 })
+
+test('a deregistered check of a service or sidecar stays away until the service is registered again', async (context) => {
+  const at = await fixture(context)
+  const Check = { TTL: '1h' }
+  const web = serviceOf({ Name: 'web', Port: 80, Checks: [Check, Check], Connect: { SidecarService: { Check } } })
+  let agent = await at.start()
+  const idsAfterRestart = async () => {
+    await agent.stop()
+    agent = await at.start()
+    return agent.checks().map(({ CheckID }) => CheckID)
+  }
+  await agent.registerService(web, keep)
+  await agent.deregisterCheck('service:web:1')
+  assert.equal((await idsAfterRestart()).length, 2)
+  await agent.deregisterCheck('service:web-sidecar-proxy')
+  assert.deepEqual(await idsAfterRestart(), ['service:web:2'])
+  await agent.registerService(web, keep)
+  assert.equal((await idsAfterRestart()).length, 3)
+})
+
+test('a check or sidecar that a configured service has replaced does not return without it', async (context) => {
+  const at = await fixture(context)
+  const first = await at.start()
+  await first.registerCheck(checkOf({ Name: 'c', TTL: '1h' }), allowAll)
+  const Connect = { SidecarService: { Check: { TTL: '1h' } } }
+  await first.registerService(serviceOf({ Name: 'web', Port: 80, Connect }), keep)
+  await first.stop()
+  await (await at.start({ services: [{ Name: 'web-sidecar-proxy', Check: { CheckID: 'c', TTL: '1h' } }] })).stop()
+  const last = await at.start()
+  assert.equal(last.check('c'), undefined)
+  assert.deepEqual(
+    last.services().map(({ ID }) => ID),
+    ['web'],
+  )
+})

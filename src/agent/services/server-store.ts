@@ -1,10 +1,16 @@
 /**
  * A server's persisted registrations: one file for each service with its checks and sidecar. It stores no tokens,
  * because a server's anti-entropy needs none.
+ *
+ * A removed check stays in its service's definition, because its siblings' IDs and a sidecar's default checks depend on
+ * it. The file lists its ID instead.
  */
 import type { Logger } from '#base'
+import type { AgentServiceDefinition } from '#codec'
+import { buildServiceCheckSpecs, expandSidecarDefinition } from './definitions.ts'
 import { RegistrationFiles, readLastAliveMs, writeLastAlive } from './files.ts'
 import {
+  removedChecksFromJson,
   serviceFromJson,
   serviceToJson,
   storedCheckFromJson,
@@ -14,12 +20,38 @@ import {
 } from './records.ts'
 import type { RegistrationStore } from './registration-store.ts'
 
+interface ServiceFile {
+  readonly definition: AgentServiceDefinition
+  /** The checks that the definition gives the service and its sidecar. */
+  readonly checkIds: readonly string[]
+  readonly removedChecks: readonly string[]
+}
+
+function serviceFile(definition: AgentServiceDefinition, removed: readonly string[]): ServiceFile {
+  const services = [definition, expandSidecarDefinition(definition, new Set()) ?? []].flat()
+  const checkIds = services.flatMap(buildServiceCheckSpecs).map(({ id }) => id)
+  return { definition, checkIds, removedChecks: removed.filter((id) => checkIds.includes(id)) }
+}
+
 /** @throws LOCAL_FILE_UNWRITABLE */
 export function openServerRegistrationStore(dataDir: string, log: Logger): RegistrationStore {
   const files = new RegistrationFiles(dataDir, log)
+  const saved = new Map<string, ServiceFile>()
+  const saveService = (id: string, file: ServiceFile) => {
+    files.save('services', id, serviceToJson(file.definition, file.removedChecks))
+    saved.set(id, file)
+  }
+  const removeService = (id: string) => {
+    files.remove('services', id)
+    saved.delete(id)
+  }
   return {
     loadServices: (rules, restore) =>
-      files.load('services', (json) => restore({ definition: serviceFromJson(json, rules) })),
+      files.load('services', (json) => {
+        const file = serviceFile(serviceFromJson(json, rules), removedChecksFromJson(json))
+        restore(file)
+        saved.set(file.definition.ID || file.definition.Name, file)
+      }),
     loadChecks: (rules, restore) => files.load('checks', (json) => restore(storedCheckFromJson(json, rules))),
     loadTtlStates(restore) {
       for (const state of files.load('check-state', ttlStateFromJson)) restore(state)
@@ -27,16 +59,24 @@ export function openServerRegistrationStore(dataDir: string, log: Logger): Regis
     saveRegistration([plan, ...sidecars], isUnchanged = false) {
       if (!plan) return
       const { service, definition } = plan.entry
-      if (!isUnchanged || !files.has('services', service.ID))
-        files.save('services', service.ID, serviceToJson(definition))
-      for (const { entry } of sidecars) files.remove('services', entry.service.ID)
+      const registered = [plan, ...sidecars].flatMap(({ checks }) => checks.map(({ id }) => id))
+      const before = saved.get(service.ID)?.removedChecks
+      const removed = (before ?? []).filter((id) => !registered.includes(id))
+      if (!isUnchanged || removed.length !== before?.length) saveService(service.ID, serviceFile(definition, removed))
+      for (const { entry } of sidecars) removeService(entry.service.ID)
       // A check's own file is loaded last, and would override the definition that has just replaced it.
-      for (const { id } of [plan, ...sidecars].flatMap(({ checks }) => checks)) files.remove('checks', id)
+      for (const id of registered) files.remove('checks', id)
     },
     saveCheck: (id, check) => files.save('checks', id, storedCheckToJson(check)),
     saveTtlState: (state) => files.save('check-state', state.id, ttlStateToJson(state)),
-    removeService: (id) => files.remove('services', id),
-    removeCheck: (id) => files.remove('checks', id),
+    removeService,
+    removeCheck(id) {
+      for (const [serviceId, file] of saved) {
+        if (file.checkIds.includes(id) && !file.removedChecks.includes(id))
+          saveService(serviceId, { ...file, removedChecks: [...file.removedChecks, id] })
+      }
+      files.remove('checks', id)
+    },
     removeTtlState: (id) => files.remove('check-state', id),
     sidecarPorts: () => new Map(),
     saveSidecarPorts: () => {},
