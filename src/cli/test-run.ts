@@ -80,6 +80,19 @@ function recordingStream(own: Buffer[], both: Buffer[], isTTY: boolean): Writabl
   return Object.assign(kept, { isTTY })
 }
 
+/**
+ * Returns a function that removes the error handlers that are installed from now on. A long-running command handles the
+ * errors of its process, which would hide those of later tests.
+ */
+export function trackErrorHandlers(): () => void {
+  const before = process.listeners('uncaughtException')
+  return () => {
+    setTimerErrorHandler(undefined)
+    for (const handler of process.listeners('uncaughtException'))
+      if (!before.includes(handler)) process.off('uncaughtException', handler)
+  }
+}
+
 /** Runs a command in this process, against a fake agent that returns the canned responses. */
 export async function runCommand(words: readonly string[], options: CliRunOptions = {}): Promise<CliRunResult> {
   const asked: RecordedCliRequest[] = []
@@ -87,7 +100,7 @@ export async function runCommand(words: readonly string[], options: CliRunOption
   const [stdout, stderr, both]: [Buffer[], Buffer[], Buffer[]] = [[], [], []]
   const address = server?.address()
   const port = typeof address === 'object' && address ? address.port : 1
-  const handlers = process.listeners('uncaughtException')
+  const removeErrorHandlers = trackErrorHandlers()
   try {
     const status = await runCommandLine(words, {
       env: { CONSUL_HTTP_ADDR: `127.0.0.1:${port}`, ...options.env },
@@ -99,10 +112,7 @@ export async function runCommand(words: readonly string[], options: CliRunOption
     const text = (parts: readonly Buffer[]) => Buffer.concat(parts).toString('utf8')
     return { status, stdout: text(stdout), stderr: text(stderr), both: text(both), asked }
   } finally {
-    // A long-running command handles the errors of its process, which would hide those of later tests.
-    setTimerErrorHandler(undefined)
-    for (const added of process.listeners('uncaughtException').filter((each) => !handlers.includes(each)))
-      process.off('uncaughtException', added)
+    removeErrorHandlers()
     server?.closeAllConnections()
     server?.close()
   }

@@ -2,10 +2,12 @@
  * Plays a history on new machines, and checks the invariants at its end. Importing this file takes over the threads and
  * TCP connections of the process.
  */
+
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { errorMessageOf, NEWEST_DEFAULTS } from '#base'
+import { trackErrorHandlers } from '../../src/cli/testing/program-fixture.ts'
 import { startExternalEtcd } from './external-etcd.ts'
 import { withFastTime } from './fast-time.ts'
 import { inlineThreads } from './inline-threads.ts'
@@ -53,7 +55,7 @@ export async function play(words: readonly string[], keep = false): Promise<Outc
   const etcd = words.includes('etcd') ? await startExternalEtcd() : undefined
   const defaults = words.includes('defaults:0.2') ? '0.2' : NEWEST_DEFAULTS
   const steps = words.filter((word) => !/^(etcd$|defaults:)/.test(word))
-  const handlers = process.listeners('uncaughtException')
+  const removeErrorHandlers = trackErrorHandlers()
   const run = async () => {
     const world = new World({ directory, defaults, etcd })
     const failure = await failureOf(world, steps)
@@ -66,8 +68,7 @@ export async function play(words: readonly string[], keep = false): Promise<Outc
     return await withFastTime(run, etcd && ETCD_SPEED)
   } finally {
     await etcd?.stop()
-    for (const added of process.listeners('uncaughtException').slice(handlers.length))
-      process.off('uncaughtException', added)
+    removeErrorHandlers()
   }
 }
 
