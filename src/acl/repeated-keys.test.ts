@@ -35,6 +35,7 @@ test('the last level wins, whatever the case of its key', () => {
   ] as const) {
     const allows = authorizerOf(text)
     assert.equal(allows.keyRead('s') || allows.operatorRead(), isAllowed, text)
+    assert.equal(findIgnoredRules(text).repeated.length, 1, text)
   }
 })
 
@@ -46,12 +47,15 @@ test('a stored policy with an invalid occurrence of a key stays usable, with all
   ]) {
     const allows = authorizerOf(text)
     assert.deepEqual([allows.keyRead('s'), allows.keyRead('a')], [false, true], text)
+    assert.equal(findIgnoredRules(text).repeated.length, 1, text)
   }
 })
 
 test('an earlier block cannot hide an unknown restriction or a misspelt level of intentions', () => {
   const before = (body: string) => `{"service":{"a":{"policy":"write",${body}}},"service":{}}`
-  assert.deepEqual(findIgnoredRules(before('"intention":"deny"')), [{ path: 'service.a.intention', restricts: true }])
+  assert.deepEqual(findIgnoredRules(before('"intention":"deny"')).unknown, [
+    { path: 'service.a.intention', restricts: true },
+  ])
   assert.equal(parsePolicyRules(before('"intentions":"denny"')).named[0]?.intentions, 'deny')
 })
 
@@ -67,6 +71,11 @@ test('a line-by-line translation from HCL to JSON keeps every rule (property)', 
     const hcl = lines.map(([word, name, level]) => `${word} "${name}" { policy = "${level}" }`).join('\n')
     const json = `{${lines.map(([word, name, level]) => `"${word}": {"${name}": {"policy": "${level}"}}`)}}`
     assert.equal(parsePolicyRules(json).named.length, lines.length, json)
-    assert.deepEqual(parsePolicyRules(json), parsePolicyRules(hcl))
+    const sorted = (text: string) =>
+      parsePolicyRules(text)
+        .named.map((rule) => JSON.stringify(rule))
+        .sort()
+    assert.deepEqual(sorted(json), sorted(hcl))
+    assert.deepEqual([findIgnoredRules(json).repeated, findIgnoredRules(hcl).repeated], [[], []])
   }
 })

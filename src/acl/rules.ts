@@ -11,7 +11,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { HanseError } from '#base'
-import { parseHcl } from '#codec'
+import { parseHcl, writtenEntries } from '#codec'
 import { aclError } from './errors.ts'
 
 /** The access level of a rule. `list` applies only to keys, and includes read. */
@@ -62,7 +62,7 @@ type RuleObject = { readonly [key: string]: RuleValue }
  * @throws HanseError RULES_SYNTAX, RULES_INVALID, RULES_TOO_LARGE
  */
 export function parsePolicyRules(text: string): PolicyRules {
-  const rules = rulesOf(parseText(text, true))
+  const rules = readPolicy(text, true).rules
   const full = LONE_CR.test(text) ? tryRules(text, false) : undefined
   if (full === undefined || isDeepStrictEqual(full, rules)) return rules
   const denials = full.named.filter(({ policy }) => policy === 'deny').map(({ intentions: _, ...rule }) => rule)
@@ -86,178 +86,151 @@ export interface IgnoredRule {
   readonly restricts: boolean
 }
 
-/** Lists the keys that `parsePolicyRules()` ignores. Returns none for invalid rules, which that function reports. */
-export function findIgnoredRules(text: string): readonly IgnoredRule[] {
+/** The parts of a policy's text that have no effect. */
+export interface IgnoredRules {
+  readonly unknown: readonly IgnoredRule[]
+  /** The paths of the repeated keys that lose an occurrence, because it is overridden or invalid. */
+  readonly repeated: readonly string[]
+}
+
+/** Lists what `parsePolicyRules()` ignores. Returns nothing for invalid rules, which that function reports. */
+export function findIgnoredRules(text: string): IgnoredRules {
   try {
-    return entriesOf(parseText(text, true)).flatMap(([word, value]) => ignoredKeysOf(word, value))
+    return readPolicy(text, true)
   } catch (thrown) {
-    if (aclError.is(thrown)) return []
+    if (aclError.is(thrown)) return { unknown: [], repeated: [] }
     throw thrown
   }
 }
 
-function ignoredKeysOf(word: string, value: unknown): readonly IgnoredRule[] {
-  const keyword = word.toLowerCase()
-  if (unnamedResourceOf(keyword)) return []
-  const resource = namedResourceOf(keyword)
-  if (resource === undefined) return [{ path: word, restricts: denies(value) }]
-  // Hanse has no workload identities, so their rules have nothing to restrict.
-  if (resource === 'identity') return []
-  const known = resource === 'service' ? ['policy', 'intentions'] : ['policy']
-  return writtenBlocks(value).flatMap(([name, body]) =>
-    entriesOf(body)
-      .filter(([key]) => !known.includes(key.toLowerCase()))
-      .map(([key, inner]) => ({
-        path: `${word}.${name}.${key}`,
-        restricts: denies(inner) || (inner !== '' && /sentinel|datacent|namespace|partition/i.test(key)),
-      })),
-  )
-}
-
 function denies(value: unknown): boolean {
   if (typeof value === 'string') return value.toLowerCase() === 'deny'
-  return Array.isArray(value) ? value.some(denies) : entriesOf(value).some(([, inner]) => denies(inner))
+  return Array.isArray(value) ? value.some(denies) : writtenEntries(value).some((inner) => denies(inner.value))
 }
 
 function tryRules(text: string, commentsSpanCr: boolean): PolicyRules | undefined {
   try {
-    return rulesOf(parseText(text, commentsSpanCr))
+    return readPolicy(text, commentsSpanCr).rules
   } catch {
     return undefined
   }
 }
 
-/** Every occurrence of each key of a parsed object, in source order. The object itself has lost the replaced ones. */
-const WRITTEN = Symbol('written entries')
-type Entry = readonly [key: string, value: unknown]
-
-function noteEntry(holder: { [WRITTEN]?: Entry[] }, key: string, value: unknown): void {
-  holder[WRITTEN] ??= []
-  // The parser appends repeated blocks to a list in place.
-  holder[WRITTEN].push([key, Array.isArray(value) ? [...value] : value])
+/** The result of one pass over a policy. */
+interface Reading {
+  readonly rules: { readonly scalars: Map<UnnamedAclResource, AccessLevel>; readonly named: NamedResourceRule[] }
+  readonly unknown: IgnoredRule[]
+  readonly repeated: string[]
 }
 
-const entriesOf = (value: unknown): readonly Entry[] => Object(value)[WRITTEN] ?? []
-
-/** Returns the name and body of each block of a keyword. */
-function writtenBlocks(value: unknown): Entry[] {
-  const found: Entry[] = []
-  for (const holder of listed(value))
-    for (const [name, bodies] of entriesOf(holder)) for (const body of listed(bodies)) found.push([name, body])
-  return found
+interface Occurrence {
+  readonly path: string
+  readonly value: RuleValue
+  /** Whether its key, or a key around it, occurs again later. */
+  readonly isReplaced: boolean
 }
 
-const unnamedResourceOf = (keyword: string) => UNNAMED_ACL_RESOURCES.find((resource) => resource === keyword)
-const namedResourceOf = (keyword: string) =>
-  NAMED_ACL_RESOURCES.find((name) => keyword === name || keyword === `${name}_prefix`)
+function readPolicy(text: string, commentsSpanCr: boolean): Reading {
+  const reading: Reading = { rules: { scalars: new Map(), named: [] }, unknown: [], repeated: [] }
+  for (const { key: path, value, isReplaced } of writtenEntries(parseText(text, commentsSpanCr))) {
+    const keyword = path.toLowerCase()
+    const scalar = UNNAMED_ACL_RESOURCES.find((name) => keyword === name)
+    const resource = NAMED_ACL_RESOURCES.find((name) => keyword === name || keyword === `${name}_prefix`)
+    if (scalar !== undefined) readScalar(reading, scalar, { path, value, isReplaced })
+    else if (resource === undefined) reading.unknown.push({ path, restricts: denies(value) })
+    // Hanse has no workload identities, so their rules have nothing to restrict.
+    else if (resource !== 'identity') readBlocks(reading, resource, keyword !== resource, { path, value, isReplaced })
+  }
+  return reading
+}
 
-function rulesOf(document: RuleObject): PolicyRules {
-  validate(document)
-  const scalars = new Map<UnnamedAclResource, AccessLevel>()
-  const named: NamedResourceRule[] = []
-  for (const [word, value] of entriesOf(document)) {
-    const keyword = word.toLowerCase()
-    const scalar = unnamedResourceOf(keyword)
-    if (scalar !== undefined && typeof value === 'string') {
-      const level = levelOf(value, false)
-      if (level !== undefined) scalars.set(scalar, level)
-      else if (value === '') scalars.delete(scalar)
-    }
-    const resource = namedResourceOf(keyword)
-    if (resource === undefined || resource === 'identity') continue
-    for (const [name, body] of writtenBlocks(value)) {
-      const rule = namedRule(resource, name, keyword !== resource, body)
-      if (rule !== undefined) named.push(rule)
+/** Throws, unless the occurrence is replaced: Hanse 0.4.0 stored such policies, and they must stay usable. */
+function noteInvalid(reading: Reading, { path, isReplaced }: Occurrence, what: string, problem: string): void {
+  if (!isReplaced) throw aclError('RULES_INVALID', { text: `Invalid ${what} policy: ${problem}` })
+  reading.repeated.push(path)
+}
+
+function readScalar(reading: Reading, resource: UnnamedAclResource, given: Occurrence): void {
+  const { scalars } = reading.rules
+  const text = textOf(given.value)
+  const level = levelOf(text, false)
+  if (scalars.has(resource) && scalars.get(resource) !== level) reading.repeated.push(given.path)
+  if (level !== undefined) scalars.set(resource, level)
+  else if (text === '') scalars.delete(resource)
+  else noteInvalid(reading, given, resource, `"${text}": must be one of read, write, deny`)
+}
+
+/** Reads `{name: body}`, which has lists wherever a keyword or a name is repeated. */
+function readBlocks(reading: Reading, resource: NamedAclResource, prefix: boolean, given: Occurrence): void {
+  const problem = `the rule needs a name and a block, such as ${resource} "x" {…}`
+  for (const holder of listed(given.value)) {
+    if (!isObject(holder)) noteInvalid(reading, given, resource, problem)
+    for (const { key: name, value: bodies, isReplaced } of writtenEntries(holder)) {
+      for (const value of listed(bodies)) {
+        const block = { path: `${given.path}.${name}`, value, isReplaced: isReplaced || given.isReplaced }
+        if (isObject(value)) readBlock(reading, { resource, name, prefix }, block)
+        else noteInvalid(reading, block, resource, problem)
+      }
     }
   }
-  return { scalars, named }
 }
 
-function namedRule(
-  resource: NamedAclResource,
-  name: string,
-  prefix: boolean,
-  body: unknown,
-): NamedResourceRule | undefined {
+function readBlock(reading: Reading, target: Omit<NamedResourceRule, 'policy'>, block: Occurrence): void {
+  const { resource, name } = target
   const canList = resource === 'key'
-  const text = lastLevelText(body, 'policy', { canList })
+  const texts: Record<'policy' | 'intentions', string[]> = { policy: [], intentions: [] }
+  for (const { key, value } of writtenEntries(block.value)) {
+    const [field, path] = [key.toLowerCase(), `${block.path}.${key}`]
+    if (field === 'policy' || (field === 'intentions' && resource === 'service')) {
+      const text = textOf(value)
+      if ((texts[field].at(-1) ?? text) !== text) reading.repeated.push(path)
+      texts[field].push(text)
+    } else {
+      const isScope = value !== '' && /sentinel|datacent|namespace|partition/i.test(key)
+      reading.unknown.push({ path, restricts: isScope || denies(value) })
+    }
+  }
+  const [policyText, intentionsText] = [validatedText(block, 'policy'), validatedText(block, 'intentions')]
+  if (!levelOf(policyText, canList)) noteInvalid(reading, block, resource, badPolicy(resource, name, policyText))
+  if (resource === 'service' && intentionsText !== '' && !levelOf(intentionsText, false))
+    noteInvalid(reading, block, 'service intentions', badPolicy(resource, name, intentionsText))
+
+  const text = texts.policy.findLast((each) => levelOf(each, canList)) ?? ''
   const policy = levelOf(text, canList)
-  if (policy === undefined) return undefined
-  const rule = { resource, name, prefix, policy }
-  if (resource !== 'service') return rule
-  const intentions = levelOf(lastLevelText(body, 'intentions', { canBeEmpty: true }), false)
-  if (intentions !== undefined) return { ...rule, intentions }
+  if (policy === undefined) return
+  const intentions = intentionsLevel(texts.intentions)
+  const isSilent = resource === 'service' && !intentions && text !== policy
+  reading.rules.named.push({
+    ...target,
+    policy,
+    ...(intentions && { intentions }),
+    ...(isSilent && { silentOnIntentions: true }),
+  })
+}
+
+function intentionsLevel(texts: readonly string[]): AccessLevel | undefined {
+  const level = levelOf(texts.findLast((each) => each === '' || levelOf(each, false)) ?? '', false)
   // A misspelt level must not fall back to the implicit access.
-  if (entriesOf(body).findLast(([key]) => key.toLowerCase() === 'intentions')?.[1])
-    return { ...rule, intentions: 'deny' }
-  return text === policy ? rule : { ...rule, silentOnIntentions: true }
+  return level ?? (texts.at(-1) ? 'deny' : undefined)
 }
 
-/** Returns the last valid value of a field as it was written, or '' if there is none. */
-function lastLevelText(body: unknown, field: string, { canList = false, canBeEmpty = false }): string {
-  let last = ''
-  for (const [key, value] of entriesOf(body)) {
-    if (key.toLowerCase() !== field || typeof value !== 'string') continue
-    if (value === '' ? canBeEmpty : levelOf(value, canList) !== undefined) last = value
-  }
-  return last
-}
-
-/**
- * Checks one occurrence of each key. Hanse 0.4.0 stored policies in which another one is invalid, and they must stay
- * usable, so `rulesOf()` skips such an occurrence.
- */
-function validate(document: RuleObject): void {
-  for (const [word, value] of Object.entries(document)) {
-    const keyword = word.toLowerCase()
-    const scalar = unnamedResourceOf(keyword)
-    if (scalar !== undefined && value !== '') validateScalar(scalar, value)
-    const resource = namedResourceOf(keyword)
-    if (resource === undefined || resource === 'identity') continue
-    for (const [name, body] of blocks(resource, value)) validateBlock(resource, name, body)
-  }
+/** Returns the one occurrence of a field that every release has validated: the last in its first spelling. */
+function validatedText({ value }: Occurrence, field: string): string {
+  const found = Object.entries(value ?? {}).find(([key]) => key.toLowerCase() === field)
+  return found ? textOf(found[1]) : ''
 }
 
 function parseText(text: string, commentsSpanCr: boolean): RuleObject {
   if (text.length > MAX_RULES_CHARACTERS) {
     throw aclError('RULES_TOO_LARGE', { size: text.length, limit: MAX_RULES_CHARACTERS })
   }
-  const source = { file: 'rules', commentsSpanCr, noteEntry }
+  const source = { file: 'rules', commentsSpanCr }
   try {
     return parseHcl(text, source)
   } catch (thrown) {
     if (!(thrown instanceof HanseError)) throw thrown
     const { line, column, problem } = thrown.facts
     throw aclError('RULES_SYNTAX', { line: Number(line), column: Number(column), problem: String(problem) })
-  }
-}
-
-/**
- * Flattens parsed rule blocks into [name, body] pairs. The input is `{name: body}`, with arrays wherever a keyword or
- * name is repeated.
- */
-function blocks(resource: NamedAclResource, value: RuleValue): [name: string, body: RuleObject][] {
-  const found: [string, RuleObject][] = []
-  for (const holder of listed(value)) {
-    if (!isObject(holder)) throw invalid(resource, `the rule needs a name and a block, such as ${resource} "x" {…}`)
-    for (const [name, bodies] of Object.entries(holder)) {
-      for (const body of listed(bodies)) {
-        if (!isObject(body)) throw invalid(resource, `the rule needs a name and a block, such as ${resource} "x" {…}`)
-        found.push([name, body])
-      }
-    }
-  }
-  return found
-}
-
-function validateBlock(resource: NamedAclResource, name: string, body: RuleObject): void {
-  const policy = textOf(body, 'policy')
-  if (levelOf(policy, resource === 'key') === undefined) throw invalid(resource, badPolicy(resource, name, policy))
-  const intentions = textOf(body, 'intentions')
-  if (resource === 'service' && intentions !== '' && levelOf(intentions, false) === undefined) {
-    throw aclError('RULES_INVALID', {
-      text: `Invalid ${resource} intentions policy: "${intentions}" on "${name}": must be one of read, write, deny`,
-    })
   }
 }
 
@@ -272,27 +245,13 @@ function badPolicy(resource: NamedAclResource, name: string, policy: string): st
   return `"${policy}" on "${name}": must be one of read, write, deny`
 }
 
-function validateScalar(resource: UnnamedAclResource, value: RuleValue): void {
-  const text = typeof value === 'string' ? value : JSON.stringify(value)
-  if (levelOf(text, false) === undefined) throw invalid(resource, `"${text}": must be one of read, write, deny`)
-}
-
 function levelOf(text: string, canList: boolean): AccessLevel | undefined {
   const level = text.toLowerCase()
   if (level === 'read' || level === 'write' || level === 'deny') return level
   return level === 'list' && canList ? level : undefined
 }
 
-function invalid(resource: string, problem: string): HanseError {
-  return aclError('RULES_INVALID', { text: `Invalid ${resource} policy: ${problem}` })
-}
-
-function textOf(body: RuleObject, field: string): string {
-  for (const [key, value] of Object.entries(body)) {
-    if (key.toLowerCase() === field) return typeof value === 'string' ? value : JSON.stringify(value)
-  }
-  return ''
-}
+const textOf = (value: unknown): string => (typeof value === 'string' ? value : JSON.stringify(value))
 
 function listed<T>(value: T | T[]): readonly T[] {
   return Array.isArray(value) ? value : [value]

@@ -6,6 +6,7 @@
  * interpretation follow in merge.ts and build.ts.
  */
 import { parseDuration } from '#base'
+import { writtenEntries } from '#codec'
 import { ConfigProblems, configError } from './errors.ts'
 import { mergeConfigValue } from './merge.ts'
 import {
@@ -15,7 +16,7 @@ import {
   findCanonicalConfigKey,
   suggestSimilarKey,
 } from './spec.ts'
-import { entriesWithDuplicates, type ParsedConfigObject, type ParsedConfigValue } from './text.ts'
+import type { ParsedConfigObject, ParsedConfigValue } from './text.ts'
 import { type ConfigTree, type ConfigTreeValue, setConfigKeySource } from './tree.ts'
 
 /** Maximum nesting depth of free-form values (`any`), such as a proxy's options. */
@@ -58,7 +59,7 @@ export function decodeConfigTree(
 ): ConfigTree {
   const tree: ConfigTree = {}
   const earlierPlaces = new Map<string, string>()
-  for (const { key, value, position, isReplaced } of entriesWithDuplicates(source)) {
+  for (const { key, value, position, isReplaced } of writtenEntries(source)) {
     if (value === null || key.startsWith('//')) continue
     const place = position ? `${context.file}:${position.line}` : context.file
     const name = findCanonicalConfigKey(table, key, DEFINITION.test(path))
@@ -78,7 +79,7 @@ export function decodeConfigTree(
       context.warnings.push(`Key "${fullKey}" is given at ${earlier} and again at ${place}: ${outcome}`)
     }
     if (isReplaced && !merges) continue
-    // If a JSON key appears twice, the parser overwrites the first occurrence with the second. Errors in the
+    // If a key appears twice, the parser overwrites the first occurrence with the second. Errors in the
     // overwritten occurrence are therefore reported only as warnings.
     const problems = isReplaced ? new ConfigProblems() : context.problems
     const decoded = decodeKey(value, spec, { ...context, problems }, fullKey, place)

@@ -9,7 +9,7 @@ import { errorCodeOf, errorMessageOf } from '#base'
 import { decodeFileText, parseHcl, parseJson } from '#codec'
 import { configError } from './errors.ts'
 import type { ConfigSource } from './flags.ts'
-import { type ParsedConfigObject, type ParsedConfigValue, recordDuplicateKey, recordKeyPosition } from './text.ts'
+import type { ParsedConfigObject, ParsedConfigValue } from './text.ts'
 
 /** Maximum number of files in a configuration directory. */
 const MAX_DIRECTORY_FILES = 10_000
@@ -89,12 +89,7 @@ export function readConfigSources(
   })
 }
 
-const textSource = (file: string) => ({
-  file,
-  notePlace: recordKeyPosition,
-  noteRepeat: recordDuplicateKey,
-  holdsSecrets: true,
-})
+const textSource = (file: string) => ({ file, holdsSecrets: true })
 
 function directoryFiles(path: string, format: string | undefined): string[] {
   const entries = onDisk(path, () => readdirSync(path, { withFileTypes: true }))

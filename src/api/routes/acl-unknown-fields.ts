@@ -48,7 +48,7 @@ export function ignoredFields(fields: readonly UnknownField[], isToken: boolean)
 
 /** Returns the parts of a policy's rules that have no effect. */
 export function ignoredRules(rules: string): readonly IgnoredPart[] {
-  return findIgnoredRules(rules).map(({ path, restricts }) => ({
+  return findIgnoredRules(rules).unknown.map(({ path, restricts }) => ({
     path: `Rules.${path}`,
     problem: `unknown or unsupported key ${JSON.stringify(path)} in Rules`,
     looksLikeRestriction: restricts,

@@ -1,8 +1,8 @@
 /**
  * Types for parsed configuration values and their source positions.
  *
- * Parsers return plain objects and lists, as decoders expect, and report the position of every key and element through
- * a callback (`DocumentSource.notePlace`). Later validation can then cite `server.hcl:12` for an invalid key.
+ * Parsers return plain objects and lists, as decoders expect, and record the position of every key
+ * (written-entries.ts). Later validation can then cite `server.hcl:12` for an invalid key.
  */
 
 /** Maximum input length in characters. Far above any real configuration; the store's largest entry is 512 KB. */
@@ -23,16 +23,10 @@ export interface SourcePosition {
   readonly column: number
 }
 
-/** The file being parsed, and callbacks that receive source positions. */
+/** The file being parsed. */
 export interface DocumentSource {
   /** The file name for error messages. */
   readonly file: string
-  /** Called with the position of each object key and each list element. */
-  readonly notePlace?: (holder: object, key: string | number, position: SourcePosition) => void
-  /** Called for a duplicate key in a JSON object, before the earlier value and position of that key are overwritten. */
-  readonly noteRepeat?: (holder: object, key: string) => void
-  /** Called for each key of an object, in source order, before a repetition of the key can replace or extend its value. */
-  readonly noteEntry?: (holder: object, key: string, value: unknown) => void
   /** If true, error messages never quote the file's content. */
   readonly holdsSecrets?: boolean
   /** If true, a lone CR does not end an HCL comment. Consul and Hanse 0.2 read HCL this way. */

@@ -1,11 +1,13 @@
 /**
  * HCL parsing: typical texts, syntax errors with their positions, and fuzzing.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { MAX_DOCUMENT_DEPTH, parseHcl } from './hcl.ts'
-import { isDocumentObject, MAX_DOCUMENT_CHARACTERS, type SourcePosition } from './hcl-positions.ts'
+import { MAX_DOCUMENT_CHARACTERS } from './hcl-positions.ts'
+import { writtenEntries } from './written-entries.ts'
 
 const source = { file: 'server.hcl' }
 const parse = (text: string) => parseHcl(text, source)
@@ -65,11 +67,10 @@ test('parseHcl() makes a list of repeated objects and nests labels', () => {
 })
 
 test('parseHcl() reads JSON, the alternative syntax of HCL, and reports source positions', () => {
-  const places: [string | number, SourcePosition][] = []
   const text = '\ufeff\n{"server": true, "ports": {"http": 1},\n "retry_join": ["a"]}'
-  const parsed = parseHcl(text, { file: 'a.hcl', notePlace: (_holder, key, at) => places.push([key, at]) })
+  const parsed = parseHcl(text, { file: 'a.hcl' })
   assert.deepEqual(parsed, { server: true, ports: { http: 1 }, retry_join: ['a'] })
-  assert.deepEqual(places.find(([key]) => key === 'retry_join')?.[1], { line: 3, column: 2 })
+  assert.deepEqual(writtenEntries(parsed)[2]?.position, { line: 3, column: 2 })
   assert.equal(fault('{"a": 1').code, 'JSON_SYNTAX')
 })
 
@@ -132,23 +133,12 @@ test('parseHcl() reads a block repeated two hundred thousand times', () => {
   assert.equal(parsed['a'].length, 200_000)
 })
 
-test('notePlace() receives the positions of keys and elements', () => {
-  const places = new Map<object, Map<string | number, SourcePosition>>()
-  const positionOf = (holder: object, key: string | number) => places.get(holder)?.get(key)
-  const text = 'a = 1\nports {\n  http = 1\n}\nlist = [\n  "x",\n  "y"]'
-  const parsed = parseHcl(text, {
-    file: 'x',
-    notePlace: (holder, key, at) => places.set(holder, (places.get(holder) ?? new Map()).set(key, at)),
-  })
-  assert.deepEqual(positionOf(parsed, 'a'), { line: 1, column: 1 })
-  assert.deepEqual(positionOf(parsed, 'ports'), { line: 2, column: 1 })
-  const ports = parsed['ports']
-  assert.ok(isDocumentObject(ports))
-  assert.deepEqual(positionOf(ports, 'http'), { line: 3, column: 3 })
-  const list = parsed['list']
-  assert.ok(Array.isArray(list))
-  assert.deepEqual(positionOf(list, 1), { line: 7, column: 3 })
-  assert.equal(positionOf(parsed, 'nope'), undefined)
+test('writtenEntries() has the position and value of every occurrence of a key', () => {
+  assert.deepEqual(writtenEntries(parse('a {}\n b = 1\na {}\na = 2')), [
+    { key: 'a', value: [{}, {}], position: { line: 1, column: 1 }, isReplaced: true },
+    { key: 'b', value: 1, position: { line: 2, column: 2 }, isReplaced: false },
+    { key: 'a', value: 2, position: { line: 4, column: 1 }, isReplaced: false },
+  ])
 })
 
 test('parseHcl() fuzz: mutated and random texts only ever fail with a syntax error and its position', () => {

@@ -3,9 +3,10 @@
  *
  * `key = value` sets a key, `key { … }` sets an object, `key "label" { … }` nests (`{key: {label: {…}}}`), and repeated
  * blocks become a list of objects. If a scalar is set twice, the last value wins. The caller interprets the keys and
- * decides whether a single object counts as a list. Source positions are reported through `notePlace`. Text that begins
+ * decides whether a single object counts as a list. `writtenEntries()` has positions and lost values. Text that begins
  * with `{` is parsed as JSON, HCL's alternative syntax.
  */
+
 import { parseJson } from '../json/go-json.ts'
 import { documentParseError } from './hcl-errors.ts'
 import {
@@ -19,6 +20,7 @@ import {
   setOwnProperty,
 } from './hcl-positions.ts'
 import { HclScanner, HclSyntaxError, type HclToken, type HclTokenType } from './hcl-scanner.ts'
+import { recordEntry } from './written-entries.ts'
 
 /** Maximum nesting depth of objects and lists. */
 export const MAX_DOCUMENT_DEPTH = 100
@@ -50,7 +52,6 @@ const LITERALS: ReadonlySet<HclTokenType> = new Set(['NUMBER', 'FLOAT', 'BOOL', 
 
 class HclParser {
   readonly #scanner: HclScanner
-  readonly #source: DocumentSource
   #token: HclToken
   #depth = 0
   #values = 0
@@ -61,7 +62,6 @@ class HclParser {
   readonly #objectLists = new Set<DocumentValue[]>()
 
   constructor(text: string, source: DocumentSource) {
-    this.#source = source
     this.#scanner = new HclScanner(text, source)
     this.#token = this.#scanner.next()
   }
@@ -141,7 +141,6 @@ class HclParser {
     this.#advance()
     const list: DocumentValue[] = []
     while (this.#token.type !== 'RBRACK') {
-      this.#source.notePlace?.(list, list.length, this.#token.at)
       list.push(this.#value())
       if (this.#is('COMMA')) this.#advance()
       else if (!this.#is('RBRACK')) {
@@ -155,7 +154,6 @@ class HclParser {
   /** Sets a key. A second object under the same key turns the value into a list of both. */
   #add(into: DocumentObject, key: HclToken, value: DocumentValue): void {
     const name = String(key.value)
-    this.#source.noteEntry?.(into, name, value)
     const before = getOwnProperty(into, name)
     const objects = isDocumentObject(value) ? [value] : isListOfObjects(value) ? value : undefined
     if (objects && Array.isArray(before) && (this.#objectLists.has(before) || isListOfObjects(before))) {
@@ -169,8 +167,8 @@ class HclParser {
       setOwnProperty(into, name, list)
       return
     }
+    recordEntry(into, name, key.at)
     setOwnProperty(into, name, value)
-    this.#source.notePlace?.(into, name, key.at)
   }
 
   #is(type: HclTokenType): boolean {

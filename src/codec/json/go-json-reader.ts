@@ -7,7 +7,8 @@
  *
  * Source: RFC 8259; the documented and observed error messages of Go's standard library.
  */
-import type { DocumentSource, SourcePosition } from '../hcl/hcl-positions.ts'
+import type { SourcePosition } from '../hcl/hcl-positions.ts'
+import { recordEntry } from '../hcl/written-entries.ts'
 
 /** Maximum nesting depth. Go allows 10,000, but no API body comes near 200. */
 export const MAX_JSON_DEPTH = 200
@@ -44,11 +45,8 @@ export interface JsonReaderOptions {
   readonly bigIntegers: boolean
   /** Maximum number of objects and lists. */
   readonly maxObjects: number
-  /** Called with the source position of every key and element. */
-  readonly notePlace?: DocumentSource['notePlace']
-  /** Called for a duplicate key, before its earlier value is replaced. */
-  readonly noteRepeat?: DocumentSource['noteRepeat']
-  readonly noteEntry?: DocumentSource['noteEntry']
+  /** Record the keys for `writtenEntries()`. */
+  readonly recordsEntries?: boolean
 }
 
 const PLAIN = /[^"\\\x00-\x1f]+/y
@@ -78,9 +76,12 @@ class JsonReader {
   #objects = 0
   #line = 1
   #lineStart = 0
+  /** The next line break, or -1. Searching for it at each key would take quadratic time on one long line. */
+  #lineEnd: number
 
   constructor(text: string, options: JsonReaderOptions) {
     this.#text = text
+    this.#lineEnd = text.indexOf('\n')
     this.#options = options
   }
 
@@ -122,17 +123,15 @@ class JsonReader {
     if (this.#take('}')) return object
     for (;;) {
       this.#skipWhitespace()
-      const place = this.#options.notePlace ? this.#position(this.#at) : undefined
+      const place = this.#options.recordsEntries ? this.#position(this.#at) : undefined
       if (this.#text[this.#at] !== '"') this.#unexpected('looking for beginning of object key string')
       const key = this.#string()
       this.#skipWhitespace()
       if (!this.#take(':')) this.#unexpected('after object key')
       this.#skipWhitespace()
-      if (this.#options.noteRepeat && Object.hasOwn(object, key)) this.#options.noteRepeat(object, key)
       const value = this.#value()
-      this.#options.noteEntry?.(object, key, value)
+      if (place) recordEntry(object, key, place)
       setOwnJson(object, key, value)
-      if (place) this.#options.notePlace?.(object, key, place)
       this.#skipWhitespace()
       if (this.#take('}')) return object
       if (!this.#take(',')) this.#unexpected('after object key:value pair')
@@ -145,7 +144,6 @@ class JsonReader {
     if (this.#take(']')) return list
     for (;;) {
       this.#skipWhitespace()
-      this.#options.notePlace?.(list, list.length, this.#position(this.#at))
       list.push(this.#value())
       this.#skipWhitespace()
       if (this.#take(']')) return list
@@ -226,10 +224,10 @@ class JsonReader {
    * once.
    */
   #position(offset: number): SourcePosition {
-    for (let next = this.#text.indexOf('\n', this.#lineStart); next !== -1 && next < offset; ) {
+    while (this.#lineEnd !== -1 && this.#lineEnd < offset) {
       this.#line++
-      this.#lineStart = next + 1
-      next = this.#text.indexOf('\n', this.#lineStart)
+      this.#lineStart = this.#lineEnd + 1
+      this.#lineEnd = this.#text.indexOf('\n', this.#lineStart)
     }
     return { line: this.#line, column: offset - this.#lineStart + 1 }
   }

@@ -1,10 +1,11 @@
 /**
  * JSON compared with Go's output and error messages, as recorded and documented.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
-import { isDocumentObject, type SourcePosition } from '../hcl/hcl-positions.ts'
+import { writtenEntries } from '../hcl/written-entries.ts'
 import { encodeGoJson, parseGoJson, parseJson } from './go-json.ts'
 import { MAX_JSON_DEPTH, readJson } from './go-json-reader.ts'
 
@@ -126,16 +127,9 @@ test('parseGoJson() keeps 64-bit integers, odd keys and surrogates', () => {
 })
 
 test('parseJson() reports file, line and column, and the positions of keys', () => {
-  const places = new Map<object, Map<string | number, SourcePosition>>()
-  const positionOf = (holder: object, key: string | number) => places.get(holder)?.get(key)
-  const parsed = parseJson('{\n  "a": [\n    1],\n  "b": {"c": 2}\n}', {
-    file: 'x.json',
-    notePlace: (holder, key, at) => places.set(holder, (places.get(holder) ?? new Map()).set(key, at)),
-  })
-  assert.ok(isDocumentObject(parsed) && isDocumentObject(parsed['b']) && Array.isArray(parsed['a']))
-  assert.deepEqual(positionOf(parsed, 'b'), { line: 4, column: 3 })
-  assert.deepEqual(positionOf(parsed['b'], 'c'), { line: 4, column: 9 })
-  assert.deepEqual(positionOf(parsed['a'], 0), { line: 3, column: 5 })
+  const [, b] = writtenEntries(parseJson('{\n  "a": [\n    1],\n  "b": {"c": 2}\n}', { file: 'x.json' }))
+  assert.deepEqual(b?.position, { line: 4, column: 3 })
+  assert.deepEqual(writtenEntries(b?.value)[0]?.position, { line: 4, column: 9 })
   const thrown = fault(() => parseJson('{\n  "a": 1,\n  b: 2}', { file: 'x.json' }))
   assert.equal(thrown.code, 'JSON_SYNTAX')
   assert.equal(

@@ -221,9 +221,7 @@ export function parseJson(text: string, source: DocumentSource): DocumentValue {
         truncated: 'unexpected end of JSON input',
         bigIntegers: false,
         maxObjects: MAX_DOCUMENT_VALUES,
-        notePlace: source.notePlace,
-        noteRepeat: source.noteRepeat,
-        noteEntry: source.noteEntry,
+        recordsEntries: true,
       }),
     )
   } catch (thrown) {
