@@ -1,12 +1,14 @@
 /**
  * Editor for an auth method. Fields without a form control are preserved.
  */
+
 import { useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.tsx'
 import { useRecordEditor } from '../parts/edit.ts'
 import { ConflictBanner, EditorButtons, SAVING_STATUS_TEXT } from '../parts/editor.tsx'
 import { CopyableText, DefinitionList } from '../parts/parts.tsx'
 import { MissingPermissionBanner, usePermission } from '../parts/permissions.tsx'
+import { parseTypedJson } from '../parts/repeated-key.ts'
 import { navigateTo, pageUrl } from '../parts/router.ts'
 import { apiObjectExists, apiPath, apiRequest, withQueryParams } from '../server/request.ts'
 import { type AuthMethod, shortDuration } from './auth-method.ts'
@@ -118,7 +120,7 @@ export function AuthMethodEditor({ datacenter, method, isNew }: EditorProps) {
  * of the syntax error.
  */
 function bodyOf({ config, ...fields }: AuthMethodDraft): object {
-  const Config: unknown = JSON.parse(config)
+  const Config: unknown = parseTypedJson(config)
   return { ...fields, Config }
 }
 

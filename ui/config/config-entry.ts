@@ -2,6 +2,7 @@
  * Helpers for editing a config entry as JSON and writing it with check-and-set.
  */
 
+import { parseTypedJson } from '../parts/repeated-key.ts'
 import { serverInfo } from '../server/facts.ts'
 import { isJsonEqual } from '../server/overwrite.ts'
 import { apiObjectExists, apiPath, apiRequest, withQueryParams } from '../server/request.ts'
@@ -50,9 +51,9 @@ export function formatEntryJson({
  */
 export function parseConfigEntry(text: string): Pick<ConfigEntry, 'Kind' | 'Name'> {
   try {
-    return JSON.parse(text)
-  } catch {
-    throw new Error('The text is not valid JSON')
+    return parseTypedJson(text)
+  } catch (error) {
+    throw error instanceof SyntaxError ? new Error('The text is not valid JSON') : error
   }
 }
 
