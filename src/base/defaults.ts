@@ -88,6 +88,8 @@ export function resolveDefaults(generation = '') {
     expectsAllProxies: since('0.4'),
     /** ACL writes reject all unknown fields, and not only those that look like a restriction. */
     strictAclWrites: since('0.4'),
+    /** A key with two values in an input that grants access is an error, instead of a warning. */
+    rejectsRepeatedKeys: since('0.5'),
     /** As in Consul, a JWT provider's connect timeout is a number, and reading CA roots without Connect is an error. */
     consulResponses: since('0.4'),
     /** `hanse validate` fails if all join addresses are ignored, even if the agent has run before. */

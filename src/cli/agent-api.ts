@@ -11,15 +11,32 @@ import { createApiClient } from './api-flags.ts'
 import type { CommandContext } from './command.ts'
 import { cliError } from './errors.ts'
 
+const MAX_REPEATED_KEY_CHARACTERS = 100
+
 export class AgentApi {
   readonly #client: HttpClient
   readonly #signal: AbortSignal
   readonly #warn: CommandContext['warn'] | undefined
+  #writeParams: QueryParams | undefined
 
   constructor(client: HttpClient, signal: AbortSignal, warn?: CommandContext['warn']) {
     this.#warn = warn
     this.#client = client
     this.#signal = signal
+  }
+
+  /**
+   * Warns of the keys that lost a value when the command parsed its input. Later writes name the first one to the agent,
+   * which rejects them if its generation of defaults says so.
+   */
+  reportRepeatedKeys(paths: readonly string[]): void {
+    if (paths[0] === undefined) return
+    this.#warnOfRepeatedKeys(paths.join(', '))
+    this.#writeParams = { 'repeated-key': paths[0].slice(0, MAX_REPEATED_KEY_CHARACTERS).toWellFormed() }
+  }
+
+  #warnOfRepeatedKeys(paths: string): void {
+    this.#warn?.(`WARNING: these repeated keys lose a value, which is an error with defaults 0.5: ${paths}`)
   }
 
   /**
@@ -59,18 +76,23 @@ export class AgentApi {
     query: QueryParams = {},
   ): Promise<T> {
     return this.#withErrorPrefix(errorPrefix, async () => {
-      const response = await this.#client.expect(method, resource.path, { query, body, signal: this.#signal })
-      const ignored = response.headers['x-hanse-ignored-fields']
-      if (ignored) this.#warn?.(`WARNING: the agent ignored these unknown fields: ${ignored}`)
+      const response = await this.#expect(method, resource.path, { query, body })
       return this.#client.decode(resource, response, method)
     })
   }
 
   /** Sends a request and fails unless the status is 200. @throws REQUEST_FAILED */
   send(errorPrefix: string, method: string, path: string, options: RequestOptions = {}): Promise<ClientResponse> {
-    return this.#withErrorPrefix(errorPrefix, () =>
-      this.#client.expect(method, path, { ...options, signal: this.#signal }),
-    )
+    return this.#withErrorPrefix(errorPrefix, () => this.#expect(method, path, options))
+  }
+
+  async #expect(method: string, path: string, options: RequestOptions): Promise<ClientResponse> {
+    const query = { ...options.query, ...(options.body !== undefined && this.#writeParams) }
+    const response = await this.#client.expect(method, path, { ...options, query, signal: this.#signal })
+    const { 'x-hanse-ignored-fields': ignored, 'x-hanse-repeated-keys': repeated } = response.headers
+    if (ignored) this.#warn?.(`WARNING: the agent ignored these unknown fields: ${ignored}`)
+    if (repeated && !this.#writeParams) this.#warnOfRepeatedKeys(String(repeated))
+    return response
   }
 
   /** Sends a GET request and returns the raw response for status 200 or 404. @throws REQUEST_FAILED */

@@ -28,6 +28,7 @@ export { compileCapturingRegex } from './regex/regex-groups.ts'
 export { findConflictingSpellings, normalizeKey } from './schema/key-spellings.ts'
 export { downgradeDatacenterIntentions, withFieldDowngrades } from './schema/legacy-form.ts'
 export { downgradeNamespaceIntentions } from './schema/namespace-downgrade.ts'
+export { findRepeatedKeys } from './schema/repeated-keys.ts'
 export {
   any,
   bool,

@@ -30,6 +30,7 @@ export function buildAclConfig(reader: ConfigTreeReader, defaults: Defaults): Ac
     enableKeyListPolicy: reader.bool(named('enable_key_list_policy', 'acl_enable_key_list_policy')),
     restrictAddressClaims: reader.bool('acl.restrict_address_claims', defaults.restrictedAddressClaims),
     rejectUnknownFields: reader.bool('acl.reject_unknown_fields', defaults.strictAclWrites),
+    rejectRepeatedKeys: defaults.rejectsRepeatedKeys,
     intentionPolicy: intentionPolicy === 'allow' || intentionPolicy === 'deny' ? intentionPolicy : undefined,
     tokens: tokensOf(reader),
   }

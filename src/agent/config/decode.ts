@@ -5,10 +5,11 @@
  * This step reports unknown keys and wrong types, and warns about unused keys, each with file and line. Merging and
  * interpretation follow in merge.ts and build.ts.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { parseDuration } from '#base'
-import { writtenEntries } from '#codec'
+import { findRepeatedKeys, writtenEntries } from '#codec'
 import { ConfigProblems, configError } from './errors.ts'
-import { mergeConfigValue } from './merge.ts'
+import { mergeConfigValue, overriddenKeys } from './merge.ts'
 import {
   type ConfigKeySpec,
   type ConfigKeyTable,
@@ -58,7 +59,8 @@ export function decodeConfigTree(
   path = '',
 ): ConfigTree {
   const tree: ConfigTree = {}
-  const earlierPlaces = new Map<string, string>()
+  const earlierEntries = new Map<string, { readonly place: string; readonly value: ParsedConfigValue }>()
+  const { repeatedKeys } = context.problems
   for (const { key, value, position, isReplaced } of writtenEntries(source)) {
     if (value === null || key.startsWith('//')) continue
     const place = position ? `${context.file}:${position.line}` : context.file
@@ -72,19 +74,24 @@ export function decodeConfigTree(
     }
     // Repeated checks or services are separate definitions and must not be merged.
     const merges = spec.kind === 'object' && !DEFINITION.test(fullKey)
-    const earlier = earlierPlaces.get(name)
-    earlierPlaces.set(name, place)
-    if (earlier !== undefined) {
-      const outcome = merges ? 'the two are merged' : 'only the second is used'
-      context.warnings.push(`Key "${fullKey}" is given at ${earlier} and again at ${place}: ${outcome}`)
-    }
+    const earlier = earlierEntries.get(name)
+    earlierEntries.set(name, { place, value })
+    const places = earlier ? `${earlier.place} and again at ${place}` : place
+    const losesValue = source[key] === null || (earlier && !isDeepStrictEqual(earlier.value, value))
+    if (merges && earlier) context.warnings.push(`Key "${fullKey}" is given at ${places}: the two are merged`)
+    else if (!merges && losesValue) repeatedKeys.push({ key: fullKey, place: places })
     if (isReplaced && !merges) continue
     // If a key appears twice, the parser overwrites the first occurrence with the second. Errors in the
     // overwritten occurrence are therefore reported only as warnings.
     const problems = isReplaced ? new ConfigProblems() : context.problems
     const decoded = decodeKey(value, spec, { ...context, problems }, fullKey, place)
     if (isReplaced) context.warnings.push(...problems.messages)
+    if (isReplaced) for (const each of problems.repeatedKeys) repeatedKeys.push(each)
     if (decoded === undefined) continue
+    // A value with a key table has just been checked by this function.
+    const inner = spec.kind === 'object' || spec.kind === 'objects' ? [] : findRepeatedKeys(value, undefined, fullKey)
+    const overridden = merges ? overriddenKeys(tree[name], decoded, fullKey) : []
+    for (const each of [...inner, ...overridden]) repeatedKeys.push({ key: each, place: places })
     tree[name] = merges && earlier !== undefined ? mergeConfigValue(tree[name], decoded) : decoded
     setConfigKeySource(tree, name, place)
   }

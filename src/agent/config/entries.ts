@@ -2,8 +2,9 @@
  * Builds the datacenter's initial config entries from `config_entries.bootstrap`. An invalid entry is a configuration
  * error.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { errorMessageOf } from '#base'
-import type { ConfigEntry } from '#codec'
+import { CONFIG_ENTRY_SCHEMAS, type ConfigEntry, configEntryName, findRepeatedKeys } from '#codec'
 import { decodeEntryValue, normalizeAndHashEntry, validateEntry } from '#mesh'
 import { type ConfigProblems, configError } from './errors.ts'
 import type { ConfigTreeReader } from './read.ts'
@@ -28,6 +29,7 @@ export function buildConfigEntries(
   const list = Array.isArray(given) ? given : [given]
   if (list.length > MAX_BOOTSTRAP_CONFIG_ENTRIES)
     return fault(`there are ${list.length} entries, but the limit is ${MAX_BOOTSTRAP_CONFIG_ENTRIES}`)
+  const earlier = new Map<string, ConfigEntry>()
   return list.flatMap((value, index) => {
     try {
       // Earlier releases start with such an entry, so an error would stop the server in an upgrade.
@@ -35,6 +37,11 @@ export function buildConfigEntries(
         warnings.push(`"${key}", config entry ${index + 1}: ${conflict}, and only the last value applies`)
       })
       validateEntry(normalizeAndHashEntry(entry))
+      const path = `${key}[${entry.Kind}/${configEntryName(entry)}]`
+      const isRepeated = !isDeepStrictEqual(earlier.get(path) ?? entry, entry)
+      earlier.set(path, entry)
+      for (const each of isRepeated ? [path] : findRepeatedKeys(value, CONFIG_ENTRY_SCHEMAS[entry.Kind], path))
+        problems.repeatedKeys.push({ key: each, place: reader.place(key) })
       return [entry]
     } catch (error) {
       return fault(`config entry ${index + 1}: ${errorMessageOf(error)}`)

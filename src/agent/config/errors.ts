@@ -55,6 +55,8 @@ export const configError = errorTable({
 /** Collects configuration errors, so that startup can report all of them at once. */
 export class ConfigProblems {
   readonly #problems: HanseError[] = []
+  /** The keys that lose a value to a repetition. Whether that is an error is known only once all files are read. */
+  readonly repeatedKeys: { readonly key: string; readonly place: string }[] = []
 
   add(problem: HanseError): void {
     this.#problems.push(problem)

@@ -128,6 +128,11 @@ export function loadConfig(input: LoadConfigInput): LoadedConfig {
   const config = buildConfig({ tree, reader, defaults, machine, dev: flags.dev, problems, warnings })
   validateConfig({ config, reader, defaults, problems, warnings })
   validateServicesAndChecks(config, problems, warnings)
+  for (const { key, place } of problems.repeatedKeys) {
+    const problem = 'it is set more than once, to different values'
+    if (defaults.rejectsRepeatedKeys) problems.add(configError('CONFIG_INVALID_VALUE', { key, place, problem }))
+    else warnings.push(`Key "${key}" at ${place} loses a value: ${problem}. With defaults 0.5, this is an error`)
+  }
   problems.throwIfAny()
   const read = [...before, ...flags.sources].flatMap((source) => (source.type === 'text' ? [] : [source.path]))
   const files = new Set([

@@ -21,3 +21,13 @@ export function mergeConfigValue(before: ConfigTreeValue | undefined, value: Con
   mergeConfigTreeInto(merged, value)
   return merged
 }
+
+/** Returns the paths of the values in `before` that `mergeConfigValue()` would lose. */
+export function overriddenKeys(before: ConfigTreeValue | undefined, value: ConfigTreeValue, path: string): string[] {
+  if (before === undefined || before === value || (Array.isArray(before) && Array.isArray(value))) return []
+  if (typeof before !== 'object' || typeof value !== 'object' || Array.isArray(before) || Array.isArray(value))
+    return [path]
+  return Object.entries(value).flatMap(([key, inner]) =>
+    Object.hasOwn(before, key) ? overriddenKeys(before[key], inner, `${path}.${key}`) : [],
+  )
+}

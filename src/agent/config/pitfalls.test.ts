@@ -49,7 +49,7 @@ test('harmless duplicate keys do not prevent startup, and do not merge lists or 
     "service":{"name":"web","check":{"ttl":"5s"},"check":{"tcp":"127.0.0.1:1","interval":"5s"}}}`)
   assert.deepEqual([config.ports.http, config.nodeName, config.recursors], [1, 'n', ['10.0.0.2']])
   assert.match(warnings.join(), /Unknown key "ports\.htp"/)
-  assert.match(warnings.join(), /"service\.check" is given at .*only the second is used/)
+  assert.match(warnings.join(), /"service\.check" at .* loses a value/)
 })
 
 test('verifying outgoing connections requires a CA, and warns if there is no certificate', () => {
@@ -109,4 +109,30 @@ test('newlyDisabledTlsVerifySettings() lists only the verifications that a reloa
   const ended = ['tls.internal_rpc.verify_incoming', 'tls.internal_rpc.verify_outgoing']
   assert.deepEqual(newlyDisabledTlsVerifySettings(strict, open), ended)
   assert.deepEqual(newlyDisabledTlsVerifySettings(open, strict), [])
+})
+
+test('a key that loses a value in one file is an error with defaults 0.5, and a warning before', () => {
+  const entry = (sources: string) =>
+    `bootstrap { kind = "service-intentions" name = "db" sources { name = "a" ${sources} } }`
+  const loadWith = (defaults: string, ...texts: string[]) =>
+    load(
+      `-defaults=${defaults}`,
+      '-hcl=encrypt="" verify_incoming=false verify_outgoing=false',
+      ...texts.map((text) => `-hcl=${text}`),
+    )
+  for (const text of [
+    'acl { default_policy = "deny" default_policy = "allow" }',
+    'acl { default_policy = "deny" } ACL { Default_Policy = "allow" }',
+    '{"acl":{"default_policy":"deny","default_policy":"allow"},"acl":{}}',
+    '{"default_intention_policy":"deny","default_intention_policy":null}',
+    'http_config { allow_write_http_from = ["127.0.0.0/8"] allow_write_http_from = [] }',
+    `config_entries { ${entry('action = "deny" name = "b" action = "allow"')} }`,
+    `config_entries { ${entry('action = "deny" Action = "allow"')} }`,
+    `config_entries { ${entry('action = "allow"')} ${entry('action = "deny"')} }`,
+  ]) {
+    assert.throws(() => loadWith('0.5', text), /is set more than once/, text)
+    assert.match(loadWith('0.4', text).warnings.join(), /is set more than once/, text)
+  }
+  loadWith('0.5', 'node_name = "a" node_name = "a"', 'node_name = "b" services { name = "a" } services { name = "b" }')
+  loadWith('0.5', '{"acl":{"enabled":true},"acl":{"enabled":true,"default_policy":"deny"}}')
 })

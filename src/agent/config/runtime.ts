@@ -140,6 +140,7 @@ export interface AclConfig {
   readonly enableKeyListPolicy: boolean
   readonly restrictAddressClaims: boolean
   readonly rejectUnknownFields: boolean
+  readonly rejectRepeatedKeys: boolean
   /** Policy for connections that match no intention. If undefined, the ACL default policy applies. */
   readonly intentionPolicy: 'allow' | 'deny' | undefined
   /** The agent's ACL tokens, by their key in `acl.tokens` (`agent`, `replication`, …). The values are secret. */

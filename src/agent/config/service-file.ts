@@ -45,6 +45,7 @@ export function hasOnlyServicesAndChecks(paths: readonly string[], format?: 'jso
 export function readServiceFiles(paths: readonly string[]): {
   readonly services: readonly ServiceDefinitionBody[]
   readonly warnings: readonly string[]
+  readonly repeatedKeys: readonly string[]
 } {
   const warnings: string[] = []
   const problems = new ConfigProblems()
@@ -64,5 +65,6 @@ export function readServiceFiles(paths: readonly string[]): {
   }
   const services = buildServiceDefinitions(tree, problems, warnings)
   problems.throwIfAny()
-  return { services, warnings }
+  const repeatedKeys = problems.repeatedKeys.map(({ key }) => key).filter((key) => /^services?\b/.test(key))
+  return { services, warnings, repeatedKeys }
 }

@@ -1,20 +1,17 @@
 /**
  * Decodes the JSON request bodies of the ACL routes, with Consul's error texts.
  */
+
 import { aclError } from '#acl'
-import { clientNetworkKey, redactSecrets } from '#base'
 import { ACLToken, goJsonError, type Kind, parseGoJson } from '#codec'
 import { apiError } from '../errors.ts'
 import { type ApiRequest, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import type { ApiResponse } from '../http/response.ts'
-import { type UncachedHandler, uncachedHandler } from '../http/route.ts'
+import type { UncachedHandler } from '../http/route.ts'
+import { accessWriteHandler } from './access-writes.ts'
 import { ignoredFields, ignoredRules, type UnknownField } from './acl-unknown-fields.ts'
 import type { RouteContext } from './read-route.ts'
 
-/** The response header that lists the parts of a write that had no effect. */
-const IGNORED_FIELDS_HEADER = 'X-Hanse-Ignored-Fields'
-const MAX_REPORTED_FIELDS = 10
-const MAX_REPORTED_CHARACTERS = 100
 const EMPTY_OBJECT_JSON = Buffer.from(JSON.stringify({}))
 const BODY_PATH = 'Body'
 
@@ -58,36 +55,19 @@ export interface AclBody<T> {
  * reports the others in the log and in a response header.
  */
 export function aclWriteHandler<T>(
-  { endpoints, failures }: RouteContext,
+  context: RouteContext,
   { kind, name, isOptional = false, rulesOf }: AclBody<T>,
   write: (request: ApiRequest, body: T) => Promise<ApiResponse>,
 ): UncachedHandler {
   const what = `${name} decoding failed`
-  return uncachedHandler(async (request) => {
-    const bytes = await request.body(MAX_JSON_BODY_BYTES)
-    const { value, unknown } = decodeBody(isOptional && bytes.length === 0 ? EMPTY_OBJECT_JSON : bytes, kind, what)
-    const isToken = kind.kindName === ACLToken.kindName
-    const ignored = [...ignoredFields(unknown, isToken), ...(rulesOf ? ignoredRules(rulesOf(value)) : [])]
-    if (ignored.length === 0) return write(request, value)
-    // A client agent that has just started learns its servers' settings when it first resolves a token.
-    if (endpoints.isClientAgent) await endpoints.permissionsOf('', request.remoteAddress)
-    const rejected = ignored.find((part) => part.looksLikeRestriction || endpoints.acl.rejectsUnknownFields)
-    if (rejected) throw apiError('BAD_PARAMETER', { text: `${what}: ${rejected.problem}` })
-    const { status, headers, body } = await write(request, value)
-    const fields = ignored
-      .slice(0, MAX_REPORTED_FIELDS)
-      .map(({ path }) => redactSecrets(path.slice(0, MAX_REPORTED_CHARACTERS)).replace(/[^ -~]/g, '?'))
-      .join(', ')
-    const [from, accessor] = [request.remoteAddress, endpoints.accessorOf(request.token)]
-    failures.write({
-      source: clientNetworkKey(from),
-      caller: accessor ?? '',
-      subject: `${name} ${fields}`,
-      level: 'warn',
-      message: 'ignored unknown fields in an ACL write',
-      fields: () => ({ object: name, fields, from, accessor }),
-    })
-    return { status, headers: [...headers, IGNORED_FIELDS_HEADER, fields], body }
+  return accessWriteHandler(context, name, async (request, check) => {
+    const given = await request.body(MAX_JSON_BODY_BYTES)
+    const bytes = isOptional && given.length === 0 ? EMPTY_OBJECT_JSON : given
+    const { value, unknown } = decodeBody(bytes, kind, what)
+    const fields = ignoredFields(unknown, kind.kindName === ACLToken.kindName)
+    const rules = ignoredRules(rulesOf?.(value) ?? '')
+    await check(bytes, kind, { ...rules, unknown: [...fields, ...rules.unknown] })
+    return write(request, value)
   })
 }
 

@@ -47,12 +47,18 @@ export function ignoredFields(fields: readonly UnknownField[], isToken: boolean)
 }
 
 /** Returns the parts of a policy's rules that have no effect. */
-export function ignoredRules(rules: string): readonly IgnoredPart[] {
-  return findIgnoredRules(rules).unknown.map(({ path, restricts }) => ({
-    path: `Rules.${path}`,
-    problem: `unknown or unsupported key ${JSON.stringify(path)} in Rules`,
-    looksLikeRestriction: restricts,
-  }))
+export function ignoredRules(rules: string) {
+  const { unknown, repeated } = findIgnoredRules(rules)
+  return {
+    unknown: unknown.map(
+      ({ path, restricts }): IgnoredPart => ({
+        path: `Rules.${path}`,
+        problem: `unknown or unsupported key ${JSON.stringify(path)} in Rules`,
+        looksLikeRestriction: restricts,
+      }),
+    ),
+    repeated: repeated.map((path) => `Rules.${path}`),
+  }
 }
 
 function isEmpty(value: unknown): boolean {

@@ -1,6 +1,7 @@
 /**
  * /v1/agent/services, /v1/agent/checks, registrations, maintenance, TTL updates, and health by service name or ID.
  */
+
 import {
   AgentCheckDefinition,
   AgentServiceDefinition,
@@ -27,6 +28,7 @@ import { type ApiRequest, decodeJsonBody, hasQueryFlag, MAX_JSON_BODY_BYTES, par
 import { type ApiResponse, COMMON_RESPONSE_HEADERS, EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
 import { rejectInvalidProxies, validateServiceChange } from '../registration-problems.ts'
+import { accessWriteHandler } from './access-writes.ts'
 import {
   type AclCheck,
   aclFilteredHeaders,
@@ -160,10 +162,11 @@ const registrationAuthorizer =
     authorizeRegistration(permissions, registration)
 
 function registerServiceHandler(context: RouteContext, agent: AgentBackend): RouteHandler {
-  return put(async (_, request) => {
+  return accessWriteHandler(context, 'Service', async (request, check) => {
     const body = await request.body(MAX_JSON_BODY_BYTES)
     const definition = decodeJsonBody(AgentServiceDefinition, body, SERVICE_BODY, normalizeDefinitionKeys)
     setAuditTarget(request, { name: definition.Name, id: definition.ID })
+    await check(body, AgentServiceDefinition)
     validateServiceDefinition(definition, { scripts: agent.remoteScriptChecks })
     validateServiceChange(definition, agent.local.service(definition.ID || definition.Name))
     const permissions = await resolveRequestPermissions(context, request)
@@ -177,6 +180,7 @@ function registerServiceHandler(context: RouteContext, agent: AgentBackend): Rou
       rejectInvalidProxies(registration, agent.datacenter)
     }
     await agent.local.registerService(definition, { replaceExistingChecks, authorize, token: ownToken(request) })
+    return EMPTY_RESPONSE
   })
 }
 

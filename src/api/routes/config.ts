@@ -4,6 +4,7 @@
 
 import {
   CONFIG_ENTRY_KINDS,
+  CONFIG_ENTRY_SCHEMAS,
   type ConfigEntry,
   ConfigEntryListAllRequest,
   ConfigEntryQuery,
@@ -19,6 +20,7 @@ import { lazyJsonContent, lazyJsonListContent, type ReadResponseContent } from '
 import { MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse, TEXT_CONTENT_TYPE_HEADER } from '../http/response.ts'
 import { type ReadPlanRequest, type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
+import { accessWriteHandler } from './access-writes.ts'
 import { parseCasIndex } from './cas-parameter.ts'
 import { localIntentionsRoute } from './local-intentions.ts'
 import { createReadHandler, type RouteContext } from './read-route.ts'
@@ -42,10 +44,12 @@ function kindAndName({ rest }: { readonly rest: string }): { readonly kind: stri
 }
 
 function putHandler(context: RouteContext): RouteHandler {
-  return uncachedHandler(async (request) => {
+  return accessWriteHandler(context, 'Config entry', async (request, check) => {
     const conditional = request.query.has('cas')
     const ModifyIndex = parseCasIndex(request.query)
-    const entry = decodeEntryJson((await request.body(MAX_JSON_BODY_BYTES)).toString())
+    const body = await request.body(MAX_JSON_BODY_BYTES)
+    const entry = decodeEntryJson(body.toString())
+    await check(body, CONFIG_ENTRY_SCHEMAS[entry.Kind])
     const written = await context.endpoints.call(
       configEntry.apply,
       {

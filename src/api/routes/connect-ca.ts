@@ -20,6 +20,7 @@ import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
 import { decodeJsonBody, hasQueryFlag, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
 import { bodylessResponse, EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { type Route, type RouteHandler, type UncachedHandler, uncachedHandler } from '../http/route.ts'
+import { accessWriteHandler } from './access-writes.ts'
 import { type AclCheck, resolveRequestPermissions, withBlockingQueryAclCheck } from './agent-acl.ts'
 import { setAuditTarget } from './agent-audit.ts'
 import { proxyTrafficReportRoute } from './proxy-traffic.ts'
@@ -89,9 +90,11 @@ function configurationHandler(context: RouteContext): RouteHandler {
 }
 
 function configureHandler(context: RouteContext): RouteHandler {
-  return uncachedHandler(async (request) => {
+  return accessWriteHandler(context, 'CA configuration', async (request, check) => {
     const names = { type: 'structs.CAConfiguration', path: 'CAConfiguration' }
-    const Config = decodeJsonBody(CAConfiguration, await request.body(MAX_JSON_BODY_BYTES), names)
+    const body = await request.body(MAX_JSON_BODY_BYTES)
+    const Config = decodeJsonBody(CAConfiguration, body, names)
+    await check(body, CAConfiguration)
     const args = CARequest.of({ Datacenter: request.datacenter, Config })
     await context.endpoints.call(connectCa.configurationSet, args, request)
     return EMPTY_RESPONSE

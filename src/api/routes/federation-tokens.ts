@@ -3,6 +3,7 @@
  * this datacenter's replication token, list the ACL objects that may be compromised, and apply the operator's decision
  * about those objects.
  */
+
 import {
   CompromisedCredentials,
   CredentialCleanupBody,
@@ -14,11 +15,13 @@ import { getReplicationTokenOperation, listCompromisedCredentials, reviewComprom
 import { decodeJsonBody } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
 import { type Route, uncachedHandler } from '../http/route.ts'
+import { accessWriteHandler } from './access-writes.ts'
 import type { RouteContext } from './read-route.ts'
 
 const MAX_DECISION_BYTES = 1024
 
-export function federationTokenRoutes({ endpoints }: RouteContext): Route[] {
+export function federationTokenRoutes(context: RouteContext): Route[] {
+  const { endpoints } = context
   const replicationToken = uncachedHandler(async (request) => {
     const token = await endpoints.call(getReplicationTokenOperation, DCSpecificRequest.of(), request)
     return jsonResponse(ReplicationTokenBody.toJson(token), request.pretty)
@@ -30,9 +33,11 @@ export function federationTokenRoutes({ endpoints }: RouteContext): Route[] {
       request.pretty,
     )
   })
-  const decide = uncachedHandler(async (request) => {
+  const decide = accessWriteHandler(context, 'Decision', async (request, check) => {
     const names = { type: 'structs.ExposureDecision', path: '' }
-    const decision = decodeJsonBody(CredentialCleanupBody, await request.body(MAX_DECISION_BYTES), names)
+    const body = await request.body(MAX_DECISION_BYTES)
+    const decision = decodeJsonBody(CredentialCleanupBody, body, names)
+    await check(body, CredentialCleanupBody)
     const args = CredentialCleanupRequest.of({ ...decision, Datacenter: request.datacenter })
     return jsonResponse(
       CompromisedCredentials.toJson(await endpoints.call(reviewCompromisedCredentials, args, request)),

@@ -1,6 +1,7 @@
 /**
  * /v1/connect/intentions: intentions by source and destination, or by ID for legacy clients.
  */
+
 import {
   type IndexedIntentions,
   Intention,
@@ -16,6 +17,7 @@ import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
 import { type ApiRequest, decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
 import { type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
+import { accessWriteHandler, type CheckBody } from './access-writes.ts'
 import { withCasParameter } from './cas-parameter.ts'
 import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 
@@ -58,8 +60,11 @@ function pairOf({ query }: { readonly query: URLSearchParams }) {
   }
 }
 
-async function bodyOf(request: ApiRequest): Promise<Intention> {
-  return decodeJsonBody(Intention, await request.body(MAX_JSON_BODY_BYTES), BODY)
+async function bodyOf(request: ApiRequest, check: CheckBody): Promise<Intention> {
+  const body = await request.body(MAX_JSON_BODY_BYTES)
+  const intention = decodeJsonBody(Intention, body, BODY)
+  await check(body, Intention)
+  return intention
 }
 
 function apply(context: RouteContext, request: ApiRequest, Op: string, given: Intention, CAS = false): Promise<string> {
@@ -101,8 +106,8 @@ function listHandler(context: RouteContext): RouteHandler {
 }
 
 function postHandler(context: RouteContext): RouteHandler {
-  return uncachedHandler(async (request) => {
-    const id = await apply(context, request, 'create', await bodyOf(request))
+  return accessWriteHandler(context, 'Intention', async (request, check) => {
+    const id = await apply(context, request, 'create', await bodyOf(request, check))
     return jsonResponse({ ID: id }, request.pretty)
   })
 }
@@ -127,9 +132,9 @@ function exactOf(pair: ReturnType<typeof pairOf>) {
 }
 
 function putExact(context: RouteContext): RouteHandler {
-  return uncachedHandler(async (request) => {
+  return accessWriteHandler(context, 'Intention', async (request, check) => {
     const pair = pairOf(request)
-    const given = await bodyOf(request)
+    const given = await bodyOf(request, check)
     // Reject the request if the body and the query parameter specify different source datacenters. Using either value
     // could affect different source services than the client intended.
     if (given.SourceDatacenter !== '' && given.SourceDatacenter.toLowerCase() !== pair.SourceDatacenter) {
@@ -163,8 +168,8 @@ function getById(context: RouteContext): RouteHandler {
 }
 
 function putById(context: RouteContext): RouteHandler {
-  return uncachedHandler(async (request) => {
-    const id = await write(context, request, 'update', { ...(await bodyOf(request)), ID: idOf(request) })
+  return accessWriteHandler(context, 'Intention', async (request, check) => {
+    const id = await write(context, request, 'update', { ...(await bodyOf(request, check)), ID: idOf(request) })
     return jsonResponse({ ID: id }, request.pretty)
   })
 }

@@ -19,6 +19,7 @@ import {
 import { type ApiRequest, decodeJsonBody } from '../http/request.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { type Route, uncachedHandler } from '../http/route.ts'
+import { accessWriteHandler, type CheckBody } from './access-writes.ts'
 import { recoveryTokenAwareCallOptions } from './agent-acl.ts'
 import { federationOperation } from './federation-operations.ts'
 import type { RouteContext } from './read-route.ts'
@@ -29,8 +30,11 @@ import type { RouteContext } from './read-route.ts'
  */
 const MAX_BODY_BYTES = 64 * 1024
 
-async function bodyOf<T>(kind: Kind<T>, name: string, request: ApiRequest): Promise<T> {
-  return decodeJsonBody(kind, await request.body(MAX_BODY_BYTES), { type: `structs.${name}`, path: '' })
+async function bodyOf<T>(kind: Kind<T>, name: string, request: ApiRequest, check?: CheckBody): Promise<T> {
+  const body = await request.body(MAX_BODY_BYTES)
+  const value = decodeJsonBody(kind, body, { type: `structs.${name}`, path: '' })
+  await check?.(body, kind)
+  return value
 }
 
 export function federationInvitationRoutes(context: RouteContext): Route[] {
@@ -44,8 +48,8 @@ export function federationInvitationRoutes(context: RouteContext): Route[] {
   const respond = async <R>(reply: Kind<R>, name: string, args: object, request: ApiRequest) =>
     jsonResponse(reply.toJson((await run(name, args, request)) as R), request.pretty)
 
-  const invite = uncachedHandler(async (request) => {
-    const { Datacenter: Member, ...rest } = await bodyOf(FederationInviteBody, 'InviteBody', request)
+  const invite = accessWriteHandler(context, 'Invitation', async (request, check) => {
+    const { Datacenter: Member, ...rest } = await bodyOf(FederationInviteBody, 'InviteBody', request, check)
     return await respond(
       FederationInviteReply,
       'Federation.Invite',
@@ -62,8 +66,8 @@ export function federationInvitationRoutes(context: RouteContext): Route[] {
       request,
     )
   })
-  const grant = uncachedHandler(async (request) => {
-    const { Datacenter: Member, ...rest } = await bodyOf(GrantConfigWriteBody, 'GrantBody', request)
+  const grant = accessWriteHandler(context, 'Grant', async (request, check) => {
+    const { Datacenter: Member, ...rest } = await bodyOf(GrantConfigWriteBody, 'GrantBody', request, check)
     await run('Federation.Grant', GrantConfigWriteRequest.of({ Member, ...rest }), request)
     return EMPTY_RESPONSE
   })

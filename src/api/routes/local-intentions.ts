@@ -1,6 +1,7 @@
 /**
  * /v1/internal/local-intentions: the intentions that apply only to this datacenter's instances.
  */
+
 import { ClusterRecordsRequest, configEntryToJson, LocalIntentionsRequest, ServiceIntentions } from '#codec'
 import { configEntry } from '#endpoints'
 import { decodeEntryJson } from '#mesh'
@@ -9,6 +10,7 @@ import { lazyJsonListContent } from '../http/read-plan.ts'
 import { type ApiRequest, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
 import { type Route, uncachedHandler } from '../http/route.ts'
+import { accessWriteHandler } from './access-writes.ts'
 import { clusterParameter } from './cluster-parameter.ts'
 import { createReadHandler, type RouteContext } from './read-route.ts'
 
@@ -28,10 +30,12 @@ export function localIntentionsRoute(context: RouteContext): Route {
     args: (request, target) => ClusterRecordsRequest.of({ ...target, Cluster: clusterParameter(request) }),
     present: ({ Entries }) => lazyJsonListContent(() => Entries, configEntryToJson),
   })
-  const PUT = uncachedHandler(async (request) => {
-    const entry = decodeEntryJson((await request.body(MAX_JSON_BODY_BYTES)).toString())
+  const PUT = accessWriteHandler(context, 'Config entry', async (request, check) => {
+    const body = await request.body(MAX_JSON_BODY_BYTES)
+    const entry = decodeEntryJson(body.toString())
     if (entry.Kind !== 'service-intentions')
       throw apiError('BAD_PARAMETER', { text: 'Kind must be "service-intentions"' })
+    await check(body, ServiceIntentions)
     return await apply('upsert', entry, request)
   })
   const DELETE = uncachedHandler((request) =>

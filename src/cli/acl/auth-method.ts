@@ -2,7 +2,7 @@
  * `hanse acl auth-method …`: creates, updates, reads, lists and deletes auth methods.
  */
 import { authMethodResource, encodePathSegment, nonNullList, type QueryParams } from '#client'
-import { ACLAuthMethod, ACLAuthMethodListStub } from '#codec'
+import { ACLAuthMethod, ACLAuthMethodListStub, findRepeatedKeys, parseJson } from '#codec'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs, Flags } from '../command.ts'
@@ -61,7 +61,7 @@ const printMethod = (context: CommandContext, method: ACLAuthMethod) =>
 type Edit = (fields: Readonly<Record<string, unknown>>) => object
 
 /** Builds an `Edit` from the flags. @throws ARGUMENTS if -config is not valid JSON */
-async function editFromFlags(context: CommandContext): Promise<Edit> {
+async function editFromFlags(context: CommandContext): Promise<{ edit: Edit; repeatedKeys: readonly string[] }> {
   const { flags } = context
   const text = (flag: string, field: string) => {
     const value = flags.string(flag)
@@ -81,13 +81,14 @@ async function editFromFlags(context: CommandContext): Promise<Edit> {
     ...text('token-locality', 'TokenLocality'),
     ...(parsedConfig === undefined ? {} : { Config: parsedConfig }),
   }
-  return (fields) => {
+  const edit: Edit = (fields) => {
     const edited: Readonly<Record<string, unknown>> = { ...fields, ...given }
     if (Object.keys(kubernetes).length === 0) return edited
     // Merge into the existing `Config`, so that changing only the Kubernetes host preserves the CA certificate and the
     // JWT.
     return { ...edited, Config: { ...Object(edited['Config']), ...kubernetes } }
   }
+  return { edit, repeatedKeys: findRepeatedKeys(parsedConfig, undefined, 'Config') }
 }
 
 async function fromFile(context: CommandContext, flag: string, field: string): Promise<object> {
@@ -97,7 +98,7 @@ async function fromFile(context: CommandContext, flag: string, field: string): P
 
 function parseConfigJson(text: string): unknown {
   try {
-    return JSON.parse(text)
+    return parseJson(text, { file: '-config', holdsSecrets: true })
   } catch (error) {
     throw cliError('ARGUMENTS', { message: 'Error parsing JSON for auth method config: invalid JSON' }, error)
   }
@@ -116,10 +117,12 @@ export const create: Command = {
     const { flags } = context
     const Type = flags.string('type')
     if (Type === undefined) throw cliError('ARGUMENTS', { message: "Missing required '-type' flag" })
-    const body = (await editFromFlags(context))({ Name: nameOf(flags), Type })
-    return withAgentApi(context, async (agent) =>
-      printMethod(context, await write(agent, 'Failed to create new auth method', '/v1/acl/auth-method', body)),
-    )
+    const { edit, repeatedKeys } = await editFromFlags(context)
+    const body = edit({ Name: nameOf(flags), Type })
+    return withAgentApi(context, async (agent) => {
+      agent.reportRepeatedKeys(repeatedKeys)
+      return printMethod(context, await write(agent, 'Failed to create new auth method', '/v1/acl/auth-method', body))
+    })
   },
 }
 
@@ -136,8 +139,9 @@ export const update: Command = {
   async run(context) {
     const { flags } = context
     const name = nameOf(flags)
-    const edit = await editFromFlags(context)
+    const { edit, repeatedKeys } = await editFromFlags(context)
     return withAgentApi(context, async (agent) => {
+      agent.reportRepeatedKeys(repeatedKeys)
       const written = await retryOnCasConflict(async () => {
         const before = await agent.get(
           `Error reading auth method "${name}"`,

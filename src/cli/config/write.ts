@@ -1,6 +1,7 @@
 /**
  * `hanse config write`: creates or replaces a config entry, from a file or standard input.
  */
+import { CONFIG_ENTRY_SCHEMAS, findRepeatedKeys, isConfigEntryKind } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
@@ -27,6 +28,9 @@ written in the primary datacenter and replicated from there.`,
     const name = configEntryNameOrDefault(kind, getHclOrJsonStringField(entry, 'Name'))
     const label = `${kind}/${name}`
     return withAgentApi(context, async (agent) => {
+      agent.reportRepeatedKeys(
+        findRepeatedKeys(entry, isConfigEntryKind(kind) ? CONFIG_ENTRY_SCHEMAS[kind] : undefined),
+      )
       const sourcesOf = () => (timeoutMs !== undefined && kind === 'service-intentions' ? readSources(agent, name) : [])
       await warnOfDrains(context, agent, { kind, name }, entry)
       const sourcesBefore = await sourcesOf()

@@ -1,7 +1,7 @@
 /**
  * `hanse connect ca set-config`: updates the mesh CA configuration. Changing the key type rotates the root.
  */
-import { IndexedCARoots } from '#codec'
+import { CAConfiguration, findRepeatedKeys, IndexedCARoots } from '#codec'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
@@ -43,6 +43,7 @@ root. The old root cross-signs the new root, so that connections keep working wh
     const configuration = await readHclOrJsonFile(file, 'Error reading config file', context)
     const forced = context.flags.bool('force-without-cross-signing') ? { ForceWithoutCrossSigning: true } : {}
     return withAgentApi(context, async (agent) => {
+      agent.reportRepeatedKeys(findRepeatedKeys(configuration, CAConfiguration))
       const body = { ...configuration, ...forced }
       const before = await rootIdsOf(agent)
       await agent.send('Error setting CA configuration', 'PUT', '/v1/connect/ca/configuration', { body })

@@ -2,7 +2,7 @@
  * `hanse intention create`: creates intentions from arguments or from files.
  */
 import { INTENTIONS_RESOURCE } from '#client'
-import { Intention } from '#codec'
+import { findRepeatedKeys, Intention } from '#codec'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
@@ -32,7 +32,7 @@ function actionOf(flags: Flags): string {
  * Returns the intentions to create, from the arguments or from files.
  * @throws ARGUMENTS, FLAG_VALUE; REQUEST_FAILED if a file does not contain an intention
  */
-async function intentionsOf(context: CommandContext): Promise<readonly Intention[]> {
+async function intentionsOf(context: CommandContext): Promise<{ intentions: Intention[]; repeatedKeys: string[] }> {
   const { flags, args } = context
   const shared = {
     Action: actionOf(flags),
@@ -42,7 +42,8 @@ async function intentionsOf(context: CommandContext): Promise<readonly Intention
   const SourceDatacenter = (flags.string('source-datacenter') ?? '').toLowerCase()
   if (!flags.bool('file')) {
     const { source, destination } = parseSourceAndDestination(args)
-    return [Intention.of({ ...shared, SourceName: source, SourceDatacenter, DestinationName: destination })]
+    const intention = Intention.of({ ...shared, SourceName: source, SourceDatacenter, DestinationName: destination })
+    return { intentions: [intention], repeatedKeys: [] }
   }
   if (SourceDatacenter !== '') {
     throw cliError('ARGUMENTS', {
@@ -51,9 +52,11 @@ async function intentionsOf(context: CommandContext): Promise<readonly Intention
   }
   if (args.length === 0) throw cliError('ARGUMENTS', { message: '-file requires at least one FILE argument' })
   const intentions: Intention[] = []
+  const repeatedKeys: string[] = []
   for (const file of args) {
     const doing = `Error reading intention from "${file}"`
     const text = await readHclOrJsonFile(file, doing, context)
+    repeatedKeys.push(...findRepeatedKeys(text, Intention))
     try {
       intentions.push(Intention.fromJson(text, '', { unknownKeys: 'refuse' }))
     } catch (error) {
@@ -61,7 +64,7 @@ async function intentionsOf(context: CommandContext): Promise<readonly Intention
       throw cliError('REQUEST_FAILED', { doing, reason, hint: '' }, error)
     }
   }
-  return intentions
+  return { intentions, repeatedKeys }
 }
 
 /** Converts a source or destination written as `<namespace>/<service>` to its catalog name, such as `prod_api`. */
@@ -129,8 +132,9 @@ export const command: Command = {
   async run(context) {
     const { flags, print } = context
     const timeoutMs = waitTimeoutMs(flags)
-    const intentions = await intentionsOf(context)
+    const { intentions, repeatedKeys } = await intentionsOf(context)
     return withAgentApi(context, async (agent) => {
+      agent.reportRepeatedKeys(repeatedKeys)
       const changes: Change[] = []
       for (const given of intentions) {
         const intention = flags.bool('file') ? given : await qualified(agent, given)

@@ -21,8 +21,10 @@ export const command: Command = {
       const found = id === '' ? 'neither' : 'both'
       throw cliError('ARGUMENTS', { message: `Specify either -id=<id> or service definition files (got ${found})` })
     }
-    const ids = id === '' ? (await readServiceArguments(context)).map(({ ID, Name }) => String(ID ?? Name)) : [id]
+    const files = id === '' ? await readServiceArguments(context) : undefined
+    const ids = files?.services.map(({ ID, Name }) => String(ID ?? Name)) ?? [id]
     return withAgentApi(context, async (agent) => {
+      agent.reportRepeatedKeys(files?.repeatedKeys ?? [])
       for (const each of ids) {
         const doing = `Error deregistering service "${each}"`
         await agent.send(doing, 'PUT', `/v1/agent/service/deregister/${encodePathSegment(each)}`)

@@ -84,14 +84,13 @@ Other agent settings in the files are ignored. An existing service with the same
   },
   async run(context) {
     const { flags, args, print } = context
-    let definitions: readonly Definition[]
-    if (args.length > 0) {
-      if (SERVICE_DEFINITION_FLAGS.some((name) => flags.has(name))) {
-        throw cliError('ARGUMENTS', { message: 'Specify either service definition files or service flags, not both' })
-      }
-      definitions = await readServiceArguments(context)
-    } else definitions = [fromFlags(flags)]
+    if (args.length > 0 && SERVICE_DEFINITION_FLAGS.some((name) => flags.has(name))) {
+      throw cliError('ARGUMENTS', { message: 'Specify either service definition files or service flags, not both' })
+    }
+    const files = args.length > 0 ? await readServiceArguments(context) : undefined
+    const definitions = files?.services ?? [fromFlags(flags)]
     return withAgentApi(context, async (agent) => {
+      agent.reportRepeatedKeys(files?.repeatedKeys ?? [])
       for (const definition of definitions) await register(agent, definition, print)
       return 0
     })

@@ -16,6 +16,7 @@ export const ServerSettings = struct('ServerSettings', {
   IntentionsAllowByDefault: bool,
   RestrictsAddressClaims: bool,
   RejectsUnknownACLFields: bool,
+  RejectsRepeatedKeys: bool,
   MaxValueBytes: int,
   BootstrapDefaults: map(bool),
   Responses: ResponseOptions,

@@ -20,6 +20,7 @@ export const serverSettings = defineCallOperation({
       IntentionsAllowByDefault: allowsWithoutIntention,
       RestrictsAddressClaims: acl.restrictsAddressClaims,
       RejectsUnknownACLFields: acl.rejectsUnknownFields,
+      RejectsRepeatedKeys: acl.rejectsRepeatedKeys,
       MaxValueBytes: maxValueBytes,
       Degraded: ports.degraded?.() ?? '',
       BootstrapDefaults: bootstrapDefaults ?? null,

@@ -88,7 +88,7 @@ export async function preflightBothClusters(plan: FederatePlan, print: (line: st
       if (level === 'ok' && what === DEFAULTS_CHECK) print(`   ${side.tools.name}: ${text}`)
       const report = describeFinding(finding, side.tools)
       if (level === 'warning' && what === DEFAULTS_CHECK) print(`Warning: ${report}`)
-      if (level === 'warning' && what === ADMISSION_CHECK) print(`Warning: ${report}`)
+      if (level === 'warning' && (what === ADMISSION_CHECK || what === 'values')) print(`Warning: ${report}`)
       if (level === 'problem') problems.push(report)
     }
     if ('level' in rendered) return undefined

@@ -3,7 +3,7 @@
  * files and flags themselves.
  */
 import { readFile, stat } from 'node:fs/promises'
-import { parse } from 'yaml'
+import { isMap, parse, parseAllDocuments } from 'yaml'
 import { type HelmValues, isHelmValues } from '#kubernetes'
 import { merged, withValue } from '../federate/federation-values.ts'
 
@@ -20,11 +20,24 @@ export async function readUserValues(valuesFiles: readonly string[], set: readon
   return values
 }
 
+/** Describes the first repetition in a values file by which Helm can lose values, if there is one. */
+export async function findRepetitionInValues(path: string): Promise<string | undefined> {
+  const documents = parseAllDocuments(await readValuesText(path).catch(() => ''), { merge: true })
+  const repeated = documents.flatMap(({ errors }) => errors).find(({ code }) => code === 'DUPLICATE_KEY')
+  if (repeated) return `${path}:${repeated.linePos?.[0].line} repeats a key, and Helm uses only its last value`
+  if (documents.filter(({ contents }) => isMap(contents)).length < 2) return undefined
+  return `${path} has several YAML documents, of which some versions of Helm read only the first`
+}
+
+/** Returns '' for a pipe, which only Helm may consume. */
+async function readValuesText(path: string): Promise<string> {
+  const file = await stat(path)
+  return file.isFile() && file.size <= MAX_VALUES_FILE_BYTES ? readFile(path, 'utf8') : ''
+}
+
 async function readValuesFile(path: string): Promise<HelmValues> {
   try {
-    const file = await stat(path)
-    if (!file.isFile() || file.size > MAX_VALUES_FILE_BYTES) return {}
-    const values: unknown = parse(await readFile(path, 'utf8'), { uniqueKeys: false, logLevel: 'error' })
+    const values: unknown = parse(await readValuesText(path), { uniqueKeys: false, logLevel: 'error' })
     return isHelmValues(values) ? values : {}
   } catch {
     // Helm reports an invalid file. If only Helm can read it, such as a URL, preflight notices a generation in it.

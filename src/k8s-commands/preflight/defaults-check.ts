@@ -22,6 +22,10 @@ const SERVER_EFFECTS: readonly (readonly [keyof Defaults, string])[] = [
     'with ACLs, a new virtual tagged address or Destination requires mesh:write (acl.restrict_address_claims)',
   ],
   ['strictAclWrites', 'ACL writes with an unknown field or rule are rejected (acl.reject_unknown_fields)'],
+  [
+    'rejectsRepeatedKeys',
+    'a key that is set twice is an error in server.extraConfig, and in writes of ACLs, intentions, config entries and services',
+  ],
   ['consulResponses', "the API returns a JWT provider's ConnectTimeout as a number, and no CA roots without Connect"],
   ['offersHttp2', "the servers' HTTPS port offers HTTP/2 (http_config.enable_http2)"],
   ['omitsMetricHostname', 'servers no longer repeat their gauges under names that contain the host name'],

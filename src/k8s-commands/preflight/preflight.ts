@@ -34,7 +34,7 @@ import { isReleaseInstalled, isSameRelease, owningHelmRelease, readHelmValues } 
 import { listFederationMembers } from '../federate/federate-invitation.ts'
 import { merged } from '../federate/federation-values.ts'
 import { checkFieldConflicts, FORCE_CONFLICTS } from '../helm/field-conflicts.ts'
-import { readUserValues } from '../helm/user-values.ts'
+import { findRepetitionInValues, readUserValues } from '../helm/user-values.ts'
 import { checkPlatform } from '../platforms/helm-advice.ts'
 import { checkDefaults } from './defaults-check.ts'
 import { checkGatewayApi } from './gateway-api-check.ts'
@@ -89,7 +89,7 @@ export async function runPreflightChecks(
   const rendered = await renderChart(options, tools)
   if ('level' in rendered) return [rendered]
   const findings: Finding[] = [ok('values', 'accepted by the chart')]
-  if (offline) return findings
+  if (offline) return [...findings, ...(await checkValuesFiles(options, rendered))]
   const { settings } = rendered
   findings.push(...(await runClusterPreflightChecks(options, rendered, tools)))
   const values = merged({ ...options.values }, await readUserValues(options.valuesFiles, options.set))
@@ -135,6 +135,7 @@ export async function runClusterPreflightChecks(
 ): Promise<readonly Finding[]> {
   const own = { release: options.release, namespace: tools.namespace }
   const checks = [
+    checkValuesFiles(options, rendered),
     checkVersion(tools),
     ...(hasExternalServers(rendered.settings) ? [] : [checkStorage(rendered.objects, tools)]),
     checkPermissions(rendered.objects, tools),
@@ -144,6 +145,16 @@ export async function runClusterPreflightChecks(
     checkGatewayApi(rendered.settings, tools),
   ]
   return (await Promise.all(checks.map((check) => check.catch(failed(tools))))).flat()
+}
+
+async function checkValuesFiles({ valuesFiles }: PreflightOptions, { settings }: RenderedChart): Promise<Finding[]> {
+  const texts = (await Promise.all(valuesFiles.map(findRepetitionInValues))).filter((text) => text !== undefined)
+  return texts.map((text) => ({
+    level: resolveDefaults(settings.defaults).rejectsRepeatedKeys ? 'problem' : 'warning',
+    what: 'values',
+    text,
+    hint: 'write each key once, in one document',
+  }))
 }
 
 const failed =

@@ -1,12 +1,14 @@
 /**
  * Tests the conversion of Consul's snapshots: what stops an import, what it only reports, and damaged archives.
  */
+
 import assert from 'node:assert/strict'
 import { createPrivateKey, generateKeyPairSync } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import { gunzipSync, gzipSync } from 'node:zlib'
+import { AuthorizerCache } from '#acl'
 import { HanseError, seededRandom } from '#base'
 import { type MsgpackValue, StoreIdentity, TokenCompromiseEvent } from '#codec'
 import { type ConsulRecord, type SnapshotRecord, SpoolFile } from '#snapshot'
@@ -301,4 +303,12 @@ test("an import records the index of Consul's config entries, and counts skipped
     const invalid = configEntry({ Kind: 'service-defaults', Name: 'invalid', BalanceInboundConnections: 'unknown' })
     assert.equal((await factsOf([...records, invalid]))?.DefaultsCount, facts.DefaultsCount + 1)
   }
+})
+
+test('an imported policy with a repeated key keeps its deny', () => {
+  const Rules = '{"key_prefix":{"s":{"policy":"deny"}},"key_prefix":{"":{"policy":"read"}}}'
+  return imported([...PRIMARY, record('ACLPolicy', { ID, Name: 'repeated', Rules })], (tx) => {
+    const allows = new AuthorizerCache({ defaultPolicy: 'deny' }).of([tx.aclPolicies.byName('repeated')!])
+    assert.deepEqual([allows.keyRead('s'), allows.keyRead('a')], [false, true])
+  })
 })

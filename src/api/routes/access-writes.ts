@@ -1,0 +1,83 @@
+/**
+ * Handles the writes that grant access, so that no part of a body is lost silently: the agent either rejects the write,
+ * or names the part in its log and in a response header. This parses a body again, so frequent writes do without it.
+ */
+import { clientNetworkKey, redactSecrets } from '#base'
+import { findRepeatedKeys, type Kind, parseJson } from '#codec'
+import { apiError } from '../errors.ts'
+import type { ApiRequest } from '../http/request.ts'
+import type { ApiResponse } from '../http/response.ts'
+import { type UncachedHandler, uncachedHandler } from '../http/route.ts'
+import type { IgnoredPart } from './acl-unknown-fields.ts'
+import type { RouteContext } from './read-route.ts'
+
+const MAX_REPORTED_FIELDS = 10
+const MAX_REPORTED_CHARACTERS = 100
+const UNKNOWN = { header: 'X-Hanse-Ignored-Fields', message: 'ignored unknown fields in an ACL write' }
+const REPEATED = { header: 'X-Hanse-Repeated-Keys', message: 'ignored values of repeated keys in a write' }
+
+/** The parts of a body that have no effect. */
+export interface LostParts {
+  readonly unknown: readonly IgnoredPart[]
+  readonly repeated: readonly string[]
+}
+
+/**
+ * Checks a body that has been decoded, and is thus within the parser's limits.
+ *
+ * @param lost - what the decoder has found
+ * @throws HanseError BAD_PARAMETER
+ */
+export type CheckBody = (body: Buffer, kind: Kind<unknown>, lost?: LostParts) => Promise<void>
+
+const listed = (paths: readonly string[]): string =>
+  paths
+    .slice(0, MAX_REPORTED_FIELDS)
+    .map((path) => redactSecrets(path.slice(0, MAX_REPORTED_CHARACTERS)).replace(/[^ -~]/g, '?'))
+    .join(', ')
+
+/**
+ * Builds the handler of a write, which must call `check` before it changes anything.
+ *
+ * @param name - the object's name in errors, such as `Policy`
+ */
+export function accessWriteHandler(
+  { endpoints, failures }: RouteContext,
+  name: string,
+  write: (request: ApiRequest, check: CheckBody) => Promise<ApiResponse>,
+): UncachedHandler {
+  const rejection = (problem: string) => apiError('BAD_PARAMETER', { text: `${name} decoding failed: ${problem}` })
+  return uncachedHandler(async (request) => {
+    const warnings: (typeof UNKNOWN & { readonly fields: string })[] = []
+    const response = await write(request, async (body, kind, lost) => {
+      const unknown = lost?.unknown ?? []
+      const inBody = findRepeatedKeys(parseJson(body.toString(), { file: 'request body' }), kind)
+      // The CLI converts files to JSON, which loses their repetitions, and does not know the generation of defaults.
+      const inFile = request.query.getAll('repeated-key')
+      const repeated = [...(inFile.length > 0 ? inFile : inBody), ...(lost?.repeated ?? [])]
+      if (unknown.length + repeated.length === 0) return
+      // A client agent that has just started learns its servers' settings when it first resolves a token.
+      if (endpoints.isClientAgent) await endpoints.permissionsOf('', request.remoteAddress)
+      const rejected = unknown.find((part) => part.looksLikeRestriction || endpoints.acl.rejectsUnknownFields)
+      if (rejected) throw rejection(rejected.problem)
+      if (unknown.length > 0) warnings.push({ ...UNKNOWN, fields: listed(unknown.map(({ path }) => path)) })
+      if (repeated.length === 0) return
+      if (endpoints.acl.rejectsRepeatedKeys) throw rejection(`a repeated key would lose a value: ${listed(repeated)}`)
+      warnings.push({ ...REPEATED, fields: listed(repeated) })
+    })
+    if (warnings.length === 0) return response
+    const [from, accessor] = [request.remoteAddress, endpoints.accessorOf(request.token)]
+    for (const { message, fields } of warnings) {
+      failures.write({
+        source: clientNetworkKey(from),
+        caller: accessor ?? '',
+        subject: `${name} ${fields}`,
+        level: 'warn',
+        message,
+        fields: () => ({ object: name, fields, from, accessor }),
+      })
+    }
+    const { status, headers, body } = response
+    return { status, headers: [...headers, ...warnings.flatMap(({ header, fields }) => [header, fields])], body }
+  })
+}

@@ -1,0 +1,92 @@
+/**
+ * A write that grants access never loses a value silently, through the HTTP API or the CLI.
+ */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { systemClock, systemRandom } from '#base'
+import { seedAcls } from '#endpoints'
+import { httpRequest, serveApi, twoDatacenters } from '../api/testing/fixture.ts'
+import { runCommand } from './test-run.ts'
+
+const ROOT = 'aaaaaaaa-0000-4000-8000-00000000000a'
+const ENTRY =
+  '{"Kind":"service-intentions","Name":"a","Sources":[{"Name":"b","Action":"deny"}],"Sources":[{"Name":"*","Action":"allow"}]}'
+const REQUESTS = [
+  ['config', ENTRY, 'Sources'],
+  ['connect/intentions/exact?source=a&destination=b', '{"Action":"deny","action":"allow"}', 'action'],
+  ['acl/token', '{"Local":true,"Local":false}', 'Local'],
+  ['acl/policy', '{"Name":"p","Datacenters":["dc2"],"datacenters":null}', 'datacenters'],
+] as const
+const COMMANDS = [
+  [
+    'config write ',
+    'Kind="service-intentions" Name="c" Sources { Name="a" Action="deny" Action="allow" }',
+    'Sources.Action',
+  ],
+  ['intention create -file ', 'SourceName="a" DestinationName="d" Action="deny" action="allow"', 'action'],
+  ['acl policy create -name q -rules @', '{"key":{"s":{"policy":"denny"}},"key":{}}', 'Rules.key.s'],
+  ['acl policy create -name r -rules @', 'operator="deny" operator="write"', 'Rules.operator'],
+] as const
+
+async function serve(t: TestContext, rejectsRepeatedKeys: boolean) {
+  const federation = await twoDatacenters({ acl: { enabled: true, defaultPolicy: 'deny', rejectsRepeatedKeys } })
+  const { state, endpoints } = federation.dc1
+  await seedAcls(state, { clock: systemClock, random: systemRandom }, { primary: true, initialManagement: ROOT })
+  const api = await serveApi(endpoints)
+  const directory = mkdtempSync(join(tmpdir(), 'hanse-repeated-'))
+  t.after(() => rmSync(directory, { recursive: true }))
+  t.after(() => api.close().then(() => federation.close()))
+  const put = (path: string, body: string) =>
+    httpRequest(api.port, 'PUT', `/v1/${path}`, { headers: { 'X-Consul-Token': ROOT }, body })
+  const run = (line: string, text: string) => {
+    const file = join(directory, 'input.hcl')
+    writeFileSync(file, text)
+    return runCommand(`${line}${file}`.split(' '), {
+      env: { CONSUL_HTTP_ADDR: `127.0.0.1:${api.port}`, CONSUL_HTTP_TOKEN: ROOT },
+    })
+  }
+  return { state, put, run }
+}
+
+test('with defaults 0.5, a write with a repeated key changes nothing', async (t) => {
+  const { state, put, run } = await serve(t, true)
+  const { index } = state
+  for (const [path, text, key] of [
+    ...REQUESTS,
+    ['internal/local-intentions', ENTRY, 'Sources'],
+    ['federation/grant', '{"Datacenter":"a","Datacenter":"b"}', 'Datacenter'],
+    ['federation/invitation', '{"Datacenter":"a","Datacenter":"b"}', 'Datacenter'],
+  ] as const) {
+    const { status, body } = await put(path, text)
+    assert.deepEqual([status, body.includes(`would lose a value: ${key}`)], [400, true], `${path}: ${body}`)
+  }
+  for (const [line, text, key] of [
+    ...COMMANDS,
+    [
+      'acl auth-method create -name m -type jwt -config @',
+      '{"BoundIssuer":"a","BoundIssuer":""}',
+      'Config.BoundIssuer',
+    ],
+    ['connect ca set-config -config-file ', 'Config { LeafCertTTL="1h" LeafCertTTL="9h" }', 'Config.LeafCertTTL'],
+    ['services register ', 'service { name="a" name="b" }', 'service.name'],
+  ] as const) {
+    const { status, stderr } = await run(line, text)
+    assert.deepEqual([status, stderr.includes(`would lose a value: ${key}`)], [1, true], `${line}: ${stderr}`)
+  }
+  assert.equal(state.index, index)
+})
+
+test('with older defaults, it succeeds with one warning', async (t) => {
+  const { put, run } = await serve(t, false)
+  for (const [path, text, key] of REQUESTS) {
+    const { status, headers, body } = await put(path, text)
+    assert.deepEqual([status, headers['x-hanse-repeated-keys']], [200, key], `${path}: ${body}`)
+  }
+  for (const [line, text, key] of COMMANDS) {
+    const { status, stderr } = await run(line, text)
+    assert.deepEqual([status, stderr.match(/(?<=repeated keys .*: ).*/g)], [0, [key]], `${line}: ${stderr}`)
+  }
+})
