@@ -90,3 +90,12 @@ test('with older defaults, it succeeds with one warning', async (t) => {
     assert.deepEqual([status, stderr.match(/(?<=repeated keys .*: ).*/g)], [0, [key]], `${line}: ${stderr}`)
   }
 })
+
+test("an intention file for a peer's service does not allow the local one", async (t) => {
+  const { run } = await serve(t, false)
+  const { stderr } = await run(
+    'intention create -file ',
+    'SourceName="a" SourcePeer="p" DestinationName="b" Action="allow"',
+  )
+  assert.match(stderr, /cannot set SourcePeer/)
+})

@@ -20,6 +20,9 @@ import {
   SOURCE_DATACENTER_FLAG,
 } from './names.ts'
 
+/** Fields that `bodyOf()` leaves out. Without them, an intention would apply to other callers. */
+const UNSENT_RESTRICTIONS = ['SourcePeer', 'SourceSamenessGroup', 'JWT'] as const
+
 /** Returns the intention action that the flags select. @throws ARGUMENTS if both -allow and -deny are set */
 function actionOf(flags: Flags): string {
   if (flags.bool('allow') && flags.bool('deny')) {
@@ -58,7 +61,11 @@ async function intentionsOf(context: CommandContext): Promise<{ intentions: Inte
     const text = await readHclOrJsonFile(file, doing, context)
     repeatedKeys.push(...findRepeatedKeys(text, Intention))
     try {
-      intentions.push(Intention.fromJson(text, '', { unknownKeys: 'refuse' }))
+      const intention = Intention.fromJson(text, '', { unknownKeys: 'refuse' })
+      const unsent = UNSENT_RESTRICTIONS.find((field) => intention[field])
+      if (unsent)
+        throw cliError('ARGUMENTS', { message: `this command cannot set ${unsent}: use "hanse config write"` })
+      intentions.push(intention)
     } catch (error) {
       const reason = error instanceof Error ? error.message : 'not a valid intention'
       throw cliError('REQUEST_FAILED', { doing, reason, hint: '' }, error)
