@@ -35,6 +35,9 @@ test('a live call names missing rights, works with an older kubectl, and does no
 
   cluster.refusal = 'Forbidden'
   assert.match(await probe(), /^unknown .*Forbidden .*pods\/ephemeralcontainers/)
+  cluster.refusal =
+    'failed calling webhook "ephemeral.consul-connect-injector.consul.hashicorp.com": no endpoints available'
+  assert.match(await probe(), /^unknown .*Deployment consul-controller.*why the controller is not ready$/)
   cluster.refusal = 'invalid subresource value: "ephemeralcontainers". Must be one of [status scale]'
   for (let count = 0; count < 50; count++) assert.match(await probe(), /^works connected/)
   assert.match(await probe(), /^unknown .*already has 50 probe containers/)

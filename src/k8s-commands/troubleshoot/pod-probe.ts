@@ -5,6 +5,7 @@
 import { errorMessageOf, SIDECAR_PORTS, sleep, systemClock } from '#base'
 import { type CallDiagnosis, CallDiagnosisHop, CallProbe } from '#client'
 import { type ControllerSettings, type MeshPod, resolvePodMeshOptions } from '#kubernetes'
+import { explainRejection, isInjectorUnavailable } from '../admission/admission-rejections.ts'
 import { IMAGE_USER, UNPRIVILEGED_CONTEXT } from '../admission/own-containers.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 
@@ -126,8 +127,10 @@ export async function probeFromPod(
     return CallProbe.fromJson(JSON.parse(result), '', { unknownKeys: 'skip' }).Hops
   } catch (error) {
     tools.signal.throwIfAborted()
-    const hint =
-      "-live needs the rights to patch or update pods/ephemeralcontainers and to get pods/log, and the pod must be able to pull Hanse's image"
-    return [unprobedHop(errorMessageOf(error), hint)]
+    const message = errorMessageOf(error)
+    const hint = isInjectorUnavailable(message)
+      ? `the controller (Deployment ${settings.name}-controller) must admit the probe's container: ${explainRejection(message).remedy}`
+      : "-live needs the rights to patch or update pods/ephemeralcontainers and to get pods/log, and the pod must be able to pull Hanse's image"
+    return [unprobedHop(message, hint)]
   }
 }
