@@ -4,6 +4,7 @@
  * Secrets are passed through stdin and stdout, never through arguments or files.
  */
 import { spawn } from 'node:child_process'
+import { StringDecoder } from 'node:string_decoder'
 import { environment } from '#base'
 import { kubernetesError } from '#kubernetes'
 
@@ -12,6 +13,8 @@ import { kubernetesError } from '#kubernetes'
  */
 const TIMEOUT_MS = 120_000
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024
+/** Kubernetes supports this many pods in a cluster. */
+const MAX_LISTED_OBJECTS = 150_000
 
 /** The target cluster and namespace. */
 export interface ClusterOptions {
@@ -78,6 +81,33 @@ export class ClusterTools {
   async get<T>(args: readonly string[]): Promise<T | undefined> {
     const text = await this.kubectl(['get', ...args, '--output', 'json', '--ignore-not-found'])
     return text.trim() === '' ? undefined : JSON.parse(text)
+  }
+
+  /**
+   * Lists objects that together may exceed the output limit: parses them one at a time, and retains only what `trim` returns.
+   * @throws TOOL_FAILED, TOOL_MISSING
+   */
+  async listTrimmed<T>(args: readonly string[], trim: (object: T) => T): Promise<readonly T[]> {
+    const objects: T[] = []
+    const decoder = new StringDecoder()
+    let rest = ''
+    let reason = ''
+    const onOutput = (chunk: Buffer) => {
+      if (reason) return
+      const lines = (rest + decoder.write(chunk)).split('\n')
+      rest = lines.pop() ?? ''
+      try {
+        for (const line of lines) objects.push(trim(JSON.parse(line)))
+      } catch {
+        // The parser's error would quote the object, which may contain secrets.
+        reason = 'the output is not a list of JSON objects'
+      }
+      if (objects.length > MAX_LISTED_OBJECTS || rest.length > MAX_OUTPUT_BYTES)
+        reason = `the output exceeds the limit of ${MAX_LISTED_OBJECTS} objects, or of ${MAX_OUTPUT_BYTES} bytes for one`
+    }
+    await this.kubectl(['get', ...args, '--output', 'jsonpath={range .items[*]}{@}{"\\n"}{end}'], { onOutput })
+    if (reason) throw kubernetesError('TOOL_FAILED', { program: 'kubectl', command: 'get', reason })
+    return objects
   }
 
   #run(

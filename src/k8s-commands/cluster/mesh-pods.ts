@@ -33,10 +33,25 @@ export const listObjects = async <T>(tools: ClusterTools, ...args: readonly stri
  * with limited permissions still gets a result.
  */
 export const listObjectsIfAllowed = <T>(tools: ClusterTools, ...args: readonly string[]): Promise<readonly T[]> =>
-  listObjects<T>(tools, ...args).catch((error: unknown) => {
-    if (!/\bforbidden\b/i.test(errorMessageOf(error))) throw error
-    return []
-  })
+  listObjects<T>(tools, ...args).catch(noneIfForbidden)
+
+/** Turns a request that RBAC forbids into an empty list, and rethrows other errors. */
+export function noneIfForbidden(error: unknown): readonly never[] {
+  if (!/\bforbidden\b/i.test(errorMessageOf(error))) throw error
+  return []
+}
+
+/** Large fields that no command reads. */
+const UNREAD_POD_FIELDS = ['managedFields', 'volumes', 'volumeMounts', 'tolerations', 'imageID', 'containerID']
+
+function dropUnreadFields(pod: MeshPod): MeshPod {
+  const { metadata, spec, status } = pod
+  const lists = [spec.containers, spec.initContainers, status?.containerStatuses, status?.initContainerStatuses]
+  for (const part of [metadata, spec, ...lists.flatMap((list): readonly object[] => list ?? [])])
+    for (const field of UNREAD_POD_FIELDS) Reflect.deleteProperty(part, field)
+  for (const container of spec.containers) Reflect.deleteProperty(container, 'env')
+  return pod
+}
 
 /** Whether a pod has neither finished nor begun to terminate. */
 export const isPodActive = ({ metadata, status }: MeshPod): boolean =>
@@ -46,18 +61,15 @@ export const hasQualifiedServiceNames = ({ metadata }: KubeObject): boolean =>
   metadata.annotations?.[INJECTED_METADATA_KEYS.namespacesStatus] === 'enabled'
 
 /**
- * The active pods that were injected for a Helm release.
- *
- * @param list - listObjects() or listObjectsIfAllowed()
+ * The active pods that were injected for a Helm release, without their volumes and the applications' environment.
  * @throws TOOL_FAILED, TOOL_MISSING
  */
 export async function listInjectedPods(
   { name, namespace }: Pick<ControllerSettings, 'name' | 'namespace'>,
   tools: ClusterTools,
   scope: readonly string[] = ALL_NAMESPACES_ARGS,
-  list = listObjects,
 ): Promise<readonly MeshPod[]> {
-  const pods = await list<MeshPod>(tools, 'pods', ...scope, '--selector', INJECTED_PODS_SELECTOR)
+  const pods = await tools.listTrimmed(['pods', ...scope, '--selector', INJECTED_PODS_SELECTOR], dropUnreadFields)
   return pods.filter(
     (pod) => isPodActive(pod) && !belongsToOtherRelease(pod, { ...DEFAULT_REGISTRATION_SETTINGS, name, namespace }),
   )

@@ -9,9 +9,10 @@ import { test } from 'node:test'
 import { errorMessageOf, systemClock, systemRandom } from '#base'
 import { renderFederationSecret } from '#federation'
 import { kubernetesError } from '#kubernetes'
-import { ClusterTools, type ToolRunOptions } from '../cluster/cluster-tools.ts'
+import type { ToolRunOptions } from '../cluster/cluster-tools.ts'
 import { DEFAULTED_VALUES } from '../helm/chart-defaults.ts'
 import { runPreflightChecks } from '../preflight/preflight.ts'
+import { FakeTools } from '../testing/fake-cluster.ts'
 import { federateClusters } from './federate.ts'
 import type { Verifier } from './federate-verify.ts'
 
@@ -43,7 +44,7 @@ function manifests(settings: object, { servers, defaulted }: Cluster): string {
   return objects.map((each) => JSON.stringify(each)).join('\n---\n')
 }
 
-class Cluster extends ClusterTools {
+class Cluster extends FakeTools {
   readonly calls: { readonly args: readonly string[]; readonly input: string }[] = []
   /** The settings that the chart would render. */
   next: object = PROTECTED
@@ -253,7 +254,7 @@ test('preflight warns about features that an upgrade disables, and about ignored
   )
   tools.installed = { ...PROTECTED, injection: { enabled: true } }
   tools.next = PROTECTED
-  tools.pods = JSON.stringify({ items: [{ metadata: { namespace: 'shop', name: 'web-1' }, spec: {} }] })
+  tools.pods = JSON.stringify({ items: [{ metadata: { namespace: 'shop', name: 'web-1' }, spec: { containers: [] } }] })
   assert.match(await warnings(), /^disables sidecar injection .*, but 1 pod has a sidecar: shop\/web-1$/m)
 })
 
@@ -359,7 +360,9 @@ test('an invited secondary’s own data is merged only with -keep-data, and with
 const RAISED = { ...NAMESPACED, defaults: '0.3' }
 const BY_GENERATION = { defaults: '0.3', enableNamespaces: undefined }
 const WITHOUT_FLAGS = { enableNamespaces: undefined }
-const ONE_POD = JSON.stringify({ items: [{ metadata: { namespace: 'shop', name: 'web-1' }, spec: {} }] })
+const ONE_POD = JSON.stringify({
+  items: [{ metadata: { namespace: 'shop', name: 'web-1' }, spec: { containers: [] } }],
+})
 
 /** Federates two clusters whose chart renders the generation 0.3. @returns the installed values of each */
 async function federatedWithGeneration(flags: object, primary = new Cluster(), secondary = new Cluster()) {

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { ControllerSettings, INJECTED_METADATA_KEYS } from '#kubernetes'
-import { ClusterTools } from '../cluster/cluster-tools.ts'
+import { FakeTools } from '../testing/fake-cluster.ts'
 import { checkQualifiedNameMigration } from './migration-checks.ts'
 
 test('the check lists flat pods first, and then resources whose service is in another namespace of any cluster', async (context) => {
@@ -20,7 +20,7 @@ test('the check lists flat pods first, and then resources whose service is in an
   }
   const annotations: Record<string, string> = {}
   const resource = { kind: 'ServiceDefaults', metadata: { name: 'api', namespace: 'default' } }
-  class Cluster extends ClusterTools {
+  class Cluster extends FakeTools {
     override async kubectl(args: readonly string[]): Promise<string> {
       const env = { PATH: `${folder}:/usr/bin:/bin` }
       if (args[0] === 'exec') return String(execFileSync('sh', ['-c', args.at(-1) ?? ''], { env, input: '' }))

@@ -44,7 +44,13 @@ export async function checkQualifiedNameMigration(
   const { settings } = target
   const naming = serviceNamingFromSettings(settings)
   if (!naming.isMigrating) return []
-  const pods = await list<PodWithPhase>(tools, 'pods', '--selector', INJECTED_PODS_SELECTOR)
+  const pods = await tools.listTrimmed<PodWithPhase>(
+    ['pods', '--all-namespaces', '--selector', INJECTED_PODS_SELECTOR],
+    ({ metadata: { name, namespace = '', annotations = {} }, status }) => ({
+      metadata: { name, namespace, annotations },
+      status: { phase: status?.phase ?? '' },
+    }),
+  )
   const flat = pods.filter(
     ({ metadata, status }) =>
       metadata.annotations?.[INJECTED_METADATA_KEYS.namespacesStatus] === undefined &&

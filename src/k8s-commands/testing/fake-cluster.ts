@@ -13,7 +13,14 @@ export function podIn(phase: string, key: string, fields: PodFields = {}): MeshP
   return { ...pod, status: { ...pod.status, phase, initContainerStatuses: [{ name: INIT_CONTAINER_NAME }] } }
 }
 
-export class FakeCluster extends ClusterTools {
+/** The base of fakes whose kubectl() returns every list as one JSON document. */
+export class FakeTools extends ClusterTools {
+  override async listTrimmed<T>(args: readonly string[], trim: (object: T) => T): Promise<readonly T[]> {
+    return ((await this.get<{ readonly items?: readonly T[] }>(args))?.items ?? []).map(trim)
+  }
+}
+
+export class FakeCluster extends FakeTools {
   readonly settings: object
   /** The cluster's objects, keyed by the plural resource name that is passed to kubectl. */
   readonly objects: Record<string, KubeObject[]> = {}
@@ -24,6 +31,13 @@ export class FakeCluster extends ClusterTools {
   pods: MeshPod[] = []
   apiGatewayPods: MeshPod[] = []
   proxies: { readonly ID: string; readonly Service: string }[] = []
+  webhooks = [
+    {
+      apiVersion: 'admissionregistration.k8s.io/v1',
+      kind: 'MutatingWebhookConfiguration',
+      metadata: { name: 'consul-connect-injector' },
+    },
+  ]
   log = ''
   /** Answers the other commands that run in a server. */
   exec: (script: string) => Promise<unknown> = () => Promise.reject(new Error('no server'))
@@ -61,6 +75,8 @@ export class FakeCluster extends ClusterTools {
     const selector = flag('--selector') ?? ''
     if (kind === 'configmaps')
       return list([{ metadata: {}, data: { 'controller.json': JSON.stringify(this.settings) } }])
+    if (kind === 'role') return ''
+    if (kind.startsWith('MutatingWebhookConfiguration.')) return list(this.webhooks)
     if (kind === 'pod') return JSON.stringify(pods.find(({ metadata }) => metadata.name === name)) ?? ''
     if (kind in this.failures) throw new Error(this.failures[kind])
     if (kind !== 'pods') return list((this.objects[kind] ?? []).filter(isHere))

@@ -26,6 +26,7 @@ import {
   listObjectsIfAllowed,
   listProxiesCommand,
   loadDesiredCatalogModel,
+  noneIfForbidden,
 } from '../cluster/mesh-pods.ts'
 import { readReleaseSettings } from '../cluster/releases.ts'
 import { createServerCommandRunner } from '../cluster/server-shell.ts'
@@ -97,7 +98,7 @@ export async function troubleshootPodCall(call: PodToServiceCall, tools: Cluster
   const namespaces = new Set([namespace, ...address.readings.map((reading) => reading.namespace)])
   const scopes = [...namespaces].map((each) => ['--namespace', each])
   const listed = await Promise.all(
-    scopes.map((scope) => listInjectedPods(settings, tools, scope, listObjectsIfAllowed)),
+    scopes.map((scope) => listInjectedPods(settings, tools, scope).catch(noneIfForbidden)),
   )
   const pods = [pod, ...listed.flat().filter((each) => namespacedNameOf(each) !== namespacedNameOf(pod))]
   const model = await loadDesiredCatalogModel(pods, settings, tools, scopes)
