@@ -246,6 +246,10 @@ export const ANNOTATIONS_SET_BY_HANSE: PlacedAnnotations = {
     'A checksum of the configuration, so that a change restarts the pods.',
   ],
   'hanse/defaulted-values': ['Controller ConfigMap', 'The Helm values that follow `global.defaults`, if that is set.'],
+  'hanse/unchecked-objects': [
+    'The ConfigMap `consul-release`',
+    'You set this one: the objects that `hanse k8s status` does not compare with the release, as `KIND/NAME,…`.',
+  ],
   'hanse/replicas': [
     "The chart's Deployments, with Helm 4",
     'The count in the Helm values. An upgrade keeps a manual scale until that count changes.',

@@ -112,6 +112,8 @@ export function resolveDefaults(generation = '') {
     acceptsClusters: since('0.4'),
     /** The chart's pods select Linux nodes. Adding the selector restarts them. */
     selectsLinuxNodes: since('0.4'),
+    /** A missing or changed object of the release fails `hanse k8s status`, although the change may be deliberate. */
+    strictReleaseCheck: since('0.5'),
     /** The injector adds the limits that a quota requires, which a later webhook can then no longer choose. */
     fitsQuotas: since('0.4'),
     /** A Guaranteed pod stays Guaranteed, which gives its sidecar limits. */

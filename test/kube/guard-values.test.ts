@@ -4,11 +4,12 @@
  */
 
 import assert from 'node:assert/strict'
+import { readdirSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { NEWEST_DEFAULTS } from '#base'
 import { createReleaseReviewer, GUARDED_REQUESTS } from '#kubernetes'
 import { merged } from './installation.ts'
-import { type Rendered, render, renderUpgrade } from './rendering.ts'
+import { CHART, type Rendered, render, renderUpgrade } from './rendering.ts'
 
 interface Manifest extends Rendered {
   readonly metadata: {
@@ -104,4 +105,21 @@ test('Helm gets the uninstall hook if any revision synced custom resources; plai
   const disabled = await renderUpgrade(off, [], ofKind(plain, 'ConfigMap'))
   assert.equal(jobs(disabled), 1)
   assert.equal(jobs(await renderUpgrade(off, [], ofKind(disabled, 'ConfigMap'))), 1)
+})
+
+test('the record lists every object that stays installed, from every template', () => {
+  const keyOf = ({ kind, metadata }: Manifest) => `${kind}/${metadata.name}`
+  const record = installed.find(({ metadata }) => metadata.name === 'consul-release')
+  const lines = record?.data?.['objects']?.trim().split('\n') ?? []
+  const lasting = installed.filter(
+    (each) => each !== record && each.kind !== 'Notes' && !each.metadata.annotations?.['helm.sh/hook'],
+  )
+  assert.deepEqual(lines.map((line) => keyOf(JSON.parse(line))).sort(), lasting.map(keyOf).sort())
+  const inventory = readFileSync(new URL('templates/_inventory.tpl', CHART), 'utf8')
+  const files = readdirSync(new URL('templates', CHART)).flatMap((file) => /^(.*)\.yaml$/.exec(file)?.[1] ?? [])
+  assert.deepEqual(files.filter((file) => !inventory.includes(`"${file}"`)).sort(), [
+    'release-record',
+    'uninstall-hook',
+    'validate',
+  ])
 })

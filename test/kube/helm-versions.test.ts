@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { NEWEST_DEFAULTS, systemClock, systemRandom } from '#base'
-import { ClusterTools, install, runPreflightChecks, uninstallRelease } from '#k8s-commands'
+import { ClusterTools, checkClusterStatus, install, runPreflightChecks, uninstallRelease } from '#k8s-commands'
 import { BareApiServers } from './bare-api-servers.ts'
 
 const [release, chart] = ['consul', 'charts/hanse']
@@ -50,6 +50,11 @@ async function preflight(...set: string[]): Promise<string> {
     .join('\n')
 }
 
+async function assertMatchesRelease(): Promise<void> {
+  const findings = await checkClusterStatus(tools, release, 0)
+  assert.equal(findings.find(({ what }) => what === 'objects of the release')?.level, 'ok', JSON.stringify(findings))
+}
+
 /** Makes the edits of the controller, and then those of AKS. */
 async function editWebhooks(): Promise<void> {
   for (const manager of ['hanse', 'admissionsenforcer']) {
@@ -77,6 +82,7 @@ for (const major of [3, 4]) {
       await editWebhooks()
       await upgrade('global.image=hanse:next', 'connectInject.k8sDenyNamespaces={other}')
       await tools.helm(['rollback', release])
+      await assertMatchesRelease()
     })
 
     await context.test('moves the controller into the host network of a single node, and back', async () => {
@@ -126,5 +132,6 @@ test('Helm 4 upgrades a release of 0.3.0 whose webhooks AKS has edited', async (
   await installAsFederate(join(folder, chart), 'global.defaults=0.3')
   await editWebhooks()
   await upgrade()
+  await assertMatchesRelease()
   assert.match(await preflight('connectInject.k8sDenyNamespaces={other}'), /^problem .*admissionsenforcer/)
 })

@@ -41,6 +41,7 @@ const SERVER_EFFECTS: readonly (readonly [keyof Defaults, string])[] = [
   ],
   ['identityFromOwner', "new pods of a Job take their identity from the Job's owner"],
   ['fastStaleDns', 'after "hanse k8s dns", cached mesh names resolve quickly while the servers are down'],
+  ['strictReleaseCheck', '"hanse k8s status" and "check" fail if an object of the release is missing or changed'],
   ['fitsQuotas', 'in recreated pods, the injector adds the limits that a ResourceQuota requires'],
   ['keepsGuaranteedPods', 'recreated Guaranteed pods stay Guaranteed, so their sidecars request more CPU and memory'],
   ['honorsDnsRedirection', 'in recreated pods, dns.enableRedirection and the annotation consul-dns take effect'],

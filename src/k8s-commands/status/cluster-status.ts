@@ -36,6 +36,8 @@ import { checkGatewayServices } from './gateway-status.ts'
 import { checkQualifiedNameMigration } from './migration-checks.ts'
 import { checkMeshPods } from './pod-checks.ts'
 import { checkPodsAndWorkloads, type KubeEvent, type Workload } from './pod-status.ts'
+import { checkReleaseObjects, checkReleaseWithoutSettings, INJECTOR_DIFFERS } from './release-objects.ts'
+import { RESTART_HINT } from './uninjected-pods.ts'
 
 interface List<T> {
   readonly items: readonly T[]
@@ -76,6 +78,8 @@ export async function checkClusterStatus(
   }
   const [settings, ...more] = installed.filter((each) => release === undefined || each.release === release)
   if (settings === undefined || more.length > 0) {
+    const damaged = settings ? [] : await checkReleaseWithoutSettings(release, tools)
+    if (damaged.some(({ level }) => level === 'problem')) return merged(damaged)
     const names = installed.map((each) => `"${each.release}"`).join(', ')
     const text = `${names === '' ? 'no release found' : `found ${names}`} in namespace "${tools.namespace}"`
     const hint =
@@ -91,7 +95,9 @@ export async function checkClusterStatus(
     findExecTarget(settings, tools),
   ])
   const parts = [federationFindings(settings, target, tools), controllerFindings(settings, events, tools, nowMs)]
-  parts.push(ignoredValueFindings(settings, tools), checkFailedCreates(settings, tools, options.pods))
+  // First, because a missing object is the likeliest cause of the other problems.
+  parts.unshift(recordFindings(settings, tools))
+  parts.push(checkFailedCreates(settings, tools, options.pods))
   if (settings.customResources) parts.push(configEntryFindings(tools), checkRestore(settings, tools))
   if (settings.injection.enabled) parts.push(dnsFindings(settings, tools), checkAuditMode(settings, tools))
   if (settings.injection.enabled) parts.push(checkSocketBalancer(tools))
@@ -108,7 +114,7 @@ export async function checkClusterStatus(
   return merged(
     withRootCauses([
       ...checkPodsAndWorkloads(workloads, pods, events),
-      ...found.flat(),
+      ...withSafeRestartHints(found.flat()),
       ...checkDnsProxy(settings, pods),
     ]),
   )
@@ -128,11 +134,18 @@ function withRootCauses(findings: readonly Finding[]): readonly Finding[] {
   })
 }
 
-/** Lists the Helm values that have no effect, as the chart recorded them. */
-async function ignoredValueFindings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
-  return ignoredValuesIn(await tools.get<ConfigMap>(['configmap', releaseRecordName(settings)])).map(
-    ignoredValueFinding,
-  )
+/** A pod that is recreated without the injector's webhook gets no sidecar. */
+function withSafeRestartHints(findings: readonly Finding[]): readonly Finding[] {
+  const injector = findings.find(({ code }) => code === INJECTOR_DIFFERS)
+  if (injector === undefined) return findings
+  const hint = `first restore the ${injector.what}, and only then ${RESTART_HINT}`
+  return findings.map((each) => (each.hint === RESTART_HINT ? { ...each, hint } : each))
+}
+
+/** Checks the objects that the chart recorded, and lists the Helm values that have no effect. */
+async function recordFindings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
+  const record = await tools.get<ConfigMap>(['configmap', releaseRecordName(settings)])
+  return [...(await checkReleaseObjects(settings, record, tools)), ...ignoredValuesIn(record).map(ignoredValueFinding)]
 }
 
 /** Checks that pods can resolve mesh DNS names. Skipped if the user cannot read the cluster DNS configuration. */

@@ -15,6 +15,7 @@ import { NODE_PORT_VALUES } from '../platforms/table.ts'
 import type { NetworkPolicy } from '../preview/network-policies.ts'
 import { checkClusterStatus } from '../status/cluster-status.ts'
 import type { KubeEvent } from '../status/pod-status.ts'
+import { INJECTOR_DIFFERS } from '../status/release-objects.ts'
 import { troubleshootPodCall } from '../troubleshoot/pod-call.ts'
 import { makeCalls } from './call-checks.ts'
 import { serviceTowards } from './test-objects.ts'
@@ -36,12 +37,14 @@ async function adviseOnNetworkPolicies({ tools, settings, site }: TestCluster): 
   }
 }
 
-async function adviseFromStatus({ tools, settings, site }: TestCluster): Promise<Advice | undefined> {
+/** @param suspect - the code of a finding that explains the failure, even as a warning */
+async function adviseFromStatus({ tools, settings, site }: TestCluster, suspect?: string): Promise<Advice | undefined> {
   const findings = await checkClusterStatus(tools, settings.release, systemClock.wallMs())
   // A subject with a namespace, as in "ServiceRouter shop/api", is some tenant's own problem.
   const causes = findings.filter(({ level, causedBy, what }) => level === 'problem' && !causedBy && !what.includes('/'))
   // A datacenter that is too old for tunnels cannot take part in the test. A failed tunnel is only a warning at first.
   const problem =
+    findings.find(({ code }) => suspect !== undefined && code === suspect) ??
     causes.find(({ code }) => code !== 'TUNNELS_UNSUPPORTED') ??
     findings.find(({ level, what }) => level === 'warning' && what.startsWith(`tunnel from ${settings.datacenter} `))
   return (
@@ -53,9 +56,9 @@ async function adviseFromStatus({ tools, settings, site }: TestCluster): Promise
 }
 
 /** Returns what is wrong with the release itself, if anything. */
-export async function adviseOnInstallation(cluster: TestCluster): Promise<Advice | undefined> {
+export async function adviseOnInstallation(cluster: TestCluster, suspect?: string): Promise<Advice | undefined> {
   try {
-    return (await adviseOnNetworkPolicies(cluster)) ?? (await adviseFromStatus(cluster))
+    return (await adviseOnNetworkPolicies(cluster)) ?? (await adviseFromStatus(cluster, suspect))
   } catch {
     // The failed check is still worth reporting.
     return undefined
@@ -68,7 +71,7 @@ export async function adviseOnRejection(message: string, cluster: TestCluster): 
 }
 
 export const adviseOnMissingSidecar = async (cluster: TestCluster): Promise<Advice> =>
-  (await adviseOnInstallation(cluster)) ?? {
+  (await adviseOnInstallation(cluster, INJECTOR_DIFFERS)) ?? {
     cause:
       'connectInject.namespaceSelector leaves the namespace out, or the API server cannot reach the webhook and connectInject.failurePolicy is Ignore',
     hint: "pass the selector's labels with -label; if the API server cannot reach the pod network, set connectInject.hostNetwork=true",
@@ -177,7 +180,10 @@ export async function adviseOnDirectCall(here: StartedCluster, run: TestRun, to:
 
 /** Explains why a call to another datacenter failed, although calls within both work. */
 export async function adviseOnRemoteCall(here: StartedCluster, to: StartedCluster): Promise<Advice> {
-  const found = await Promise.all([...[to, here].map(adviseOnLoadBalancer), ...[to, here].map(adviseOnInstallation)])
+  const found = await Promise.all([
+    ...[to, here].map(adviseOnLoadBalancer),
+    ...[to, here].map((each) => adviseOnInstallation(each)),
+  ])
   return (
     found.find(Boolean) ?? {
       cause: `calls do not use the mesh gateways, or the gateways of ${to.settings.datacenter} cannot reach its pods`,

@@ -1,5 +1,5 @@
 /**
- * Reads what the chart records about the installed revision (templates/guard.yaml): the Helm values that have no effect,
+ * Reads what the chart records about the installed revision (templates/release-record.yaml): the Helm values that have no effect,
  * and the rules against destructive changes. The record is read from the Kubernetes API on each use, because it changes
  * without a restart of the controller.
  */

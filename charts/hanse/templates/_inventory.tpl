@@ -1,0 +1,17 @@
+{{/*
+The release's objects, one JSON object per line, which "hanse k8s status" compares with the cluster. Webhooks, permissions and CRDs are
+recorded with their content, and the others only by name. Hooks do not stay installed. Helm cannot list its templates, so they are named here.
+*/}}
+{{- define "hanse.inventory" -}}
+{{- range $file := list "api-gateway" "auth-method" "catalog-sync" "connect-inject" "controller" "custom-resources" "dns-proxy" "external-servers" "gateways"
+      "guard" "mesh-gateway" "monitors" "multi-cluster-services" "network-policies" "priority-class" "redirector" "server" "server-config-configmap" "services" -}}
+{{- range include (printf "%s/%s.yaml" $.Template.BasePath $file) $ | splitList "\n---" -}}
+{{- $object := fromYaml . -}}
+{{- if and $object.kind (not (hasKey ($object.metadata.annotations | default dict) "helm.sh/hook")) -}}
+{{- $entry := pick $object "apiVersion" "kind" "webhooks" "rules" "roleRef" "subjects" -}}
+{{- if eq $object.kind "CustomResourceDefinition" -}}{{- $_ := set $entry "spec" $object.spec -}}{{- end }}
+{{ set $entry "metadata" (pick $object.metadata "name") | toJson }}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}

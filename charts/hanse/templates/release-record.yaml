@@ -1,0 +1,22 @@
+{{- include "hanse.normalizeValues" . }}
+{{- $name := include "hanse.name" . }}
+{{- $namespace := .Release.Namespace }}
+{{- $labels := include "hanse.labels" . }}
+{{- $facts := include "hanse.facts" . | fromJson }}
+# What the chart knows about this revision. No pod mounts this ConfigMap, so a change restarts nothing.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-release
+  namespace: {{ $namespace }}
+  labels:
+    {{- $labels | nindent 4 }}
+    component: guard
+  annotations:
+    guard.hanse/rules: {{ include "hanse.datacenterRules" (dict "root" . "datacenter" .Values.global.datacenter "defaults" .Values.global.defaults
+      "cluster" $facts.cluster "name" $name "namespace" $namespace "release" .Release.Name) | quote }}
+data:
+  ignored-values: {{ include "hanse.ignoredValueLines" . | fromJsonArray | join "\n" | quote }}
+  finalizers: {{ include "hanse.mayHaveFinalizers" . | quote }}
+  objects: |
+    {{- include "hanse.inventory" . | trim | nindent 4 }}

@@ -1,0 +1,80 @@
+/**
+ * Tests which differences between a cluster and its release are reported, and the advice that follows from them.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { readReleaseSettings } from '../cluster/releases.ts'
+import { FakeCluster } from '../testing/fake-cluster.ts'
+import { checkClusterStatus } from './cluster-status.ts'
+import { findDifferences } from './object-differences.ts'
+import { checkReleaseObjects } from './release-objects.ts'
+
+const excluding = (key: string, ...values: readonly string[]) => ({ key, operator: 'NotIn', values })
+const byName = (...names: readonly string[]) => excluding('kubernetes.io/metadata.name', ...names)
+const selecting = (...matchExpressions: readonly object[]) => ({ namespaceSelector: { matchExpressions } })
+const RULE = { apiGroups: [''], resources: ['pods'] }
+const WEBHOOK = {
+  name: 'a',
+  failurePolicy: 'Fail',
+  clientConfig: { service: {} },
+  rules: [RULE],
+  ...selecting(byName('own')),
+}
+const differences = (change: object) =>
+  findDifferences({ webhooks: [WEBHOOK] }, { webhooks: [{ ...WEBHOOK, ...change }] })
+
+test('the fields of the API server, the controller and platforms are no difference', () => {
+  for (const change of [
+    { objectSelector: {}, matchPolicy: 'Equivalent', rules: [{ ...RULE, scope: '*' }] },
+    { clientConfig: { caBundle: 'Y2E=', service: { port: 443 } } },
+    selecting(excluding('control-plane', 'true'), byName('own'), excluding('kubernetes.azure.com/managedby', 'aks')),
+    selecting(byName('own', 'kube-system'), byName('gke-gmp-system')),
+  ])
+    assert.deepEqual(differences(change), [])
+})
+
+test('a changed field, and an added one that restricts, are differences', () => {
+  for (const [path, change] of Object.entries({
+    failurePolicy: { failurePolicy: 'Ignore' },
+    rules: { rules: [{ ...RULE, scope: 'Cluster' }] },
+    'namespaceSelector.matchExpressions': selecting(byName('own', 'shop')),
+    'objectSelector.matchLabels': { objectSelector: { matchLabels: { never: '' } } },
+    'matchConditions[off]': { matchConditions: [{ name: 'off', expression: 'false' }] },
+  }))
+    assert.deepEqual(differences(change), [`webhooks[a].${path}`])
+  for (const rules of [null, [{ ...RULE, resourceNames: ['one'] }], [RULE, { ...RULE, resources: ['secrets'] }]])
+    assert.deepEqual(findDifferences({ rules: [RULE] }, { rules }), ['rules'])
+  assert.deepEqual(findDifferences({ subresources: { status: {} } }, { subresources: {} }), ['subresources.status'])
+})
+
+test('a missing object is named beside an unreadable one, unless the operator exempts it', async () => {
+  const cluster = new FakeCluster()
+  cluster.failures['Secret.v1./a'] = 'Forbidden'
+  const settings = await readReleaseSettings(undefined, cluster)
+  const check = async (defaults: string, unchecked = '', kinds = ['Secret', 'Service']) => {
+    const objects = kinds.map((kind) => JSON.stringify({ apiVersion: 'v1', kind, metadata: { name: 'a' } })).join('\n')
+    const record = {
+      metadata: { name: 'record', annotations: { 'hanse/unchecked-objects': unchecked } },
+      data: { objects },
+    }
+    const findings = await checkReleaseObjects({ ...settings, defaults }, record, cluster)
+    return findings.map(({ level, what, text }) => `${level} ${what}: ${text}`).join('\n')
+  }
+  assert.match(await check('0.5'), /^warning Secret objects: unknown.*\nproblem Service a: .*missing$/)
+  assert.match(await check('0.4'), /^warning Service a: /m)
+  assert.match(await check('9.9'), /^problem Service a: /m)
+  assert.match(await check('0.5', 'Secret/a, Service/a'), /^ok /)
+  assert.match(await check('0.5', '', ['--flag']), /^warning .*unknown: no list/)
+})
+
+test("an earlier chart's missing injector is a problem, and must be restored before pods are recreated", async () => {
+  const cluster = new FakeCluster()
+  cluster.exec = async () => ({})
+  cluster.webhooks = []
+  const annotations = { 'consul.hashicorp.com/connect-inject': 'true' }
+  cluster.pods = [{ metadata: { name: 'web', namespace: 'shop', annotations }, spec: { containers: [] } }]
+  const findings = await checkClusterStatus(cluster, undefined, 0, { pods: true })
+  const about = (subject: string) => findings.find(({ what }) => what === subject)
+  assert.equal(about('MutatingWebhookConfiguration consul-connect-injector')?.level, 'problem')
+  assert.match(about('pod shop/web')?.hint ?? '', /^first restore the MutatingWebhookConfiguration/)
+})

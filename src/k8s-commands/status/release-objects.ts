@@ -1,0 +1,147 @@
+/**
+ * Compares a cluster with the list of objects in its release's record (templates/_inventory.tpl). The record is part of
+ * the manifests, so the comparison needs neither Helm nor a controller.
+ */
+import { DEFAULTS_GENERATIONS, errorMessageOf, NEWEST_DEFAULTS, resolveDefaults } from '#base'
+import { type ConfigMap, type ControllerSettings, type KubeObject, releaseRecordName } from '#kubernetes'
+import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import type { Finding } from '../cluster/finding.ts'
+import { listObjects } from '../cluster/mesh-pods.ts'
+import { findDifferences } from './object-differences.ts'
+
+interface ReleaseObject extends KubeObject {
+  readonly apiVersion: string
+  readonly kind: string
+}
+
+/** The code of a missing or changed webhook configuration of the injector. */
+export const INJECTOR_DIFFERS = 'INJECTOR_DIFFERS'
+/** The code of any other missing or changed object. */
+const OBJECT_DIFFERS = 'OBJECT_DIFFERS'
+const INJECTOR_KIND = 'MutatingWebhookConfiguration'
+/** On the record: the objects that the operator changes or omits on purpose, as `KIND/NAME,…`. */
+const UNCHECKED_ANNOTATION = 'hanse/unchecked-objects'
+const WHAT = 'objects of the release'
+const MAX_OBJECTS = 2_000
+const MAX_PATHS = 3
+const RESTORE_HINT = 'apply the release again: run helm upgrade with the same chart and values, or sync its manifests'
+
+const keyOf = ({ kind, metadata }: KubeObject): string => `${kind}/${metadata.name}`
+const unknown = (why: string, hint: string): Finding => ({
+  level: 'warning',
+  what: WHAT,
+  text: `unknown: ${why}`,
+  hint,
+})
+
+/** The object's name for kubectl. It has the API group, because other groups have kinds of the same name. */
+function referenceTo({ apiVersion, kind, metadata }: ReleaseObject): string {
+  const [version, group = ''] = apiVersion.split('/').reverse()
+  return `${kind}.${version}.${group}/${metadata.name}`
+}
+
+/** @returns undefined if the record has no valid list */
+function objectsIn(record: ConfigMap | undefined): readonly ReleaseObject[] | undefined {
+  try {
+    const lines = record?.data?.['objects']?.trim().split('\n') ?? []
+    const objects = lines.map((line): ReleaseObject => JSON.parse(line))
+    // kubectl must not take a reference for a flag.
+    const isValid = objects.every((each) => /^[A-Z][\w.-]+\/[\w.:-]+$/.test(referenceTo(each)))
+    if (!isValid || objects.length === 0 || objects.length > MAX_OBJECTS) return undefined
+    const unchecked = record?.metadata.annotations?.[UNCHECKED_ANNOTATION]?.split(/[\s,]+/) ?? []
+    return objects.filter((each) => !unchecked.includes(keyOf(each)))
+  } catch {
+    return undefined
+  }
+}
+
+function compareObject(wanted: ReleaseObject, found: KubeObject | undefined, isStrict: boolean): readonly Finding[] {
+  const isGone = found === undefined || found.metadata.deletionTimestamp !== undefined
+  const paths = isGone ? [] : findDifferences(wanted, found)
+  if (!isGone && paths.length === 0) return []
+  const isInjector = wanted.kind === INJECTOR_KIND
+  const subject = {
+    level: isStrict || (isInjector && isGone) ? 'problem' : 'warning',
+    code: isInjector ? INJECTOR_DIFFERS : OBJECT_DIFFERS,
+    what: `${wanted.kind} ${wanted.metadata.name}`,
+  } as const
+  if (isGone) {
+    const effect = isInjector ? ': new pods get no sidecar, so intentions do not apply to them' : ''
+    const text = `belongs to the release, but is ${found ? 'being deleted' : 'missing'}${effect}`
+    return [{ ...subject, text, hint: RESTORE_HINT }]
+  }
+  const more = paths.length > MAX_PATHS ? ` and ${paths.length - MAX_PATHS} more` : ''
+  const text = `differs from the release in ${paths.slice(0, MAX_PATHS).join(', ')}${more}`
+  return [{ ...subject, text, hint: `remove any added fields, and ${RESTORE_HINT}` }]
+}
+
+async function compareObjects(
+  objects: readonly ReleaseObject[],
+  isStrict: boolean,
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
+  if (objects.length === 0) return []
+  try {
+    const result = await tools.get<KubeObject & { readonly items?: readonly KubeObject[] }>(objects.map(referenceTo))
+    const found = new Map((result ? (result.items ?? [result]) : []).map((each) => [keyOf(each), each]))
+    return objects.flatMap((each) => compareObject(each, found.get(keyOf(each)), isStrict))
+  } catch (error) {
+    tools.signal.throwIfAborted()
+    // One unreadable kind fails the whole command, and must not hide the others.
+    const kinds = [...Map.groupBy(objects, ({ kind }) => kind).values()]
+    if (kinds.length > 1) return (await Promise.all(kinds.map((each) => compareObjects(each, isStrict, tools)))).flat()
+    const [message = ''] = errorMessageOf(error).split('\n')
+    const finding = /\bforbidden\b/i.test(message)
+      ? unknown('you may not read them', 'run the check as a user who may get these resources')
+      : unknown(message, 'check that the Kubernetes API server serves these resources')
+    return [{ ...finding, what: `${objects[0]?.kind} objects` }]
+  }
+}
+
+/** Without a list, the settings still imply the injector's webhook, and the Role that reads the record implies the record. */
+async function checkWithoutList(
+  settings: ControllerSettings,
+  isStrict: boolean,
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
+  const role = await tools.get<KubeObject>(['role', `${settings.name}-guard`]).catch(() => undefined)
+  const implied: ReleaseObject[] = []
+  if (role) implied.push({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: releaseRecordName(settings) } })
+  if (settings.injection.enabled) {
+    const metadata = { name: `${settings.name}-connect-injector` }
+    implied.push({ apiVersion: 'admissionregistration.k8s.io/v1', kind: INJECTOR_KIND, metadata })
+  }
+  return [
+    ...(await compareObjects(implied, isStrict, tools)),
+    unknown(`no list of them is in the ConfigMap ${releaseRecordName(settings)}`, 'apply the chart of 0.5.0 or later'),
+  ]
+}
+
+/** Reports the release's missing and changed objects, and the kinds that could not be read. */
+export async function checkReleaseObjects(
+  settings: ControllerSettings,
+  record: ConfigMap | undefined,
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
+  // The release may be newer than this command.
+  const isKnown = ['', ...DEFAULTS_GENERATIONS].includes(settings.defaults)
+  const isStrict = resolveDefaults(isKnown ? settings.defaults : NEWEST_DEFAULTS).strictReleaseCheck
+  const objects = objectsIn(record)
+  if (objects === undefined) return checkWithoutList(settings, isStrict, tools)
+  const findings = await compareObjects(objects, isStrict, tools)
+  const text = `all ${objects.length} exist, and the webhooks, permissions and CRDs are unchanged`
+  return findings.length > 0 ? findings : [{ level: 'ok', what: WHAT, text }]
+}
+
+/**
+ * Checks a release that has lost the controller's settings, by which the commands find a release.
+ * @throws TOOL_FAILED, TOOL_MISSING
+ */
+export async function checkReleaseWithoutSettings(
+  release: string | undefined,
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
+  const records = await listObjects<ConfigMap>(tools, 'configmaps', '--selector', 'app=consul,component=guard')
+  const record = records.find(({ metadata }) => release === undefined || metadata.labels?.['release'] === release)
+  return compareObjects(objectsIn(record) ?? [], true, tools)
+}
