@@ -17,6 +17,10 @@ export const KUBERNETES_CLUSTER_FLAGS: FlagSpecs = {
   release: { kind: 'string', value: 'name', help: 'Name of the Helm release (default: consul)' },
 }
 
+export const FINDINGS_FORMAT_FLAG: FlagSpecs = {
+  format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
+}
+
 /** Creates the kubectl and Helm wrappers for the cluster that the flags select. */
 export async function createKubectlAndHelm(
   { flags, signal }: CommandContext,
@@ -31,6 +35,19 @@ const LEVELS: Readonly<Record<Finding['level'], string>> = { ok: 'ok     ', warn
 /** The exit status of a command that reports these findings. */
 export const exitStatusOf = (findings: readonly Finding[]): number =>
   findings.some(({ level }) => level === 'problem') ? 1 : 0
+
+/**
+ * Returns a function that prints findings as `-format` selects, and returns the exit status.
+ * @throws FLAG_VALUE
+ */
+export function createFindingsPrinter({ flags, print }: CommandContext): (findings: readonly Finding[]) => number {
+  const isJson = flags.choice('format', ['pretty', 'json']) === 'json'
+  return (findings) => {
+    if (!isJson) return printFindings(findings, print)
+    print(JSON.stringify({ findings }, undefined, 2))
+    return exitStatusOf(findings)
+  }
+}
 
 /** Prints the findings, with warnings and problems last, and without those that follow from another. @returns the exit status */
 export function printFindings(

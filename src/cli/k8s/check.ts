@@ -3,7 +3,12 @@
  */
 import { systemClock } from '#base'
 import type { Command } from '../command.ts'
-import { createKubectlAndHelm, KUBERNETES_CLUSTER_FLAGS, printFindings } from '../k8s-flags.ts'
+import {
+  createFindingsPrinter,
+  createKubectlAndHelm,
+  FINDINGS_FORMAT_FLAG,
+  KUBERNETES_CLUSTER_FLAGS,
+} from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s check',
@@ -20,15 +25,16 @@ port's protocol, and what breaks in the mesh.`,
     ...KUBERNETES_CLUSTER_FLAGS,
     release: { kind: 'string', value: 'name', help: 'Name of the Helm release, if the namespace has several' },
     preview: { kind: 'string', value: 'namespace', help: 'Show what joining the mesh means for this namespace' },
+    ...FINDINGS_FORMAT_FLAG,
   },
   async run(context) {
+    const report = createFindingsPrinter(context)
     const { checkClusterStatus, previewNamespace } = await import('#k8s-commands')
     const tools = await createKubectlAndHelm(context)
     const namespace = context.flags.string('preview')
-    if (namespace)
-      return printFindings(await previewNamespace(namespace, context.flags.string('release'), tools), context.print)
+    if (namespace) return report(await previewNamespace(namespace, context.flags.string('release'), tools))
     const options = { pods: true }
     const findings = await checkClusterStatus(tools, context.flags.string('release'), systemClock.wallMs(), options)
-    return printFindings(findings, context.print)
+    return report(findings)
   },
 }

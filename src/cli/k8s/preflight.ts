@@ -3,7 +3,13 @@
  */
 import { systemClock } from '#base'
 import type { Command } from '../command.ts'
-import { BUNDLED_CHART_PATH, createKubectlAndHelm, KUBERNETES_CLUSTER_FLAGS, printFindings } from '../k8s-flags.ts'
+import {
+  BUNDLED_CHART_PATH,
+  createFindingsPrinter,
+  createKubectlAndHelm,
+  FINDINGS_FORMAT_FLAG,
+  KUBERNETES_CLUSTER_FLAGS,
+} from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s preflight',
@@ -22,9 +28,11 @@ first. Prints the Helm values that the cluster's platform needs. Makes no change
     },
     chart: { kind: 'string', value: 'directory', help: 'Path of the Helm chart (default: the bundled chart)' },
     offline: { kind: 'bool', help: 'Validate only the values, without contacting a cluster' },
+    ...FINDINGS_FORMAT_FLAG,
   },
   async run(context) {
-    const { flags, print } = context
+    const report = createFindingsPrinter(context)
+    const { flags } = context
     const { runPreflightChecks } = await import('#k8s-commands')
     const options = {
       release: flags.string('release') ?? 'consul',
@@ -33,6 +41,6 @@ first. Prints the Helm values that the cluster's platform needs. Makes no change
       defaults: flags.string('defaults'),
     }
     const dependencies = { tools: await createKubectlAndHelm(context), clock: systemClock }
-    return printFindings(await runPreflightChecks(options, dependencies, flags.bool('offline')), print)
+    return report(await runPreflightChecks(options, dependencies, flags.bool('offline')))
   },
 }
