@@ -32,7 +32,7 @@ export const LONG_TESTS = [
   ...inFolder(
     'kube',
     `admission changes document external-servers gateways growth guards mesh migration mistakes neighbours protocols recovery security traffic trust
-    catalog-sync from-consul helm-versions join-in-use machines platform-values trust-guide two-secondaries upgrade values variations`,
+    catalog-sync from-consul helm-versions join-in-use machines missing-objects platform-values trust-guide two-secondaries upgrade values variations`,
   ),
   ...inFolder('compat', 'accepted-entries all-pairs envoy-load-balancer join-in-use outbound-promotion'),
   ...inFolder(
@@ -55,9 +55,10 @@ const KUBE_TAKING_TURNS = [...OF_ONE_CLUSTER, 'test/kube/upgrade.test.ts']
 const TOO_SLOW_FOR_A_TURN = [
   ...inFolder('netns', 'all-faults outbound-only-operations'),
   ...inFolder('compat', 'all-pairs'),
+  ...inFolder('kube', 'missing-objects'),
 ]
-const TAKING_TURNS = LONG_TESTS.filter((file) =>
-  file.startsWith('test/kube/') ? KUBE_TAKING_TURNS.includes(file) : !TOO_SLOW_FOR_A_TURN.includes(file),
+const TAKING_TURNS = LONG_TESTS.filter(
+  (file) => !TOO_SLOW_FOR_A_TURN.includes(file) && (!file.startsWith('test/kube/') || KUBE_TAKING_TURNS.includes(file)),
 )
 
 /** Returns the long files of a turn. They are far apart in the list, so that they lengthen different suites. */
