@@ -11,17 +11,15 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { findFreePorts } from '#local'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
-import { ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { GLOBAL_MANAGEMENT, invite, joined, localManagementToken, makeInvited, memberOf } from '../support/invited.ts'
 import { HANSE } from '../support/programs.ts'
-import { commandEnv, portsWithXds } from '../support/tunnel-gateways.ts'
+import { commandEnv, connectEnvoy, portsWithXds } from '../support/tunnel-gateways.ts'
 import { defaultsOf, releasedProgram, SINCE_0_4 } from './released.ts'
 
 const PATIENT = { timeoutMs: 120_000, pollMs: 200 }
-const GATEWAY = ['connect', 'envoy', '-gateway=mesh', '-register', '-expose-servers', '-drain-timeout=0s']
-const ENVOY_FLAGS = ['-envoy-binary', ENVOY, '--', '--concurrency', '1', '--log-level', 'warning']
+const GATEWAY = ['-gateway=mesh', '-register', '-expose-servers', '-drain-timeout=0s']
 
 /** Starts the server from a `hanse` command, in place of the running one. */
 async function runServer(datacenter: Datacenter, program: string): Promise<void> {
@@ -33,12 +31,11 @@ async function runServer(datacenter: Datacenter, program: string): Promise<void>
 
 /** Returns a function that starts the mesh gateway from a `hanse` command, in place of the running one. */
 async function gatewayRunner(bed: TestBed, datacenter: Datacenter, token: string, role: string) {
-  const flags = [role, '-address', await bed.address(), '-admin-bind', await bed.address()]
+  const flags = [...GATEWAY, role, '-address', await bed.address()]
   const env = commandEnv(datacenter, token)
   return async (program: string) => {
     await datacenter.gateway?.stop()
-    const command = [program, ...GATEWAY, ...flags, ...ENVOY_FLAGS]
-    datacenter.gateway = bed.programs.start(`gateway of ${datacenter.name}`, command, { env })
+    datacenter.gateway = (await connectEnvoy(bed, `gateway of ${datacenter.name}`, env, flags, program)).program
   }
 }
 

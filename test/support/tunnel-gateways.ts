@@ -33,16 +33,17 @@ export async function startPrimaryServer(bed: TestBed): Promise<Datacenter> {
   return dc1
 }
 
-/** Runs `hanse connect envoy`. */
+/** Runs `hanse connect envoy`. @param hanse - the program, if it is another release's */
 export async function connectEnvoy(
   bed: TestBed,
   name: string,
   env: Record<string, string>,
   flags: readonly string[],
+  hanse = HANSE,
 ): Promise<{ readonly program: Program; readonly adminAddress: string }> {
   const adminAddress = await bed.address()
   const words = ['connect', 'envoy', '-envoy-binary', ENVOY, '-admin-bind', adminAddress, ...flags]
-  const command = [HANSE, ...words, '--', '--concurrency', '1', '-l', 'warn']
+  const command = [hanse, ...words, '--', '--concurrency', '1', '-l', 'warn']
   return { program: bed.programs.start(name, command, { env }), adminAddress }
 }
 
