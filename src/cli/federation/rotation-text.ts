@@ -42,10 +42,11 @@ function section(title: string, rows: readonly (readonly string[])[]): readonly 
 
 export function formatRotationPlan(plan: RotationPlan, tokenFile: string): string {
   const steps = (plan.Steps ?? []).map((step) => [step, STEP_DESCRIPTIONS[step] ?? ''])
-  const recipients = (plan.Recipients ?? []).map(({ Datacenter, JoinedBy, Gateways }) => [
+  const recipients = (plan.Recipients ?? []).map(({ Datacenter, JoinedBy, Gateways, OutboundOnly }) => [
     Datacenter,
     JoinedBy,
-    Gateways?.join(', ') || 'no mesh gateway is known',
+    [...(Gateways ?? []), ...(OutboundOnly ? ['through its tunnels (outbound-only)'] : [])].join(', ') ||
+      'no mesh gateway is known',
   ])
   const obstacles = (plan.PreventedBy ?? []).map(({ Target, Datacenter, Reason }) => [Target, Datacenter, Reason])
   const action = ACTIONS[plan.Action]

@@ -18,6 +18,8 @@ export const RotationRecipient = struct('RotationRecipient', {
   Datacenter: string,
   JoinedBy: string,
   Gateways: list(string),
+  /** Whether it is reached through its tunnels, and so needs no address. */
+  OutboundOnly: bool,
 })
 export type RotationRecipient = ReturnType<typeof RotationRecipient.of>
 

@@ -11,6 +11,7 @@ import {
   type RotationRecipient,
   type TrustRotation,
 } from '#codec'
+import { tunnelRoleOf } from '#mesh'
 import { usableGatewayAddresses } from '../../gateways/gateway-locator.ts'
 import type { RotationImpact } from '../staged-rotation.ts'
 import { rotationError } from './errors.ts'
@@ -120,7 +121,8 @@ function recipientsOf({ trust, states }: RotationPlanInputs): readonly RotationR
       ?.MeshGateways?.map((gateway) => ({ ...gateway, Checks: null }))
     const addresses = usableGatewayAddresses(gateways, 'wan', 'federation-state')
     const Gateways = [...new Set(addresses.map(({ host, port }) => formatHostPort(host, port)))].sort()
-    return { Datacenter, JoinedBy, Gateways }
+    const OutboundOnly = gateways?.some(({ Service }) => tunnelRoleOf(Service) === 'outbound') ?? false
+    return { Datacenter, JoinedBy, Gateways, OutboundOnly }
   })
 }
 
