@@ -15,16 +15,20 @@ interface Sources {
   /** The current members. Called only for a route with a tunnel, so that other routes do not watch every datacenter. */
   readonly datacenters: () => readonly string[]
   readonly gateways: (datacenter: string) => readonly CheckServiceNode[]
+  /** Former primaries that were replaced as lost. Nobody updates their gateways' health. */
+  readonly lost?: readonly string[] | undefined
 }
 
 /** The mesh gateways of a federation at one moment. */
 export class TunnelTopology {
   readonly #primary: string
+  readonly #lost: readonly string[]
   readonly datacenters: Sources['datacenters']
   readonly gateways: Sources['gateways']
   #hubs: readonly string[] | undefined
 
-  constructor({ primary, datacenters, gateways }: Sources) {
+  constructor({ primary, datacenters, gateways, lost = [] }: Sources) {
+    this.#lost = lost
     this.#primary = primary
     this.datacenters = datacenters
     this.gateways = gateways
@@ -32,8 +36,11 @@ export class TunnelTopology {
 
   /** The primary is first, so that a secondary cannot attract others' traffic by declaring itself a hub. */
   get hubs(): readonly string[] {
-    this.#hubs ??= this.datacenters()
-      .filter((name) => this.accepting(name).length > 0 && !this.isOutboundOnly(name))
+    if (this.#hubs) return this.#hubs
+    const all = this.datacenters().filter((name) => this.accepting(name).length > 0 && !this.isOutboundOnly(name))
+    const present = all.filter((name) => !this.#lost.includes(name))
+    // A lost primary is better than no hub, because its gateways may have outlived its servers.
+    this.#hubs = (present.length > 0 ? present : all)
       .sort()
       .sort((a, b) => Number(b === this.#primary) - Number(a === this.#primary))
       .slice(0, MAX_HUBS)

@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CheckServiceNode, NodeService } from '#codec'
-import { gatewayAddressTag } from '#mesh'
+import { gatewayAddressTag, TunnelTopology, tunnelMeta } from '#mesh'
 import type { ReadTx, State } from '#state'
-import { onePerWanAddress, readTunnelTopology } from './datacenter-gateways.ts'
+import { onePerWanAddress, readLostPrimaries, readTunnelTopology } from './datacenter-gateways.ts'
 
 function gatewayAt(published: readonly string[]) {
   const tags = published.map((Address, at) => [gatewayAddressTag('wan', at), { Address, Port: 443 }])
@@ -36,4 +36,14 @@ test('sidecars get two addresses of each gateway, and mesh gateways get all', ()
     ['a', 'b', 'e'],
   )
   assert.deepEqual(dialed(all), all)
+})
+
+test('a lost primary is a hub only while there is no other', () => {
+  const Members = [{ Datacenter: 'dc1', Lost: true }, { Datacenter: 'dc2' }]
+  const lost = readLostPrimaries({ federationTrust: () => ({ Members }) } as unknown as ReadTx)
+  const gateways = () => [CheckServiceNode.of({ Service: NodeService.of({ Meta: tunnelMeta('accept') }) })]
+  const hubsAmong = (...names: string[]) =>
+    new TunnelTopology({ primary: 'dc3', lost, datacenters: () => names, gateways }).hubs
+  assert.deepEqual(hubsAmong('dc1', 'dc2', 'dc3'), ['dc3', 'dc2'])
+  assert.deepEqual(hubsAmong('dc1'), ['dc1'])
 })

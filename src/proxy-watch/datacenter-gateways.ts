@@ -30,6 +30,10 @@ export function readMembers(state: State, tx: ReadTx, here: string): readonly st
   return [here, ...names.filter((name) => name !== here && !revoked.includes(name.toLowerCase()))]
 }
 
+/** Returns the former primaries that were replaced as lost, and have not returned. */
+export const readLostPrimaries = (tx: ReadTx): readonly string[] =>
+  (tx.federationTrust()?.Members ?? []).flatMap(({ Datacenter, Lost }) => (Lost ? Datacenter : []))
+
 /**
  * Returns a view of all gateways that is valid during `tx`.
  *
@@ -44,6 +48,7 @@ export const readTunnelTopology = (
 ): TunnelTopology =>
   new TunnelTopology({
     primary: tx.federationTrust()?.Primary ?? '',
+    lost: readLostPrimaries(tx),
     datacenters: () => readMembers(state, tx, here),
     gateways: (datacenter) =>
       datacenter === here

@@ -19,7 +19,7 @@ import {
 import { configEntrySourceForReads, federationState, health, listLocalMeshGateways } from '#endpoints'
 import { buildMeshGatewayConfig, type MeshGatewayProxyConfig, resolveServiceConfig, tunnelRoleOf } from '#mesh'
 import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
-import { onePerWanAddress, readMembers } from './datacenter-gateways.ts'
+import { onePerWanAddress, readLostPrimaries, readMembers } from './datacenter-gateways.ts'
 import { GatewayServicesWatch } from './gateway-services.ts'
 import type { WatchRef } from './shared-watches.ts'
 import type { WatchFactory } from './watch-factory.ts'
@@ -32,6 +32,7 @@ const readDatacenters = (tx: ReadTx, { here, allows, dependencies }: WatchFactor
   /** Includes the datacenters that have no gateway at the moment. */
   names: readMembers(dependencies.state, tx, here.datacenter),
   primary: tx.federationTrust()?.Primary ?? '',
+  lost: readLostPrimaries(tx),
   /** The only local gateways that another one dials. */
   accepting: listLocalMeshGateways(tx).filter(
     ({ Node, Service }) =>
@@ -83,7 +84,7 @@ export class MeshGatewayWatch {
         upstreams: [],
       }),
     )
-    const { names, primary, accepting } = this.#datacenters.get()
+    const { names, primary, lost, accepting } = this.#datacenters.get()
     const trustDomain = caRoots ? trustDomainForClusterId(caRoots.ClusterID) : ''
     const watchServices = () =>
       this.#factory.viewWatch(
@@ -106,6 +107,7 @@ export class MeshGatewayWatch {
       services,
       gateways: Object.fromEntries(names.map((name) => [name, gatewaysOf(name)])),
       primary,
+      lost,
     })
   }
 

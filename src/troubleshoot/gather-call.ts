@@ -128,6 +128,8 @@ async function tunnelFacts(
   const known = new Map(Object.entries(fetchedValueOr(gateways, {})))
   const topology = new TunnelTopology({
     primary: fetchedValueOr(status, undefined)?.PrimaryDatacenter ?? '',
+    // The status gives a lost primary no role.
+    lost: fetchedValueOr(status, undefined)?.Datacenters.flatMap(({ Name, Tunnel }) => (Tunnel?.Role ? [] : Name)),
     datacenters: () => [...known.keys()],
     gateways: (name) => known.get(name) ?? [],
   })

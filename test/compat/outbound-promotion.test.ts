@@ -111,6 +111,10 @@ test('an outbound-only member and promotions', async (t) => {
       await dc2.gateway?.stop()
       await startGateway(dc2, '-accept-tunnels')
       await reachEachOther(dc2, dc3)
+      for (const each of [dc2, dc3]) {
+        const hubs = async () => assert.match(JSON.stringify(await each.statusOf('dc3')), /"Hubs":\["dc2"\]/)
+        await eventually('the lost primary is no hub', hubs, PATIENT)
+      }
     },
   )
 

@@ -58,6 +58,8 @@ export interface MeshGatewayInputs {
   readonly gateways: Readonly<Record<string, readonly CheckServiceNode[] | null>>
   /** The primary datacenter, which is the preferred hub. */
   readonly primary?: string
+  /** Former primaries that were replaced as lost. */
+  readonly lost?: readonly string[]
 }
 
 /** Builds a mesh gateway's frozen proxy config. */
@@ -67,6 +69,7 @@ export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayPr
   const Config = msgpackToJsonObject(config)
   const topology = new TunnelTopology({
     primary: inputs.primary ?? '',
+    lost: inputs.lost,
     datacenters: () => Object.keys(gateways),
     gateways: (name) => gateways[name] ?? [],
   })
