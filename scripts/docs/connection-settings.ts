@@ -77,7 +77,7 @@ const serverTable = () =>
 const EVERY_HOP = `## On every hop
 
 - **Circuit breakers** are off unless you [configure a limit](limits.md). Each limit is independent: with only \`MaxConnections\`, any number of requests can wait.
-- **TCP connections** have no idle timeout in Envoy. Between datacenters, [a load balancer may close them](../guides/mesh-gateways.md#idle-timeouts-of-load-balancers).
+- **TCP connections** have no idle timeout in Envoy, except [those to servers](limits.md#clients-of-mesh-gateways). Between datacenters, [a load balancer may close them](../guides/mesh-gateways.md#idle-timeouts-of-load-balancers).
 - **HTTP/1.0** is accepted. A request without a \`Host\` header gets the host \`unknown.invalid\`.
 - **Trailers** are forwarded, also over HTTP/1.1. A route to a \`tcp\` port drops them, and accepts 100 response headers with 60 KiB.
 - **WebSocket** is the only upgrade. Envoy removes offers such as \`h2c\`, \`TLS/1.2\` and \`SPDY/3.1\` from the request, and rejects \`CONNECT\`, because such a

@@ -134,6 +134,8 @@ export function resolveDefaults(generation = '') {
     appliesPlatformValues: since('0.4'),
     /** `hanse k8s federate` ends with `hanse k8s verify`, and fails if that fails. */
     verifiesFederation: since('0.4'),
+    /** Envoy mesh gateways close idle connections to servers, and all connections to Envoy's own clusters. */
+    expiresGatewayClients: since('0.5'),
   } as const
 }
 /** The options of a generation. */

@@ -75,7 +75,7 @@ export const CLOSE_CONNECTION_FILTER: Filter = {
 /** The destination of a TCP proxy. */
 export type TcpDestination = Pick<
   Message<'envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy'>,
-  'cluster' | 'weighted_clusters' | 'max_connect_attempts' | 'backoff_options' | 'hash_policy'
+  'cluster' | 'weighted_clusters' | 'max_connect_attempts' | 'backoff_options' | 'hash_policy' | 'idle_timeout'
 >
 
 /** Returns the destination for clusters whose weights are in percent. */

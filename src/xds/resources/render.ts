@@ -25,7 +25,7 @@ import { meshTlsSecrets } from './tls/tls.ts'
 /** Returns the resources of a gateway, or the inbound resources of one port group of a sidecar. */
 export function renderBaseResources(proxyConfig: ProxyConfig, context: RenderContext): ProxyResources {
   if (proxyConfig.Kind === 'connect-proxy') return sidecarResources(proxyConfig, context.group!)
-  if (proxyConfig.Kind === 'mesh-gateway') return meshGatewayResources(proxyConfig, context.envoy)
+  if (proxyConfig.Kind === 'mesh-gateway') return meshGatewayResources(proxyConfig, context.envoy, context.defaults)
   return proxyConfig.Kind === 'terminating-gateway'
     ? terminatingGatewayResources(proxyConfig, context)
     : ingressResources(proxyConfig, context)

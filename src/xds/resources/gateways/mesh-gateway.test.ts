@@ -92,3 +92,19 @@ test("a hub's gateway has one more filter chain and cluster, for all tunnels", (
   assert.deepEqual(hub.clusters, { ...plain.clusters, tunnel_agent: 'EDS' })
   assert.deepEqual(hub.names.toSorted(), [...plain.names, '*.tunnel.dc1.consul'].sort())
 })
+
+test("with defaults 0.5, only servers' names get an idle timeout, and the filter chains of calls stay the same", () => {
+  const envoy = { ...resolveEnvoyFeatures({ version: '1.38.0' }), constantGatewayChains: true }
+  const chains = (expiresGatewayClients: boolean) =>
+    meshGatewayResources(proxyConfig, envoy, { expiresGatewayClients }).listeners[0]!.filter_chains!
+  const before = chains(false).map((chain) => JSON.stringify(chain))
+  const changed = chains(true).filter((chain) => !before.includes(JSON.stringify(chain)))
+  assert.ok(changed.pop()?.filter_chain_match?.server_names?.includes('self_admin'))
+  assert.deepEqual(
+    changed.map((chain) => [
+      chain.filter_chain_match?.server_names,
+      chain.filters?.at(-1)?.typed_config?.['idle_timeout'],
+    ]),
+    ['dc2', 'dc3', 'dc4', 'dc1'].map((name) => [[`*.server.${name}.consul`, `server.${name}.consul`], '300s']),
+  )
+})

@@ -5,6 +5,7 @@
  *
  * Source: docs/protocol/federation.md §6.
  */
+import type { Defaults } from '#base'
 import {
   datacenterSni,
   type EnvoyFeatures,
@@ -20,7 +21,7 @@ import { packAny } from '../../messages.ts'
 import { buildCluster } from '../cluster.ts'
 import { withServerSettings } from '../hop-clusters.ts'
 import type { Hop } from '../hops.ts'
-import { tcpProxyFilter } from '../http-manager.ts'
+import { CLOSE_CONNECTION_FILTER, type TcpDestination, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from '../kinds.ts'
 import {
   clusterDiscoverySettings,
@@ -46,9 +47,27 @@ export const REMOTE_GATEWAY_OUTLIER_DETECTION: Cluster['outlier_detection'] = {
   max_ejection_percent: 100,
 }
 
+/**
+ * Envoy keeps a connection that the destination has closed for as long as the client likes, and only an idle timeout
+ * ends it. That would close quiet calls too, but servers send keepalives, and anyone can guess their names.
+ */
+const SERVER_IDLE: TcpDestination = { idle_timeout: '300s' }
+/** The last filter chain would forward these SNIs to the clusters of the same names, which are not for callers. */
+const OWN_CLUSTERS_CHAIN: FilterChain = {
+  filter_chain_match: {
+    server_names: ['local_agent', 'self_admin', 'self_ready', 'hanse_login', 'prometheus_backend', 'tunnel_agent'],
+  },
+  filters: [CLOSE_CONNECTION_FILTER],
+}
+
 /** Returns all resources of a mesh gateway. */
-export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig, envoy: EnvoyFeatures): ProxyResources {
-  const remote = [...remoteServices(proxyConfig), ...remoteServers(proxyConfig), ...tunnelAgent(proxyConfig)]
+export function meshGatewayResources(
+  proxyConfig: MeshGatewayProxyConfig,
+  envoy: EnvoyFeatures,
+  defaults?: Pick<Defaults, 'expiresGatewayClients'>,
+): ProxyResources {
+  const expires = envoy.constantGatewayChains && defaults?.expiresGatewayClients === true
+  const remote = [...remoteServices(proxyConfig), ...remoteServers(proxyConfig, expires), ...tunnelAgent(proxyConfig)]
   const servers = localServers(proxyConfig)
   const routesInstances = (envoy.constantGatewayChains || proxyConfig.RoutesInstances) && envoy.acceptsInstanceSni
   const { Config, ConnectTimeoutMs, Services } = proxyConfig
@@ -60,7 +79,8 @@ export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig, envoy:
   })
   const chains = [
     ...sniChains('gatewayToRemote', remote),
-    ...(envoy.constantGatewayChains ? anyServerChain(proxyConfig) : sniChains('gatewayToLocal', servers)),
+    ...(envoy.constantGatewayChains ? anyServerChain(proxyConfig, expires) : sniChains('gatewayToLocal', servers)),
+    ...(expires ? [OWN_CLUSTERS_CHAIN] : []),
     {
       filters: routesInstances ? instanceSelectionFilters(LOCAL_STAT_PREFIX, envoy) : bySni(LOCAL_STAT_PREFIX),
     },
@@ -126,6 +146,8 @@ interface NamedDestination extends Destination {
    */
   readonly asked?: string
   readonly statistics: string
+  /** Whether the filter chain has the servers' idle timeout, and also matches the cluster's name. */
+  readonly expires?: boolean
 }
 
 const LOCAL_STAT_PREFIX = 'mesh_gateway_local.default'
@@ -144,11 +166,20 @@ function remoteServices({ TrustDomain, OtherDatacenters }: MeshGatewayProxyConfi
 }
 
 /** Returns the destinations for server-to-server traffic to other datacenters. */
-function remoteServers({ Domain, ExposesServers, OtherDatacenters }: MeshGatewayProxyConfig): NamedDestination[] {
+function remoteServers(
+  { Domain, ExposesServers, OtherDatacenters }: MeshGatewayProxyConfig,
+  expires: boolean,
+): NamedDestination[] {
   if (!ExposesServers) return []
   return OtherDatacenters.map(({ Name, ServerGateways }) => {
     const name = serverSni(Domain, Name)
-    return { name, asked: `*.${name}`, endpoints: ServerGateways, statistics: `mesh_gateway_remote.default.${Name}` }
+    return {
+      name,
+      asked: `*.${name}`,
+      endpoints: ServerGateways,
+      expires,
+      statistics: `mesh_gateway_remote.default.${Name}`,
+    }
   })
 }
 
@@ -177,15 +208,21 @@ function localServers({ Datacenter, Domain, ExposesServers, Servers }: MeshGatew
 }
 
 /** One filter chain for all local servers, which stays the same when servers come and go. */
-function anyServerChain({ Datacenter, Domain, ExposesServers }: MeshGatewayProxyConfig): FilterChain[] {
-  const filter_chain_match = { server_names: [`*.${serverSni(Domain, Datacenter)}`] }
-  return ExposesServers ? [{ filter_chain_match, filters: bySni(serverStatPrefix(Datacenter)) }] : []
+function anyServerChain(
+  { Datacenter, Domain, ExposesServers }: MeshGatewayProxyConfig,
+  expires: boolean,
+): FilterChain[] {
+  const name = serverSni(Domain, Datacenter)
+  const filter_chain_match = { server_names: [`*.${name}`, ...(expires ? [name] : [])] }
+  return ExposesServers ? [{ filter_chain_match, filters: bySni(serverStatPrefix(Datacenter), expires) }] : []
 }
 
 const sniChains = (hop: Hop, destinations: readonly NamedDestination[]): FilterChain[] =>
-  destinations.flatMap(({ asked: sniPattern, name, statistics }) => {
-    const filters = [tcpProxyFilter(hop, statistics, { cluster: name })]
-    return sniPattern === undefined ? [] : [{ filter_chain_match: { server_names: [sniPattern] }, filters }]
+  destinations.flatMap(({ asked: sniPattern, name, statistics, expires }) => {
+    const filters = [tcpProxyFilter(hop, statistics, { cluster: name, ...(expires && SERVER_IDLE) })]
+    return sniPattern === undefined
+      ? []
+      : [{ filter_chain_match: { server_names: [sniPattern, ...(expires ? [name] : [])] }, filters }]
   })
 
 const localCluster = ({ Config, ConnectTimeoutMs }: ClusterSettings, { name, endpoints }: Destination) =>
@@ -231,12 +268,12 @@ function remoteCluster({ Config, ConnectTimeoutMs }: MeshGatewayProxyConfig, { n
 }
 
 /** Filters that forward a connection to the cluster named by its SNI. */
-const bySni = (statistics: string): Filter[] => [
+const bySni = (statistics: string, expires = false): Filter[] => [
   {
     name: 'envoy.filters.network.sni_cluster',
     typed_config: packAny('envoy.extensions.filters.network.sni_cluster.v3.SniCluster', {}),
   },
-  tcpProxyFilter('gatewayToLocal', statistics, { cluster: '' }),
+  tcpProxyFilter('gatewayToLocal', statistics, { cluster: '', ...(expires && SERVER_IDLE) }),
 ]
 
 /** Builds a listener that inspects the SNI. */
