@@ -41,6 +41,7 @@ export {
   TOKEN_METADATA_KEY,
 } from './relay-protocol.ts'
 export { RequestMemoryBudget } from './request-memory.ts'
+export { resetConnection } from './reset.ts'
 export { RpcStreamClient } from './rpc-caller.ts'
 export { RpcConnectionPool } from './rpc-pool.ts'
 export { serveRpcStream } from './rpc-server.ts'

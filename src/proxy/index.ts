@@ -13,6 +13,7 @@ export {
 export { MeshGateway } from './gateway/mesh-gateway.ts'
 export { SniGateway } from './gateway/sni-passthrough.ts'
 export { reportTraffic } from './gateway/traffic-report.ts'
+export { EXPIRY_INTERVAL_MS, PassthroughClient, PassthroughClients } from './passthrough-clients.ts'
 export { ConnectionRelay } from './relay.ts'
 export { readPeerIdentity, type TlsPeerIdentity } from './sidecar/caller.ts'
 export { CONFIG_GRACE_PERIODS_MS, type ConfigGracePeriods } from './sidecar/config-expiry.ts'

@@ -11,6 +11,7 @@
 import { connect, type Socket } from 'node:net'
 import { type Clock, clientNetworkKey, errorMessageOf, type HostPort } from '#base'
 import { type ClientHello, KEEPALIVE_DELAY_MS, parseClientHello, tcpDialTimeoutError, toTcpDialError } from '#net'
+import { PassthroughClient } from '../passthrough-clients.ts'
 import { ConnectionRelay, type Drainable } from '../relay.ts'
 
 /** Timeouts for the steps of a new connection. */
@@ -86,6 +87,8 @@ export class GatewayConnection<T> implements Drainable {
   readonly network: string
   readonly sinceMs: number
   routed: T | undefined
+  /** Set once relaying has started. */
+  passthrough: PassthroughClient | undefined
   readonly #host: GatewayConnectionCallbacks<GatewayConnection<T>>
   #step: Step = 'hello'
   #client: Socket | undefined
@@ -262,6 +265,7 @@ export class GatewayConnection<T> implements Drainable {
     this.#host.onConnected(this, upstream)
     this.#relay = new ConnectionRelay(client, upstream, this.#host.clock, this.#first)
     this.#first = NO_BYTES
+    this.passthrough = new PassthroughClient(client, this.#host.clock)
     void this.#relay.closed.then(() => this.#ended(upstream))
   }
 

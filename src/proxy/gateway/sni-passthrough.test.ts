@@ -15,6 +15,7 @@ import { createCertificate, createCertificateAuthority } from '#codec'
 import { MeshGatewayProxyConfig } from '#mesh'
 import { dialTls, RpcConnectionPool, ServerPort, serveRpcStream, type TlsIdentity } from '#net'
 import { eventually } from '../../../test/support/eventually.ts'
+import { EXPIRY_INTERVAL_MS, UNPROVEN_TIMEOUT_MS } from '../passthrough-clients.ts'
 import { buildSniRoutes, type SniRoutes } from './routes.ts'
 import { GATEWAY_LIMITS, reachesBindAddress, SniGateway, type SniGatewayOptions } from './sni-passthrough.ts'
 
@@ -386,6 +387,31 @@ test('at its connection limit, SniGateway evicts a connection of the client that
   assert.equal(refused('too many connections'), 1)
   assert.ok(!second.destroyed && !third.destroyed)
   for (const each of [second, third]) each.destroy()
+})
+
+test('a client that the destination has rejected is evicted before an older one, and expires', async () => {
+  const [server, clock] = [await serverPort(), new ManualClock()]
+  const { made, refused } = await gateway({ clock, limits: { connections: 2 } })
+  const rejecting = createServer((socket) =>
+    socket.on('error', () => {}).once('data', () => socket.once('data', () => socket.end()).write('hello')),
+  )
+  open.push(rejecting)
+  await once(rejecting.listen(0, '127.0.0.1'), 'listening')
+  const { port } = rejecting.address() as AddressInfo
+  made.setRoutes(exact({ 's1.server.dc1.consul': [server.address], 'no.consul': [{ host: '127.0.0.1', port }] }))
+  open.push(await toServer(made.address, { alpn: 'consul/rpc-multi' }))
+  for (let count = 0; count < 2; count++) {
+    const client = connect({ ...made.address, allowHalfOpen: true })
+    open.push(client)
+    client.once('data', () => client.write('no certificate')).write(await recordedHello('no.consul'))
+    await once(client, 'end')
+  }
+  assert.equal(refused('too many connections'), 1)
+  await eventually('the second has expired', () => {
+    clock.advance(UNPROVEN_TIMEOUT_MS + EXPIRY_INTERVAL_MS)
+    return made.connectionCount === 1
+  })
+  assert.deepEqual([refused('half-closed for too long'), server.connectionCount], [1, 1])
 })
 
 test('SniGateway closes a connection that loops back through another gateway', async () => {

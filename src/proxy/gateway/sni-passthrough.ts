@@ -34,6 +34,7 @@ import { repeatedAddressesLast } from '#mesh'
 import { listeningAddress, listenOn, MAX_PENDING_CONNECTIONS, PendingConnectionLimiter, RateLimitedLog } from '#net'
 import { startDeadPeerChecks } from '../dead-peers.ts'
 import { proxyError } from '../errors.ts'
+import { EXPIRY_INTERVAL_MS, PassthroughClients } from '../passthrough-clients.ts'
 import { drainConnections } from '../relay.ts'
 import {
   type ConnectionSetupTimeouts,
@@ -48,7 +49,7 @@ import { TrafficCounters } from './traffic-counters.ts'
 export interface GatewayLimits extends ConnectionSetupTimeouts {
   /**
    * Maximum number of established connections, that is, connections whose client has sent more than its ClientHello. At
-   * the limit, the gateway closes the oldest connection of the client network that has the most connections.
+   * the limit, the gateway closes the least proven one, or else the oldest of the client network that has the most.
    */
   readonly connections: number
   /**
@@ -154,6 +155,8 @@ export class SniGateway {
   readonly #open = new Set<Connection>()
   readonly #pending: PendingConnectionLimiter<Connection>
   readonly #slots: FairEvictionSet<Connection>
+  /** The clients that have one of those slots. */
+  readonly #clients = new PassthroughClients()
   /** The first bytes of the ClientHellos of open connections, used to detect a connection that loops back. */
   readonly #hellos = new Set<string>()
   readonly #counters = new Map<string, RouteCounters>()
@@ -161,6 +164,7 @@ export class SniGateway {
   /** The timer for timeout checks. Set while any connection has a timeout to check. */
   #timeoutTimer: Timer | undefined
   #deadPeerChecks: Timer | undefined
+  #expiry: Timer | undefined
   /**
    * The listen address. Cached because every connection needs the address, and the system call takes longer than a
    * route lookup.
@@ -207,6 +211,9 @@ export class SniGateway {
     }
     this.#address = listeningAddress(this.#server) ?? this.#address
     this.#deadPeerChecks = startDeadPeerChecks(this.#clock, () => [...this.#open].flatMap(({ sockets }) => sockets))
+    this.#expiry = this.#clock.every(EXPIRY_INTERVAL_MS, () =>
+      this.#clients.expire(() => this.#countRefusal('half-closed for too long')),
+    )
     const logErrors = (server: Server) =>
       server.on('error', (error) => this.#log.warn('accept', 'cannot accept connection', { error: error.message }))
     for (const server of [this.#server, ...this.#others.keys()]) logErrors(server)
@@ -267,6 +274,7 @@ export class SniGateway {
   async close(): Promise<void> {
     this.#closing.abort()
     this.#deadPeerChecks?.cancel()
+    this.#expiry?.cancel()
     const closed = this.#servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve())))
     for (const connection of this.#open) connection.cut()
     await Promise.all(closed)
@@ -331,6 +339,14 @@ export class SniGateway {
 
   #handshakeContinued(connection: Connection): void {
     this.#pending.leave(connection)
+    if (this.#slots.taken >= this.#slots.limit && this.#clients.evict()) {
+      this.traffic.limits.reached('BuiltInConnections')
+      this.#countRefusal('too many connections')
+    }
+    if (connection.passthrough) {
+      connection.passthrough.onCut = () => this.#slots.release(connection.network, connection)
+      this.#clients.add(connection.passthrough)
+    }
     const gone = this.#slots.acquire(connection.network, connection)
     if (!gone) return
     this.traffic.limits.reached('BuiltInConnections')
@@ -349,6 +365,7 @@ export class SniGateway {
 
   #ended(connection: Connection, upstream: Socket | undefined): void {
     this.#open.delete(connection)
+    if (connection.passthrough) this.#clients.delete(connection.passthrough)
     this.#pending.leave(connection)
     this.#slots.release(connection.network, connection)
     if (connection.routed === undefined) return
@@ -373,12 +390,16 @@ export class SniGateway {
   }
 
   #refused(connection: Connection, reason: string, detail: string | undefined): LogFields {
-    this.#options.metrics?.count('hanse.gateway.refused', 1, { reason })
+    this.#countRefusal(reason)
     const { client } = connection
     const from = formatHostPort(client?.remoteAddress ?? 'unknown', client?.remotePort ?? 0)
     this.#pending.leave(connection)
     connection.cut()
     return { from, reason, detail }
+  }
+
+  #countRefusal(reason: string): void {
+    this.#options.metrics?.count('hanse.gateway.refused', 1, { reason })
   }
 
   #countersOf(route: MatchedSniRoute): RouteCounters {
