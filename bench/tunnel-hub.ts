@@ -40,11 +40,13 @@ const configOf = (Datacenter: string): TunnelConfig => ({
   Siblings: [],
   Hubs: ['hub'],
   Leaf: ca.leaf(Datacenter),
-  Datacenters: (Datacenter === 'hub' ? MEMBERS : ['hub']).map((Name) => ({
-    Name,
-    GatewayServices: ['mesh-gateway'],
-    Addresses: Name === 'hub' ? [HUB] : [],
-  })),
+  Datacenters: ['hub', ...MEMBERS]
+    .filter((name) => name !== Datacenter)
+    .map((Name) => ({
+      Name,
+      GatewayServices: ['mesh-gateway'],
+      Addresses: Name === 'hub' ? [HUB] : [],
+    })),
 })
 
 function startEnvoy(port: number, names?: readonly string[]): number {

@@ -17,6 +17,7 @@ export const SLOW_IN_SOURCE = [
   'src/store/etcd/member-process.test.ts',
   'src/store/sqlite-engine.test.ts',
   'src/tunnel/agent.test.ts',
+  'src/tunnel/faults.test.ts',
   'src/xds/scenarios.test.ts',
 ]
 

@@ -328,6 +328,7 @@ export const BUILT_IN_PROXY_METRICS: MetricTable = {
 /** Metrics that tunnel agents record in their own processes. */
 export const TUNNEL_AGENT_METRICS: MetricTable = {
   'hanse.tunnel.open': gauge('Open tunnels.'),
+  'hanse.tunnel.failing': gauge('Open tunnels whose new connections fail.'),
   'hanse.tunnel.streams': gauge('Open connections through those tunnels.'),
   'hanse.tunnel.streams_opened': counter('Connections that were opened through a tunnel.'),
   'hanse.tunnel.connections_refused': counter(

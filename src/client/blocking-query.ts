@@ -69,10 +69,10 @@ export async function* watchBlockingQuery(
 export async function* watchApiResource<T>(
   client: HttpClient,
   resource: ApiResource<T>,
-  how: Omit<BlockingQuery, 'path'>,
+  { timeoutMs, ...how }: Omit<BlockingQuery, 'path'> & { readonly timeoutMs?: number },
   { clock, signal }: Omit<BlockingQueryDependencies, 'ask'>,
 ): AsyncGenerator<T> {
-  const ask: SendQuery = (path, query) => client.expect('GET', path, { query, signal })
+  const ask: SendQuery = (path, query) => client.expect('GET', path, { query, signal, timeoutMs })
   const responses = watchBlockingQuery({ ...how, path: resource.path }, { ask, clock, signal })
   for await (const { response } of responses) yield client.decode(resource, response)
 }

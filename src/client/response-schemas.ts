@@ -95,7 +95,7 @@ export const DatacenterTunnel = struct('DatacenterTunnel', {
   Role: string,
   /** The hubs of an outbound-only datacenter, the preferred first. */
   Hubs: nonNullList(string),
-  /** "up", "connecting", "partial", "down" or "unknown". Empty if the two datacenters need no tunnel. */
+  /** "up", "connecting", "partial", "failing", "down" or "unknown". Empty if the two datacenters need no tunnel. */
   State: string,
   Open: uint,
   Streams: uint,
@@ -116,6 +116,8 @@ const TunnelObservation = struct('TunnelObservation', {
   Peers: nonNullList(TunnelPeerReport),
   /** The datacenters for which a tunnel has been missing for longer than the grace period. */
   Overdue: nonNullList(string),
+  /** What the agent has had to do without for longer than the grace period. */
+  Error: string,
 })
 /** One agent in `FederationHistoryReply.Tunnels`. */
 export type TunnelObservation = ReturnType<typeof TunnelObservation.of>

@@ -87,6 +87,7 @@ const RULES: readonly Rule[] = [
   { causes: NO_CONNECTION, effects: ['DATACENTER_SILENT'], when: [isItsHub] },
   { causes: ['TUNNEL_GATEWAY_MISSING', 'TUNNEL_DOWN'], effects: ['DATACENTER_SILENT'], when: [sameMember] },
   { causes: ['TUNNEL_GATEWAY_MISSING'], effects: ['TUNNEL_DOWN'], when: [sameMember] },
+  { causes: ['TUNNEL_FAILING'], effects: ['DATACENTER_SILENT', 'SERVER_FAILED'], when: [sameDatacenter] },
   // Replies to gossip probes need the tunnel, so the member takes the hub's servers for failed.
   { causes: ['TUNNEL_DOWN'], effects: ['SERVER_FAILED', 'DATACENTER_UNKNOWN'], when: [sameDatacenter] },
 

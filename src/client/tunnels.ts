@@ -9,7 +9,7 @@ export interface ListedTunnel {
   readonly hub: string
   /** Undefined unless the status comes from one of the two. */
   readonly observed: DatacenterTunnel | undefined
-  /** Set if a tunnel is down or missing. */
+  /** Set if a tunnel is down, missing or failing. */
   readonly problem: DatacenterStatus['Problems'][number] | undefined
 }
 
@@ -19,7 +19,9 @@ export function listTunnels({ Datacenter: own, Datacenters }: FederationStatus):
     (member.Tunnel?.Hubs ?? []).map((hub) => {
       const atMember = member.Local ? Datacenters.find(({ Name }) => Name === hub) : undefined
       const otherEnd = hub === own ? member : atMember
-      const problem = otherEnd?.Problems.find(({ Code }) => Code === 'TUNNEL_DOWN' || Code === 'TUNNEL_MISSING')
+      const problem = otherEnd?.Problems.find(({ Code }) =>
+        ['TUNNEL_DOWN', 'TUNNEL_MISSING', 'TUNNEL_FAILING'].includes(Code),
+      )
       return { member: member.Name, hub, observed: otherEnd?.Tunnel ?? undefined, problem }
     }),
   )

@@ -8,7 +8,7 @@
  */
 
 import { X509Certificate } from 'node:crypto'
-import { connect as connectTcp, isIP, type Socket } from 'node:net'
+import { connect as connectTcp, isIP, type LookupFunction, type Socket } from 'node:net'
 import { checkServerIdentity, connect as connectTls, type PeerCertificate, type TLSSocket } from 'node:tls'
 import {
   type Clock,
@@ -45,6 +45,8 @@ export interface DialOptions {
   readonly allowHalfOpen?: boolean
   /** An HTTP proxy to connect through, which also resolves the host name. Its failures have the code DIAL_PROXY. */
   readonly proxy?: URL | undefined
+  /** Replaces the system's resolver, also for the proxy's name. */
+  readonly lookup?: LookupFunction
 }
 
 /**
@@ -203,11 +205,12 @@ export async function dialPinnedTls(
   })
 }
 
-function openTcp({ host, port, localAddress, allowHalfOpen = false }: DialOptions): Socket {
+function openTcp({ host, port, localAddress, lookup, allowHalfOpen = false }: DialOptions): Socket {
   return connectTcp({
     host,
     port,
     localAddress,
+    lookup,
     allowHalfOpen,
     noDelay: true,
     keepAlive: true,

@@ -50,6 +50,14 @@ export function diagnoseTunnel({ question, topology, hubStatus, gateways }: Call
           )
     case 'partial':
       return observed(warningHop('gateway', `some gateways of ${hub} have no tunnel from ${member}${reason}`, remedy))
+    case 'failing':
+      // Short calls still pass, and another tunnel may work.
+      return observed(
+        unknownHop('gateway', `${what} is open, but new connections fail${reason}`, {
+          ...remedy,
+          ...SEE_FEDERATION_STATUS,
+        }),
+      )
     case 'down': {
       const hasFallback = topology.hubs[0] !== hub || (topology.isOutboundOnly(from) && topology.hubs.length > 1)
       const hop = observed(brokenHop('gateway', `${what} is down${reason}`, remedy))
@@ -86,8 +94,9 @@ export function diagnoseOutboundCaller({ question, topology, status }: CallFacts
     return [
       unknownHop('gateway', `${subject}, and its tunnel agents have not reported recently`, SEE_FEDERATION_STATUS),
     ]
-  if (State === 'down' || State === 'connecting') {
-    const text = `${subject}, and its tunnel agents are not connected to hub ${tunnel?.hub}${LastError && `: ${LastError}`}`
+  if (State === 'down' || State === 'connecting' || State === 'failing') {
+    const fault = State === 'failing' ? 'cannot open new connections' : 'are not connected'
+    const text = `${subject}, and its tunnel agents ${fault} to hub ${tunnel?.hub}${LastError && `: ${LastError}`}`
     return [observed(unknownHop('gateway', text, { Hint: tunnel?.problem?.Hint ?? '', ...SEE_FEDERATION_STATUS }))]
   }
   if (!status.value.Datacenters.find(({ Name }) => Name === to)?.Tunnel?.IsRelayed)

@@ -16,9 +16,10 @@ import {
   listenOn,
   PendingConnections,
   rateLimitedLogger,
+  resetConnection,
   type TlsIdentity,
 } from '#net'
-import { ConnectionRelay, startDeadPeerChecks } from '#proxy'
+import { ConnectionRelay, EXPIRY_INTERVAL_MS, PassthroughClient, PassthroughClients, startDeadPeerChecks } from '#proxy'
 import {
   countRefusal,
   lanDial,
@@ -26,17 +27,20 @@ import {
   type TunnelContext,
   type TunnelDependencies,
 } from './context.ts'
-import { datacenterOfSni, type FirstFlight, readFirstFlight } from './destination.ts'
+import { type Caller, datacenterOfSni, type FirstFlight, isServerSni, readFirstFlight } from './destination.ts'
 import { Forwarder } from './forwarder.ts'
 import { Hub } from './hub.ts'
 import { HubDialer } from './hub-dialer.ts'
 import { withLastKnownGateways } from './last-known.ts'
+import { NameCache } from './name-cache.ts'
 import type { Tunnel } from './tunnel.ts'
 
 const HANDSHAKE_TIMEOUT_MS = 10 * SECOND_MS
 const MAX_CONNECTIONS = 20_000
 /** The part of that limit that only the members' own dials may use, so that calls cannot crowd out tunnels. */
 const TUNNEL_RESERVE = 4_000
+/** What connections to servers may take from that reserve. */
+const SERVER_RESERVE = 1_000
 const DRAIN_POLL_MS = 500
 
 interface Configured {
@@ -47,11 +51,14 @@ interface Configured {
 
 /** The agent of one mesh gateway. It keeps working with its last config while the servers are unreachable. */
 export class TunnelAgent {
+  /** Why the config cannot be refreshed; empty while it can. */
+  configError = ''
   readonly #dependencies: TunnelDependencies
   readonly #server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#accept(socket))
   readonly #closed = new AbortController()
   readonly #pending: PendingConnections
   readonly #sockets = new Set<Socket>()
+  readonly #clients = new PassthroughClients()
   /** The forwarded connections, each with its destination datacenter. */
   readonly #relays = new Map<ConnectionRelay, string>()
   /** The hashes of the ClientHellos that are being forwarded. One that arrives again has gone in a circle. */
@@ -64,12 +71,19 @@ export class TunnelAgent {
   constructor(dependencies: TunnelDependencies) {
     const { clock, log } = dependencies
     this.#dependencies = { ...dependencies, log: rateLimitedLogger(log, clock) }
-    const onRefused = () => countRefusal(dependencies, 'handshake')
+    const onRefused = (socket: Socket) => {
+      countRefusal(dependencies, 'handshake')
+      resetConnection(socket)
+    }
     this.#pending = new PendingConnections({ clock, timeoutMs: HANDSHAKE_TIMEOUT_MS, onRefused })
     this.#server.maxConnections = MAX_CONNECTIONS
     this.#server.on('drop', () => countRefusal(dependencies, 'connection_limit'))
     this.#timers = [
       clock.every(MINUTE_MS, () => this.#checkPeers()),
+      clock.every(EXPIRY_INTERVAL_MS, () => {
+        for (const clients of [this.#clients, ...(this.#configured?.hub.budgets ?? [])])
+          clients.expire(() => countRefusal(dependencies, 'expired'))
+      }),
       startDeadPeerChecks(clock, () =>
         [...this.#relays.keys(), ...this.#tunnels.flatMap(({ streams }) => [...streams.values()])].flatMap(
           ({ sockets }) => sockets,
@@ -85,11 +99,12 @@ export class TunnelAgent {
   }
 
   get status(): TunnelAgentStatus {
-    const { hub, forwarder } = this.#configured ?? {}
+    const { hub, forwarder, context } = this.#configured ?? {}
     return {
       Tunnels: this.#tunnels.map(({ status }) => status),
       Failures: [...(hub?.failures ?? []), ...[...this.#dialers.values()].flatMap(({ failures }) => failures)],
       Relayed: [...(forwarder?.relayed ?? [])],
+      Error: this.configError || (context?.names.error ?? ''),
     }
   }
 
@@ -155,6 +170,7 @@ export class TunnelAgent {
     const context = {
       ...this.#dependencies,
       signal: this.#closed.signal,
+      names: new NameCache(this.#dependencies.clock),
       config,
       identity: undefined,
       isServing: false,
@@ -174,7 +190,7 @@ export class TunnelAgent {
     this.#pending.add(socket)
     const refuse = (reason: string, error?: unknown) => {
       countRefusal(this.#dependencies, reason, error ? errorMessageOf(error) : '')
-      socket.destroy()
+      resetConnection(socket)
     }
     readFirstFlight(socket)
       .then(
@@ -197,7 +213,9 @@ export class TunnelAgent {
       const to = hub.destinationOf(gateway)
       if (to === 'here') return void hub.terminate(socket, bytes)
       if (!to) return 'unknown_gateway'
-      return this.#forward(socket, bytes, Datacenter, async () => {
+      // The sibling checks the certificate, so this may be a member's dial, which is never refused.
+      this.#makeRoom()
+      return this.#forward(this.#admit(socket, bytes, false), Datacenter, async () => {
         const sibling = await dialTcp({ ...lanDial(context, to), timeoutMs: 2 * SECOND_MS })
         sibling.write(bytes)
         return sibling
@@ -205,30 +223,51 @@ export class TunnelAgent {
     }
     const datacenter = datacenterOfSni(sni, Domain)
     if (datacenter === undefined || datacenter === Datacenter) return 'unknown_name'
-    if (this.#sockets.size > MAX_CONNECTIONS - TUNNEL_RESERVE) return 'connection_limit'
-    this.#pending.markEstablished(socket)
-    if (await hub.member(datacenter)?.carry(socket, bytes)) return undefined
+    const isForServers = isServerSni(sni, datacenter, Domain)
+    if (!this.#makeRoom(isForServers ? SERVER_RESERVE : 0)) {
+      hub.member(datacenter)?.noteLimit(`${MAX_CONNECTIONS - TUNNEL_RESERVE} connections`)
+      return 'connection_limit'
+    }
+    const caller = this.#admit(socket, bytes, isForServers)
+    if (await hub.member(datacenter)?.carry(caller)) return undefined
     const hubs = Hubs.includes(Datacenter) ? Hubs.slice(0, Hubs.indexOf(Datacenter)) : Hubs
-    return this.#forward(socket, bytes, datacenter, () => forwarder.connect(datacenter, hubs, bytes))
+    return this.#forward(caller, datacenter, () => forwarder.connect(datacenter, hubs, bytes))
+  }
+
+  /** @returns whether another connection fits */
+  #makeRoom(reserve = 0): boolean {
+    const excess = this.#sockets.size - (MAX_CONNECTIONS - TUNNEL_RESERVE)
+    let evicted = 0
+    // Two, because the new connection's stream may take a second socket.
+    for (; evicted < Math.min(excess, 2) && this.#clients.evict(); evicted++)
+      countRefusal(this.#dependencies, 'evicted')
+    return evicted > 0 || excess <= reserve
+  }
+
+  #admit(socket: Socket, clientHello: Buffer, isForServers: boolean): Caller {
+    const client = new PassthroughClient(socket, this.#dependencies.clock)
+    this.#pending.markEstablished(socket)
+    this.#clients.add(client)
+    socket.setMaxListeners(0).on('close', () => this.#clients.delete(client))
+    return { socket, clientHello, client, isForServers }
   }
 
   async #forward(
-    socket: Socket,
-    hello: Buffer,
+    { socket, clientHello, client }: Caller,
     datacenter: string,
     connect: () => Promise<Socket>,
   ): Promise<string | undefined> {
-    const key = hash('sha256', hello)
+    const key = hash('sha256', clientHello)
     if (this.#forwarding.has(key)) return 'loop'
     if (socket.destroyed) return undefined
     this.#forwarding.add(key)
     socket.on('close', () => this.#forwarding.delete(key))
-    this.#pending.markEstablished(socket)
     const upstream = await connect()
     if (socket.destroyed || upstream.destroyed) {
       upstream.destroy()
       return 'unreachable'
     }
+    upstream.on('end', client.onDestinationEnd).on('close', client.onDestinationEnd)
     const relay = new ConnectionRelay(socket, upstream, this.#dependencies.clock)
     this.#relays.set(relay, datacenter)
     void relay.closed.then(() => this.#relays.delete(relay))

@@ -18,6 +18,7 @@ test('an agent keeps its config through failures, and stops serving while its ga
   const [events, stop] = [new EventEmitter(), new AbortController()]
   const applied: TunnelConfig[] = []
   const agent = {
+    configError: '',
     get config() {
       return applied.at(-1)
     },
@@ -37,6 +38,7 @@ test('an agent keeps its config through failures, and stops serving while its ga
   respond('no leader', 'b', 500)
   await server.waitForRequests(server.requests.length + 2)
   assert.deepEqual(applied, [config])
+  assert.match(agent.configError, /no leader/)
 
   respond('unknown gateway', 'c', 404)
   await once(events, 'update')
@@ -44,4 +46,5 @@ test('an agent keeps its config through failures, and stops serving while its ga
   respond(TunnelConfigSchema.toJson(config), 'a')
   await once(events, 'update')
   assert.deepEqual(agent.config, config)
+  assert.equal(agent.configError, '')
 })

@@ -9,6 +9,8 @@ import type { TunnelAgent } from './agent.ts'
 
 /** Short, because an agent usually starts before its gateway is registered. */
 const RETRY: BackoffLimits = { minMs: 250, maxMs: 2 * SECOND_MS }
+/** Gives up on a frozen server about as soon as Envoy's PINGs do. */
+const POLL = { wait: '15s', timeoutMs: 26 * SECOND_MS }
 
 /**
  * Applies each config until the signal aborts. After a failure, the last config stays in effect.
@@ -16,14 +18,14 @@ const RETRY: BackoffLimits = { minMs: 250, maxMs: 2 * SECOND_MS }
  * @param gateway - the gateway's service name, and its LAN address as `host:port`
  */
 export async function watchTunnelConfig(
-  agent: Pick<TunnelAgent, 'config' | 'update'>,
+  agent: Pick<TunnelAgent, 'config' | 'configError' | 'update'>,
   client: HttpClient,
   { service, address }: { readonly service: string; readonly address: string },
   dependencies: { readonly clock: Clock; readonly random: Random; readonly log: Logger; readonly signal: AbortSignal },
 ): Promise<void> {
   const log = rateLimitedLogger(dependencies.log, dependencies.clock)
   const request = { path: `/v1/internal/proxy-snapshot/${encodePathSegment(service)}`, kind: TunnelConfigSchema }
-  const how = { query: { kind: 'mesh-gateway', address, tunnel: 'true' }, by: 'hash', wait: '1m' } as const
+  const how = { query: { kind: 'mesh-gateway', address, tunnel: 'true' }, by: 'hash', ...POLL } as const
   await watchWithRetry(() => watchApiResource(client, request, how, dependencies), {
     ...dependencies,
     retry: RETRY,
@@ -31,9 +33,11 @@ export async function watchTunnelConfig(
       // An earlier release ignores `tunnel`, and responds with the gateway's own config.
       if (config.Gateway.Lan.Address === '') throw new Error('tunnels need Hanse 0.4.0 on the servers and the agent')
       agent.update(config)
+      agent.configError = ''
     },
     onFailure: (error) => {
       log.warn('failed to get the tunnel config', { error: errorMessageOf(error) })
+      agent.configError = `cannot refresh its config: ${errorMessageOf(error)}`
       const last = agent.config
       // A deregistered gateway still drains its connections, but must not attract new ones.
       if (last?.Gateway.Healthy && error instanceof HanseError && error.facts['statusCode'] === 404)

@@ -22,6 +22,8 @@ export class ControlConnection {
   onFrame: (frame: Frame) => void = () => {}
   onHeartbeat: () => void = () => {}
   onClose: (reason: string) => void = () => {}
+  /** A pong proves that everything has arrived which the peer sent before it got that ping. */
+  readonly pings = { sent: 0, answered: 0 }
   readonly #socket: TLSSocket
   readonly #timer: Timer
   #isClosed = false
@@ -43,6 +45,7 @@ export class ControlConnection {
       for (const frame of decoder.push(chunk)) {
         if (frame.type === 'refused')
           this.close(`the other gateway refused the tunnel: ${peerText(String(frame.payload))}`)
+        if (frame.type === 'pong') this.pings.answered++
         if (!this.#isClosed) this.onFrame(frame)
       }
     })
@@ -64,6 +67,7 @@ export class ControlConnection {
   }
 
   send(type: FrameType, id?: string, payload?: Buffer): void {
+    if (type === 'ping') this.pings.sent++
     if (this.#socket.writableLength > MAX_UNSENT_BYTES || this.#unsentFrames > MAX_UNSENT_FRAMES)
       this.#socket.destroy(new Error('the other gateway stopped reading'))
     else if (this.#socket.writable) {

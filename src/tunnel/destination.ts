@@ -3,12 +3,22 @@
  */
 import type { Socket } from 'node:net'
 import { parseClientHello } from '#net'
+import type { PassthroughClient } from '#proxy'
 
 /** A complete ClientHello. */
 export interface FirstFlight {
   /** Everything that was read from the connection. */
   readonly bytes: Buffer
   readonly sni: string
+}
+
+/** A paused connection that the agent passes on. */
+export interface Caller {
+  readonly socket: Socket
+  readonly clientHello: Buffer
+  readonly client: PassthroughClient
+  /** Whether it is for a datacenter's servers, which have a reserve in each limit. */
+  readonly isForServers: boolean
 }
 
 /** Enough for the parser to accept or reject any ClientHello. */
@@ -40,3 +50,7 @@ export function datacenterOfSni(sni: string, domain: string): string | undefined
   const inDomain = sni.endsWith(`.${domain}`) ? sni.slice(0, -domain.length - 1) : ''
   return (/(?:^|\.)server\.([^.]+)$/.exec(inDomain) ?? /\.([^.]+)\.internal\.[^.]+\.consul$/.exec(sni))?.[1]
 }
+
+/** Whether an SNI that has a datacenter names its servers. */
+export const isServerSni = (sni: string, datacenter: string, domain: string): boolean =>
+  `.${sni}`.endsWith(`.server.${datacenter}.${domain}`)

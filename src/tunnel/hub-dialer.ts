@@ -1,7 +1,9 @@
 /**
  * Keeps a member's tunnels to one hub: one to each of the hub's gateways. The gateways announce each other, so a
- * rollout of the hub does not depend on the member's servers.
+ * rollout of the hub does not depend on the member's servers. An open tunnel says nothing about the new connections that
+ * its streams need, so the dialer also probes each gateway.
  */
+import { X509Certificate } from 'node:crypto'
 import type { TLSSocket } from 'node:tls'
 import { isDeepStrictEqual } from 'node:util'
 import { backoffMs, errorMessageOf, formatHostPort, SECOND_MS, type Timer } from '#base'
@@ -26,6 +28,12 @@ const BACKOFF = { minMs: 100, maxMs: 2 * SECOND_MS }
 const UNHEALTHY_BACKOFF = { minMs: SECOND_MS, maxMs: 30 * SECOND_MS }
 /** A tunnel that closes sooner counts as a failed attempt. */
 const STABLE_MS = 5 * SECOND_MS
+/** With two dial timeouts, a report and the grace period of the status, a failure shows within a minute. */
+const PROBE_INTERVAL_MS = 20 * SECOND_MS
+/** Lengthens that interval in a large federation, because each probe costs the hub a TLS handshake. */
+const PROBE_MS_PER_DATACENTER = SECOND_MS
+/** A single dial may meet a hub gateway that is shutting down. */
+const FAILURES_BEFORE_REPORT = 2
 
 /** Limits the dials that a hub can cause by announcing ever new gateways. */
 const MAX_TARGETS = 4 * MAX_HUB_GATEWAYS
@@ -40,6 +48,10 @@ interface Target {
   certificates?: string
   /** The value of `#departures` when the control connection was dialed. */
   departures?: number
+  /** Runs while the last dial counts as proof that new connections work. */
+  proof?: Timer | undefined
+  /** The dials that have failed in a row. */
+  failedDials?: number
   isDialing?: boolean
   retry?: Timer | undefined
   failures: number
@@ -79,6 +91,13 @@ export class HubDialer {
     this.#reconcile()
   }
 
+  /** Probes now, or after the current attempt and its backoff. */
+  #probe(target: Target): void {
+    target.proof?.cancel()
+    target.proof = undefined
+    this.#reconcile()
+  }
+
   #isExpected(id: string): boolean {
     return id === ANY_GATEWAY || this.#announced.get(id)?.isServing === true
   }
@@ -93,11 +112,12 @@ export class HubDialer {
     for (const id of wanted) {
       if (id !== ANY_GATEWAY && !this.#targets.has(id) && this.#targets.size >= MAX_TARGETS) continue
       const target = this.#target(id)
-      const { tunnel, certificates, departures, isDialing, retry } = target
+      const { tunnel, certificates, departures, isDialing, retry, proof } = target
       const hubCertificate = tunnel?.announcement.certificate
       const hasNewCertificate = hubCertificate && certificates !== this.#certificates(hubCertificate)
       const mayLosePath = departures !== this.#departures
-      if ((!tunnel || hasNewCertificate || mayLosePath) && !isDialing && !retry) void this.#attempt(id, target)
+      const needsControl = !tunnel || hasNewCertificate || mayLosePath
+      if ((needsControl || !proof) && !isDialing && !retry) void this.#attempt(id, target, !needsControl)
     }
   }
 
@@ -127,13 +147,15 @@ export class HubDialer {
     return `${ofHub} ${own?.certPem}`
   }
 
-  async #attempt(id: string, target: Target): Promise<void> {
+  async #attempt(id: string, target: Target, isProbe: boolean): Promise<void> {
     target.isDialing = true
     try {
-      await this.#connect(id, target)
+      await this.#connect(id, target, isProbe)
       target.error = undefined
     } catch (error) {
       target.error = errorMessageOf(error)
+      target.failedDials = (target.failedDials ?? 0) + 1
+      if (target.tunnel && target.failedDials >= FAILURES_BEFORE_REPORT) target.tunnel.dialError = target.error
       if (this.#isExpected(id) && target.failures > 2 && !this.#context.signal.aborted)
         this.#context.log.warn('failed to open a tunnel, retrying', { datacenter: this.#hub, error: target.error })
     }
@@ -150,9 +172,12 @@ export class HubDialer {
     )
   }
 
-  async #connect(id: string, dialed: Target): Promise<void> {
+  /** A probe ends at the hub's first frame, which shows that the hub accepts this gateway's certificate. */
+  async #connect(id: string, dialed: Target, isProbe: boolean): Promise<void> {
     const context = this.#context
-    const [departures, { identity }, address] = [this.#departures, context, this.#addressFor(id, dialed.failures)]
+    const [departures, { identity }] = [this.#departures, context]
+    // A probe begins with the address that streams use.
+    const address = (isProbe && !dialed.failedDials && dialed.address) || this.#addressFor(id, dialed.failures)
     const socket = await this.#dial(id, address, CONTROL_ALPN)
     const { promise, resolve, reject } = Promise.withResolvers<void>()
     const control = new ControlConnection(socket, context.clock)
@@ -168,8 +193,10 @@ export class HubDialer {
       resolve()
       if (context.signal.aborted || (open && id === ANY_GATEWAY)) return control.close('not needed')
       const [target, certificate = ''] = [this.#target(reached), control.peer.certificate?.fingerprint256]
+      this.#noteSuccess(target)
+      target.address = address
+      if (open && isProbe) return control.close('not needed')
       Object.assign(target, {
-        address,
         controlAddress: address,
         departures,
         certificates: this.#certificates(certificate, identity),
@@ -178,6 +205,15 @@ export class HubDialer {
       target.tunnel.adopt(control)
     }
     await promise
+  }
+
+  #noteSuccess(target: Target): void {
+    target.failedDials = 0
+    if (target.tunnel) target.tunnel.dialError = ''
+    target.proof?.cancel()
+    const { clock, config, random } = this.#context
+    const intervalMs = Math.max(PROBE_INTERVAL_MS, config.Datacenters.length * PROBE_MS_PER_DATACENTER)
+    target.proof = clock.after(intervalMs - random.int(intervalMs / 4), () => this.#probe(target))
   }
 
   #open(id: string, target: Target, control: ControlConnection): MemberTunnel {
@@ -194,12 +230,14 @@ export class HubDialer {
           return socket
         } catch (error) {
           if (target.address === address && this.#addresses.length > 0) target.address = undefined
+          this.#probe(target)
           throw error
         }
       },
       onAnnouncement: () => this.#reconcile(),
       onClose: (reason) => {
         Object.assign(target, { tunnel: undefined, error: reason })
+        target.proof?.cancel()
         this.#lostAddress = target.controlAddress
         if (clock.nowMs() - openedMs > STABLE_MS) target.failures = 0
         if (this.tunnels.length === 0) this.#target(ANY_GATEWAY).error = reason
@@ -221,6 +259,11 @@ export class HubDialer {
   async #dial(id: string, address: ServiceAddress, alpn: string): Promise<TLSSocket> {
     const { identity, config } = this.#context
     if (!identity) throw new Error("the gateway has no certificate yet, because its datacenter's CA cannot sign")
+    if (
+      alpn === CONTROL_ALPN &&
+      new X509Certificate(identity.certPem).validToDate.getTime() <= this.#context.clock.wallMs()
+    )
+      throw new Error("the gateway's certificate has expired, and its servers have not renewed it")
     const servername = tunnelSni(config.Domain, this.#hub, id)
     const socket = await dialTls({
       ...wanDial(this.#context, address),

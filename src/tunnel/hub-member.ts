@@ -1,13 +1,14 @@
 /**
  * The tunnels of one outbound-only datacenter at one hub gateway, and the choice among them.
  */
-import type { Socket } from 'node:net'
 import { SECOND_MS, shuffled, sleep } from '#base'
+import { PassthroughClients } from '#proxy'
 import { countRefusal, type TunnelContext } from './context.ts'
 import type { ControlConnection } from './control.ts'
+import type { Caller } from './destination.ts'
 import { HubTunnel } from './hub-tunnel.ts'
 import type { MemberState } from './protocol.ts'
-import { MAX_STREAMS } from './tunnel.ts'
+import { MAX_STREAMS, RESERVED_STREAMS } from './tunnel.ts'
 
 /** One for each of the member's gateways. */
 export const MAX_TUNNELS_PER_MEMBER = 16
@@ -21,11 +22,12 @@ const MAX_ATTEMPTS = 3
 export class HubMember {
   /** By the ID of the member's gateway. */
   readonly tunnels = new Map<string, HubTunnel>()
+  /** The clients within the stream limit, and those in the servers' reserve. */
+  readonly budgets = [new PassthroughClients(), new PassthroughClients()] as const
   /** Why the last tunnel closed. */
   failure: string | undefined
   readonly #context: TunnelContext
   #expectedUntilMs = 0
-  #connections = 0
 
   constructor(context: TunnelContext) {
     this.#context = context
@@ -58,35 +60,55 @@ export class HubMember {
     return tunnel
   }
 
-  /** Sends a connection through a tunnel, or closes it at the limit. @returns false if no tunnel has taken it */
-  async carry(local: Socket, clientHello: Buffer): Promise<boolean> {
-    const streams = [...this.tunnels.values()].reduce((sum, each) => sum + each.streams.size, 0)
-    if (streams + this.#connections >= MAX_STREAMS) {
-      countRefusal(this.#context, 'stream_limit')
-      this.#context.log.warn('a datacenter has too many connections through its tunnels', { limit: MAX_STREAMS })
-      local.destroy()
-      return true
-    }
-    this.#connections++
-    try {
-      return await this.#offer(local, clientHello)
-    } finally {
-      this.#connections--
-    }
+  /** Reports that a connection was refused at a limit. */
+  noteLimit(limit: string): void {
+    const reason = `a gateway of the hub has reached its limit of ${limit}`
+    this.#context.log.warn('refused a connection into a tunnel', { reason })
+    for (const tunnel of this.tunnels.values()) tunnel.noteFailure(reason)
   }
 
-  async #offer(local: Socket, clientHello: Buffer): Promise<boolean> {
+  /** Sends a connection through a tunnel, or closes it at the limit. @returns false if no tunnel has taken it */
+  async carry(caller: Caller): Promise<boolean> {
+    const { socket, client, isForServers } = caller
+    const [shared, reserve] = this.budgets
+    const budget =
+      this.#withRoom(shared, this.#context.maxStreams ?? MAX_STREAMS) ??
+      (isForServers ? this.#withRoom(reserve, RESERVED_STREAMS) : undefined)
+    if (!budget) {
+      countRefusal(this.#context, 'stream_limit')
+      this.noteLimit(`${shared.size} connections into the member`)
+      client.cut()
+      return true
+    }
+    budget.add(client)
+    socket.on('close', () => budget.delete(client))
+    const isCarried = await this.#offer(caller)
+    if (!isCarried) budget.delete(client)
+    return isCarried
+  }
+
+  #withRoom(budget: PassthroughClients, limit: number): PassthroughClients | undefined {
+    if (budget.size < limit) return budget
+    if (!budget.evict()) return undefined
+    countRefusal(this.#context, 'evicted')
+    this.#context.log.warn('closing unproven connections into a tunnel to make room', { limit })
+    return budget
+  }
+
+  async #offer(caller: Caller): Promise<boolean> {
     const { clock, random } = this.#context
-    const rank = ({ isSuspect, member }: HubTunnel) => 2 * Number(isSuspect) + Number(!member.isServing)
+    // A gateway that is shutting down still completes calls, which one that cannot dial does not.
+    const rank = ({ isSuspect, status }: HubTunnel) =>
+      4 * Number(isSuspect) + 2 * Number(status.Error !== '') + Number(!status.IsServing)
     const tried = new Set<HubTunnel>()
-    while (tried.size < MAX_ATTEMPTS && !local.destroyed) {
+    while (tried.size < MAX_ATTEMPTS && !caller.socket.destroyed) {
       const untried = [...this.tunnels.values()].filter((each) => !tried.has(each))
       const [tunnel, other] = [...shuffled(untried, random)].sort((a, b) => rank(a) - rank(b))
       if (tunnel) {
         tried.add(tunnel)
         const { withOthers, last } = ACCEPT_TIMEOUT_MS
         const timeoutMs = other ? Math.min(last, withOthers + 2 * tunnel.member.roundTripMs) : last
-        if (await tunnel.open(local, clientHello, timeoutMs)) return true
+        if (await tunnel.open(caller, timeoutMs)) return true
       } else if (clock.nowMs() < this.#expectedUntilMs) await sleep(clock, WAIT_POLL_MS)
       else break
     }

@@ -1,22 +1,28 @@
 /**
  * The hub's end of a tunnel. Only this end opens streams, so a member reaches nothing through its tunnel.
  */
-import type { Socket } from 'node:net'
 import type { TunnelStatus } from './context.ts'
 import type { ControlConnection } from './control.ts'
+import type { Caller } from './destination.ts'
 import { decodeMemberState, type Frame, ID_BYTES, type MemberState } from './protocol.ts'
 import { Tunnel } from './tunnel.ts'
 
 export class HubTunnel extends Tunnel {
-  member: MemberState = { gateway: '', isServing: false, roundTripMs: 0 }
+  member: MemberState = { gateway: '', isServing: false, roundTripMs: 0, error: '' }
   /** Whether the member has sent nothing since it failed to respond to a new stream. */
   isSuspect = false
   /** Settles the streams that the member has not accepted yet. */
   readonly #opening = new Map<string, (isAccepted: boolean) => void>()
 
   get status(): TunnelStatus {
-    const { roundTripMs, isServing } = this.member
-    return { Datacenter: this.datacenter, Streams: this.streams.size, RoundTripMs: roundTripMs, IsServing: isServing }
+    const { roundTripMs, isServing, error } = this.member
+    return {
+      Datacenter: this.datacenter,
+      Streams: this.streams.size,
+      RoundTripMs: roundTripMs,
+      IsServing: isServing,
+      Error: error || this.recentFailure,
+    }
   }
 
   announce(payload: Buffer): void {
@@ -24,14 +30,14 @@ export class HubTunnel extends Tunnel {
   }
 
   /** Offers a paused connection to the member. @returns false if it is untouched, so that another tunnel may take it */
-  open(local: Socket, clientHello: Buffer, timeoutMs: number): Promise<boolean> {
+  open({ socket: local, clientHello, client }: Caller, timeoutMs: number): Promise<boolean> {
     const [control, id] = [this.current, this.context.random.bytes(ID_BYTES).toString('hex')]
     if (control.isFull) return Promise.resolve(false)
     const { promise, resolve } = Promise.withResolvers<boolean>()
     const settle = (isAccepted: boolean) => {
       timer.cancel()
       this.#opening.delete(id)
-      if (isAccepted && !local.destroyed) this.addStream({ id, local, control })
+      if (isAccepted && !local.destroyed) this.addStream({ id, local, control, onPeerEnd: client.onDestinationEnd })
       else control.send('reset', id)
       resolve(isAccepted)
     }
@@ -40,6 +46,11 @@ export class HubTunnel extends Tunnel {
       settle(false)
     })
     this.#opening.set(id, settle)
+    // The member has the same limit, so it must learn of an eviction before it is offered the next stream.
+    client.onCut = () => {
+      this.#opening.get(id)?.(false)
+      this.streams.get(id)?.destroy(true)
+    }
     control.send('open', id, clientHello)
     return promise
   }

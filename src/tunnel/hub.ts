@@ -11,7 +11,7 @@ import { BoundedMap, errorMessageOf, formatHostPort } from '#base'
 import type { ServiceAddress } from '#codec'
 import { type TunnelGateway, tunnelGatewayId } from '#mesh'
 import { type PendingConnections, type TlsIdentity, toClientAuthContextOptions } from '#net'
-import { readPeerIdentity } from '#proxy'
+import { type PassthroughClients, readPeerIdentity } from '#proxy'
 import { countRefusal, type TunnelContext, type TunnelFailure } from './context.ts'
 import { ControlConnection } from './control.ts'
 import { HubMember, MAX_TUNNELS_PER_MEMBER } from './hub-member.ts'
@@ -65,6 +65,10 @@ export class Hub {
     return [...this.#members].flatMap(([Datacenter, { tunnels, failure }]) =>
       failure && tunnels.size === 0 ? { Datacenter, Error: failure } : [],
     )
+  }
+
+  get budgets(): readonly PassthroughClients[] {
+    return [...this.#members.values()].flatMap(({ budgets }) => budgets)
   }
 
   member(datacenter: string): HubMember | undefined {

@@ -2,7 +2,7 @@
  * The member's end of a tunnel: hands the hub's streams to the member's own gateway, and to nothing else.
  */
 import type { TLSSocket } from 'node:tls'
-import { errorMessageOf, SECOND_MS } from '#base'
+import { errorMessageOf, SECOND_MS, sleep } from '#base'
 import { tunnelGatewayId } from '#mesh'
 import { dialTcp, parseClientHello } from '#net'
 import { readPeerIdentity } from '#proxy'
@@ -10,9 +10,9 @@ import { countRefusal, lanDial, type TunnelContext, type TunnelStatus } from './
 import type { ControlConnection } from './control.ts'
 import { datacenterOfSni } from './destination.ts'
 import { certificateProblem } from './peers.ts'
-import { type Announcement, decodeAnnouncement, encodeJson, type Frame, ID_BYTES } from './protocol.ts'
+import { type Announcement, decodeAnnouncement, encodeJson, type Frame, ID_BYTES, peerText } from './protocol.ts'
 import type { TunnelStream } from './stream.ts'
-import { MAX_STREAMS, Tunnel } from './tunnel.ts'
+import { MAX_STREAMS, RESERVED_STREAMS, Tunnel } from './tunnel.ts'
 
 const REDIAL_MS = { first: 50, longest: 2 * SECOND_MS }
 
@@ -27,6 +27,8 @@ export interface TunnelOwner {
 export class MemberTunnel extends Tunnel {
   /** Empty until the hub has accepted the tunnel. */
   announcement: Announcement = { gateways: [], certificate: '' }
+  /** Why the dialer's latest connections to this hub gateway have failed; empty if they have not. */
+  dialError = ''
   readonly #owner: TunnelOwner
   /** The streams whose connection to the gateway is not open yet. */
   readonly #opening = new Set<string>()
@@ -41,7 +43,13 @@ export class MemberTunnel extends Tunnel {
 
   get status(): TunnelStatus {
     const IsServing = this.announcement.gateways[0]?.isServing ?? false
-    return { Datacenter: this.datacenter, Streams: this.streams.size, RoundTripMs: this.#roundTripMs, IsServing }
+    return {
+      Datacenter: this.datacenter,
+      Streams: this.streams.size,
+      RoundTripMs: this.#roundTripMs,
+      IsServing,
+      Error: this.dialError || this.recentFailure,
+    }
   }
 
   override adopt(control: ControlConnection): void {
@@ -60,7 +68,12 @@ export class MemberTunnel extends Tunnel {
 
   #state(): Buffer {
     const { config, isServing } = this.context
-    return encodeJson({ gateway: tunnelGatewayId(config.Gateway.Lan), isServing, roundTripMs: this.#roundTripMs })
+    return encodeJson({
+      gateway: tunnelGatewayId(config.Gateway.Lan),
+      isServing,
+      roundTripMs: this.#roundTripMs,
+      error: peerText(this.dialError),
+    })
   }
 
   protected receive({ type, id, payload }: Frame, control: ControlConnection): void {
@@ -85,7 +98,7 @@ export class MemberTunnel extends Tunnel {
     }
     this.#dials++
     try {
-      if (this.streams.size + this.#dials > MAX_STREAMS) return refuse('stream_limit')
+      if (this.streams.size + this.#dials > MAX_STREAMS + RESERVED_STREAMS) return refuse('stream_limit')
       const hello = parseClientHello(clientHello)
       // The gateway would also forward to other datacenters, and to any Envoy cluster that the SNI names.
       if (!hello.complete || datacenterOfSni(hello.sni ?? '', Domain) !== Datacenter) return refuse('unknown_name')
@@ -94,7 +107,7 @@ export class MemberTunnel extends Tunnel {
       if (!this.#opening.delete(id) || !this.isOpen(control)) return void local.destroy()
       local.write(clientHello)
       control.send('accept', id)
-      this.addStream({ id, local, control, onMoveDue: this.#mover(id) })
+      this.addStream({ id, local, control, onMoveDue: (stream) => void this.#move(id, stream, control) })
     } catch (error) {
       refuse('local_gateway', errorMessageOf(error))
     } finally {
@@ -102,26 +115,42 @@ export class MemberTunnel extends Tunnel {
     }
   }
 
-  #mover(id: string) {
-    const move = async (stream: TunnelStream, retryMs = REDIAL_MS.first) => {
-      if (stream.isClosed) return
-      let socket: TLSSocket | undefined
+  /** Dials the stream's connection until the hub has attached one, or the stream has closed. */
+  async #move(id: string, stream: TunnelStream, control: ControlConnection): Promise<void> {
+    const { clock, log } = this.context
+    const isWaiting = () => !stream.isClosed && stream.uses(control)
+    for (let retryMs = REDIAL_MS.first; isWaiting(); retryMs = Math.min(2 * retryMs, REDIAL_MS.longest)) {
       try {
-        socket = await this.#owner.dialStream()
-        const peer = readPeerIdentity(socket)
-        const problem = certificateProblem(peer, this.context.config, this.context.clock.wallMs())
-        if (problem || peer.spiffeId !== this.peerId) throw new Error(problem ?? 'another service responded')
-        socket.write(id, 'hex')
+        const socket = await this.#dial(id)
         stream.attach(socket)
+        await new Promise((resolve) => socket.once('end', resolve).once('close', resolve))
+        if (!isWaiting()) return
+        // The hub's half-close may have overtaken its `moved`.
+        this.ping(control)
+        const { sent } = control.pings
+        while (isWaiting() && control.pings.answered < sent) await sleep(clock, REDIAL_MS.first)
+        if (isWaiting()) stream.detach()
       } catch (error) {
-        socket?.destroy()
-        this.context.log.warn('failed to dial the connection of a stream', {
+        log.warn('failed to dial the connection of a stream', {
           datacenter: this.datacenter,
           error: errorMessageOf(error),
         })
-        this.context.clock.after(retryMs, () => move(stream, Math.min(2 * retryMs, REDIAL_MS.longest)))
       }
+      await sleep(clock, retryMs)
     }
-    return move
+  }
+
+  async #dial(id: string): Promise<TLSSocket> {
+    const socket = await this.#owner.dialStream()
+    try {
+      const peer = readPeerIdentity(socket)
+      const problem = certificateProblem(peer, this.context.config, this.context.clock.wallMs())
+      if (problem || peer.spiffeId !== this.peerId) throw new Error(problem ?? 'another service responded')
+      socket.write(id, 'hex')
+      return socket
+    } catch (error) {
+      socket.destroy()
+      throw error
+    }
   }
 }

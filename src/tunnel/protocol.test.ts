@@ -30,7 +30,7 @@ test('malformed payloads decode as empty ones', () => {
     ...Array.from({ length: 200 }, () => random.bytes(random.int(20))),
   ]) {
     assert.deepEqual(decodeAnnouncement(payload), { gateways: [], certificate: '' })
-    assert.deepEqual(decodeMemberState(payload), { gateway: '', isServing: false, roundTripMs: 0 })
+    assert.deepEqual(decodeMemberState(payload), { gateway: '', isServing: false, roundTripMs: 0, error: '' })
   }
 })
 

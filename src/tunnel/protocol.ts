@@ -92,6 +92,8 @@ export interface MemberState {
   readonly gateway: string
   readonly isServing: boolean
   readonly roundTripMs: number
+  /** Why the member cannot open new connections to this hub gateway; empty if it can. */
+  readonly error: string
 }
 
 export const encodeJson = (value: Announcement | MemberState): Buffer => Buffer.from(JSON.stringify(value))
@@ -122,7 +124,7 @@ export function decodeAnnouncement(payload: Buffer): Announcement {
 
 /** Replaces malformed fields with zero values. */
 export function decodeMemberState(payload: Buffer): MemberState {
-  const { gateway, isServing, roundTripMs: ms } = fieldsOf(payload)
+  const { gateway, isServing, roundTripMs: ms, error } = fieldsOf(payload)
   const roundTripMs = typeof ms === 'number' && ms > 0 ? Math.min(Math.round(ms), MAX_ROUND_TRIP_MS) : 0
-  return { gateway: peerText(gateway), isServing: isServing === true, roundTripMs }
+  return { gateway: peerText(gateway), isServing: isServing === true, roundTripMs, error: peerText(error) }
 }

@@ -5,7 +5,7 @@ import { canonicalHost, errorMessageOf, formatHostPort, type HostPort, SECOND_MS
 import type { HttpClient } from '#client'
 import { TUNNEL_REPORT_LIMITS, type TunnelPeerReport } from '#codec'
 import type { TunnelAgent } from './agent.ts'
-import type { TunnelAgentStatus, TunnelDependencies } from './context.ts'
+import type { TunnelAgentStatus, TunnelDependencies, TunnelStatus } from './context.ts'
 
 /** The servers forget a report after three intervals. */
 const REPORT_INTERVAL_MS = 5 * SECOND_MS
@@ -23,16 +23,26 @@ export async function reportTunnels(
     Service: gateway.service,
     Address: formatHostPort(canonicalHost(gateway.address.host), gateway.address.port),
   }
+  const send = (Tunnels: object) =>
+    client.request('PUT', '/v1/internal/gateway-traffic', {
+      body: { ...sender, Tunnels },
+      signal,
+      timeoutMs: REPORT_INTERVAL_MS,
+    })
   let failures = 0
   while (!signal.aborted) {
     const { status, config } = agent
     metrics.gauge('hanse.tunnel.open', status.Tunnels.length)
     metrics.gauge('hanse.tunnel.streams', countStreams(status.Tunnels))
+    metrics.gauge('hanse.tunnel.failing', status.Tunnels.filter(isFailing).length)
     // Without a config, the servers may be of a release that would take the report for Envoy's.
     if (config) {
-      const body = { ...sender, Tunnels: { Peers: peersOf(status) } }
-      const error = await client
-        .request('PUT', '/v1/internal/gateway-traffic', { body, signal, timeoutMs: REPORT_INTERVAL_MS })
+      const Peers = peersOf(status)
+      const error = await send({ Peers, Error: printable(status.Error) })
+        // Release 0.4.0 rejects fields that it does not know. It still shows a peer's error.
+        .then((response) =>
+          response.status === 400 ? send({ Peers: Peers.map(({ Failing: _, ...peer }) => peer) }) : response,
+        )
         .then((response) => (response.status === 200 ? undefined : response.body.toString().trim()), errorMessageOf)
       failures = error === undefined ? 0 : failures + 1
       if (failures === FAILURES_BEFORE_WARNING && !signal.aborted)
@@ -44,6 +54,10 @@ export async function reportTunnels(
 
 const countStreams = (tunnels: TunnelAgentStatus['Tunnels']) => tunnels.reduce((sum, { Streams }) => sum + Streams, 0)
 
+/** Dials to a gateway that is shutting down are expected to fail. */
+const isFailing = (tunnel: TunnelStatus) => tunnel.IsServing && tunnel.Error !== ''
+const printable = (text: string) => text.slice(0, TUNNEL_REPORT_LIMITS.errorLength).replaceAll(/[^ -~]/g, '?')
+
 function peersOf({ Tunnels, Failures, Relayed }: TunnelAgentStatus): readonly TunnelPeerReport[] {
   const tunnels = Map.groupBy(Tunnels, ({ Datacenter }) => Datacenter)
   const errors = new Map(Failures.map((each) => [each.Datacenter, each.Error]))
@@ -52,14 +66,15 @@ function peersOf({ Tunnels, Failures, Relayed }: TunnelAgentStatus): readonly Tu
     const open = tunnels.get(Datacenter) ?? []
     // The other end measures the round trip and words the error. Neither may make the whole report invalid or too large.
     const roundTripMs = Math.max(0, ...open.map(({ RoundTripMs }) => RoundTripMs || 0))
-    const error = (errors.get(Datacenter) ?? '').slice(0, TUNNEL_REPORT_LIMITS.errorLength)
+    const failing = open.filter(isFailing)
     return {
       Datacenter,
       Open: open.length,
       Serving: open.filter(({ IsServing }) => IsServing).length,
       Streams: countStreams(open),
       RoundTripMs: Math.ceil(Math.min(roundTripMs, TUNNEL_REPORT_LIMITS.roundTripMs)),
-      Error: error.replaceAll(/[^ -~]/g, '?'),
+      Failing: failing.length,
+      Error: printable(failing[0]?.Error ?? errors.get(Datacenter) ?? ''),
       IsRelayed: Relayed.includes(Datacenter),
     }
   })

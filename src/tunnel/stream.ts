@@ -23,6 +23,10 @@ export interface StreamOptions {
   readonly clock: Clock
   /** Set at the member, which must then dial the stream's connection. */
   readonly onMoveDue?: (stream: TunnelStream) => void
+  /** Called when the stream has moved, and with false if it has not after half of its time. */
+  readonly onMove: (isDone: boolean) => void
+  /** Called before `local` learns that the other end sends no more. It may destroy the stream. */
+  readonly onPeerEnd?: () => void
   /** @param isLost - whether the stream's own connection has failed, which the other end may not have noticed */
   readonly onClose: (isLost: boolean) => void
 }
@@ -41,7 +45,10 @@ export class TunnelStream {
   constructor(options: StreamOptions) {
     const { local, clock, onMoveDue } = options
     this.#options = options
-    this.#deadline = clock.after(MOVE_TIMEOUT_MS, () => this.destroy())
+    this.#deadline = clock.after(MOVE_TIMEOUT_MS / 2, () => {
+      this.#deadline = clock.after(MOVE_TIMEOUT_MS / 2, () => this.destroy())
+      if (!this.#receivesOnOwn) options.onMove(false)
+    })
     this.#moveTimer = onMoveDue && clock.after(MOVE_AFTER.ms, () => this.#requestMove())
     local.on('close', () => this.#onLocalClose())
     if (local.readableEnded) this.#sendEnd()
@@ -66,8 +73,10 @@ export class TunnelStream {
     const { local } = this.#options
     if (type === 'reset') this.destroy()
     else if (this.#receivesOnOwn) return
-    else if (type === 'end') local.end()
-    else if (type === 'moved') this.#onPeerMoved()
+    else if (type === 'end') {
+      this.#options.onPeerEnd?.()
+      local.end()
+    } else if (type === 'moved') this.#onPeerMoved()
     else if (type === 'data') {
       this.#receivedBytes += payload.length
       if (this.#receivedBytes > EARLY_BYTES || payload.length === 0) this.destroy()
@@ -81,8 +90,18 @@ export class TunnelStream {
     if (this.#isClosed || this.#own) return void own.destroy()
     this.#own = own
     // Until the peer has moved, it may finish the stream on the control connection, and discard this one.
-    own.on('close', () => (this.#receivesOnOwn || this.#options.local.destroyed) && this.#onOwnClose(own))
+    own.on(
+      'close',
+      () => own === this.#own && (this.#receivesOnOwn || this.#options.local.destroyed) && this.#onOwnClose(own),
+    )
     if (!this.#options.onMoveDue) this.#sendOn(own)
+  }
+
+  /** Discards a connection that the hub has not attached, so that the member can attach another. */
+  detach(): void {
+    const own = this.#own
+    this.#own = undefined
+    own?.destroy()
   }
 
   /** Lets a moved stream deliver what the other end has sent before it left. */
@@ -133,6 +152,10 @@ export class TunnelStream {
     this.#receivesOnOwn = true
     if (!local.destroyed || isFinished(local)) this.#deadline.cancel()
     if (!this.#sendsOnOwn) this.#sendOn(own)
+    const { onMove, onPeerEnd } = this.#options
+    onMove(true)
+    if (own.readableEnded) onPeerEnd?.()
+    else if (onPeerEnd) own.on('end', onPeerEnd)
     if (local.writable) own.pipe(local)
     else own.resume()
   }
@@ -160,6 +183,7 @@ export class TunnelStream {
     this.#isClosed = true
     this.#deadline.cancel()
     this.#moveTimer?.cancel()
+    this.#options.onPeerEnd?.()
     this.#options.local.destroy()
     this.#own?.destroy()
     this.#options.onClose(isLost)

@@ -11,9 +11,14 @@ import { MOVE_TIMEOUT_MS, type StreamOptions, TunnelStream } from './stream.ts'
 
 /** The most streams between one hub gateway and one datacenter. */
 export const MAX_STREAMS = 2_048
+/** Further streams for the datacenter's servers, so that calls cannot crowd out RPC and gossip. */
+export const RESERVED_STREAMS = 256
+/** How long a failed connection counts against a tunnel. Longer than the grace period of the status. */
+export const FAILURE_MEMORY_MS = 30 * SECOND_MS
 const MAX_CONTROL_CONNECTIONS = 8
 /** By this time, the streams that began on a replaced control connection have left it. */
 const RETIREMENT_MS = MOVE_TIMEOUT_MS + 5 * SECOND_MS
+const STALLED = "streams stall, because the member's new connections do not reach the hub"
 
 export abstract class Tunnel {
   readonly id: string
@@ -25,6 +30,7 @@ export abstract class Tunnel {
   readonly #controls = new Set<ControlConnection>()
   readonly #onClose: (reason: string) => void
   #isClosed = false
+  #failure: { readonly reason: string; readonly atMs: number } | undefined
 
   /** The tunnel receives nothing until adopt() is called with `first`. */
   constructor(id: string, first: ControlConnection, context: TunnelContext, onClose: (reason: string) => void) {
@@ -43,6 +49,16 @@ export abstract class Tunnel {
   /** The SPIFFE ID that the connections of the streams must have too. */
   get peerId(): string {
     return this.current.peer.spiffeId
+  }
+
+  /** Why a new connection has recently failed at this end; empty if none has. */
+  protected get recentFailure(): string {
+    const { reason = '', atMs = 0 } = this.#failure ?? {}
+    return this.context.clock.nowMs() - atMs < FAILURE_MEMORY_MS ? reason : ''
+  }
+
+  noteFailure(reason: string): void {
+    this.#failure = { reason, atMs: this.context.clock.nowMs() }
   }
 
   /** Makes a control connection the one for new streams. */
@@ -86,13 +102,17 @@ export abstract class Tunnel {
     return this.#controls.has(control)
   }
 
-  protected addStream(options: Omit<StreamOptions, 'clock' | 'onClose'>): void {
+  protected addStream(options: Omit<StreamOptions, 'clock' | 'onClose' | 'onMove'>): void {
     const { id } = options
     const onClose = (isLost: boolean) => {
       this.streams.delete(id)
       if (isLost) this.current.send('reset', id)
     }
-    this.streams.set(id, new TunnelStream({ ...options, clock: this.context.clock, onClose }))
+    const onMove = (isDone: boolean) => {
+      if (!isDone) this.noteFailure(STALLED)
+      else if (this.#failure?.reason === STALLED) this.#failure = undefined
+    }
+    this.streams.set(id, new TunnelStream({ ...options, clock: this.context.clock, onClose, onMove }))
     this.context.metrics.count('hanse.tunnel.streams_opened')
   }
 }

@@ -5,7 +5,12 @@ import { type Health, HealthIcon } from '../parts/health.tsx'
 import { pluralize } from '../parts/parts.tsx'
 import type { LinkDirection } from './directions.ts'
 
-const HEALTH: Readonly<Record<string, Health>> = { up: 'passing', partial: 'warning', down: 'critical' }
+const HEALTH: Readonly<Record<string, Health>> = {
+  up: 'passing',
+  partial: 'warning',
+  failing: 'critical',
+  down: 'critical',
+}
 
 /** Returns a short label, such as "tunnel down" or "via dc1"; undefined if neither a tunnel nor a hub is involved. */
 export function tunnelLabel({ status }: LinkDirection): string | undefined {

@@ -144,9 +144,11 @@ export const TunnelPeerReport = struct('TunnelPeerReport', {
   Open: uint,
   /** The open tunnels whose other end is a healthy gateway. */
   Serving: uint,
+  /** Those of them whose new connections fail. */
+  Failing: uint,
   Streams: uint,
   RoundTripMs: uint,
-  /** Why a tunnel is missing. */
+  /** Why a tunnel is failing or missing. */
   Error: string,
   /** Whether the last connection went through a hub, although the datacenter has WAN addresses. */
   IsRelayed: bool,
@@ -168,7 +170,7 @@ export const GatewayTrafficRequest = struct('GatewayTrafficRequest', {
   IsDelta: bool,
   Limits: wireOmitEmpty(list(LimitSample)),
   /** Set in a report of the gateway's tunnel agent, which says nothing about traffic. */
-  Tunnels: wireOmitEmpty(pointer(struct('TunnelReport', { Peers: list(TunnelPeerReport) }))),
+  Tunnels: wireOmitEmpty(pointer(struct('TunnelReport', { Peers: list(TunnelPeerReport), Error: string }))),
   Token: string,
 })
 export type GatewayTrafficRequest = ReturnType<typeof GatewayTrafficRequest.of>

@@ -60,7 +60,7 @@ test("a tunnel agent's report leaves the figures of its Envoy alone", async () =
   const request = GatewayTrafficRequest.of({
     Service: 'mesh-gateway',
     Address: '10.0.0.4:8443',
-    Tunnels: { Peers: [] },
+    Tunnels: { Peers: [], Error: '' },
   })
   await run({ ports: {} } as Parameters<typeof run>[0], request)
   assert.deepEqual([traffic.status, received], [before, [request]])

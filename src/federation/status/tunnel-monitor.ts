@@ -14,7 +14,11 @@ export const TUNNEL_GRACE_MS = 20 * SECOND_MS
 interface Report {
   readonly atMs: number
   readonly peers: ReadonlyMap<string, TunnelPeerReport>
+  readonly error: string
 }
+
+const oneLine = (text: string) =>
+  escapeControlCharacters(text.slice(0, TUNNEL_REPORT_LIMITS.errorLength).replaceAll(/\s/g, ' '))
 
 /** One server's record of the reports. It observes nothing unless the server leads. */
 export class TunnelMonitor {
@@ -43,11 +47,9 @@ export class TunnelMonitor {
     if (!gateways.some(({ service, address }) => service === Service && address === Address)) return
     const peers = new Map<string, TunnelPeerReport>()
     for (const peer of Tunnels?.Peers ?? []) {
-      const line = peer.Error.slice(0, TUNNEL_REPORT_LIMITS.errorLength).replaceAll(/\s/g, ' ')
-      if (datacenters.has(peer.Datacenter))
-        peers.set(peer.Datacenter, { ...peer, Error: escapeControlCharacters(line) })
+      if (datacenters.has(peer.Datacenter)) peers.set(peer.Datacenter, { ...peer, Error: oneLine(peer.Error) })
     }
-    this.#reports.set(Address, { atMs: this.#clock.nowMs(), peers })
+    this.#reports.set(Address, { atMs: this.#clock.nowMs(), peers, error: oneLine(Tunnels?.Error ?? '') })
   }
 
   /** Returns the state of each healthy gateway. Call it periodically, because it starts and ends the grace periods. */
@@ -68,12 +70,14 @@ export class TunnelMonitor {
       .filter(({ isHealthy }) => isHealthy)
       .map(({ address: Address }) => {
         const report = this.#reports.get(Address)
-        if (!report) return { Address, HasReport: false, IsSilent: isOverdue(Address, nowMs), Peers: [], Overdue: [] }
+        if (!report)
+          return { Address, HasReport: false, IsSilent: isOverdue(Address, nowMs), Peers: [], Overdue: [], Error: '' }
         const Overdue = peers.filter((name) => {
           const peer = report.peers.get(name)
           return (!peer?.Serving || peer.Error !== '') && isOverdue(`${Address} ${name}`, report.atMs)
         })
-        return { Address, HasReport: true, IsSilent: false, Peers: [...report.peers.values()], Overdue }
+        const error = report.error !== '' && isOverdue(`error of ${Address}`, report.atMs) ? report.error : ''
+        return { Address, HasReport: true, IsSilent: false, Peers: [...report.peers.values()], Overdue, Error: error }
       })
   }
 }

@@ -49,6 +49,20 @@ export function diagnoseMissingTunnel(
   }
 }
 
+/** Explains that a tunnel is open, but that new connections fail. */
+export const diagnoseFailingTunnel = ({ member, hub }: TunnelEnds, error: string): FederationProblem => ({
+  Code: 'TUNNEL_FAILING',
+  Message: `A tunnel from "${member}" to hub "${hub}" is open, but new connections fail: ${error}`,
+  Hint: `check the firewall, NAT and HTTPS_PROXY of "${member}", and their connection limits. A new proxy password needs a restart of its gateways and servers. If "${hub}" has reached a limit, add gateways there`,
+})
+
+/** Explains that an agent works with what it last knew. */
+export const diagnoseDegradedAgent = (gateway: string, error: string): FederationProblem => ({
+  Code: 'TUNNEL_AGENT_DEGRADED',
+  Message: `The tunnel agent of mesh gateway "${gateway}" ${error}`,
+  Hint: 'it keeps working with what it last knew, but misses changes. Check its servers, its token and its DNS resolver',
+})
+
 /** Explains that healthy local gateways send no report. */
 export const diagnoseSilentAgents = (gateways: readonly string[]): FederationProblem => ({
   Code: 'TUNNEL_AGENT_SILENT',

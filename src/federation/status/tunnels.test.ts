@@ -143,3 +143,19 @@ test("another service's report, and one about an unknown datacenter, are not sto
   await pass(0, { 'a:1': { ...UP, Datacenter: 'nobody' } })
   assert.deepEqual(monitor.observe()[0]?.Peers, [])
 })
+
+test('an open tunnel whose new connections fail is not up, and an agent reports what it lacks', async () => {
+  const { pass, read, monitor } = leaderOf('shop')
+  const reports = { 'a:1': { ...UP, Failing: 1, Error: 'status 407' } }
+  await pass(0, reports)
+  assert.equal(read().summary, 'failing')
+  await pass(TUNNEL_GRACE_MS, reports)
+  assert.equal(read('hub').summary, 'failing TUNNEL_FAILING')
+  assert.match(read().text, /new connections fail: status 407/)
+  const Tunnels = { Peers: [TunnelPeerReport.of({ Datacenter: 'hub', ...UP })], Error: 'cannot resolve "hub"' }
+  for (let ms = 0; ms <= TUNNEL_GRACE_MS; ms += SECOND_MS) {
+    monitor.report(GatewayTrafficRequest.of({ Service: 'gateway', Address: 'a:1', Tunnels }))
+    assert.equal(read().summary, ms < TUNNEL_GRACE_MS ? 'up' : 'up TUNNEL_AGENT_DEGRADED')
+    await pass(0)
+  }
+})

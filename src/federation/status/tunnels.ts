@@ -6,6 +6,8 @@ import type { DatacenterStatus, FederationProblem, FederationView } from './stat
 import type { TunnelPlan } from './tunnel-plan.ts'
 import {
   diagnoseClosedPrimary,
+  diagnoseDegradedAgent,
+  diagnoseFailingTunnel,
   diagnoseMissingGateway,
   diagnoseMissingTunnel,
   diagnoseSilentAgents,
@@ -26,6 +28,8 @@ export function withTunnels(
   const Problems = [...view.Problems]
   const silent = observations.filter(({ IsSilent }) => IsSilent).map(({ Address }) => Address)
   if (silent.length > 0) Problems.push(diagnoseSilentAgents(silent))
+  const degraded = observations.find((each) => each.Error !== '')
+  if (degraded) Problems.push(diagnoseDegradedAgent(degraded.Address, degraded.Error))
   if (members.length > 0 && isPrimaryClosed) Problems.push(diagnoseClosedPrimary(view.PrimaryDatacenter, members))
   if (members.length > 0) Problems.push(...unsupported.map((name) => diagnoseUnsupported(name, members)))
   const Datacenters = view.Datacenters.map((each) => withTunnel(each, view, plan, observations))
@@ -82,6 +86,16 @@ function judge(
     // If calls already fail, there is no reason to wait for the end of the grace period.
     if (RPC.OK && overdue.length === 0) return { ...figures, State: 'connecting' }
     return { ...figures, State: 'down', problem: diagnoseTunnelDown(ends, LastError) }
+  }
+  const failing = reports.find(({ Failing }) => Failing > 0)
+  if (failing) {
+    const problem = diagnoseFailingTunnel(ends, failing.Error)
+    return {
+      ...figures,
+      State: 'failing',
+      LastError: failing.Error,
+      ...((overdue.length > 0 || !RPC.OK) && { problem }),
+    }
   }
   if (overdue.length === 0) return { ...figures, State: isUp ? 'up' : 'unknown' }
   return { ...figures, State: isUp ? 'partial' : 'unknown', problem: diagnoseMissingTunnel(ends, overdue, LastError) }

@@ -12,6 +12,7 @@ import type { ServiceAddress } from '#codec'
 import type { TunnelConfig } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { TunnelAgent } from '../agent.ts'
+import type { TunnelDependencies } from '../context.ts'
 import { TestMeshCa } from './certificates-fixture.ts'
 
 export const LOOPBACK = '127.0.0.1'
@@ -33,6 +34,10 @@ export class TunnelLab {
   /** The sockets of the load balancer, two for each connection. */
   readonly flows = new Set<Socket>()
   wan: ServiceAddress = { Address: LOOPBACK, Port: 0 }
+  /** Takes the load balancer's new connections for which it returns true. */
+  intercept: (client: Socket) => boolean = () => false
+  /** For the agents that start from now on. */
+  dependencies: Partial<TunnelDependencies> = {}
   readonly #t: TestContext
 
   private constructor(t: TestContext) {
@@ -41,10 +46,16 @@ export class TunnelLab {
     t.after(() => ticks.cancel())
   }
 
-  static async start(t: TestContext, hubGateways = 1): Promise<TunnelLab> {
+  static async start(
+    t: TestContext,
+    hubGateways = 1,
+    dependencies: Partial<TunnelDependencies> = {},
+  ): Promise<TunnelLab> {
     const lab = new TunnelLab(t)
+    lab.dependencies = dependencies
     let turn = 0
     const balance = (client: Socket) => {
+      if (lab.intercept(client)) return
       const { port } = lab.backends[turn++ % lab.backends.length]!
       const backend = connect({ host: LOOPBACK, port, allowHalfOpen: true, noDelay: true })
       for (const [from, to] of [
@@ -61,6 +72,12 @@ export class TunnelLab {
     lab.wan = await lab.listen(createServer({ allowHalfOpen: true, noDelay: true }, balance))
     lab.setHub(await Promise.all(Array.from({ length: hubGateways }, () => lab.agent('hub', { Role: 'accept' }))))
     return lab
+  }
+
+  /** Speeds the clock up until a condition holds, but not so much that heartbeats are missed. */
+  async hurry(what: string, isDone: () => boolean): Promise<void> {
+    const ticks = systemClock.every(2, () => this.clock.advance(200))
+    await eventually(what, isDone).finally(() => ticks.cancel())
   }
 
   setHub(agents: readonly TestAgent[]): void {
@@ -91,6 +108,7 @@ export class TunnelLab {
       random: systemRandom,
       log: silentLogger,
       metrics: new Metrics(),
+      ...this.dependencies,
     })
     this.#t.after(() => agent.close())
     const port = await agent.listen(0)
@@ -122,9 +140,13 @@ export class TunnelLab {
   }
 
   /** Opens a connection through an agent. @returns it, and the name of the gateway that it has reached */
-  async open({ port }: TestAgent, datacenter: string): Promise<{ socket: TLSSocket; name: string }> {
+  async open(
+    { port }: TestAgent,
+    datacenter: string,
+    servername = serviceSni(datacenter),
+  ): Promise<{ socket: TLSSocket; name: string }> {
     const tcp = connect({ host: LOOPBACK, port, allowHalfOpen: true, noDelay: true })
-    const socket = connectTls({ socket: tcp, servername: serviceSni(datacenter), rejectUnauthorized: false })
+    const socket = connectTls({ socket: tcp, servername, rejectUnauthorized: false })
     this.#t.after(() => socket.destroy())
     const [name] = await once(
       socket.on('error', () => socket.destroy()),

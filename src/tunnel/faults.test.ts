@@ -1,0 +1,126 @@
+/**
+ * Tests tunnel agents with idle clients, full limits, and failures of what they depend on.
+ */
+import assert from 'node:assert/strict'
+import dns from 'node:dns'
+import { once } from 'node:events'
+import { connect, createServer, type Socket } from 'node:net'
+import { Duplex } from 'node:stream'
+import { type TestContext, test } from 'node:test'
+import { connect as connectTls, createServer as createTlsServer } from 'node:tls'
+import { eventually } from '../../test/support/eventually.ts'
+import { REFRESH_MS } from './name-cache.ts'
+import { STREAM_ALPN } from './protocol.ts'
+import { EARLY_BYTES } from './stream.ts'
+import { ca, echo, hasTunnels, LOOPBACK, serviceSni, type TestAgent, TunnelLab } from './testing/agents-fixture.ts'
+
+const LARGE = Buffer.alloc(2 * EARLY_BYTES, 'x')
+const errorsOf = ({ agent }: TestAgent) => agent.status.Tunnels.map((each) => each.Error).join('')
+const streamsOf = ({ agent }: TestAgent) => agent.status.Tunnels[0]?.Streams
+
+/** Sends a ClientHello, waits for the response, and never closes. */
+async function idleClient(t: TestContext, { port }: TestAgent, servername = serviceSni('shop')): Promise<Socket> {
+  const socket = connect({ host: LOOPBACK, port, allowHalfOpen: true }).on('error', () => {})
+  t.after(() => socket.destroy())
+  connectTls({
+    socket: new Duplex({ read() {}, write: (hello) => socket.write(hello) }),
+    servername,
+  })
+  await once(socket, 'data')
+  return socket
+}
+
+test('idle clients make room for a call and expire, and a quiet connection stays', async (t) => {
+  const lab = await TunnelLab.start(t, 1, { maxStreams: 4 })
+  const [shop, hub] = [await lab.member('shop'), lab.backends[0]!]
+  const quiet = await lab.open(hub, 'shop')
+  const idle = await Promise.all(Array.from({ length: 3 }, () => idleClient(t, hub)))
+  const stalledMs = lab.clock.nowMs() + 3_000
+  await lab.hurry('the handshakes have stalled', () => lab.clock.nowMs() >= stalledMs)
+  assert.equal(String(await echo((await lab.open(hub, 'shop')).socket, 'new')), 'new')
+  assert.equal(idle.filter(({ destroyed }) => destroyed).length, 1)
+  idle.push(await idleClient(t, hub, 'any.tunnel.hub.consul'))
+  await lab.hurry('all are reset', () => idle.every(({ destroyed }) => destroyed) && streamsOf(shop) === 1)
+  assert.equal(String(await echo(quiet.socket, 'kept')), 'kept')
+})
+
+test("a destination's handshake timeout resets the client, so that Envoy closes it too", async (t) => {
+  const lab = await TunnelLab.start(t)
+  const gateway = createServer((socket) =>
+    socket
+      .on('error', () => {})
+      .resume()
+      .write('\x16'),
+  )
+  const Gateway = { Lan: await lab.listen(gateway), Wan: lab.wan, Healthy: true }
+  await hasTunnels(await lab.agent('shop', { Gateway }), 1)
+  for (const from of [lab.backends[0]!, await lab.member('farm')]) {
+    const [[accepted], client] = await Promise.all([once(gateway, 'connection'), idleClient(t, from)])
+    accepted.end()
+    await assert.rejects(once(client, 'end'), { code: 'ECONNRESET' })
+  }
+})
+
+test('when established calls fill the limit, the hub reports it, and servers have a reserve', async (t) => {
+  const lab = await TunnelLab.start(t, 1, { maxStreams: 1 })
+  const [, hub] = [await lab.member('shop'), lab.backends[0]!]
+  const { socket } = await lab.open(hub, 'shop')
+  await assert.rejects(lab.open(hub, 'shop'))
+  assert.match(errorsOf(hub), /has reached its limit/)
+  await lab.open(hub, 'shop', 's1.server.shop.consul')
+  assert.equal(String(await echo(socket, 'kept')), 'kept')
+})
+
+test("both ends report an idle tunnel's failing dials, and the hub prefers another gateway", async (t) => {
+  const lab = await TunnelLab.start(t)
+  const [, hub] = [await lab.member('shop', 'working'), lab.backends[0]!]
+  const denying = await lab.listen(
+    createServer((socket) => socket.on('error', () => {}).end('HTTP/1.1 407 No\r\n\r\n')),
+  )
+  let proxy: URL | undefined
+  lab.dependencies = { wanDialOptions: () => ({ proxy }) }
+  const ends = [await lab.member('shop', 'blocked'), hub]
+  proxy = new URL(`http://${LOOPBACK}:${denying.Port}`)
+  await lab.hurry('both name the cause', () => ends.every((each) => errorsOf(each).includes('status 407')))
+  for (let call = 0; call < 6; call++) assert.equal((await lab.open(hub, 'shop')).name, 'working')
+  proxy = undefined
+  await lab.hurry('both have recovered', () => ends.every((each) => errorsOf(each) === ''))
+})
+
+test("a stream's connection that dies after its handshake is redialed, and the hub reports the stall", async (t) => {
+  const lab = await TunnelLab.start(t)
+  const [, hub] = [await lab.member('shop'), lab.backends[0]!]
+  const { CertPEM: cert, PrivateKeyPEM: key } = ca.leaf('hub')
+  const dying = createTlsServer({ cert, key, ALPNProtocols: [STREAM_ALPN] }, (socket) =>
+    socket.on('error', () => {}).once('data', () => socket.destroy()),
+  )
+  lab.intercept = (client) => !errorsOf(hub).includes('streams stall') && dying.emit('connection', client)
+  let isDone = false
+  const response = echo((await lab.open(hub, 'shop')).socket, LARGE).finally(() => {
+    isDone = true
+  })
+  await lab.hurry('the stream has ended', () => isDone)
+  assert.ok((await response).equals(LARGE))
+  assert.equal(errorsOf(hub), '')
+})
+
+test("a member keeps its hub's addresses while DNS fails or hangs, and reports that", async (t) => {
+  const lab = await TunnelLab.start(t)
+  type Done = (error: Error | null, addresses?: object[]) => void
+  const works = (done: Done) => done(null, [{ address: LOOPBACK, family: 4 }])
+  const shop = await lab.agent('shop', { Hubs: [] })
+  let resolve = works
+  t.mock.method(dns, 'lookup', (_host: string, _options: object, done: Done) => resolve(done))
+  shop.change({ Hubs: ['hub'], Datacenters: lab.datacenters('shop', { hub: { ...lab.wan, Address: 'hub.invalid' } }) })
+  await hasTunnels(shop, 1)
+  const hanging: Done[] = []
+  const hangs = (done: Done) => void hanging.push(done)
+  for (resolve of [(done: Done) => done(new Error('EAI_AGAIN')), hangs, hangs]) {
+    lab.clock.advance(REFRESH_MS)
+    assert.ok((await echo((await lab.open(lab.backends[0]!, 'shop')).socket, LARGE)).equals(LARGE))
+    assert.equal(shop.agent.status.Error, 'cannot resolve "hub.invalid": EAI_AGAIN')
+  }
+  assert.equal(hanging.length, 1)
+  works(hanging[0]!)
+  await eventually('the error has cleared', () => shop.agent.status.Error === '')
+})
