@@ -105,6 +105,11 @@ export class SystemdMachine {
     return stdout
   }
 
+  /** Returns the path at which the real host sees one of the machine's files. */
+  hostPath(path: string): string {
+    return `/proc/${this.#pid}/root${path}`
+  }
+
   /** Stops all processes, and removes the cgroup from the real host. */
   static async end(programs: Programs): Promise<void> {
     await programs.stop()

@@ -4,8 +4,10 @@
 
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
+import { copyFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { NEWEST_DEFAULTS } from '#base'
+import { ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { Page } from '../support/pages.ts'
 import { Programs } from '../support/programs.ts'
@@ -62,6 +64,31 @@ test('the gateway listens on a port below 1024, and restarts when it is killed',
     assert.ok(pid !== '0' && pid !== killed)
     assert.match(machine.run('ss -Hltnp sport = :443'), new RegExp(`198\\.51\\.100\\.1:443 .*pid=${pid},`))
   })
+})
+
+test('with the drop-in, the gateway runs Envoy and a tunnel agent, and both return after either has ended', async () => {
+  copyFileSync(ENVOY, machine.hostPath('/usr/local/bin/envoy'))
+  write('/etc/hanse/grpc.hcl', 'ports { grpc = 8502 }')
+  machine.run(`systemctl stop ${GATEWAY} && systemctl restart hanse`)
+  machine.run(`sed -i 's/"$/ -accept-tunnels -tunnel-ready-bind 127.0.0.1:20751"/' /etc/hanse/mesh-gateway.env`)
+  const guide = new Page('docs/guides/outbound-only.md')
+  guide.skipTo('install -D')
+  machine.run(`set -e\n${guide.next('sh', 'install -D')}`)
+  const envoyOtherThan = (ended: string) =>
+    eventually('Envoy and the agent are ready', () => {
+      const [, pid = ended] = /"envoy",pid=(\d+)/.exec(machine.run('ss -Hltnp sport = :443')) ?? []
+      assert.notEqual(pid, ended, machine.run(`journalctl -n 20 -u ${GATEWAY}`))
+      machine.run('curl -sf --noproxy "*" 127.0.0.1:20751/ready')
+      return pid
+    })
+  const first = await envoyOtherThan('')
+  machine.run(`kill ${first}`)
+  const second = await envoyOtherThan(first)
+  machine.run(`kill -9 ${mainPid(GATEWAY)}`)
+  await envoyOtherThan(second)
+  assert.equal(machine.run(`systemctl stop ${GATEWAY}; systemctl show -P Result ${GATEWAY}`), 'success\n')
+  machine.run(`sed -i 's/ -accept-tunnels.*/"/' /etc/hanse/mesh-gateway.env`)
+  machine.run(`rm -r /etc/hanse/grpc.hcl /etc/systemd/system/${GATEWAY}.service.d && systemctl daemon-reload`)
 })
 
 test("with ACLs, systemd passes the gateway's token as a credential, and the server can run as its own user", async () => {
