@@ -74,13 +74,15 @@ test('with the drop-in, the gateway runs Envoy and a tunnel agent, and both retu
   const guide = new Page('docs/guides/outbound-only.md')
   guide.skipTo('install -D')
   machine.run(`set -e\n${guide.next('sh', 'install -D')}`)
-  const envoyOtherThan = (ended: string) =>
-    eventually('Envoy and the agent are ready', () => {
-      const [, pid = ended] = /"envoy",pid=(\d+)/.exec(machine.run('ss -Hltnp sport = :443')) ?? []
+  const envoyOtherThan = async (ended: string) => {
+    let pid = ended
+    await eventually('Envoy and the agent are ready', () => {
+      pid = /"envoy",pid=(\d+)/.exec(machine.run('ss -Hltnp sport = :443'))?.[1] ?? ended
       assert.notEqual(pid, ended, machine.run(`journalctl -n 20 -u ${GATEWAY}`))
       machine.run('curl -sf --noproxy "*" 127.0.0.1:20751/ready')
-      return pid
     })
+    return pid
+  }
   const first = await envoyOtherThan('')
   machine.run(`kill ${first}`)
   const second = await envoyOtherThan(first)

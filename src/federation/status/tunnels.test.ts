@@ -53,7 +53,7 @@ function leaderOf(datacenter: string, changes: Partial<TunnelPlan> = {}) {
       await clock.advance(SECOND_MS)
       for (const [Address, report] of Object.entries(reports)) {
         const Peers = [TunnelPeerReport.of({ Datacenter: peer, ...report })]
-        monitor.report(GatewayTrafficRequest.of({ Service, Address, Tunnels: { Peers } }))
+        monitor.report(GatewayTrafficRequest.of({ Service, Address, Tunnels: { Peers, Error: '' } }))
       }
       monitor.observe()
     }
