@@ -1,7 +1,7 @@
 /**
  * The routes of the leases that Kubernetes controllers hold at their servers.
  */
-import { errorMessageOf } from '#base'
+import { isUnknownRpcMethod } from '#base'
 import { ControllerGrant, type ControllerStatus, ControllersReply } from '#codec'
 import { clientError } from './errors.ts'
 import type { HttpClient, RequestOptions } from './http-client.ts'
@@ -14,8 +14,7 @@ export const CONTROLLER_RENEWAL_RESOURCE: ApiResource<ControllerGrant> = { path,
 
 /** Whether a request failed because the agent or the servers' leader predates 0.5.0. */
 export const lacksControllerLeases = (error: unknown): boolean =>
-  clientError.is(error, 'API_STATUS') &&
-  (error.facts['statusCode'] === 404 || errorMessageOf(error).includes("rpc: can't find "))
+  clientError.is(error, 'API_STATUS') && (error.facts['statusCode'] === 404 || isUnknownRpcMethod(error.facts['body']))
 
 /** Lists the controllers. @returns undefined if the servers predate 0.5.0 */
 export async function readControllers(

@@ -15,6 +15,8 @@ export type ProblemReason =
   | 'hub-unreachable'
   | 'behind-hub'
   | 'only-unready'
+  /** The controller is that of the cluster that runs the servers. */
+  | 'own-cluster'
 
 /** The findings of hops whose remedy depends on the platform. */
 export type HopCode =

@@ -131,6 +131,7 @@ const RULES: readonly Rule[] = [
   { causes: ['NO_SERVER_READY', 'SERVER_OUTDATED'], effects: NO_RECONCILIATION, when: [reportsNoServer] },
   { causes: ['CONTROLLER_POD_DOWN'], effects: ['NO_CONTROLLER_LEADER'], when: [] },
   { causes: ['NO_CONTROLLER_LEADER', 'NO_SERVER_READY'], effects: ['RESOURCE_PENDING'], when: [] },
+  { causes: ['NO_CONTROLLER_LEADER'], effects: ['CONTROLLER_ABSENT'], when: [hasReason('own-cluster')] },
   { causes: NO_ATTACHMENT, effects: ['CONTROLLER_POD_DOWN', 'DNS_PROXY_POD_DOWN'], when: [isOnlyUnready] },
   { causes: NO_ATTACHMENT, effects: ['RESOURCE_PENDING'], when: [] },
   { causes: ['DNS_PROXY_POD_DOWN'], effects: ['NO_DNS_PROXY_READY'], when: [] },

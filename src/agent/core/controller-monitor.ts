@@ -68,6 +68,7 @@ function problemsOf({ Cluster, Pod, State, Rival, FailingWatches }: ControllerSt
     const removal = `; if the cluster is gone, run \`hanse operator kubernetes remove ${Cluster || '""'}\``
     problems.push({
       Code: 'CONTROLLER_ABSENT',
+      ...(Cluster === '' && { Reason: 'own-cluster' }),
       Message: `No controller of ${cluster} has renewed its lease for ${CONTROLLER_LEASE.expiryMs / SECOND_MS} seconds, so changes of its pods and resources have no effect`,
       Hint: `check that the controller runs, and its log${removal}`,
     })

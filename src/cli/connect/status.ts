@@ -29,6 +29,8 @@ const HEAD = ['Service', 'Proxy', 'Node', 'Data Plane', 'Server', 'Since', 'Conf
 const STATE_HEAD = ['State', 'State Since', 'Certificate Expires']
 /** A command in a server pod must end before `kubectl exec` is stopped. */
 const MAX_POD_WAIT_MS = 15 * SECOND_MS
+/** Even `-timeout 0s` lets a working controller answer. */
+const MIN_CONTROLLER_WAIT_MS = 5 * SECOND_MS
 const RESOURCE_POLL_MS = 500
 const POD_POLL_MS = 2 * SECOND_MS
 
@@ -101,13 +103,41 @@ async function readFromAgent(context: CommandContext, omitsUpstreams: boolean, d
   return result
 }
 
+/** Waits until the servers have what was written to the cluster so far. @returns what they may still lack */
+async function waitForCluster(
+  { flags, signal, warn }: CommandContext,
+  cluster: ClusterTools,
+  namespace: string | undefined,
+  leftMs: () => number,
+): Promise<readonly string[]> {
+  const sinceMs = systemClock.nowMs()
+  const { listUnsyncedResources, waitForController } = await import('#k8s-commands')
+  const release = flags.string('release')
+  const untilNone = async (list: () => Promise<readonly string[]>) => {
+    for (;;) {
+      const obstacles = await list()
+      if (obstacles.length === 0 || leftMs() === 0) return obstacles
+      await sleep(systemClock, RESOURCE_POLL_MS, signal)
+    }
+  }
+  const ofController = await untilNone(async () => {
+    const timeoutMs = Math.max(MIN_CONTROLLER_WAIT_MS, Math.min(leftMs(), MAX_POD_WAIT_MS))
+    const { obstacle, isEarlierRelease } = await waitForController(cluster, release, { sinceMs, timeoutMs })
+    if (isEarlierRelease)
+      warn('WARNING: the controller or the servers predate 0.5.0, so only existing custom resources were followed')
+    return obstacle === undefined ? [] : [obstacle]
+  })
+  return [...ofController, ...(await untilNone(() => listUnsyncedResources(cluster, release, namespace)))]
+}
+
 async function readFromCluster(
-  { flags, signal }: CommandContext,
+  context: CommandContext,
   cluster: ClusterTools,
   omitsUpstreams: boolean,
   deadlineMs: number | undefined,
 ): Promise<Result> {
-  const { listPodsWithoutSidecar, listUnsyncedResources, runHanseInServerPod } = await import('#k8s-commands')
+  const { flags, signal } = context
+  const { listPodsWithoutSidecar, runHanseInServerPod } = await import('#k8s-commands')
   const passed = ['service', 'datacenter'].flatMap((name) => (flags.has(name) ? `-${name}=${flags.string(name)}` : []))
   const words = ['connect', 'status', '-format=json', ...passed, ...(omitsUpstreams ? ['-omit-upstreams'] : [])]
   const read = async (...more: readonly string[]) => {
@@ -122,11 +152,7 @@ async function readFromCluster(
   const leftMs = () => Math.max(0, Math.ceil(deadlineMs - systemClock.nowMs()))
   const service = flags.string('service')?.replace('/', '_') ?? ''
   const namespace = service.includes('_') ? splitQualifiedName(service).namespace : undefined
-  let Obstacles = await listUnsyncedResources(cluster, flags.string('release'), namespace)
-  while (Obstacles.length > 0 && leftMs() > 0) {
-    await sleep(systemClock, RESOURCE_POLL_MS, signal)
-    Obstacles = await listUnsyncedResources(cluster, flags.string('release'), namespace)
-  }
+  const Obstacles = await waitForCluster(context, cluster, namespace, leftMs)
   for (;;) {
     const { found, acknowledgements = [] } = await read('-wait', `-timeout=${Math.min(leftMs(), MAX_POD_WAIT_MS)}ms`)
     const all = [...Obstacles, ...(await listPodsWithoutSidecar(cluster, flags.string('release'), service))]
@@ -142,8 +168,8 @@ export const command: Command = {
   help: `Lists every proxy of a datacenter, with the server that configures it and its state: current, behind, rejecting, disconnected,
 unsupported or unknown. The reason for each state but "current" appears below the table.
 
-With -wait, first waits until the proxies of all datacenters have acknowledged every change so far. With -context, that includes the
-custom resources that the cluster's controller has yet to sync, and the pods that should have a sidecar but have none.`,
+With -wait, first waits until the proxies of all datacenters have acknowledged every change so far. With -context, that includes
+everything that was written to that cluster before, and the pods that should have a sidecar but have none.`,
   exits: {
     1: 'an Envoy rejected its configuration or is unsupported, a proxy has been behind or disconnected for 30 seconds, or a server did not respond',
     ...WAIT_EXITS,

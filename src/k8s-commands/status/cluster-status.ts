@@ -13,7 +13,6 @@ import {
   type CustomResourceObject,
   hasExternalServers,
   ignoredValuesIn,
-  LEASE_DURATION_SECONDS,
   type Lease,
   MESSAGE_DEDUP_WINDOW_MS,
   type Pod,
@@ -22,6 +21,7 @@ import {
 } from '#kubernetes'
 import { checkFailedCreates } from '../admission/failed-creates.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import { hasLeader } from '../cluster/controller-progress.ts'
 import { type Finding, ignoredValueFinding } from '../cluster/finding.ts'
 import { listReleaseSettings } from '../cluster/releases.ts'
 import { execInServerPod, findExecTarget, missingTargetReason, type ServerExecTarget } from '../cluster/server-exec.ts'
@@ -182,8 +182,6 @@ async function controllerFindings(
   const what = 'controller'
   const lease = (await tools.get<Lease>(['lease', `${name}-controller`]))?.spec
   const since = lease?.renewTime
-  const hasLeader =
-    (lease?.holderIdentity ?? '') !== '' && nowMs - Date.parse(since ?? '') < 2 * LEASE_DURATION_SECONDS * 1_000
   const own = events.filter(
     ({ source, involvedObject }) =>
       source?.component === 'hanse-controller' && involvedObject.name === `${name}-server`,
@@ -194,7 +192,7 @@ async function controllerFindings(
     const code = EVENT_CODES[reason ?? ''] ?? 'TASK_FAILING'
     return [{ level: 'problem', code, what: duty, ...said, since: firstTimestamp ?? '' }]
   })
-  if (hasLeader) return [{ level: 'ok', what, text: `${lease?.holderIdentity} is the leader` }, ...wrong]
+  if (hasLeader(lease, nowMs)) return [{ level: 'ok', what, text: `${lease?.holderIdentity} is the leader` }, ...wrong]
   const text =
     'no active leader: Secrets, certificates, custom resources and mesh gateway addresses are not being reconciled'
   const hint = `to find the cause, run kubectl describe deployment ${name}-controller --namespace ${tools.namespace}; once the controller is running, it reconciles all missed changes`
