@@ -1,13 +1,16 @@
 /**
  * Tests how a server reports the problems of its datacenter's other servers, and a server that does not answer.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { ManualClock } from '#base'
 import { encode, RaftStats, ServerProblem } from '#codec'
 import type { DatacenterServer } from '#endpoints'
-import { PeerProblems } from './peer-problems.ts'
+import { markConsequences } from '#federation'
+import { findDiskProblem } from '../store/space-problems.ts'
+import { outdatedProblem, PeerProblems } from './peer-problems.ts'
 
 test('a shared problem is listed once, and a server that stays silent is a problem itself', async () => {
   const clock = new ManualClock()
@@ -47,4 +50,16 @@ test('a shared problem is listed once, and a server that stays silent is a probl
   reports.s3 = undefined
   await peers.refresh()
   assert.deepEqual(await after(0), ['SERVER_OUTDATED'])
+})
+
+test("only the full disk of a server's own etcd explains its lost store, whatever the messages say", () => {
+  const causeWith = (name: string, holdsEtcd: boolean) => {
+    const full = findDiskProblem(name, '/data', { bavail: 0, blocks: 100, bsize: 1, ffree: 0, files: 0 }, holdsEtcd)
+    assert.ok(full)
+    return markConsequences([full, outdatedProblem('s1')].map((each) => ({ ...each, Message: '' })))[1]?.CausedBy
+  }
+  assert.deepEqual(
+    [causeWith('s1', true), causeWith('s2', true), causeWith('s1', false)],
+    ['DISK_FULL', undefined, undefined],
+  )
 })

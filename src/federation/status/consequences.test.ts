@@ -1,23 +1,21 @@
 /**
- * Tests the root causes and Kubernetes hints of the real producers' problems, in wire form and without their messages.
+ * Tests the root causes of the real producers' problems, in wire form and without their messages.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { CertificateExpiry } from '#ca'
 import { findRootCauses } from '#client'
-import { type FederationProblem, findCertificateExpiryProblems, toProblemReply } from '#federation'
 import type { ConfigMismatchEvent } from '#gossip'
-import { LOCAL_CA_HINT } from '#kubernetes'
 import { storeError } from '#store'
-import { outdatedProblem } from '../../src/agent/members/peer-problems.ts'
-import { findDiskProblem } from '../../src/agent/store/space-problems.ts'
+import { findCertificateExpiryProblems } from './certificates.ts'
 import {
   diagnoseConfigMismatch,
   diagnoseDialFailure,
   diagnoseFailedServers,
   diagnoseReplicationFailure,
-} from '../../src/federation/status/problem-texts.ts'
-import { kubernetesHintOf } from '../../src/k8s-commands/status/federation-hints.ts'
+} from './problem-texts.ts'
+import type { FederationProblem } from './status.ts'
+import { toProblemReply } from './status-call.ts'
 
 const HERE = { datacenter: 'dc2', primaryDatacenter: 'dc1', domain: 'consul' }
 const bare = (Code: string) => ({ Code, Message: '', Hint: '' })
@@ -35,22 +33,15 @@ function explains(cause: FederationProblem | undefined, effect: FederationProble
 }
 
 test('a full disk or a lost store explains only the failures that it causes', () => {
-  const disk = (server: string, holdsEtcd: boolean) =>
-    findDiskProblem(server, '/data', { bavail: 0, blocks: 100, bsize: 1, ffree: 0, files: 0 }, holdsEtcd)
-  const disks = [disk('s1', true), disk('s2', true), disk('s1', false)]
-  assert.deepEqual(
-    disks.map((each) => explains(each, outdatedProblem('s1'))),
-    [true, false, false],
-  )
   const failures = (['STORE_FULL', 'STORE_UNREACHABLE'] as const).map((code) =>
     diagnoseReplicationFailure({ roles: storeError(code, { path: 'a', reason: 'b' }).message }, HERE),
   )
   assert.deepEqual(
-    failures.map((each) => explains(disks[0], each)),
+    failures.map((each) => explains(bare('DISK_FULL'), each)),
     [true, false],
   )
   assert.deepEqual(
-    failures.map((each) => explains(outdatedProblem('s1'), each)),
+    failures.map((each) => explains(bare('SERVER_OUTDATED'), each)),
     [false, true],
   )
 })
@@ -78,11 +69,10 @@ test('a problem explains those of the same address, server or datacenter', () =>
   )
 })
 
-test('an expired CA explains a failed handshake, and has a hint for Kubernetes', () => {
+test('an expired CA explains a failed handshake', () => {
   const expiry = { kind: 'local CA', state: 'expired', active: true, notAfterMs: 0 } as CertificateExpiry
   const [ca] = findCertificateExpiryProblems([expiry], HERE)
   assert.ok(ca)
   assert.ok(explains(ca, diagnoseDialFailure('DIAL_EXPIRED', '', 'dc1', HERE)))
   assert.ok(!explains(ca, diagnoseDialFailure('DIAL_UNKNOWN_CA', '', 'dc1', HERE)))
-  assert.equal(kubernetesHintOf({ ...toProblemReply(ca), Message: '' }), LOCAL_CA_HINT)
 })
