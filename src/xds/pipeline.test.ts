@@ -224,7 +224,8 @@ testBothForms('gateways get access logs, tracing and header limits from proxy-de
     for (const listener of boundListeners(resources)) {
       // With the current bootstrap, filter chains do all logging, because a listener's log cannot change without a drain.
       assert.equal(countLogs(listener.access_log ?? []), envoy.stableListeners ? 0 : 1, name)
-      assert.equal(countLogs(listener.filter_chains?.[0]?.filters?.at(-1)?.typed_config?.['access_log']), 1, name)
+      const forwarding = listener.filter_chains?.at(name.startsWith('mesh') ? -1 : 0)
+      assert.equal(countLogs(forwarding?.filters?.at(-1)?.typed_config?.['access_log']), 1, name)
       const manager = managerAt(listener)
       if (!manager) continue
       const { max_request_headers_kb: kb, tracing, access_log: logs } = manager
