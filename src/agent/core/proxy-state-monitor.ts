@@ -146,9 +146,11 @@ export function findProxyProblems(proxies: readonly RegisteredProxyState[]): rea
     const found = proxies.filter(
       ({ state, reason }) => states.includes(state) && (reason === OUTDATED_SERVER_REASON) === hasOutdatedServer,
     )
-    if (found.length === 0) return []
+    const [first] = found
+    if (first === undefined) return []
+    const data = { Proxy: `${first.node.Node}/${first.service.ID}`, Reason: hasOutdatedServer ? 'server-outdated' : '' }
     const more = found.length > MAX_NAMED ? `; and ${found.length - MAX_NAMED} more` : ''
-    return { Code, Message: `${Message}: ${found.slice(0, MAX_NAMED).map(describe).join('; ')}${more}`, Hint }
+    return { Code, Message: `${Message}: ${found.slice(0, MAX_NAMED).map(describe).join('; ')}${more}`, Hint, ...data }
   })
 }
 

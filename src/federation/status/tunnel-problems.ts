@@ -1,6 +1,5 @@
 /**
- * The problems of outbound-only datacenters and their hubs. The rules in client/root-causes.ts match some of these
- * messages. Pure.
+ * The problems of outbound-only datacenters and their hubs. Pure.
  */
 import type { DatacenterStatus, FederationProblem, FederationView } from './status.ts'
 import type { TunnelPlan } from './tunnel-plan.ts'
@@ -27,6 +26,8 @@ const egressHint = (member: string, to: string) =>
 /** Explains that no local gateway has a tunnel. */
 export const diagnoseTunnelDown = ({ member, hub, isAtHub }: TunnelEnds, error: string): FederationProblem => ({
   Code: 'TUNNEL_DOWN',
+  Datacenter: member,
+  Peer: hub,
   Message: `Outbound-only datacenter "${member}" has no tunnel to hub "${hub}"${error && `: ${error}`}`,
   Hint: isAtHub
     ? `only "${member}" can open it. Check that it is running and online. To see its dial error, run in "${member}": hanse federation status`
@@ -44,6 +45,8 @@ export function diagnoseMissingTunnel(
     : `"${member}" lack a tunnel to a gateway of hub "${hub}"`
   return {
     Code: 'TUNNEL_MISSING',
+    Datacenter: member,
+    Peer: hub,
     Message: `Some mesh gateways of ${missing}, so connections to "${member}" may fail: ${listed(gateways)}${error && `: ${error}`}`,
     Hint: `check that the mesh gateways of "${hub}" can connect to each other at their LAN addresses, and that every gateway of "${member}" can connect to "${hub}". Then see ${AGENT_LOG} on both sides`,
   }
@@ -73,6 +76,7 @@ export const diagnoseSilentAgents = (gateways: readonly string[]): FederationPro
 /** Explains that an outbound-only datacenter has no gateway that could open a tunnel. */
 export const diagnoseMissingGateway = (member: string): FederationProblem => ({
   Code: 'TUNNEL_GATEWAY_MISSING',
+  Datacenter: member,
   Message: `Outbound-only datacenter "${member}" has no healthy mesh gateway with a tunnel agent`,
   Hint: `the built-in gateway opens no tunnels. Run in "${member}": hanse connect envoy -gateway=mesh -register -outbound-only -address LAN-ADDRESS:8443`,
 })
@@ -87,6 +91,7 @@ export const diagnoseClosedPrimary = (primary: string, members: readonly string[
 /** Explains that a datacenter's servers do not route through hubs. */
 export const diagnoseUnsupported = (datacenter: string, members: readonly string[]): FederationProblem => ({
   Code: 'TUNNELS_UNSUPPORTED',
+  Datacenter: datacenter,
   Message: `Datacenter "${datacenter}" has servers of Consul or of a release before 0.4.0, which cannot reach outbound-only datacenters: ${listed(members)}`,
   Hint: `upgrade all servers of "${datacenter}" to Hanse 0.4.0 or later`,
 })
@@ -98,27 +103,32 @@ export function withTunnelPath(
   { Datacenter: own, Datacenters }: FederationView,
   { members, hubs }: TunnelPlan,
 ): FederationProblem {
-  const { Code, Message } = problem
+  const { Code, Message, Address = '' } = problem
   if (!['DATACENTER_SILENT', 'GATEWAY_WRONG', 'GATEWAY_UNREACHABLE'].includes(Code)) return problem
   const isToMember = members.includes(Name)
   if (!isToMember && (Primary || !members.includes(own))) return problem
   // Servers dial secondaries only through the local gateways.
   if (Code === 'GATEWAY_UNREACHABLE')
-    return { Code, Message, Hint: `check that the mesh gateways of "${own}" are running` }
+    return { Code, Message, Address, Hint: `check that the mesh gateways of "${own}" are running` }
   if (!isToMember) return { Code, Message, Hint: `${egressHint(own, Name)}. Then check the servers of "${Name}"` }
-  const silent = (where: string, Hint: string) => ({
+  const silent = (where: string, Hint: string, Reason = '') => ({
     Code: 'DATACENTER_SILENT',
+    Datacenter: Name,
+    Peer: hubs.includes(own) ? own : (hubs[0] ?? ''),
+    Reason,
     Message: `Outbound-only datacenter "${Name}" does not respond${where}: ${RPC.LastError}`,
     Hint,
   })
   const inMember = `check that the servers and mesh gateways of "${Name}" are running and online`
   const [hub] = hubs
-  if (hub === undefined) return silent(', because it has no hub', 'start a gateway that accepts tunnels in the primary')
+  if (hub === undefined)
+    return silent(', because it has no hub', 'start a gateway that accepts tunnels in the primary', 'no-hub')
   if (hubs.includes(own)) return silent(' through its tunnel', inMember)
   if (!Datacenters.find((each) => each.Name === hub)?.RPC.OK)
-    return silent(`, and its hub "${hub}" is unreachable too`, `restore the connection to "${hub}"`)
+    return silent(`, and its hub "${hub}" is unreachable too`, `restore the connection to "${hub}"`, 'hub-unreachable')
   return silent(
     `, but its hub "${hub}" does, so the failure is probably in the tunnel or behind it`,
     `${inMember}. To see the tunnel, run in "${hub}": hanse federation status`,
+    'behind-hub',
   )
 }

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, SECOND_MS } from '#base'
-import { DatacenterStatus, FederationStatus } from '#client'
+import { DatacenterStatus, FederationStatus, findRootCauses } from '#client'
 import { GatewayTrafficRequest, TunnelPeerReport } from '#codec'
 import { GATEWAY_TRAFFIC_REPORT_TTL_MS } from '../gateways/gateway-traffic.ts'
 import { withConsequencesMarked } from './consequences.ts'
@@ -61,6 +61,11 @@ function leaderOf(datacenter: string, changes: Partial<TunnelPlan> = {}) {
   function read(...unreachable: readonly string[]) {
     const view = withConsequencesMarked(withTunnels(viewFrom(datacenter, unreachable), plan, monitor.observe()))
     const causes = [view, ...view.Datacenters].flatMap(({ Problems }) => Problems).filter(({ CausedBy }) => !CausedBy)
+    const all = [{ Name: datacenter, ...view }, ...view.Datacenters].flatMap(({ Name, Problems }) =>
+      Problems.map((data) => ({ code: data.Code, text: '', data, datacenter: Name })),
+    )
+    const byData = findRootCauses(all, (each) => each)
+    for (const each of all) assert.equal(byData.get(each), each.data.CausedBy, 'no rule needs the message')
     const tunnel = view.Datacenters.find(({ Name }) => Name === peer)?.Tunnel
     const summary = [tunnel?.State, ...causes.map(({ Code }) => Code)].join(' ').trim()
     return { tunnel, summary, text: causes.map(({ Message, Hint }) => `${Message} (${Hint})`).join('\n') }

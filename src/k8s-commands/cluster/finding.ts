@@ -1,6 +1,7 @@
 /**
  * The result type of the checks in `hanse k8s preflight` and `hanse k8s status`.
  */
+import type { ProblemData } from '#client'
 
 /** The result of one check. */
 export interface Finding {
@@ -18,6 +19,8 @@ export interface Finding {
   readonly since?: string
   /** Identifies a kind of problem that can cause others or follow from them. */
   readonly code?: string
+  /** What the rules for root causes read. */
+  readonly data?: ProblemData
   /** The datacenter that has the problem, or to which a connection fails, if it is not the cluster's own. */
   readonly datacenter?: string
   /** The code of the root cause, if the problem follows from another finding. */

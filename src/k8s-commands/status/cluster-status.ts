@@ -4,7 +4,7 @@
  */
 
 import { errorMessageOf, HOUR_MS, SECOND_MS } from '#base'
-import { FederationStatus, findRootCauses, type ListedTunnel, listTunnels } from '#client'
+import { FederationStatus, findRootCauses, type ListedTunnel, listTunnels, problemDataOf } from '#client'
 import {
   CONSUL_API_GROUP,
   type ConfigMap,
@@ -122,7 +122,8 @@ export async function checkClusterStatus(
 
 /** Marks the findings that follow from another. */
 function withRootCauses(findings: readonly Finding[]): readonly Finding[] {
-  const causes = findRootCauses(findings, ({ code = '', text, datacenter = '', what }) => ({
+  const causes = findRootCauses(findings, ({ code = '', text, datacenter = '', what, data }) => ({
+    data,
     code,
     text,
     datacenter,
@@ -254,6 +255,7 @@ async function federationFindings(
   const problem = (what: string, each: FederationStatus['Problems'][number]): Finding => ({
     ...found(what, { ...each, Hint: isExternal ? each.Hint : kubernetesHintOf(each) }),
     code: each.Code,
+    data: problemDataOf(each),
     ...(each.CausedBy !== '' && { causedBy: each.CausedBy }),
   })
   return [

@@ -104,7 +104,10 @@ function podFinding(pod: Pod, events: readonly KubeEvent[]): Finding {
   if (deletionTimestamp !== undefined) return { level: 'ok', what, text: 'terminating' }
   const since = pod.status?.conditions?.find(({ type }) => type === 'Ready')?.lastTransitionTime ?? creationTimestamp
   const why = reasonOf(pod) ?? lastWarning(name, events)
+  const isOnlyUnready =
+    pod.status?.phase === 'Running' && (why === undefined || /^(?:Readiness|Startup) probe/.test(why))
   return {
+    ...(isOnlyUnready && { data: { Reason: 'only-unready' } }),
     level: 'problem',
     what,
     text: `${pod.status?.phase ?? 'unknown'}, not ready${why === undefined ? '' : `: ${why}`}`,
