@@ -16,6 +16,7 @@ const VALUES = {
   global: { name: 'consul', defaults: NEWEST_DEFAULTS },
   server: { replicas: 1 },
   controller: { replicas: 1 },
+  connectInject: { allowAuditMode: true },
   meshGateway: { enabled: true, replicas: 1 },
 }
 const RELEASE = 'kubectl --context dc1 --namespace consul'
@@ -91,13 +92,20 @@ async function assertNamed({ kind, metadata: { name } }: Rendered): Promise<void
   )
 }
 
-async function assertWaitIsTruthful({ metadata }: Rendered, t: TestContext): Promise<void> {
+/** @returns whether `-wait` confirmed the deny */
+async function assertWaitIsTruthful(objectName: string, t: TestContext): Promise<boolean> {
   // The deletion of this CRD has deleted the allow, which denies the calls too.
-  if (!metadata.name.startsWith('serviceintentions.')) await setIntention('deny')
-  const ips = await sh(`${SHOP} get pods --selector app=api --output jsonpath='{.items[*].status.podIP}'`)
+  const hasAllow = !objectName.startsWith('serviceintentions.')
+  if (hasAllow) {
+    await eventually('calls work despite the fault', () => reaches('api'), PATIENCE)
+    await setIntention('deny')
+  }
   const isConfirmed = await succeeds(sh(WAIT))
   t.diagnostic(`-wait ${isConfirmed ? 'confirmed' : 'did not confirm'} the deny`)
-  if (isConfirmed) assert.equal(await reaches(`api ${ips}`), false, '-wait confirmed the deny, but a call succeeded')
+  if (!isConfirmed) return false
+  const ips = await sh(`${SHOP} get pods --selector app=api --output jsonpath='{.items[*].status.podIP}'`)
+  assert.equal(await reaches(`api ${ips}`), false, '-wait confirmed the deny, but a call succeeded')
+  return true
 }
 
 /** Ends a workload's pods without draining. */
@@ -132,7 +140,7 @@ async function testFault(fault: string, object: Rendered, t: TestContext): Promi
   const deny = async () => {
     hasStarted = await succeeds(startPod('api', 'new', '20s'))
     t.diagnostic(`a new pod ${hasStarted ? 'started' : 'did not start'}`)
-    await assertWaitIsTruthful(object, t)
+    await assertWaitIsTruthful(object.metadata.name, t)
   }
   const work = [assertNamed(object), deny()]
   await Promise.allSettled(work)
@@ -163,6 +171,31 @@ after(() => {
   clusters?.sh(`${SHOP} delete pods --all --grace-period 1; hanse k8s uninstall -context dc1 -delete-data
     ${RELEASE} delete --ignore-not-found --filename release.yaml`)
   clusters?.end()
+})
+
+test('without a fault, -wait confirms a deny', async (t) => {
+  t.after(allowCalls)
+  assert.ok(await assertWaitIsTruthful('', t))
+})
+
+test('-wait follows a label, and names a controller that cannot see its removal', async () => {
+  const binding = objects.filter(({ kind }) => kind === 'ClusterRoleBinding')
+  await setIntention('deny')
+  await sh(`${SHOP} label namespace shop hanse/audit=true && ${WAIT}`)
+  assert.equal(await reaches('api'), true)
+  await sh(`${RELEASE} delete clusterrolebinding consul-connect-injector; ${RELEASE} delete lease consul-controller`)
+  try {
+    // The next term's watches are denied.
+    const status = () => sh('! hanse federation status -context dc1')
+    await eventually('the status names the watches', async () => /CONTROLLER_STALE/.test(await status()), PATIENCE)
+    await sh(`${SHOP} label namespace shop hanse/audit-`)
+    assert.match(await sh(`! ${WAIT} 2>&1`), /the controller .* fails in watching .*forbidden/)
+  } finally {
+    await apply(RELEASE, ...binding)
+  }
+  await eventually('the removal is confirmed', () => sh(WAIT), PATIENCE)
+  assert.equal(await reaches('api'), false)
+  await allowCalls()
 })
 
 test('k8s check names each lost object, and -wait confirms no deny that is not enforced', {
