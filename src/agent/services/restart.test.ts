@@ -268,3 +268,17 @@ test('a check or sidecar that a configured service has replaced does not return 
     ['web'],
   )
 })
+
+test('a check stays with the service that registered its ID last', async (context) => {
+  const at = await fixture(context)
+  let agent = await at.start()
+  for (const Name of ['a', 'b', 'a', 'b']) {
+    await agent.registerService(serviceOf({ Name, Check: { CheckID: 'c', TTL: '1h' } }), keep)
+    await agent.stop()
+    agent = await at.start()
+    assert.deepEqual(
+      agent.checks().map(({ ServiceID }) => ServiceID),
+      [Name],
+    )
+  }
+})

@@ -45,6 +45,14 @@ export function openServerRegistrationStore(dataDir: string, log: Logger): Regis
     files.remove('services', id)
     saved.delete(id)
   }
+  const removeChecks = (ids: ReadonlySet<string>, exceptService?: string) => {
+    for (const [serviceId, file] of saved) {
+      const lost = file.checkIds.filter((id) => ids.has(id) && !file.removedChecks.includes(id))
+      if (lost.length > 0 && serviceId !== exceptService)
+        saveService(serviceId, { ...file, removedChecks: [...file.removedChecks, ...lost] })
+    }
+    for (const id of ids) files.remove('checks', id)
+  }
   return {
     loadServices: (rules, restore) =>
       files.load('services', (json) => {
@@ -64,19 +72,13 @@ export function openServerRegistrationStore(dataDir: string, log: Logger): Regis
       const removed = (before ?? []).filter((id) => !registered.includes(id))
       if (!isUnchanged || removed.length !== before?.length) saveService(service.ID, serviceFile(definition, removed))
       for (const { entry } of sidecars) removeService(entry.service.ID)
-      // A check's own file is loaded last, and would override the definition that has just replaced it.
-      for (const id of registered) files.remove('checks', id)
+      // A check's own file, or that of its previous service, could be loaded later and override this definition.
+      if (registered.length > 0) removeChecks(new Set(registered), service.ID)
     },
     saveCheck: (id, check) => files.save('checks', id, storedCheckToJson(check)),
     saveTtlState: (state) => files.save('check-state', state.id, ttlStateToJson(state)),
     removeService,
-    removeCheck(id) {
-      for (const [serviceId, file] of saved) {
-        if (file.checkIds.includes(id) && !file.removedChecks.includes(id))
-          saveService(serviceId, { ...file, removedChecks: [...file.removedChecks, id] })
-      }
-      files.remove('checks', id)
-    },
+    removeCheck: (id) => removeChecks(new Set([id])),
     removeTtlState: (id) => files.remove('check-state', id),
     sidecarPorts: () => new Map(),
     saveSidecarPorts: () => {},
