@@ -173,7 +173,7 @@ export function auditModeWarnings({ audited }: ExplainedCalls, scope: string): s
 }
 
 function namespaceSections({ policy, auditedIn, suggestion }: NamespaceReport): string[] {
-  const { exceptions, allowAll, lasting } = suggestion
+  const { exceptions, allowAll, lasting, unconfirmed } = suggestion
   const withoutAudit =
     auditedIn.length > 0
       ? `Namespace ${policy.Namespace} is in audit mode in ${auditedIn.join(', ')}, but not in this cluster.`
@@ -194,6 +194,12 @@ function namespaceSections({ policy, auditedIn, suggestion }: NamespaceReport): 
         String(Port),
         examples(Addresses),
       ]),
+    ),
+    // This leaves the exit status alone: no call is missing, and a real client may keep one connection for ever.
+    ...section(
+      'WARNING: these exceptions are unconfirmed, because their connections were already open. Omit those whose callers are gone:',
+      ['Destination', 'Port', 'Called from'],
+      unconfirmed.map(({ Service, Port, Address }) => [displayServiceName(Service), String(Port), Address]),
     ),
     ...section(
       'Pods with a sidecar that kept using plaintext. Restart them; if they bypass their sidecar, add a port exception:',

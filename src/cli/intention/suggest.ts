@@ -207,6 +207,11 @@ observed. The command changes nothing.`,
           Audited: suggestion.audited.map(callJson),
           Unknown: suggestion.unknown.map(callJson),
           Unused: suggestion.unused.map((each) => Intention.toJson(each)),
+          UnconfirmedExceptions: scoped?.suggestion.unconfirmed.map(({ Service, Port, Address }) => ({
+            Service,
+            Port,
+            Address,
+          })),
           Warnings: warnings,
         }
         print(encodeGoJson(report, { indent: JSON_INDENT }))

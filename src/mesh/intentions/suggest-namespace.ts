@@ -18,6 +18,8 @@ export interface SuggestedException {
 /** The result of `suggestForNamespace()`. */
 export interface NamespaceSuggestion extends IntentionSuggestion {
   readonly exceptions: readonly SuggestedException[]
+  /** The callers of those exceptions to whose port nobody was seen connecting. Their pods may be gone. */
+  readonly unconfirmed: readonly OutsideCaller[]
   /** Plaintext calls from pods that were to get a sidecar, to ports that nobody has called through the mesh. */
   readonly unexplained: readonly OutsideCaller[]
   /** Plaintext from pods with a sidecar that lasted longer than a rollout explains. An intention does not cover it. */
@@ -99,6 +101,9 @@ export function suggestForNamespace(
       Port: same[0]!.Port,
       Addresses: [...new Set(same.map(({ Address }) => Address))].filter(Boolean),
     })),
+    unconfirmed: [...byPort.values()]
+      .filter((same) => same.every(({ Origin, Connections }) => Origin === 'outside' && Connections === 0))
+      .flat(),
     lasting: open.filter(
       (each) => needsIntention(each) && !byPort.has(portOf(each)) && each.LastMs - each.FirstMs > LASTING_MS,
     ),

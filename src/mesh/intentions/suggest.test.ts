@@ -347,3 +347,16 @@ test('a call that passed on a partly inherited allow is not denied, and is repor
   assert.deepEqual(outcome('deny'), [[], ['bad', 'blocked', 'job'], []])
   assert.deepEqual(outcome('allow'), [['job>db'], ['bad', 'blocked'], ['web']])
 })
+
+test('an exception is unconfirmed if no outside caller was seen connecting to its port', () => {
+  const found = suggestForTeam([], [], { Audit: true }, [
+    { Port: 80, Origin: 'outside' },
+    { Port: 80, Origin: 'outside', Connections: 1 },
+    { Port: 81, Origin: 'outside' },
+    { Port: 81, Origin: 'joining', Connections: 1 },
+  ])
+  assert.deepEqual(
+    [found.exceptions, found.unconfirmed].map((all) => all.map(({ Port }) => Port)),
+    [[80, 81], [81]],
+  )
+})
