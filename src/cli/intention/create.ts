@@ -22,6 +22,8 @@ import {
 
 /** Fields that `bodyOf()` leaves out. Without them, an intention would apply to other callers. */
 const UNSENT_RESTRICTIONS = ['SourcePeer', 'SourceSamenessGroup', 'JWT'] as const
+/** Also left out. Servers accept only the values that include the default namespace or partition. */
+const UNSENT_SCOPES = ['SourceNS', 'DestinationNS', 'SourcePartition', 'DestinationPartition'] as const
 
 /** Returns the intention action that the flags select. @throws ARGUMENTS if both -allow and -deny are set */
 function actionOf(flags: Flags): string {
@@ -65,6 +67,11 @@ async function intentionsOf(context: CommandContext): Promise<{ intentions: Inte
       const unsent = UNSENT_RESTRICTIONS.find((field) => intention[field])
       if (unsent)
         throw cliError('ARGUMENTS', { message: `this command cannot set ${unsent}: use "hanse config write"` })
+      const scope = UNSENT_SCOPES.find((field) => !['', 'default', '*'].includes(intention[field]))
+      if (scope) {
+        const message = `${scope} must be "default": Hanse has no partitions, and a namespace is part of the service name, as in "shop_api"`
+        throw cliError('ARGUMENTS', { message })
+      }
       intentions.push(intention)
     } catch (error) {
       const reason = error instanceof Error ? error.message : 'not a valid intention'
