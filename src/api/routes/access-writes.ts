@@ -13,6 +13,8 @@ import type { RouteContext } from './read-route.ts'
 
 const MAX_REPORTED_FIELDS = 10
 const MAX_REPORTED_CHARACTERS = 100
+/** Bounds the second parse, which is slow and precedes authorization. It leaves room for 10,000 intention sources. */
+const MAX_CHECKED_VALUES = 65_536
 const UNKNOWN = { header: 'X-Hanse-Ignored-Fields', message: 'ignored unknown fields in an ACL write' }
 const REPEATED = { header: 'X-Hanse-Repeated-Keys', message: 'ignored values of repeated keys in a write' }
 
@@ -36,6 +38,19 @@ const listed = (paths: readonly string[]): string =>
     .map((path) => redactSecrets(path.slice(0, MAX_REPORTED_CHARACTERS)).replace(/[^ -~]/g, '?'))
     .join(', ')
 
+/** Counts the characters that precede a value. Those in strings count too, because escape hatches are parsed. */
+function hasTooManyValues(json: string): boolean {
+  const start = /[,[{]|\\u00(?:2c|5b|7b)/gi
+  for (let count = 0; count <= MAX_CHECKED_VALUES; count++) if (!start.test(json)) return false
+  return true
+}
+
+/** A body that is too large to check counts as a repetition. */
+const repeatedKeysIn = (json: string, kind: Kind<unknown>): readonly string[] =>
+  hasTooManyValues(json)
+    ? [`(unknown: cannot check a body with more than ${MAX_CHECKED_VALUES} values)`]
+    : findRepeatedKeys(parseJson(json, { file: 'request body' }), kind)
+
 /**
  * Builds the handler of a write, which must call `check` before it changes anything.
  *
@@ -51,7 +66,7 @@ export function accessWriteHandler(
     const warnings: (typeof UNKNOWN & { readonly fields: string })[] = []
     const response = await write(request, async (body, kind, lost) => {
       const unknown = lost?.unknown ?? []
-      const inBody = findRepeatedKeys(parseJson(body.toString(), { file: 'request body' }), kind)
+      const inBody = repeatedKeysIn(body.toString(), kind)
       // The CLI converts files to JSON, which loses their repetitions, and does not know the generation of defaults.
       const inFile = request.query.getAll('repeated-key')
       const repeated = [...(inFile.length > 0 ? inFile : inBody), ...(lost?.repeated ?? [])]
