@@ -19,6 +19,11 @@ const REQUESTS = [
   ['connect/intentions/exact?source=a&destination=b', '{"Action":"deny","action":"allow"}', 'action'],
   ['acl/token', '{"Local":true,"Local":false}', 'Local'],
   ['acl/policy', '{"Name":"p","Datacenters":["dc2"],"datacenters":null}', 'datacenters'],
+  [
+    'acl/token',
+    `{${'"Local":true,'.repeat(70_000)}"Local":true}`,
+    '(unknown: cannot check a body with more than 65536 values)',
+  ],
 ] as const
 const COMMANDS = [
   [
@@ -57,6 +62,17 @@ test('with defaults 0.5, a write with a repeated key changes nothing', async (t)
   for (const [path, text, key] of [
     ...REQUESTS,
     ['internal/local-intentions', ENTRY, 'Sources'],
+    ['acl/auth-method', '{"Name":"m","Config":{"BoundIssuer":"x","boundissuer":""}}', 'Config.boundissuer'],
+    ['connect/ca/configuration', '{"Config":{"LeafCertTTL":"1h","leaf_cert_ttl":"9h"}}', 'Config.leaf_cert_ttl'],
+    [
+      'config',
+      JSON.stringify({
+        Kind: 'proxy-defaults',
+        Name: 'global',
+        Config: { envoy_public_listener_json: '{"filter_chains":[{}],"filter_chains":[]}' },
+      }),
+      'Config.envoy_public_listener_json.filter_chains',
+    ],
     ['federation/grant', '{"Datacenter":"a","Datacenter":"b"}', 'Datacenter'],
     ['federation/invitation', '{"Datacenter":"a","Datacenter":"b"}', 'Datacenter'],
   ] as const) {
@@ -91,11 +107,17 @@ test('with older defaults, it succeeds with one warning', async (t) => {
   }
 })
 
-test("an intention file for a peer's service does not allow the local one", async (t) => {
+test('an intention file for another peer, namespace or partition does not allow the local service', async (t) => {
   const { run } = await serve(t, false)
   const { stderr } = await run(
     'intention create -file ',
     'SourceName="a" SourcePeer="p" DestinationName="b" Action="allow"',
   )
   assert.match(stderr, /cannot set SourcePeer/)
+  for (const field of ['SourceNS', 'DestinationNS', 'SourcePartition', 'DestinationPartition']) {
+    const create = (value: string) =>
+      run('intention create -replace -file ', `SourceName="a" DestinationName="b" Action="allow" ${field}="${value}"`)
+    assert.match((await create('shop')).stderr, new RegExp(`${field} must be "default"`))
+    assert.equal((await create('default')).status, 0)
+  }
 })

@@ -7,7 +7,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { parseDuration } from '#base'
-import { findRepeatedKeys, writtenEntries } from '#codec'
+import { findRepeatedKeys, settingsMap, writtenEntries } from '#codec'
 import { ConfigProblems, configError } from './errors.ts'
 import { mergeConfigValue, overriddenKeys } from './merge.ts'
 import {
@@ -81,15 +81,15 @@ export function decodeConfigTree(
     if (merges && earlier) context.warnings.push(`Key "${fullKey}" is given at ${places}: the two are merged`)
     else if (!merges && losesValue) repeatedKeys.push({ key: fullKey, place: places })
     if (isReplaced && !merges) continue
-    // If a key appears twice, the parser overwrites the first occurrence with the second. Errors in the
-    // overwritten occurrence are therefore reported only as warnings.
+    // An invalid value in an overwritten section counts as lost, so the generation decides whether it is an error.
     const problems = isReplaced ? new ConfigProblems() : context.problems
     const decoded = decodeKey(value, spec, { ...context, problems }, fullKey, place)
-    if (isReplaced) context.warnings.push(...problems.messages)
+    if (isReplaced) for (const problem of problems.messages) repeatedKeys.push({ key: fullKey, place, problem })
     if (isReplaced) for (const each of problems.repeatedKeys) repeatedKeys.push(each)
     if (decoded === undefined) continue
+    const kind = fullKey === 'connect.ca_config' ? settingsMap : undefined
     // A value with a key table has just been checked by this function.
-    const inner = spec.kind === 'object' || spec.kind === 'objects' ? [] : findRepeatedKeys(value, undefined, fullKey)
+    const inner = spec.kind === 'object' || spec.kind === 'objects' ? [] : findRepeatedKeys(value, kind, fullKey)
     const overridden = merges ? overriddenKeys(tree[name], decoded, fullKey) : []
     for (const each of [...inner, ...overridden]) repeatedKeys.push({ key: each, place: places })
     tree[name] = merges && earlier !== undefined ? mergeConfigValue(tree[name], decoded) : decoded

@@ -56,7 +56,7 @@ export const configError = errorTable({
 export class ConfigProblems {
   readonly #problems: HanseError[] = []
   /** The keys that lose a value to a repetition. Whether that is an error is known only once all files are read. */
-  readonly repeatedKeys: { readonly key: string; readonly place: string }[] = []
+  readonly repeatedKeys: { readonly key: string; readonly place: string; readonly problem?: string }[] = []
 
   add(problem: HanseError): void {
     this.#problems.push(problem)

@@ -11,6 +11,7 @@ import { isWildcardAddress } from '#base'
 import { buildConfig } from './build.ts'
 import { buildDefaults } from './build-defaults.ts'
 import { type DecodeContext, decodeConfigTree } from './decode.ts'
+import { buildConfigEntries } from './entries.ts'
 import { ConfigProblems, configError } from './errors.ts'
 import { type HostEnvironment, readConfigSources, readConfigValueFromFile, realHostEnvironment } from './files.ts'
 import { buildNestedObject, type ConfigSource, parseAgentFlags } from './flags.ts'
@@ -50,6 +51,8 @@ export interface LoadedConfig {
 
 /** The source name used in messages for keys that `-dev` sets. */
 const DEV_SOURCE = 'flag -dev'
+
+const REPEATED = 'it is set more than once, to different values'
 
 /** Defaults that -dev applies before files and flags: a single server on loopback without persistence. */
 const DEV_DEFAULTS: ParsedConfigObject = {
@@ -116,6 +119,20 @@ export function loadConfigTree(input: LoadConfigInput): ConfigTree {
 }
 
 /**
+ * Describes the repetitions that `loadConfig()` would report in one file, without the rest of the configuration.
+ *
+ * @throws HanseError HCL_SYNTAX, JSON_SYNTAX, TEXT_TOO_LARGE
+ */
+export function findRepetitionsInConfig(name: string, text: string): readonly string[] {
+  const problems = new ConfigProblems()
+  for (const { value } of readConfigSources([{ type: 'text', name, text }], undefined)) {
+    const tree = decodeConfigTree(value, CONFIG_KEYS, { file: name, problems, warnings: [] })
+    buildConfigEntries(new ConfigTreeReader(tree, CONFIG_KEYS), problems, [])
+  }
+  return problems.repeatedKeys.map(({ key, place, problem = REPEATED }) => `key "${key}" at ${place}: ${problem}`)
+}
+
+/**
  * Loads, merges, validates and freezes the configuration.
  *
  * @throws HanseError CONFIG_* (CONFIG_SEVERAL for multiple problems), HCL_SYNTAX, JSON_SYNTAX, TEXT_TOO_LARGE
@@ -128,8 +145,7 @@ export function loadConfig(input: LoadConfigInput): LoadedConfig {
   const config = buildConfig({ tree, reader, defaults, machine, dev: flags.dev, problems, warnings })
   validateConfig({ config, reader, defaults, problems, warnings })
   validateServicesAndChecks(config, problems, warnings)
-  for (const { key, place } of problems.repeatedKeys) {
-    const problem = 'it is set more than once, to different values'
+  for (const { key, place, problem = REPEATED } of problems.repeatedKeys) {
     if (defaults.rejectsRepeatedKeys) problems.add(configError('CONFIG_INVALID_VALUE', { key, place, problem }))
     else warnings.push(`Key "${key}" at ${place} loses a value: ${problem}. With defaults 0.5, this is an error`)
   }

@@ -125,6 +125,7 @@ test('a key that loses a value in one file is an error with defaults 0.5, and a 
     'acl { default_policy = "deny" } ACL { Default_Policy = "allow" }',
     '{"acl":{"default_policy":"deny","default_policy":"allow"},"acl":{}}',
     '{"default_intention_policy":"deny","default_intention_policy":null}',
+    'connect { ca_config { LeafCertTTL = "2h" leaf_cert_ttl = "9h" } }',
     'http_config { allow_write_http_from = ["127.0.0.0/8"] allow_write_http_from = [] }',
     `config_entries { ${entry('action = "deny" name = "b" action = "allow"')} }`,
     `config_entries { ${entry('action = "deny" Action = "allow"')} }`,
@@ -132,6 +133,11 @@ test('a key that loses a value in one file is an error with defaults 0.5, and a 
   ]) {
     assert.throws(() => loadWith('0.5', text), /is set more than once/, text)
     assert.match(loadWith('0.4', text).warnings.join(), /is set more than once/, text)
+  }
+  for (const earlier of ['"default_polcy":"deny"', '"enabled":"yes"']) {
+    const text = `{"acl":{${earlier}},"acl":{}}`
+    assert.throws(() => loadWith('0.5', text), /"acl\.(default_polcy|enabled)"/)
+    assert.match(loadWith('0.4', text).warnings.join(), /"acl\.(default_polcy|enabled)"/)
   }
   loadWith('0.5', 'node_name = "a" node_name = "a"', 'node_name = "b" services { name = "a" } services { name = "b" }')
   loadWith('0.5', '{"acl":{"enabled":true},"acl":{"enabled":true,"default_policy":"deny"}}')

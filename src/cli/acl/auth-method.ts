@@ -2,7 +2,7 @@
  * `hanse acl auth-method …`: creates, updates, reads, lists and deletes auth methods.
  */
 import { authMethodResource, encodePathSegment, nonNullList, type QueryParams } from '#client'
-import { ACLAuthMethod, ACLAuthMethodListStub, findRepeatedKeys, parseJson } from '#codec'
+import { ACLAuthMethod, ACLAuthMethodListStub, findRepeatedKeys, parseJson, settingsMap } from '#codec'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs, Flags } from '../command.ts'
@@ -86,9 +86,11 @@ async function editFromFlags(context: CommandContext): Promise<{ edit: Edit; rep
     if (Object.keys(kubernetes).length === 0) return edited
     // Merge into the existing `Config`, so that changing only the Kubernetes host preserves the CA certificate and the
     // JWT.
-    return { ...edited, Config: { ...Object(edited['Config']), ...kubernetes } }
+    const replaced = Object.keys(kubernetes).map((key) => key.toLowerCase())
+    const others = Object.entries(Object(edited['Config'])).filter(([key]) => !replaced.includes(key.toLowerCase()))
+    return { ...edited, Config: { ...Object.fromEntries(others), ...kubernetes } }
   }
-  return { edit, repeatedKeys: findRepeatedKeys(parsedConfig, undefined, 'Config') }
+  return { edit, repeatedKeys: findRepeatedKeys(parsedConfig, settingsMap, 'Config') }
 }
 
 async function fromFile(context: CommandContext, flag: string, field: string): Promise<object> {

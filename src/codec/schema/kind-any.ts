@@ -6,6 +6,7 @@ import type { MsgpackReader } from '../msgpack/msgpack-reader.ts'
 import { type MsgpackValue, writeMsgpackValue } from '../msgpack/msgpack-value.ts'
 import type { MsgpackWriter } from '../msgpack/msgpack-writer.ts'
 import { checkNestingDepth, type Json, type Kind, setPropertySafely } from './kind.ts'
+import { map } from './kind-containers.ts'
 import { rawJson } from './kind-scalars.ts'
 
 /**
@@ -81,4 +82,10 @@ function anyFromJson(json: unknown): MsgpackValue {
   const out: Record<string, MsgpackValue> = {}
   for (const [key, entry] of Object.entries(json)) setPropertySafely(out, key, anyFromJson(entry))
   return out
+}
+
+/** An opaque `Config` whose reader accepts each key in several spellings, like a struct's fields. */
+export const settingsMap: ReturnType<typeof map<MsgpackValue>> = {
+  ...map(any),
+  inside: { map: any, ignoresSpelling: true },
 }

@@ -34,7 +34,7 @@ export interface Kind<T> {
 export type KindStructure =
   | { readonly fields: Readonly<Record<string, Kind<unknown>>> }
   | { readonly list: Kind<unknown> }
-  | { readonly map: Kind<unknown> }
+  | { readonly map: Kind<unknown>; readonly ignoresSpelling?: boolean }
 
 /** Per-field overrides, like Go struct tags: the JSON name, and when the field is omitted. */
 export interface FieldEncodingOptions {

@@ -6,17 +6,17 @@
  *
  * Source: docs/protocol/rpc.md §10 "ACL"; JSON as in test/vectors/http-acl.json.
  */
+
 import { formatDuration, parseDuration } from '#base'
 import { goJsonError } from '../json/go-json-errors.ts'
+import { settingsMap } from '../schema/kind-any.ts'
 import {
-  any,
   bool,
   bytes,
   jsonName,
   jsonOmitEmpty,
   type Kind,
   list,
-  map,
   pointer,
   string,
   struct,
@@ -191,7 +191,7 @@ const authMethodFields = {
 }
 
 /** An auth method, with the configuration of its identity provider. */
-export const ACLAuthMethod = struct('ACLAuthMethod', { ...authMethodFields, Config: map(any), ...raftIndex })
+export const ACLAuthMethod = struct('ACLAuthMethod', { ...authMethodFields, Config: settingsMap, ...raftIndex })
 export type ACLAuthMethod = ReturnType<typeof ACLAuthMethod.of>
 /** An auth method as returned in lists, without its configuration. */
 export const ACLAuthMethodListStub = struct('ACLAuthMethodListStub', { ...authMethodFields, ...raftIndex })

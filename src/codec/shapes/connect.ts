@@ -3,8 +3,8 @@
  *
  * Source: docs/protocol/rpc.md §10 "ConnectCA", docs/protocol/federation.md §9, §12.
  */
+import { settingsMap } from '../schema/kind-any.ts'
 import {
-  any,
   bool,
   int,
   jsonOmitEmpty,
@@ -131,7 +131,7 @@ export type SignedResponse = ReturnType<typeof SignedResponse.of>
 export const CAConfiguration = struct('CAConfiguration', {
   ClusterID: wireOnly(string),
   Provider: string,
-  Config: map(any),
+  Config: settingsMap,
   State: map(string),
   ForceWithoutCrossSigning: bool,
   ...raftIndex,
