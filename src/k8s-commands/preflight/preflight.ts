@@ -34,11 +34,12 @@ import { isReleaseInstalled, isSameRelease, owningHelmRelease, readHelmValues } 
 import { listFederationMembers } from '../federate/federate-invitation.ts'
 import { merged } from '../federate/federation-values.ts'
 import { checkFieldConflicts, FORCE_CONFLICTS } from '../helm/field-conflicts.ts'
-import { findRepetitionInValues, readUserValues } from '../helm/user-values.ts'
+import { readUserValues } from '../helm/user-values.ts'
 import { checkPlatform } from '../platforms/helm-advice.ts'
 import { checkDefaults } from './defaults-check.ts'
 import { checkGatewayApi } from './gateway-api-check.ts'
 import { checkInvitation } from './invitation-check.ts'
+import { checkRepetitions } from './repetition-check.ts'
 import { describeUpgradeEffects, securityFeaturesLostByUpgrade } from './upgrade-effects.ts'
 
 /** The release, chart and values to check. */
@@ -89,7 +90,7 @@ export async function runPreflightChecks(
   const rendered = await renderChart(options, tools)
   if ('level' in rendered) return [rendered]
   const findings: Finding[] = [ok('values', 'accepted by the chart')]
-  if (offline) return [...findings, ...(await checkValuesFiles(options, rendered))]
+  if (offline) return [...findings, ...(await checkRepetitions(options, rendered))]
   const { settings } = rendered
   findings.push(...(await runClusterPreflightChecks(options, rendered, tools)))
   const values = merged({ ...options.values }, await readUserValues(options.valuesFiles, options.set))
@@ -135,7 +136,7 @@ export async function runClusterPreflightChecks(
 ): Promise<readonly Finding[]> {
   const own = { release: options.release, namespace: tools.namespace }
   const checks = [
-    checkValuesFiles(options, rendered),
+    checkRepetitions(options, rendered),
     checkVersion(tools),
     ...(hasExternalServers(rendered.settings) ? [] : [checkStorage(rendered.objects, tools)]),
     checkPermissions(rendered.objects, tools),
@@ -145,16 +146,6 @@ export async function runClusterPreflightChecks(
     checkGatewayApi(rendered.settings, tools),
   ]
   return (await Promise.all(checks.map((check) => check.catch(failed(tools))))).flat()
-}
-
-async function checkValuesFiles({ valuesFiles }: PreflightOptions, { settings }: RenderedChart): Promise<Finding[]> {
-  const texts = (await Promise.all(valuesFiles.map(findRepetitionInValues))).filter((text) => text !== undefined)
-  return texts.map((text) => ({
-    level: resolveDefaults(settings.defaults).rejectsRepeatedKeys ? 'problem' : 'warning',
-    what: 'values',
-    text,
-    hint: 'write each key once, in one document',
-  }))
 }
 
 const failed =
