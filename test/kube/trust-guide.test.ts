@@ -141,7 +141,7 @@ test('after a leak, the controllers replace their management tokens', async (t) 
   const leaked = tokens()
   await withoutFailedCalls(clusters, t, async () => {
     run(/-compromised/)
-    run(/ rm \/tmp\/new.token$/)
+    run(/ rm -f \/tmp\/new.token$/m)
     run(/-delete-auth-methods/)
     await untilHealthy(clusters, dc1, dc2)
   })

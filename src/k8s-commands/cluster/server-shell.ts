@@ -79,10 +79,10 @@ export async function relayHanseFromServerPod(
   release: string | undefined,
   tools: ClusterTools,
   { stdout, stderr }: { readonly stdout: Writable; readonly stderr: Writable },
-  onPod: (name: string) => void,
+  onPod?: (name: string) => void,
 ): Promise<number> {
   const target = await requireTarget(await readReleaseSettings(release, tools), tools)
-  onPod(target.server.metadata.name)
+  onPod?.(target.server.metadata.name)
   let isExplained = false
   try {
     const answer = await execInServerPod(['hanse', ...words.map(quoteShellWord)].join(' '), target, tools, '', {
