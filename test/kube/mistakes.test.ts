@@ -79,6 +79,7 @@ test("a secondary reports that it lacks the primary's ACLs and gossip encryption
   )
   apply(dc2, values)
   await federated(clusters, [dc1, dc2], t, 'set alike')
-  const status = await clusters.until('nothing is wrong', 'hanse k8s status -context dc2')
-  assert.match(status, /^ok +datacenter dc1: ok$/m)
+  await clusters.until('nothing is wrong', 'hanse k8s status -context dc2', (text) =>
+    /^ok +datacenter dc1: ok$/m.test(text),
+  )
 })

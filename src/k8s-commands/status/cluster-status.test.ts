@@ -73,3 +73,16 @@ test('a tunnel is ok only if an agent reports it, and its hints name Helm values
   assert.equal(await findingFor(what, down), undefined)
   assert.equal((await findingFor('datacenter dc1', down))?.hint, 'check global.federation.httpsProxy')
 })
+
+test('what the servers have not observed is explained and undated, and a change of leader is no problem', async () => {
+  const about = async (State: string, ...Unknown: readonly string[]) => {
+    const found = await findingFor('datacenter dc1', { Datacenters: [{ Name: 'dc1', State, Since: 'then', Unknown }] })
+    assert.ok(found?.hint)
+    return `${found.level} ${found.since} ${found.text}`
+  }
+  assert.match(await about('unknown', 'Replication', 'Since'), /^warning undefined .*change of leader/)
+  assert.match(await about('unknown', 'RPC', 'Since'), /^problem undefined unknown: no call/)
+  assert.equal(await about('degraded', 'Since'), 'problem undefined degraded')
+  assert.equal(await about('unreachable'), 'problem then unreachable')
+  assert.equal((await findingFor('federation', { Unknown: ['Problems'] }))?.level, 'warning')
+})

@@ -55,6 +55,13 @@ const EVENT_CODES: Readonly<Record<string, string>> = {
   ClusterRefused: 'CLUSTER_REFUSED',
 }
 
+const JUST_STARTED: Finding = {
+  level: 'warning',
+  what: 'federation',
+  text: 'the server has just started, so it may not report silent proxies and servers yet',
+  hint: 'run the command again in a minute',
+}
+
 /**
  * Checks all components of a datacenter in a cluster and returns the findings.
  *
@@ -261,22 +268,34 @@ async function federationFindings(
   return [
     ...(isExternal ? [await describeExternalServers(settings, status.Node, tools)] : []),
     ...Problems.map((each) => problem('federation', each)),
+    ...(status.Unknown.includes('Problems') ? [JUST_STARTED] : []),
     ...(Runway ? [runwayFinding(Runway)] : []),
     ...ReachedLimits.map((each): Finding => ({ ...found('limits', each), level: 'warning' })),
-    ...Datacenters.flatMap(({ Name, Local, State, Since, Tunnel, Problems: own }): readonly Finding[] => {
+    ...Datacenters.flatMap(({ Name, Local, State, Since, Tunnel, Unknown, Problems: own }): readonly Finding[] => {
       const what = `datacenter ${Name}`
       const role = Tunnel?.Role === 'outbound' ? `, outbound-only (hubs: ${Tunnel.Hubs.join(', ') || 'none'})` : ''
       if (State === 'ok' && own.length === 0) return [{ level: 'ok', what, text: `${State}${role}` }]
       const wrong =
         own.length > 0
           ? own.map((each) => ({ ...problem(what, each), ...(!Local && { datacenter: Name }) }))
-          : [found(what, { Message: State, Hint: '' })]
+          : [stateFinding(what, State, Unknown)]
       // Use the time at which the datacenter became unhealthy, because the servers do not record when each problem
       // began.
-      return State === 'ok' ? wrong : wrong.map((each) => ({ ...each, since: Since }))
+      return State === 'ok' || Unknown.includes('Since') ? wrong : wrong.map((each) => ({ ...each, since: Since }))
     }),
     ...listTunnels(status).flatMap(tunnelFindings),
   ]
+}
+
+/** Describes a datacenter that is not ok, although the servers name no problem. */
+function stateFinding(what: string, state: string, unknown: readonly string[]): Finding {
+  const hint = "run the command again in a few seconds; if this remains, check the servers' logs"
+  if (state !== 'unknown') return { level: 'problem', what, text: state, hint }
+  // Scripts wait for this command to succeed before they use another datacenter.
+  if (unknown.includes('RPC'))
+    return { level: 'problem', what, text: 'unknown: no call to it has finished since the server started', hint }
+  const text = 'it responds, but the state of replication is unknown, as after a restart or a change of leader'
+  return { level: 'warning', what, text, hint }
 }
 
 /** A tunnel with a problem is already listed under its datacenter. */
