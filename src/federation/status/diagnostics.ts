@@ -317,8 +317,8 @@ export class FederationDiagnostics {
       gossip.Alive === 0 ||
       copying.length > 0 ||
       unreplicated.some(({ LastError }) => LastError !== '')
-    const ifReachable = hasFault ? 'degraded' : isLagUnknown ? 'unknown' : 'ok'
-    const state: DatacenterHealthState = rpcOk ? ifReachable : isUntried ? 'unknown' : 'unreachable'
+    const ifReachable = hasFault ? 'degraded' : isUntried || isLagUnknown ? 'unknown' : 'ok'
+    const state: DatacenterHealthState = rpcOk || isUntried ? ifReachable : 'unreachable'
     return {
       Name: name,
       Primary: name === primaryDatacenter,
@@ -339,7 +339,7 @@ export class FederationDiagnostics {
       Problems: [
         ...(failure ? [failure] : this.#unknownDatacenterProblems(name, known, path !== undefined)),
         ...(local ? [] : this.#accessControl(name)),
-        ...(rpcOk ? this.#deadServers(name) : []),
+        ...(rpcOk || isUntried ? this.#deadServers(name) : []),
         ...copying,
       ],
     }

@@ -26,7 +26,8 @@ export class FederationGauges {
       this.#metrics.gauge(name, value, labels)
       this.#published.push([name, labels])
     }
-    gauge('hanse.federation.problems', [view, ...view.Datacenters].flatMap(({ Problems }) => Problems).length)
+    const problems = [view, ...view.Datacenters].flatMap(({ Problems }) => Problems).length
+    if (problems > 0 || !view.Unknown.includes('Problems')) gauge('hanse.federation.problems', problems)
     const others = view.Datacenters.filter(({ Local }) => !Local)
     for (const { Name: datacenter, RPC, Unknown } of others) {
       gauge('hanse.federation.unknown', Number(Unknown.includes('RPC') || Unknown.includes('Replication')), {

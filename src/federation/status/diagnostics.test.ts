@@ -1,0 +1,51 @@
+/**
+ * Tests the status and the gauges of a server that has just started, and has not yet called another datacenter.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ManualClock, Metrics, silentLogger } from '#base'
+import { State } from '#state'
+import { openMemoryStore } from '#store'
+import { FederationDiagnostics, type FederationDiagnosticsDependencies } from './diagnostics.ts'
+import { FederationGauges } from './gauges.ts'
+
+const none = () => []
+const serverOf = (dc: string, status = 'alive') => ({
+  name: `${status}.${dc}`,
+  address: '127.0.0.1',
+  status,
+  tags: { role: 'consul', dc, build: '1.20.0', port: '8300', vsn: '2' },
+})
+
+test('a known fault is reported at once, but the absence of problems only after a minute', async () => {
+  const shared = { clock: new ManualClock(), log: silentLogger, metrics: new Metrics() }
+  const members = [serverOf('dc1'), serverOf('dc2')]
+  const options = { datacenter: 'dc1', primaryDatacenter: 'dc1', domain: 'consul', nodeName: 's1', acls: false }
+  const diagnostics = new FederationDiagnostics(options, {
+    ...shared,
+    state: await State.open({ ...shared, engine: await openMemoryStore(), datacenter: 'dc1' }),
+    lan: { members: () => [serverOf('dc1')] },
+    wan: { members: () => members },
+    router: { datacenters: () => ['dc2'], servers: () => [{}] },
+    activation: { isActive: true },
+    locator: { local: none, of: none },
+    reachability: { path: () => undefined, silentMs: () => Number.POSITIVE_INFINITY },
+    consulMembers: { list: none },
+    certificates: none,
+    observeTunnels: none,
+    tunnelPlan: () => ({ members: [], hubs: [] }),
+  } as unknown as FederationDiagnosticsDependencies)
+  const gauges = new FederationGauges(shared.metrics)
+  const observe = () => {
+    const view = diagnostics.status()
+    gauges.publish(view, { isDegraded: false, isPrimaryReplaced: false })
+    const [, other] = view.Datacenters
+    return [other?.State, other?.Problems[0]?.Code, shared.metrics.gauges.has('hanse.federation.problems')]
+  }
+  assert.deepEqual(observe(), ['unknown', undefined, false])
+  members.push(serverOf('dc2', 'failed'))
+  assert.deepEqual(observe(), ['degraded', 'SERVER_FAILED', true])
+  members.pop()
+  shared.clock.advance(60_000)
+  assert.deepEqual(observe(), ['unknown', undefined, true])
+})
