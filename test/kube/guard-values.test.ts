@@ -14,6 +14,7 @@ import { CHART, type Rendered, render, renderUpgrade } from './rendering.ts'
 interface Manifest extends Rendered {
   readonly metadata: {
     readonly name: string
+    readonly namespace?: string
     readonly labels?: Readonly<Record<string, string>>
     readonly annotations?: Readonly<Record<string, string>>
   }
@@ -107,11 +108,13 @@ test('Helm gets the uninstall hook if any revision synced custom resources; plai
   assert.equal(jobs(await renderUpgrade(off, [], ofKind(disabled, 'ConfigMap'))), 1)
 })
 
-test('the record lists every object that stays installed, from every template', () => {
-  const keyOf = ({ kind, metadata }: Manifest) => `${kind}/${metadata.name}`
-  const record = installed.find(({ metadata }) => metadata.name === 'consul-release')
+test('the record lists every object that stays installed, from every template and namespace', async () => {
+  const objects = await rendered({ connectInject: { cni: { enabled: true, namespace: 'kube-system' } } })
+  const keyOf = ({ kind, metadata }: Manifest) => `${kind}/${metadata.namespace ?? 'mesh'}/${metadata.name}`
+  assert.ok(objects.map(keyOf).includes('DaemonSet/kube-system/consul-redirector'))
+  const record = objects.find(({ metadata }) => metadata.name === 'consul-release')
   const lines = record?.data?.['objects']?.trim().split('\n') ?? []
-  const lasting = installed.filter(
+  const lasting = objects.filter(
     (each) => each !== record && each.kind !== 'Notes' && !each.metadata.annotations?.['helm.sh/hook'],
   )
   assert.deepEqual(lines.map((line) => keyOf(JSON.parse(line))).sort(), lasting.map(keyOf).sort())

@@ -16,6 +16,9 @@ const MAX_OUTPUT_BYTES = 64 * 1024 * 1024
 /** Kubernetes supports this many pods in a cluster. */
 const MAX_LISTED_OBJECTS = 150_000
 
+/** kubectl's error for a kind without a CRD. It prints the second while its discovery cache still has a deleted one. */
+export const KIND_NOT_SERVED = /doesn't have a resource type|could not find the requested resource/
+
 /** The target cluster and namespace. */
 export interface ClusterOptions {
   /** The kubeconfig context; undefined selects the current context. */

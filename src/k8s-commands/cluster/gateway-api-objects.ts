@@ -2,7 +2,7 @@
  * Lists Gateway API objects with kubectl. Any of their CRDs may be missing.
  */
 import { GATEWAY_API_GROUP, kubernetesError } from '#kubernetes'
-import type { ClusterTools } from './cluster-tools.ts'
+import { type ClusterTools, KIND_NOT_SERVED } from './cluster-tools.ts'
 
 /**
  * Lists the objects of all namespaces; undefined if the CRD is not installed.
@@ -19,9 +19,7 @@ export async function listGatewayApiObjects<T>(
     ])
     return list?.items ?? []
   } catch (error) {
-    // kubectl prints "could not find the requested resource" while its discovery cache still has a deleted CRD.
-    const isMissing = /doesn't have a resource type|could not find the requested resource/
-    if (kubernetesError.is(error, 'TOOL_FAILED') && isMissing.test(error.message)) return undefined
+    if (kubernetesError.is(error, 'TOOL_FAILED') && KIND_NOT_SERVED.test(error.message)) return undefined
     throw error
   }
 }

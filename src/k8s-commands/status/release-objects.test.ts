@@ -65,6 +65,34 @@ test('a missing object is named beside an unreadable one, unless the operator ex
   assert.match(await check('9.9'), /^problem Service a: /m)
   assert.match(await check('0.5', 'Secret/a, Service/a'), /^ok /)
   assert.match(await check('0.5', '', ['--flag']), /^warning .*unknown: no list/)
+  cluster.failures['Secret.v1./a'] = `error: the server doesn't have a resource type "Secret"`
+  assert.match(await check('0.5'), /^problem Secret a: .*missing$/m)
+  cluster.failures['Secret.v1./a'] = 'metrics.k8s.io: forbidden\nrequest timed out'
+  assert.match(await check('0.5'), /^problem Secret objects: unknown: request timed out/)
+  assert.match(await check('0.4'), /^warning Secret objects: unknown/)
+})
+
+test('each object is looked up in its own namespace', async () => {
+  const cluster = new FakeCluster()
+  const settings = await readReleaseSettings(undefined, cluster)
+  const service = (metadata: { name: string; namespace?: string }) => ({ apiVersion: 'v1', kind: 'Service', metadata })
+  cluster.objects['Service.v1./a'] = [service({ name: 'a' })]
+  cluster.objects['Service.v1./b'] = [service({ name: 'b', namespace: 'kube-system' })]
+  const check = async (namespace: string) => {
+    const objects = [{ name: 'a' }, { name: 'b', namespace }].map((each) => JSON.stringify(service(each))).join('\n')
+    const findings = await checkReleaseObjects(settings, { metadata: { name: 'record' }, data: { objects } }, cluster)
+    return findings.map(({ what, text }) => `${what}: ${text}`).join('\n')
+  }
+  assert.match(await check('kube-system'), /all 2 exist/)
+  assert.match(await check('other'), /^Service b in namespace other: .*missing$/)
+  assert.match(await check('--flag'), /unknown: no list/)
+})
+
+test('an injector without webhooks is a problem with any defaults', async () => {
+  const cluster = new FakeCluster()
+  cluster.webhooks = cluster.webhooks.map((each) => ({ ...each, webhooks: [] }))
+  const [finding] = await checkReleaseObjects(await readReleaseSettings(undefined, cluster), undefined, cluster)
+  assert.match(`${finding?.level} ${finding?.text}`, /^problem .*has no webhooks: new pods get no sidecar/)
 })
 
 test("an earlier chart's missing injector is a problem, and must be restored before pods are recreated", async () => {

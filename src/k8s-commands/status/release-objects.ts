@@ -4,7 +4,7 @@
  */
 import { DEFAULTS_GENERATIONS, errorMessageOf, NEWEST_DEFAULTS, resolveDefaults } from '#base'
 import { type ConfigMap, type ControllerSettings, type KubeObject, releaseRecordName } from '#kubernetes'
-import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import { type ClusterTools, KIND_NOT_SERVED } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
 import { listObjects } from '../cluster/mesh-pods.ts'
 import { findDifferences } from './object-differences.ts'
@@ -12,6 +12,7 @@ import { findDifferences } from './object-differences.ts'
 interface ReleaseObject extends KubeObject {
   readonly apiVersion: string
   readonly kind: string
+  readonly webhooks?: readonly unknown[]
 }
 
 /** The code of a missing or changed webhook configuration of the injector. */
@@ -40,13 +41,18 @@ function referenceTo({ apiVersion, kind, metadata }: ReleaseObject): string {
   return `${kind}.${version}.${group}/${metadata.name}`
 }
 
+const hasValidNamespace = ({ metadata: { namespace } }: ReleaseObject): boolean =>
+  namespace === undefined || (typeof namespace === 'string' && /^[a-z\d][a-z\d-]{0,62}$/.test(namespace))
+
 /** @returns undefined if the record has no valid list */
 function objectsIn(record: ConfigMap | undefined): readonly ReleaseObject[] | undefined {
   try {
     const lines = record?.data?.['objects']?.trim().split('\n') ?? []
     const objects = lines.map((line): ReleaseObject => JSON.parse(line))
     // kubectl must not take a reference for a flag.
-    const isValid = objects.every((each) => /^[A-Z][\w.-]+\/[\w.:-]+$/.test(referenceTo(each)))
+    const isValid = objects.every(
+      (each) => /^[A-Z][\w.-]+\/[\w.:-]+$/.test(referenceTo(each)) && hasValidNamespace(each),
+    )
     if (!isValid || objects.length === 0 || objects.length > MAX_OBJECTS) return undefined
     const unchecked = record?.metadata.annotations?.[UNCHECKED_ANNOTATION]?.split(/[\s,]+/) ?? []
     return objects.filter((each) => !unchecked.includes(keyOf(each)))
@@ -55,19 +61,28 @@ function objectsIn(record: ConfigMap | undefined): readonly ReleaseObject[] | un
   }
 }
 
-function compareObject(wanted: ReleaseObject, found: KubeObject | undefined, isStrict: boolean): readonly Finding[] {
-  const isGone = found === undefined || found.metadata.deletionTimestamp !== undefined
+/** @returns undefined if the object is in effect */
+function describeAbsence(found: ReleaseObject | undefined): string | undefined {
+  if (found === undefined) return 'is missing'
+  if (found.metadata.deletionTimestamp !== undefined) return 'is being deleted'
+  return found.kind === INJECTOR_KIND && !found.webhooks?.length ? 'has no webhooks' : undefined
+}
+
+function compareObject(wanted: ReleaseObject, found: ReleaseObject | undefined, isStrict: boolean): readonly Finding[] {
+  const absence = describeAbsence(found)
+  const isGone = absence !== undefined
   const paths = isGone ? [] : findDifferences(wanted, found)
   if (!isGone && paths.length === 0) return []
   const isInjector = wanted.kind === INJECTOR_KIND
+  const { name, namespace } = wanted.metadata
   const subject = {
     level: isStrict || (isInjector && isGone) ? 'problem' : 'warning',
     code: isInjector ? INJECTOR_DIFFERS : OBJECT_DIFFERS,
-    what: `${wanted.kind} ${wanted.metadata.name}`,
+    what: `${wanted.kind} ${name}${namespace ? ` in namespace ${namespace}` : ''}`,
   } as const
   if (isGone) {
     const effect = isInjector ? ': new pods get no sidecar, so intentions do not apply to them' : ''
-    const text = `belongs to the release, but is ${found ? 'being deleted' : 'missing'}${effect}`
+    const text = `belongs to the release, but ${absence}${effect}`
     return [{ ...subject, text, hint: RESTORE_HINT }]
   }
   const more = paths.length > MAX_PATHS ? ` and ${paths.length - MAX_PATHS} more` : ''
@@ -80,21 +95,31 @@ async function compareObjects(
   isStrict: boolean,
   tools: ClusterTools,
 ): Promise<readonly Finding[]> {
-  if (objects.length === 0) return []
+  const [first] = objects
+  if (first === undefined) return []
+  const compareGroups = async (groups: ReadonlyMap<unknown, readonly ReleaseObject[]>) =>
+    (await Promise.all([...groups.values()].map((each) => compareObjects(each, isStrict, tools)))).flat()
+  const namespaces = Map.groupBy(objects, ({ metadata }) => metadata.namespace)
+  if (namespaces.size > 1) return compareGroups(namespaces)
+  const { namespace } = first.metadata
+  const args = [...objects.map(referenceTo), ...(namespace ? ['--namespace', namespace] : [])]
   try {
-    const result = await tools.get<KubeObject & { readonly items?: readonly KubeObject[] }>(objects.map(referenceTo))
+    const result = await tools.get<ReleaseObject & { readonly items?: readonly ReleaseObject[] }>(args)
     const found = new Map((result ? (result.items ?? [result]) : []).map((each) => [keyOf(each), each]))
     return objects.flatMap((each) => compareObject(each, found.get(keyOf(each)), isStrict))
   } catch (error) {
     tools.signal.throwIfAborted()
     // One unreadable kind fails the whole command, and must not hide the others.
-    const kinds = [...Map.groupBy(objects, ({ kind }) => kind).values()]
-    if (kinds.length > 1) return (await Promise.all(kinds.map((each) => compareObjects(each, isStrict, tools)))).flat()
-    const [message = ''] = errorMessageOf(error).split('\n')
-    const finding = /\bforbidden\b/i.test(message)
-      ? unknown('you may not read them', 'run the check as a user who may get these resources')
-      : unknown(message, 'check that the Kubernetes API server serves these resources')
-    return [{ ...finding, what: `${objects[0]?.kind} objects` }]
+    const kinds = Map.groupBy(objects, ({ kind }) => kind)
+    if (kinds.size > 1) return compareGroups(kinds)
+    // Earlier lines may be warnings about other API groups.
+    const message = errorMessageOf(error).split('\n').at(-1) ?? ''
+    if (KIND_NOT_SERVED.test(message)) return objects.flatMap((each) => compareObject(each, undefined, isStrict))
+    const what = `${first.kind} objects`
+    if (/\bforbidden\b/i.test(message))
+      return [{ ...unknown('you may not read them', 'run the check as a user who may get these resources'), what }]
+    const finding = unknown(message, 'check the Kubernetes API server, and run the command again')
+    return [{ ...finding, level: isStrict ? 'problem' : 'warning', what }]
   }
 }
 

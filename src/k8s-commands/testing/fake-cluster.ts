@@ -36,6 +36,7 @@ export class FakeCluster extends FakeTools {
       apiVersion: 'admissionregistration.k8s.io/v1',
       kind: 'MutatingWebhookConfiguration',
       metadata: { name: 'consul-connect-injector' },
+      webhooks: [{ name: 'injector' }],
     },
   ]
   log = ''
