@@ -16,11 +16,12 @@ test('a shared problem is listed once, and a server that stays silent is a probl
   const clock = new ManualClock()
   const reports: Record<string, readonly string[] | undefined> = { s2: ['all', 'two'], s3: ['all', 'two', 'one'] }
   let LastContact = '0s'
+  let Code = ''
   const servers = {
     now: () => Object.keys(reports).map((name) => ({ name, status: 'alive' }) as DatacenterServer),
     isOwn: () => false,
     async call({ name }: DatacenterServer) {
-      const Problems = reports[name]?.map((Message) => ServerProblem.of({ Message })) ?? assert.fail('refused')
+      const Problems = reports[name]?.map((Message) => ServerProblem.of({ Code, Message })) ?? assert.fail('refused')
       return encode(RaftStats, RaftStats.of({ Problems, LastContact }))
     },
   }
@@ -44,6 +45,13 @@ test('a shared problem is listed once, and a server that stays silent is a probl
   assert.equal((await after(5)).at(-1), 'SERVER_SILENT')
   reports.s3 = []
   assert.deepEqual(await after(1), [])
+  Code = 'CONTROLLER_ABSENT'
+  for (const next of [undefined, []]) {
+    reports.s3 = ['of the leader']
+    assert.deepEqual(await after(1), [Code])
+    reports.s3 = next
+    assert.deepEqual(await after(1), [], 'a silent or former leader says nothing about controllers')
+  }
   LastContact = '1m'
   await peers.refresh()
   assert.deepEqual(await after(0), ['SERVER_OUTDATED', 'SERVER_OUTDATED'])

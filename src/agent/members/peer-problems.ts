@@ -30,7 +30,7 @@ interface Dependencies {
 }
 
 interface Peer {
-  /** The last report, which stays in effect while the server does not respond. */
+  /** The last report. What it says about the server itself stays in effect while the server does not respond. */
   problems: readonly ServerProblem[]
   /** Unlike a full disk, this ends with the server's process, so it counts only while the server responds. */
   isOutdated?: boolean
@@ -144,6 +144,8 @@ export class PeerProblems {
       peer.failure = undefined
     } catch (error) {
       peer.isOutdated = false
+      // Only the leader observes the controllers, and a silent server may no longer lead.
+      peer.problems = peer.problems.filter(({ Code }) => !Code.startsWith('CONTROLLER_'))
       peer.failure = { sinceMs: peer.failure?.sinceMs ?? clock.nowMs(), reason: errorMessageOf(error) }
     }
   }
