@@ -78,6 +78,7 @@ export class ProxyLoadMonitor {
       .filter(([, load]) => load?.IsRefusing)
       .map(([name, load]) => ({
         Code: 'SERVER_AT_CAPACITY',
+        Server: name,
         Message: `Server "${name}" refuses new proxies: it has reached its capacity of ${load?.Capacity} xDS streams`,
         Hint: 'add servers, raise their memory limit, or set "limits.xds_max_streams"',
       }))
