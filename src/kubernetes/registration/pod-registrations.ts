@@ -9,7 +9,7 @@ import { PODS, SERVICES } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { DesiredCatalogModel, type NamespacesByServiceName } from './cluster-model.ts'
-import { areAllRefusals } from './concurrent-writes.ts'
+import { areAllRefusals, isRefusal } from './concurrent-writes.ts'
 import { restrictingServicesOf } from './earlier-identities.ts'
 import { EndpointHandover } from './endpoint-handover.ts'
 import { InheritedPods } from './inherited-pods.ts'
@@ -288,7 +288,7 @@ export class PodRegistrationReconciler {
       const rejections = await this.#records.write(client, pending, (key) =>
         early.has(key) ? this.#recordsWithoutAddresses(key) : this.recordsOf(key),
       )
-      this.#written.records = areAllRefusals(rejections)
+      this.#written.records = rejections.every(({ error }) => isRefusal(error))
       for (const { item: key, error } of rejections) {
         const reason = extractRecordLimitMessage(error)
         if (reason !== undefined) report(key, kubernetesError('SERVICE_RECORD_LIMIT', { reason }))
