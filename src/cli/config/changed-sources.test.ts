@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { effectOfWrite } from './changed-sources.ts'
+import { effectOfIntention, effectOfWrite } from './changed-sources.ts'
 
 const source = (Name: string, Action: string, permission = '') => ({
   Name,
@@ -22,4 +22,15 @@ test('a write is an allow only if it changes something, and no caller can lose a
   assert.equal(effectOfWrite([allow], [source('web', '', 'allow')]), 'deny')
   assert.equal(effectOfWrite([deny], [deny]), 'deny')
   assert.equal(effectOfWrite(undefined, [allow]), 'deny')
+})
+
+test('a condition on an existing allow is a deny, even beside a new allow', () => {
+  const [allow, limited] = [source('web', 'allow'), source('web', '', 'allow')]
+  const withJwt = [allow, source('job', 'allow')].map((each) => ({ ...each, JWT: { Providers: [{ Name: 'okta' }] } }))
+  assert.equal(effectOfWrite([allow], withJwt), 'deny')
+  assert.equal(effectOfWrite([], withJwt), 'unknown')
+  assert.equal(effectOfIntention(limited, allow), 'deny')
+  assert.equal(effectOfIntention(limited, limited), 'unknown')
+  assert.equal(effectOfIntention(limited, source('web', 'deny')), 'unknown')
+  assert.equal(effectOfIntention(allow, limited), 'allow')
 })

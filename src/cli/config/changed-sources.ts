@@ -10,15 +10,29 @@ import { configEntryApiPath } from './entry-name.ts'
 /** With more callers, the URL could become too long. */
 const MAX_CALLERS = 50
 
-const Source = struct('Source', { Name: string, Datacenter: string, Action: string, Permissions: any })
-type Source = ReturnType<typeof Source.of>
-const Entry = struct('ServiceIntentions', { Sources: list(Source) })
+const Source = struct('Source', {
+  Name: string,
+  Datacenter: string,
+  Peer: string,
+  SamenessGroup: string,
+  Action: string,
+  Permissions: any,
+})
+const Entry = struct('ServiceIntentions', { Sources: list(Source), JWT: any })
+
+interface Rule {
+  readonly Action: string
+  readonly Permissions: unknown
+  /** The entry's requirement, which applies to each of its sources. */
+  readonly JWT?: unknown
+}
+type Source = Rule & { readonly Name: string }
 
 /** Returns undefined if the entry cannot be read. */
 export function readSources(agent: AgentApi, name: string): Promise<readonly Source[] | undefined> {
   const path = configEntryApiPath({ kind: 'service-intentions', name })
   return agent.find('Error reading the entry', { path, kind: Entry }, { stale: false }).then(
-    (entry) => entry?.Sources ?? [],
+    (entry) => entry?.Sources?.map((source) => ({ ...source, JWT: entry.JWT })) ?? [],
     () => undefined,
   )
 }
@@ -26,18 +40,17 @@ export function readSources(agent: AgentApi, name: string): Promise<readonly Sou
 const onlyIn = (these: readonly Source[], those: readonly Source[]) =>
   these.filter((source) => !those.some((other) => isDeepStrictEqual(source, other)))
 
-/** Returns the effect of one intention. L7 permissions that only allow may still replace a wider allow. */
-export function effectOfIntention({
-  Action,
-  Permissions,
-}: {
-  readonly Action: string
-  readonly Permissions: unknown
-}): Change['effect'] {
-  if (Action === 'allow') return 'allow'
+/**
+ * Returns the effect of one intention. An allow with conditions may override a wider one, such as a wildcard.
+ *
+ * @param replaced - the previous intention with the same source and destination
+ */
+export function effectOfIntention({ Action, Permissions, JWT }: Rule, replaced?: Rule): Change['effect'] {
+  if (Action === 'allow') return JWT ? 'unknown' : 'allow'
   const onlyAllows =
     Action === '' && Array.isArray(Permissions) && Permissions.every((each) => each?.Action === 'allow')
-  return onlyAllows ? 'unknown' : 'deny'
+  const mayNarrow = replaced && replaced.Action !== 'deny' && !isDeepStrictEqual(replaced.Permissions, Permissions)
+  return onlyAllows && !mayNarrow ? 'unknown' : 'deny'
 }
 
 /** Returns the effect of a write. One that changes no source may repeat a deny that was not confirmed. */
@@ -48,7 +61,7 @@ export function effectOfWrite(
   if (!before || !after) return 'deny'
   const [added, removed] = [onlyIn(after, before), onlyIn(before, after)]
   const isRepeated = added.length + removed.length === 0
-  const effects = (isRepeated ? after : added).map(effectOfIntention)
+  const effects = (isRepeated ? after : added).map((source) => effectOfIntention(source))
   if (effects.includes('deny') || removed.some(({ Action }) => Action !== 'deny')) return 'deny'
   return isRepeated || effects.includes('unknown') ? 'unknown' : 'allow'
 }

@@ -101,8 +101,10 @@ function bodyOf(intention: Intention): object {
  * Replaces the existing intention with the same source and destination, if there is one. All fields are overwritten, so
  * no check-and-set is needed. The existing intention is looked up in the primary datacenter, because a secondary may
  * not have replicated it yet.
+ *
+ * @returns the replaced intention
  */
-async function replace(agent: AgentApi, doing: string, intention: Intention): Promise<boolean> {
+async function replace(agent: AgentApi, doing: string, intention: Intention): Promise<Intention | undefined> {
   const { SourceName, SourceDatacenter, DestinationName } = intention
   const known = await agent.get(
     `${doing}: failed to look up the intention to replace`,
@@ -116,15 +118,15 @@ async function replace(agent: AgentApi, doing: string, intention: Intention): Pr
       each.DestinationName === DestinationName &&
       each.SourcePeer === '',
   )
-  if (!old) return false
+  if (!old) return undefined
   if (old.ID !== '') {
     await agent.send(doing, 'PUT', `${INTENTIONS_RESOURCE.path}/${old.ID}`, { body: bodyOf(intention) })
-    return true
+    return old
   }
   const ofDatacenter = SourceDatacenter === '' ? {} : { 'source-datacenter': SourceDatacenter }
   const query = { source: SourceName, destination: DestinationName, ...ofDatacenter }
   await agent.send(doing, 'PUT', EXACT_INTENTION_PATH, { query, body: bodyOf(intention) })
-  return true
+  return old
 }
 
 export const command: Command = {
@@ -155,7 +157,7 @@ export const command: Command = {
         const doing = `Error creating intention "${formatIntention(intention)}"`
         const { SourceDatacenter } = intention
         if (SourceDatacenter !== '') await requireSourceDatacenterSupport(agent, doing, SourceDatacenter)
-        const replaced = flags.bool('replace') && (await replace(agent, doing, intention))
+        const replaced = flags.bool('replace') ? await replace(agent, doing, intention) : undefined
         if (!replaced) await agent.send(doing, 'POST', INTENTIONS_RESOURCE.path, { body: bodyOf(intention) })
         print(`Created: ${formatIntention(intention)}`)
         const callers = intention.Action === 'deny' ? [] : [intention.SourceName]
@@ -163,7 +165,7 @@ export const command: Command = {
           kind: 'service-intentions',
           name: intention.DestinationName,
           callers,
-          effect: effectOfIntention(intention),
+          effect: effectOfIntention(intention, replaced),
         })
       }
       return awaitChanges(agent, changes, timeoutMs, context)
