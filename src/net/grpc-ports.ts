@@ -18,9 +18,11 @@ import {
   errorMessageOf,
   FairEvictionSet,
   formatHostPort,
+  isLoopback,
   type Logger,
   type Metrics,
   sleep,
+  withoutIPv4Mapping,
 } from '#base'
 import { FailureLog } from './failure-log.ts'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, serveGrpc } from './grpc-server.ts'
@@ -296,13 +298,16 @@ export class GrpcListeners {
     const { clock, log, metrics } = this.#options
     const drainConnection = (reason: GrpcError) => connection.abort(reason)
     const adjustConnectionLimit = (amount: number) => adjustCount(this.#extraConnections, client, amount)
+    // A Unix socket has neither address.
+    const isLocal =
+      socket.remoteAddress === socket.localAddress || isLoopback(withoutIPv4Mapping(socket.remoteAddress ?? ''))
     const serve: GrpcHandler = (call) => {
       if (this.#pending.markEstablished(socket) && !this.#admit(socket, client, services.background?.has(call.path))) {
         const reason = new GrpcError(GRPC_STATUS.resourceExhausted, 'too many connections from this client')
         setImmediate(() => connection.abort(reason))
         throw reason
       }
-      return this.#runCall(services, { ...call, drainConnection, adjustConnectionLimit }, client)
+      return this.#runCall(services, { ...call, drainConnection, adjustConnectionLimit, isLocal }, client)
     }
     serveGrpc(socket, serve, {
       remote: { address: socket.remoteAddress ?? 'unix', port: socket.remotePort ?? 0 },

@@ -84,6 +84,8 @@ export interface GrpcCall {
   adjustConnectionLimit?(amount: number): void
   /** The bytes of a streamed call, for a handler that relays them instead of using its messages. */
   readonly stream?: Duplex | undefined
+  /** Whether the connection comes from this machine, so that no firewall or load balancer can have closed it. */
+  readonly isLocal?: boolean
   /** Set if a client agent relays this call. */
   readonly relay?: {
     readonly origin: RelayOrigin

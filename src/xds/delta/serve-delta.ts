@@ -67,7 +67,7 @@ export async function* serveDeltaXds(dependencies: DeltaXdsDependencies, call: G
     end(undefined)
     call.signal.removeEventListener('abort', onGone)
     // A relayed stream also closes when its agent stops, so that agent reports an exit itself.
-    session?.end(failure, failure === undefined && !call.relay)
+    session?.end(failure, failure === undefined && call.isLocal && !call.relay)
     memory?.close()
     dependencies.admission?.end(call)
   }

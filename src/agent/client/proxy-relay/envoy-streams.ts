@@ -87,7 +87,8 @@ export class EnvoyStreams {
     } finally {
       unwatch()
       attendance.end(isDenied)
-      if (isAccepted && netError.is(call.signal.reason, 'RPC_CLIENT_GONE')) await this.#reportExit(id, token)
+      if (isAccepted && call.isLocal && netError.is(call.signal.reason, 'RPC_CLIENT_GONE'))
+        await this.#reportExit(id, token)
     }
   }
 
