@@ -72,6 +72,21 @@ test('-wait and the instances that a change does not reach', { concurrency: true
       await untilNamed('bank/*', /Instance "bare"/)
       await expect(0, 'intention create -wait job bank/app', /^Note: dc1: Instance "bare"/)
     }),
+    context.test('the instances of catalog sync or behind a terminating gateway need no sidecar', async () => {
+      await addReplica('old_db')
+      const register = (Service: object) =>
+        server.client.expect('PUT', '/v1/catalog/register', {
+          body: { Node: 'outside', Address: '127.0.0.1', Service },
+        })
+      await register({ Service: 'old_db', ID: 'synced', Meta: { 'external-source': 'kubernetes' } })
+      await expect(0, deny('old/*'))
+      await register({ Service: 'old_db', ID: 'legacy' })
+      await untilNamed('old/*', /Instance "legacy"/)
+      await register({ Service: 'egress', Kind: 'terminating-gateway', Port: 1 })
+      const body = { Kind: 'terminating-gateway', Name: 'egress', Services: [{ Name: 'old_db' }] }
+      await server.client.expect('PUT', '/v1/config', { body })
+      await expect(2, deny('old/*'), /^(?!.*Instance).*Proxy "egress"/s)
+    }),
     ...Object.entries({ direct, relayed }).map(([name, machine]) =>
       context.test(`a deregistered Envoy counts until it exits: ${name}`, async () => {
         const envoy = await machine.envoy(name)

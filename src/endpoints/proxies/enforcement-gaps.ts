@@ -2,15 +2,16 @@
  * Finds what may accept calls although no change reaches it: proxies that have left without being seen to exit, and
  * instances without a sidecar. The acknowledgements of the other proxies say nothing about these.
  */
-import { intentionPatternCovers, isWildcardName } from '#base'
+import { foldCase, intentionPatternCovers, isWildcardName } from '#base'
 import { NodeService } from '#codec'
 import type { ReadTx, ServiceInstance } from '#state'
+import { linkedGatewayInstances } from '../catalog/gateway-links.ts'
 import { logicalServiceName } from '../catalog/service-topology.ts'
-import { affectedBy, type Change, enforcesIntentions, terminatingGatewaysOf } from './affected-proxies.ts'
+import { affectedBy, type Change, enforcesIntentions } from './affected-proxies.ts'
 import { failsOwnCheck, latestDisconnections, newestStreams, type RegisteredProxyState } from './proxy-states.ts'
 import { type DatacenterSurvey, proxyKey } from './survey.ts'
 
-/** One proxy or instance. Only a token that may read `node` and `service` may see the text. */
+/** One proxy, instance or server. Only a token that may read `node` and `service` may see the text. */
 export interface EnforcementGap {
   readonly node: string
   readonly service: string
@@ -24,10 +25,21 @@ export const findEnforcementGaps = (
   change: Change,
   affected: readonly RegisteredProxyState[],
 ): readonly EnforcementGap[] => [
+  ...silentServers(found, change),
   ...stoppingProxies(affected),
   ...deregisteredProxies(tx, found, change),
   ...instancesWithoutSidecar(tx, change),
 ]
+
+/** A failed server does not count, or nothing could be confirmed while one is down. */
+const silentServers = ({ silent }: DatacenterSurvey, { Name }: Change): readonly EnforcementGap[] =>
+  silent
+    .filter(({ isAlive }) => isAlive)
+    .map(({ Node }) => ({
+      node: Node,
+      service: Name || 'consul',
+      text: `Server ${Node} did not respond, and may know deregistered proxies that still serve calls`,
+    }))
 
 function mayServe(sinceMs: number): string {
   const since = sinceMs > 0 ? ` since ${new Date(sinceMs).toISOString()}` : ''
@@ -70,11 +82,10 @@ function instancesWithoutSidecar(tx: ReadTx, { Kind, Name }: Change): readonly E
   const names = isExact
     ? [Name]
     : [...tx.services.names().keys()].filter((each) => intentionPatternCovers(Name || '*', each))
-  const hasGateway = (name: string) =>
-    [...terminatingGatewaysOf(tx, name)].some((gateway) => tx.services.named(gateway).length > 0)
   return names.flatMap((name) => {
     const sidecars = tx.services.connectFor(name).filter(({ service }) => service.Kind === 'connect-proxy')
-    if (sidecars.length === 0 && (!isExact || hasGateway(name))) return []
+    if (sidecars.length === 0 && !isExact) return []
+    if (isBehindGateway(tx, name, sidecars.length > 0)) return []
     const hasSidecar = sidecarFilter(tx, sidecars)
     return tx.services
       .named(name)
@@ -86,6 +97,16 @@ function instancesWithoutSidecar(tx: ReadTx, { Kind, Name }: Change): readonly E
       }))
   })
 }
+
+/** A gateway must name a service that has sidecars too, or one wildcard would hide every missing sidecar. */
+const isBehindGateway = (tx: ReadTx, name: string, hasSidecars: boolean): boolean =>
+  linkedGatewayInstances(tx, 'terminating-gateway', name).some(
+    ({ Service }) =>
+      !hasSidecars ||
+      tx.configEntries
+        .get('terminating-gateway', Service?.Service ?? '')
+        ?.Services?.some(({ Name }) => foldCase(Name) === foldCase(name)),
+  )
 
 /** Catalog sync registers the addresses of a Service, whose pods may have sidecars. */
 const needsSidecar = ({ Kind, Connect, Meta }: NodeService): boolean =>

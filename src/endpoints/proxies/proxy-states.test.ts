@@ -177,7 +177,7 @@ test('a change affects the proxies that enforce it or route by it', async (conte
   assert.equal(affected('proxy-defaults', 'global').length, 4)
 })
 
-test('a terminating pod is a gap until its Envoy exits, and a deleted one only while it is connected', async (context) => {
+test('a terminating pod is a gap even if its connection was closed, and a deleted one only while it is connected', async (context) => {
   const { state, register, resolve, lost } = await catalog(context)
   const Config = podConfigOf({ isTerminating: true })
   for (const id of ['cut', 'exited']) await register(id, { ...pod(id), Proxy: { Config } }, { Status: 'critical' })
@@ -197,6 +197,20 @@ test('a terminating pod is a gap until its Envoy exits, and a deleted one only w
   const gaps = state.read((tx) => findEnforcementGaps(tx, found, { Kind: '', Name: '', Callers: [] }, affected)).value
   assert.deepEqual(
     gaps.map(({ service }) => service),
-    ['cut', 'forced'],
+    ['cut', 'exited', 'forced'],
+  )
+})
+
+test('a silent server is a gap while it is alive', async (context) => {
+  const { state } = await catalog(context)
+  const silent = [
+    { Node: 'slow', Reason: 'timeout', isAlive: true },
+    { Node: 'failed', Reason: 'server is not alive' },
+  ]
+  const found = { surveys: [], silent, older: [] }
+  const gaps = state.read((tx) => findEnforcementGaps(tx, found, { Kind: '', Name: '', Callers: [] }, [])).value
+  assert.deepEqual(
+    gaps.map(({ node }) => node),
+    ['slow'],
   )
 })

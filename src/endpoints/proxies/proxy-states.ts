@@ -216,8 +216,8 @@ function missing(
   const hasRun = last?.WasConfigured === true
   const sinceMs = (hasRun ? last.SinceMs : context?.missingSinceMs(proxyKey(node.Node, service.ID))) ?? 0
   if (isStopping(tx, instance)) {
-    // The check of a terminating pod fails while its Envoy still serves.
-    const hasStopped = hasRun ? last.HasExited : !isPod && failsOwnCheck(tx, instance)
+    // The check of a terminating pod fails while its Envoy still serves. The controller deregisters a finished pod.
+    const hasStopped = !isPod && (hasRun ? last.HasExited : failsOwnCheck(tx, instance))
     return {
       ...quiet('disconnected', 'stopping', 'it is stopping, or in maintenance', sinceMs),
       mayStillServe: !hasStopped,

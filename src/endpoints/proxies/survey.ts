@@ -15,10 +15,12 @@ export const proxyKey = (node: string, id: string): string => `${foldCase(node)}
 /** Starts the key of a built-in mesh gateway that matches no registration, such as one of a release before 0.4.0. */
 export const UNMATCHED_GATEWAY_PREFIX = proxyKey('', '')
 
+type SilentServer = UnresponsiveServer & { readonly isAlive?: boolean }
+
 /** The surveys of a datacenter's servers. */
 export interface DatacenterSurvey {
   readonly surveys: readonly { readonly server: string; readonly survey: ProxySurvey }[]
-  readonly silent: readonly UnresponsiveServer[]
+  readonly silent: readonly SilentServer[]
   /** The servers of releases that have no survey. */
   readonly older: readonly string[]
 }
@@ -82,12 +84,14 @@ async function fetchSurvey(
   servers: ServerCluster,
   server: DatacenterServer,
   args: ProxySurveyRequest,
-): Promise<DatacenterSurvey['surveys'][number] | UnresponsiveServer | { readonly older: string }> {
+): Promise<DatacenterSurvey['surveys'][number] | SilentServer | { readonly older: string }> {
   if (server.status !== 'alive') return { Node: server.name, Reason: 'server is not alive' }
   try {
     const reply = await servers.call(server, ownProxySurvey.name, encode(ProxySurveyRequest, args))
     return { server: server.name, survey: decode(ProxySurvey, reply) }
   } catch (error) {
-    return isUnknownRpcMethod(error) ? { older: server.name } : { Node: server.name, Reason: errorMessageOf(error) }
+    return isUnknownRpcMethod(error)
+      ? { older: server.name }
+      : { Node: server.name, Reason: errorMessageOf(error), isAlive: true }
   }
 }
