@@ -86,6 +86,8 @@ export function resolveDefaults(generation = '') {
     fastStaleDns: since('0.4'),
     /** A healthy proxy on a machine that never connects is a problem. `consul connect proxy` works without connecting. */
     expectsAllProxies: since('0.4'),
+    /** `connect status -context -wait` fails instead of warning if RBAC forbids one of its checks. */
+    requiresWaitPermissions: since('0.5'),
     /** ACL writes reject all unknown fields, and not only those that look like a restriction. */
     strictAclWrites: since('0.4'),
     /** A key with two values in an input that grants access is an error, instead of a warning. */

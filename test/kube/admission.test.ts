@@ -190,7 +190,7 @@ test('Windows pods are admitted without a sidecar, and are not reported as lacki
 test('-wait names a pod that lacks its sidecar, unless it opts out or is in another namespace', async () => {
   await createNamespace('late')
   await create('late', object('Pod', { containers: [APP] }, 'db'))
-  const list = async (service = '') => (await listPodsWithoutSidecar(tools, undefined, service)).join('\n')
+  const list = async (service = '') => (await listPodsWithoutSidecar(tools, settings, service)).obstacles.join('\n')
   assert.equal(await list(), '')
   await tools.kubectl(['label', 'namespace', 'late', `${CONNECT_INJECT_KEY}=true`])
   for (const service of ['', 'late_db']) assert.match(await list(service), /^pod late\/db: has no sidecar/)
@@ -283,4 +283,21 @@ test('preflight works before the namespace exists, and only warns of what may ye
   )
   assert.match(await preflight('default', WITH_REDIRECTOR), /^problem .*redirector.*cni.namespace.*$/)
   assert.equal(await tools.get(['namespace', 'absent']), undefined)
+})
+
+test('-wait names the pods that were created without the webhook, until they have finished', async (context) => {
+  const webhooks = await tools.kubectl(['get', 'mutatingwebhookconfigurations', '--output', 'json'])
+  await tools.kubectl(['delete', '--filename', '-'], { input: webhooks })
+  context.after(() => tools.kubectl(['create', '--filename', '-'], { input: webhooks }))
+  await createNamespace('unhooked', LABELED)
+  const pod = object('Pod', { containers: [APP], nodeName: 'n1' }, 'db')
+  const invalid = { ...pod, metadata: { name: 'typo', annotations: { [CONNECT_INJECT_KEY]: 'maybe' } } }
+  await eventually('the API server has dropped the webhook', () => create('unhooked', invalid), PATIENCE)
+  await create('unhooked', pod)
+  const here = toolsIn('unhooked')
+  await here.kubectl(['delete', 'pod', 'db', '--wait=false'])
+  const list = async () => (await listPodsWithoutSidecar(tools, settings, 'unhooked_db')).obstacles.join('\n')
+  assert.match(await list(), /^pod unhooked\/db \(terminating\): has no sidecar.*\n.*typo: .* would be rejected/)
+  await here.kubectl(['patch', 'pod', 'db', '--subresource=status', '--patch', '{"status":{"phase":"Succeeded"}}'])
+  assert.match(await list(), /^pod unhooked\/typo/)
 })

@@ -4,7 +4,7 @@
 import { escapeControlCharacters, SECOND_MS, sleep, splitQualifiedName, systemClock } from '#base'
 import { CONNECTED_PROXIES_RESOURCE } from '#client'
 import { AcknowledgementsReply, encodeGoJson, list, ProxiesReply, type ProxyStatus, struct } from '#codec'
-import type { ClusterTools } from '#k8s-commands'
+import type { ClusterTools, WaitCheck } from '#k8s-commands'
 import { withAgentApi } from '../agent-api.ts'
 import { DATACENTER_AND_STALE_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
@@ -37,7 +37,8 @@ const POD_POLL_MS = 2 * SECOND_MS
 const WaitResult = struct('WaitResult', { Acknowledgements: list(AcknowledgementsReply) })
 
 interface Result {
-  readonly found: ProxiesReply
+  /** Unset if `-wait` has timed out without a response from the servers. */
+  readonly found?: ProxiesReply
   /** Set with `-wait`. */
   readonly acknowledgements?: readonly AcknowledgementsReply[] | undefined
 }
@@ -103,41 +104,14 @@ async function readFromAgent(context: CommandContext, omitsUpstreams: boolean, d
   return result
 }
 
-/** Waits until the servers have what was written to the cluster so far. @returns what they may still lack */
-async function waitForCluster(
-  { flags, signal, warn }: CommandContext,
-  cluster: ClusterTools,
-  namespace: string | undefined,
-  leftMs: () => number,
-): Promise<readonly string[]> {
-  const sinceMs = systemClock.nowMs()
-  const { listUnsyncedResources, waitForController } = await import('#k8s-commands')
-  const release = flags.string('release')
-  const untilNone = async (list: () => Promise<readonly string[]>) => {
-    for (;;) {
-      const obstacles = await list()
-      if (obstacles.length === 0 || leftMs() === 0) return obstacles
-      await sleep(systemClock, RESOURCE_POLL_MS, signal)
-    }
-  }
-  const ofController = await untilNone(async () => {
-    const timeoutMs = Math.max(MIN_CONTROLLER_WAIT_MS, Math.min(leftMs(), MAX_POD_WAIT_MS))
-    const { obstacle, isEarlierRelease } = await waitForController(cluster, release, { sinceMs, timeoutMs })
-    if (isEarlierRelease)
-      warn('WARNING: the controller or the servers predate 0.5.0, so only existing custom resources were followed')
-    return obstacle === undefined ? [] : [obstacle]
-  })
-  return [...ofController, ...(await untilNone(() => listUnsyncedResources(cluster, release, namespace)))]
-}
-
 async function readFromCluster(
   context: CommandContext,
   cluster: ClusterTools,
   omitsUpstreams: boolean,
   deadlineMs: number | undefined,
 ): Promise<Result> {
-  const { flags, signal } = context
-  const { listPodsWithoutSidecar, runHanseInServerPod } = await import('#k8s-commands')
+  const { flags } = context
+  const { runHanseInServerPod } = await import('#k8s-commands')
   const passed = ['service', 'datacenter'].flatMap((name) => (flags.has(name) ? `-${name}=${flags.string(name)}` : []))
   const words = ['connect', 'status', '-format=json', ...passed, ...(omitsUpstreams ? ['-omit-upstreams'] : [])]
   const read = async (...more: readonly string[]) => {
@@ -148,17 +122,55 @@ async function readFromCluster(
       acknowledgements: Acknowledgements ?? undefined,
     }
   }
-  if (deadlineMs === undefined) return read()
-  const leftMs = () => Math.max(0, Math.ceil(deadlineMs - systemClock.nowMs()))
+  return deadlineMs === undefined ? read() : waitInCluster(context, cluster, deadlineMs, read)
+}
+
+/** Waits until the servers have what was written to the cluster so far, and then for the proxies and the pods. */
+async function waitInCluster(
+  { flags, signal, warn }: CommandContext,
+  cluster: ClusterTools,
+  deadlineMs: number,
+  read: (...flags: readonly string[]) => Promise<Result>,
+): Promise<Result> {
+  const sinceMs = systemClock.nowMs()
+  const { failedCheck, listPodsWithoutSidecar, listUnsyncedResources, readReleaseSettings, waitForController } =
+    await import('#k8s-commands')
+  // This is not retried, so that a wrong context or release fails at once.
+  const settings = await readReleaseSettings(flags.string('release'), cluster)
   const service = flags.string('service')?.replace('/', '_') ?? ''
   const namespace = service.includes('_') ? splitQualifiedName(service).namespace : undefined
-  const Obstacles = await waitForCluster(context, cluster, namespace, leftMs)
+  const leftMs = () => Math.max(0, Math.ceil(deadlineMs - systemClock.nowMs()))
+  const podWaitMs = () => Math.min(leftMs(), MAX_POD_WAIT_MS)
+  const untilPassed = async (check: () => Promise<WaitCheck>) => {
+    for (;;) {
+      const result = await check()
+      if (result.obstacles.length === 0 || leftMs() === 0) return result
+      await sleep(systemClock, RESOURCE_POLL_MS, signal)
+    }
+  }
+  const ofController = await untilPassed(() =>
+    waitForController(cluster, settings, { sinceMs, timeoutMs: Math.max(MIN_CONTROLLER_WAIT_MS, podWaitMs()) }),
+  )
+  const ofResources = await untilPassed(() =>
+    listUnsyncedResources(cluster, settings.release, namespace).then(
+      (obstacles) => ({ obstacles }),
+      (error: unknown) => failedCheck('the custom resources', error),
+    ),
+  )
   for (;;) {
-    const { found, acknowledgements = [] } = await read('-wait', `-timeout=${Math.min(leftMs(), MAX_POD_WAIT_MS)}ms`)
-    const all = [...Obstacles, ...(await listPodsWithoutSidecar(cluster, flags.string('release'), service))]
-    const ofCluster = all.length === 0 ? [] : [AcknowledgementsReply.of({ Datacenter: cluster.name, Obstacles: all })]
-    const results = [...ofCluster, ...acknowledgements]
-    if (leftMs() === 0 || isConfirmed(results, allChanges(service))) return { found, acknowledgements: results }
+    const checks = [ofController, ofResources]
+    const result = await read('-wait', `-timeout=${podWaitMs()}ms`).catch((error: unknown): Result => {
+      checks.push(failedCheck('the proxies', error))
+      return {}
+    })
+    checks.push(await listPodsWithoutSidecar(cluster, settings, service))
+    const Obstacles = checks.flatMap(({ obstacles }) => obstacles)
+    const ofCluster = Obstacles.length === 0 ? [] : [AcknowledgementsReply.of({ Datacenter: cluster.name, Obstacles })]
+    const acknowledgements = [...ofCluster, ...(result.acknowledgements ?? [])]
+    if (leftMs() === 0 || isConfirmed(acknowledgements, allChanges(service))) {
+      for (const { warning } of checks) if (warning) warn(escapeControlCharacters(`WARNING: ${warning}`))
+      return { ...result, acknowledgements }
+    }
     await sleep(systemClock, Math.min(POD_POLL_MS, leftMs()), signal)
   }
 }
@@ -197,9 +209,11 @@ everything that was written to that cluster before, and the pods that should hav
       : await readFromAgent(context, omitsUpstreams, deadlineMs)
     if (isJson) {
       const waited = acknowledgements && WaitResult.toJson({ Acknowledgements: acknowledgements })
-      print(encodeGoJson({ ...Object(ProxiesReply.toJson(found)), ...Object(waited) }, { indent: JSON_INDENT }))
-    } else print(escapeControlCharacters(pretty(found)))
-    if (!acknowledgements) return isHealthy(found) ? 0 : 1
+      print(
+        encodeGoJson({ ...Object(found && ProxiesReply.toJson(found)), ...Object(waited) }, { indent: JSON_INDENT }),
+      )
+    } else if (found) print(escapeControlCharacters(pretty(found)))
+    if (!acknowledgements) return found && isHealthy(found) ? 0 : 1
     const change = allChanges(flags.string('service'))
     if (isJson) return isConfirmed(acknowledgements, change) ? 0 : NOT_ACKNOWLEDGED
     print('')

@@ -35,9 +35,12 @@ export const listObjects = async <T>(tools: ClusterTools, ...args: readonly stri
 export const listObjectsIfAllowed = <T>(tools: ClusterTools, ...args: readonly string[]): Promise<readonly T[]> =>
   listObjects<T>(tools, ...args).catch(noneIfForbidden)
 
+/** Whether kubectl has failed because RBAC forbids the request. */
+export const isForbidden = (error: unknown): boolean => /\bforbidden\b/i.test(errorMessageOf(error))
+
 /** Turns a request that RBAC forbids into an empty list, and rethrows other errors. */
 export function noneIfForbidden(error: unknown): readonly never[] {
-  if (!/\bforbidden\b/i.test(errorMessageOf(error))) throw error
+  if (!isForbidden(error)) throw error
   return []
 }
 

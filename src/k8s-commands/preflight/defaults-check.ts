@@ -27,6 +27,10 @@ const SERVER_EFFECTS: readonly (readonly [keyof Defaults, string])[] = [
     'a key that is set twice is an error in server.extraConfig, and in writes of ACLs, intentions, config entries and services',
   ],
   ['consulResponses', "the API returns a JWT provider's ConnectTimeout as a number, and no CA roots without Connect"],
+  [
+    'requiresWaitPermissions',
+    '"hanse connect status -context -wait" fails for a user who may not read pods, namespaces or, with external servers, Leases',
+  ],
   ['offersHttp2', "the servers' HTTPS port offers HTTP/2 (http_config.enable_http2)"],
   ['omitsMetricHostname', 'servers no longer repeat their gauges under names that contain the host name'],
   ['onlyConfiguredMetrics', 'if set, telemetry.metrics_prefix and prefix_filter remove the original names of metrics'],

@@ -39,22 +39,31 @@ export async function checkUninjectedPods(
   settings: ControllerSettings,
   tools: ClusterTools,
 ): Promise<readonly Finding[]> {
-  const template = `{range .items[*]}${FIELDS.map((field) => `{.${field}}`).join('{"\\t"}')}{"\\n"}{end}`
-  const [text, namespaces] = await Promise.all([
-    tools.kubectl([
-      ...['get', 'pods', '--all-namespaces', '--selector', `!${INJECTED_METADATA_KEYS.status}`],
-      ...['--field-selector', 'status.phase!=Succeeded,status.phase!=Failed', '--output', `jsonpath=${template}`],
-    ]),
+  const [pods, namespaces] = await Promise.all([
+    listUninjectedPods(tools),
     listObjectsIfAllowed<KubeObject>(tools, 'namespaces'),
   ])
   const labelsOf = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata.labels]))
+  return pods
+    .filter(({ metadata }) => !metadata.deletionTimestamp)
+    .flatMap((pod) => diagnoseMissingSidecar(pod, labelsOf.get(pod.metadata.namespace) ?? {}, settings))
+}
+
+/** Lists the unfinished pods without a sidecar, in one namespace or in all. @throws TOOL_FAILED, TOOL_MISSING */
+export async function listUninjectedPods(tools: ClusterTools, onlyNamespace?: string) {
+  const template = `{range .items[*]}${FIELDS.map((field) => `{.${field}}`).join('{"\\t"}')}{"\\n"}{end}`
+  const scope = onlyNamespace === undefined ? ['--all-namespaces'] : ['--namespace', onlyNamespace]
+  const text = await tools.kubectl([
+    ...['get', 'pods', ...scope, '--selector', `!${INJECTED_METADATA_KEYS.status}`],
+    ...['--field-selector', 'status.phase!=Succeeded,status.phase!=Failed', '--output', `jsonpath=${template}`],
+  ])
   return text.split('\n').flatMap((line) => {
     const [namespace = '', name = '', deleted, hostNetwork, labels, annotations, os = '', selector, affinity] =
       line.split('\t')
-    if (name === '' || deleted) return []
+    if (name === '') return []
     const maps = { labels: JSON.parse(labels || '{}'), annotations: JSON.parse(annotations || '{}') }
-    const pod = {
-      metadata: { namespace, name, ...maps },
+    return {
+      metadata: { namespace, name, ...maps, ...(deleted && { deletionTimestamp: deleted }) },
       spec: {
         containers: [],
         hostNetwork: hostNetwork === 'true',
@@ -63,7 +72,6 @@ export async function checkUninjectedPods(
         affinity: { nodeAffinity: JSON.parse(affinity || '{}') },
       },
     }
-    return diagnoseMissingSidecar(pod, labelsOf.get(namespace) ?? {}, settings)
   })
 }
 
