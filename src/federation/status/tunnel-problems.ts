@@ -55,13 +55,16 @@ export function diagnoseMissingTunnel(
 /** Explains that a tunnel is open, but that new connections fail. */
 export const diagnoseFailingTunnel = ({ member, hub }: TunnelEnds, error: string): FederationProblem => ({
   Code: 'TUNNEL_FAILING',
+  Datacenter: member,
+  Peer: hub,
   Message: `A tunnel from "${member}" to hub "${hub}" is open, but new connections fail: ${error}`,
-  Hint: `check the firewall, NAT and HTTPS_PROXY of "${member}", and their connection limits. A new proxy password needs a restart of its gateways and servers. If "${hub}" has reached a limit, add gateways there`,
+  Hint: `check the mesh gateways, firewall, NAT and HTTPS_PROXY of "${member}", and their connection limits. A new proxy password needs a restart of its gateways and servers. If "${hub}" has reached a limit, add gateways there`,
 })
 
 /** Explains that an agent works with what it last knew. */
 export const diagnoseDegradedAgent = (gateway: string, error: string): FederationProblem => ({
   Code: 'TUNNEL_AGENT_DEGRADED',
+  Address: gateway,
   Message: `The tunnel agent of mesh gateway "${gateway}" ${error}`,
   Hint: 'it keeps working with what it last knew, but misses changes. Check its servers, its token and its DNS resolver',
 })
@@ -84,6 +87,7 @@ export const diagnoseMissingGateway = (member: string): FederationProblem => ({
 /** Explains that the primary is no hub. */
 export const diagnoseClosedPrimary = (primary: string, members: readonly string[]): FederationProblem => ({
   Code: 'TUNNELS_NOT_ACCEPTED',
+  Datacenter: primary,
   Message: `No mesh gateway of primary datacenter "${primary}" accepts tunnels, but these datacenters are outbound-only: ${listed(members)}`,
   Hint: `restart the mesh gateways of "${primary}" with: hanse connect envoy -gateway=mesh -register -accept-tunnels`,
 })

@@ -150,13 +150,17 @@ test("another service's report, and one about an unknown datacenter, are not sto
 })
 
 test('an open tunnel whose new connections fail is not up, and an agent reports what it lacks', async () => {
-  const { pass, read, monitor } = leaderOf('shop')
+  const { pass, read, monitor, plan } = leaderOf('shop')
   const reports = { 'a:1': { ...UP, Failing: 1, Error: 'status 407' } }
   await pass(0, reports)
   assert.equal(read().summary, 'failing')
   await pass(TUNNEL_GRACE_MS, reports)
   assert.equal(read('hub').summary, 'failing TUNNEL_FAILING')
   assert.match(read().text, /new connections fail: status 407/)
+  const view = viewFrom('shop', [])
+  const Datacenters = view.Datacenters.map((each) => ({ ...each, State: 'unknown' as const }))
+  const { State, Problems } = withTunnels({ ...view, Datacenters }, plan, monitor.observe()).Datacenters[0]!
+  assert.deepEqual([State, Problems[0]?.Datacenter, Problems[0]?.Peer], ['degraded', 'shop', 'hub'])
   const Tunnels = { Peers: [TunnelPeerReport.of({ Datacenter: 'hub', ...UP })], Error: 'cannot resolve "hub"' }
   for (let ms = 0; ms <= TUNNEL_GRACE_MS; ms += SECOND_MS) {
     monitor.report(GatewayTrafficRequest.of({ Service: 'gateway', Address: 'a:1', Tunnels }))

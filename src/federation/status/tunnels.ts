@@ -58,7 +58,7 @@ function withTunnel(
   return {
     ...status,
     ...((Role !== '' || IsRelayed) && { Tunnel }),
-    State: status.State === 'ok' && found.length > 0 ? 'degraded' : status.State,
+    State: ['ok', 'unknown'].includes(status.State) && found.length > 0 ? 'degraded' : status.State,
     Gateways: isMember && !Local ? [] : status.Gateways,
     Problems: [...found, ...status.Problems.map((each) => withTunnelPath(each, status, view, plan))],
   }
