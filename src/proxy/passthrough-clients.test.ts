@@ -35,6 +35,7 @@ test('only what the destination does proves a client', async (t) => {
       socket.write(Buffer.alloc(bytes))
     }
     if (isClosed) await once(socket.end(), 'finish')
+    return { far, socket }
   }
   const expiredAfter = (ms: number) => {
     clients.expire(() => {})
@@ -48,8 +49,17 @@ test('only what the destination does proves a client', async (t) => {
   for (let count = 2; count < EVICTION_CANDIDATES; count++) await open('hello', [1_000])
   assert.deepEqual([clients.evict(), clients.evict(), closed.splice(0)], [true, false, ['retried hello']])
   await open('rejected', [1_000, 24], true)
-  await open('half-closed', [1_000, 200], true)
-  assert.deepEqual(expiredAfter(UNPROVEN_TIMEOUT_MS), ['hello', 'rejected'])
+  await open('answered, then closed', [1_000, 200], true)
+  const { far, socket } = await open('half-closed', [1_000, 200])
+  assert.deepEqual(expiredAfter(UNPROVEN_TIMEOUT_MS), ['hello', 'rejected', 'answered, then closed'])
+  assert.deepEqual(expiredAfter(2 * UNPROVEN_TIMEOUT_MS), [])
+  await once(socket.end(), 'finish')
+  assert.deepEqual(expiredAfter(UNPROVEN_TIMEOUT_MS), [])
+  await Promise.all([once(socket, 'data'), far.write('upload')])
+  assert.equal(clients.evict(), false)
   assert.deepEqual(expiredAfter(HALF_CLOSED_TIMEOUT_MS), ['half-closed'])
   assert.deepEqual([clients.evict(), clients.size], [false, 2])
+  for (let count = 0; count < EVICTION_CANDIDATES; count++) await open(`answered ${count}`, [500, 500])
+  assert.deepEqual([clients.evict(), clients.evictAnswered(), clients.evictAnswered()], [false, true, false])
+  assert.deepEqual(closed, ['answered 0'])
 })

@@ -1,7 +1,7 @@
 /**
  * Expires and evicts the clients of a TLS passthrough. The proxy cannot see their certificates, so it goes by what the
- * destination does: a client is proven once the destination responds to its certificate, or keeps the connection open
- * for longer than any handshake may take.
+ * destination does: a client is proven once its connection has been in use for longer than any handshake may take. Until
+ * then, a response to its certificate only gives it a higher rank, because a client without one can provoke such bytes.
  */
 import type { Socket } from 'node:net'
 import { type Clock, HOUR_MS, SECOND_MS } from '#base'
@@ -58,15 +58,21 @@ export class PassthroughClient {
     return this.#socket?.writableFinished ?? false
   }
 
+  /** Whether the destination seems to have responded to the client's certificate. */
+  get isAnswered(): boolean {
+    return (this.#socket?.bytesWritten ?? 0) > this.#handshakeBytes + MAX_ALERT_BYTES
+  }
+
   get isProven(): boolean {
-    this.#isProven ||=
-      (this.#socket?.bytesWritten ?? 0) > this.#handshakeBytes + MAX_ALERT_BYTES ||
-      (this.#hasContinued && !this.isHalfClosed && this.#ageMs >= PROVEN_AFTER_MS)
+    const mayBeInUse = this.isHalfClosed ? this.isAnswered : this.#hasContinued
+    this.#isProven ||= mayBeInUse && this.#ageMs - this.#measureSilenceMs() >= PROVEN_AFTER_MS
     return this.#isProven
   }
 
   get isStalled(): boolean {
-    return this.isHalfClosed || (!this.#hasContinued && this.#ageMs >= STALLED_AFTER_MS)
+    if (!this.isHalfClosed) return !this.#hasContinued && this.#ageMs >= STALLED_AFTER_MS
+    if (this.isProven) return this.#measureSilenceMs() >= UNPROVEN_TIMEOUT_MS
+    return !this.isAnswered || this.#measureSilenceMs() >= STALLED_AFTER_MS
   }
 
   get #ageMs(): number {
@@ -77,10 +83,15 @@ export class PassthroughClient {
   checkExpiry(): boolean {
     if (!this.#hasContinued) return this.#ageMs >= UNPROVEN_TIMEOUT_MS
     const timeoutMs = this.isProven ? HALF_CLOSED_TIMEOUT_MS : UNPROVEN_TIMEOUT_MS
-    if (!this.#socket || !this.isHalfClosed) return false
+    return this.#measureSilenceMs() >= timeoutMs
+  }
+
+  /** How long the client has been seen to send nothing since the destination closed. */
+  #measureSilenceMs(): number {
+    if (!this.#socket || !this.isHalfClosed) return 0
     const [{ bytesRead }, nowMs] = [this.#socket, this.#clock.nowMs()]
     if (this.#halfClosed?.bytesRead !== bytesRead) this.#halfClosed = { bytesRead, sinceMs: nowMs }
-    return nowMs - this.#halfClosed.sinceMs >= timeoutMs
+    return nowMs - this.#halfClosed.sinceMs
   }
 
   /** Call it before the destination's close is passed on. A handshake that has not continued by then has failed. */
@@ -99,8 +110,10 @@ export class PassthroughClient {
 /** The clients that share a limit. */
 export class PassthroughClients {
   readonly #all = new Set<PassthroughClient>()
-  /** Those that were unproven or half-closed when they were last looked at, oldest first. */
+  /** Those that were in their handshake or half-closed when they were last looked at, oldest first. */
   readonly #candidates = new Set<PassthroughClient>()
+  /** Those that evict() has passed over. */
+  readonly #answered = new Set<PassthroughClient>()
 
   get size(): number {
     return this.#all.size
@@ -113,6 +126,7 @@ export class PassthroughClients {
 
   delete(client: PassthroughClient): void {
     this.#all.delete(client)
+    this.#answered.delete(client)
     this.#candidates.delete(client)
   }
 
@@ -121,7 +135,22 @@ export class PassthroughClients {
     const unproven: PassthroughClient[] = []
     for (const client of this.#candidates) {
       if (client.isStalled) return this.#cut(client)
-      if (client.isProven) this.#candidates.delete(client)
+      if (client.isProven || client.isAnswered) {
+        this.#candidates.delete(client)
+        this.#answered.add(client)
+      } else if (unproven.push(client) === EVICTION_CANDIDATES) return this.#cut(unproven[0]!)
+    }
+    return false
+  }
+
+  /**
+   * Closes the oldest of many answered but unproven clients, after evict() has found none. That may be a real call, so
+   * it is only for a proxy that cannot evict by source address.
+   */
+  evictAnswered(): boolean {
+    const unproven: PassthroughClient[] = []
+    for (const client of this.#answered) {
+      if (client.isProven) this.#answered.delete(client)
       else if (unproven.push(client) === EVICTION_CANDIDATES) return this.#cut(unproven[0]!)
     }
     return false

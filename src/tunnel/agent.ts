@@ -32,7 +32,7 @@ import { Forwarder } from './forwarder.ts'
 import { Hub } from './hub.ts'
 import { HubDialer } from './hub-dialer.ts'
 import { withLastKnownGateways } from './last-known.ts'
-import { NameCache } from './name-cache.ts'
+import { NameCache, REFRESH_MS } from './name-cache.ts'
 import type { Tunnel } from './tunnel.ts'
 
 const HANDSHAKE_TIMEOUT_MS = 10 * SECOND_MS
@@ -80,6 +80,7 @@ export class TunnelAgent {
     this.#server.on('drop', () => countRefusal(dependencies, 'connection_limit'))
     this.#timers = [
       clock.every(MINUTE_MS, () => this.#checkPeers()),
+      clock.every(REFRESH_MS, () => this.#configured?.context.names.retry()),
       clock.every(EXPIRY_INTERVAL_MS, () => {
         for (const clients of [this.#clients, ...(this.#configured?.hub.budgets ?? [])])
           clients.expire(() => countRefusal(dependencies, 'expired'))
@@ -239,7 +240,7 @@ export class TunnelAgent {
     const excess = this.#sockets.size - (MAX_CONNECTIONS - TUNNEL_RESERVE)
     let evicted = 0
     // Two, because the new connection's stream may take a second socket.
-    for (; evicted < Math.min(excess, 2) && this.#clients.evict(); evicted++)
+    for (; evicted < Math.min(excess, 2) && (this.#clients.evict() || this.#clients.evictAnswered()); evicted++)
       countRefusal(this.#dependencies, 'evicted')
     return evicted > 0 || excess <= reserve
   }

@@ -8,15 +8,24 @@ import { connect, createServer, type Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { type TestContext, test } from 'node:test'
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls'
+import { sleep, systemClock } from '#base'
 import { eventually } from '../../test/support/eventually.ts'
+import { LASTING_MS } from './failure-streak.ts'
 import { REFRESH_MS } from './name-cache.ts'
 import { STREAM_ALPN } from './protocol.ts'
-import { EARLY_BYTES } from './stream.ts'
+import { EARLY_BYTES, MOVE_TIMEOUT_MS } from './stream.ts'
 import { ca, echo, hasTunnels, LOOPBACK, serviceSni, type TestAgent, TunnelLab } from './testing/agents-fixture.ts'
+import { TestMeshCa } from './testing/certificates-fixture.ts'
 
 const LARGE = Buffer.alloc(2 * EARLY_BYTES, 'x')
 const errorsOf = ({ agent }: TestAgent) => agent.status.Tunnels.map((each) => each.Error).join('')
 const streamsOf = ({ agent }: TestAgent) => agent.status.Tunnels[0]?.Streams
+
+function pass(lab: TunnelLab, ms: number): Promise<void> {
+  const untilMs = lab.clock.nowMs() + ms
+  const ticks = systemClock.every(2, () => lab.clock.nowMs() < untilMs && lab.clock.advance(200))
+  return sleep(lab.clock, ms).finally(() => ticks.cancel())
+}
 
 /** Sends a ClientHello, waits for the response, and never closes. */
 async function idleClient(t: TestContext, { port }: TestAgent, servername = serviceSni('shop')): Promise<Socket> {
@@ -35,8 +44,7 @@ test('idle clients make room for a call and expire, and a quiet connection stays
   const [shop, hub] = [await lab.member('shop'), lab.backends[0]!]
   const quiet = await lab.open(hub, 'shop')
   const idle = await Promise.all(Array.from({ length: 3 }, () => idleClient(t, hub)))
-  const stalledMs = lab.clock.nowMs() + 3_000
-  await lab.hurry('the handshakes have stalled', () => lab.clock.nowMs() >= stalledMs)
+  await pass(lab, 3_000)
   assert.equal(String(await echo((await lab.open(hub, 'shop')).socket, 'new')), 'new')
   assert.equal(idle.filter(({ destroyed }) => destroyed).length, 1)
   idle.push(await idleClient(t, hub, 'any.tunnel.hub.consul'))
@@ -59,6 +67,41 @@ test("a destination's handshake timeout resets the client, so that Envoy closes 
     accepted.end()
     await assert.rejects(once(client, 'end'), { code: 'ECONNRESET' })
   }
+})
+
+test('a hub resets a client whose TLS handshake fails', async (t) => {
+  const lab = await TunnelLab.start(t)
+  const { CertPEM: cert, PrivateKeyPEM: key } = new TestMeshCa(['shop']).leaf('shop')
+  for (const options of [{}, { cert, key }, { maxVersion: 'TLSv1.2' as const }]) {
+    const tcp = connect({ host: LOOPBACK, port: lab.backends[0]!.port, allowHalfOpen: true })
+    t.after(() => tcp.destroy())
+    const socket = new Duplex({ read() {}, write: (bytes, _, done) => tcp.write(bytes, () => done()) })
+    connectTls({ socket, servername: 'any.tunnel.hub.consul', rejectUnauthorized: false, ...options }).on(
+      'error',
+      () => {},
+    )
+    // Node may report a reset that follows data as an end. After a FIN, the first write would succeed.
+    tcp.on('data', (bytes) => socket.push(bytes)).on('end', () => tcp.write('x', (error) => error || tcp.destroy()))
+    await assert.rejects(once(tcp, 'close'), { code: /ECONNRESET|EPIPE/ })
+  }
+})
+
+test('both ends report that a member keeps refusing streams, until it accepts one', async (t) => {
+  const lab = await TunnelLab.start(t)
+  const [shop, hub] = [await lab.member('shop'), lab.backends[0]!]
+  const [{ Gateway }, stopped] = [shop.agent.config!, createServer()]
+  await pass(lab, LASTING_MS)
+  shop.change({ Gateway: { ...Gateway, Lan: await lab.listen(stopped) } })
+  stopped.close()
+  await assert.rejects(lab.open(hub, 'shop'))
+  assert.deepEqual([shop, hub].map(errorsOf), ['', ''])
+  await pass(lab, LASTING_MS)
+  await assert.rejects(lab.open(hub, 'shop'))
+  assert.match(errorsOf(shop), /cannot reach its Envoy/)
+  assert.match(errorsOf(hub), /refuses streams/)
+  shop.change({ Gateway })
+  await lab.open(hub, 'shop')
+  assert.deepEqual([shop, hub].map(errorsOf), ['', ''])
 })
 
 test('when established calls fill the limit, the hub reports it, and servers have a reserve', async (t) => {
@@ -87,14 +130,20 @@ test("both ends report an idle tunnel's failing dials, and the hub prefers anoth
   await lab.hurry('both have recovered', () => ends.every((each) => errorsOf(each) === ''))
 })
 
-test("a stream's connection that dies after its handshake is redialed, and the hub reports the stall", async (t) => {
+test("a stream's connection that dies after its handshake is redialed, and the hub reports repeated stalls", async (t) => {
   const lab = await TunnelLab.start(t)
-  const [, hub] = [await lab.member('shop'), lab.backends[0]!]
+  // A large federation postpones the probe, which would report its own failure.
+  const others = Array.from({ length: 200 }, (_, at) => ({ Name: `dc${at}`, GatewayServices: [], Addresses: [] }))
+  await hasTunnels(await lab.agent('shop', { Datacenters: [...lab.datacenters('shop'), ...others] }), 1)
+  const hub = lab.backends[0]!
   const { CertPEM: cert, PrivateKeyPEM: key } = ca.leaf('hub')
   const dying = createTlsServer({ cert, key, ALPNProtocols: [STREAM_ALPN] }, (socket) =>
     socket.on('error', () => {}).once('data', () => socket.destroy()),
   )
   lab.intercept = (client) => !errorsOf(hub).includes('streams stall') && dying.emit('connection', client)
+  await lab.open(hub, 'shop')
+  await pass(lab, MOVE_TIMEOUT_MS / 2)
+  assert.equal(errorsOf(hub), '')
   let isDone = false
   const response = echo((await lab.open(hub, 'shop')).socket, LARGE).finally(() => {
     isDone = true
@@ -123,4 +172,11 @@ test("a member keeps its hub's addresses while DNS fails or hangs, and reports t
   assert.equal(hanging.length, 1)
   works(hanging[0]!)
   await eventually('the error has cleared', () => shop.agent.status.Error === '')
+  resolve = (done) => done(new Error('EAI_AGAIN'))
+  lab.clock.advance(REFRESH_MS)
+  await echo((await lab.open(lab.backends[0]!, 'shop')).socket, LARGE)
+  assert.match(shop.agent.status.Error, /EAI_AGAIN/)
+  resolve = works
+  await pass(lab, 2 * REFRESH_MS)
+  assert.equal(shop.agent.status.Error, '', 'the query is repeated without a dial')
 })

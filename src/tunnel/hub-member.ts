@@ -60,11 +60,11 @@ export class HubMember {
     return tunnel
   }
 
-  /** Reports that a connection was refused at a limit. */
+  /** Reports that a connection was refused or closed at a limit. */
   noteLimit(limit: string): void {
     const reason = `a gateway of the hub has reached its limit of ${limit}`
-    this.#context.log.warn('refused a connection into a tunnel', { reason })
-    for (const tunnel of this.tunnels.values()) tunnel.noteFailure(reason)
+    this.#context.log.warn('no room for a connection into a tunnel', { reason })
+    for (const tunnel of this.tunnels.values()) tunnel.failures.limit.fail(reason)
   }
 
   /** Sends a connection through a tunnel, or closes it at the limit. @returns false if no tunnel has taken it */
@@ -89,7 +89,10 @@ export class HubMember {
 
   #withRoom(budget: PassthroughClients, limit: number): PassthroughClients | undefined {
     if (budget.size < limit) return budget
-    if (!budget.evict()) return undefined
+    if (!budget.evict()) {
+      if (!budget.evictAnswered()) return undefined
+      this.noteLimit(`${limit} connections into the member`)
+    }
     countRefusal(this.#context, 'evicted')
     this.#context.log.warn('closing unproven connections into a tunnel to make room', { limit })
     return budget
@@ -98,8 +101,8 @@ export class HubMember {
   async #offer(caller: Caller): Promise<boolean> {
     const { clock, random } = this.#context
     // A gateway that is shutting down still completes calls, which one that cannot dial does not.
-    const rank = ({ isSuspect, status }: HubTunnel) =>
-      4 * Number(isSuspect) + 2 * Number(status.Error !== '') + Number(!status.IsServing)
+    const rank = ({ isSuspect, member }: HubTunnel) =>
+      4 * Number(isSuspect) + 2 * Number(member.error !== '') + Number(!member.isServing)
     const tried = new Set<HubTunnel>()
     while (tried.size < MAX_ATTEMPTS && !caller.socket.destroyed) {
       const untried = [...this.tunnels.values()].filter((each) => !tried.has(each))

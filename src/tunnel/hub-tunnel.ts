@@ -43,6 +43,7 @@ export class HubTunnel extends Tunnel {
     }
     const timer = this.context.clock.after(timeoutMs, () => {
       this.isSuspect = true
+      this.failures.accept.fail("the member's gateway does not accept streams in time")
       settle(false)
     })
     this.#opening.set(id, settle)
@@ -68,6 +69,7 @@ export class HubTunnel extends Tunnel {
 
   protected receive({ type, id, payload }: Frame, control: ControlConnection): void {
     this.isSuspect = false
+    if (type === 'reset' && this.#opening.has(id)) this.failures.accept.fail("the member's gateway refuses streams")
     if (type === 'accept' || type === 'reset') this.#opening.get(id)?.(type === 'accept')
     else if (type === 'ping') {
       if (control === this.current) this.member = decodeMemberState(payload)

@@ -10,7 +10,7 @@ import { createServer, type TLSSocket } from 'node:tls'
 import { BoundedMap, errorMessageOf, formatHostPort } from '#base'
 import type { ServiceAddress } from '#codec'
 import { type TunnelGateway, tunnelGatewayId } from '#mesh'
-import { type PendingConnections, type TlsIdentity, toClientAuthContextOptions } from '#net'
+import { type PendingConnections, resetConnection, type TlsIdentity, toClientAuthContextOptions } from '#net'
 import { type PassthroughClients, readPeerIdentity } from '#proxy'
 import { countRefusal, type TunnelContext, type TunnelFailure } from './context.ts'
 import { ControlConnection } from './control.ts'
@@ -112,8 +112,16 @@ export class Hub {
     return gateway === ANY_GATEWAY ? here : this.#siblings.get(gateway)
   }
 
-  /** Begins the TLS handshake of a pending connection. */
+  /** Begins the TLS handshake of a pending connection, which ends in a reset unless it becomes established. */
   terminate(socket: Socket, clientHello: Buffer): void {
+    // Node destroys the TCP socket before it reports a failed handshake, so no event comes early enough.
+    const { destroy } = socket
+    socket.destroy = (error) => {
+      socket.destroy = destroy
+      const wasPending = this.#pending.markEstablished(socket)
+      if (wasPending) resetConnection(socket)
+      return socket.destroy(error)
+    }
     socket.unshift(clientHello)
     this.#tls.emit('connection', socket)
   }

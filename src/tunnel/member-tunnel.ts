@@ -98,7 +98,10 @@ export class MemberTunnel extends Tunnel {
     }
     this.#dials++
     try {
-      if (this.streams.size + this.#dials > MAX_STREAMS + RESERVED_STREAMS) return refuse('stream_limit')
+      if (this.streams.size + this.#dials > MAX_STREAMS + RESERVED_STREAMS) {
+        this.failures.accept.fail("the member's gateway has reached its limit of streams")
+        return refuse('stream_limit')
+      }
       const hello = parseClientHello(clientHello)
       // The gateway would also forward to other datacenters, and to any Envoy cluster that the SNI names.
       if (!hello.complete || datacenterOfSni(hello.sni ?? '', Domain) !== Datacenter) return refuse('unknown_name')
@@ -109,6 +112,7 @@ export class MemberTunnel extends Tunnel {
       control.send('accept', id)
       this.addStream({ id, local, control, onMoveDue: (stream) => void this.#move(id, stream, control) })
     } catch (error) {
+      this.failures.accept.fail(`the member's tunnel agent cannot reach its Envoy: ${errorMessageOf(error)}`)
       refuse('local_gateway', errorMessageOf(error))
     } finally {
       this.#dials--

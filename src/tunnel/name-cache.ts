@@ -18,13 +18,14 @@ interface Name {
   error: Error | null
   /** Infinity while a query runs. */
   refreshAtMs: number
+  dialedMs: number
   ready?: Promise<unknown>
 }
 
 export class NameCache {
   readonly #clock: Clock
   readonly #names = new BoundedMap<string, Name>({ maxEntries: MAX_NAMES })
-  #outdated: { readonly host: string; readonly reason: string; readonly atMs: number } | undefined
+  #outdated: { readonly host: string; readonly options: LookupOptions; readonly name: Name } | undefined
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -32,12 +33,21 @@ export class NameCache {
 
   /** Names a host whose last addresses are in use; empty if there is none. */
   get error(): string {
-    const { host, reason, atMs = -Infinity } = this.#outdated ?? {}
-    return this.#clock.nowMs() - atMs < ERROR_MEMORY_MS ? `cannot resolve "${host}": ${reason}` : ''
+    const { host, name } = this.#outdated ?? {}
+    const isInUse = name && this.#clock.nowMs() - name.dialedMs < ERROR_MEMORY_MS
+    return isInUse ? `cannot resolve "${host}": ${errorMessageOf(name.error)}` : ''
+  }
+
+  /** Repeats the reported query. Call it periodically, so that an error ends with its cause and not at the next dial. */
+  retry(): void {
+    if (!this.#outdated || !this.error) return
+    const { host, options, name } = this.#outdated
+    if (this.#clock.nowMs() >= name.refreshAtMs) this.#refresh(host, options, name)
   }
 
   readonly lookup: LookupFunction = (host, options, done) => {
-    const name = this.#names.get(host) ?? { addresses: [], error: null, refreshAtMs: -Infinity }
+    const name = this.#names.get(host) ?? { addresses: [], error: null, refreshAtMs: -Infinity, dialedMs: 0 }
+    name.dialedMs = this.#clock.nowMs()
     this.#names.set(host, name)
     if (this.#clock.nowMs() >= name.refreshAtMs) this.#refresh(host, options, name)
     void name.ready?.then(() => {
@@ -56,7 +66,7 @@ export class NameCache {
     dns.lookup(host, { ...options, all: true }, (error, addresses) => {
       const atMs = this.#clock.nowMs()
       Object.assign(name, { error, refreshAtMs: atMs + REFRESH_MS }, !error && { addresses })
-      if (error && isKnown) this.#outdated = { host, reason: errorMessageOf(error), atMs }
+      if (error && isKnown) this.#outdated = { host, options, name }
       else if (this.#outdated?.host === host) this.#outdated = undefined
       resolve()
     })

@@ -5,6 +5,7 @@
 import { SECOND_MS } from '#base'
 import type { TunnelContext, TunnelStatus } from './context.ts'
 import type { ControlConnection } from './control.ts'
+import { FailureStreak } from './failure-streak.ts'
 import { certificateProblem, datacenterOfPeer } from './peers.ts'
 import type { Frame } from './protocol.ts'
 import { MOVE_TIMEOUT_MS, type StreamOptions, TunnelStream } from './stream.ts'
@@ -13,8 +14,6 @@ import { MOVE_TIMEOUT_MS, type StreamOptions, TunnelStream } from './stream.ts'
 export const MAX_STREAMS = 2_048
 /** Further streams for the datacenter's servers, so that calls cannot crowd out RPC and gossip. */
 export const RESERVED_STREAMS = 256
-/** How long a failed connection counts against a tunnel. Longer than the grace period of the status. */
-export const FAILURE_MEMORY_MS = 30 * SECOND_MS
 const MAX_CONTROL_CONNECTIONS = 8
 /** By this time, the streams that began on a replaced control connection have left it. */
 const RETIREMENT_MS = MOVE_TIMEOUT_MS + 5 * SECOND_MS
@@ -25,12 +24,13 @@ export abstract class Tunnel {
   /** The datacenter at the other end. */
   readonly datacenter: string
   readonly streams = new Map<string, TunnelStream>()
+  /** By the step at which new streams fail. */
+  readonly failures: Readonly<Record<'limit' | 'accept' | 'move', FailureStreak>>
   protected readonly context: TunnelContext
   protected current: ControlConnection
   readonly #controls = new Set<ControlConnection>()
   readonly #onClose: (reason: string) => void
   #isClosed = false
-  #failure: { readonly reason: string; readonly atMs: number } | undefined
 
   /** The tunnel receives nothing until adopt() is called with `first`. */
   constructor(id: string, first: ControlConnection, context: TunnelContext, onClose: (reason: string) => void) {
@@ -39,6 +39,12 @@ export abstract class Tunnel {
     this.current = first
     this.context = context
     this.#onClose = onClose
+    const { clock } = context
+    this.failures = {
+      limit: new FailureStreak(clock, 0),
+      accept: new FailureStreak(clock),
+      move: new FailureStreak(clock),
+    }
   }
 
   abstract get status(): TunnelStatus
@@ -51,14 +57,10 @@ export abstract class Tunnel {
     return this.current.peer.spiffeId
   }
 
-  /** Why a new connection has recently failed at this end; empty if none has. */
+  /** Why new streams fail at this end, or empty. Only for reports, because anyone's flood of connections can cause it. */
   protected get recentFailure(): string {
-    const { reason = '', atMs = 0 } = this.#failure ?? {}
-    return this.context.clock.nowMs() - atMs < FAILURE_MEMORY_MS ? reason : ''
-  }
-
-  noteFailure(reason: string): void {
-    this.#failure = { reason, atMs: this.context.clock.nowMs() }
+    const { limit, accept, move } = this.failures
+    return accept.reason || move.reason || limit.reason
   }
 
   /** Makes a control connection the one for new streams. */
@@ -108,10 +110,9 @@ export abstract class Tunnel {
       this.streams.delete(id)
       if (isLost) this.current.send('reset', id)
     }
-    const onMove = (isDone: boolean) => {
-      if (!isDone) this.noteFailure(STALLED)
-      else if (this.#failure?.reason === STALLED) this.#failure = undefined
-    }
+    const { accept, move } = this.failures
+    const onMove = (isDone: boolean) => (isDone ? move.succeed() : move.fail(STALLED))
+    accept.succeed()
     this.streams.set(id, new TunnelStream({ ...options, clock: this.context.clock, onClose, onMove }))
     this.context.metrics.count('hanse.tunnel.streams_opened')
   }

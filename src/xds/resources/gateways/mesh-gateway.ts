@@ -183,7 +183,10 @@ function remoteServers(
   })
 }
 
-/** Returns a hub's destination for tunnels. Its filter chain never changes, because that would close them all. */
+/**
+ * Returns a hub's destination for tunnels. Its filter chain never changes, because that would close them all. It has no
+ * idle timeout, because it also carries quiet calls.
+ */
 function tunnelAgent({ Domain, Datacenter, AcceptsTunnelsAt }: MeshGatewayProxyConfig): NamedDestination[] {
   if (!AcceptsTunnelsAt) return []
   const asked = tunnelSni(Domain, Datacenter, '*')
