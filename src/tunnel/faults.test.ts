@@ -153,6 +153,16 @@ test("a stream's connection that dies after its handshake is redialed, and the h
   assert.equal(errorsOf(hub), '')
 })
 
+test("probes do not take a stream's turns at a load balancer with one dead backend", async (t) => {
+  const lab = await TunnelLab.start(t)
+  await lab.member('shop')
+  await pass(lab, 1_000)
+  let dials = 0
+  lab.intercept = (client) => ++dials % 2 === 1 && client.destroy().destroyed
+  assert.ok((await echo((await lab.open(lab.backends[0]!, 'shop')).socket, LARGE)).equals(LARGE))
+  assert.ok(dials <= 4, `${dials} dials`)
+})
+
 test("a member keeps its hub's addresses while DNS fails or hangs, and reports that", async (t) => {
   const lab = await TunnelLab.start(t)
   type Done = (error: Error | null, addresses?: object[]) => void

@@ -222,7 +222,7 @@ export class HubDialer {
     let failures = 0
     log.info('tunnel opened', { datacenter: this.#hub, gateway: id })
     return new MemberTunnel(control, this.#context, {
-      dialStream: async () => {
+      dialStream: async (isRetry) => {
         const address = target.address ?? this.#addressFor(id, failures++)
         try {
           const socket = await this.#dial(id, address, STREAM_ALPN)
@@ -230,7 +230,8 @@ export class HubDialer {
           return socket
         } catch (error) {
           if (target.address === address && this.#addresses.length > 0) target.address = undefined
-          this.#probe(target)
+          // Behind a round-robin load balancer, a probe before every retry would always take the working backend's turn.
+          if (!isRetry) this.#probe(target)
           throw error
         }
       },

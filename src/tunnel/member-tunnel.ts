@@ -19,7 +19,7 @@ const REDIAL_MS = { first: 50, longest: 2 * SECOND_MS }
 /** What a tunnel needs from the dialer that has opened it. */
 export interface TunnelOwner {
   /** Dials the connection of a stream, to the same hub gateway. */
-  dialStream(): Promise<TLSSocket>
+  dialStream(isRetry: boolean): Promise<TLSSocket>
   onAnnouncement(): void
   onClose(reason: string): void
 }
@@ -125,7 +125,7 @@ export class MemberTunnel extends Tunnel {
     const isWaiting = () => !stream.isClosed && stream.uses(control)
     for (let retryMs = REDIAL_MS.first; isWaiting(); retryMs = Math.min(2 * retryMs, REDIAL_MS.longest)) {
       try {
-        const socket = await this.#dial(id)
+        const socket = await this.#dial(id, retryMs > REDIAL_MS.first)
         stream.attach(socket)
         await new Promise((resolve) => socket.once('end', resolve).once('close', resolve))
         if (!isWaiting()) return
@@ -144,8 +144,8 @@ export class MemberTunnel extends Tunnel {
     }
   }
 
-  async #dial(id: string): Promise<TLSSocket> {
-    const socket = await this.#owner.dialStream()
+  async #dial(id: string, isRetry: boolean): Promise<TLSSocket> {
+    const socket = await this.#owner.dialStream(isRetry)
     try {
       const peer = readPeerIdentity(socket)
       const problem = certificateProblem(peer, this.context.config, this.context.clock.wallMs())
