@@ -178,9 +178,10 @@ test('without a fault, -wait confirms a deny', async (t) => {
   assert.ok(await assertWaitIsTruthful('', t))
 })
 
-test('-wait follows a label, and names a controller that cannot see its removal', async () => {
+test('-wait follows a label, and names a controller that cannot see its removal', async (t) => {
+  t.after(allowCalls)
   const binding = objects.filter(({ kind }) => kind === 'ClusterRoleBinding')
-  await setIntention('deny')
+  await sh(`${SHOP} delete serviceintentions api`)
   await sh(`${SHOP} label namespace shop hanse/audit=true && ${WAIT}`)
   assert.equal(await reaches('api'), true)
   await sh(`${RELEASE} delete clusterrolebinding consul-connect-injector; ${RELEASE} delete lease consul-controller`)
@@ -195,7 +196,6 @@ test('-wait follows a label, and names a controller that cannot see its removal'
   }
   await eventually('the removal is confirmed', () => sh(WAIT), PATIENCE)
   assert.equal(await reaches('api'), false)
-  await allowCalls()
 })
 
 test('k8s check names each lost object, and -wait confirms no deny that is not enforced', {
