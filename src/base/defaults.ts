@@ -143,6 +143,10 @@ export function resolveDefaults(generation = '') {
 /** The options of a generation. */
 export type Defaults = ReturnType<typeof resolveDefaults>
 
+/** Returns the options of a generation that another version may have chosen. An unknown one counts as the newest. */
+export const resolveForeignDefaults = (generation: string): Defaults =>
+  resolveDefaults(['', ...DEFAULTS_GENERATIONS].includes(generation) ? generation : NEWEST_DEFAULTS)
+
 /** Which names services have: flat (`api`), qualified with their Kubernetes namespace (`shop_api`), or both. */
 export interface NamingOptions {
   readonly hasFlatNames: boolean
@@ -182,8 +186,7 @@ export function resolveWorkloadOptions(settings: { readonly defaults: string; re
   const { defaults, qualifiedNames } = settings
   const isRaised = defaults !== '' && defaults !== DEFAULTS_GENERATIONS[0]
   const isImproved = qualifiedNames || isRaised
-  const known = DEFAULTS_GENERATIONS.find((each) => each === defaults)
-  const generation = resolveDefaults(known ?? (isRaised ? NEWEST_DEFAULTS : ''))
+  const generation = resolveForeignDefaults(defaults)
   return {
     /** The pod's services have qualified names, and the pod logs in with a pod-bound token. */
     hasQualifiedNames: qualifiedNames,

@@ -1,7 +1,7 @@
 /**
  * The result of one check of `hanse connect status -context -wait`, and what a failure of kubectl means for it.
  */
-import { DEFAULTS_GENERATIONS, errorMessageOf, NEWEST_DEFAULTS, resolveDefaults } from '#base'
+import { errorMessageOf, resolveForeignDefaults } from '#base'
 import { type ControllerSettings, kubernetesError } from '#kubernetes'
 import { isForbidden } from './mesh-pods.ts'
 
@@ -23,7 +23,7 @@ export function failedCheck(subject: string, error: unknown): WaitCheck {
 /** Returns the result of a check that RBAC forbids, and that roles written for 0.4.0 need not allow. */
 export function forbiddenCheck(question: string, error: unknown, { defaults }: ControllerSettings): WaitCheck {
   const text = `cannot determine ${question}: ${errorMessageOf(error)}`
-  // The release may be newer than this command.
-  const generation = ['', ...DEFAULTS_GENERATIONS].includes(defaults) ? defaults : NEWEST_DEFAULTS
-  return resolveDefaults(generation).requiresWaitPermissions ? { obstacles: [text] } : { obstacles: [], warning: text }
+  return resolveForeignDefaults(defaults).requiresWaitPermissions
+    ? { obstacles: [text] }
+    : { obstacles: [], warning: text }
 }

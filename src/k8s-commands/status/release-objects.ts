@@ -2,7 +2,7 @@
  * Compares a cluster with the list of objects in its release's record (templates/_inventory.tpl). The record is part of
  * the manifests, so the comparison needs neither Helm nor a controller.
  */
-import { DEFAULTS_GENERATIONS, errorMessageOf, NEWEST_DEFAULTS, resolveDefaults } from '#base'
+import { errorMessageOf, resolveForeignDefaults } from '#base'
 import { type ConfigMap, type ControllerSettings, type KubeObject, releaseRecordName } from '#kubernetes'
 import { type ClusterTools, KIND_NOT_SERVED } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
@@ -148,9 +148,7 @@ export async function checkReleaseObjects(
   record: ConfigMap | undefined,
   tools: ClusterTools,
 ): Promise<readonly Finding[]> {
-  // The release may be newer than this command.
-  const isKnown = ['', ...DEFAULTS_GENERATIONS].includes(settings.defaults)
-  const isStrict = resolveDefaults(isKnown ? settings.defaults : NEWEST_DEFAULTS).strictReleaseCheck
+  const isStrict = resolveForeignDefaults(settings.defaults).strictReleaseCheck
   const objects = objectsIn(record)
   if (objects === undefined) return checkWithoutList(settings, isStrict, tools)
   const findings = await compareObjects(objects, isStrict, tools)
