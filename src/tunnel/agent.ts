@@ -238,10 +238,10 @@ export class TunnelAgent {
   /** @returns whether another connection fits */
   #makeRoom(reserve = 0): boolean {
     const excess = this.#sockets.size - (MAX_CONNECTIONS - TUNNEL_RESERVE)
+    const evict = () => this.#clients.evict() || (excess > reserve && this.#clients.evictAnswered())
     let evicted = 0
     // Two, because the new connection's stream may take a second socket.
-    for (; evicted < Math.min(excess, 2) && (this.#clients.evict() || this.#clients.evictAnswered()); evicted++)
-      countRefusal(this.#dependencies, 'evicted')
+    for (; evicted < Math.min(excess, 2) && evict(); evicted++) countRefusal(this.#dependencies, 'evicted')
     return evicted > 0 || excess <= reserve
   }
 

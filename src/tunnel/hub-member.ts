@@ -71,7 +71,9 @@ export class HubMember {
   async carry(caller: Caller): Promise<boolean> {
     const { socket, client, isForServers } = caller
     const [shared, reserve] = this.budgets
+    // Servers start in their reserve, where no call can evict them.
     const budget =
+      (isForServers && reserve.size < RESERVED_STREAMS ? reserve : undefined) ??
       this.#withRoom(shared, this.#context.maxStreams ?? MAX_STREAMS) ??
       (isForServers ? this.#withRoom(reserve, RESERVED_STREAMS) : undefined)
     if (!budget) {
