@@ -7,9 +7,9 @@ import type { Socket } from 'node:net'
 import { type Clock, HOUR_MS, SECOND_MS } from '#base'
 import { resetConnection } from '#net'
 
-/** For a client that has sent only its ClientHello, or is unproven and silent after the destination has closed. */
+/** For a client that has sent only its ClientHello, or is unanswered and silent after the destination has closed. */
 export const UNPROVEN_TIMEOUT_MS = 30 * SECOND_MS
-/** For a proven client that is silent after the destination has closed. Applications may use a half-close. */
+/** For any other client that is silent after the destination has closed. Applications may use a half-close. */
 export const HALF_CLOSED_TIMEOUT_MS = HOUR_MS
 /** How often the owner of a set must call expire(). */
 export const EXPIRY_INTERVAL_MS = 5 * SECOND_MS
@@ -82,7 +82,7 @@ export class PassthroughClient {
   /** Call it periodically, because it measures the client's silence. */
   checkExpiry(): boolean {
     if (!this.#hasContinued) return this.#ageMs >= UNPROVEN_TIMEOUT_MS
-    const timeoutMs = this.isProven ? HALF_CLOSED_TIMEOUT_MS : UNPROVEN_TIMEOUT_MS
+    const timeoutMs = this.isProven || this.isAnswered ? HALF_CLOSED_TIMEOUT_MS : UNPROVEN_TIMEOUT_MS
     return this.#measureSilenceMs() >= timeoutMs
   }
 
