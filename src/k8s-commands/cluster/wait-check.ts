@@ -2,6 +2,7 @@
  * The result of one check of `hanse connect status -context -wait`, and what a failure of kubectl means for it.
  */
 import { errorMessageOf, resolveForeignDefaults } from '#base'
+import { failureReasonOf } from '#client'
 import { type ControllerSettings, kubernetesError } from '#kubernetes'
 import { isForbidden } from './mesh-pods.ts'
 
@@ -15,7 +16,11 @@ export interface WaitCheck {
 
 /** Turns a failure that may pass into an obstacle. @throws any other error */
 export function failedCheck(subject: string, error: unknown): WaitCheck {
-  const mayPass = kubernetesError.is(error, 'SERVERS_NOT_READY') || kubernetesError.is(error, 'TOOL_FAILED')
+  const mayPass =
+    kubernetesError.is(error, 'SERVERS_NOT_READY') ||
+    kubernetesError.is(error, 'TOOL_FAILED') ||
+    (kubernetesError.is(error, 'SERVER_COMMAND_FAILED') &&
+      ['no-server', 'no-store'].includes(failureReasonOf(error.message)))
   if (!mayPass || isForbidden(error)) throw error
   return { obstacles: [`the state of ${subject} is unknown: ${errorMessageOf(error)}`] }
 }
