@@ -1,13 +1,13 @@
 /**
  * The barrier behind `-wait`: makes sure that the servers have everything that was in the cluster when it started.
  */
-import { errorMessageOf, raceWithAbort, SECOND_MS, sleep } from '#base'
+import { RetryLoop, raceWithAbort } from '#base'
 import type { InformerDependencies } from '../api/informer.ts'
 import type { Reconciler } from './reconciler.ts'
 
 /** Longer than the longest chain of tasks: pods, the Gateway API plan, its records, and both again after a conflict. */
 const MAX_ROUNDS = 6
-const RETRY_MS = SECOND_MS
+const RETRY = { name: 'catch-up', minMs: 200, maxMs: 2_000 }
 
 /** A task that writes the cluster's objects to the servers. */
 export interface Publisher {
@@ -46,17 +46,13 @@ export class CatchUp {
   }
 
   async #step(what: string, attempt: () => Promise<void>): Promise<void> {
-    const { clock, signal } = this.#dependencies
+    const { signal } = this.#dependencies
     this.#obstacles.set(attempt, `is behind in ${what}`)
-    for (;;) {
-      try {
-        await raceWithAbort(attempt(), signal)
-        this.#obstacles.delete(attempt)
-        return
-      } catch (error) {
-        this.#obstacles.set(attempt, `fails in ${what}: ${errorMessageOf(error)}`)
-        await sleep(clock, RETRY_MS, signal)
-      }
-    }
+    await new RetryLoop(RETRY, this.#dependencies).untilSuccess(
+      signal,
+      () => raceWithAbort(attempt(), signal),
+      ({ reason }) => this.#obstacles.set(attempt, `fails in ${what}: ${reason}`),
+    )
+    this.#obstacles.delete(attempt)
   }
 }

@@ -2,6 +2,7 @@
  * The leader's lease at its servers (docs/decisions/0044-controller-leases.md). Each renewal reports the state of the
  * watches, and fetches the requests of `-wait`. With external servers, the controller writes only while it holds the lease.
  */
+import { setMaxListeners } from 'node:events'
 import { errorMessageOf, MINUTE_MS, SECOND_MS } from '#base'
 import { CONTROLLER_RENEWAL_RESOURCE, clientError, type HttpClient, lacksControllerLeases } from '#client'
 import { ControllerGrant, ControllerRenewal, type ControllerTerm, type KubernetesCluster } from '#codec'
@@ -147,6 +148,7 @@ export class ServerLease {
     if (request === '' || this.#running || publishers.length === 0) return
     const stop = new AbortController()
     const signal = AbortSignal.any([dependencies.signal, stop.signal])
+    setMaxListeners(0, signal)
     const catchUp = new CatchUp(publishers, { ...dependencies, signal })
     this.#running = { catchUp, stop }
     const end = () => {
