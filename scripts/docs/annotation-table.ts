@@ -270,6 +270,10 @@ export const ANNOTATIONS_SET_BY_HANSE: PlacedAnnotations = {
     'MutatingWebhookConfiguration',
     '`"true"` once the controller has bootstrapped ACLs during the first installation.',
   ],
+  'hanse/terms': [
+    "The controller's Lease",
+    'The last leadership terms, which [tell a new leader from a copy of the cluster](../decisions/0044-controller-leases.md).',
+  ],
   'hanse/gateway-uid': [
     'Gateway pods that run in the namespace of their Gateway',
     'The UID of the Gateway, so that the pods of a deleted Gateway are not mistaken for pods of a new Gateway with the same name.',

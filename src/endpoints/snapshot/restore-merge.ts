@@ -80,7 +80,7 @@ function keepTlsGossip(draft: RestoreDraft): void {
 /** Puts the live trust into a draft, unless the snapshot's is to replace it. */
 export function mergeRestore(draft: RestoreDraft, rollbackTrust: boolean, lostVirtualIps: number): RestoreReport {
   keepVirtualIpPosition(draft, lostVirtualIps)
-  // Whoever's trust applies, the controllers that run now keep their leases.
+  // The controllers that run now keep their leases, even if the snapshot's trust applies.
   draft.keep('controllerLeases')
   const Trust = rollbackTrust ? 'rollback' : chooseTrust(draft)
   const SecretValue = Trust !== 'live' && restoredTrustMarker(draft.saved)
