@@ -41,7 +41,10 @@ test('the rules are valid, and the manual lists each of them', () => {
     ({ rules }: { rules: unknown }) => rules,
   ) as { alert: string; expr: string; for?: string }[][]
   const rows = (path: string, pattern: RegExp) =>
-    [...readFileSync(doc(path), 'utf8').matchAll(pattern)].map(([, first, duration]) => [first, duration])
+    [...readFileSync(doc(path), 'utf8').matchAll(pattern)].map(([, first, duration]) => [
+      first?.replaceAll('\\|', '|'),
+      duration,
+    ])
   assert.deepEqual(
     rows('guides/observe-traffic.md', /^\| `(Hanse\w+)` \|.*\| (\w+) \|$/gm),
     traffic.map((rule) => [rule.alert, rule.for]),
