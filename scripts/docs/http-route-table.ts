@@ -458,7 +458,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'operator:write',
     ],
     'DELETE /v1/internal/kubernetes-clusters': [
-      'Removes the instances, nodes and records of the cluster with this `name`, `uid` and `release`. Without a name, forgets the controller of a cluster that no longer runs the servers.',
+      'Removes the instances, nodes and records of the cluster with this `name`, `uid` and `release`. Without all three, forgets the controller of a cluster that no longer runs the servers.',
       'operator:write and acl:write',
     ],
     'GET /v1/internal/kubernetes-controllers': [

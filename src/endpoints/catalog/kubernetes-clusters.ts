@@ -85,7 +85,7 @@ export const attachKubernetesCluster = defineWriteOperation({
 
 /**
  * Removes a cluster's instances, nodes and records. The name is released last, so that an interrupted removal can be
- * repeated. For the empty name, only forgets the controller of the cluster that used to run the servers.
+ * repeated. For an empty claim, only forgets the controller of the cluster that used to run the servers.
  * @returns whether the cluster was attached
  */
 export const removeKubernetesCluster = defineWriteOperation({
@@ -99,7 +99,8 @@ export const removeKubernetesCluster = defineWriteOperation({
     permissions.need(permissions.allows.aclWrite(), 'acl:write')
   },
   async run({ state, ports }, { Cluster }) {
-    if (Cluster.Name === '') return (await state.write((tx) => tx.deleteControllerLease(''))).value
+    if (!Cluster.Name && !Cluster.UID && !Cluster.Release)
+      return (await state.write((tx) => tx.deleteControllerLease(''))).value
     validate(Cluster)
     await state.consistent()
     if (!state.read((tx) => holdsName(tx, Cluster)).value) return false
