@@ -84,6 +84,44 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'index',
     ],
     'DELETE /v1/config/:kind/:name': ['Deletes a config entry.', ENTRY_WRITE],
+    'PUT /v1/local-config': [
+      'Writes a config entry that applies only in this datacenter, over any resource. Needs no primary.',
+      `mesh:write, and ${ENTRY_WRITE}`,
+    ],
+    'GET /v1/local-config/': [
+      'Lists the local entries.',
+      'service:read, intention:read, mesh:read or none, [by kind](custom-resources.md)',
+      'index',
+    ],
+    'GET /v1/local-config/:kind': [
+      'Lists the local entries of a kind.',
+      'service:read, intention:read, mesh:read or none, [by kind](custom-resources.md)',
+      'index',
+    ],
+    'GET /v1/local-config/:kind/:name': [
+      'Reads a local entry as it was written.',
+      'service:read, intention:read, mesh:read or none, [by kind](custom-resources.md)',
+      'index',
+    ],
+    'DELETE /v1/local-config/:kind/:name': [
+      'Deletes an entry that `PUT /v1/local-config` wrote.',
+      `mesh:write, and ${ENTRY_WRITE}`,
+    ],
+    'GET /v1/effective-config/': [
+      'Lists the entries that this datacenter applies, each with its origin, digest and problems.',
+      'service:read, intention:read, mesh:read or none, [by kind](custom-resources.md)',
+      'index',
+    ],
+    'GET /v1/effective-config/:kind': [
+      'The same, for one kind.',
+      'service:read, intention:read, mesh:read or none, [by kind](custom-resources.md)',
+      'index',
+    ],
+    'GET /v1/effective-config/:kind/:name': [
+      'The same, as a list with one entry or none.',
+      'service:read, intention:read, mesh:read or none, [by kind](custom-resources.md)',
+      'index',
+    ],
     'GET /v1/discovery-chain/:service': [
       "Compiles a service's routers, splitters and resolvers into its discovery chain.",
       'service:read',
@@ -493,6 +531,19 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
     'PUT /v1/internal/kubernetes-services': [
       'Publishes (`Put`) or removes (`Delete`) the Kubernetes Services of `?cluster=`, up to 64 per request.',
       'mesh:write',
+    ],
+    'PUT /v1/internal/local-entries': [
+      "Writes a resource's local entry, or marks it as deleted with `?withdraw`.",
+      `mesh:write, and ${ENTRY_WRITE}`,
+    ],
+    'GET /v1/internal/local-entries/:kind': [
+      "Lists a cluster's local entries, and what keeps each from taking effect.",
+      'service:read, intention:read, mesh:read or none, [by kind](custom-resources.md)',
+      'index',
+    ],
+    'DELETE /v1/internal/local-entries/:kind/:name': [
+      "Deletes a resource's local entry. Returns `false` while another cluster with a copy is silent.",
+      `mesh:write, and ${ENTRY_WRITE}`,
     ],
     'GET /v1/internal/local-intentions': [
       "Lists the `service-intentions` entries that apply only to this datacenter's instances, filtered by `intention:read`.",

@@ -87,7 +87,7 @@ export class UsageGauges {
     }
     this.#set('consul.state.kv_entries', tx.kv.count())
     for (const kind of CONFIG_ENTRY_KINDS) {
-      this.#set('consul.state.config_entries', tx.configEntries.ofKind(kind).length, { kind })
+      this.#set('consul.state.config_entries', tx.federationEntries.ofKind(kind).length, { kind })
     }
   }
 

@@ -80,6 +80,8 @@ export function resolveDefaults(generation = '') {
     invitations: since('0.3'),
     /** An invited cluster's ServiceIntentions govern the calls into its own pods, also without a grant. */
     localIntentions: since('0.3'),
+    /** A cluster's resources govern that cluster, whatever the federation's entries say, except for their denies. */
+    localEntries: since('0.5'),
     /** If the servers reject an edit of a ServiceIntentions, its new denies and removed allows still take effect. */
     narrowsOnRejectedEdit: since('0.3'),
     /** CoreDNS answers cached names without waiting for absent servers. It caches for 10 seconds instead of 5. */

@@ -53,6 +53,6 @@ export function authorizeDestination(
   entry: ConfigEntry,
 ): void {
   if (!acl.restrictsAddressClaims || entry.Kind !== 'service-defaults') return
-  const stored = readState((tx) => tx.configEntries.get(entry.Kind, entry.Name))
+  const stored = readState((tx) => tx.federationEntries.get(entry.Kind, entry.Name))
   authorizeClaims(permissions, destinationsOf(entry), destinationsOf(stored))
 }

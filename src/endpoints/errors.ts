@@ -69,6 +69,16 @@ export const endpointError = errorTable({
       `Cannot send config entries to "${caller}" yet: gossip has not reported its version`,
   },
   INVALID_REQUEST: { status: 500, message: ({ text }: { text: string }) => text },
+  LOCAL_ENTRY_INVALID: {
+    status: 400,
+    message: ({ problem }: { problem: string }) => `Cannot change the local config entry: ${problem}`,
+  },
+  LOCAL_ENTRIES_UNSUPPORTED: {
+    status: 409,
+    message: ({ servers }: { servers: readonly string[] }) =>
+      `Cannot write a local config entry, because these servers of the datacenter would ignore it: ${someOf(servers)}`,
+    hint: () => 'upgrade these servers. Remove a permanently failed server with "hanse force-leave"',
+  },
   GATEWAY_API_INVALID: {
     status: 400,
     message: ({ problem }: { problem: string }) => `Cannot write Gateway API records: ${problem}`,

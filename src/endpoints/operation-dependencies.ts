@@ -215,7 +215,7 @@ export interface ProxyDirectory {
 }
 
 /** The intention features that Consul and earlier Hanse versions lack. */
-export type IntentionFeature = 'callerDatacenters' | 'namespaceWildcards'
+export type IntentionFeature = 'callerDatacenters' | 'namespaceWildcards' | 'localEntries'
 
 /** The servers and datacenters that lack, or may lack, support for an intention feature. */
 export interface IntentionFeatureSupport {

@@ -23,7 +23,7 @@ test('a kept deny intention stays in effect even if a stale list from the primar
   const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
   const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
   await dc1.state.write((tx) => [tx.putCaRoots(StoredRoots.of({ ClusterID: FORMER })), tx.putConfigEntry(denial)])
-  const isThere = () => dc2.state.read((tx) => tx.configEntries.get('service-intentions', 'db')).value !== undefined
+  const isThere = () => dc2.state.read((tx) => tx.federationEntries.get('service-intentions', 'db')).value !== undefined
   const identity = new PrimaryIdentityGuard({ primaryDatacenter: 'dc1' }, { ...dependencies, state: dc2.state })
   const copies = createReplicators(dc2.state, dependencies)
   // The primary gets another cluster's data, and one list response is delayed until after follow-primary.
@@ -52,7 +52,7 @@ test('a kept deny intention stays in effect even if a stale list from the primar
     await dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: PRIMARY, Keep: true }))
     let wasAway = false
     const watch = () => {
-      const { value, watch: next } = dc2.state.read((tx) => tx.configEntries.all().length)
+      const { value, watch: next } = dc2.state.read((tx) => tx.federationEntries.all().length)
       wasAway ||= value === 0
       next.onFire(watch)
     }

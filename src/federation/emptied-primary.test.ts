@@ -39,14 +39,14 @@ afterEach(() => close())
 /** Reinitializes the primary with nothing but a CA. An empty data set ID simulates a release without data sets. */
 const begin = (dataSet: string, root: string) =>
   dc1.state.write((tx) => {
-    for (const entry of tx.configEntries.all()) tx.deleteConfigEntry(entry.Kind, 'Name' in entry ? entry.Name : '')
+    for (const entry of tx.federationEntries.all()) tx.deleteConfigEntry(entry.Kind, 'Name' in entry ? entry.Name : '')
     tx.putDataSet(StoreIdentity.of({ ID: dataSet }))
     tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots: [authorityOf(root).root] }))
     tx.putCaAuthority(authorityOf(root).authority)
   })
 const write = (Name: string) =>
   dc1.state.write((tx) => void tx.putConfigEntry(ServiceDefaults.of({ Name, Protocol: 'http' })))
-const held = () => dc2.state.read((tx) => tx.configEntries.ofKind('service-defaults').map(({ Name }) => Name)).value
+const held = () => dc2.state.read((tx) => tx.federationEntries.ofKind('service-defaults').map(({ Name }) => Name)).value
 const holds = (...names: string[]) => eventually(`the secondary has ${names}`, () => assert.deepEqual(held(), names))
 const followed = () => dc2.state.read((tx) => tx.followedPrimary()).value
 const isRefused = () =>
@@ -390,7 +390,7 @@ test("an empty primary's list deletes nothing, even if its snapshot is restored 
   }
   let wasAway = false
   const watch = () => {
-    const { value, watch: next } = dc2.state.read((tx) => tx.configEntries.all().length)
+    const { value, watch: next } = dc2.state.read((tx) => tx.federationEntries.all().length)
     wasAway ||= value === 0
     next.onFire(watch)
   }

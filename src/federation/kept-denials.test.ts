@@ -208,7 +208,7 @@ test('a wildcard allow intention is written to the primary only after its except
     )
     const seen: string[] = []
     const look = () => {
-      const { value, watch } = dc1.state.read((tx) => tx.configEntries.ofKind('service-intentions'))
+      const { value, watch } = dc1.state.read((tx) => tx.federationEntries.ofKind('service-intentions'))
       seen.push(value.map(({ Name }) => Name).join())
       watch.onFire(look)
     }
@@ -248,7 +248,7 @@ test('a wildcard deny intention is migrated even if the primary has different ex
       dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: id(1), Keep: true })),
       /: service-intentions "api", service-intentions "web"$/,
     )
-    const there = dc1.state.read((tx) => tx.configEntries.get('service-intentions', '*')).value
+    const there = dc1.state.read((tx) => tx.federationEntries.get('service-intentions', '*')).value
     assert.equal(there?.Sources?.[0]?.Action, 'deny')
   } finally {
     copies.stop()

@@ -104,8 +104,8 @@ test('a secondary replicates everything from the minimal primary, and the tokens
     tokens: tx.aclTokens.all().map(({ Description, SecretID }) => [Description, SecretID]),
     roles: tx.aclRoles.all(),
     states: tx.federationStates.all(),
-    defaults: tx.configEntries.get('service-defaults', 'from-handmade-primary'),
-    global: tx.configEntries.get('proxy-defaults', 'global'),
+    defaults: tx.federationEntries.get('service-defaults', 'from-handmade-primary'),
+    global: tx.federationEntries.get('proxy-defaults', 'global'),
   })).value
   assert.deepEqual(held.policies, ['global-management'])
   assert.deepEqual(held.tokens.sort(), [

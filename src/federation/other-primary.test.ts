@@ -30,7 +30,7 @@ beforeEach(async () => {
 afterEach(() => close())
 
 const become = (ClusterID: string) => dc1.state.write((tx) => void tx.putCaRoots(StoredRoots.of({ ClusterID })))
-const entriesOf = ({ state }: ReplicatingPair['dc1']) => state.read((tx) => tx.configEntries.all().length).value
+const entriesOf = ({ state }: ReplicatingPair['dc1']) => state.read((tx) => tx.federationEntries.all().length).value
 const isCopied = () =>
   eventually('the primary is replicated', () => copies.status['config-entries']?.lastSuccessWallMs !== undefined)
 

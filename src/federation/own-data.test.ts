@@ -100,7 +100,7 @@ before(async () => {
   await dc1.state.write((tx) => void tx.putCaRoots(StoredRoots.of({ ClusterID: PRIMARY })))
   // The same data under another configuration, as after a restart.
   const held = alone.of('dc2').state.read((tx) => ({
-    entries: tx.configEntries.all(),
+    entries: tx.federationEntries.all(),
     policies: tx.aclPolicies.all(),
     roles: tx.aclRoles.all(),
     tokens: tx.aclTokens.all(),
@@ -134,7 +134,8 @@ after(async () => {
 })
 
 const entriesOf = ({ state }: Datacenter) =>
-  state.read((tx) => tx.configEntries.all().map((entry) => `${entry.Kind}/${'Name' in entry ? entry.Name : ''}`)).value
+  state.read((tx) => tx.federationEntries.all().map((entry) => `${entry.Kind}/${'Name' in entry ? entry.Name : ''}`))
+    .value
 const follow = (Keep: boolean) =>
   dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: PRIMARY, Keep, Token }))
 

@@ -145,7 +145,7 @@ for (const { kind, access } of [
       await pair.dc1.state.write((tx) => tx.deleteConfigEntry('service-defaults', 'web'))
       await pair.dc1.state.write((tx) => void tx.deleteAclToken(SERVICE))
       await follow(OPERATOR, { Keep: true, PrimaryToken: STRANGER })
-      const kept = pair.dc1.state.read((tx) => tx.configEntries.get('service-defaults', 'web')).value
+      const kept = pair.dc1.state.read((tx) => tx.federationEntries.get('service-defaults', 'web')).value
       assert.ok(kept)
       await eventually('the new primary is trusted', async () => assert.ok((await rightsOf(STRANGER)).operatorWrite()))
     })

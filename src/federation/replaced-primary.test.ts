@@ -42,7 +42,7 @@ async function fill(state: State, name: string): Promise<void> {
 
 async function empty(state: State): Promise<void> {
   await state.write((tx) => {
-    for (const { Kind, ...entry } of tx.configEntries.all())
+    for (const { Kind, ...entry } of tx.federationEntries.all())
       tx.deleteConfigEntry(Kind, 'Name' in entry ? entry.Name : '')
     for (const { ID, Name } of tx.aclPolicies.all()) if (/^(old|new)$/.test(Name)) tx.deleteAclPolicy(ID)
     for (const { ID } of tx.aclRoles.all()) tx.deleteAclRole(ID)
@@ -55,7 +55,7 @@ async function empty(state: State): Promise<void> {
 /** Names of the secondary's records, by type. */
 const held = () =>
   dc2.state.read((tx) => ({
-    entries: tx.configEntries.all().map((entry) => ('Name' in entry ? entry.Name : '')),
+    entries: tx.federationEntries.all().map((entry) => ('Name' in entry ? entry.Name : '')),
     policies: tx.aclPolicies.all().flatMap(({ Name }) => (/^(old|new)$/.test(Name) ? [Name] : [])),
     roles: tx.aclRoles.all().map(({ Name }) => Name),
     tokens: tx.aclTokens.all().flatMap(({ Description }) => (/^(old|new)$/.test(Description) ? [Description] : [])),

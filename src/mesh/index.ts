@@ -47,7 +47,12 @@ export {
   hostnamePatternMatches,
   intersectHostnames,
 } from './entries/bind-api-gateways.ts'
-export { findProblemInUse, validateConfigEntryDelete, validateConfigEntryWrite } from './entries/check-write.ts'
+export {
+  findProblemInUse,
+  validateConfigEntryChange,
+  validateConfigEntryDelete,
+  validateConfigEntryWrite,
+} from './entries/check-write.ts'
 export { selectClientAddressMeta, type TrustedProxies } from './entries/client-address.ts'
 export { decodeEntryJson, decodeEntryValue } from './entries/decode.ts'
 export { DRAINING_CHANGES, drainWarning, findDrainWarnings } from './entries/draining-changes.ts'
@@ -157,6 +162,28 @@ export {
   matchIntentions,
 } from './intentions/view.ts'
 export * from './kubernetes-services.ts'
+export {
+  bindingEntry,
+  type EntryLayers,
+  effectiveEntrySource,
+  listedLayers,
+  type ResolvedEntry,
+  resolveEntries,
+  resolveEntry,
+} from './local/effective.ts'
+export { failClosedVersion, remainsOfSilentCluster } from './local/fail-closed.ts'
+export {
+  COPIES_META_KEY,
+  contentDigest,
+  copiesOf,
+  EXTERNAL_SOURCE_KUBERNETES,
+  EXTERNAL_SOURCE_META_KEY,
+  INHERITED_META_KEY,
+  SOURCE_DATACENTER_META_KEY,
+  SOURCE_RESOURCE_META_KEY,
+  withoutOrigin,
+} from './local/origin.ts'
+export { API_WRITER, earlierVersionsAfter, enforcedRecord, LOCAL_KINDS } from './local/records.ts'
 export { mergeExportsOfClusters, withConflictsOfClusters } from './multi-cluster/cluster-exports.ts'
 export {
   CLUSTER_SET_DOMAIN,

@@ -26,7 +26,7 @@ type Entries = Omit<InboundServiceInputs, 'leaf'>
 
 /** The protocol in a service's own service-defaults entry; empty if there is none. */
 export const readServiceDefaultsProtocol = (tx: ReadTx, { Proxy: own }: NodeService): string =>
-  tx.configEntries.get('service-defaults', own.DestinationServiceName)?.Protocol ?? ''
+  configEntrySourceForReads(tx).get('service-defaults', own.DestinationServiceName)?.Protocol ?? ''
 
 /** The watches for the additional registrations of one sidecar. */
 export class AdditionalServicesWatch implements WatchHandle {
@@ -79,6 +79,6 @@ function entriesOf(tx: ReadTx, proxy: NodeService, defaultAllow: boolean): Entri
     }),
     serviceProtocol: readServiceDefaultsProtocol(tx, proxy),
     intentions,
-    jwtProviders: jwtProviderNames(intentions).flatMap((name) => tx.configEntries.get('jwt-provider', name) ?? []),
+    jwtProviders: jwtProviderNames(intentions).flatMap((name) => tx.federationEntries.get('jwt-provider', name) ?? []),
   }
 }

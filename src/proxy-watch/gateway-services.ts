@@ -5,7 +5,7 @@
 
 import { countRecomputation, foldCase } from '#base'
 import type { CheckServiceNode, NodeService, ServiceResolver } from '#codec'
-import { listGatewayLinks, MeshInstanceNames } from '#endpoints'
+import { configEntrySourceForReads, listGatewayLinks, MeshInstanceNames } from '#endpoints'
 import {
   buildMeshGatewayService,
   filterToUniqueValidSnis,
@@ -57,7 +57,7 @@ const positionOf = (first: CheckServiceNode | undefined): string =>
   first && rankOf(first) < 2 ? `${rankOf(first)} ${foldCase(first.Node?.Node ?? '')}/${first.Service?.ID}` : 'linked'
 
 function readLinks(tx: ReadTx): ReadonlyMap<string, readonly Link[]> {
-  const links = tx.configEntries
+  const links = tx.federationEntries
     .ofKind(TERMINATING_GATEWAY)
     .flatMap(({ Name }) => listGatewayLinks(tx, Name))
     .filter(({ GatewayKind, Service }) => GatewayKind === TERMINATING_GATEWAY && Service.Name !== '')
@@ -187,7 +187,7 @@ export class GatewayServicesWatch implements WatchHandle {
     return {
       service: visible[0]?.service ?? name,
       instances: visible.map(({ instance }) => instance),
-      resolver: tx.configEntries.get('service-resolver', name),
+      resolver: configEntrySourceForReads(tx).get('service-resolver', name),
     }
   }
 

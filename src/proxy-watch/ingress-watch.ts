@@ -97,7 +97,7 @@ export class IngressWatch {
       .map((each, at) => withPlaintextEndpoints(plan.queries[at]!, each))
       .filter((each) => !isMissingBackend(each))
     const roots = (caRoots?.Roots ?? []).map(({ RootCert }) => RootCert)
-    const mesh = this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh'))
+    const mesh = this.#mesh.get([], (tx) => tx.federationEntries.get('mesh', 'mesh'))
     const rules = this.#rules.get([plan, caRoots, leaf, mesh, ...upstreams.map(({ upstream }) => upstream)], () =>
       buildIngressConfig({ ...context, kind, plan, upstreams, leaf, roots, mesh }),
     )
@@ -149,5 +149,5 @@ function planOf(
     return { ...plan, meta: gateway.Meta, unsupported: [...plan.unsupported, ...permitted.warnings] }
   }
   const links = listGatewayLinks(tx, name).filter(({ GatewayKind }) => GatewayKind === kind)
-  return planIngressGateway({ ...context, entry: tx.configEntries.get(kind, name), links })
+  return planIngressGateway({ ...context, entry: configEntrySourceForReads(tx).get(kind, name), links })
 }

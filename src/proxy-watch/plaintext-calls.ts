@@ -18,6 +18,6 @@ export const plaintextCallPredicate =
       const { allowed, intention } = checkEnforcedIntention(tx, { source, destination, datacenter, defaultAllow })
       return allowed && !intention?.JWT
     }
-    const isMeshOnly = tx.configEntries.get('mesh', 'mesh')?.TransparentProxy.MeshDestinationsOnly
+    const isMeshOnly = tx.federationEntries.get('mesh', 'mesh')?.TransparentProxy.MeshDestinationsOnly
     return !isMeshOnly && (parent === undefined || isAllowed(parent)) && isAllowed(backend)
   }

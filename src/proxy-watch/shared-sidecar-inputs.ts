@@ -189,7 +189,7 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
       defaults: readDefaults(),
     }))
     const questions = this.#queries.get([context], () => buildUpstreamQueries(context))
-    const mesh = this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh'))
+    const mesh = this.#mesh.get([], (tx) => tx.federationEntries.get('mesh', 'mesh'))
     const set = await this.#transparentWatch(context)?.get(context)
     const [leaf, built = [], routingOf] = await Promise.all([
       this.#leafs.get(service),
@@ -204,7 +204,7 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
     const defaults = readDefaults()
     const intentions = this.#intentions.get([], (tx) => readSidecarIntentions(tx, this.#proxy, defaultAllow))
     const jwtProviders = this.#jwtProviders.get([intentions], (tx) =>
-      jwtProviderNames(intentions).flatMap((name) => tx.configEntries.get('jwt-provider', name) ?? []),
+      jwtProviderNames(intentions).flatMap((name) => tx.federationEntries.get('jwt-provider', name) ?? []),
     )
     const parts = [this.#upstreams, set, this.#routes]
     const warnings = [...new Set(parts.flatMap((part) => part?.warnings ?? []))]

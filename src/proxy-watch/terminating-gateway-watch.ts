@@ -99,7 +99,7 @@ export class TerminatingGatewayWatch {
     const services = await Promise.all(authorized.map((link) => this.#serviceOf(link, trustDomain, names)))
     return buildTerminatingGatewayConfig({
       ...{ datacenter: this.#factory.here.datacenter, trustDomain, proxy, node, defaults, services },
-      mesh: this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh')),
+      mesh: this.#mesh.get([], (tx) => tx.federationEntries.get('mesh', 'mesh')),
       roots: (caRoots?.Roots ?? []).map(({ RootCert }) => RootCert),
       unsupported: unauthorized.map(
         ({ Service }) => `service "${Service.Name}": the gateway's token lacks service:write on it`,

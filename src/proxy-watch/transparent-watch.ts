@@ -102,7 +102,7 @@ function readSetSpec(
   { defaultAllow, defaults }: ProxyWatchServer,
 ): SetSpec {
   const { proxy, datacenter } = context
-  const meshOnly = tx.configEntries.get('mesh', 'mesh')?.TransparentProxy.MeshDestinationsOnly ?? false
+  const meshOnly = tx.federationEntries.get('mesh', 'mesh')?.TransparentProxy.MeshDestinationsOnly ?? false
   const caller = transparentCallerOf(context, meshOnly)
   const dialsPeers = caller.isPod && defaults?.meshAddresses === true
   const own = readOwnServiceCalls(tx, { source: caller.service, datacenter, defaultAllow }, dialsPeers)

@@ -17,7 +17,7 @@ import {
   type IndexedCheckServiceNodes,
   ServiceSpecificRequest,
 } from '#codec'
-import { configEntrySourceForReads, health, kubernetesPortsIn, readKubernetesService } from '#endpoints'
+import { compileWithFallback, configEntrySourceForReads, health, readKubernetesService } from '#endpoints'
 import {
   allInstancesTarget,
   buildChainClusters,
@@ -263,7 +263,7 @@ function chainOf(tx: ReadTx, query: UpstreamQuery, here: string, cluster: string
   try {
     const complete = isOptional || query.servicePort ? query : withServicePort(tx, query, here, cluster)
     const compiled = withMatchedTargetPorts(
-      compileUpstreamChain({ ...configEntrySourceForReads(tx), kubernetes: kubernetesPortsIn(tx) }, complete),
+      compileWithFallback(tx, (source) => compileUpstreamChain(source, complete)),
       complete,
       (service, datacenter) => readKubernetesService(tx, service, datacenter, here, cluster),
     )

@@ -344,7 +344,7 @@ export class WritePlan {
  */
 export function preventConcurrentTableWrites(
   plan: WritePlan,
-  table: 'config-entries' | 'virtual-addresses',
+  table: 'config-entries' | 'local-entries' | 'virtual-addresses',
   changed: boolean,
 ): boolean {
   if (changed) plan.takeGuard(table)

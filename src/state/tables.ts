@@ -27,6 +27,7 @@ import type {
   KubernetesGateway,
   KubernetesRoute,
   KubernetesService,
+  LocalEntry,
   MemberTrustReport,
   MultiClusterSettings,
   NamespacePolicy,
@@ -95,7 +96,7 @@ import {
 } from './kv/session-declarations.ts'
 import { caRootsTable, type StoredRoots, type StoredSigningCa, signingCaTable } from './mesh/ca-declarations.ts'
 import { configEntriesTable } from './mesh/config-entry-declarations.ts'
-import { localIntentionsTable } from './mesh/local-intention-declarations.ts'
+import { localEntriesTable, localIntentionsTable } from './mesh/local-entry-declarations.ts'
 import { decodeRecord, withoutIndexFields } from './records.ts'
 import { RevisionSlots } from './slots.ts'
 import { type ChangeTracker, type Row, rowValues, Table, type TableDeclaration } from './table.ts'
@@ -153,6 +154,7 @@ export class Tables {
   readonly aclBindingRules: Table<ACLBindingRule>
   readonly aclMeta: Table<ACLBootstrap>
   readonly configEntries: Table<ConfigEntry>
+  readonly localEntries: Table<LocalEntry>
   readonly localIntentions: Table<ServiceIntentions>
   readonly caRoots: Table<StoredRoots>
   readonly caAuthority: Table<StoredSigningCa>
@@ -212,6 +214,7 @@ export class Tables {
     this.aclBindingRules = this.#add(aclBindingRulesTable)
     this.aclMeta = this.#add(aclMetaTable)
     this.configEntries = this.#add(configEntriesTable)
+    this.localEntries = this.#add(localEntriesTable)
     this.localIntentions = this.#add(localIntentionsTable)
     this.caRoots = this.#add(caRootsTable)
     this.caAuthority = this.#add(signingCaTable)

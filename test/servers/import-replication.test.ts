@@ -28,7 +28,7 @@ test('an import into a primary rolls back the replicas of its secondary, althoug
   })
   const [entry] = await api(primary, 'config/service-defaults')
   const isEdited = () =>
-    secondary.agent.core.state.read((tx) => tx.configEntries.get('service-defaults', entry.Name)).value?.Meta?.[
+    secondary.agent.core.state.read((tx) => tx.federationEntries.get('service-defaults', entry.Name)).value?.Meta?.[
       'edited'
     ]
   const { Kind, Name, Protocol } = entry

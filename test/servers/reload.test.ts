@@ -44,7 +44,7 @@ async function inEffect(): Promise<object> {
     ttl: answer?.ttl,
     token: tokens.get('default'),
     port: state.read((tx) => tx.services.get('s1', 'web')?.Port).value,
-    entries: [1, 2].filter((n) => state.read((tx) => tx.configEntries.get('service-defaults', `web-${n}`)).value),
+    entries: [1, 2].filter((n) => state.read((tx) => tx.federationEntries.get('service-defaults', `web-${n}`)).value),
   }
 }
 

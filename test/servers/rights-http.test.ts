@@ -70,6 +70,7 @@ const NAMES_ONLY = 'it lists datacenters, servers or templates, which are the sa
 const FILES = 'the web interface files are the same for every client'
 const SELF = 'each client learns only about its own token'
 const proxy = { Kind: 'connect-proxy', Proxy: { DestinationServiceName: 'payroll' } }
+const LOCAL_RESOLVER = { Kind: 'service-resolver', Name: 'payroll', ConnectTimeout: '3s' }
 const onLedger = { Node: 'ledger', SkipNodeUpdate: true }
 const method = { Type: 'jwt', Description: 'changed', Config: LOGINS }
 const intention = { SourceName: 'hr', DestinationName: 'payroll', Action: 'deny' }
@@ -342,6 +343,21 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'PUT /v1/internal/kubernetes-services': {
     needs: [mesh('write')],
     body: { Put: [{ ID: 'hr/payroll', Namespace: 'hr', Name: 'payroll', Service: 'payroll' }] },
+    shows: /true/,
+  },
+  'GET /v1/effective-config/': { needs: [service('read')], path: 'service-defaults/payroll' },
+  'PUT /v1/local-config': { needs: [mesh('write'), service('write')], body: LOCAL_RESOLVER, shows: /true/ },
+  'GET /v1/local-config/': { needs: [service('read')], path: 'service-resolver' },
+  'DELETE /v1/local-config/': {
+    needs: [mesh('write'), service('write')],
+    path: 'service-router/payroll',
+    shows: /true/,
+  },
+  'PUT /v1/internal/local-entries': { needs: [mesh('write'), service('write')], body: LOCAL_RESOLVER, shows: /true/ },
+  'GET /v1/internal/local-entries/': { needs: [service('read')], path: 'service-resolver?cluster=*' },
+  'DELETE /v1/internal/local-entries/': {
+    needs: [mesh('write'), service('write')],
+    path: 'service-router/payroll',
     shows: /true/,
   },
   'GET /v1/internal/local-intentions': { needs: [mesh('read')], shows: /^\[/ },

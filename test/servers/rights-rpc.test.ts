@@ -140,6 +140,13 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   },
   'Hanse.PortProtocols': { needs: [service('read')], args: { ServiceName: 'payroll' }, shows: DONE },
   'Hanse.KubernetesServiceList': { needs: [mesh('read')], shows: DONE },
+  'Hanse.EffectiveEntryList': { needs: [service('read')], args: { Kind: 'service-defaults' } },
+  'Hanse.LocalEntryApply': {
+    needs: [mesh('write'), service('write')],
+    args: { Op: 'upsert', Entry: { Kind: 'service-resolver', Name: 'payroll' } },
+    shows: DONE,
+  },
+  'Hanse.LocalEntryList': { needs: [service('read')], args: { Cluster: '*' } },
   'Hanse.LocalIntentionsApply': {
     needs: [mesh('write'), intentions('write')],
     args: { Op: 'delete', Entry: { Kind: 'service-intentions', Name: 'payroll' } },

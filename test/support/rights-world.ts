@@ -147,7 +147,7 @@ function recordsOf(tx: ReadTx): readonly object[] {
     ...tx.coordinates.all(),
     ...tx.kv.list(''),
     ...tx.sessions.all(),
-    ...tx.configEntries.all(),
+    ...tx.federationEntries.all(),
     ...tx.preparedQueries.all(),
     ...tx.federationStates.all().filter((record) => !isOwn(record)),
     ...tx.aclPolicies.all(),

@@ -16,12 +16,14 @@ import {
 import { configEntry } from '#endpoints'
 import { decodeEntryJson, meshError } from '#mesh'
 import { apiError } from '../errors.ts'
-import { lazyJsonContent, lazyJsonListContent, type ReadResponseContent } from '../http/read-plan.ts'
+import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
 import { MAX_JSON_BODY_BYTES } from '../http/request.ts'
-import { jsonResponse, TEXT_CONTENT_TYPE_HEADER } from '../http/response.ts'
+import { jsonResponse } from '../http/response.ts'
 import { type ReadPlanRequest, type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
 import { accessWriteHandler } from './access-writes.ts'
 import { parseCasIndex } from './cas-parameter.ts'
+import { kindAndName, missingEntry } from './config-paths.ts'
+import { localEntryRoutes } from './local-entries.ts'
 import { localIntentionsRoute } from './local-intentions.ts'
 import { createReadHandler, type RouteContext } from './read-route.ts'
 
@@ -33,14 +35,9 @@ export function configEntryRoutes(context: RouteContext): Route[] {
       methods: { GET: getHandler(context), DELETE: deleteHandler(context) },
       rejectsParams: 'partition',
     },
+    ...localEntryRoutes(context),
     localIntentionsRoute(context),
   ]
-}
-
-/** Splits the path into kind and name. The name is empty for a list and may contain slashes. */
-function kindAndName({ rest }: { readonly rest: string }): { readonly kind: string; readonly name: string } {
-  const slash = rest.indexOf('/')
-  return slash === -1 ? { kind: rest, name: '' } : { kind: rest.slice(0, slash), name: rest.slice(slash + 1) }
 }
 
 function putHandler(context: RouteContext): RouteHandler {
@@ -100,17 +97,9 @@ function oneEntry(context: RouteContext) {
     present: ({ Entry }, request) => {
       if (Entry !== null) return lazyJsonContent(() => entryJson(context, Entry))
       const { kind, name } = kindAndName(request)
-      return missing(`Config entry not found for ${JSON.stringify(kind)} / ${JSON.stringify(name)}`)
+      return missingEntry(kind, name)
     },
   })
-}
-
-/**
- * Returns the 404 response for a missing entry, with the text that clients expect. The response's index is the index of
- * the last deletion.
- */
-function missing(text: string): ReadResponseContent {
-  return { kind: 'bytes', status: 404, headers: TEXT_CONTENT_TYPE_HEADER, body: Buffer.from(text) }
 }
 
 function entriesOfKind(context: RouteContext) {

@@ -82,7 +82,7 @@ async function fetchOverrides(agent: AgentApi, Datacenter: string) {
     const LocalIntentions = await agent.get(doing, LOCAL_INTENTIONS, { dc: Datacenter, ...ALL_CLUSTERS })
     const { findLocalIntentionsSizeProblem } = await import('#mesh')
     // A hostile datacenter may send entries that no server would store, to stall this command.
-    if (LocalIntentions.some((entry) => findLocalIntentionsSizeProblem(entry, true))) return []
+    if (LocalIntentions.some((entry) => findLocalIntentionsSizeProblem(entry, true, true))) return []
     const AuditNamespaces = policies.filter(({ Audit }) => Audit).map(({ Namespace }) => Namespace)
     return [{ Datacenter, AuditNamespaces, LocalIntentions }]
   } catch {
@@ -135,7 +135,7 @@ export async function fetchIntentionSuggestInputs(
   const byName = new Map(replicated.map((entry) => [foldCase(entry.Name), entry]))
   for (const entry of local) {
     const same = byName.get(foldCase(entry.Name))
-    byName.set(foldCase(entry.Name), same ? mergeLocalIntentions(entry, [same]) : entry)
+    byName.set(foldCase(entry.Name), same ? mergeLocalIntentions(entry, [same], true).entry : entry)
   }
   const Intentions = [...byName.values()]
   const policies =

@@ -7,7 +7,7 @@ import type { AnyOperation } from '../operation.ts'
 export type AuditTarget = Readonly<Record<string, string | boolean | readonly string[]>>
 
 const AUDITED =
-  /^(ACL|ConfigEntry|Intention|ConnectCA|AutoEncrypt|Federation)\.|^(Internal\.KeyringOperation|Hanse\.(FollowPrimary|ACLPreview|LocalIntentionsApply|NamespacePolicyApply))$/
+  /^(ACL|ConfigEntry|Intention|ConnectCA|AutoEncrypt|Federation)\.|^(Internal\.KeyringOperation|Hanse\.(FollowPrimary|ACLPreview|LocalEntryApply|LocalIntentionsApply|NamespacePolicyApply))$/
 
 /**
  * Operations that are not audited, because they run for every proxy or request and return only public or derived data.

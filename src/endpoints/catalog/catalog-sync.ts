@@ -3,6 +3,7 @@
  *
  * The controller deletes what a list lacks, so a token that cannot read everything is denied instead of filtered.
  */
+
 import { foldCase } from '#base'
 import { CatalogSyncRequest, CatalogSyncResponse, type NodeService, ServiceNameUsage, SyncedInstance } from '#codec'
 import {
@@ -13,6 +14,7 @@ import {
   syncedCheckId,
 } from '#mesh'
 import type { ReadTx } from '#state'
+import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { defineReadOperation } from '../operation.ts'
 
 /** The kinds of config entries that are named after a service of the mesh. */
@@ -72,12 +74,13 @@ function listInstances(tx: ReadTx, cluster: string, consulNode: string, tag: str
 /** Omits the names that only the cluster's synced instances have, so that its own writes do not change the list. */
 function listNames(tx: ReadTx, cluster: string): readonly ServiceNameUsage[] {
   const linked = new Set(
-    tx.configEntries
+    tx.federationEntries
       .ofKind('terminating-gateway')
       .flatMap(({ Services }) => (Services ?? []).map(({ Name }) => foldCase(Name))),
   )
   const configured = new Set(linked)
-  for (const kind of NAMED_KINDS) for (const { Name } of tx.configEntries.ofKind(kind)) configured.add(foldCase(Name))
+  for (const kind of NAMED_KINDS)
+    for (const { Name } of configEntrySourceForReads(tx).all(kind)) configured.add(foldCase(Name))
   const found = { external: new Set<string>(), inMesh: new Set<string>(), unsynced: new Set<string>() }
   for (const service of tx.services.records()) {
     const { Service: name, Kind } = service

@@ -2,10 +2,12 @@
  * Recognizes services that nobody can call, because their pods have no ports. As upstreams, each new Job would update
  * every sidecar that a wildcard allows.
  */
+
 import { foldCase } from '#base'
 import type { NodeService } from '#codec'
 import { POD_MANAGED_BY_META_VALUE } from '#mesh'
 import type { ReadTx } from '#state'
+import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { linkedGatewayNames } from './gateway-links.ts'
 
 /** Entries that can send a service's calls elsewhere, or that show that it is meant to be called. */
@@ -28,7 +30,7 @@ export function isClientOnlyService(tx: ReadTx, service: string): boolean | unde
   const isCalled =
     tx.kubernetesServices.inAllClusters(service).length > 0 ||
     tx.virtualAddresses.ofService(service).some(({ Service }) => foldCase(Service) !== foldCase(service)) ||
-    ENTRY_KINDS.some((kind) => tx.configEntries.get(kind, service)) ||
+    ENTRY_KINDS.some((kind) => configEntrySourceForReads(tx).get(kind, service)) ||
     linkedGatewayNames(tx, 'terminating-gateway', service).size > 0
   if (isCalled) return false
   const instances = tx.services.connectFor(service)

@@ -1,5 +1,5 @@
 /**
- * What the Gateway API records, namespace policies, ServiceExports and local intentions of a cluster have in common.
+ * What the Gateway API records, namespace policies, ServiceExports and local entries of a cluster have in common.
  */
 import { isClusterName, serviceExportId } from '#mesh'
 import type { WriteTx } from '#state'
@@ -47,11 +47,10 @@ export async function deleteClusterRecords(state: StateAccess, cluster: string):
     ...recordsWrittenBy(read.serviceExports.all(), cluster).map(
       (each) => (tx: WriteTx) => tx.deleteServiceExport(serviceExportId(each), cluster),
     ),
-    ...read.localIntentions.ofCluster(cluster).map(
-      ({ Name }) =>
-        (tx: WriteTx) =>
-          tx.deleteLocalIntentions(Name, cluster),
-    ),
+    ...read.localEntries
+      .all()
+      .filter(({ Cluster }) => Cluster === cluster)
+      .map((each) => (tx: WriteTx) => tx.deleteLocalEntry(each)),
     (tx: WriteTx) => tx.deleteMultiClusterSettings(cluster),
   ]).value
   for (let at = 0; at < deletions.length; at += DELETIONS_PER_TRANSACTION) {

@@ -30,8 +30,8 @@ type WildcardFilter = (service: string) => boolean
 
 /** Returns a gateway's linked services, sorted by name, each with the port of its listener. */
 export function listGatewayLinks(tx: ReadTx, gateway: string): readonly GatewayService[] {
-  const ingress = tx.configEntries.get('ingress-gateway', gateway)
-  const terminating = tx.configEntries.get('terminating-gateway', gateway)
+  const ingress = configEntrySourceForReads(tx).get('ingress-gateway', gateway)
+  const terminating = tx.federationEntries.get('terminating-gateway', gateway)
   const links = [
     ...(ingress ? ingressLinks(tx, ingress) : []),
     ...(terminating ? terminatingLinks(tx, terminating) : []),
@@ -40,7 +40,11 @@ export function listGatewayLinks(tx: ReadTx, gateway: string): readonly GatewayS
 }
 
 export function listAllGatewayLinks(tx: ReadTx): readonly GatewayService[] {
-  const names = KINDS.flatMap((kind) => tx.configEntries.ofKind(kind).map(({ Name }) => Name))
+  const names = KINDS.flatMap((kind) =>
+    configEntrySourceForReads(tx)
+      .all(kind)
+      .map(({ Name }) => Name),
+  )
   return [...new Set(names)].flatMap((name) => listGatewayLinks(tx, name))
 }
 
@@ -67,9 +71,11 @@ export function linkedGatewayNames(tx: ReadTx, kind: GatewayKind, service: strin
     )
   const found =
     kind === 'terminating-gateway'
-      ? tx.configEntries.ofKind(kind).filter(({ Services }) => matches(Services))
-      : tx.configEntries
-          .ofKind(kind)
+      ? configEntrySourceForReads(tx)
+          .all(kind)
+          .filter(({ Services }) => matches(Services))
+      : configEntrySourceForReads(tx)
+          .all(kind)
           .filter(({ Listeners }) =>
             Listeners?.some(({ Services, Protocol }) => matches(Services, protocolFilter(tx, Protocol))),
           )
@@ -118,7 +124,7 @@ function terminatingLinks(
   { Name, Services, CreateIndex, ModifyIndex }: TerminatingGateway,
 ): GatewayService[] {
   const kindOf = (name: string) => {
-    if (tx.configEntries.get('service-defaults', name)?.Destination) return 'destination'
+    if (configEntrySourceForReads(tx).get('service-defaults', name)?.Destination) return 'destination'
     return tx.services.named(name).length > 0 ? 'service' : ''
   }
   return expandServices(tx, Services ?? [], () => true).map(({ name, said: listedAs, FromWildcard }) =>

@@ -145,6 +145,6 @@ function terminatedServiceNames(links: readonly GatewayService[]): readonly stri
 }
 
 function destinations(tx: ReadTx): readonly string[] {
-  const links = tx.configEntries.ofKind('terminating-gateway').flatMap(({ Name }) => listGatewayLinks(tx, Name))
+  const links = tx.federationEntries.ofKind('terminating-gateway').flatMap(({ Name }) => listGatewayLinks(tx, Name))
   return terminatedServiceNames(links.filter(({ ServiceKind }) => ServiceKind === 'destination')).toSorted()
 }

@@ -1,6 +1,7 @@
 /**
  * Finds the sidecars behind a pod IP, and the addresses of one service's pods and Kubernetes Services.
  */
+
 import { isIP } from 'node:net'
 import { canonicalHost } from '#base'
 import type { NamespacePolicy, NodeService } from '#codec'
@@ -17,6 +18,7 @@ import {
 } from '#mesh'
 import type { ReadTx } from '#state'
 import { readSidecarPolicy } from '../config/audit-mode.ts'
+import { configEntrySourceForReads } from '../config/entry-source.ts'
 
 /** The addresses of one mesh service. Pods are listed oldest first. */
 export interface ServiceAddresses {
@@ -61,9 +63,9 @@ export function podSidecarsAt(tx: ReadTx, address: string): readonly NodeService
 export const isCallingIdentity = (sidecar: NodeService): boolean =>
   sidecar.Proxy.Mode === 'transparent' && additionalProxyIds(sidecar) !== undefined
 
-const configuredMtlsMode = ({ configEntries }: ReadTx, service: string) =>
-  configEntries.get('service-defaults', service)?.MutualTLSMode ||
-  configEntries.get('proxy-defaults', 'global')?.MutualTLSMode
+const configuredMtlsMode = (tx: ReadTx, service: string) =>
+  configEntrySourceForReads(tx).get('service-defaults', service)?.MutualTLSMode ||
+  configEntrySourceForReads(tx).get('proxy-defaults', 'global')?.MutualTLSMode
 
 /** Whether a sidecar is in permissive mTLS mode. Its registration's own mode overrides the config entries. */
 export const isPermissiveSidecar = (tx: ReadTx, { Proxy: proxy }: NodeService): boolean =>

@@ -5,6 +5,7 @@
  * The caller's server certificate authorizes the call, because a pod's token is valid only in its own datacenter. The
  * reply therefore has only keys and weights, and the request cannot contain a filter expression.
  */
+
 import { hash } from 'node:crypto'
 import { HanseError, InterruptibleSleep } from '#base'
 import {
@@ -17,6 +18,7 @@ import {
 } from '#codec'
 import { acceptsInstanceSni, instanceKey, instancesToEndpoints, sidecarServesNamedPort } from '#mesh'
 import type { ReadTx, Watch } from '#state'
+import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
 import { checkServiceNodeFilterFields } from '../filter-fields.ts'
 import { satisfiesConsistencyMode } from '../freshness.ts'
@@ -110,7 +112,7 @@ function withinLimit({ metrics, limitedLog }: Context, service: string, instance
 
 /** Selects the same instances as a mesh gateway does for the target's SNI. Returns null if callers cannot choose. */
 function endpointsOf(tx: ReadTx, { Service, Subset, Port }: WatchedTarget) {
-  const resolver = tx.configEntries.get('service-resolver', Service)
+  const resolver = configEntrySourceForReads(tx).get('service-resolver', Service)
   const name = Subset || (Port === '' && resolver?.DefaultSubset) || ''
   const subsets = resolver?.Subsets ?? {}
   const subset = Object.hasOwn(subsets, name) ? subsets[name] : undefined

@@ -21,6 +21,7 @@ export function onServiceChanges(state: State, listener: (names: ReadonlySet<str
     state.onChanges('services', (all) => report(all, (each) => [each.Service, each.Proxy.DestinationServiceName])),
     state.onChanges('kubernetesServices', (all) => report(all, (each) => [each.Service])),
     state.onChanges('virtualAddresses', (all) => report(all, (each) => [parseUpstreamId(each.Service, '').service])),
+    state.onChanges('localEntries', (all) => report(all, (each) => [configEntryName(each.Entry)])),
     state.onChanges('configEntries', (all) => report(all, (each) => [configEntryName(each)])),
   ]
   return () => {

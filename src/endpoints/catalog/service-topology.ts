@@ -145,7 +145,7 @@ function decision(tx: ReadTx, pair: Pair, context: ReadContext): IntentionDecisi
     datacenter: context.datacenter,
     defaultAllow,
   })
-  const entry = intention && tx.configEntries.get('service-intentions', intention.DestinationName)
+  const entry = intention && configEntrySourceForReads(tx).get('service-intentions', intention.DestinationName)
   return IntentionDecisionSummary.of({
     Allowed: allowed,
     HasPermissions: (intention?.Permissions ?? []).length > 0,

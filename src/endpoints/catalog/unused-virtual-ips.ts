@@ -2,10 +2,12 @@
  * Recognizes a virtual IP whose service, port or pod has been deleted. The leader releases such an address in a later
  * transaction (virtual-ips.ts).
  */
+
 import { foldCase } from '#base'
 import type { ImplicitUpstream } from '#codec'
 import { joinServiceAndPortName } from '#mesh'
 import type { ReadTx } from '#state'
+import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { linkedGatewayNames } from './gateway-links.ts'
 import { namedPortUpstreamIds } from './kubernetes-virtual-ips.ts'
 import { readRemoteService } from './remote-services.ts'
@@ -22,7 +24,7 @@ export function isUnusedVirtualIp(tx: ReadTx, here: string, called: ImplicitUpst
   if (Port !== '') return !isIn(records.flatMap(namedPortUpstreamIds)) && !isIn(meshNamesOfService(tx, Service))
   return (
     records.length === 0 &&
-    !PER_SERVICE_KINDS.some((kind) => tx.configEntries.get(kind, Service)) &&
+    !PER_SERVICE_KINDS.some((kind) => configEntrySourceForReads(tx).get(kind, Service)) &&
     tx.services.connectFor(Service).length === 0 &&
     tx.services.named(Service).length === 0 &&
     linkedGatewayNames(tx, 'terminating-gateway', Service).size === 0

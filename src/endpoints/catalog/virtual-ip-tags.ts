@@ -48,6 +48,6 @@ function virtualTags(tx: ReadTx, service: NodeService): readonly Tag[] | undefin
   }
   if (acceptsMeshTraffic(service)) return tag(TAG, logicalServiceName(service), service.Port)
   if (service.Kind !== 'terminating-gateway') return undefined
-  const linked = tx.configEntries.get('terminating-gateway', service.Service)?.Services ?? []
+  const linked = tx.federationEntries.get('terminating-gateway', service.Service)?.Services ?? []
   return linked.flatMap(({ Name }) => tag(`${TAG}:${Name}`, Name, 0))
 }

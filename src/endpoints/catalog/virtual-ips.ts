@@ -7,6 +7,7 @@
  * longer registered or configured. Each datacenter allocates independently, so the same address means different
  * services in different datacenters.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import {
   type Clock,
@@ -37,6 +38,7 @@ import {
 } from '#mesh'
 import type { ReadTx, ServiceInstance, State, StateReadResult, WriteTx } from '#state'
 import { requireServiceRead } from '../acl-filters.ts'
+import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
 import { defineCallOperation } from '../operation.ts'
 import { listGatewayLinks } from './gateway-links.ts'
@@ -149,7 +151,11 @@ function namesWithAddresses(
   want(listMeshServiceNames(tx))
   const records = kubernetesServicesByMeshName(tx)
   const configured = [
-    ...PER_SERVICE_KINDS.flatMap((kind) => tx.configEntries.ofKind(kind).map(({ Name }) => Name)),
+    ...PER_SERVICE_KINDS.flatMap((kind) =>
+      configEntrySourceForReads(tx)
+        .all(kind)
+        .map(({ Name }) => Name),
+    ),
     ...routeParentNames(tx),
   ].filter((name) => name !== '' && !isWildcardName(name))
   const withoutInstances = new Set(configured.map(foldCase).filter((key) => !wanted.has(key)))
@@ -197,7 +203,7 @@ const readSharedInputs = (tx: ReadTx, here: string): unknown => [
   namesOfOtherDatacenters(tx, here),
   routeParentNames(tx),
   listLinkedServiceNames(tx),
-  tx.configEntries.ofKind('terminating-gateway'),
+  tx.federationEntries.ofKind('terminating-gateway'),
   tx.federationStates.all().map(({ Datacenter }) => Datacenter),
   activeFederationMembers(tx.federationTrust()).map(({ Datacenter }) => Datacenter),
   tx.absentExports().map((each) => areRetainedExportsObsolete(tx, each)),
@@ -215,7 +221,7 @@ function isSettled(tx: ReadTx, service: string, retained: VirtualIpRetention): b
   if (instances.some((each) => withVirtualIpTags(tx, each.service) !== each.service)) return false
   const registered = meshNamesOfService(tx, service)
   if (registered.length === 0)
-    return held.length === 0 && !PER_SERVICE_KINDS.some((kind) => tx.configEntries.get(kind, service))
+    return held.length === 0 && !PER_SERVICE_KINDS.some((kind) => configEntrySourceForReads(tx).get(kind, service))
   const records = tx.kubernetesServices.inAllClusters(service)
   const hosts = podUpstreamIds(service, records)
   const wanted = new Set([...registered, ...records.flatMap(namedPortUpstreamIds), ...hosts].map(foldCase))
@@ -264,7 +270,7 @@ export function listMeshServiceNames(tx: ReadTx): readonly string[] {
 
 /** Returns the services behind terminating gateways. */
 export const listLinkedServiceNames = (tx: ReadTx): readonly string[] =>
-  tx.configEntries
+  tx.federationEntries
     .ofKind('terminating-gateway')
     .flatMap(({ Name }) => listGatewayLinks(tx, Name))
     .flatMap(({ Service }) => Service.Name || [])

@@ -151,8 +151,8 @@ function readUpstreamSettings(
   tx: ReadTx,
   service: string,
 ): Pick<ImplicitUpstream, 'DialedDirectly' | 'Destination' | 'MeshGateway'> & { CreateIndex?: number } {
-  const everyone = tx.configEntries.get('proxy-defaults', 'global')
-  const defaults = tx.configEntries.get('service-defaults', service)
+  const everyone = configEntrySourceForReads(tx).get('proxy-defaults', 'global')
+  const defaults = configEntrySourceForReads(tx).get('service-defaults', service)
   return {
     DialedDirectly: defaults?.TransparentProxy.DialedDirectly || everyone?.TransparentProxy.DialedDirectly || false,
     Destination: defaults?.Destination ?? null,

@@ -39,7 +39,7 @@ export function readSidecarPolicy(tx: ReadTx, proxy: NodeService): NamespacePoli
  * primary's mesh-wide deny, except for a granted service, for which it could write any allow.
  */
 function mayAdmitUncovered(tx: ReadTx, service: string): boolean {
-  const sources = tx.configEntries.get('service-intentions', '*')?.Sources
+  const sources = tx.federationEntries.get('service-intentions', '*')?.Sources
   if (!sources?.some((each) => each?.Name === '*' && !each.Datacenter && !each.Peer && each.Action === 'deny'))
     return true
   const trust = tx.federationTrust()

@@ -4,36 +4,53 @@
  *
  * A datacenter publishes a summary of its local intentions in its federation state, as "<destination> <source>".
  */
+
 import { foldCase, intentionNamespace, matchingIntentionPatterns, namespaceWildcard, ObjectIdentityMemo } from '#base'
+import type { ConfigEntry, ServiceIntentions } from '#codec'
 import {
   type CallerRule,
   type CallerRuleQuery,
   intentionCallerRule,
+  resolveEntries,
   withAuditMode,
   withoutForfeitedDenies,
 } from '#mesh'
 import type { ReadTx } from '#state'
 import { readServiceEverywhere } from '../catalog/remote-services.ts'
 import { isAuditedAnywhere } from './audit-mode.ts'
-import { configEntrySourceForReads, replicatedConfigEntrySource } from './entry-source.ts'
+import { configEntrySourceForReads, entryLayersOf, replicatedConfigEntrySource } from './entry-source.ts'
 import { readInheritedServices } from './inherited-allows.ts'
 
 const MAX_SUMMARY_BYTES = 16 * 1024
 const sizeOf = (pairs: readonly string[]): number => pairs.reduce((sum, each) => sum + Buffer.byteLength(each) + 3, 0)
 
 /**
- * Returns the calls that this datacenter's local intentions allow. Those that the primary allows too are included, so
- * that callers lose no upstream when the primary's copy is deleted. If the list is too long, the namespaces with the
- * longest lists are summarized as open to all callers.
+ * Returns the calls that this datacenter's local intentions allow. Those that the federation allows too are included, so
+ * that callers lose no upstream when another cluster edits or deletes the federation's entry.
  */
 export function summarizeLocalAllows(tx: ReadTx): readonly string[] {
-  const byNamespace = Map.groupBy(tx.localIntentions.all(), ({ Name }) =>
+  const replicas = new Set<ConfigEntry>(tx.federationEntries.ofKind('service-intentions'))
+  const local = resolveEntries(entryLayersOf(tx), 'service-intentions').flatMap(({ entry, record }) =>
+    record?.Entry.Kind === 'service-intentions'
+      ? { written: record.Entry, isCopy: !record.IsOverlay && replicas.has(entry) }
+      : [],
+  )
+  const all = local.map(({ written }) => written)
+  // A summary that is too long widens the upstreams of other datacenters, which an identical copy must not cause.
+  const isShort = sizeOf(all.flatMap(pairsOf)) <= MAX_SUMMARY_BYTES
+  return summarize(isShort ? all : local.flatMap(({ written, isCopy }) => (isCopy ? [] : written)))
+}
+
+const pairsOf = ({ Name, Sources }: ServiceIntentions): readonly string[] =>
+  (Sources ?? []).flatMap((each) => (each && each.Action !== 'deny' ? foldCase(`${Name} ${each.Name}`) : []))
+
+/** If the list is too long, the namespaces with the longest lists are summarized as open to all callers. */
+function summarize(intentions: readonly ServiceIntentions[]): readonly string[] {
+  const byNamespace = Map.groupBy(intentions, ({ Name }) =>
     Name === '*' ? Name : namespaceWildcard(intentionNamespace(foldCase(Name))),
   )
   const groups = Array.from(byNamespace, ([wildcard, entries]) => {
-    const pairs = entries.flatMap(({ Name, Sources }) =>
-      (Sources ?? []).flatMap((each) => (each && each.Action !== 'deny' ? foldCase(`${Name} ${each.Name}`) : [])),
-    )
+    const pairs = entries.flatMap(pairsOf)
     return { pairs, bytes: sizeOf(pairs), summary: [`${wildcard} *`] }
   })
   let total = groups.reduce((sum, { bytes }) => sum + bytes, 0)
@@ -74,7 +91,8 @@ function readRemoteRule(tx: ReadTx, destination: string, query: CallerRuleQuery)
 }
 
 /** An external destination captures addresses in the caller's sidecar, which no other datacenter or label may cause. */
-const isExternal = (tx: ReadTx, name: string) => Boolean(tx.configEntries.get('service-defaults', name)?.Destination)
+const isExternal = (tx: ReadTx, name: string) =>
+  Boolean(configEntrySourceForReads(tx).get('service-defaults', name)?.Destination)
 
 function readOwnRules(tx: ReadTx, destination: string, query: CallerRuleQuery): readonly CallerRule[] {
   const enforced = configEntrySourceForReads(tx)

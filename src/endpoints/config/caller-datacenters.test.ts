@@ -54,7 +54,7 @@ const change = (where: Datacenter, Op: string, given: Partial<Intention>) =>
   )
 const sources = () =>
   dc1.state
-    .read((tx) => tx.configEntries.get('service-intentions', 'api'))
+    .read((tx) => tx.federationEntries.get('service-intentions', 'api'))
     .value?.Sources?.map((each) => [each?.Name, each?.Datacenter, each?.Action])
 
 test('an intention with a source datacenter is written, read, checked and deleted alongside the unscoped intention, from any datacenter', async () => {

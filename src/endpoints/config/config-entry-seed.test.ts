@@ -21,7 +21,7 @@ test('seedConfigEntries() writes missing entries, keeps existing entries, and co
   const http = entryOf('service-defaults', { Name: 'api', Protocol: 'http' })
   await seedConfigEntries(state, { entries: [defaults('local'), splitter, http], datacenter: 'dc1', log })
   const read = () =>
-    state.read((tx) => tx.configEntries.all().map(({ Kind, ModifyIndex }) => [Kind, ModifyIndex])).value
+    state.read((tx) => tx.federationEntries.all().map(({ Kind, ModifyIndex }) => [Kind, ModifyIndex])).value
   const written = read()
   assert.deepEqual(written.map(([kind]) => kind).sort(), ['proxy-defaults', 'service-defaults'])
   assert.match(lines.join(''), /rejected a bootstrap config entry.*service-splitter/)
@@ -44,6 +44,8 @@ test('seedConfigEntries() writes the entries that 0.2.0 accepted, but none that 
     entryOf('service-defaults', { Name: 'bad', UpstreamConfig, TransparentProxy: { OutboundListenerPort: 70_000 } }),
   ]
   await seedConfigEntries(state, { entries, datacenter: 'dc1', log: silentLogger })
-  const stored = state.read((tx) => entries.filter((each) => tx.configEntries.get(each.Kind, configEntryName(each))))
+  const stored = state.read((tx) =>
+    entries.filter((each) => tx.federationEntries.get(each.Kind, configEntryName(each))),
+  )
   assert.deepEqual(stored.value.map(configEntryName), ['global', 'edge'])
 })

@@ -22,7 +22,7 @@ export async function seedConfigEntries(
   for (const entry of entries) {
     const [kind, name] = [entry.Kind, configEntryName(entry)]
     const { value: refused } = await state.write((tx) => {
-      if (tx.configEntries.get(kind, name) !== undefined) return undefined
+      if (tx.federationEntries.get(kind, name) !== undefined) return undefined
       try {
         tx.putConfigEntry(
           validateConfigEntryWrite(configEntrySourceForWrites(tx), entry, datacenter, findIneffectiveSettings),

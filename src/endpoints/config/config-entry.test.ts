@@ -47,7 +47,7 @@ after(() => all.close())
 
 beforeEach(async () => {
   await dc1.state.write((tx) => {
-    for (const entry of tx.configEntries.all()) tx.deleteConfigEntry(entry.Kind, configEntryName(entry))
+    for (const entry of tx.federationEntries.all()) tx.deleteConfigEntry(entry.Kind, configEntryName(entry))
   })
 })
 

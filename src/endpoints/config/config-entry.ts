@@ -45,6 +45,7 @@ import { configEntrySourceForReads, configEntrySourceForWrites } from './entry-s
 import { validateResolverSubsets } from './subset-checks.ts'
 import { hasCurrentDefaults, keepHashIfUnchanged, resolveDefaults } from './unchanged-defaults.ts'
 
+export { applyLocalEntry, listEffectiveEntries, listLocalEntries } from './local-entries.ts'
 export { applyLocalIntentions, listLocalIntentions } from './local-intentions.ts'
 
 const request = structWithCustomEncoding(ConfigEntryRequest, {
@@ -115,7 +116,7 @@ async function upsert(
 ): Promise<boolean> {
   const name = configEntryName(entry)
   const { value } = await state.write((tx) => {
-    const old = tx.configEntries.get(entry.Kind, name)
+    const old = tx.federationEntries.get(entry.Kind, name)
     if (conditional && (old?.ModifyIndex ?? 0) !== entry.ModifyIndex) return false
     const stored = validateConfigEntryWrite(configEntrySourceForWrites(tx, ports), entry, datacenter)
     validateResolverSubsets(tx, old, stored)
@@ -135,7 +136,7 @@ async function remove(
 ): Promise<boolean> {
   const name = configEntryName(entry)
   const { value } = await state.write((tx) => {
-    const old = tx.configEntries.get(entry.Kind, name)
+    const old = tx.federationEntries.get(entry.Kind, name)
     if (conditional && (old?.ModifyIndex ?? 0) !== entry.ModifyIndex) return false
     // Deleting a missing entry succeeds.
     if (old === undefined) return true
@@ -167,7 +168,7 @@ export const get = defineReadOperation({
   check: ({ Kind }) => void kindOf(Kind),
   authorize: ({ Kind, Name }, permissions) => requireConfigEntryRead(kindOf(Kind), Name, permissions),
   query: (tx, { Kind, Name }) => {
-    const Entry = tx.configEntries.get(kindOf(Kind), Name) ?? null
+    const Entry = tx.federationEntries.get(kindOf(Kind), Name) ?? null
     return { ...ConfigEntryResponse.zero(), Entry }
   },
   adaptReply: forOlderConsul<ConfigEntryResponse>((version, reply) => ({
@@ -183,7 +184,7 @@ export const list = defineReadOperation({
   scope: 'datacenter',
   check: ({ Kind }) => void kindOf(Kind),
   query: (tx, { Kind }) => {
-    return { ...IndexedConfigEntries.zero(), Kind, Entries: tx.configEntries.ofKind(kindOf(Kind)) }
+    return { ...IndexedConfigEntries.zero(), Kind, Entries: tx.federationEntries.ofKind(kindOf(Kind)) }
   },
   filter(reply, permissions) {
     const { items, filtered } = filterVisibleItems(reply.Entries, (entry) =>
@@ -218,7 +219,7 @@ export const listAll = defineReadOperation({
   scope: 'datacenter',
   query: (tx, { Kinds, NamespaceWildcards }) => {
     const known: ReadonlySet<string> = new Set(Kinds?.length ? Kinds : LEGACY_KINDS)
-    const all = tx.configEntries.all().filter(({ Kind }) => known.has(Kind))
+    const all = tx.federationEntries.all().filter(({ Kind }) => known.has(Kind))
     const Entries = NamespaceWildcards ? all : downgradeNamespaceDestinations(all).map(withoutLocality)
     return { ...IndexedGenericConfigEntries.zero(), Entries }
   },

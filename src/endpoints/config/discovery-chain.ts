@@ -7,8 +7,7 @@ import { compileServiceChain } from '#mesh'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { defineReadOperation } from '../operation.ts'
-import { configEntrySourceForReads } from './entry-source.ts'
-import { kubernetesPortsIn } from './kubernetes-ports.ts'
+import { compileWithFallback } from './entry-source.ts'
 
 export const get = defineReadOperation({
   name: 'DiscoveryChain.Get',
@@ -21,8 +20,7 @@ export const get = defineReadOperation({
   authorize: ({ Name }, permissions) => permissions.need(permissions.allows.serviceRead(Name), 'service:read', Name),
   query(tx, args, context) {
     const address = tx.virtualAddresses.get(args.Name)
-    const source = { ...configEntrySourceForReads(tx), kubernetes: kubernetesPortsIn(tx) }
-    const Chain = compileServiceChain(source, {
+    const request = {
       service: args.Name,
       datacenter: args.EvaluateInDatacenter === '' ? context.datacenter : args.EvaluateInDatacenter,
       trustDomain: trustDomainOf(tx),
@@ -31,8 +29,10 @@ export const get = defineReadOperation({
       overrideMeshGatewayMode: args.OverrideMeshGateway.Mode,
       overrideProtocol: args.OverrideProtocol,
       overrideConnectTimeoutNs: args.OverrideConnectTimeout,
+    }
+    return DiscoveryChainResponse.of({
+      Chain: compileWithFallback(tx, (source) => compileServiceChain(source, request)),
     })
-    return DiscoveryChainResponse.of({ Chain })
   },
 })
 

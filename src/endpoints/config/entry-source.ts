@@ -1,89 +1,100 @@
 /**
  * Adapts state transactions to `ConfigEntrySource`, through which the mesh logic reads config entries.
  */
-import { foldCase, matchingIntentionPatterns, ObjectIdentityMemo } from '#base'
+import { ObjectIdentityMemo } from '#base'
+import type { ConfigEntry } from '#codec'
 import {
-  type ConfigEntry,
-  type ConfigEntryKind,
-  type ConfigEntryOfKind,
-  configEntryName,
-  type ServiceIntentions,
-} from '#codec'
-import { type ConfigEntrySource, mergeLocalIntentions } from '#mesh'
+  bindingEntry,
+  type ConfigEntrySource,
+  type EntryLayers,
+  effectiveEntrySource,
+  findMissingGrant,
+  listedLayers,
+  meshError,
+  publishedSubsetName,
+} from '#mesh'
 import type { ReadTx } from '#state'
 import type { OperationDependencies } from '../operation-dependencies.ts'
 import { kubernetesPortsIn } from './kubernetes-ports.ts'
 
-const merges = new ObjectIdentityMemo<ServiceIntentions>()
+const sources = new ObjectIdentityMemo<ConfigEntrySource>()
 
 /**
- * Returns an entry source for reads, which watches each requested entry individually. Its intentions are those that this
- * datacenter enforces: the federation's, merged with the local ones.
+ * Returns the entries that this datacenter applies: its local ones, merged with the federation's. It watches each
+ * requested entry individually.
  */
-export function configEntrySourceForReads(tx: ReadTx): ConfigEntrySource {
-  const replicated = replicatedConfigEntrySource(tx)
-  const merged = (local: ServiceIntentions): ConfigEntry => {
-    const shared = matchingIntentionPatterns(local.Name).map((name) => replicated.get('service-intentions', name))
-    return merges.get([local, ...shared.filter((each) => each !== undefined)], () =>
-      mergeLocalIntentions(local, shared),
-    )
-  }
-  return {
-    ...replicated,
-    get(kind, name) {
-      const local = kind === 'service-intentions' ? tx.localIntentions.get(name) : undefined
-      const entry = local && merged(local)
-      return entry && isOfKind(kind, entry) ? entry : replicated.get(kind, name)
-    },
-    all(kind) {
-      const local = kind === 'service-intentions' ? tx.localIntentions.all() : []
-      if (local.length === 0) return replicated.all(kind)
-      const entries = [...replicated.all('service-intentions'), ...local.map(merged)]
-      return [...new Map(entries.map((entry) => [foldCase(configEntryName(entry)), entry]))]
-        .sort(([a], [b]) => (a < b ? -1 : 1))
-        .map(([, entry]) => entry)
-        .filter((entry) => isOfKind(kind, entry))
-    },
+export const configEntrySourceForReads = (tx: ReadTx): ConfigEntrySource =>
+  sources.get([tx], () => effectiveSourceOf(tx, entryLayersOf(tx)))
+
+/**
+ * Compiles a discovery chain from the entries that this datacenter applies. A change of the federation's entries can make a
+ * local chain invalid, and the federation's own chain is then used.
+ */
+export function compileWithFallback<T>(tx: ReadTx, compile: (source: ConfigEntrySource) => T): T {
+  const kubernetes = kubernetesPortsIn(tx)
+  try {
+    return compile({ ...configEntrySourceForReads(tx), kubernetes })
+  } catch (error) {
+    if (!meshError.is(error, 'CHAIN_INVALID')) throw error
+    return compile({ ...replicatedConfigEntrySource(tx), kubernetes })
   }
 }
 
-/** Like `configEntrySourceForReads()`, but without this datacenter's local intentions. */
+/** Like `configEntrySourceForReads()`, but without this datacenter's local entries. */
 export function replicatedConfigEntrySource(tx: ReadTx): ConfigEntrySource {
   return {
-    get: (kind, name) => tx.configEntries.get(kind, name),
-    all: (kind) => tx.configEntries.ofKind(kind),
+    get: (kind, name) => tx.federationEntries.get(kind, name),
+    all: (kind) => tx.federationEntries.ofKind(kind),
   }
 }
 
+export const entryLayersOf = (tx: ReadTx): EntryLayers => ({
+  replicas: replicatedConfigEntrySource(tx),
+  local: tx.localEntries,
+  mayPublish: (entry) => mayPublish(tx, entry),
+})
+
+function mayPublish(tx: ReadTx, entry: ConfigEntry): boolean {
+  const trust = tx.federationTrust()
+  const records = trust?.Members?.filter(({ Datacenter }) => Datacenter === tx.datacenter) ?? []
+  if (records.length === 0 || trust?.Primary === tx.datacenter) return true
+  const member = records.find(({ Status }) => Status === 'active')
+  if (member?.JoinedBy !== 'invitation') return member !== undefined
+  return findMissingGrant(tx.datacenter, member.ConfigWritePrefixes ?? [], entry) === undefined
+}
+
+/** Returns the merged entries of some layers, which may include a pending write. */
+export const effectiveSourceOf = (tx: ReadTx, layers: EntryLayers): ConfigEntrySource => ({
+  ...effectiveEntrySource(layers),
+  isUnroutable({ service, subset, datacenter }) {
+    if (datacenter === tx.datacenter || layers.local.get('service-resolver', service).length === 0) return false
+    // Every datacenter gets the federation's subsets, and new-subsets.ts waits for that.
+    const isShared = (entry = layers.replicas.get('service-resolver', service)) =>
+      Object.hasOwn(entry?.Subsets ?? {}, subset)
+    if (isShared()) return false
+    const isPrimary = (tx.federationTrust()?.Primary ?? tx.datacenter) === tx.datacenter
+    if (isPrimary && isShared(bindingEntry(layers, 'service-resolver', service))) return false
+    const { MeshGateways, GatewayRoutes } = tx.federationStates.get(datacenter) ?? {}
+    return !!MeshGateways?.length && !GatewayRoutes?.Subsets?.includes(publishedSubsetName(service, subset))
+  },
+})
+
 /**
- * Returns an entry source for writes. It lists all entries of a kind instead of reading them by name, because each read
- * by name adds a commit precondition. Validation may touch any number of entries, and a transaction can have only a
- * limited number of preconditions. Config entry writes are serialized, so the entries stay valid until the commit.
+ * Returns the layers for a write. They list all entries of a kind instead of reading them by name, because each read by
+ * name adds a commit precondition. Validation may touch any number of entries, and a transaction can have only a limited
+ * number of preconditions. Config entry writes are serialized, so the entries stay valid until the commit.
  */
+export function entryLayersForWrites(tx: ReadTx): EntryLayers {
+  const layers = listedLayers(entryLayersOf(tx))
+  return { ...layers, replicas: { ...layers.replicas, kubernetes: kubernetesPortsIn(tx) } }
+}
+
+/** Returns the federation's entries for a write of one of them, which no local entry may block or justify. */
 export function configEntrySourceForWrites(
   tx: ReadTx,
   federation: Pick<OperationDependencies, 'consulMembers'> = {},
 ): ConfigEntrySource {
-  const byKind = new Map<ConfigEntryKind, ReadonlyMap<string, ConfigEntry>>()
-  const namesOf = (kind: ConfigEntryKind) => {
-    const known = byKind.get(kind)
-    if (known) return known
-    const entries: readonly ConfigEntry[] = tx.configEntries.ofKind(kind)
-    const names = new Map(entries.map((entry): [string, ConfigEntry] => [foldCase(configEntryName(entry)), entry]))
-    byKind.set(kind, names)
-    return names
-  }
-  return {
-    // Consul knows nothing of ports, and would fail to replicate an entry that relies on their protocols.
-    kubernetes: federation.consulMembers?.list().length ? undefined : kubernetesPortsIn(tx),
-    get: (kind, name) => {
-      const entry = namesOf(kind).get(foldCase(name))
-      return entry && isOfKind(kind, entry) ? entry : undefined
-    },
-    all: (kind) => tx.configEntries.ofKind(kind),
-  }
-}
-
-function isOfKind<K extends ConfigEntryKind>(kind: K, entry: ConfigEntry): entry is ConfigEntryOfKind<K> & ConfigEntry {
-  return entry.Kind === kind
+  const { replicas } = entryLayersForWrites(tx)
+  // Consul knows nothing of ports, and would fail to replicate an entry that relies on their protocols.
+  return federation.consulMembers?.list().length ? { ...replicas, kubernetes: undefined } : replicas
 }

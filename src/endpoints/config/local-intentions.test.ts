@@ -1,9 +1,10 @@
 /**
  * Tests the limits of local intentions, and which upstreams they give to callers here and in other datacenters.
  */
+
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { FederationState, LocalIntentionsRequest, ServiceIntentions, SourceIntention } from '#codec'
+import { FederationState, LocalEntry, LocalIntentionsRequest, ServiceIntentions, SourceIntention } from '#codec'
 import { federation } from '../testing/fixture.ts'
 import { callableDestinationPredicate, summarizeLocalAllows } from './callable-destinations.ts'
 import { applyLocalIntentions } from './local-intentions.ts'
@@ -45,7 +46,10 @@ test('a full namespace displaces no other, in the store or in the federation sta
   const { state, put } = await datacenter(t)
   for (let batch = 0; batch < 16; batch++) {
     await state.write((tx) => {
-      for (let at = 0; at < 32; at++) tx.putLocalIntentions(entry(`big_s${batch}-${at}`, 'allow', 'w'.repeat(40)))
+      for (let at = 0; at < 32; at++)
+        tx.putLocalEntry(
+          LocalEntry.of({ Entry: entry(`big_s${batch}-${at}`, 'allow', 'w'.repeat(40)), IsOverlay: true }),
+        )
     })
   }
   await assert.rejects(put(entry('big_more', 'allow')), /namespace "big" has reached the limit of 512 entries/)

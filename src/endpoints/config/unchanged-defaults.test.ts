@@ -95,7 +95,7 @@ test('secondaries skip only the defaults that they had, and only soon after the 
   const { state } = await imported(t)
   const indexesAt = (wallMs: number) =>
     state
-      .read((tx) => withReplicatedDefaultsSkipped(tx, tx.configEntries.all(), wallMs))
+      .read((tx) => withReplicatedDefaultsSkipped(tx, tx.federationEntries.all(), wallMs))
       .value.map((each) => each.ModifyIndex)
   assert.deepEqual(indexesAt(2), [0, 20])
   assert.deepEqual(indexesAt(HOUR_MS), [10, 20])

@@ -5,7 +5,7 @@
  * makes the proxy's checks critical until their next run.
  */
 import { MINUTE_MS } from '#base'
-import type { ConfigEntry, ServiceConfigRequest, ServiceConfigResponse } from '#codec'
+import type { ConfigEntry, LocalEntry, ServiceConfigRequest, ServiceConfigResponse } from '#codec'
 import { type ConfigEntrySource, normalizeAndHashEntry, resolveServiceConfig } from '#mesh'
 import type { ReadTx } from '#state'
 import { configEntrySourceForReads } from './entry-source.ts'
@@ -41,17 +41,23 @@ export function hasCurrentDefaults(tx: ReadTx, request: ServiceConfigRequest): b
   const isComplete = hasSeenSnapshot && countDefaultsCreatedBy(tx, Index) === DefaultsCount
   let isCurrent = true
   const get: ConfigEntrySource['get'] = (kind, name) => {
-    const entry = tx.configEntries.get(kind, name)
+    const entry = tx.federationEntries.get(kind, name)
     if (hasSeenSnapshot) isCurrent &&= entry ? entry.ModifyIndex <= MinQueryIndex : isComplete
-    else isCurrent &&= tx.configEntries.unchangedSince(kind, name) <= MinQueryIndex
-    return source.get(kind, name)
+    else isCurrent &&= tx.federationEntries.unchangedSince(kind, name) <= MinQueryIndex
+    const applied = source.get(kind, name)
+    // A local entry that has always been a copy of the federation's has changed nothing.
+    const isSeen = ({ CreateIndex, ModifyIndex }: LocalEntry) =>
+      ModifyIndex <= MinQueryIndex || (CreateIndex === ModifyIndex && applied === entry)
+    isCurrent &&=
+      tx.localEntries.get(kind, name).every(isSeen) && tx.localEntries.lastDeletion(kind, name) <= MinQueryIndex
+    return applied
   }
   resolveDefaults({ ...source, get }, request)
   return isCurrent
 }
 
-function countDefaultsCreatedBy({ configEntries }: ReadTx, index: number): number {
-  const entries = [...configEntries.ofKind('proxy-defaults'), ...configEntries.ofKind('service-defaults')]
+function countDefaultsCreatedBy({ federationEntries }: ReadTx, index: number): number {
+  const entries = [...federationEntries.ofKind('proxy-defaults'), ...federationEntries.ofKind('service-defaults')]
   return entries.filter(({ CreateIndex }) => CreateIndex <= index).length
 }
 

@@ -67,6 +67,7 @@ const FORWARDED: ReadonlySet<string> = new Set(
     FederationState.Get FederationState.ListMeshGateways
     Hanse.ACLPreview Hanse.FederationStatus Hanse.GatewayTraffic Hanse.KubernetesServiceList Hanse.Proxies
     Hanse.GatewayAPIList Hanse.LocalIntentionsList Hanse.NamespacePolicyList Hanse.PortProtocols Hanse.RouteBackends
+    Hanse.EffectiveEntryList Hanse.LocalEntryList
     Hanse.ControllerList Hanse.DatacenterTraffic Hanse.KubernetesClusterList Hanse.RoutableInstances
     Hanse.VirtualUpstreams Health.ChecksInState Health.NodeChecks Health.ServiceChecks Health.ServiceNodes
     Intention.Check Intention.Get Intention.List Intention.Match

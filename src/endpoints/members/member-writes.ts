@@ -61,9 +61,14 @@ function limitedTransaction(tx: WriteTx, member: string): WriteTx {
     putAclRole: (role) => checked(tx.aclRoles.get(role.ID), role, () => tx.putAclRole(role), ROLES),
     deleteAclRole: (id) => checked(tx.aclRoles.get(id), undefined, () => tx.deleteAclRole(id), ROLES),
     putConfigEntry: (entry) =>
-      checked(tx.configEntries.get(entry.Kind, configEntryName(entry)), entry, () => tx.putConfigEntry(entry), ENTRIES),
+      checked(
+        tx.federationEntries.get(entry.Kind, configEntryName(entry)),
+        entry,
+        () => tx.putConfigEntry(entry),
+        ENTRIES,
+      ),
     deleteConfigEntry: (kind, name) =>
-      checked(tx.configEntries.get(kind, name), undefined, () => tx.deleteConfigEntry(kind, name), ENTRIES),
+      checked(tx.federationEntries.get(kind, name), undefined, () => tx.deleteConfigEntry(kind, name), ENTRIES),
   }
 }
 
@@ -141,7 +146,7 @@ const ENTRIES: Limits<ConfigEntry> = {
   },
   checkCount(tx, member) {
     const prefixes = prefixesOf(tx, member)
-    const granted = tx.configEntries.all().filter((entry) => isNameGranted(prefixes, configEntryName(entry)))
+    const granted = tx.federationEntries.all().filter((entry) => isNameGranted(prefixes, configEntryName(entry)))
     checkCount(member, granted.length, MAX_MEMBER_CONFIG_ENTRIES, 'config entries')
   },
 }

@@ -33,7 +33,7 @@ const EXCLUDED_KINDS: ReadonlySet<string> = new Set(['exported-services', 'bound
  */
 export function readLocallyCreatedData(tx: ReadTx): LocallyCreatedData {
   return {
-    entries: tx.configEntries.all().filter(({ Kind }) => !EXCLUDED_KINDS.has(Kind)),
+    entries: tx.federationEntries.all().filter(({ Kind }) => !EXCLUDED_KINDS.has(Kind)),
     policies: tx.aclPolicies.all().filter(({ ID }) => builtinPolicyById(ID) === undefined),
     roles: tx.aclRoles.all(),
     tokens: tx.aclTokens.all().filter((token) => !token.Local && isNonManagementToken(token)),

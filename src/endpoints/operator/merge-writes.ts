@@ -91,7 +91,7 @@ function confined(tx: ReadTx, member: string, token: ACLToken): ACLToken {
 
 /** Entries from the same manifest differ only in the cluster that their `Meta` names. */
 function hasEquivalent(tx: ReadTx, entry: ConfigEntry): boolean {
-  const stored = tx.configEntries.get(entry.Kind, configEntryName(entry))
+  const stored = tx.federationEntries.get(entry.Kind, configEntryName(entry))
   return stored !== undefined && entryHash({ ...entry, Meta: stored.Meta }) === entryHash(stored)
 }
 

@@ -1,11 +1,13 @@
 /**
  * Decides which proxies a change of a config entry can affect. In doubt, a proxy counts as affected.
  */
+
 import { foldCase, intentionPatternCovers } from '#base'
 import type { AcknowledgementsRequest, NodeService } from '#codec'
 import { podFactsOf } from '#mesh'
 import type { ReadTx } from '#state'
 import { logicalServiceName } from '../catalog/service-topology.ts'
+import { configEntrySourceForReads } from '../config/entry-source.ts'
 import type { RegisteredProxyState } from './proxy-states.ts'
 
 const ROUTING_KINDS = ['service-router', 'service-splitter', 'service-resolver'] as const
@@ -26,7 +28,7 @@ export const servedNames = (service: NodeService): readonly string[] => [
 export function terminatingGatewaysOf(tx: ReadTx, destination: string): ReadonlySet<string> {
   const isLinked = ({ Name }: { readonly Name: string }) => Name === '*' || intentionPatternCovers(destination, Name)
   return new Set(
-    tx.configEntries
+    tx.federationEntries
       .ofKind('terminating-gateway')
       .filter(({ Services }) => Services?.some(isLinked))
       .map((entry) => foldCase(entry.Name)),
@@ -50,7 +52,9 @@ export function servesNameOf(tx: ReadTx, { Kind, Name }: Change): (service: Node
   // A terminating gateway with a wildcard is affected by every name, also by a misspelled one.
   const exists =
     [...tx.services.names().keys()].some(isNamed) ||
-    tx.configEntries.ofKind('service-defaults').some((each) => each.Destination && isNamed(each.Name))
+    configEntrySourceForReads(tx)
+      .all('service-defaults')
+      .some((each) => each.Destination && isNamed(each.Name))
   return (service) =>
     (Kind === '' && isNamed(logicalServiceName(service))) ||
     (isDestination(service) && (exists || service.Kind === 'connect-proxy'))
@@ -63,8 +67,12 @@ export function affectedBy(
 ): (proxy: Pick<RegisteredProxyState, 'service' | 'server'>) => boolean {
   const name = foldCase(Name)
   const isOwn = (service: NodeService) => foldCase(logicalServiceName(service)) === name
-  const [defaults] = tx.configEntries.ofKind('proxy-defaults')
-  const modes = new Map(tx.configEntries.ofKind('service-defaults').map((each) => [foldCase(each.Name), each.Mode]))
+  const [defaults] = configEntrySourceForReads(tx).all('proxy-defaults')
+  const modes = new Map(
+    configEntrySourceForReads(tx)
+      .all('service-defaults')
+      .map((each) => [foldCase(each.Name), each.Mode]),
+  )
   const isTransparent = ({ Proxy: { Mode, DestinationServiceName } }: NodeService) =>
     (Mode || modes.get(foldCase(DestinationServiceName)) || defaults?.Mode) === 'transparent'
   const isDestination = enforcesFor(tx, Name)
@@ -81,7 +89,7 @@ export function affectedBy(
   }
   if (Kind === 'service-defaults' || ROUTING_KINDS.some((each) => each === Kind)) {
     const routed = new Set(
-      ROUTING_KINDS.flatMap((kind) => tx.configEntries.ofKind(kind)).map((each) => foldCase(each.Name)),
+      ROUTING_KINDS.flatMap((kind) => configEntrySourceForReads(tx).all(kind)).map((each) => foldCase(each.Name)),
     )
     const mayLeadThere = (upstream: string) => foldCase(upstream) === name || routed.has(foldCase(upstream))
     return ({ service }) =>

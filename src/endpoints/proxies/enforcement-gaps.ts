@@ -103,7 +103,7 @@ const isBehindGateway = (tx: ReadTx, name: string, hasSidecars: boolean): boolea
   linkedGatewayInstances(tx, 'terminating-gateway', name).some(
     ({ Service }) =>
       !hasSidecars ||
-      tx.configEntries
+      tx.federationEntries
         .get('terminating-gateway', Service?.Service ?? '')
         ?.Services?.some(({ Name }) => foldCase(Name) === foldCase(name)),
   )

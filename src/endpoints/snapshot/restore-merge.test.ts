@@ -245,7 +245,7 @@ test('a demoted primary keeps its replicas, and rolls back only its local tokens
   })
   assert.equal((await restore(snapshot)).Kept?.[0], 'the primary: dc2 (epoch 1)')
   assert.deepEqual(tokens(), ['Local Management Token', 'new global', 'old local'])
-  assert.ok(read((tx) => tx.configEntries.get('service-intentions', 'db')))
+  assert.ok(read((tx) => tx.federationEntries.get('service-intentions', 'db')))
 })
 
 test('running mesh gateways keep their registration and token, and no virtual IP changes its service', async (t) => {

@@ -44,6 +44,7 @@ const RULES: Readonly<Record<DraftTableName, Rule>> = {
   virtualAddresses: mergeAddresses,
   reservedVirtualIps: mergeAddresses,
   coordinates: 'data',
+  localEntries: 'data',
   localIntentions: 'data',
   autopilot: 'data',
   sessions: 'data',

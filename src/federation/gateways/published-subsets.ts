@@ -2,7 +2,9 @@
  * Selects the subsets that a datacenter publishes in its federation state as known to its mesh gateways. Callers in
  * other datacenters wait for them (proxy-watch/new-subsets.ts).
  */
+
 import type { FederationState } from '#codec'
+import { configEntrySourceForReads } from '#endpoints'
 import { publishedSubsetName } from '#mesh'
 import type { ReadTx } from '#state'
 
@@ -24,8 +26,8 @@ export class PublishedSubsets {
     datacenter: string,
     nowMs: number,
   ): { readonly routes: FederationState['GatewayRoutes']; readonly nextMs: number } {
-    const names = tx.configEntries
-      .ofKind('service-resolver')
+    const names = configEntrySourceForReads(tx)
+      .all('service-resolver')
       .flatMap(({ Name, Subsets }) => Object.keys(Subsets ?? {}).map((subset) => publishedSubsetName(Name, subset)))
     if (names.join().length > MAX_SUBSET_BYTES) return { routes: null, nextMs: Number.POSITIVE_INFINITY }
     // A new leader starts from what its predecessor published.

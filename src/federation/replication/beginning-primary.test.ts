@@ -39,7 +39,7 @@ const write = ({ state }: Datacenter, Name: string) =>
 const getAuthority = () => dc1.state.write((tx) => void tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER })))
 const entries = () =>
   dc2.state.read((tx) =>
-    tx.configEntries
+    tx.federationEntries
       .ofKind('service-defaults')
       .map(({ Name }) => Name)
       .sort(),

@@ -113,8 +113,8 @@ test('configEntryReplicationSpec() applies all intention changes atomically, how
   const seen: string[] = []
   const look = () => {
     const { value, watch } = state.read((tx) => {
-      const { Sources = [] } = tx.configEntries.get('service-intentions', '*') ?? {}
-      return `${Sources?.[0]?.Action}, ${tx.configEntries.ofKind('service-intentions').length}`
+      const { Sources = [] } = tx.federationEntries.get('service-intentions', '*') ?? {}
+      return `${Sources?.[0]?.Action}, ${tx.federationEntries.ofKind('service-intentions').length}`
     })
     if (seen.at(-1) !== value) seen.push(value)
     watch.onFire(look)

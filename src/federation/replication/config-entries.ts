@@ -74,7 +74,7 @@ export function configEntryReplicationSpec(
   return {
     name: 'config-entries',
     list,
-    local: () => state.read((tx) => tx.configEntries.all()).value,
+    local: () => state.read((tx) => tx.federationEntries.all()).value,
     keyOf,
     compare: diffConfigEntries,
     apply: async ({ deletions, upserts }, round) => {

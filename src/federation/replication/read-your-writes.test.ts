@@ -114,7 +114,7 @@ test('creating, updating and deleting a policy, a token or a config entry is imm
   })
   await arrived('ConfigEntry.Apply')
   assert.equal(
-    here((tx) => tx.configEntries.get('service-defaults', 'web')?.Protocol),
+    here((tx) => tx.federationEntries.get('service-defaults', 'web')?.Protocol),
     'http',
   )
 })

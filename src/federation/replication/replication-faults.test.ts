@@ -226,7 +226,7 @@ test('one entry replaces another atomically', async (context) => {
   await state.write((tx) => tx.putConfigEntry(ServiceDefaults.of({ Name: 'former' })))
   const seen: string[] = []
   const look = () => {
-    const { value, watch } = state.read((tx) => tx.configEntries.all().map(configEntryName).join())
+    const { value, watch } = state.read((tx) => tx.federationEntries.all().map(configEntryName).join())
     seen.push(value)
     watch.onFire(look)
   }
@@ -267,7 +267,7 @@ async function twoServers(context: TestContext) {
 
 test("a deposed leader does not overwrite the new leader's replicated data", async (context) => {
   const { one, two, writing, letGo } = await twoServers(context)
-  const here = () => two.read((tx) => tx.configEntries.get('service-defaults', 'web')?.Protocol).value
+  const here = () => two.read((tx) => tx.federationEntries.get('service-defaults', 'web')?.Protocol).value
   const former = copier(one, { index: 100, items: [protocol('http', 100)] })
   former.start()
   await writing
@@ -284,7 +284,7 @@ test("a deposed leader does not overwrite the new leader's replicated data", asy
 
 test('a deposed leader does not resurrect deleted entries', async (context) => {
   const { one, two, writing, letGo } = await twoServers(context)
-  const here = () => two.read((tx) => tx.configEntries.get('service-defaults', 'web')?.Protocol).value
+  const here = () => two.read((tx) => tx.federationEntries.get('service-defaults', 'web')?.Protocol).value
   const former = copier(one, { index: 100, items: [protocol('http', 100)] })
   former.start()
   await writing
@@ -352,7 +352,10 @@ test("a server's own requests to the primary are marked so that client load cann
   await seedAcls(dc1.state, base(), { primary: true, initialManagement: MANAGEMENT })
   await dc1.state.write((tx) => tx.putConfigEntry(protocol('http', 1)))
   copies.start(dc2.endpoints)
-  await eventually('the entry is replicated', () => dc2.state.read((tx) => tx.configEntries.all()).value.length === 1)
+  await eventually(
+    'the entry is replicated',
+    () => dc2.state.read((tx) => tx.federationEntries.all()).value.length === 1,
+  )
   const identity = new PrimaryIdentityGuard({ primaryDatacenter: 'dc1' }, { ...base(), state: dc2.state })
   const authority = createPrimaryCaClient(
     () => dc2.endpoints,
@@ -386,7 +389,7 @@ test("a leader term that ends late does not stop the next term's replication", a
   const endSecond = copies.start(endpoints)
   endFirst()
   await both.of('dc1').state.write((tx) => tx.putConfigEntry(protocol('http', 1)))
-  await eventually('the entry is replicated', () => state.read((tx) => tx.configEntries.all()).value.length === 1)
+  await eventually('the entry is replicated', () => state.read((tx) => tx.federationEntries.all()).value.length === 1)
   assert.deepEqual(Object.keys(copies.status).sort(), ['config-entries', 'federation-state'])
   endSecond()
   assert.deepEqual(copies.status, {})

@@ -25,7 +25,7 @@ export function findNamespaceWildcardProblems(
   unaware: Servers,
 ): readonly FederationProblem[] {
   if (unaware.length === 0) return []
-  const entries = state.read((tx) => tx.configEntries.ofKind('service-intentions')).value
+  const entries = state.read((tx) => tx.federationEntries.ofKind('service-intentions')).value
   const called = entries.find(
     ({ Name, Sources }) =>
       isNamespaceWildcard(Name) || Sources?.some((source) => isNamespaceWildcard(source?.Name ?? '')),
@@ -46,7 +46,7 @@ export function findDatacenterIntentionProblems(
   unaware: Servers,
 ): readonly FederationProblem[] {
   if (unaware.length === 0) return []
-  const entries = state.read((tx) => tx.configEntries.ofKind('service-intentions')).value
+  const entries = state.read((tx) => tx.federationEntries.ofKind('service-intentions')).value
   const called = entries.find(({ Sources }) => Sources?.some((source) => source !== null && source.Datacenter !== ''))
   if (called === undefined) return []
   return [
@@ -69,7 +69,7 @@ export function findOlderConsulProblems(
 ): readonly FederationProblem[] {
   const oldest = members[0]?.build
   if (oldest === undefined || compareVersions(oldest, CONSUL_VERSION) >= 0) return []
-  const entries = state.read((tx) => tx.configEntries.all()).value
+  const entries = state.read((tx) => tx.federationEntries.all()).value
   const found = entries.flatMap((entry) =>
     findFieldsUnknownTo(oldest, entry).flatMap((field) => (field.isRestriction ? { entry, ...field } : [])),
   )

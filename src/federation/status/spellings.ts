@@ -28,12 +28,13 @@ export function findAmbiguousSettingProblems(state: Pick<State, 'read'>): readon
           findConflictingSpellings(method.Config, 'Config').map((text) => `auth method "${method.Name}": ${text}`),
         ),
       ),
-    ...[...tx.configEntries.ofKind('proxy-defaults'), ...tx.configEntries.ofKind('service-defaults')].flatMap((entry) =>
-      messagesOf(entry, () =>
-        [...findIneffectiveSettings(entry), ...findProxyTypeWarnings(entry)].map(
-          (text) => `${entry.Kind} "${configEntryName(entry)}": ${text}`,
+    ...[...tx.federationEntries.ofKind('proxy-defaults'), ...tx.federationEntries.ofKind('service-defaults')].flatMap(
+      (entry) =>
+        messagesOf(entry, () =>
+          [...findIneffectiveSettings(entry), ...findProxyTypeWarnings(entry)].map(
+            (text) => `${entry.Kind} "${configEntryName(entry)}": ${text}`,
+          ),
         ),
-      ),
     ),
   ])
   return messages.slice(0, MAX_REPORTED).map((message) => ({

@@ -34,6 +34,8 @@ export const PEER_FEATURES = {
   authenticatesDatacenters: { tag: 'ft_da', since: '0.3.0', needsSettings: true },
   /** Configures tunnel agents, and routes to outbound-only datacenters. */
   tunnels: { tag: TUNNELS_TAG, since: '0.4.0' },
+  /** Applies local config entries. */
+  localEntries: { tag: 'ft_le', since: '0.5.0' },
   /** Has `federation.outbound_only`. */
   outboundOnly: { tag: OUTBOUND_ONLY_TAG, since: '0.4.0', needsSettings: true },
 } as const satisfies Record<string, FeatureDefinition>

@@ -4,12 +4,16 @@
  * A spec has the entry's fields in camelCase, which the entry decoder accepts unchanged. The entry is named after the
  * object, except for intentions, which are named after their destination service.
  */
+
 import { type ConfigEntry, type ConfigEntryKind, isConfigEntryKind } from '#codec'
 import {
   decodeEntryValue,
   ENTRY_KINDS,
+  EXTERNAL_SOURCE_KUBERNETES,
+  EXTERNAL_SOURCE_META_KEY,
   getEntryKindDefinition,
   normalizeEntry,
+  SOURCE_DATACENTER_META_KEY,
   selectClientAddressMeta,
   validateEntry,
 } from '#mesh'
@@ -64,11 +68,6 @@ export interface CustomResourceObject extends KubeObject {
   readonly spec?: Readonly<Record<string, unknown>>
   readonly status?: { readonly conditions?: readonly Condition[]; readonly lastSyncedTime?: string }
 }
-
-/** Meta keys that record an entry's owner. */
-export const EXTERNAL_SOURCE_META_KEY = 'external-source'
-export const SOURCE_DATACENTER_META_KEY = 'consul.hashicorp.com/source-datacenter'
-export const EXTERNAL_SOURCE_KUBERNETES = 'kubernetes'
 
 /** This entry kind is a singleton per datacenter and has no name. */
 const NAMELESS: ConfigEntry['Kind'] = 'mesh'

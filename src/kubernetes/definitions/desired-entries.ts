@@ -3,9 +3,10 @@
  * can be two: one with flat service names and one with namespace-qualified names. The controller and the validating
  * webhook share this module, so they apply the same rules. No I/O.
  */
+
 import { errorMessageOf, foldCase } from '#base'
 import type { ConfigEntry } from '#codec'
-import { DEFAULT_NAMESPACE, isL7Protocol, MIGRATION_ALIAS_DESCRIPTION } from '#mesh'
+import { DEFAULT_NAMESPACE, isL7Protocol, MIGRATION_ALIAS_DESCRIPTION, SOURCE_RESOURCE_META_KEY } from '#mesh'
 import { configEntryNameForResource, resourceToConfigEntry } from './custom-resources.ts'
 import {
   type CustomResource,
@@ -25,12 +26,6 @@ import {
   type ServiceReference,
   type SpecObject,
 } from './service-references.ts'
-
-/**
- * Meta key with the `namespace/name` of the custom resource that wrote an entry. Not set in flat mode, where the
- * resource is found by the entry's name.
- */
-export const SOURCE_RESOURCE_META_KEY = 'hanse/kubernetes-resource'
 
 export const resourceKey = ({ object }: Pick<CustomResource, 'object'>): string =>
   `${namespaceOf(object)}/${object.metadata.name}`

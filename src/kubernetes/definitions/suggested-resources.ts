@@ -2,22 +2,23 @@
  * Turns suggested intentions into ServiceIntentions resources for one cluster: the inverse of desired-entries.ts. No
  * I/O.
  */
+
 import { createHash } from 'node:crypto'
 import { Document, visit } from 'yaml'
 import { DEFAULT_NAMESPACE, foldCase, parseNamespaceWildcard, qualifiedName, splitQualifiedName } from '#base'
 import { JwtRequirement, type KubernetesService, type ServiceIntentions, SourceIntention } from '#codec'
-import { MIGRATION_ALIAS_DESCRIPTION, type SuggestedIntentionsEntry } from '#mesh'
-import { kubernetesError } from '../errors.ts'
-import { toCrdFieldName } from './crd-manifests.ts'
 import {
-  CONSUL_API_GROUP,
-  CUSTOM_RESOURCE_KINDS,
-  type CustomResourceObject,
   EXTERNAL_SOURCE_KUBERNETES,
   EXTERNAL_SOURCE_META_KEY,
+  MIGRATION_ALIAS_DESCRIPTION,
   SOURCE_DATACENTER_META_KEY,
-} from './custom-resources.ts'
-import { buildDesiredConfigEntries, resourceKey, SOURCE_RESOURCE_META_KEY } from './desired-entries.ts'
+  SOURCE_RESOURCE_META_KEY,
+  type SuggestedIntentionsEntry,
+} from '#mesh'
+import { kubernetesError } from '../errors.ts'
+import { toCrdFieldName } from './crd-manifests.ts'
+import { CONSUL_API_GROUP, CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from './custom-resources.ts'
+import { buildDesiredConfigEntries, resourceKey } from './desired-entries.ts'
 import { datacenterOfOwner } from './entry-owners.ts'
 import {
   defaultReferenceNamespace,

@@ -1,15 +1,20 @@
 /**
  * Builds and checks the config entries that the controller writes for Gateways and routes. No I/O.
  */
+
 import { foldCase } from '#base'
 import type { ConfigEntry } from '#codec'
-import { decodeEntryValue, entryHash, findIntroducedEnvoyProblem, normalizeEntry, validateEntry } from '#mesh'
-import type { KubeObject } from '../api/kube-api.ts'
 import {
+  decodeEntryValue,
   EXTERNAL_SOURCE_KUBERNETES,
   EXTERNAL_SOURCE_META_KEY,
+  entryHash,
+  findIntroducedEnvoyProblem,
+  normalizeEntry,
   SOURCE_DATACENTER_META_KEY,
-} from '../definitions/custom-resources.ts'
+  validateEntry,
+} from '#mesh'
+import type { KubeObject } from '../api/kube-api.ts'
 import { kubernetesError } from '../errors.ts'
 
 /** Meta key that marks entries generated from the Gateway API. */

@@ -19,7 +19,7 @@ export function withUniformProtocol(source: ConfigEntrySource, Protocol: string)
     // The cast is safe: the kind is service-defaults.
     return { ...defaults, Protocol } as never
   }
-  return { get, all: (kind) => source.all(kind) }
+  return { get, all: (kind) => source.all(kind), isUnroutable: source.isUnroutable }
 }
 
 /** Returns a service's L7 ports in all datacenters; none if its service-defaults entry decides the protocol. */

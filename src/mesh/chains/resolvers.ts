@@ -35,10 +35,19 @@ export class ResolverNodeBuilder {
   nodeFor(service: string, subset: string): string {
     const { datacenter } = this.#context.request
     const target = this.#resolve({ service, subset, datacenter, peer: '' })
+    if (this.#isUnroutable(target)) {
+      this.#context.fail(
+        `the gateways of datacenter ${JSON.stringify(target.datacenter)} do not know the subset ${JSON.stringify(target.subset)} of ${JSON.stringify(target.service)}: define it there first`,
+      )
+    }
     const id = this.#idOf(target)
     const key = `resolver:${id}`
     if (!this.nodes.has(key)) this.nodes.set(key, this.#node(id, target))
     return key
+  }
+
+  #isUnroutable(name: DiscoveryTargetRef): boolean {
+    return name.subset !== '' && name.peer === '' && this.#context.source.isUnroutable?.(name) === true
   }
 
   #idOf(name: DiscoveryTargetRef): string {
@@ -100,7 +109,9 @@ export class ResolverNodeBuilder {
         `service ${JSON.stringify(name.service)} does not have a subset named ${JSON.stringify(subset)}`,
       )
     }
-    return { ...name, subset }
+    const target = { ...name, subset }
+    // The other datacenter then applies a default subset of its own, if it has one.
+    return name.subset === '' && this.#isUnroutable(target) ? name : target
   }
 
   #failoverTargets(id: string, target: DiscoveryTargetRef, entry: ServiceResolver): string[] {
@@ -109,7 +120,11 @@ export class ResolverNodeBuilder {
     if (policy === undefined) return []
     const ids = new Set<string>()
     for (const asked of failoverNames(target, policy)) {
-      const name = this.#resolve(asked)
+      const resolved = this.#resolve(asked)
+      // Calls to a subset that the target's gateways lack would fail. A default subset applies only where it is known.
+      const isCarriedOver = resolved.subset === target.subset && resolved.subset === entry.DefaultSubset
+      if (this.#isUnroutable(resolved) && !isCarriedOver) continue
+      const name = this.#isUnroutable(resolved) ? { ...resolved, subset: '' } : resolved
       const other = this.#idOf(name)
       if (other === id || ids.has(other)) continue
       ids.add(other)

@@ -45,7 +45,7 @@ export function validateConfigEntryWrite(
     findIntroducedEnvoyProblem(stored, source.get(change.kind, change.name), datacenter, findTolerated?.(stored)) ??
     takeoverProblem(source, stored)
   if (problem !== undefined) throw meshError('ENTRY_INVALID', { problem, kind: change.kind, name: change.name })
-  checkChange(source, change, datacenter)
+  validateConfigEntryChange(source, change, datacenter)
   return stored
 }
 
@@ -82,7 +82,8 @@ export function validateConfigEntryDelete(
   name: string,
   datacenter: string,
 ): void {
-  if (source.get(kind, name) !== undefined) checkChange(source, { kind, name, entry: undefined }, datacenter)
+  if (source.get(kind, name) !== undefined)
+    validateConfigEntryChange(source, { kind, name, entry: undefined }, datacenter)
 }
 
 /** Rejects `MutualTLSMode=permissive` unless the `mesh` config entry allows it. */
@@ -97,7 +98,12 @@ function checkPermissive(source: ConfigEntrySource, entry: ConfigEntry): void {
   })
 }
 
-function checkChange(before: ConfigEntrySource, change: ConfigEntryChange, datacenter: string): void {
+/** Validates the entries that depend on a change. @throws HanseError ENTRY_INVALID, CHAIN_INVALID, CHAIN_TOO_LARGE */
+export function validateConfigEntryChange(
+  before: ConfigEntrySource,
+  change: ConfigEntryChange,
+  datacenter: string,
+): void {
   const after = overlayConfigEntryChange(before, change)
   const protocolOf = protocolsIn(after, datacenter)
   // A port can lose its protocol at any time. That must not block an edit, which may add a deny.

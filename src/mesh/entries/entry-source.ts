@@ -17,6 +17,10 @@ export interface ConfigEntrySource {
   all<K extends ConfigEntryKind>(kind: K): readonly ConfigEntryOfKind<K>[]
   /** Absent if only config entries decide protocols. */
   readonly kubernetes?: KubernetesPortSource | undefined
+  /** Whether a subset exists only in a local entry, and is unknown to the gateways of the datacenter that has the target. */
+  readonly isUnroutable?:
+    | ((target: Readonly<Record<'service' | 'subset' | 'datacenter', string>>) => boolean)
+    | undefined
 }
 
 /** The Kubernetes Services of all datacenters. */
@@ -76,7 +80,7 @@ function sortedByName<E extends ConfigEntry>(entries: E[]): E[] {
 /** Returns a view of `source` with the change applied. The entries are not copied. */
 export function overlayConfigEntryChange(source: ConfigEntrySource, change: ConfigEntryChange): ConfigEntrySource {
   return {
-    kubernetes: source.kubernetes,
+    ...source,
     get: (kind, name) => {
       if (kind !== change.kind || name !== change.name) return source.get(kind, name)
       return change.entry !== undefined && isOf(kind, change.entry) ? change.entry : undefined

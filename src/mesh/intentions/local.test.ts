@@ -39,7 +39,7 @@ function* decisions(mayNeedJwt: boolean) {
     const [shared, local] = [randomEntries('/primary', mayNeedJwt), randomEntries('/local', false)]
     const sharedFor = ({ Name }: ServiceIntentions) =>
       matchingIntentionPatterns(Name).map((name) => shared.find((each) => each.Name === name))
-    const merged = [...shared, ...local.map((entry) => mergeLocalIntentions(entry, sharedFor(entry)))]
+    const merged = [...shared, ...local.map((entry) => mergeLocalIntentions(entry, sharedFor(entry), true).entry)]
     const sets = [shared, local, merged].map((entries) => new ConfigEntrySet(entries))
     for (const source of ['a_web', 'b_web', 'a_other', 'c_other']) {
       for (const datacenter of ['dc1', 'dc2', 'dc3']) {
@@ -74,9 +74,11 @@ test('a forfeited deny yields only for the callers that local intentions allow',
       Name: 'db',
       Sources: names.map((Name) => SourceIntention.of({ Name, Action, Description })),
     })
-  const { Sources } = mergeLocalIntentions(entry(['web'], 'allow'), [
-    entry(['batch', 'web'], 'deny', FORFEITED_DENY_DESCRIPTION),
-  ])
+  const { Sources } = mergeLocalIntentions(
+    entry(['web'], 'allow'),
+    [entry(['batch', 'web'], 'deny', FORFEITED_DENY_DESCRIPTION)],
+    true,
+  ).entry
   assert.deepEqual(
     Sources?.map((each) => `${each?.Name} ${each?.Action}`),
     ['batch deny', 'web allow'],

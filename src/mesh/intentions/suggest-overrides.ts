@@ -35,7 +35,7 @@ function withLocalIntentions(entries: readonly ConfigEntry[], local: readonly Se
   const shared = new ConfigEntrySet(entries)
   const sharedFor = ({ Name }: ServiceIntentions) =>
     matchingIntentionPatterns(Name).map((name) => shared.get('service-intentions', name))
-  const merged = local.map((entry) => mergeLocalIntentions(entry, sharedFor(entry)))
+  const merged = local.map((entry) => mergeLocalIntentions(entry, sharedFor(entry), true).entry)
   return [
     ...new Map([...shared.all('service-intentions'), ...merged].map((each) => [foldCase(each.Name), each])).values(),
   ]

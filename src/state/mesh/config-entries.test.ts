@@ -20,12 +20,12 @@ test('putConfigEntry() stores entries by kind and name, sorted, and the mesh ent
         tx.putConfigEntry(entry)
     })
     const { value } = state.read((tx) => ({
-      names: tx.configEntries.all().map((entry) => `${entry.Kind}/${entry.Kind === 'mesh' ? '' : entry.Name}`),
-      kind: tx.configEntries.ofKind('service-defaults').map(({ Name }) => Name),
-      mesh: tx.configEntries.get('mesh', 'mesh')?.Kind,
-      config: tx.configEntries.get('proxy-defaults', 'global')?.Config,
-      sources: tx.configEntries.get('service-intentions', 'WEB')?.Sources?.map((source) => source?.Name),
-      other: tx.configEntries.get('service-resolver', 'web'),
+      names: tx.federationEntries.all().map((entry) => `${entry.Kind}/${entry.Kind === 'mesh' ? '' : entry.Name}`),
+      kind: tx.federationEntries.ofKind('service-defaults').map(({ Name }) => Name),
+      mesh: tx.federationEntries.get('mesh', 'mesh')?.Kind,
+      config: tx.federationEntries.get('proxy-defaults', 'global')?.Config,
+      sources: tx.federationEntries.get('service-intentions', 'WEB')?.Sources?.map((source) => source?.Name),
+      other: tx.federationEntries.get('service-resolver', 'web'),
     }))
     assert.deepEqual(value, {
       names: [
@@ -49,7 +49,7 @@ test('putConfigEntry() sets the indexes, and leaves them unchanged on a no-op wr
     const again = await state.write((tx) => tx.putConfigEntry({ ...defaults('web'), CreateIndex: 77, ModifyIndex: 78 }))
     assert.deepEqual([first.value, again.value], [true, false])
     await state.write((tx) => tx.putConfigEntry(defaults('web', 'tcp')))
-    const { value, index } = state.read((tx) => tx.configEntries.get('service-defaults', 'web'))
+    const { value, index } = state.read((tx) => tx.federationEntries.get('service-defaults', 'web'))
     assert.equal(value?.CreateIndex, first.index)
     assert.equal(value?.ModifyIndex, index)
     assert.ok(index > first.index)
@@ -62,9 +62,9 @@ test('deleteConfigEntry() returns whether the entry existed, and queries report 
     const again = await state.write((tx) => tx.deleteConfigEntry('service-defaults', 'web'))
     assert.deepEqual([gone.value, again.value], [true, false])
     for (const index of [
-      state.read((tx) => tx.configEntries.get('service-defaults', 'web')).index,
-      state.read((tx) => tx.configEntries.ofKind('service-defaults')).index,
-      state.read((tx) => tx.configEntries.all()).index,
+      state.read((tx) => tx.federationEntries.get('service-defaults', 'web')).index,
+      state.read((tx) => tx.federationEntries.ofKind('service-defaults')).index,
+      state.read((tx) => tx.federationEntries.all()).index,
     ]) {
       assert.equal(index, gone.index)
     }
@@ -73,9 +73,9 @@ test('deleteConfigEntry() returns whether the entry existed, and queries report 
 test('a watch on one entry or one kind ignores other changes', () =>
   withState(async (state) => {
     await state.write((tx) => tx.putConfigEntry(defaults('web')))
-    const one = state.read((tx) => tx.configEntries.get('service-defaults', 'web')).watch
-    const kind = state.read((tx) => tx.configEntries.ofKind('service-intentions')).watch
-    const all = state.read((tx) => tx.configEntries.all()).watch
+    const one = state.read((tx) => tx.federationEntries.get('service-defaults', 'web')).watch
+    const kind = state.read((tx) => tx.federationEntries.ofKind('service-intentions')).watch
+    const all = state.read((tx) => tx.federationEntries.all()).watch
     await state.write((tx) => tx.putConfigEntry(defaults('api')))
     assert.deepEqual([one.fired, kind.fired, all.fired], [false, false, true])
     await state.write((tx) => tx.putConfigEntry(intentions('web')))
@@ -91,10 +91,10 @@ test('a state loaded from the store has the same entries at the same indexes', a
     for (const entry of [proxy, MeshConfigEntry.of({}), intentions('web')]) tx.putConfigEntry(entry)
   })
   await state.write((tx) => tx.putConfigEntry(defaults('web')))
-  const before = state.read((tx) => tx.configEntries.all())
+  const before = state.read((tx) => tx.federationEntries.all())
   await state.close()
   const loaded = await stateOver(engine)
-  const after = loaded.read((tx) => tx.configEntries.all())
+  const after = loaded.read((tx) => tx.federationEntries.all())
   assert.deepEqual(after.value, before.value)
   assert.equal(after.index, before.index)
   await loaded.close()
@@ -116,10 +116,10 @@ test('if two servers each write an entry only when none exists, exactly one succ
   const engine = await openMemoryStore()
   const [one, other] = [await stateOver(engine), await stateOver(engine)]
   const write = (state: typeof one, name: string) =>
-    state.write((tx) => tx.configEntries.all().length === 0 && tx.putConfigEntry(defaults(name)))
+    state.write((tx) => tx.federationEntries.all().length === 0 && tx.putConfigEntry(defaults(name)))
   const results = await Promise.all([write(one, 'a'), write(other, 'b')])
   assert.deepEqual(results.map(({ value }) => value).sort(), [false, true])
-  assert.equal(one.read((tx) => tx.configEntries.all()).value.length, 1)
+  assert.equal(one.read((tx) => tx.federationEntries.all()).value.length, 1)
   await one.close()
   await other.close()
   await engine.close()

@@ -1,13 +1,14 @@
 /**
- * Read (ReadTx) and write (WriteTx) accessors for config entries and local intentions. Callers validate the entries.
+ * Read (ReadTx) and write (WriteTx) accessors for the federation's and the local config entries. Callers validate the entries.
  */
 
-import { foldCase } from '#base'
+import { foldCase, ObjectIdentityMemo } from '#base'
 import {
   type ConfigEntry,
   type ConfigEntryKind,
   type ConfigEntryOfKind,
   configEntryName,
+  LocalEntry,
   type ServiceIntentions,
 } from '#codec'
 import { preventConcurrentTableWrites, type WritePlan } from '../plan.ts'
@@ -16,9 +17,12 @@ import type { ReadSource } from '../tables.ts'
 import { configEntryKey } from './config-entry-declarations.ts'
 import {
   clusterOfLocalIntentions,
+  localEntryId,
+  localEntryKey,
+  localEntrySlot,
   localIntentionsInCluster,
   localIntentionsKey,
-} from './local-intention-declarations.ts'
+} from './local-entry-declarations.ts'
 
 /** Reads config entries. Names are case-insensitive, and lists are sorted by kind, then by name. */
 export interface ConfigEntriesReader {
@@ -29,53 +33,80 @@ export interface ConfigEntriesReader {
   unchangedSince(kind: ConfigEntryKind, name: string): number
 }
 
+/** Reads the records of all writers in this datacenter, including withdrawn ones. */
+export interface LocalEntriesReader {
+  get(kind: ConfigEntryKind, name: string): readonly LocalEntry[]
+  ofKind(kind: ConfigEntryKind): readonly LocalEntry[]
+  all(): readonly LocalEntry[]
+  /** Returns an index since which no record of an entry has been deleted. This read is not watched. */
+  lastDeletion(kind: ConfigEntryKind, name: string): number
+}
+
+/** What a datacenter applies is a merge of both: see `configEntrySourceForReads()`. */
 export interface ConfigEntryReaders {
-  readonly configEntries: ConfigEntriesReader
-  /** The intentions that apply only to this datacenter's instances, by destination. */
-  readonly localIntentions: {
-    /** Returns the entry that is enforced: the oldest, if several clusters have one. */
-    get(name: string): ServiceIntentions | undefined
-    /** Returns the entries that are enforced. */
-    all(): readonly ServiceIntentions[]
-    /** Returns a cluster's entries as it wrote them. */
-    ofCluster(cluster: string): readonly ServiceIntentions[]
-    inAllClusters(): readonly ServiceIntentions[]
-  }
+  /** The entries that the primary stores and replicates. */
+  readonly federationEntries: ConfigEntriesReader
+  readonly localEntries: LocalEntriesReader
 }
 
 export interface ConfigEntryWriters {
   putConfigEntry(entry: ConfigEntry): boolean
   deleteConfigEntry(kind: ConfigEntryKind, name: string): boolean
-  putLocalIntentions(entry: ServiceIntentions, cluster?: string): boolean
-  deleteLocalIntentions(name: string, cluster?: string): boolean
+  putLocalEntry(record: LocalEntry): boolean
+  deleteLocalEntry(record: Pick<LocalEntry, 'Entry' | 'Cluster' | 'IsOverlay'>): boolean
 }
 
-const oldestOf = (entries: readonly ServiceIntentions[]): ServiceIntentions | undefined =>
-  entries.length < 2 ? entries[0] : entries.reduce((a, b) => (b.CreateIndex < a.CreateIndex ? b : a))
+const NONE: readonly LocalEntry[] = []
+const overlays = new ObjectIdentityMemo<LocalEntry>()
 
-export function createConfigEntryReaders(source: ReadSource): ConfigEntryReaders {
-  const inAllClusters = () => {
+const asOverlay = (stored: ServiceIntentions): LocalEntry =>
+  overlays.get([stored], () =>
+    LocalEntry.of({
+      Entry: localIntentionsInCluster(stored, ''),
+      Cluster: clusterOfLocalIntentions(stored),
+      IsOverlay: true,
+      CreateIndex: stored.CreateIndex,
+      ModifyIndex: stored.ModifyIndex,
+    }),
+  )
+
+export const createConfigEntryReaders = (source: ReadSource): ConfigEntryReaders => ({
+  federationEntries: configEntriesReader(source),
+  localEntries: localEntriesReader(source),
+})
+
+function localEntriesReader(source: ReadSource): LocalEntriesReader {
+  const allOverlays = () => {
     const { localIntentions } = source.tables()
     source.see(localIntentions.allTopic())
-    return rowValues(localIntentions.rows)
+    return rowValues(localIntentions.rows).map(asOverlay)
   }
   return {
-    configEntries: configEntriesReader(source),
-    localIntentions: {
-      get(name) {
-        const { localIntentions } = source.tables()
-        source.see(localIntentions.bucketTopic('name', foldCase(name)))
-        return oldestOf(rowValues(localIntentions.bucket('name', foldCase(name))))
-      },
-      all: () =>
-        [...Map.groupBy(inAllClusters(), ({ Name }) => foldCase(Name)).values()].flatMap(
-          (each) => oldestOf(each) ?? [],
-        ),
-      ofCluster: (cluster) =>
-        inAllClusters()
-          .filter((each) => clusterOfLocalIntentions(each) === cluster)
-          .map((each) => localIntentionsInCluster(each, '')),
-      inAllClusters,
+    get(kind, name) {
+      const { localEntries, localIntentions } = source.tables()
+      const id = localEntryId(kind, name)
+      source.see(localEntries.bucketTopic('entry', id))
+      const rows = localEntries.bucket('entry', id)
+      const records = rows ? rowValues(rows) : NONE
+      if (kind !== 'service-intentions') return records
+      source.see(localIntentions.bucketTopic('name', foldCase(name)))
+      return [...records, ...rowValues(localIntentions.bucket('name', foldCase(name))).map(asOverlay)]
+    },
+    ofKind(kind) {
+      const { localEntries } = source.tables()
+      source.see(localEntries.bucketTopic('kind', kind))
+      const records = rowValues(localEntries.bucket('kind', kind))
+      return kind === 'service-intentions' ? [...records, ...allOverlays()] : records
+    },
+    all() {
+      const { localEntries } = source.tables()
+      source.see(localEntries.allTopic())
+      return [...rowValues(localEntries.rows), ...allOverlays()]
+    },
+    lastDeletion(kind, name) {
+      const { localEntries, guards, base } = source.tables()
+      const written = guards.revisionOf(localEntries.name)
+      return written && Math.min(base + written, localEntries.slotIndex(localEntrySlot(localEntryId(kind, name))))
     },
   }
 }
@@ -116,14 +147,25 @@ function isOfKind<K extends ConfigEntryKind>(entry: ConfigEntry, kind: K): entry
 
 export function createConfigEntryWriters(plan: WritePlan): ConfigEntryWriters {
   return {
-    putLocalIntentions: (entry, cluster = '') =>
-      plan.put(
-        plan.tables().localIntentions,
-        localIntentionsKey(entry.Name, cluster),
-        localIntentionsInCluster(entry, cluster),
-      ),
-    deleteLocalIntentions: (name, cluster = '') =>
-      plan.delete(plan.tables().localIntentions, localIntentionsKey(name, cluster)),
+    putLocalEntry(record) {
+      const { Entry, Cluster, IsOverlay } = record
+      const { localEntries, localIntentions } = plan.tables()
+      if (IsOverlay && Entry.Kind === 'service-intentions')
+        return plan.put(
+          localIntentions,
+          localIntentionsKey(Entry.Name, Cluster),
+          localIntentionsInCluster(Entry, Cluster),
+        )
+      const key = localEntryKey(Entry.Kind, configEntryName(Entry), Cluster)
+      return preventConcurrentTableWrites(plan, 'local-entries', plan.put(localEntries, key, record))
+    },
+    deleteLocalEntry({ Entry, Cluster, IsOverlay }) {
+      const { localEntries, localIntentions } = plan.tables()
+      const name = configEntryName(Entry)
+      if (IsOverlay) return plan.delete(localIntentions, localIntentionsKey(name, Cluster))
+      const key = localEntryKey(Entry.Kind, name, Cluster)
+      return preventConcurrentTableWrites(plan, 'local-entries', plan.delete(localEntries, key))
+    },
     putConfigEntry: (entry) =>
       preventConcurrentTableWrites(
         plan,

@@ -38,7 +38,7 @@ const shown = (state: State) =>
   state.read((tx) => ({
     nodes: tx.nodes.all().map(({ Node }) => Node),
     web: tx.instances('web').map(({ Node, Service, Checks }) => [Node?.Node, Service?.ID, Checks?.length]),
-    entries: tx.configEntries.ofKind('service-defaults').map(({ Name }) => Name),
+    entries: tx.federationEntries.ofKind('service-defaults').map(({ Name }) => Name),
   })).value
 
 async function opened(engine: StoreEngine, log: Logger = silentLogger) {
@@ -115,7 +115,7 @@ test('a caller denied by either of two colliding names stays denied, and session
   await withEarlier(records, async (engine) => {
     const state = await stateOver(engine)
     const said = state.read((tx) =>
-      tx.configEntries
+      tx.federationEntries
         .ofKind('service-intentions')
         .map(({ Name, Sources }) => [Name, ...(Sources ?? []).map((source) => `${source?.Name} ${source?.Action}`)]),
     ).value
@@ -218,7 +218,7 @@ test('migrated records keep their CreateIndex', async () => {
         ...tx.nodes.all(),
         ...tx.services.ofNode(name),
         ...tx.checks.ofNode(name),
-        ...tx.configEntries.ofKind('service-defaults'),
+        ...tx.federationEntries.ofKind('service-defaults'),
       ])
       indexes = value.map(({ CreateIndex }) => CreateIndex)
       await state.close()

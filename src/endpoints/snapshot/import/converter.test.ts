@@ -178,7 +178,7 @@ test('a legacy intention for all namespaces does not outrank a deny', async () =
     legacy(3, 'api', 'default', 'allow', 6),
   ]
   await imported([...OLD, ...added], (tx) => {
-    const sources = tx.configEntries.get('service-intentions', '*')?.Sources
+    const sources = tx.federationEntries.get('service-intentions', '*')?.Sources
     assert.deepEqual(
       sources?.map((each) => `${each?.Name} ${each?.Action}`),
       ['api allow', '* deny'],
@@ -190,7 +190,7 @@ test('sessions expire again, bindings are recomputed, and built-in policies get 
   imported(PRIMARY, (tx) => {
     const timed = tx.sessions.all().filter(({ TTL }) => TTL !== '')
     assert.deepEqual([timed.length, tx.sessions.renewals().map(({ ID }) => ID)], [1, timed.map(({ ID }) => ID)])
-    assert.equal(tx.configEntries.get('bound-api-gateway', 'edge')?.Listeners?.[0]?.Routes?.[0]?.Name, 'site')
+    assert.equal(tx.federationEntries.get('bound-api-gateway', 'edge')?.Listeners?.[0]?.Routes?.[0]?.Name, 'site')
     assert.deepEqual([tx.services.named('consul'), tx.federationStates.all().length], [[], 1])
     assert.deepEqual(tx.virtualAddresses.get('api')?.Manual, ['10.96.0.7'])
   }).then(() =>
@@ -217,7 +217,8 @@ test('a compromise cutoff notices a restore of imported data', () =>
 
 test('an import after the switch is a rollback, which secondaries notice by a higher ModifyIndex', () =>
   withState(async (state) => {
-    const lowest = () => Math.min(...state.read((tx) => tx.configEntries.all()).value.map((each) => each.ModifyIndex))
+    const lowest = () =>
+      Math.min(...state.read((tx) => tx.federationEntries.all()).value.map((each) => each.ModifyIndex))
     await importInto(state, false)
     await importInto(state, true)
     const before = state.index

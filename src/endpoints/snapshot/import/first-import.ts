@@ -14,7 +14,7 @@ export const isNewSecondary = (tx: ReadTx, primaryDatacenter: string): boolean =
   tx.followedPrimary() === undefined &&
   tx.caRoots() === undefined &&
   !tx.dataSet()?.ConsulImport &&
-  tx.configEntries.all().length === 0 &&
+  tx.federationEntries.all().length === 0 &&
   tx.kv.count() === 0 &&
   tx.aclTokens.all().every(({ SecretID }) => SecretID === ANONYMOUS_SECRET)
 

@@ -36,7 +36,7 @@ const hashed = (id: string, hash: Uint8Array | null) => `${id} ${Buffer.from(has
  */
 const CONTENTS: Readonly<Record<string, (tx: ReadTx) => readonly string[]>> = {
   'config-entries': (tx) =>
-    tx.configEntries
+    tx.federationEntries
       .all()
       .filter(({ Kind }) => Kind !== 'exported-services')
       // Entries from older Consul versions have no hash.

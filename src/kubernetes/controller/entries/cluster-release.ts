@@ -2,10 +2,11 @@
  * Ends a cluster's part in the config entries, when it is uninstalled or lost. Nobody has deleted its resources, so an
  * entry that may still protect or route other workloads stays, and the next cluster with a resource for it adopts it.
  */
+
 import { foldCase, HanseError, isWildcardName } from '#base'
 import { ACL_TOKEN_SELF_RESOURCE, clientError, type HttpClient, nonNullList, serviceInstancesResource } from '#client'
 import { type ConfigEntry, type ConfigEntryKind, configEntryName, string } from '#codec'
-import { clusterOfInstance, getEntryKindDefinition } from '#mesh'
+import { clusterOfInstance, copiesOf, getEntryKindDefinition } from '#mesh'
 import { CUSTOM_RESOURCE_KINDS } from '../../definitions/custom-resources.ts'
 import { ownerNameOf } from '../../definitions/entry-owners.ts'
 import { RECORD_APIS } from '../../record-client.ts'
@@ -17,7 +18,6 @@ import {
   writeConfigEntry,
 } from './config-entries.ts'
 import {
-  copiesOf,
   type FederationView,
   isBarred,
   type LocalAndPrimaryDatacenters,

@@ -5,6 +5,7 @@
  * Clusters with identical resources share the entry (entry-copies.ts). Different content, or an entry from another tool,
  * is a conflict that the status reports. The annotation `consul.hashicorp.com/migrate-entry: "true"` adopts such an entry.
  */
+
 import {
   type Clock,
   type Defaults,
@@ -17,7 +18,7 @@ import {
 } from '#base'
 import { encodePathSegment, type HttpClient, nonNullList } from '#client'
 import { any, configEntryToJson as bodyOf, bool, type ConfigEntry, configEntryName as nameOf } from '#codec'
-import { decodeEntryValue, normalizeEntry } from '#mesh'
+import { copiesOf, decodeEntryValue, normalizeEntry } from '#mesh'
 import type { KubeApi, KubeObject } from '../../api/kube-api.ts'
 import { formatKubeTimestamp } from '../../api/resources.ts'
 import {
@@ -40,7 +41,6 @@ import {
   isMarkedForDeletion,
 } from './entry-claims.ts'
 import {
-  copiesOf,
   type FederationView,
   hasSameContent,
   isBarred,

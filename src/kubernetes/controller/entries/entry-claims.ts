@@ -2,8 +2,10 @@
  * Among the custom resources of one kind, decides which resource owns each config entry, and which resource wrote a
  * stored entry. No I/O.
  */
+
 import { foldCase } from '#base'
 import { type ConfigEntry, configEntryName } from '#codec'
+import { SOURCE_RESOURCE_META_KEY } from '#mesh'
 import type { KubeObject } from '../../api/kube-api.ts'
 import {
   CONSUL_API_GROUP,
@@ -11,12 +13,7 @@ import {
   type CustomResourceObject,
   configEntryNameForResource,
 } from '../../definitions/custom-resources.ts'
-import {
-  buildDesiredConfigEntries,
-  type DesiredConfigEntries,
-  resourceKey,
-  SOURCE_RESOURCE_META_KEY,
-} from '../../definitions/desired-entries.ts'
+import { buildDesiredConfigEntries, type DesiredConfigEntries, resourceKey } from '../../definitions/desired-entries.ts'
 import type { ServiceNaming } from '../../definitions/naming.ts'
 
 export const FINALIZER = `finalizers.${CONSUL_API_GROUP}`

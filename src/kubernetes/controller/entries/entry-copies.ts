@@ -6,23 +6,24 @@
  * that may write the entry can take part. The list confers no permission: that comes from the federation's members.
  * Clusters are named as in entry-owners.ts.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import type { ConfigEntry } from '#codec'
-import { entryHash, findMissingGrant } from '#mesh'
 import {
+  COPIES_META_KEY,
+  copiesOf,
   EXTERNAL_SOURCE_KUBERNETES,
   EXTERNAL_SOURCE_META_KEY,
+  entryHash,
+  findMissingGrant,
+  INHERITED_META_KEY,
   SOURCE_DATACENTER_META_KEY,
-} from '../../definitions/custom-resources.ts'
-import { SOURCE_RESOURCE_META_KEY } from '../../definitions/desired-entries.ts'
+  SOURCE_RESOURCE_META_KEY,
+} from '#mesh'
 import { datacenterOfOwner, ownerNameOf, vacantOwnerIn } from '../../definitions/entry-owners.ts'
 import type { FederationMembersReply } from '../federation/trust-api.ts'
 import { onlyRestrictionsOf } from './rejected-edits.ts'
 
-/** Meta key that lists the clusters, other than the owner, that have a resource for the entry. */
-const COPIES_META_KEY = 'hanse/copies'
-/** Meta key with the previous owner, until the new owner changes the entry's content. */
-const INHERITED_META_KEY = 'hanse/inherited-from'
 const BOOKKEEPING = [COPIES_META_KEY, INHERITED_META_KEY, SOURCE_DATACENTER_META_KEY, SOURCE_RESOURCE_META_KEY]
 
 /** The local datacenter, and the primary that stores the config entries. */
@@ -46,9 +47,6 @@ export const ownerOfEntry = ({ Meta }: ConfigEntry, { datacenter }: LocalAndPrim
   Meta?.[EXTERNAL_SOURCE_META_KEY] === EXTERNAL_SOURCE_KUBERNETES
     ? (Meta[SOURCE_DATACENTER_META_KEY] ?? datacenter)
     : undefined
-
-/** Returns the clusters that have listed themselves in an entry. */
-export const copiesOf = ({ Meta }: ConfigEntry): readonly string[] => Meta?.[COPIES_META_KEY]?.split(',') ?? []
 
 /** Sets Meta keys of an entry. An empty value removes its key. */
 function withMeta(entry: ConfigEntry, changes: Readonly<Record<string, string | undefined>>): ConfigEntry {

@@ -2,15 +2,19 @@
  * Stores an invited cluster's ServiceIntentions in its own servers, where they govern the calls into its own pods. All
  * of them are stored, with or without a grant, so that they still apply when a grant or the primary's copy comes or goes.
  */
+
 import { foldCase, matchingIntentionPatterns } from '#base'
 import type { HttpClient } from '#client'
 import { type ConfigEntry, configEntryName, configEntryToJson } from '#codec'
-import { ConfigEntrySet, checkIntention, decodeEntryValue, normalizeEntry, withoutForfeitedDenies } from '#mesh'
 import {
-  type CustomResourceKind,
-  configEntryNameForResource,
+  ConfigEntrySet,
+  checkIntention,
+  decodeEntryValue,
+  normalizeEntry,
   SOURCE_DATACENTER_META_KEY,
-} from '../../definitions/custom-resources.ts'
+  withoutForfeitedDenies,
+} from '#mesh'
+import { type CustomResourceKind, configEntryNameForResource } from '../../definitions/custom-resources.ts'
 import { RECORD_APIS, readRecords, writeRecords } from '../../record-client.ts'
 import { type ConfigEntryOwnership, isMarkedForDeletion } from './entry-claims.ts'
 import { isSameEntry } from './entry-copies.ts'

@@ -1,22 +1,19 @@
 /**
  * Tests the custom resources of several clusters in one datacenter, and their uninstall, against a real server with ACLs.
  */
+
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { test } from 'node:test'
 import { resolveDefaults, silentLogger, systemClock } from '#base'
 import { HttpClient } from '#client'
-import { decodeEntryJson } from '#mesh'
+import { decodeEntryJson, SOURCE_DATACENTER_META_KEY } from '#mesh'
 import { eventually } from '../../../../test/support/eventually.ts'
 import { TestBed } from '../../../../test/support/federation.ts'
 import { localManagementToken, memberOf, startInvited } from '../../../../test/support/invited.ts'
 import { KubeServer } from '../../../../test/support/kube-api.ts'
 import { KubeApi } from '../../api/kube-api.ts'
-import {
-  CUSTOM_RESOURCE_KINDS,
-  type CustomResourceObject,
-  SOURCE_DATACENTER_META_KEY,
-} from '../../definitions/custom-resources.ts'
+import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../../definitions/custom-resources.ts'
 import { FLAT_SERVICE_NAMING } from '../../definitions/naming.ts'
 import { MessageDeduplicator } from '../repeat-filter.ts'
 import { releaseClusterEntries } from './cluster-release.ts'

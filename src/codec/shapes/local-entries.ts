@@ -1,0 +1,123 @@
+/**
+ * Schemas of local entries: config entries that apply only in the datacenter that stores them.
+ */
+import { type Kind, throwJsonTypeError } from '../schema/kind.ts'
+import { bool, bytes, clampedInt, int, list, string, struct } from '../schema/schema.ts'
+import { queryMeta, queryOptions } from './common.ts'
+import {
+  type ConfigEntry,
+  configEntryFromJson,
+  configEntryToJson,
+  decodeConfigEntry,
+  encodeConfigEntry,
+  isConfigEntryKind,
+} from './config-entries.ts'
+import { ServiceDefaults } from './config-entries-defaults.ts'
+
+const EntryWithKind = struct('ConfigEntryWithKind', { Kind: string, Encoded: bytes })
+
+/** A config entry of any kind, as a field of a struct. */
+const anyConfigEntry: Kind<ConfigEntry> = {
+  kindName: 'ConfigEntry',
+  zero: ServiceDefaults.zero,
+  isEmpty: () => false,
+  write: (writer, entry) => EntryWithKind.write(writer, { Kind: entry.Kind, Encoded: encodeConfigEntry(entry) }),
+  read(reader, depth) {
+    const { Kind, Encoded } = EntryWithKind.read(reader, depth)
+    if (!isConfigEntryKind(Kind) || Encoded === null) throw new TypeError(`unknown kind "${Kind}"`)
+    return decodeConfigEntry(Kind, Encoded)
+  },
+  toJson: configEntryToJson,
+  fromJson(json, path) {
+    const kind = String(Object(json).Kind)
+    return isConfigEntryKind(kind)
+      ? configEntryFromJson(kind, json).entry
+      : throwJsonTypeError('ConfigEntry', json, path)
+  },
+}
+
+const writtenFields = {
+  Entry: anyConfigEntry,
+  /** The Kubernetes cluster that has a resource for the entry, or `API_WRITER`. */
+  Cluster: string,
+  /** Whether the cluster also writes the entry to the primary. */
+  IsPublished: bool,
+  /** Whether the entry outranks those of the datacenter's other clusters. */
+  TakesOver: bool,
+}
+
+/** One writer's version of a config entry. */
+export const LocalEntry = struct('LocalEntry', {
+  ...writtenFields,
+  /** When the resource was deleted, in Unix time; else 0. The record stays until its publication is withdrawn too. */
+  WithdrawnMs: int,
+  /** Set for the intentions of defaults 0.3 and 0.4, which keep the federation's allows for the callers they omit. */
+  IsOverlay: bool,
+  /** Digests of the writer's earlier versions, which the federation's entry may still have. */
+  EarlierVersions: list(string),
+  CreateIndex: clampedInt,
+  ModifyIndex: clampedInt,
+})
+export type LocalEntry = ReturnType<typeof LocalEntry.of>
+
+/** Changes a local entry; `Op` is "upsert", "withdraw" or "delete". */
+export const LocalEntryRequest = struct('LocalEntryRequest', {
+  Datacenter: string,
+  Op: string,
+  ...writtenFields,
+  /** Check-and-set: `Index` must be the `ModifyIndex` of the local entry that is in effect, or 0 without one. */
+  CAS: bool,
+  Index: clampedInt,
+  Token: string,
+})
+export type LocalEntryRequest = ReturnType<typeof LocalEntryRequest.of>
+
+/** Selects entries. An empty `Kind` or `Name` selects all. */
+export const LocalEntryQuery = struct('LocalEntryQuery', {
+  Datacenter: string,
+  Kind: string,
+  Name: string,
+  /** Only for local entries: their cluster, or `*`. */
+  Cluster: string,
+  ...queryOptions,
+})
+
+/** A local entry as it was written, and how much of it is in effect. */
+export const LocalEntryStatus = struct('LocalEntryStatus', {
+  ...writtenFields,
+  IsWithdrawn: bool,
+  /** The writer whose entry the datacenter applies. */
+  EnforcedCluster: string,
+  /** Whether another writer's different entry applies instead. */
+  IsHidden: bool,
+  /** The parts of the applied entry that are not in effect, and why. */
+  Problems: list(string),
+  ModifyIndex: clampedInt,
+})
+export type LocalEntryStatus = ReturnType<typeof LocalEntryStatus.of>
+
+export const IndexedLocalEntries = struct('IndexedLocalEntries', {
+  Entries: list(LocalEntryStatus),
+  ...queryMeta,
+})
+
+/** The entry that a datacenter applies, and where it comes from. */
+export const EffectiveEntry = struct('EffectiveEntry', {
+  Entry: anyConfigEntry,
+  /** "federation", "resource" (a custom resource in this datacenter) or "api" (written with `-local`). */
+  Origin: string,
+  /** The resource's cluster, if its servers are external. */
+  Cluster: string,
+  /** Equal for entries with the same content, in every datacenter. */
+  Digest: string,
+  /** The digest of the federation's entry; empty if it has none. */
+  FederationDigest: string,
+  /** The parts of the local entry that are not in effect, and why. */
+  Problems: list(string),
+})
+export type EffectiveEntry = ReturnType<typeof EffectiveEntry.of>
+
+export const IndexedEffectiveEntries = struct('IndexedEffectiveEntries', {
+  Entries: list(EffectiveEntry),
+  ...queryMeta,
+})

@@ -1,0 +1,121 @@
+/**
+ * Combines the L7 permissions and JWT requirements of a local intention with those of the federation. A request passes
+ * only if the local intention admits it, and the federation's neither denies it nor lacks its JWT.
+ *
+ * The result is one ordinary list of permissions. Where such a list cannot say this exactly, it denies more.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { HttpPermission, IntentionPermission, type JwtRequirement } from '#codec'
+
+type Jwt = JwtRequirement | null
+
+/** Returns the requirement that one token must meet to meet both; undefined if no token can. */
+export function bothJwtRequirements(own: Jwt, other: Jwt): Jwt | undefined {
+  if (own === null || other === null || isDeepStrictEqual(own, other)) return own ?? other
+  const Providers = (own.Providers ?? []).flatMap((mine) =>
+    (other.Providers ?? []).flatMap((theirs) => {
+      if (mine === null || theirs?.Name !== mine.Name) return []
+      const claims = mine.VerifyClaims ?? []
+      const added = (theirs.VerifyClaims ?? []).filter((each) => !claims.some((one) => isDeepStrictEqual(one, each)))
+      return added.length === 0 ? mine : { ...mine, VerifyClaims: [...claims, ...added] }
+    }),
+  )
+  return Providers.length === 0 ? undefined : { Providers }
+}
+
+/** Whether every token that meets `own` meets `other`. */
+export const impliesJwt = (own: Jwt, other: Jwt): boolean => isDeepStrictEqual(bothJwtRequirements(own, other), own)
+
+const EVERY_REQUEST = HttpPermission.of({ PathPrefix: '/' })
+export const ALLOW_EVERY_REQUEST = IntentionPermission.of({ Action: 'allow', HTTP: EVERY_REQUEST })
+export const DENY_EVERY_REQUEST = IntentionPermission.of({ Action: 'deny', HTTP: EVERY_REQUEST })
+
+/** A permission with a JWT requirement denies the matching requests that lack the token. */
+export const canDeny = ({ Action, JWT }: IntentionPermission): boolean => Action !== 'allow' || JWT !== null
+
+const matcherOf = ({ HTTP }: IntentionPermission): HttpPermission => HTTP ?? EVERY_REQUEST
+const prefixOf = ({ PathExact, PathPrefix, PathRegex }: HttpPermission) =>
+  PathExact || PathPrefix || (PathRegex ? '' : '/')
+
+function coversPath(wide: HttpPermission, narrow: HttpPermission): boolean {
+  if (wide.PathRegex) return wide.PathRegex === narrow.PathRegex
+  if (wide.PathExact) return wide.PathExact === narrow.PathExact
+  return prefixOf(wide) === '/' || prefixOf(narrow).startsWith(wide.PathPrefix)
+}
+
+/** Whether the first permission is known to match every request that the second matches. */
+function covers(first: IntentionPermission, second: IntentionPermission): boolean {
+  const [wide, narrow] = [matcherOf(first), matcherOf(second)]
+  const methods = narrow.Methods ?? []
+  return (
+    coversPath(wide, narrow) &&
+    (!wide.Methods?.length || (methods.length > 0 && methods.every((each) => wide.Methods?.includes(each)))) &&
+    (wide.Header ?? []).every((header) => narrow.Header?.some((each) => isDeepStrictEqual(each, header)))
+  )
+}
+
+/** Whether two permissions are not known to match different requests. */
+function mayOverlap(first: IntentionPermission, second: IntentionPermission): boolean {
+  const [a, b] = [matcherOf(first), matcherOf(second)]
+  if (a.Methods?.length && b.Methods?.length && !a.Methods.some((each) => b.Methods?.includes(each))) return false
+  return Boolean(a.PathRegex || b.PathRegex) || coversPath(a, b) || coversPath(b, a)
+}
+
+/** Groups consecutive unconditional allows, whose order does not matter. Any other permission is a group of its own. */
+function groupsOf(permissions: readonly IntentionPermission[]): readonly IntentionPermission[][] {
+  const groups: IntentionPermission[][] = []
+  for (const each of permissions) {
+    const last = groups.at(-1)
+    if (last?.[0] && !canDeny(last[0]) && !canDeny(each)) last.push(each)
+    else groups.push([each])
+  }
+  return groups
+}
+
+/** Comparing two lists takes quadratic time. Above this, the caller is denied. */
+const MAX_COMPARISONS = 65_536
+
+/**
+ * Returns the local permissions with the federation's restrictions ahead of the allows that they bind, and whether one of
+ * those may deny a request that the local ones allow.
+ */
+export function restrictedPermissions(
+  own: readonly IntentionPermission[],
+  federation: readonly IntentionPermission[],
+): { readonly permissions: readonly IntentionPermission[]; readonly isNarrowed: boolean } {
+  if (!federation.some(canDeny)) return { permissions: own, isNarrowed: false }
+  if (own.length * federation.length > MAX_COMPARISONS) return { permissions: [DENY_EVERY_REQUEST], isNarrowed: true }
+  const permissions: IntentionPermission[] = []
+  const inserted: IntentionPermission[] = []
+  let isNarrowed = false
+  let next = 0
+  const insertUpTo = (end: number, allows: readonly IntentionPermission[]) => {
+    for (const each of federation.slice(next, end)) {
+      if (permissions.some((earlier) => covers(earlier, each))) continue
+      const isAllowedHere = each.Action === 'allow' && allows.some((allow) => !canDeny(allow) && covers(allow, each))
+      if (!isAllowedHere && !canDeny(each)) continue
+      permissions.push(isAllowedHere ? each : { ...each, Action: 'deny', JWT: null })
+      if (canDeny(each)) inserted.push(each)
+    }
+    next = Math.max(next, end)
+  }
+  for (const group of groupsOf(own)) {
+    if (group[0]?.Action !== 'allow') {
+      permissions.push(...group)
+      continue
+    }
+    const placed = group.map((allow) => {
+      const at = federation.findIndex((each) => each.Action === 'allow' && covers(each, allow))
+      return { allow, at: at < 0 ? federation.length : at }
+    })
+    for (const { allow, at } of placed.sort((a, b) => a.at - b.at)) {
+      insertUpTo(at, group)
+      const JWT = bothJwtRequirements(allow.JWT, federation[at]?.JWT ?? null)
+      isNarrowed ||= !isDeepStrictEqual(JWT, allow.JWT) || inserted.some((each) => mayOverlap(each, allow))
+      permissions.push(JWT === undefined ? { ...allow, Action: 'deny', JWT: null } : { ...allow, JWT })
+    }
+  }
+  // The default policy may allow the requests that no permission matches.
+  insertUpTo(federation.length, [])
+  return { permissions, isNarrowed }
+}

@@ -1,0 +1,77 @@
+/**
+ * What stays in effect of a local entry that cannot be applied as written, so that a cluster is never more open than its
+ * manifests.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { foldCase, HanseError } from '#base'
+import {
+  type ConfigEntry,
+  configEntryFromJson,
+  configEntryName,
+  type ServiceIntentions,
+  type SourceIntention,
+} from '#codec'
+import { normalizeAndHashEntry } from '../entries/normalize.ts'
+import { MAX_ENTRY_LIST_ITEMS, validateEntry } from '../entries/validate.ts'
+import { restrictsCaller } from '../intentions/local.ts'
+import { disabledExtension } from './bypasses.ts'
+
+const sourcesOf = (entry: ServiceIntentions | undefined) => (entry?.Sources ?? []).filter((each) => each !== null)
+const asDeny = (source: SourceIntention): SourceIntention => ({ ...source, Action: 'deny', Permissions: null })
+const effectOf = ({ Name, Datacenter, Peer, Action, Permissions }: SourceIntention) =>
+  JSON.stringify([foldCase(Name), Datacenter, Peer, Action, Permissions])
+
+const requiredExtensionsOf = (entry: ConfigEntry | undefined) =>
+  entry && 'EnvoyExtensions' in entry ? (entry.EnvoyExtensions ?? []).filter(({ Required }) => Required) : []
+
+function isValid(entry: ConfigEntry): boolean {
+  try {
+    validateEntry(entry)
+    return true
+  } catch (error) {
+    if (error instanceof HanseError) return false
+    throw error
+  }
+}
+
+/** An invalid source may be a misspelled deny, so then even a plain allow must have been accepted before. */
+function narrowedIntentions(rejected: ServiceIntentions, accepted: ServiceIntentions | undefined): ServiceIntentions {
+  const isSameJwt = isDeepStrictEqual(rejected.JWT, accepted?.JWT ?? null)
+  const known = new Set(isSameJwt ? sourcesOf(accepted).map(effectOf) : [])
+  const trustsAllows = rejected.JWT === null && isValid(rejected)
+  const isWellFormed = (source: SourceIntention) => isValid({ ...rejected, Sources: [asDeny(source)] })
+  const Sources = sourcesOf(rejected)
+    .slice(0, MAX_ENTRY_LIST_ITEMS)
+    .filter(isWellFormed)
+    .map((each) => (known.has(effectOf(each)) || (trustsAllows && each.Action === 'allow') ? each : asDeny(each)))
+  return { ...rejected, Sources, JWT: isSameJwt ? rejected.JWT : null }
+}
+
+/**
+ * Returns the entry to store in place of one that was rejected; undefined if the accepted one is strict enough.
+ *
+ * Intentions admit only the callers whose rules could be applied. A required extension that is new closes its listeners.
+ */
+export function failClosedVersion(rejected: ConfigEntry, accepted: ConfigEntry | undefined): ConfigEntry | undefined {
+  const bare = { ...configEntryFromJson(rejected.Kind, { Name: configEntryName(rejected) }).entry, Meta: rejected.Meta }
+  if (rejected.Kind === 'service-intentions') {
+    const narrowed = narrowedIntentions(rejected, accepted?.Kind === rejected.Kind ? accepted : undefined)
+    return narrowed.Sources?.length || accepted ? normalizeAndHashEntry(narrowed) : undefined
+  }
+  const guards = requiredExtensionsOf(accepted).map(({ Name }) => Name)
+  const missing = requiredExtensionsOf(rejected).filter(({ Name }) => !guards.includes(Name))
+  const base = accepted ?? bare
+  if (missing.length === 0 || !('EnvoyExtensions' in base) || !isValid(bare)) return undefined
+  const EnvoyExtensions = [...(base.EnvoyExtensions ?? []), ...missing.map(disabledExtension)]
+  return normalizeAndHashEntry({ ...base, Meta: rejected.Meta, EnvoyExtensions })
+}
+
+/**
+ * Returns what remains of a silent cluster's entry after another cluster has deleted its copy: the denies and guards,
+ * because its pods may still run. Undefined if nothing remains.
+ */
+export function remainsOfSilentCluster(entry: ConfigEntry): ConfigEntry | undefined {
+  if (entry.Kind !== 'service-intentions') return requiredExtensionsOf(entry).length > 0 ? entry : undefined
+  const restricted = sourcesOf(entry).filter((each) => restrictsCaller(each, entry.JWT))
+  return normalizeAndHashEntry({ ...entry, Sources: restricted.map(asDeny) })
+}
