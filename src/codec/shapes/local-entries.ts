@@ -17,7 +17,7 @@ import { ServiceDefaults } from './config-entries-defaults.ts'
 const EntryWithKind = struct('ConfigEntryWithKind', { Kind: string, Encoded: bytes })
 
 /** A config entry of any kind, as a field of a struct. */
-const anyConfigEntry: Kind<ConfigEntry> = {
+export const anyConfigEntry: Kind<ConfigEntry> = {
   kindName: 'ConfigEntry',
   zero: ServiceDefaults.zero,
   isEmpty: () => false,
