@@ -142,11 +142,11 @@ export class AgentApi {
  */
 export async function withAgentApi(
   context: CommandContext,
-  run: (agent: AgentApi) => Promise<number>,
+  run: (agent: AgentApi, client: HttpClient) => Promise<number>,
 ): Promise<number> {
   const client = createApiClient(context)
   try {
-    return await run(new AgentApi(client, context.signal, context.warn))
+    return await run(new AgentApi(client, context.signal, context.warn), client)
   } finally {
     client.close()
   }

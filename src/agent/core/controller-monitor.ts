@@ -65,7 +65,7 @@ function problemsOf({ Cluster, Pod, State, Rival, FailingWatches }: ControllerSt
   const cluster = Cluster === '' ? "the servers' Kubernetes cluster" : `Kubernetes cluster "${Cluster}"`
   const problems: FederationProblem[] = []
   if (State === 'expired') {
-    const removal = `; if the cluster is gone, run \`hanse operator kubernetes remove ${Cluster || '""'}\``
+    const removal = `; if the cluster is gone, run \`hanse operator kubernetes remove ${Cluster || '-own-cluster'}\``
     problems.push({
       Code: 'CONTROLLER_ABSENT',
       ...(Cluster === '' && { Reason: 'own-cluster' }),

@@ -5,7 +5,7 @@ import { errorMessageOf, escapeControlCharacters, SECOND_MS } from '#base'
 import { KUBERNETES_CLUSTERS_RESOURCE, readControllers } from '#client'
 import type { ControllerStatus } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
-import { API_FLAGS, createApiClient } from '../api-flags.ts'
+import { API_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { confirm } from '../confirm.ts'
@@ -38,12 +38,11 @@ kube-system. The JSON also has the controller of the cluster that runs the serve
   flags: { ...API_FLAGS, format: { kind: 'string', value: 'pretty|json', help: 'Output format (default: pretty)' } },
   run(context) {
     const format = context.flags.choice('format', ['pretty', 'json'])
-    return withAgentApi(context, async (agent) => {
+    return withAgentApi(context, async (agent, client) => {
       const Clusters = (await agent.get(LIST_FAILED, KUBERNETES_CLUSTERS_RESOURCE)).Clusters ?? []
-      const client = createApiClient(context)
-      const Controllers = await readControllers(client, { signal: context.signal })
-        .catch((error: unknown) => void context.warn(`The controllers' states are unknown: ${errorMessageOf(error)}`))
-        .finally(() => client.close())
+      const Controllers = await readControllers(client, { signal: context.signal }).catch(
+        (error: unknown) => void context.warn(`The controllers' states are unknown: ${errorMessageOf(error)}`),
+      )
       const rows = Clusters.map(({ Name, Release, UID, PodRanges }) => [
         Name,
         Release,
@@ -67,16 +66,26 @@ kube-system. The JSON also has the controller of the cluster that runs the serve
 
 export const remove: Command = {
   name: 'operator kubernetes remove',
-  usage: 'NAME',
+  usage: '[NAME]',
   help: `Removes the instances, records, config entries and ACL objects of a cluster that is lost, or that was uninstalled while the servers
-were unreachable. A controller that still runs would attach the cluster again. Requires a management token.
-The empty name only forgets the controller of a cluster that no longer runs the servers.`,
-  flags: { ...API_FLAGS, 'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation in a terminal' } },
-  args: [1, 1],
+were unreachable. A controller that still runs would attach the cluster again. Requires a management token.`,
+  flags: {
+    ...API_FLAGS,
+    'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation in a terminal' },
+    'own-cluster': {
+      kind: 'bool',
+      help: 'Instead of a NAME: only forget the controller of a cluster that no longer runs the servers',
+    },
+  },
+  args: [0, 1],
   flagsAnywhere: true,
   run: (context) =>
-    withAgentApi(context, async (agent) => {
-      const [name] = context.args
+    withAgentApi(context, async (agent, client) => {
+      const [name = ''] = context.args
+      if (context.flags.bool('own-cluster') === (name !== '')) {
+        context.warn('Specify either the name of a cluster or -own-cluster')
+        return 1
+      }
       if (name === '') {
         await agent.send('Error removing the lease', 'DELETE', KUBERNETES_CLUSTERS_RESOURCE.path)
         context.print('The servers no longer expect a controller in their own cluster')
@@ -93,12 +102,7 @@ The empty name only forgets the controller of a cluster that no longer runs the 
         return 1
       }
       const { detachCluster } = await import('#kubernetes')
-      const client = createApiClient(context)
-      try {
-        for (const line of await detachCluster(client, cluster)) context.print(line)
-        return 0
-      } finally {
-        client.close()
-      }
+      for (const line of await detachCluster(client, cluster)) context.print(line)
+      return 0
     }),
 }

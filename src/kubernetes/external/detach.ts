@@ -55,8 +55,11 @@ export async function detachUnlessCopy(
   claim: KubernetesCluster,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
 ): Promise<readonly string[]> {
+  const attached = await readAttachedClusters(client)
+  // The lease of a name that another installation holds says nothing about this one.
+  const isOwn = attached !== undefined && isAttached(claim, attached)
   const startedMs = clock.nowMs()
-  for (;;) {
+  while (isOwn) {
     const waitedMs = clock.nowMs() - startedMs
     const holder = (await readControllers(client))?.find(({ Cluster }) => Cluster === claim.Name)
     if (holder === undefined || holder.State === 'expired') break
