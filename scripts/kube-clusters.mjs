@@ -27,6 +27,7 @@ const kubeTests = (...names) => names.map((name) => `test/kube/${name}.test.ts`)
 /** Tests that need the harness: they partition or create clusters, kill containers, build images or run its programs. */
 export const OF_THE_HARNESS = kubeTests(
   'admission',
+  'autonomy',
   'changes',
   'login',
   'mesh',

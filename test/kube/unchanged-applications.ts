@@ -92,28 +92,53 @@ export interface Load {
   readonly urls: readonly string[]
 }
 
-/**
- * Runs a script under load.
- *
- * @returns the distinct results for each URL, and the time of each failure
- */
-export function resultsDuring(
-  clusters: Clusters,
-  loads: readonly Load[],
-  script: string,
-): { readonly results: Readonly<Record<string, readonly string[]>>; readonly failures: string } {
+/** The distinct results for each URL, and the time of each failure. */
+interface LoadResults {
+  readonly results: Readonly<Record<string, readonly string[]>>
+  readonly failures: string
+}
+
+/** Returns a script that starts the loads in the background. They run until the file `stop` exists. */
+function startScript(loads: readonly Load[]): string {
   const start = loads.map(
     ({ from, pod, urls }, index) =>
       `: > load-${index}; until [ -e stop ]; do sleep 0.2; done |
          ${from.exec(pod, `node /app/load.ts ${urls.join(' ')}`)} > load-${index} 2> failures-${index} &
        until grep -q started load-${index}; do kill -0 $! || { touch stop; cat failures-${index} >&2; exit 1; }; sleep 0.1; done`,
   )
-  clusters.sh(`rm -f stop load-* failures-*\n${start.join('\n')}
-    (${script}) > script.log 2>&1; code=$?
-    touch stop; wait; [ $code = 0 ] || { tail -n 40 script.log >&2; exit $code; }`)
+  return `rm -f stop load-* failures-*\n${start.join('\n')}`
+}
+
+function readResults(clusters: Clusters, loads: readonly Load[]): LoadResults {
   const counts = loads.flatMap((_, index) => Object.entries<object>(JSON.parse(clusters.sh(`tail -n 1 load-${index}`))))
   return {
     results: Object.fromEntries(counts.map(([url, each]) => [url, Object.keys(each).sort()])),
     failures: clusters.sh('head -n 30 failures-*'),
   }
+}
+
+/** Runs a script under load. */
+export function resultsDuring(clusters: Clusters, loads: readonly Load[], script: string): LoadResults {
+  clusters.sh(`${startScript(loads)}
+    (${script}) > script.log 2>&1; code=$?
+    touch stop; wait; [ $code = 0 ] || { tail -n 40 script.log >&2; exit $code; }`)
+  return readResults(clusters, loads)
+}
+
+/** Like `resultsDuring()`, for steps that are not a script. */
+export async function resultsUnderLoad(
+  clusters: Clusters,
+  loads: readonly Load[],
+  steps: () => Promise<void>,
+): Promise<LoadResults> {
+  clusters.sh('rm -f running')
+  const ended = clusters.shAsync(`${startScript(loads)}\ntouch running; wait`)
+  try {
+    await Promise.race([ended, clusters.until('the load runs', 'test -e running')])
+    await steps()
+  } finally {
+    clusters.sh('touch stop')
+    await ended
+  }
+  return readResults(clusters, loads)
 }

@@ -1,0 +1,226 @@
+/**
+ * Tests what a datacenter applies when it has local entries. test/autonomy/ compares whole federations with a model.
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { ManualClock } from '#base'
+import {
+  type ConfigEntry,
+  ControllerRenewal,
+  ControllerRenewalRequest,
+  FederationState,
+  LocalEntryQuery,
+  LocalEntryRequest,
+} from '#codec'
+import { API_WRITER, checkIntention, compileServiceChain, decodeEntryValue, normalizeAndHashEntry } from '#mesh'
+import { renewControllerLease } from '../catalog/controller-leases.ts'
+import { ControllerTracker } from '../catalog/controller-tracker.ts'
+import { federation } from '../testing/fixture.ts'
+import { summarizeLocalAllows } from './callable-destinations.ts'
+import { compileWithFallback, configEntrySourceForReads } from './entry-source.ts'
+import { applyLocalEntry, listLocalEntries } from './local-entries.ts'
+
+const entry = (Kind: string, fields: object, owner = 'dc2'): ConfigEntry =>
+  normalizeAndHashEntry(
+    decodeEntryValue({
+      Kind,
+      Name: 'api',
+      Meta: { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': owner },
+      ...fields,
+    }),
+  )
+const intentions = (sources: Record<string, string>, owner?: string, more = {}) =>
+  entry(
+    'service-intentions',
+    { Sources: Object.entries(sources).map(([Name, Action]) => ({ Name, Action })), ...more },
+    owner,
+  )
+const LUA = { Name: 'builtin/lua', Required: true, Arguments: { Listener: 'inbound', Script: 'return' } }
+
+async function datacenter(t: TestContext) {
+  const clock = new ManualClock()
+  const tracker = new ControllerTracker(clock, 'leader')
+  const all = await federation(['dc2'], { clock, ports: () => ({ controllers: () => tracker }) })
+  t.after(() => all.close())
+  const { state, endpoints } = all.of('dc2')
+  const apply = (Op: string, Entry: ConfigEntry, more: Partial<LocalEntryRequest> = {}) =>
+    endpoints.call(applyLocalEntry, LocalEntryRequest.of({ Op, Entry, ...more }))
+  const read = <T>(query: Parameters<typeof state.read<T>>[0]) => state.read(query).value
+  return {
+    all,
+    clock,
+    state,
+    apply,
+    read,
+    put: (Entry: ConfigEntry, more?: Partial<LocalEntryRequest>) => apply('upsert', Entry, more),
+    replicate: (Entry: ConfigEntry) => state.write((tx) => tx.putConfigEntry(Entry)),
+    renew: (Name: string) => {
+      const { Cluster } = ControllerRenewal.of()
+      const Renewal = ControllerRenewal.of({
+        Cluster: { ...Cluster, Name },
+        Pod: Name,
+        Terms: [{ ID: Name, RenewedMs: 0 }],
+      })
+      return endpoints.call(renewControllerLease, ControllerRenewalRequest.of({ Renewal }))
+    },
+    problems: async () =>
+      (await endpoints.call(listLocalEntries, LocalEntryQuery.of({ Cluster: '*' }))).Entries?.flatMap(
+        ({ Problems }) => Problems ?? [],
+      ).join(),
+    allowed: () =>
+      ['web', 'batch'].filter((source) => {
+        const query = { source, datacenter: 'dc2', destination: 'api', defaultAllow: false }
+        return read((tx) => checkIntention(configEntrySourceForReads(tx), query)).allowed
+      }),
+    defaults: () => read((tx) => configEntrySourceForReads(tx).get('service-defaults', 'api')),
+    targets: () => {
+      const request = { service: 'api', datacenter: 'dc2', trustDomain: 'consul' }
+      const chain = read((tx) => compileWithFallback(tx, (source) => compileServiceChain(source, request)))
+      return Object.values(chain.Targets ?? {}).map((each) => `${each?.ServiceSubset}@${each?.Datacenter}`)
+    },
+  }
+}
+
+test("an omitted caller loses the federation's allow, and the federation's deny holds", async (t) => {
+  const { put, replicate, allowed, problems } = await datacenter(t)
+  await replicate(intentions({ web: 'allow', batch: 'allow' }, 'dc1'))
+  await put(intentions({ web: 'allow' }))
+  assert.deepEqual([allowed(), await problems()], [['web'], ''])
+  await replicate(intentions({ '*': 'deny', batch: 'allow' }, 'dc1'))
+  assert.deepEqual(allowed(), [])
+  assert.match(String(await problems()), /"web" stays denied by the federation's intention from "\*" to "api"/)
+})
+
+test("a cluster's own published version binds it no longer, unless somebody else has changed it", async (t) => {
+  const { put, apply, replicate, allowed } = await datacenter(t)
+  const published = intentions({ web: 'deny', batch: 'allow' })
+  await put(published, { IsPublished: true })
+  await replicate(published)
+  await put(intentions({ web: 'allow' }), { IsPublished: true })
+  assert.deepEqual(allowed(), ['web'])
+  await apply('withdraw', published)
+  assert.deepEqual(allowed(), [])
+  await replicate({ ...published, Meta: { ...published.Meta, 'hanse/copies': 'dc1' } })
+  assert.deepEqual(allowed(), ['batch'])
+  await put(intentions({ web: 'allow' }), { IsPublished: true })
+  await replicate(intentions({ web: 'deny' }))
+  assert.deepEqual(allowed(), [])
+})
+
+test("an identical copy leaves the federation's own object in effect, and widens no upstream list", async (t) => {
+  const { put, replicate, defaults, read } = await datacenter(t)
+  await replicate(entry('service-defaults', { Protocol: 'http', EnvoyExtensions: [LUA] }, 'dc1'))
+  const before = defaults()
+  await put(entry('service-defaults', { Protocol: 'http', EnvoyExtensions: [LUA] }))
+  assert.equal(defaults(), before)
+  const many = Object.fromEntries(Array.from({ length: 2_000 }, (_, at) => [`caller-${at}`, 'allow']))
+  await replicate(intentions(many, 'dc1'))
+  await put(intentions(many))
+  assert.deepEqual(read(summarizeLocalAllows), [])
+})
+
+test("defaults cannot get around the federation's deny, and keep their guards", async (t) => {
+  const { put, replicate, defaults, problems } = await datacenter(t)
+  await replicate(normalizeAndHashEntry(decodeEntryValue({ Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true })))
+  const Expose = { Paths: [{ Path: '/', LocalPathPort: 80, ListenerPort: 81 }] }
+  await put(entry('service-defaults', { MutualTLSMode: 'permissive', Expose, EnvoyExtensions: [LUA] }))
+  assert.deepEqual([defaults()?.MutualTLSMode, await problems()], ['permissive', ''])
+  await replicate(intentions({ web: 'deny' }, 'dc1'))
+  const { MutualTLSMode, Expose: exposed, EnvoyExtensions } = defaults() ?? assert.fail()
+  assert.deepEqual(
+    [MutualTLSMode, exposed.Paths, EnvoyExtensions?.[0]?.Arguments?.['Script']],
+    ['strict', [], 'return'],
+  )
+  assert.match(String(await problems()), /^MutualTLSMode could bypass .*Expose could bypass/)
+})
+
+test('a destination that the federation restricts cannot be claimed under another name', async (t) => {
+  const { put, replicate, defaults } = await datacenter(t)
+  const Destination = { Addresses: ['db.example'], Port: 443 }
+  await replicate(entry('service-defaults', { Name: 'db', Destination }, 'dc1'))
+  await replicate(intentions({ web: 'deny' }, 'dc1', { Name: 'db' }))
+  await put(entry('service-defaults', { Destination }))
+  assert.equal(defaults()?.Destination, null)
+})
+
+test('a rejected resource fails closed, and a rejected write of a user changes nothing', async (t) => {
+  const { put, replicate, allowed, defaults } = await datacenter(t)
+  await replicate(intentions({ web: 'allow' }, 'dc1'))
+  const guarded = intentions({ web: 'allow' }, 'dc2', { JWT: { Providers: [{ Name: 'unknown' }] } })
+  await assert.rejects(put(guarded, { Cluster: API_WRITER }), /JWT provider "unknown"/)
+  assert.deepEqual(allowed(), ['web'])
+  await assert.rejects(put(guarded), /JWT provider "unknown"/)
+  assert.deepEqual(allowed(), [])
+  await assert.rejects(put(entry('service-defaults', { MutualTLSMode: 'permissive', EnvoyExtensions: [LUA] })))
+  assert.deepEqual(
+    defaults()?.EnvoyExtensions?.map(({ Required, Arguments }) => [Required, Arguments]),
+    [[true, null]],
+  )
+})
+
+test('a local subset is used only in the datacenters whose gateways know it', async (t) => {
+  const { put, state, targets } = await datacenter(t)
+  const knows = (...Subsets: string[]) =>
+    state.write((tx) => {
+      const gateway = { Node: null, Service: null, Checks: null }
+      tx.putFederationState(
+        FederationState.of({ Datacenter: 'dc3', MeshGateways: [gateway], GatewayRoutes: { Subsets } }),
+      )
+    })
+  await knows()
+  const Subsets = { v1: { Filter: 'Service.Meta.v == 1' } }
+  const redirect = entry('service-resolver', {
+    Subsets,
+    Redirect: { Datacenter: 'dc3', ServiceSubset: 'v1', Service: 'api' },
+  })
+  await assert.rejects(put(redirect), /datacenter "dc3" do not know the subset "v1" of "api"/)
+  await put(entry('service-resolver', { Subsets, DefaultSubset: 'v1', Failover: { '*': { Datacenters: ['dc3'] } } }))
+  assert.deepEqual(targets(), ['v1@dc2', '@dc3'])
+  await knows('v1.api')
+  assert.deepEqual(targets(), ['v1@dc2', 'v1@dc3'])
+})
+
+test("a local chain that replication makes invalid falls back to the federation's, and reports it", async (t) => {
+  const { put, replicate, targets, problems } = await datacenter(t)
+  await replicate(entry('service-defaults', { Protocol: 'http' }, 'dc1'))
+  await replicate(entry('service-resolver', { Subsets: { v1: {} } }, 'dc1'))
+  await put(entry('service-splitter', { Splits: [{ Weight: 100, ServiceSubset: 'v1' }] }))
+  assert.deepEqual(targets(), ['v1@dc2'])
+  await replicate(entry('service-resolver', {}, 'dc1'))
+  assert.deepEqual(targets(), ['@dc2'])
+  assert.match(String(await problems()), /proxies use the federation's: .*subset named "v1"/)
+})
+
+test('a silent cluster blocks an edit and keeps an allow only until its lease expires', async (t) => {
+  const { put, apply, renew, clock, allowed } = await datacenter(t)
+  const [east, west] = [{ Cluster: 'east' }, { Cluster: 'west' }]
+  const both = (owner: string) => intentions({ web: 'allow', batch: 'allow' }, `dc2/${owner}`)
+  const eastExpires = async () => {
+    await clock.advance(46_000)
+    await renew('west')
+  }
+  for (const writer of [east, west]) {
+    await renew(writer.Cluster)
+    await put(both(writer.Cluster), writer)
+  }
+  const edit = () => put(intentions({ web: 'allow' }, 'dc2/west'), west)
+  await edit()
+  assert.deepEqual(allowed(), ['web', 'batch'])
+  await eastExpires()
+  await edit()
+  assert.deepEqual(allowed(), ['web'])
+
+  await renew('east')
+  await put(both('east'), east)
+  await clock.advance(1_000)
+  await apply('withdraw', both('west'), west)
+  assert.deepEqual([await apply('delete', both('west'), west), allowed()], [false, ['web', 'batch']])
+  await eastExpires()
+  assert.deepEqual([await apply('delete', both('west'), west), allowed()], [true, []])
+})
+
+test('the first local entry waits until all servers of the datacenter support it', async (t) => {
+  const { all, put } = await datacenter(t)
+  all.unaware.push({ node: 'old', datacenter: 'dc2', isHanse: true, build: '' })
+  await assert.rejects(put(intentions({ web: 'deny' })), { code: 'LOCAL_ENTRIES_UNSUPPORTED' })
+})
