@@ -2,9 +2,11 @@
  * Each cluster is its own failure domain: on the quick start's federation, without grants and under load, dc2 changes its
  * mesh while the primary is lost, and a bad edit in the primary then stays there.
  */
+
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Clusters } from './clusters.ts'
+import { commandOf, readGuide } from './guide.ts'
 import { Installation } from './installation.ts'
 import { acquireFederation } from './shared-federation.ts'
 import { type Load, Namespace, resultsUnderLoad } from './unchanged-applications.ts'
@@ -143,6 +145,27 @@ test("neither the primary's return nor a bad edit there fails a call inside dc2"
   assert.deepEqual(results, Object.fromEntries(urls.map((url) => [url, ['dc2:8080']])), failures)
   await member.expectCalls(WEB, { 'http://stock/admin': /401/ })
   await member.expectCalls(BATCH, { 'http://stock': FAILED })
+})
+
+test("the guide's staged rollout changes one cluster after the other", LIMIT, async () => {
+  const guide = readGuide('docs/guides/gitops.md#roll-out-in-stages')
+  const run = (start: string) => clusters.shAsync(commandOf(guide, start).command)
+  const metadata = { name: 'stock', namespace: 'shop' }
+  allow(primary, 'stock', 'web')
+  primary.configure('ServiceDefaults', 'stock', guard('/admin', 401))
+  clusters.sh('mkdir mesh')
+  clusters.write('mesh/stock.json', {
+    apiVersion: 'consul.hashicorp.com/v1alpha1',
+    kind: 'ServiceDefaults',
+    metadata,
+    spec: guard('/admin', 418),
+  })
+  await run('kubectl apply --context dc2')
+  await run('hanse connect status')
+  await member.expectCalls(WEB, { 'http://stock/admin': /418/ })
+  await primary.expectCalls(WEB, { 'http://stock/admin': /401/ })
+  await run('kubectl apply --context dc1')
+  await primary.expectCalls(WEB, { 'http://stock/admin': /418/ })
 })
 
 test("the primary's deny holds in dc2, whose resource says so", LIMIT, async () => {

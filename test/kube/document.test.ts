@@ -18,7 +18,7 @@ const PAGES = [
   'docs/get-started/requirements.md#platforms',
   'docs/guides/federation-secret.md#federate-clusters-with-helm',
   'docs/guides/mesh-gateways.md',
-  'docs/guides/gitops.md',
+  'docs/guides/gitops.md#publication',
   'docs/guides/adopt.md',
   'docs/guides/sidecar-injection.md',
   'docs/guides/identities.md',
