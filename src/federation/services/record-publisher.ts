@@ -41,6 +41,7 @@ export class ServiceRecordPublisher {
   /** The changes that the primary has accepted, but that have not come back yet. A deletion has no record. */
   readonly #sent = new Map<string, { readonly record: FederatedService | undefined; readonly atMs: number }>()
   #built = new Map<string, { readonly whole: FederatedService; readonly records: Records }>()
+  #builtFrom: ServiceLists | undefined
   #last: { readonly lists: ServiceLists; readonly replica: Records; readonly digest: number } | undefined
   #isOverQuota = false
 
@@ -60,19 +61,21 @@ export class ServiceRecordPublisher {
     if (last?.lists === lists && last.replica === replica && this.#dependencies.clock.nowMs() < this.dueMs)
       return last.digest
     this.#last = undefined
-    if (last?.lists !== lists) this.#build(lists)
     const published = this.#published(replica)
-    const wanted = this.#withinQuota([...published.values()])
-    const keys = new Set(wanted.map(federatedServiceKey))
-    await this.#send(
-      wanted.filter((record) => published.get(federatedServiceKey(record))?.Hash !== record.Hash),
-      [...published].flatMap(([key, record]) => (keys.has(key) ? [] : record)),
-    )
+    const wanted = this.recordsFor(lists, [...published.values()])
+    await this.#send(changeBatches(published, wanted))
     this.#last = { lists, replica, digest: sumOfHashes(wanted.map(({ Hash }) => Hash)) }
     return this.#last.digest
   }
 
+  /** Returns the records of `lists` that fit into the quota, in which the `published` ones keep their place. */
+  recordsFor(lists: ServiceLists, published: Records): Records {
+    if (this.#builtFrom !== lists) this.#build(lists)
+    return this.#withinQuota(published)
+  }
+
   #build(lists: ServiceLists): void {
+    this.#builtFrom = lists
     this.#built = new Map(
       groupByService(this.#datacenter, lists).map((whole) => {
         const known = this.#built.get(whole.Service)
@@ -113,20 +116,40 @@ export class ServiceRecordPublisher {
     return wanted
   }
 
-  /** Deletions come last, so that an endpoint that moves to another shard is never missing. */
-  async #send(puts: Records, deletes: Records): Promise<void> {
+  async #send(batches: Iterable<ChangeBatch>): Promise<void> {
     const { write, clock } = this.#dependencies
-    const [toPut, toDelete] = [[...puts], [...deletes]]
-    while (toPut.length + toDelete.length > 0) {
-      const Put = toPut.splice(0, firstRecordBatch(toPut).length)
-      const Delete = toDelete
-        .splice(0, toPut.length > 0 ? 0 : SERVICE_RECORD_LIMITS.batchRecords - Put.length)
-        .map(({ Datacenter, Service, Shard }) => FederatedServiceKey.of({ Datacenter, Service, Shard }))
+    for (const { Put, Delete } of batches) {
       await write({ Put, Delete })
       const atMs = clock.nowMs()
       for (const record of Put) this.#sent.set(federatedServiceKey(record), { record, atMs })
       for (const key of Delete) this.#sent.set(federatedServiceKey(key), { record: undefined, atMs })
     }
+  }
+}
+
+/** The changes in one request. */
+export interface ChangeBatch {
+  readonly Put: Records
+  readonly Delete: readonly FederatedServiceKey[]
+}
+
+/**
+ * Yields the requests that turn `published`, by key, into `wanted`. Deletions come last, so that an endpoint that moves
+ * to another shard is never missing.
+ */
+export function* changeBatches(
+  published: ReadonlyMap<string, FederatedService>,
+  wanted: Records,
+): Generator<ChangeBatch, undefined> {
+  const keys = new Set(wanted.map(federatedServiceKey))
+  const toPut = wanted.filter((record) => published.get(federatedServiceKey(record))?.Hash !== record.Hash)
+  const toDelete = [...published].flatMap(([key, record]) => (keys.has(key) ? [] : record))
+  while (toPut.length + toDelete.length > 0) {
+    const Put = toPut.splice(0, firstRecordBatch(toPut).length)
+    const Delete = toDelete
+      .splice(0, toPut.length > 0 ? 0 : SERVICE_RECORD_LIMITS.batchRecords - Put.length)
+      .map(({ Datacenter, Service, Shard }) => FederatedServiceKey.of({ Datacenter, Service, Shard }))
+    yield { Put, Delete }
   }
 }
 
