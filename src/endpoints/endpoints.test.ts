@@ -146,6 +146,7 @@ function stateOf(given: object) {
     Servers: null,
     HasServiceRecords: false,
     ReplicatedIndex: 0,
+    Pushes: 0,
     Services: null,
     KubernetesServices: null,
     ServiceExports: null,

@@ -177,7 +177,12 @@ export type {
 } from './operation-dependencies.ts'
 export { allRpcOperations } from './operations.ts'
 export { findOrCreateInPrimary, indexAclObjects } from './operator/copy-to-primary.ts'
-export { readServiceDigests, withStoredServiceLists } from './operator/federated-services.ts'
+export {
+  hashSumOfRecords,
+  readServiceDigests,
+  withStoredServiceLists,
+  writeServiceRecords,
+} from './operator/federated-services.ts'
 export * as federationState from './operator/federation-state.ts'
 export { followPrimary } from './operator/followed-primary.ts'
 export { MERGE_WRITE, mergePlan } from './operator/invited-merge.ts'

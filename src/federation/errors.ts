@@ -29,6 +29,12 @@ export const federationError = errorTable({
     message: () => 'Cannot replicate the token: a local token has the same accessor ID',
     hint: () => 'delete one of the two tokens',
   },
+  PUSH_REFUSED: {
+    status: 403,
+    message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>
+      `Cannot store the federation state that "${datacenter}" has pushed: ${reason}`,
+    hint: () => 'run `hanse federation status` and `hanse federation members` in both datacenters',
+  },
   LOCAL_SERVER_ADDRESS: {
     status: 500,
     message: ({ address }: { address: string }) =>

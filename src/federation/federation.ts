@@ -12,6 +12,8 @@ import { ConnectivityMonitor } from './gateways/connectivity.ts'
 import type { GatewayTrafficOperation } from './gateways/gateway-traffic.ts'
 import { createGatewayPushOperation } from './gateways/primary-gateways.ts'
 import { FederationLeaderTasks } from './leader-tasks.ts'
+import { createStatePushOperation } from './peers/push-operation.ts'
+import { isCutOffFromPrimary, PushedStates } from './peers/pushed-states.ts'
 import { createPrimaryCaClient } from './primary-ca.ts'
 import { PrimaryIdentityGuard } from './replication/primary-identity.ts'
 import { createReplicateNowOperation, waitUntilWriteReplicated } from './replication/read-your-writes.ts'
@@ -45,6 +47,7 @@ export class Federation {
   readonly #membership: WanMembership
   readonly #connectivity: ConnectivityMonitor
   readonly #replicators: ReplicationManager
+  readonly #pushedStates: PushedStates
   readonly #leaderTasks: FederationLeaderTasks
   readonly #status: FederationStatusReporter
   readonly consulMembers: ConsulMemberDirectory
@@ -112,8 +115,11 @@ export class Federation {
       this.trust.contribute(() => ({ AuthenticatesDatacenters: authenticatesDatacenters(direct.tls()) }))
     }
     setUpStaleSecretsCheck(this.trust)
+    const pushedStates = new PushedStates({ ...dependencies, router: this.router })
+    this.#pushedStates = pushedStates
     this.#replicators = new ReplicationManager(options, {
       ...dependencies,
+      pushedStates,
       identity: this.identity,
       ...link,
       requireFederationStates: () => requireFederationStates(options, this.router),
@@ -121,7 +127,13 @@ export class Federation {
     })
     setUpPromotion(this.trust, { replicators: this.#replicators, reachability: link.reachability, summaries })
     this.statusOperation = createFederationStatusOperation(options.nodeName, () => this.#status.read(this.#endpoints))
-    const components = { ...dependencies, router: this.router, replicators: this.#replicators, trust: this.trust }
+    const components = {
+      ...dependencies,
+      router: this.router,
+      replicators: this.#replicators,
+      trust: this.trust,
+      pushedStates,
+    }
     this.#leaderTasks = new FederationLeaderTasks(options, components)
     this.#status = new FederationStatusReporter(options, { ...components, identity: this.identity })
     this.trafficOperation = this.#status.trafficOperation
@@ -140,6 +152,9 @@ export class Federation {
         this.#connectivity.retryUnreachable()
         this.#wake()
       }),
+      createStatePushOperation(this.#pushedStates, () =>
+        isCutOffFromPrimary(this.#options, { link: this.#dependencies.link, replicators: this.#replicators }),
+      ),
       this.#replicators.operation,
       this.#replicateNow,
       this.statusOperation,

@@ -1,6 +1,7 @@
 /**
  * The federation's leader tasks. Every datacenter runs federation state anti-entropy. In addition, the primary pushes
- * its mesh gateway addresses to the secondaries, and a secondary runs replication.
+ * its mesh gateway addresses to the secondaries, and a secondary runs replication and pushes its state to the
+ * secondaries that need it.
  */
 
 import { formatHostPort } from '#base'
@@ -10,6 +11,8 @@ import { type FederationDependencies, type FederationOptions, isPrimary } from '
 import { startDatacenterReaper } from './gateways/datacenter-reaper.ts'
 import { FederationStateAntiEntropy } from './gateways/federation-states.ts'
 import { PrimaryGatewaysPusher } from './gateways/primary-gateways.ts'
+import type { PushedStates } from './peers/pushed-states.ts'
+import { StatePusher } from './peers/state-pusher.ts'
 import type { ReplicationManager } from './replication/replicators.ts'
 import { maintainInlineLists, reapServiceRecords } from './services/upkeep.ts'
 import type { TrustRuntime } from './trust/trust-runtime.ts'
@@ -20,6 +23,7 @@ import { isServerMemberEvent, parseServerMember, serversWithout } from './wan/se
 interface LeaderTaskDependencies extends FederationDependencies {
   readonly router: WanRouter
   readonly replicators: ReplicationManager
+  readonly pushedStates: PushedStates
   readonly trust: TrustRuntime
 }
 
@@ -71,6 +75,7 @@ export class FederationLeaderTasks {
       servers: () => this.#ownServers(),
       defaults: this.#options.defaults,
       storesRecords: () => support.storesRecords,
+      onServicesChange: () => statePusher.trigger(),
       apply: async (request) => {
         if (primaryLacks(this.#options, router, 'federationStates')) return undefined
         const Token = endpoints.acl.replicationToken()
@@ -79,6 +84,12 @@ export class FederationLeaderTasks {
       },
     })
     this.#antiEntropy = antiEntropy
+    const statePusher: StatePusher = new StatePusher(this.#options, {
+      ...this.#dependencies,
+      log: log.named('federation-state'),
+      antiEntropy,
+      storesRecords: () => support.storesRecords,
+    })
     const upkeep = new AbortController()
     const checkLists = maintainInlineLists(() => support.needsLists, upkeep.signal, this.#dependencies)
     if (isPrimary(this.#options)) reapServiceRecords(upkeep.signal, this.#dependencies)
@@ -92,7 +103,9 @@ export class FederationLeaderTasks {
     checkServers()
     const stops = [lan, wan].map((pool) => pool?.on((event) => void (isServerMemberEvent(event) && checkServers())))
     antiEntropy.start()
+    if (!isPrimary(this.#options)) statePusher.start()
     return () => {
+      statePusher.stop()
       for (const stop of stops) stop?.()
       upkeep.abort()
       antiEntropy.stop()

@@ -138,6 +138,7 @@ test('a write fires only the affected watches', () =>
             Servers: null,
             HasServiceRecords: false,
             ReplicatedIndex: 0,
+            Pushes: 0,
             Services: null,
             KubernetesServices: null,
             ServiceExports: null,

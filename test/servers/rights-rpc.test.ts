@@ -252,6 +252,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Federation.Promote': { needs: [acl('write'), operator('write')], shows: FAILED },
   'Federation.PreparePromotion': { needs: [acl('write'), operator('write')], shows: FAILED },
   'Federation.PromoteSigned': { open: 'the promotion key or a global token signs the request' },
+  'Federation.PushState': { open: 'a member writes only the state that its certificate names' },
   'Federation.TrustSummary': { open: 'the caller proves that it has the trust record' },
   'Federation.ReplicaState': { open: 'it tells servers only the progress of replication' },
   'Federation.DecideExposed': { needs: [acl('write')], shows: DONE },

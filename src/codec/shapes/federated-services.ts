@@ -58,6 +58,8 @@ export const FederationChanges = struct('FederationChanges', {
   Services: wireOmitEmpty(pointer(FederatedServiceChanges)),
   /** The digest of each datacenter's records. */
   Digests: wireOmitEmpty(map(uint)),
+  /** The sum of the hashes of a datacenter's records, where the ages of its exports make `Digests` differ from it. */
+  HashSums: wireOmitEmpty(map(uint)),
   /** The digest of all records, with which the replica verifies the result of the changes. */
   Digest: wireOmitEmpty(uint),
   /** Whether no federation state was written or deleted. */

@@ -7,7 +7,12 @@
 import { bool, list, map, pointer, string, struct, time, uint, wireOmitEmpty, wireOnly } from '../schema/schema.ts'
 import { CheckServiceNode } from './catalog.ts'
 import { QuerySource, queryMeta, queryOptions, raftIndex } from './common.ts'
-import { FederatedServiceChanges, FederationChanges, FederationCursor } from './federated-services.ts'
+import {
+  FederatedServiceChanges,
+  FederatedServiceKey,
+  FederationChanges,
+  FederationCursor,
+} from './federated-services.ts'
 import { FederatedKubernetesService } from './kubernetes-service.ts'
 import { ServiceExport } from './multi-cluster.ts'
 import { LimitSample } from './traffic.ts'
@@ -38,6 +43,11 @@ export const FederationState = struct('FederationState', {
    * a rollback the earlier release must find no index, which makes it replace the replica.
    */
   ReplicatedIndex: wireOnly(wireOmitEmpty(uint)),
+  /**
+   * Stored only: how many pushes of the datacenter itself have changed this state or its service records since they
+   * were replicated from the primary.
+   */
+  Pushes: wireOnly(wireOmitEmpty(uint)),
   /**
    * Hanse extension: the datacenter's mesh services, for which every other datacenter allocates its own virtual IPs.
    */
@@ -187,6 +197,32 @@ export const FederationStateRequest = struct('FederationStateRequest', {
   Token: string,
 })
 export type FederationStateRequest = ReturnType<typeof FederationStateRequest.of>
+
+/** Hanse extension: a secondary's own federation state and service records, sent to another secondary. */
+export const PushStateRequest = struct('PushStateRequest', {
+  State: pointer(FederationState),
+  Services: wireOmitEmpty(pointer(FederatedServiceChanges)),
+  /** The sum of the hashes of all the sender's records. */
+  ServicesDigest: uint,
+  /** Whether the sender's changes fail to reach the primary. */
+  IsCutOff: bool,
+  /** Whether the sender needs the receiver's pushes. */
+  WantsPushes: bool,
+  /** Requests the receiver's copies of the sender's records that follow this key. */
+  After: wireOmitEmpty(pointer(FederatedServiceKey)),
+})
+export type PushStateRequest = ReturnType<typeof PushStateRequest.of>
+
+/** Response to PushStateRequest. */
+export const PushStateResponse = struct('PushStateResponse', {
+  /** The sum of the hashes of the sender's records that the receiver now has. */
+  ServicesDigest: uint,
+  /** Whether the receiver has ignored the push, because it replicates the sender's state from the primary. */
+  IsDeclined: wireOmitEmpty(bool),
+  /** The records that `After` requested, with only their keys and hashes. */
+  Page: wireOmitEmpty(pointer(FederationChanges)),
+})
+export type PushStateResponse = ReturnType<typeof PushStateResponse.of>
 
 /** Queries the federation state of `Datacenter`. The request is routed to `TargetDatacenter`. */
 export const FederationStateQuery = struct('FederationStateQuery', {

@@ -39,6 +39,7 @@ export const FEDERATION_AUDIT_CATEGORIES: Readonly<Record<string, 'write' | 'rea
   'Federation.PreparePromotion': 'write',
   'Federation.Promote': 'write',
   'Federation.PromoteSigned': 'write',
+  'Federation.PushState': 'routine',
   'Federation.MergeWrite': 'write',
   'Federation.Redeem': 'write',
   'Federation.RenewCertificate': 'write',

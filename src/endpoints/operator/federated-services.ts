@@ -74,6 +74,12 @@ export function readServiceDigests({ federatedServices }: ReadTx): ReadonlyMap<s
   return new Map(federatedServices.publishers().map((name) => [name, digestOf(federatedServices.publishedBy(name))]))
 }
 
+const hashSums = new ObjectIdentityMemo<number>()
+
+/** Returns the digest that the records' publisher computes, which lacks the ages that each receiver adds. */
+export const hashSumOfRecords = (records: readonly FederatedService[]): number =>
+  hashSums.get([records], () => sumOfHashes(records.map(({ Hash }) => Hash)))
+
 function changesSince(tx: ReadTx, index: number): FederatedServiceChanges | undefined {
   const keys = index > 0 ? tx.federatedServices.changedSince(index) : undefined
   if (keys === undefined) return undefined
@@ -102,8 +108,13 @@ export function readFederationChanges(
     .all()
     .map((each) => (each.HasServiceRecords ? { ...each, ...NO_SERVICE_LISTS } : each))
   const [byDatacenter, Services] = [readServiceDigests(tx), changesSince(tx, Since)]
-  if (Services === undefined)
-    return { States: all, Changes: FederationChanges.of({ Digests: Object.fromEntries(byDatacenter) }) }
+  if (Services === undefined) {
+    const sums = [...byDatacenter.keys()]
+      .map((name) => [name, hashSumOfRecords(tx.federatedServices.publishedBy(name))] as const)
+      .filter(([name, sum]) => sum !== byDatacenter.get(name))
+    const HashSums = sums.length === 0 ? null : Object.fromEntries(sums)
+    return { States: all, Changes: FederationChanges.of({ Digests: Object.fromEntries(byDatacenter), HashSums }) }
+  }
   const SameStates = tx.federationStates.index() <= Since
   const Changes = FederationChanges.of({
     Services,

@@ -1,6 +1,6 @@
 /**
- * FederationState.*: the mesh gateways of each datacenter. States are written only in the primary and replicated to
- * every secondary, so reads work while the primary is unreachable.
+ * FederationState.*: the mesh gateways of each datacenter. These operations write states only in the primary. Every
+ * secondary replicates them, so reads work while the primary is unreachable.
  *
  * Source: docs/protocol/federation.md §5.
  */
@@ -19,14 +19,18 @@ import {
   IndexedFederationStates,
   ZERO_TIME,
 } from '#codec'
-import { sumOfHashes } from '#mesh'
-import type { WriteTx } from '#state'
+import type { ReadTx, WriteTx } from '#state'
 import { canReadCheckServiceNode } from '../acl-filters.ts'
 import { deleteFederationStateRetainingExports, exportAgeConfirmation } from '../catalog/service-imports.ts'
 import { endpointError } from '../errors.ts'
 import { ANY_DATACENTER, defineReadOperation, defineWriteOperation, type ReadContext } from '../operation.ts'
 import { type AclPermissions, filterVisibleItems } from '../permissions.ts'
-import { readFederationChanges, withStoredServiceLists, writeServiceRecords } from './federated-services.ts'
+import {
+  hashSumOfRecords,
+  readFederationChanges,
+  withStoredServiceLists,
+  writeServiceRecords,
+} from './federated-services.ts'
 
 /**
  * Writes or deletes one datacenter's federation state in the primary, or changes its service records.
@@ -53,9 +57,9 @@ export const apply = defineWriteOperation({
     const alive = context.router.aliveServers(State.Datacenter)
     const UpdatedAt = State.UpdatedAt === ZERO_TIME ? new Date(context.clock.wallMs()).toISOString() : State.UpdatedAt
     const { value: isStored } = await context.state.write((tx) => {
-      rejectDepartedDatacenter(tx.federationTrust(), State.Datacenter, alive)
-      rejectDuplicateDatacenter(tx.federationStates.get(State.Datacenter)?.Servers ?? [], State, alive)
-      if (Op === 'upsert') return putState(tx, { ...State, UpdatedAt }, ServicesDigest, context.clock.wallMs())
+      requireCurrentPublisher(tx, State, alive)
+      const state = { ...State, UpdatedAt, Pushes: 0 }
+      if (Op === 'upsert') return putPublishedState(tx, state, ServicesDigest, context.clock.wallMs())
       if (Services) writeServiceRecords(tx, State.Datacenter, Services, context)
       return true
     })
@@ -63,12 +67,21 @@ export const apply = defineWriteOperation({
   },
 })
 
-function putState(tx: WriteTx, state: FederationState, digest: number, wallMs: number): boolean {
+/**
+ * Rejects a state whose datacenter has left, or has the name of another one.
+ * @param alive - the IDs of the live servers that have the state's datacenter name
+ */
+export function requireCurrentPublisher(tx: ReadTx, state: FederationState, alive: readonly string[]): void {
+  rejectDepartedDatacenter(tx.federationTrust(), state.Datacenter, alive)
+  rejectDuplicateDatacenter(tx.federationStates.get(state.Datacenter)?.Servers ?? [], state, alive)
+}
+
+/** Stores a state that its datacenter has sent. @returns false if it refers to service records that are missing */
+export function putPublishedState(tx: WriteTx, state: FederationState, digest: number, wallMs: number): boolean {
   const { Datacenter, HasServiceRecords } = state
   // Readers switch to the records with this write, and would take a missing one for a deleted service.
   const isSwitch = HasServiceRecords && !tx.federationStates.get(Datacenter)?.HasServiceRecords
-  if (isSwitch && sumOfHashes(tx.federatedServices.publishedBy(Datacenter).map(({ Hash }) => Hash)) !== digest)
-    return false
+  if (isSwitch && hashSumOfRecords(tx.federatedServices.publishedBy(Datacenter)) !== digest) return false
   const ServiceExports = state.ServiceExports?.map(exportAgeConfirmation(tx, Datacenter, wallMs)) ?? null
   tx.putFederationState(
     withStoredServiceLists(tx, { ...state, ServiceExports, PrimaryModifyIndex: 0, ReplicatedIndex: 0 }),
@@ -181,5 +194,5 @@ export const listMeshGateways = defineReadOperation({
 function withPrimaryIndex(state: FederationState, { datacenter, primaryDatacenter }: ReadContext): FederationState {
   const replicated = state.ReplicatedIndex || state.PrimaryModifyIndex
   const PrimaryModifyIndex = datacenter === primaryDatacenter ? state.ModifyIndex : replicated
-  return { ...state, PrimaryModifyIndex, ReplicatedIndex: 0 }
+  return { ...state, PrimaryModifyIndex, ReplicatedIndex: 0, Pushes: 0 }
 }

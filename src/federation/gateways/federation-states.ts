@@ -21,6 +21,7 @@ import {
 import {
   CheckServiceNode,
   FederatedKubernetesService,
+  type FederatedService,
   FederationState,
   type FederationStateReporter,
   type FederationStateRequest,
@@ -95,6 +96,25 @@ function comparableForm(gateways: readonly CheckServiceNode[] | null): string {
   )
 }
 
+/** Whether two states say the same about their datacenter, apart from its servers and its service records. */
+export function haveSameContent(one: FederationState, other: FederationState): boolean {
+  return (
+    one.HasServiceRecords === other.HasServiceRecords &&
+    comparableForm(one.MeshGateways) === comparableForm(other.MeshGateways) &&
+    isDeepStrictEqual(extensionsOf(one), extensionsOf(other))
+  )
+}
+
+/** What a datacenter publishes about itself. */
+export interface Publication {
+  readonly state: FederationState
+  readonly records: readonly FederatedService[]
+  /** The records that the primary had when this datacenter last replicated them. */
+  readonly replicated: readonly FederatedService[]
+  /** With `onServicesChange`, these report every change but the passing of time. */
+  readonly watches: readonly Watch[]
+}
+
 export interface AntiEntropyDependencies {
   readonly state: State
   /** The live servers of this datacenter. */
@@ -105,6 +125,7 @@ export interface AntiEntropyDependencies {
   ) => Promise<unknown>
   /** Whether all servers of the primary store service records; undefined while none of them is known. */
   readonly storesRecords?: () => boolean | undefined
+  readonly onServicesChange?: () => void
   readonly defaults?: Defaults | undefined
   readonly clock: Clock
   readonly random: Random
@@ -141,13 +162,18 @@ export class FederationStateAntiEntropy {
   #confirmAtMs = Infinity
   /** Resolves when an input other than the state has changed since the current round began. */
   #changed = Promise.withResolvers<void>()
+  #wanted: (Pick<Publication, 'records' | 'replicated'> & { readonly lists: ServiceLists }) | undefined
+  #isFailing = false
 
   constructor(datacenter: string, dependencies: AntiEntropyDependencies) {
     this.#datacenter = datacenter
     this.#dependencies = dependencies
     this.#loop = new RetryLoop(RETRY, dependencies)
     const { state, apply, servers } = dependencies
-    this.#services = new LocalServices(state, dependencies.defaults, () => this.recheck())
+    this.#services = new LocalServices(state, dependencies.defaults, () => {
+      this.recheck()
+      dependencies.onServicesChange?.()
+    })
     this.#readAllows = cachedRead(state, summarizeLocalAllows)
     this.#readRenames = cachedRead(state, listLocalRenames)
     this.#records = new ServiceRecordPublisher(datacenter, {
@@ -167,14 +193,32 @@ export class FederationStateAntiEntropy {
     void this.#loop.run(
       this.#stop.signal,
       () => this.#publish(),
-      ({ level, reason }) =>
-        this.#dependencies.log[level]('failed to publish the mesh gateways to the primary', { error: reason }),
+      ({ level, reason }) => {
+        this.#isFailing = true
+        this.#dependencies.log[level]('failed to publish the mesh gateways to the primary', { error: reason })
+      },
     )
   }
 
   stop(): void {
     this.#stop.abort(new Error('anti-entropy was stopped'))
     this.#services.end()
+  }
+
+  /** Whether the last attempt to publish has failed. */
+  get isFailing(): boolean {
+    return this.#isFailing
+  }
+
+  /** Returns what this datacenter publishes right now, to a primary that stores service records. */
+  read(): Publication {
+    this.#stop.signal.throwIfAborted()
+    const [own, { lists, watches }] = [this.#readOwnState(), this.#services.read()]
+    const replicated = this.#dependencies.state.read((tx) => tx.federatedServices.publishedBy(this.#datacenter)).value
+    if (this.#wanted?.lists !== lists || this.#wanted.replicated !== replicated)
+      this.#wanted = { lists, replicated, records: this.#records.recordsFor(lists, replicated) }
+    const state = { ...own.state, HasServiceRecords: true }
+    return { state, records: this.#wanted.records, replicated, watches: [...own.watches, ...watches] }
   }
 
   /** Cuts the retry backoff short, because the primary has just become reachable. */
@@ -221,6 +265,7 @@ export class FederationStateAntiEntropy {
       throw error
     }
     const republishMs = (await writeState(usesRecords, digest)) ?? Infinity
+    this.#isFailing = false
     const dueMs = Math.min(own.nextMs, republishMs, usesRecords ? this.#records.dueMs : Infinity)
     await this.#untilFired([watch, ...own.watches, ...services.watches], this.#stop.signal, dueMs)
     return Math.min(

@@ -3,6 +3,8 @@
  * resyncs if the primary does not know them, or if the result has another digest than the primary's: it then fetches the
  * records of each datacenter whose digest differs. Consul and earlier Hanse releases always send all states.
  *
+ * What another secondary has pushed stays until a resync finds that the primary has caught up (peers/pushed-states.ts).
+ *
  * Source: docs/protocol/federation.md §5.
  */
 import { isFormerFederationMember } from '#ca'
@@ -16,8 +18,9 @@ import {
 } from '#codec'
 import { deleteFederationStateRetainingExports, readServiceDigests, withStoredServiceLists } from '#endpoints'
 import { costOfRecords, SERVICE_RECORD_LIMITS, sumOfHashes } from '#mesh'
-import { federatedServiceKey, type State, type WriteTx } from '#state'
+import { federatedServiceKey, type ReadTx, type State, type WriteTx } from '#state'
 import { diffFederationStates } from '../gateways/federation-states.ts'
+import { isPushed, type PushedStates, STATE_REPLICATION } from '../peers/pushed-states.ts'
 import { applyReplicaChanges, toReplicaChanges } from './replicated-writes.ts'
 import {
   type RecordsFromPrimary,
@@ -68,7 +71,7 @@ type ListCall = (
 
 /** The ReplicationSpec for federation states and their service records. */
 export class FederationStateReplication implements ReplicationSpec<Item> {
-  readonly name = 'federation-state'
+  readonly name = STATE_REPLICATION
   readonly #state: State
   readonly #call: ListCall
   /** Whether the last round left nothing out, so that the changes since then suffice. */
@@ -77,10 +80,14 @@ export class FederationStateReplication implements ReplicationSpec<Item> {
   #expectedDigest: number | undefined
   /** Whether the last round applied only states, and left the resync of the records to this one. */
   #isResyncDue = false
+  readonly #pushed: Pick<PushedStates, 'findSuperseded'> | undefined
+  /** The `ModifyIndex` of each pushed state that this round may replace, by datacenter. */
+  #superseded: ReadonlyMap<string, number> = new Map()
 
-  constructor(state: State, call: ListCall) {
+  constructor(state: State, call: ListCall, pushed?: Pick<PushedStates, 'findSuperseded'>) {
     this.#state = state
     this.#call = call
+    this.#pushed = pushed
   }
 
   async list(lastIndex: number, given: ReplicationRound): Promise<RecordsFromPrimary<Item>> {
@@ -98,6 +105,7 @@ export class FederationStateReplication implements ReplicationSpec<Item> {
     const [trust, followed] = this.#state.read((tx) => [tx.federationTrust(), tx.followedPrimary()] as const).value
     const states = all.filter(({ Datacenter }) => !isFormerFederationMember(trust, Datacenter))
     if (Changes === null || states.length < all.length) this.#isComplete = false
+    this.#superseded = (Services ? undefined : this.#pushed?.findSuperseded(states, Changes)) ?? new Map()
     const needsResync = Changes !== null && !Services
     this.#isResyncDue = needsResync && !this.#isResyncDue && this.#hasUrgentStates(states)
     const services =
@@ -119,8 +127,9 @@ export class FederationStateReplication implements ReplicationSpec<Item> {
   }
 
   compare(local: readonly Item[], remote: readonly Item[]): ReplicationDiff<Item> {
-    const states = diffFederationStates(local.filter(isState), remote.filter(isState))
-    const services = remote.filter(isServiceChange)
+    const [ours, theirs] = [this.#replaceable(local), this.#replaceable(remote)]
+    const states = diffFederationStates(ours.filter(isState), theirs.filter(isState))
+    const services = theirs.filter(isServiceChange)
     return {
       upserts: [...states.upserts, ...services.filter(({ record }) => record)],
       deletions: [...states.deletions, ...services.filter(({ record }) => !record)],
@@ -131,7 +140,13 @@ export class FederationStateReplication implements ReplicationSpec<Item> {
   async apply({ deletions, upserts }: ReplicationDiff<Item>, given: ReplicationRound): Promise<void> {
     const round = this.#notingGaps(given)
     const write = <T extends Item>(items: readonly T[], perCommit: number, change: (tx: WriteTx, item: T) => void) =>
-      applyReplicaChanges(this.#state, toReplicaChanges(items, change), perCommit, round)
+      applyReplicaChanges(
+        this.#state,
+        // A push may have arrived since the comparison.
+        toReplicaChanges(items, (tx, item) => this.#isRetained(tx, item.Datacenter) || change(tx, item)),
+        perCommit,
+        round,
+      )
     const writeServices = (items: readonly Item[]) =>
       write(items.filter(isServiceChange), SERVICE_RECORD_LIMITS.batchRecords, (tx, change) =>
         change.record ? tx.putFederatedService(change.record) : tx.deleteFederatedService(change),
@@ -146,11 +161,20 @@ export class FederationStateReplication implements ReplicationSpec<Item> {
     await writeServices(deletions)
   }
 
+  #isRetained(tx: ReadTx, datacenter: string): boolean {
+    const stored = tx.federationStates.get(datacenter)
+    return isPushed(tx, stored) && this.#superseded.get(datacenter) !== stored?.ModifyIndex
+  }
+
+  #replaceable<T extends Item>(items: readonly T[]): readonly T[] {
+    return this.#state.read((tx) => items.filter(({ Datacenter }) => !this.#isRetained(tx, Datacenter))).value
+  }
+
   /** Whether changed gateways can go ahead of a resync, which may be long. A state must not precede its first records. */
   #hasUrgentStates(states: readonly FederationState[]): boolean {
     const local = this.local()
     const known = new Set(local.flatMap(({ Datacenter, HasServiceRecords }) => (HasServiceRecords ? Datacenter : [])))
-    const { upserts } = diffFederationStates(local, states)
+    const { upserts } = diffFederationStates(local, this.#replaceable(states))
     return upserts.length > 0 && upserts.every((each) => !each.HasServiceRecords || known.has(each.Datacenter))
   }
 
@@ -176,6 +200,7 @@ export class FederationStateReplication implements ReplicationSpec<Item> {
     const changes: ServiceChange[][] = []
     for (const datacenter of new Set([...theirs.keys(), ...ours.keys()])) {
       if (theirs.get(datacenter) === ours.get(datacenter)) continue
+      if (this.#state.read((tx) => this.#isRetained(tx, datacenter)).value) continue
       const records = theirs.has(datacenter) ? await this.#fetchAll(datacenter, round) : []
       const keys = new Set(records.map(federatedServiceKey))
       const stored = this.#state.read((tx) => tx.federatedServices.publishedBy(datacenter)).value

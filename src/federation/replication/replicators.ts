@@ -26,6 +26,7 @@ import { netError } from '#net'
 import type { State } from '#state'
 import { federationError } from '../errors.ts'
 import type { GatewayLocator } from '../gateways/gateway-locator.ts'
+import type { PushedStates } from '../peers/pushed-states.ts'
 import { watchState } from '../trust/reconcile.ts'
 import type { PeerFeature } from '../wan/peer-features.ts'
 import { AclReplicaWriter } from './acl-replica-writer.ts'
@@ -72,6 +73,7 @@ export interface ReplicationManagerDependencies {
   readonly requireFederationStates: () => void
   /** Whether the primary runs a Consul version that predates a feature. By default, it has all features. */
   readonly primaryLacks?: (feature: PeerFeature) => boolean
+  readonly pushedStates?: PushedStates
   readonly identity: PrimaryIdentityGuard
   readonly clock: Clock
   readonly random: Random
@@ -131,15 +133,19 @@ export class ReplicationManager {
     const replicate = <T extends ReplicatedRecord>(type: ReplicationSpec<T>, audit?: ReplicatedTokenVerifier) =>
       this.#replicate(type, term, endpoints, audit)
     replicate(
-      new FederationStateReplication(state, async (minIndex, Cursor, round) => {
-        if (primaryLacks('federationStates')) {
-          if (minIndex > 0) await sleep(clock, FEATURE_POLL_MS, round.signal)
-          return IndexedFederationStates.of({ Index: 1, KnownLeader: true })
-        }
-        requireFederationStates()
-        const args = FederationStateListRequest.of({ ...queryOptions(minIndex), Cursor })
-        return endpoints.call(federationState.list, args, round)
-      }),
+      new FederationStateReplication(
+        state,
+        async (minIndex, Cursor, round) => {
+          if (primaryLacks('federationStates')) {
+            if (minIndex > 0) await sleep(clock, FEATURE_POLL_MS, round.signal)
+            return IndexedFederationStates.of({ Index: 1, KnownLeader: true })
+          }
+          requireFederationStates()
+          const args = FederationStateListRequest.of({ ...queryOptions(minIndex), Cursor })
+          return endpoints.call(federationState.list, args, round)
+        },
+        this.#dependencies.pushedStates,
+      ),
     )
     const listEntries = withLegacyIntentions({
       isLegacy: () => primaryLacks('serviceIntentions'),

@@ -36,6 +36,8 @@ export const PEER_FEATURES = {
   tunnels: { tag: TUNNELS_TAG, since: '0.4.0' },
   /** Applies local config entries. */
   localEntries: { tag: 'ft_le', since: '0.5.0' },
+  /** Accepts the federation states that other secondaries push. */
+  pushedStates: { tag: 'ft_ps', since: '0.5.0' },
   /** Has `federation.outbound_only`. */
   outboundOnly: { tag: OUTBOUND_ONLY_TAG, since: '0.4.0', needsSettings: true },
 } as const satisfies Record<string, FeatureDefinition>
