@@ -96,6 +96,8 @@ export interface FederationDiagnosticsDependencies extends ReplicationDiagnostic
   readonly certificates: () => readonly CertificateExpiry[]
   /** Returns the problems of the server's other components, such as late backups. */
   readonly serverProblems?: (() => readonly FederationProblem[]) | undefined
+  /** Whether this server would learn of a change of another datacenter's gateways. */
+  readonly isStateCurrent: (datacenter: string) => boolean
   readonly tunnelPlan: () => TunnelPlan
   /** Returns nothing on a follower. */
   readonly observeTunnels: () => readonly TunnelObservation[]
@@ -408,12 +410,14 @@ export class FederationDiagnostics {
 
   /** Returns a gateway's status. A local gateway only has to respond; a remote one must also route to a server. */
   #gateway(datacenter: string, gateway: MeshGatewayAddress): GatewayConnectionStatus {
-    const { reachability } = this.#dependencies
+    const { reachability, isStateCurrent } = this.#dependencies
     const address = formatHostPort(gateway.host, gateway.port)
     const route = gateway.source === 'local' ? undefined : reachability.route(datacenter, address)
     const error = reachability.gateway(address)?.error ?? route?.error ?? ''
     // The health that a datacenter has published, like an earlier dial, counts only while that datacenter responds.
-    const isVouched = reachability.path(datacenter)?.reachable && (gateway.source !== 'configured' || route?.answered)
+    // It may respond through another gateway, so its federation state must be current too.
+    const isCurrent = reachability.path(datacenter)?.reachable && isStateCurrent(datacenter)
+    const isVouched = isCurrent && (gateway.source !== 'configured' || route?.answered)
     const Unknown = error !== '' || gateway.source === 'local' || isVouched ? [] : ['Healthy']
     return { Address: address, Healthy: error === '', Source: gateway.source, LastError: error, Unknown }
   }

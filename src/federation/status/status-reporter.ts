@@ -5,6 +5,7 @@
 import type { AnyOperation, ConsulMemberDirectory, RpcEndpoints } from '#endpoints'
 import { type FederationDependencies, type FederationOptions, isPrimary } from '../dependencies.ts'
 import { createGatewayTrafficOperation, type GatewayTrafficOperation } from '../gateways/gateway-traffic.ts'
+import { isCutOffFromPrimary, type PushedStates, STATE_REPLICATION } from '../peers/pushed-states.ts'
 import type { PrimaryIdentityGuard } from '../replication/primary-identity.ts'
 import type { ReplicationManager } from '../replication/replicators.ts'
 import { findMissingEvictionProblems, readSecurityFeatureStatus } from '../trust/members/status.ts'
@@ -27,6 +28,7 @@ const STATUS_POLL_INTERVAL_MS = 10_000
 interface StatusReporterDependencies extends FederationDependencies {
   readonly router: WanRouter
   readonly replicators: ReplicationManager
+  readonly pushedStates: PushedStates
   readonly identity: PrimaryIdentityGuard
   readonly trust: TrustRuntime
 }
@@ -66,6 +68,7 @@ export class FederationStatusReporter {
       router,
       replication: () => replicators.status,
       identity,
+      isStateCurrent: (datacenter) => this.#isStateCurrent(datacenter),
       consulMembers: members,
       tunnelPlan,
       observeTunnels,
@@ -74,6 +77,13 @@ export class FederationStatusReporter {
         this.#consulReplication.refresh()
       },
     })
+  }
+
+  #isStateCurrent(datacenter: string): boolean {
+    const { replicators, pushedStates } = this.#dependencies
+    if (isPrimary(this.#options) || datacenter === this.#options.primaryDatacenter) return true
+    const hasReplicated = replicators.status[STATE_REPLICATION]?.lastSuccessWallMs !== undefined
+    return pushedStates.isCurrent(datacenter, !hasReplicated || isCutOffFromPrimary(this.#options, this.#dependencies))
   }
 
   get operations(): readonly AnyOperation[] {
