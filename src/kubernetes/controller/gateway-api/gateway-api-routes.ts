@@ -147,7 +147,7 @@ export class GatewayApiRouteReconciler {
   async readMeshNames(client: HttpClient): Promise<void> {
     if (await this.#meshNames.read(client, this.#unlisted)) this.#onChange()
     if (await this.#serviceParents.readEntries(client)) this.#onChange()
-    if (await this.#rerouting.read(client, this.#settings.datacenter)) this.#onChange()
+    if (await this.#rerouting.read(client)) this.#onChange()
   }
 
   /** Whether a route has a parent Service whose config entries readMeshNames() has not read yet. */

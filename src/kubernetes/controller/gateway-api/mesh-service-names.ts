@@ -3,11 +3,10 @@
  * config entry that redirects to another service or datacenter. The result affects only route status.
  */
 import { foldCase } from '#base'
-import { CATALOG_SERVICES_RESOURCE, type HttpClient, nonNullList } from '#client'
-import { string, struct } from '#codec'
+import { CATALOG_SERVICES_RESOURCE, type HttpClient, readEffectiveEntries } from '#client'
+import { configEntryName } from '#codec'
 
 const CHAIN_KINDS = ['service-resolver', 'service-splitter', 'service-router']
-const NAMED_ENTRIES = nonNullList(struct('NamedEntry', { Name: string }))
 
 export class MeshServiceExistenceChecker {
   #answers: ReadonlyMap<string, boolean> = new Map()
@@ -27,7 +26,7 @@ export class MeshServiceExistenceChecker {
 async function readNames(client: HttpClient): Promise<ReadonlySet<string>> {
   const [catalog, entries] = await Promise.all([
     client.get(CATALOG_SERVICES_RESOURCE),
-    Promise.all(CHAIN_KINDS.map((kind) => client.get({ path: `/v1/config/${kind}`, kind: NAMED_ENTRIES }))),
+    Promise.all(CHAIN_KINDS.map((kind) => readEffectiveEntries(client, kind))),
   ])
-  return new Set([...Object.keys(catalog), ...entries.flat().map(({ Name }) => Name)].map(foldCase))
+  return new Set([...Object.keys(catalog), ...entries.flat().map(({ Entry }) => configEntryName(Entry))].map(foldCase))
 }

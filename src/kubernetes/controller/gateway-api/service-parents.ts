@@ -4,12 +4,10 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { foldCase } from '#base'
-import { type HttpClient, nonNullList } from '#client'
-import { type KubernetesService, string, struct } from '#codec'
+import { type HttpClient, readEffectiveEntries } from '#client'
+import { configEntryName, type KubernetesService } from '#codec'
 import { ROUTE_OVERRIDING_ENTRY_KINDS } from '#mesh'
 import { createServiceRouteAttacher, type ServiceRouteAttacherInputs } from '../../gateway-api/service-parents.ts'
-
-const NAMED_ENTRIES = nonNullList(struct('NamedEntry', { Name: string }))
 
 /** Returns the records of the Service `<namespace>/<name>`. */
 export type ServiceRecordLookup = (key: string) => readonly KubernetesService[]
@@ -65,8 +63,8 @@ export class ServiceParentRefTracker {
     const services = this.#services
     const lists = await Promise.all(
       (services.size === 0 ? [] : ROUTE_OVERRIDING_ENTRY_KINDS).map(async (kind) => {
-        const entries = await client.get({ path: `/v1/config/${kind}`, kind: NAMED_ENTRIES })
-        return entries.map(({ Name }) => [foldCase(Name), kind] as const)
+        const entries = await readEffectiveEntries(client, kind)
+        return entries.map(({ Entry }) => [foldCase(configEntryName(Entry)), kind] as const)
       }),
     )
     const before = this.#entries
