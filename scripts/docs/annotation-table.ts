@@ -215,6 +215,10 @@ export const NON_POD_ANNOTATIONS: PlacedAnnotations = {
     'Gateway (annotation)',
     "The `externalTrafficPolicy` of the Gateway's Service: `Local` or `Cluster`.",
   ],
+  'hanse/scope': [
+    '[custom resource](custom-resources.md) (annotation)',
+    'With `cluster`, the resource [applies only in its own cluster](../guides/gitops.md#roll-out-in-stages), and is withdrawn from the primary. The default is `federation`. Requires defaults `0.5`, and a kind that governs its own cluster.',
+  ],
   'migrate-entry': [
     '[custom resource](custom-resources.md) (annotation)',
     'With `"true"`, the resource takes over an existing config entry of the same kind and name.',

@@ -16,6 +16,21 @@ import {
 } from './custom-resource-table.ts'
 import { code, findDocMismatches, page, type ReferencePage, table } from './reference.ts'
 
+const REASONS = [
+  ['`InvalidSpecError`', 'The resource is invalid'],
+  ['`DuplicateError`', 'An older resource in the cluster defines the same entry'],
+  ['`ConsulAgentError`', 'The servers have rejected the entry, or do not respond'],
+  [
+    '`OverriddenError`',
+    "The federation's restrictions override a part of it, or an entry from `-local` or from a cluster that shares the servers applies instead",
+  ],
+  ['`ExternallyManagedConfigError`', "The federation's entry differs, and belongs to another cluster or tool"],
+  ['`NotGrantedError`', 'The cluster lacks the grant to publish it'],
+  ['`PrimaryUnreachable`, `Pending`', 'The primary does not respond, or has not yet'],
+  ['`ClusterScope`', 'It has the annotation `hanse/scope: cluster`'],
+  ['`NotSynced`', "The cluster's own servers have not accepted this version, so it is not published"],
+]
+
 /** The subset of OpenAPI that the CRDs use. */
 interface Schema {
   readonly type?: string
@@ -116,8 +131,8 @@ export function customResourceReference(resources = RESOURCES): ReferencePage {
   const tables = new FieldTables()
   for (const { kind, resource } of kinds) tables.add(kind.kind, resource.fields, specOf(kind))
   const text = page('Custom resources (CRDs)', 'custom-resource-table.ts', [
-    `The controller writes each custom resource to the primary datacenter as a
-[config entry](https://developer.hashicorp.com/consul/docs/fundamentals/config-entry), which then applies in every cluster. For worked examples, see
+    `The controller stores each custom resource as a
+[config entry](https://developer.hashicorp.com/consul/docs/fundamentals/config-entry). It [governs its own cluster](../guides/gitops.md), and is published to the others. For worked examples, see
 [Traffic management](../guides/traffic-management.md). Gateway and route resources are described in [Kubernetes Gateway API](../guides/gateway-api.md).`,
     table(
       ['Kind', 'Config entry', '`metadata.name`', 'ACL to read the entry', 'ACL to write it'],
@@ -125,10 +140,11 @@ export function customResourceReference(resources = RESOURCES): ReferencePage {
     ),
     `- [Identical resources in several clusters](../guides/gitops.md) share one entry. The controller does not overwrite a different entry that another cluster or tool created, unless the resource
   has the annotation [\`migrate-entry\`](annotations.md#on-other-objects).
-- The webhook [validates](data-planes.md#validation-on-write) a resource when you apply it. The \`Synced\` condition in its status
-  shows whether the entry was written, and \`status.lastSyncedTime\` shows when.
+- The webhook [validates](data-planes.md#validation-on-write) a resource when you apply it. The \`Synced\` condition shows whether it is wholly in
+  effect in its cluster, \`Published\` whether the primary has it, and \`status.lastSyncedTime\` when the primary last got it. Before defaults \`0.5\`, \`Synced\` reports the publication.
 - The tables list the fields of \`spec\`. In a path, \`[]\` is a list item and \`*\` is a map key. A duration is a string such as \`30s\` or \`1m30s\`.
   Regular expressions use RE2 syntax.`,
+    table(['Reason', 'A condition is not `True`, because'], REASONS),
     ...kinds.flatMap(({ kind, resource }) => [
       `## ${kind.kind}`,
       resource.purpose,

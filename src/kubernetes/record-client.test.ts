@@ -7,10 +7,7 @@ import { createServer } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { HttpClient } from '#client'
-import { ConfigEntryOwnership } from './controller/entries/entry-claims.ts'
-import { syncLocalIntentions } from './controller/entries/local-intentions.ts'
-import { CUSTOM_RESOURCE_KINDS } from './definitions/custom-resources.ts'
-import { FLAT_SERVICE_NAMING } from './definitions/naming.ts'
+import { localEntryStore, overlayStore } from './controller/entries/local-stores.ts'
 import { RECORD_APIS, readRecords, writeRecords } from './record-client.ts'
 
 async function serve(context: TestContext, respond: (body: string) => readonly [status: number, body: string]) {
@@ -66,8 +63,6 @@ test('writeRecords() fails for a required field, and retries a newer field only 
 
 test('a server without local intentions does not fail the sync of ServiceIntentions', async (context) => {
   const { client } = await serve(context, () => [404, 'Invalid URL path'])
-  const kind = CUSTOM_RESOURCE_KINDS.find(({ entryKind }) => entryKind === 'service-intentions')!
-  const claims = new ConfigEntryOwnership(kind, [], 'dc2', FLAT_SERVICE_NAMING)
-  for (const isEnabled of [true, false])
-    assert.equal((await syncLocalIntentions(kind, claims, isEnabled, client)).size, 0)
+  const entries = localEntryStore({ entryKind: 'service-intentions' }, { datacenter: 'dc2' }, client)
+  for (const store of [entries, overlayStore(client)]) assert.equal(await store.list(), undefined)
 })

@@ -27,8 +27,12 @@ spec:
       additionalPrinterColumns:
         - name: Synced
           type: string
-          description: Whether the config entry is in the primary datacenter
+          description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -203,8 +207,12 @@ spec:
       additionalPrinterColumns:
         - name: Synced
           type: string
-          description: Whether the config entry is in the primary datacenter
+          description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -338,8 +346,12 @@ spec:
       additionalPrinterColumns:
         - name: Synced
           type: string
-          description: Whether the config entry is in the primary datacenter
+          description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -645,8 +657,12 @@ spec:
       additionalPrinterColumns:
         - name: Synced
           type: string
-          description: Whether the config entry is in the primary datacenter
+          description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -847,8 +863,12 @@ spec:
       additionalPrinterColumns:
         - name: Synced
           type: string
-          description: Whether the config entry is in the primary datacenter
+          description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -1042,8 +1062,12 @@ spec:
       additionalPrinterColumns:
         - name: Synced
           type: string
-          description: Whether the config entry is in the primary datacenter
+          description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -1164,8 +1188,12 @@ spec:
       additionalPrinterColumns:
         - name: Synced
           type: string
-          description: Whether the config entry is in the primary datacenter
+          description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -1362,8 +1390,12 @@ spec:
       additionalPrinterColumns:
         - name: Synced
           type: string
-          description: Whether the config entry is in the primary datacenter
+          description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -1462,8 +1494,12 @@ spec:
       additionalPrinterColumns:
         - name: Synced
           type: string
-          description: Whether the config entry is in the primary datacenter
+          description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -1706,8 +1742,12 @@ spec:
       additionalPrinterColumns:
         - name: Synced
           type: string
-          description: Whether the config entry is in the primary datacenter
+          description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter

@@ -15,6 +15,7 @@ import {
   MINUTE_MS,
   type Random,
   SECOND_MS,
+  sleep,
   uuid,
   waitForAbort,
 } from '#base'
@@ -55,13 +56,14 @@ import {
 import { reconcileMetricsToken } from './acl/metrics-token.ts'
 import { reconcileReplicationToken } from './acl/replication-token.ts'
 import { AdmissionServer } from './admission/admission-server.ts'
-import { startConfigEntryTask } from './entries/entry-tasks.ts'
+import { startConfigEntryTasks, startLocalEntryCleanup } from './entries/entry-tasks.ts'
 import { expectedFederationSettings, verifyFederationSecret } from './federation/received-secret.ts'
 import { hasFederationManagedServerCA, readFederationMembers } from './federation/trust-api.ts'
 import { startTrustTasks } from './federation/trust-tasks.ts'
 import { GatewayReconcileTasks } from './gateways/gateway-tasks.ts'
 import { fetchLinkedServices, type LinkedServicesByGateway } from './gateways/linked-services.ts'
 import { waitForHandover } from './handover.ts'
+import { Latch } from './latch.ts'
 import { runWithLeaderElection } from './leader.ts'
 import { LeaderTasks } from './leader-tasks.ts'
 import { startMultiClusterTasks } from './multi-cluster-tasks.ts'
@@ -85,6 +87,7 @@ import { podsBlockingRollout } from './stuck-rollout.ts'
 
 /** The key of the CA certificate in a federation secret. */
 const FEDERATION_CA_KEY = 'caCert'
+const ACL_SETUP_PATIENCE_MS = 3 * SECOND_MS
 
 export interface ControllerDependencies {
   readonly api: KubeApi
@@ -162,6 +165,7 @@ class Leader {
   #linked: LinkedServicesByGateway = {}
   #roles: RoleNameMapping = new Map()
   #hasProbedLogin = false
+  #hasAccess = false
   #lease: ServerLease | undefined
 
   /** Sets up the leader's tasks. @param onAccess - called once components can log in to get ACL tokens */
@@ -236,6 +240,7 @@ class Leader {
     startCatalogSyncTasks(this.#tasks, informers)
     startMultiClusterTasks(this.#tasks)
     if (settings.customResources) this.#startCustomResourceTasks()
+    else startLocalEntryCleanup(this.#tasks)
   }
 
   /**
@@ -314,21 +319,18 @@ class Leader {
 
   #startAclTasks(): void {
     const { settings } = this.#tasks
-    const here = this.#tasks.start('ACLs', 5 * MINUTE_MS, async () => {
-      try {
-        await this.#reconcileAclObjects()
-      } catch (error) {
-        // ACL setup can fail while a secondary switches from the federation secret to an invitation, e.g. if the
-        // invitation has expired. As long as login works, let pod registration and custom resources continue.
-        if (joinsByInvitation(settings) && (await this.#tasks.canLogIn())) {
-          this.#tasks.localAclReady.resolve()
-          this.#tasks.globalAclReady.resolve()
-        }
-        throw error
-      }
+    const isSetUp = new Latch(this.#tasks.dependencies.signal)
+    const onAccess = () => {
+      this.#hasAccess = true
       this.#tasks.localAclReady.resolve()
       if (!isInstalledAsSecondary(settings) || joinsByInvitation(settings)) this.#tasks.globalAclReady.resolve()
+    }
+    const here = this.#tasks.start('ACLs', 5 * MINUTE_MS, async () => {
+      await this.#reconcileAclObjects()
+      isSetUp.resolve()
+      onAccess()
     })
+    if (joinsByInvitation(settings) || !this.#tasks.primary.isHere) void this.#awaitEarlierSetup(onAccess)
     this.#tasks.secrets.onChange(() => here.trigger())
     this.#tasks.onAccessLost(() => here.trigger())
     if (settings.gateways.some(({ kind }) => kind === 'terminating-gateway')) {
@@ -358,7 +360,7 @@ class Leader {
     if (joinsByInvitation(settings) || !isInstalledAsSecondary(settings)) return
     const logins = this.#tasks.start(`logins in datacenter "${settings.primaryDatacenter}"`, MINUTE_MS, async () => {
       const { inPrimary } = buildDesiredAclObjects(settings)
-      await this.#tasks.localAclReady.promise
+      await isSetUp.promise
       const primaryDatacenter = await this.#tasks.primary.name()
       if (primaryDatacenter === datacenter) return this.#tasks.globalAclReady.resolve()
       const client = this.#tasks.management()
@@ -368,6 +370,18 @@ class Leader {
       await probeSecondaryLogin(client, { primary: primaryDatacenter, secondary: datacenter, jwt: reviewer.jwt })
     })
     this.#tasks.primary.onChange(() => logins.trigger())
+  }
+
+  /**
+   * In a secondary, the ACL setup fails or hangs if it has something to write while the primary is down, or if an invitation
+   * has expired. As long as an earlier setup lets the controller log in, the other tasks need not wait.
+   */
+  async #awaitEarlierSetup(onAccess: () => void): Promise<void> {
+    const { clock, signal } = this.#tasks.dependencies
+    while (!this.#hasAccess && !signal.aborted) {
+      await sleep(clock, ACL_SETUP_PATIENCE_MS, signal).catch(() => undefined)
+      if (!this.#hasAccess && (await this.#tasks.canLogIn())) onAccess()
+    }
   }
 
   async #bootstrapAcls(): Promise<void> {
@@ -479,6 +493,6 @@ class Leader {
 
   #startCustomResourceTasks(): void {
     const naming = serviceNamingFromSettings(this.#options.settings)
-    for (const kind of CUSTOM_RESOURCE_KINDS) startConfigEntryTask(this.#tasks, kind, naming)
+    for (const kind of CUSTOM_RESOURCE_KINDS) startConfigEntryTasks(this.#tasks, kind, naming)
   }
 }

@@ -127,8 +127,14 @@ export function crdManifest(kind: CustomResourceKind): object {
       {
         name: 'Synced',
         type: 'string',
-        description: 'Whether the config entry is in the primary datacenter',
+        description: 'Whether the resource is in effect in this cluster',
         jsonPath: '.status.conditions[?(@.type=="Synced")].status',
+      },
+      {
+        name: 'Published',
+        type: 'string',
+        description: 'Whether the config entry is in the primary datacenter',
+        jsonPath: '.status.conditions[?(@.type=="Published")].status',
       },
       {
         name: 'Last Synced',

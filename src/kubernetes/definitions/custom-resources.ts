@@ -12,6 +12,7 @@ import {
   EXTERNAL_SOURCE_KUBERNETES,
   EXTERNAL_SOURCE_META_KEY,
   getEntryKindDefinition,
+  LOCAL_KINDS,
   normalizeEntry,
   SOURCE_DATACENTER_META_KEY,
   selectClientAddressMeta,
@@ -52,7 +53,10 @@ export const CUSTOM_RESOURCE_KINDS: readonly CustomResourceKind[] = Object.keys(
     return resource === undefined ? [] : [custom(entry, resource.kind, resource.onlyName)]
   })
 
-/** A status condition. `Synced` reports whether the entry is stored in the primary. */
+/**
+ * A status condition. With defaults 0.5, `Synced` reports whether the resource is wholly in effect in its cluster, and
+ * `Published` whether the primary has it. With older defaults, `Synced` reports the latter.
+ */
 export interface Condition {
   readonly type: string
   readonly status: 'True' | 'False' | 'Unknown'
@@ -67,6 +71,20 @@ export interface Condition {
 export interface CustomResourceObject extends KubeObject {
   readonly spec?: Readonly<Record<string, unknown>>
   readonly status?: { readonly conditions?: readonly Condition[]; readonly lastSyncedTime?: string }
+}
+
+/** With the value `cluster`, a resource is not published to the primary. */
+export const SCOPE_ANNOTATION = 'hanse/scope'
+
+/** Whether a resource asks to apply only in its own cluster. */
+export const isClusterScoped = ({ metadata }: KubeObject): boolean =>
+  metadata.annotations?.[SCOPE_ANNOTATION] === 'cluster'
+
+function validateScope({ kind, entryKind }: CustomResourceKind, scope = 'federation'): void {
+  if (scope !== 'cluster' && scope !== 'federation')
+    throw new Error(`annotation ${SCOPE_ANNOTATION}: must be "cluster" or "federation"`)
+  if (scope === 'cluster' && !LOCAL_KINDS.includes(entryKind))
+    throw new Error(`annotation ${SCOPE_ANNOTATION}: a ${kind} always applies to the whole federation`)
 }
 
 /** This entry kind is a singleton per datacenter and has no name. */
@@ -124,6 +142,7 @@ export function resourceToConfigEntry(
   datacenter: string,
   name?: string,
 ): ConfigEntry {
+  validateScope(kind, metadata.annotations?.[SCOPE_ANNOTATION])
   const { destination, ...rest } = spec
   const isIntentions = kind.entryKind === 'service-intentions'
   const named = isIntentions && typeof destination === 'object' && destination !== null && 'name' in destination

@@ -1,29 +1,28 @@
 /**
  * Ends a cluster's part in the config entries, when it is uninstalled or lost. Nobody has deleted its resources, so an
  * entry that may still protect or route other workloads stays, and the next cluster with a resource for it adopts it.
+ * The exceptions are the entries whose resource was deleted: in this cluster, or in the one that it inherited them from.
  */
 
 import { foldCase, HanseError, isWildcardName } from '#base'
 import { ACL_TOKEN_SELF_RESOURCE, clientError, type HttpClient, nonNullList, serviceInstancesResource } from '#client'
 import { type ConfigEntry, type ConfigEntryKind, configEntryName, string } from '#codec'
-import { clusterOfInstance, copiesOf, getEntryKindDefinition } from '#mesh'
+import { clusterOfInstance, copiesOf, getEntryKindDefinition, INHERITED_META_KEY, LOCAL_KINDS } from '#mesh'
 import { CUSTOM_RESOURCE_KINDS } from '../../definitions/custom-resources.ts'
-import { ownerNameOf } from '../../definitions/entry-owners.ts'
+import { isVacantOwner, ownerNameOf } from '../../definitions/entry-owners.ts'
 import { RECORD_APIS } from '../../record-client.ts'
 import { readFederationMembers } from '../federation/trust-api.ts'
 import {
-  deleteConfigEntry,
-  isManagedByThisCluster,
-  readStoredConfigEntries,
-  writeConfigEntry,
-} from './config-entries.ts'
-import {
   type FederationView,
+  guardsOf,
   isBarred,
+  isManagedByThisCluster,
   type LocalAndPrimaryDatacenters,
-  withoutOwnCopy,
+  withoutOwnCopyAfterUninstall,
   withoutOwner,
 } from './entry-copies.ts'
+import { deleteConfigEntry, entryKeyOf, readStoredConfigEntries, writeConfigEntry } from './federation-entries.ts'
+import { type LocalRecords, localEntryStore } from './local-stores.ts'
 
 /** What became of the entries that a cluster owned, each as `kind/name`. */
 export interface ReleasedEntries {
@@ -64,10 +63,15 @@ export async function releaseClusterEntries(
   const view = { ...place, members, needsGrants: hasAcls }
   const reasonToKeep = await createUsageCheck(client, view, isGlobal)
   for (const entryKind of new Set([...SERVICE_KINDS, ...CUSTOM_RESOURCE_KINDS.map((each) => each.entryKind)])) {
+    const records = LOCAL_KINDS.includes(entryKind)
+      ? await localEntryStore({ entryKind }, view, client).list()
+      : undefined
     for (let pass = 1; ; pass++) {
       const failures: unknown[] = []
       for (const entry of await readEntries(entryKind, view, client))
-        await release(entry, { client, view, report, reasonToKeep }).catch((error: unknown) => failures.push(error))
+        await release(entry, { client, view, records, report, reasonToKeep }).catch((error: unknown) =>
+          failures.push(error),
+        )
       if (failures.length === 0) break
       if (pass === MAX_PASSES) throw failures[0]
     }
@@ -90,11 +94,13 @@ async function readEntries(
 interface Release {
   readonly client: HttpClient
   readonly view: FederationView
+  /** The cluster's local entries of the kind at hand. */
+  readonly records: LocalRecords | undefined
   readonly report: ReleasedEntries
   readonly reasonToKeep: (entry: ConfigEntry) => Promise<string | undefined>
 }
 
-async function release(stored: ConfigEntry, { client, view, report, reasonToKeep }: Release): Promise<void> {
+async function release(stored: ConfigEntry, { client, view, records, report, reasonToKeep }: Release): Promise<void> {
   const entry = `${stored.Kind}/${configEntryName(stored)}`
   const isOwner = isManagedByThisCluster(stored, view)
   if (!isOwner && !copiesOf(stored).includes(ownerNameOf(view))) return
@@ -103,16 +109,26 @@ async function release(stored: ConfigEntry, { client, view, report, reasonToKeep
     if (isNews) report.kept.push({ entry, reason: 'this datacenter may no longer change it' })
     return
   }
-  const rest = withoutOwnCopy(stored, view)
+  const rest = withoutOwnCopyAfterUninstall(stored, view)
   if (rest !== undefined) {
     await writeConfigEntry(rest, stored, view, client)
     if (isOwner) report.handedOver.push(entry)
     return
   }
-  const reason = (await reasonToKeep(stored)) ?? (await deleteUnlessRefused(stored, view, client))
+  const kept = keptPartOf(stored, records)
+  const reason = (kept && (await reasonToKeep(stored))) ?? (await deleteUnlessRefused(stored, view, client))
   if (reason === undefined) return void report.deleted.push(entry)
-  await writeConfigEntry(withoutOwner(stored, view), stored, view, client)
-  report.kept.push({ entry, reason })
+  await writeConfigEntry(withoutOwner(kept ?? stored, view), stored, view, client)
+  report.kept.push({ entry, reason: kept && kept !== stored ? `${reason} (only its denies remain)` : reason })
+}
+
+/** Returns what may outlive a cluster of an entry that it owns. */
+function keptPartOf(stored: ConfigEntry, records: LocalRecords | undefined): ConfigEntry | undefined {
+  const previous = stored.Meta?.[INHERITED_META_KEY]
+  if (previous !== undefined && !isVacantOwner(previous) && SERVICE_KINDS.includes(stored.Kind)) return guardsOf(stored)
+  const record = records?.get(entryKeyOf(stored))
+  // The cluster had yet to release these.
+  return record && (record.isWithdrawn || !record.isPublished) ? undefined : stored
 }
 
 /** The servers refuse to delete an entry that others rely on. @returns their reason */

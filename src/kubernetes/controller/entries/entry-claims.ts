@@ -17,6 +17,7 @@ import { buildDesiredConfigEntries, type DesiredConfigEntries, resourceKey } fro
 import type { ServiceNaming } from '../../definitions/naming.ts'
 
 export const FINALIZER = `finalizers.${CONSUL_API_GROUP}`
+export const MIGRATE_ANNOTATION = `${CONSUL_API_GROUP}/migrate-entry`
 
 /** A custom resource and the config entries that it defines. */
 export interface ConfigEntryClaim extends DesiredConfigEntries {
@@ -26,6 +27,9 @@ export interface ConfigEntryClaim extends DesiredConfigEntries {
 export const isMarkedForDeletion = ({ metadata }: KubeObject): boolean => metadata.deletionTimestamp !== undefined
 /** Whether a resource has the controller's finalizer. */
 export const hasFinalizer = ({ metadata }: KubeObject): boolean => metadata.finalizers?.includes(FINALIZER) === true
+
+/** Whether a resource asks to replace the entry of another cluster or tool. */
+export const takesOver = ({ metadata }: KubeObject): boolean => metadata.annotations?.[MIGRATE_ANNOTATION] === 'true'
 
 /** Sorts custom resources oldest first, and puts terminating resources at the end. */
 function byAge(a: CustomResourceObject, b: CustomResourceObject): number {
@@ -42,6 +46,7 @@ export class ConfigEntryOwnership {
   readonly #byKey = new Map<string, ConfigEntryClaim>()
   readonly #byFlatName = new Map<string, ConfigEntryClaim>()
   readonly #keepsOrphans: boolean
+  readonly #kind: CustomResourceKind
 
   constructor(
     kind: CustomResourceKind,
@@ -51,6 +56,7 @@ export class ConfigEntryOwnership {
     keepsOrphans = false,
   ) {
     this.#keepsOrphans = keepsOrphans
+    this.#kind = kind
     this.all = objects
       .toSorted(byAge)
       .map((object) => ({ object, ...buildDesiredConfigEntries({ kind, object }, datacenter, naming) }))
@@ -75,6 +81,20 @@ export class ConfigEntryOwnership {
   /** The resource that may write the entry with this name. */
   ownerOf(name: string): ConfigEntryClaim | undefined {
     return this.#owners.get(foldCase(name))
+  }
+
+  /** The valid entries that a resource may write. */
+  entriesOf(claim: ConfigEntryClaim): readonly ConfigEntry[] {
+    return claim.entries.flatMap(({ name, entry }) => (entry && this.ownerOf(name) === claim ? entry : []))
+  }
+
+  /** Says which older resource defines one of a resource's entries, if one does. */
+  findDuplicate(claim: ConfigEntryClaim): string | undefined {
+    const owner = claim.entries
+      .filter(({ entry, isAlias }) => entry !== undefined && !(isAlias && claim.entries.length > 1))
+      .map(({ name }) => this.ownerOf(name))
+      .find((each) => each !== undefined && each !== claim)
+    return owner && `the older ${this.#kind.kind} "${resourceKey(owner)}" defines the same config entry`
   }
 
   /**

@@ -17,6 +17,7 @@ import {
   entryHash,
   findMissingGrant,
   INHERITED_META_KEY,
+  remainsOfSilentCluster,
   SOURCE_DATACENTER_META_KEY,
   SOURCE_RESOURCE_META_KEY,
 } from '#mesh'
@@ -34,19 +35,31 @@ export interface LocalAndPrimaryDatacenters {
   readonly cluster?: string
 }
 
+type Cluster = Omit<LocalAndPrimaryDatacenters, 'primaryDatacenter'>
+
 /** The federation, as one cluster sees it. */
 export interface FederationView extends LocalAndPrimaryDatacenters {
   /** Empty if the primary keeps no list of members. */
   readonly members: FederationMembersReply['Members']
   /** False without ACLs, when an invited datacenter needs no grant. */
   readonly needsGrants: boolean
+  /** The other clusters of this datacenter whose lease is known to have expired. */
+  readonly expired?: readonly string[]
 }
 
 /** Returns the cluster whose custom resource an entry comes from; undefined if it does not come from Kubernetes. */
-export const ownerOfEntry = ({ Meta }: ConfigEntry, { datacenter }: LocalAndPrimaryDatacenters): string | undefined =>
+export const ownerOfEntry = ({ Meta }: ConfigEntry, { datacenter }: Cluster): string | undefined =>
   Meta?.[EXTERNAL_SOURCE_META_KEY] === EXTERNAL_SOURCE_KUBERNETES
     ? (Meta[SOURCE_DATACENTER_META_KEY] ?? datacenter)
     : undefined
+
+/** Whether an entry was created from a custom resource in this cluster. */
+export const isManagedByThisCluster = (entry: ConfigEntry, place: Cluster): boolean =>
+  ownerOfEntry(entry, place) === ownerNameOf(place)
+
+/** Whether a cluster owns an entry, or is listed in it. */
+export const hasPartIn = (entry: ConfigEntry, place: Cluster): boolean =>
+  isManagedByThisCluster(entry, place) || copiesOf(entry).includes(ownerNameOf(place))
 
 /** Sets Meta keys of an entry. An empty value removes its key. */
 function withMeta(entry: ConfigEntry, changes: Readonly<Record<string, string | undefined>>): ConfigEntry {
@@ -85,6 +98,14 @@ export function isBarred(owner: string, entry: ConfigEntry, view: FederationView
   const hasLeft = records.length > 0 && records.every(({ Status }) => Status !== 'active')
   return hasLeft || missingGrantOf(datacenter, entry, view) !== undefined
 }
+
+/** Whether a cluster shares this one's servers, and its lease has expired. It blocks no edit, and keeps no allow alive. */
+export const isSilent = (owner: string | undefined, { expired }: FederationView): boolean =>
+  owner !== undefined && expired?.includes(owner) === true
+
+/** Returns the denies or required extensions of an entry that a cluster may still rely on; undefined if it has none. */
+export const guardsOf = (entry: ConfigEntry): ConfigEntry | undefined =>
+  entry.Kind === 'service-intentions' ? onlyRestrictionsOf(entry) : remainsOfSilentCluster(entry)
 
 /** Returns another cluster's entry with this cluster listed in it. */
 export const withOwnCopy = (stored: ConfigEntry, view: FederationView): ConfigEntry =>
@@ -138,17 +159,30 @@ export function withoutOwnCopy(stored: ConfigEntry, view: FederationView): Confi
   const others = copiesOf(stored).filter((each) => each !== self)
   // Only the primary ends another cluster's ownership, because only its list of members is certain to be current.
   const isVacant = owner === self || (owner && datacenter === primaryDatacenter && isBarred(owner, stored, view))
-  if (!isVacant) return withCopies(stored, others)
+  if (!isVacant && !isSilent(owner, view)) return withCopies(stored, others)
   const isKnown = (name: string) => members.length === 0 || members.some(({ Datacenter }) => Datacenter === name)
   const [heir, ...rest] = others
-    .filter((each) => isKnown(datacenterOfOwner(each)) && !isBarred(each, stored, view))
+    .filter((each) => isKnown(datacenterOfOwner(each)) && !isBarred(each, stored, view) && !isSilent(each, view))
     .sort((a, b) => rankOf(b, view) - rankOf(a, view))
+  const silent = [owner, ...others].find((each) => isSilent(each, view))
+  // A silent cluster's pods may still run.
+  if (heir === undefined && silent !== undefined)
+    return guardsOf(
+      withMeta(withCopies(stored, []), { [SOURCE_DATACENTER_META_KEY]: silent, [INHERITED_META_KEY]: self }),
+    )
   if (heir === undefined) {
     // Nobody has deleted the resource of a forfeited entry, so revoking a grant must not lift its denies.
     const isDeleted = owner === self || copiesOf(stored).includes(self)
     return isDeleted ? undefined : onlyRestrictionsOf(withMeta(stored, { [INHERITED_META_KEY]: '' }))
   }
   return withMeta(withCopies(stored, rest), { [SOURCE_DATACENTER_META_KEY]: heir, [INHERITED_META_KEY]: owner })
+}
+
+/** Like `withoutOwnCopy()`, but an heir can tell that nobody has deleted the resource. */
+export function withoutOwnCopyAfterUninstall(stored: ConfigEntry, view: FederationView): ConfigEntry | undefined {
+  const rest = withoutOwnCopy(stored, view)
+  const isHandedOver = rest && isManagedByThisCluster(stored, view)
+  return isHandedOver ? withMeta(rest, { [INHERITED_META_KEY]: vacantOwnerIn(view.datacenter) }) : rest
 }
 
 /** Whether the primary must release an entry, because the cluster that inherited it may no longer write it. */

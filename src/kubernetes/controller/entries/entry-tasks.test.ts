@@ -1,8 +1,8 @@
 /**
- * Tests that a task notices another cluster's change of an entry without waiting for its resync.
+ * Tests that the tasks notice changes without waiting for their resync, and that the local one needs no primary.
  */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { silentLogger, systemClock, systemRandom } from '#base'
 import { eventually } from '../../../../test/support/eventually.ts'
 import { KubeServer } from '../../../../test/support/kube-api.ts'
@@ -10,13 +10,14 @@ import { testServers } from '../../../../test/support/servers.ts'
 import { KubeApi } from '../../api/kube-api.ts'
 import { CUSTOM_RESOURCE_KINDS } from '../../definitions/custom-resources.ts'
 import { FLAT_SERVICE_NAMING } from '../../definitions/naming.ts'
+import { CatchUp } from '../catch-up.ts'
 import { LeaderTasks } from '../leader-tasks.ts'
 import type { KubeSecretStore } from '../secrets/secrets.ts'
 import { ControllerSettings } from '../settings.ts'
 import { FINALIZER } from './entry-claims.ts'
-import { startConfigEntryTask } from './entry-tasks.ts'
+import { startConfigEntryTasks } from './entry-tasks.ts'
 
-test('a conflict ends as soon as the other cluster has the same content', { timeout: 28_000 }, async (context) => {
+async function start(context: TestContext, defaults: string) {
   const ending = new AbortController()
   context.after(() => ending.abort(new Error('the test has ended')))
   const kube = await KubeServer.start(context)
@@ -35,6 +36,7 @@ test('a conflict ends as soon as the other cluster has the same content', { time
     name: 'consul',
     namespace: 'consul',
     datacenter: 'dc1',
+    defaults,
     tls: { enabled: true },
     meshGateway: { enabled: true },
   }
@@ -44,14 +46,20 @@ test('a conflict ends as soon as the other cluster has the same content', { time
   } as KubeSecretStore)
   // The servers' Service has no DNS name outside a cluster.
   context.mock.method(tasks.servers, 'as', () => client)
-  tasks.globalAclReady.resolve()
-  startConfigEntryTask(
+  tasks.localAclReady.resolve()
+  startConfigEntryTasks(
     tasks,
     CUSTOM_RESOURCE_KINDS.find(({ kind }) => kind === 'ServiceDefaults') ?? assert.fail(),
     FLAT_SERVICE_NAMING,
   )
 
   const status = () => JSON.stringify(kube.objects.get(`${group}/namespaces/shop/servicedefaults/api/status`))
+  return { tasks, client, write, status }
+}
+
+test('a conflict ends as soon as the other cluster has the same content', { timeout: 28_000 }, async (context) => {
+  const { tasks, write, status } = await start(context, '0.4')
+  tasks.globalAclReady.resolve()
   for (const [expected, next] of [
     [/differs/, 'http'],
     [/"True"/, 'tcp'],
@@ -60,4 +68,17 @@ test('a conflict ends as soon as the other cluster has the same content', { time
     await eventually(`the status matches ${expected}`, () => assert.match(status(), expected))
     await write(next)
   }
+})
+
+test('the local task and the barrier do not wait for a login at the primary', { timeout: 28_000 }, async (context) => {
+  const { tasks, client, write, status } = await start(context, '0.5')
+  const expect = (expected: RegExp) => eventually(`${expected} matches`, () => assert.match(status(), expected))
+  await new CatchUp(tasks.publishers, tasks.dependencies).done
+  assert.match(status(), /"Synced","status":"True".*"Published","status":"Unknown"/)
+  assert.match(String((await client.expect('GET', '/v1/effective-config/service-defaults/api')).body), /"http"/)
+  tasks.globalAclReady.resolve()
+  await expect(/"Synced","status":"True".*ExternallyManagedConfigError/)
+  await client.expect('PUT', '/v1/local-config', { body: { Kind: 'service-defaults', Name: 'api', Protocol: 'grpc' } })
+  await write('http')
+  await expect(/OverriddenError.*"Published","status":"True"/)
 })

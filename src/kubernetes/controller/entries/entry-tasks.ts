@@ -1,80 +1,149 @@
 /**
- * Starts the leader's task for each kind of custom resource, and triggers it when another cluster changes an entry.
+ * Starts the leader's two tasks for each kind of custom resource, and triggers them when the servers' entries change. The
+ * local task needs only the cluster's own servers, so that an unreachable primary delays only the publish task.
  */
-import { errorMessageOf, resolveDefaults, SECOND_MS, sleep } from '#base'
+import { errorMessageOf, HOUR_MS, raceWithAbort, resolveDefaults, SECOND_MS, sleep } from '#base'
 import { type SendQuery, watchBlockingQuery, watchWithRetry } from '#client'
+import { LOCAL_KINDS } from '#mesh'
 import { Informer } from '../../api/informer.ts'
 import type { CustomResourceKind, CustomResourceObject } from '../../definitions/custom-resources.ts'
 import type { ServiceNaming } from '../../definitions/naming.ts'
 import type { LeaderTasks } from '../leader-tasks.ts'
+import type { Reconciler } from '../reconciler.ts'
 import { MessageDeduplicator } from '../repeat-filter.ts'
 import { hasExternalServers, joinsByInvitation, meetsFederationPrerequisites } from '../settings.ts'
-import { reconcileConfigEntries } from './config-entries.ts'
+import { ConfigEntrySync } from './config-entries.ts'
+import { localEntriesQuery, localEntryStore } from './local-stores.ts'
+import { wantsLocalEntries } from './local-sync.ts'
+import type { EntryWriter } from './publish-inputs.ts'
 
 const RESYNC_MS = 30 * SECOND_MS
-const OLD_ENTRY_RECHECK_MS = 3 * SECOND_MS
+const RECHECK_MS = 3 * SECOND_MS
 /** Limits how often changes of other clusters trigger a run, which reads all entries of its kind from the primary. */
 const WATCH_PAUSE_MS = 2 * SECOND_MS
+/** `-wait` stops waiting for a primary that has been silent for this long. */
+const PRIMARY_PATIENCE_MS = 5 * SECOND_MS
+/** After this long without a login at the primary, the resources report it as unreachable. */
+const LOGIN_PATIENCE_MS = 10 * SECOND_MS
 
-/** Starts the task that syncs the custom resources of one kind. */
-export function startConfigEntryTask(tasks: LeaderTasks, kind: CustomResourceKind, naming: ServiceNaming): void {
+/** Starts the tasks that sync the custom resources of one kind. */
+export function startConfigEntryTasks(tasks: LeaderTasks, kind: CustomResourceKind, naming: ServiceNaming): void {
   const { settings, dependencies } = tasks
-  const { clock, signal, log } = dependencies
-  const repeatFilter = new MessageDeduplicator(clock)
-  const mayShareEntries = meetsFederationPrerequisites(settings) || hasExternalServers(settings)
-  const options = {
-    defaults: resolveDefaults(settings.defaults),
-    isInvited: joinsByInvitation(settings),
-    needsGrants: settings.acls.manage,
-  }
-  const onChange = () => task.trigger()
+  const { clock, log } = dependencies
+  const defaults = resolveDefaults(settings.defaults)
+  const place = { datacenter: settings.datacenter, cluster: settings.cluster }
+  const options = { defaults, isInvited: joinsByInvitation(settings), needsGrants: settings.acls.manage }
+  /** Since when the publish task has been waiting for a response. */
+  let silentSinceMs: number | undefined
+  const sync = new ConfigEntrySync(kind, place, naming, options, {
+    ...dependencies,
+    repeatFilter: new MessageDeduplicator(clock),
+    onStored: () => publisher.trigger(),
+    onFeedback: () => local.trigger(),
+    onProgress() {
+      silentSinceMs = clock.nowMs()
+    },
+  })
+  const onChange = () => local.trigger()
   const objects = new Informer<CustomResourceObject>({ resource: kind, onChange }, dependencies)
-  const reconcile = async () => {
-    const { client, place: datacenters } = await tasks.entryWriter()
-    const place = { ...datacenters, cluster: settings.cluster }
-    await tasks.secrets.ready
-    if (objects.all.length > 0) firstResource.resolve()
-    return await reconcileConfigEntries(kind, objects.all, place, { ...dependencies, repeatFilter, client }, naming, {
-      ...options,
-      keepsOrphans: tasks.secrets.has(tasks.names.restoreMarker),
-    })
-  }
   const logFailure = (error: unknown) =>
     log.debug('failed to check for changed config entries', { kind: kind.entryKind, reason: errorMessageOf(error) })
-  const watchEntries = () => {
-    const ask: SendQuery = (path, query) => tasks.servers.as('local').expect('GET', path, { query, signal })
-    void watchWithRetry(() => watchBlockingQuery({ path: `/v1/config/${kind.entryKind}` }, { ask, clock, signal }), {
-      ...dependencies,
-      retry: { minMs: WATCH_PAUSE_MS, maxMs: RESYNC_MS },
-      onValue() {
-        onChange()
-        return sleep(clock, WATCH_PAUSE_MS, signal)
-      },
-      onFailure: logFailure,
-    })
-  }
-  // Started outside a run, where its pending request would keep the run's watchdog paused.
-  const firstResource = Promise.withResolvers<void>()
-  if (mayShareEntries) void firstResource.promise.then(watchEntries)
 
-  let isRecheckScheduled = false
-  const run = async () => {
-    await objects.ready
-    if (objects.all.length === 0) {
-      // Without resources there are only leftovers to remove, which can wait for the next resync.
-      if (mayShareEntries) await reconcile().catch(logFailure)
-      return
-    }
-    const isWaiting = await reconcile()
-    if (!isWaiting || isRecheckScheduled) return
-    // Poll, because no Kubernetes event signals that a replaced config entry has become unused and can be deleted.
-    isRecheckScheduled = true
-    const recheck = () => {
-      isRecheckScheduled = false
-      onChange()
-    }
-    void sleep(clock, OLD_ENTRY_RECHECK_MS, signal).then(recheck, () => undefined)
+  // Started outside a run, where their pending requests would keep the run's watchdog paused.
+  const firstResource = Promise.withResolvers<void>()
+  const queries = [
+    ...(meetsFederationPrerequisites(settings) || hasExternalServers(settings)
+      ? [{ path: `/v1/config/${kind.entryKind}` }]
+      : []),
+    ...(wantsLocalEntries(kind, defaults) ? [localEntriesQuery(kind, place)] : []),
+  ]
+  for (const query of queries) void firstResource.promise.then(() => watch(tasks, query, onChange, logFailure))
+
+  /** Without resources there are only leftovers to remove, which can wait for the next resync. */
+  const unlessEmpty = (error: unknown) => {
+    if (objects.all.length > 0) throw error
+    logFailure(error)
+    return false
   }
-  // A resource keeps its finalizer, and lacks a current `Synced` condition, until its change is stored.
-  const task = tasks.startPublisher(`config entries of kind ${kind.entryKind}`, RESYNC_MS, run, () => true)
+  const [recheckLocal, recheckPublisher] = [recheck(tasks, () => local), recheck(tasks, () => publisher)]
+  const syncLocally = async () => {
+    await objects.ready
+    await tasks.localAclReady.promise
+    await tasks.secrets.ready
+    if (objects.all.length > 0) firstResource.resolve()
+    const keepsOrphans = tasks.secrets.has(tasks.names.restoreMarker)
+    const inputs = { objects: objects.all, client: tasks.servers.as('local'), keepsOrphans }
+    if (await sync.syncLocally(inputs).catch(unlessEmpty)) recheckLocal()
+  }
+  const publish = async () => {
+    if (!sync.knowsRecords) return
+    silentSinceMs ??= clock.nowMs()
+    const startedMs = silentSinceMs
+    try {
+      if (await sync.publish(() => entryWriterOf(tasks)).catch(unlessEmpty)) recheckPublisher()
+    } finally {
+      if (silentSinceMs !== startedMs) silentSinceMs = undefined
+    }
+  }
+  // A resource keeps its finalizer, or lacks a current condition, until its change is stored and published.
+  const local = tasks.startPublisher(`resources of kind ${kind.kind}`, RESYNC_MS, syncLocally, () => true)
+  const publisher = tasks.start(`config entries of kind ${kind.entryKind}`, RESYNC_MS, publish)
+  const isStalled = () => silentSinceMs !== undefined && clock.nowMs() - silentSinceMs >= PRIMARY_PATIENCE_MS
+  tasks.publishers.push({ task: publisher, isReportedOnObject: () => true, isStalled })
+}
+
+/** Starts the task for a release without custom resources, whose earlier local entries would hide the federation's. */
+export function startLocalEntryCleanup(tasks: LeaderTasks): void {
+  tasks.start('the cleanup of local entries', HOUR_MS, async () => {
+    await tasks.localAclReady.promise
+    for (const entryKind of LOCAL_KINDS) {
+      const store = localEntryStore({ entryKind }, tasks.settings, tasks.servers.as('local'))
+      for (const { entry } of (await store.list())?.values() ?? []) await store.delete(entry)
+    }
+  })
+}
+
+/** @throws if the controller has not been able to log in to the primary for a while */
+async function entryWriterOf(tasks: LeaderTasks): Promise<EntryWriter> {
+  const { clock, signal } = tasks.dependencies
+  const patience = new AbortController()
+  const giveUp = () => patience.abort(new Error('the controller has not been able to log in to the primary datacenter'))
+  sleep(clock, LOGIN_PATIENCE_MS, AbortSignal.any([signal, patience.signal])).then(giveUp, () => undefined)
+  try {
+    return await raceWithAbort(tasks.entryWriter(), patience.signal)
+  } finally {
+    patience.abort()
+  }
+}
+
+/** Returns a function that triggers a task after a pause, for what no event signals. */
+function recheck({ dependencies: { clock, signal } }: LeaderTasks, task: () => Reconciler): () => void {
+  let isScheduled = false
+  const trigger = () => {
+    isScheduled = false
+    task().trigger()
+  }
+  return () => {
+    if (!isScheduled) void sleep(clock, RECHECK_MS, signal).then(trigger, () => undefined)
+    isScheduled = true
+  }
+}
+
+function watch(
+  { servers, dependencies }: LeaderTasks,
+  query: Parameters<typeof watchBlockingQuery>[0],
+  onChange: () => void,
+  onFailure: (error: unknown) => void,
+): void {
+  const { clock, signal } = dependencies
+  const ask: SendQuery = (path, query) => servers.as('local').expect('GET', path, { query, signal })
+  void watchWithRetry(() => watchBlockingQuery(query, { ask, clock, signal }), {
+    ...dependencies,
+    retry: { minMs: WATCH_PAUSE_MS, maxMs: RESYNC_MS },
+    onValue() {
+      onChange()
+      return sleep(clock, WATCH_PAUSE_MS, signal)
+    },
+    onFailure,
+  })
 }

@@ -1,11 +1,25 @@
 /**
  * Decides when a config entry with a flat service name can be deleted, after a migration to qualified names.
  */
+import { foldCase } from '#base'
 import { type HttpClient, nonNullList, serviceInstancesResource } from '#client'
 import { string } from '#codec'
 import { DEFAULT_NAMESPACE } from '#mesh'
+import {
+  type CustomResourceKind,
+  type CustomResourceObject,
+  configEntryNameForResource,
+} from '../../definitions/custom-resources.ts'
 
 const NAMESPACE_META = 'k8s-namespace'
+
+/** Whether an entry has the name that a resource has without its namespace. */
+export const isUnqualifiedEntryOf = (name: string, kind: CustomResourceKind, object: CustomResourceObject): boolean =>
+  name !== '*' && foldCase(name) === foldCase(configEntryNameForResource(kind, object))
+
+/** Returns the note for the status of a resource whose old entry stays. */
+export const keptEntryNote = (name: string, reason = 'other datacenters may still use it'): string =>
+  `the old config entry "${name}" is not deleted yet: ${reason}`
 
 /**
  * Returns why a config entry with a flat (namespace-less) service name is still needed, or undefined if it is not.

@@ -174,6 +174,16 @@ test('clusters that share a datacenter', { timeout: 120_000 }, async (context) =
     assert.equal(await summary('mixed'), 'dc1/f allows shop')
   })
 
+  await context.test('a removal keeps no allow that the cluster inherited from a deleted resource', async () => {
+    for (const name of ['left', 'moved']) {
+      const [first, last] = [`dc1/${name}1`, `dc1/${name}2`]
+      for (const owner of [first, last]) await apply(owner, allow('web', name))
+      await (name === 'left' ? apply(first, allow('web', name, DELETED)) : uninstall(first))
+      await uninstall(last)
+    }
+    assert.deepEqual([await summary('left'), await summary('moved')], ['none', 'dc1/(none) allows web'])
+  })
+
   await context.test("an invited datacenter's clusters share its local intentions and its grant", async () => {
     dc1.startGateway(await bed.address())
     const dc2 = await startInvited(bed, dc1, { name: 'dc2' })

@@ -10,13 +10,8 @@ import { entryHash } from '#mesh'
 import { kubernetesError } from '../../errors.ts'
 import { configEntryKey, GATEWAY_API_META_KEY } from '../../gateway-api/entries.ts'
 import { type HeldEntries, heldEntry } from '../../gateway-api/held-plan.ts'
-import {
-  deleteConfigEntry,
-  isManagedByThisCluster,
-  type LocalAndPrimaryDatacenters,
-  readStoredConfigEntries,
-  writeConfigEntry,
-} from '../entries/config-entries.ts'
+import { isManagedByThisCluster, type LocalAndPrimaryDatacenters } from '../entries/entry-copies.ts'
+import { deleteConfigEntry, readStoredConfigEntries, writeConfigEntry } from '../entries/federation-entries.ts'
 import { type ControllerSettings, hasExternalServers } from '../settings.ts'
 
 /**

@@ -1,0 +1,128 @@
+/**
+ * Writes or releases one of the federation's entries for a cluster, under the rules of ownership and grants.
+ *
+ * Clusters with identical resources share the entry (entry-copies.ts). Different content, or an entry from another tool,
+ * is a conflict that the status reports. The annotation `consul.hashicorp.com/migrate-entry: "true"` adopts such an entry.
+ */
+import { type Defaults, HanseError } from '#base'
+import type { HttpClient } from '#client'
+import type { ConfigEntry } from '#codec'
+import { copiesOf } from '#mesh'
+import type { CustomResourceObject } from '../../definitions/custom-resources.ts'
+import { datacenterOfOwner, isNamedOwner, isVacantOwner, ownerNameOf } from '../../definitions/entry-owners.ts'
+import { MIGRATE_ANNOTATION, takesOver } from './entry-claims.ts'
+import {
+  type FederationView,
+  hasSameContent,
+  isBarred,
+  isManagedByThisCluster,
+  isSameEntry,
+  isSilent,
+  mayPredateTakeover,
+  missingGrantOf,
+  ownerOfEntry,
+  rankOf,
+  replacementFor,
+  withOwnCopy,
+  withoutOwnCopy,
+} from './entry-copies.ts'
+import { deleteConfigEntry, writeConfigEntry } from './federation-entries.ts'
+import type { LocalPlace } from './local-stores.ts'
+import { writeOrKeepLastGood } from './rejected-edits.ts'
+import { NotSyncedError } from './resource-status.ts'
+
+/**
+ * Matches the primary's error when a datacenter that joined by invitation writes a config entry without permission (see
+ * `hanse federation grant`).
+ */
+const GRANT_REFUSAL = /Permission denied.*hanse federation grant/s
+
+/** A cluster's access to the primary. */
+export interface PrimaryAccess {
+  /** Client of a local server, with a token that can write config entries in the primary. */
+  readonly client: HttpClient
+  readonly place: FederationView
+  readonly defaults: Defaults
+  /** Whether the restrictions of an edit that the primary rejects are written anyway. */
+  readonly narrows: boolean
+}
+
+/** The resource that an entry comes from. */
+interface Source {
+  readonly object: CustomResourceObject
+  /** Whether a controller has synced the resource to the same entries before. */
+  readonly wasSynced: boolean
+}
+
+/** A write that the primary denied is not retried. If permission is granted later, the periodic resync writes the entry. */
+export const classified = (error: unknown): unknown =>
+  error instanceof HanseError && GRANT_REFUSAL.test(error.message)
+    ? new NotSyncedError('NotGrantedError', error.message)
+    : error
+
+export function conflict(owner: string | undefined, place: LocalPlace, canOverride: boolean): NotSyncedError {
+  const scope = datacenterOfOwner(owner ?? '') === place.datacenter ? 'cluster' : 'datacenter'
+  const override = canOverride ? `. To enforce this one, annotate it with ${MIGRATE_ANNOTATION}: "true"` : ''
+  const message =
+    owner !== undefined
+      ? `config entry managed in different ${scope}: "${owner}". The resource in "${ownerNameOf(place)}" differs from the one in "${owner}": make them identical, or delete one${override}`
+      : `config entry already exists in Consul and is not managed by Kubernetes; annotate with ${MIGRATE_ANNOTATION}: "true" to take it over`
+  return new NotSyncedError('ExternallyManagedConfigError', message)
+}
+
+/**
+ * Whether an entry needs no annotation to be adopted. With flat names, the entries of the cluster that runs the servers
+ * look like those of Consul's controller, so a new resource must not change them.
+ */
+const isAdoptable = (stored: ConfigEntry, desired: ConfigEntry, place: FederationView, wasSynced: boolean): boolean =>
+  isVacantOwner(ownerOfEntry(stored, place) ?? '') ||
+  (mayPredateTakeover(stored, place) && (wasSynced || hasSameContent(stored, desired)))
+
+/** Writes an entry over the one that the primary has. @returns a note for the status */
+export async function publishEntry(
+  entry: ConfigEntry,
+  there: ConfigEntry | undefined,
+  { object, wasSynced }: Source,
+  { client, place, defaults, narrows }: PrimaryAccess,
+): Promise<string | undefined> {
+  const write = (next: ConfigEntry) => writeConfigEntry(next, there, place, client)
+  const missingGrant = missingGrantOf(place.datacenter, entry, place)
+  const owner = there && ownerOfEntry(there, place)
+  const adopts = takesOver(object)
+  const self = ownerNameOf(place)
+  const isListed = there !== undefined && copiesOf(there).includes(self)
+  const alsoListed: string[] = []
+  if (there && owner !== self && !(missingGrant === undefined && isAdoptable(there, entry, place, wasSynced))) {
+    if (hasSameContent(there, entry)) {
+      if (missingGrant !== undefined) return `identical to the resource in "${owner}", which manages the config entry`
+      if (!isListed) await write(withOwnCopy(there, place))
+      return undefined
+    }
+    // Without a higher rank, a listed cluster does not adopt: it would undo every edit that has not reached it yet.
+    const outranks = rankOf(self, place) > rankOf(owner ?? '', place)
+    const mayReplace = outranks
+      ? adopts || isListed || (owner !== undefined && defaults.localIntentions && isBarred(owner, there, place))
+      : adopts && !isListed
+    if (!mayReplace && !isSilent(owner, place))
+      throw conflict(owner, place, outranks || (!isListed && place.datacenter === place.primaryDatacenter))
+    // Listing the previous owner keeps it from adopting the entry back. Consul's controller would never leave the list.
+    const isContested = owner && ((adopts && isListed) || [owner, self].some(isNamedOwner))
+    if (isContested && !mayPredateTakeover(there, place)) alsoListed.push(owner)
+  }
+  const next = there === undefined ? entry : replacementFor(there, entry, place, alsoListed)
+  if (there !== undefined && isSameEntry(there, next)) return undefined
+  if (missingGrant !== undefined) throw new NotSyncedError('NotGrantedError', `Permission denied: ${missingGrant}`)
+  await writeOrKeepLastGood(next, there, narrows && (owner === self || isListed), write)
+  return undefined
+}
+
+/** Gives up this cluster's part in an entry, and deletes the entry if that was its last copy. */
+export async function releaseEntry(entry: ConfigEntry, { place, client }: PrimaryAccess): Promise<void> {
+  // A cluster that has lost its grant cannot take itself off the list, and does not inherit either.
+  // Nor can it delete the denies that remain of an entry that it had inherited.
+  const isRemnant = entry.Kind === 'service-intentions' && entry.Sources?.every((each) => each?.Action === 'deny')
+  if ((isRemnant || !isManagedByThisCluster(entry, place)) && isBarred(place.datacenter, entry, place)) return
+  const rest = withoutOwnCopy(entry, place)
+  if (rest === undefined) await deleteConfigEntry(entry, place, client)
+  else if (!isSameEntry(rest, entry)) await writeConfigEntry(rest, entry, place, client)
+}

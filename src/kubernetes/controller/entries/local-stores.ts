@@ -1,0 +1,150 @@
+/**
+ * The two places in which a cluster's own servers keep its resources: local entries, and the overlays of defaults 0.3
+ * and 0.4. No request leaves the datacenter.
+ */
+import { errorMessageOf } from '#base'
+import { clientError, encodePathSegment, type HttpClient, lacksLocalEntries, nonNullList } from '#client'
+import { bool, type ConfigEntry, configEntryName, configEntryToJson, LocalEntryStatus } from '#codec'
+import { API_WRITER, decodeEntryValue, normalizeEntry, SOURCE_DATACENTER_META_KEY } from '#mesh'
+import type { CustomResourceKind } from '../../definitions/custom-resources.ts'
+import { ownerNameOf } from '../../definitions/entry-owners.ts'
+import { RECORD_APIS, readRecords, writeRecords } from '../../record-client.ts'
+import { isSameEntry, type LocalAndPrimaryDatacenters } from './entry-copies.ts'
+import { entryKeyOf } from './federation-entries.ts'
+import { writeOrKeepLastGood } from './rejected-edits.ts'
+
+const PATH = '/v1/internal/local-entries'
+
+/** A cluster, which need not know the primary's name. */
+export type LocalPlace = Omit<LocalAndPrimaryDatacenters, 'primaryDatacenter'>
+
+/** What a cluster stores of one entry. */
+export interface LocalWrite {
+  readonly entry: ConfigEntry
+  readonly isPublished: boolean
+  readonly takesOver: boolean
+}
+
+/** A stored entry, and how much of it is in effect. */
+export interface LocalRecord extends LocalWrite {
+  readonly index: number
+  /** Whether it is the tombstone of a deleted resource. */
+  readonly isWithdrawn: boolean
+  /** The writer whose different entry applies instead: a cluster, named as an owner, or `API_WRITER`. */
+  readonly hiddenBy: string | undefined
+  readonly problems: readonly string[]
+}
+
+/** A cluster's records of one kind, by case-folded name. */
+export type LocalRecords = ReadonlyMap<string, LocalRecord>
+
+export interface LocalStore {
+  /** @returns undefined if the server predates the store */
+  list(): Promise<LocalRecords | undefined>
+  isCurrent(stored: LocalRecord, write: LocalWrite): boolean
+  /** @throws the servers' errors, which say what remains in effect */
+  put(write: LocalWrite, stored: LocalRecord | undefined): Promise<void>
+  /** Ends the effect of an entry that no resource defines any longer. */
+  withdraw(entry: ConfigEntry): Promise<void>
+  /** @returns false if the deletion must be repeated later */
+  delete(entry: ConfigEntry): Promise<boolean>
+}
+
+const statusCodeOf = (error: unknown) => (clientError.is(error, 'API_STATUS') ? error.facts['statusCode'] : undefined)
+
+/** Whether a write failed because some server of the datacenter predates local entries. */
+export const areServersTooOld = (error: unknown): boolean => lacksLocalEntries(error) || statusCodeOf(error) === 409
+
+/** The request that lists a cluster's local entries of a kind. It can block. */
+export const localEntriesQuery = ({ entryKind }: Pick<CustomResourceKind, 'entryKind'>, { cluster }: LocalPlace) => ({
+  path: `${PATH}/${entryKind}`,
+  query: cluster ? { cluster } : {},
+})
+
+export function localEntryStore(
+  kind: Pick<CustomResourceKind, 'entryKind'>,
+  place: LocalPlace,
+  client: HttpClient,
+): LocalStore {
+  const { path, query } = localEntriesQuery(kind, place)
+  const recordOf = ({ Entry, Cluster, EnforcedCluster, ...status }: LocalEntryStatus): LocalRecord => {
+    const isHidden = status.IsHidden || (status.IsWithdrawn && EnforcedCluster !== Cluster)
+    const enforced = EnforcedCluster === API_WRITER ? API_WRITER : ownerNameOf({ ...place, cluster: EnforcedCluster })
+    return {
+      entry: normalizeEntry(Entry),
+      isPublished: status.IsPublished,
+      takesOver: status.TakesOver,
+      index: status.ModifyIndex,
+      isWithdrawn: status.IsWithdrawn,
+      hiddenBy: isHidden ? enforced : undefined,
+      problems: status.Problems ?? [],
+    }
+  }
+  return {
+    async list() {
+      try {
+        const records = (await client.get({ path, kind: nonNullList(LocalEntryStatus) }, { query })).map(recordOf)
+        return new Map(records.map((each) => [entryKeyOf(each.entry), each]))
+      } catch (error) {
+        if (lacksLocalEntries(error)) return undefined
+        throw error
+      }
+    },
+    isCurrent: (stored, { entry, isPublished, takesOver }) =>
+      !stored.isWithdrawn &&
+      stored.isPublished === isPublished &&
+      stored.takesOver === takesOver &&
+      isSameEntry(stored.entry, entry),
+    async put({ entry, isPublished, takesOver }, stored) {
+      const flags = { ...(isPublished && { published: true }), ...(takesOver && { 'take-over': true }) }
+      try {
+        await client.expect('PUT', PATH, { query: { ...query, ...flags }, body: configEntryToJson(entry) })
+      } catch (error) {
+        const isRejected = statusCodeOf(error) !== undefined && statusCodeOf(error) !== 403 && !areServersTooOld(error)
+        if (!isRejected || stored === undefined || stored.isWithdrawn) throw error
+        const exception =
+          entry.Kind === 'service-intentions'
+            ? ', except for the sources that this version denies, omits or changes'
+            : ''
+        throw new Error(`${errorMessageOf(error)}; the last accepted version stays in effect${exception}`)
+      }
+    },
+    async withdraw(entry) {
+      const Meta = { ...entry.Meta, [SOURCE_DATACENTER_META_KEY]: ownerNameOf(place) }
+      const body = { Kind: entry.Kind, Name: configEntryName(entry), Meta }
+      await client.expect('PUT', PATH, { query: { ...query, withdraw: true }, body })
+    },
+    delete: (entry) =>
+      client.send('DELETE', { path: `${path}/${encodePathSegment(configEntryName(entry))}`, kind: bool }, { query }),
+  }
+}
+
+/** @param client - adds the cluster's name to each request that has none */
+export function overlayStore(client: HttpClient): LocalStore {
+  const api = RECORD_APIS.localIntentions
+  const decode = (json: unknown) => normalizeEntry(decodeEntryValue(json))
+  const ownerOf = ({ Meta }: ConfigEntry) => Meta?.[SOURCE_DATACENTER_META_KEY] ?? API_WRITER
+  const remove = async (entry: ConfigEntry) => {
+    await client.expect('DELETE', api.path, { query: { name: configEntryName(entry) } })
+  }
+  return {
+    async list() {
+      const own = (await readRecords(client, api))?.map(decode)
+      if (!own?.length) return own && new Map()
+      const all = (await client.get(api, { query: { cluster: '*' } })).map(decode)
+      const enforcedByName = new Map(all.map((each) => [entryKeyOf(each), each]))
+      const recordOf = (entry: ConfigEntry): LocalRecord => {
+        const enforced = enforcedByName.get(entryKeyOf(entry)) ?? entry
+        const isHidden = ownerOf(enforced) !== ownerOf(entry) && !isSameEntry({ ...enforced, Meta: entry.Meta }, entry)
+        const hiddenBy = isHidden ? ownerOf(enforced) : undefined
+        return { entry, isPublished: true, takesOver: false, index: 0, isWithdrawn: false, hiddenBy, problems: [] }
+      }
+      return new Map(own.map((entry) => [entryKeyOf(entry), recordOf(entry)]))
+    },
+    isCurrent: (stored, { entry }) => isSameEntry(stored.entry, entry),
+    put: ({ entry }, stored) =>
+      writeOrKeepLastGood(entry, stored?.entry, true, (each) => writeRecords(client, api, configEntryToJson(each))),
+    withdraw: remove,
+    delete: (entry) => remove(entry).then(() => true),
+  }
+}
