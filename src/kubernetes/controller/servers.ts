@@ -100,14 +100,25 @@ export class ServerApiClientPool {
   readonly #names: SecretNames
   readonly #secrets: KubeSecretStore
   readonly #signal: AbortSignal
+  readonly #discovery: 'addresses' | 'dns'
   /** Clients by credentials. Cleared when the CA changes. */
   readonly #clients = new Map<string, HttpClient>()
   #caPem = ''
   /** The addresses of external servers. */
   #addresses: readonly string[] = []
 
-  /** @param signal - cancels all requests, because a replica that has lost leadership must not write */
-  constructor(settings: ControllerSettings, names: SecretNames, secrets: KubeSecretStore, signal: AbortSignal) {
+  /**
+   * @param signal - cancels all requests, because a replica that has lost leadership must not write
+   * @param discovery - how to find external servers; only the leader learns their addresses
+   */
+  constructor(
+    settings: ControllerSettings,
+    names: SecretNames,
+    secrets: KubeSecretStore,
+    signal: AbortSignal,
+    discovery: 'addresses' | 'dns' = 'addresses',
+  ) {
+    this.#discovery = discovery
     this.#settings = settings
     this.#signal = signal
     this.#names = names
@@ -200,7 +211,7 @@ export class ServerApiClientPool {
       ...serverClientOptions(this.#settings, `${name}-server.${namespace}.svc`, caPem),
       signal: this.#signal,
       ...(hasExternalServers(this.#settings) && {
-        lookup: this.#lookup,
+        ...(this.#discovery === 'addresses' && { lookup: this.#lookup }),
         queryFor: (path: string) => (RECORD_PATHS.includes(path) ? { cluster } : {}),
       }),
     }

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { admitCustomResource, deletionWarnings } from '../controller/admission/resource-review.ts'
+import { admitCustomResource } from '../controller/admission/resource-review.ts'
 import { crdManifest, toCrdFieldName } from './crd-manifests.ts'
 import {
   CUSTOM_RESOURCE_KINDS,
@@ -210,11 +210,18 @@ test("an IngressGateway's trusted proxies become Meta, and admission rejects inv
   assert.match(validateCustomResource('IngressGateway', trusting('two'), 'dc1') ?? '', /annotation .* is "two"/)
 })
 
-test('admission warns of an update or a deletion that drains connections', () => {
-  const speaking = (protocol: string) => ({ metadata: { name: 'web', namespace: 'default' }, spec: { protocol } })
-  const changeTo = (protocol: string) =>
-    admitCustomResource('ServiceDefaults', speaking(protocol), speaking('http'), 'dc1', FLAT_SERVICE_NAMING).warnings
-  assert.deepEqual(changeTo('http'), [])
-  assert.match(changeTo('grpc').join(), /^Changing the protocol/)
-  assert.deepEqual(deletionWarnings('ServiceDefaults', speaking('http'), 'dc1', FLAT_SERVICE_NAMING), changeTo('tcp'))
+test('admission validates the scope, and rejects a new one that the defaults would ignore', () => {
+  const scoped = (name: string, scope: string) => ({
+    metadata: { name, annotations: { 'hanse/scope': scope } },
+    spec: {},
+  })
+  const web = scoped('web', 'cluster')
+  assert.equal(validateCustomResource('ServiceDefaults', web, 'dc1'), undefined)
+  assert.match(validateCustomResource('ServiceDefaults', scoped('web', 'local'), 'dc1') ?? '', /must be "cluster" or/)
+  assert.match(validateCustomResource('Mesh', scoped('mesh', 'cluster'), 'dc1') ?? '', /whole federation/)
+  const withOlderDefaults = (before?: typeof web) =>
+    admitCustomResource('ServiceDefaults', web, before, 'dc1', FLAT_SERVICE_NAMING, false)
+  assert.match(withOlderDefaults().rejection ?? '', /needs global.defaults 0.5/)
+  assert.equal(withOlderDefaults(web).rejection, undefined)
+  assert.match(withOlderDefaults(web).warnings.join(), /needs global.defaults 0.5/)
 })

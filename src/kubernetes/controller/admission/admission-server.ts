@@ -3,7 +3,7 @@
  * `caBundle`, and the liveness and readiness probes.
  */
 
-import { HOUR_MS } from '#base'
+import { HOUR_MS, resolveDefaults } from '#base'
 import { Informer, type InformerDependencies } from '../../api/informer.ts'
 import { secretNames } from '../../api/object-names.ts'
 import { MUTATING_WEBHOOKS, PODS, type Pod, SERVICES, type Service, VALIDATING_WEBHOOKS } from '../../api/resources.ts'
@@ -15,8 +15,9 @@ import { Reconciler } from '../reconciler.ts'
 import { readGuardRules } from '../release-record.ts'
 import { reconcileWebhookCertificate } from '../secrets/certificates.ts'
 import type { KubeSecretStore } from '../secrets/secrets.ts'
-import { buildPodServerConnection } from '../servers.ts'
+import { buildPodServerConnection, ServerApiClientPool } from '../servers.ts'
 import { type ControllerSettings, hasExternalServers, isInstalledAsSecondary } from '../settings.ts'
+import { readAppliedEntries } from './applied-entries.ts'
 import { createReleaseReviewer, GUARDED_REQUESTS } from './release-review.ts'
 import { AdmissionWebhook } from './webhook.ts'
 import { reconcileWebhookConfiguration } from './webhook-configuration.ts'
@@ -34,6 +35,7 @@ const guardName = ({ name, namespace }: ControllerSettings): string => `${name}-
 export class AdmissionServer {
   readonly #options: AdmissionServerOptions
   readonly #webhook: AdmissionWebhook
+  readonly #servers: ServerApiClientPool
   readonly #certificate: Reconciler
   readonly #configurations: Reconciler[] = []
   /** The names of the webhook configurations that have not been reconciled yet, and of an unlisted DNS Service. */
@@ -62,9 +64,14 @@ export class AdmissionServer {
     const pods = injection.enabled ? new PodAdmissionController(release, dependencies) : undefined
     const admissions = { admitPod: pods?.admit, admitWorkload: pods?.admitWorkload }
     const probes = { isReady: () => this.#isReady(dependencies.clock.wallMs()), stuck: () => this.#stuck() }
+    this.#servers = new ServerApiClientPool(settings, names, secrets, dependencies.signal, 'dns')
     this.#webhook = new AdmissionWebhook({
       port,
       datacenter,
+      cluster: settings.cluster,
+      hasLocalEntries: resolveDefaults(settings.defaults).localEntries,
+      isSecondary: isInstalledAsSecondary(settings),
+      readApplied: (kind, entries) => readAppliedEntries(() => this.#servers.as('local'), kind, entries),
       naming: serviceNamingFromSettings(settings),
       gatewayClass: settings.apiGateways.className,
       log: dependencies.log,
@@ -108,6 +115,7 @@ export class AdmissionServer {
   async close(): Promise<void> {
     await Promise.all([this.#certificate, ...this.#configurations].map(({ done }) => done))
     await this.#webhook.close()
+    await this.#servers.close()
   }
 
   #reconcileConfigurations(dependencies: InformerDependencies): void {

@@ -1,12 +1,19 @@
 /**
  * The validating webhook's decision on a custom resource. No I/O.
  */
-import { findDrainWarnings, findIntroducedEnvoyProblem, findProxyTypeWarnings } from '#mesh'
-import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../../definitions/custom-resources.ts'
+import { findIntroducedEnvoyProblem, findProxyTypeWarnings } from '#mesh'
+import {
+  CUSTOM_RESOURCE_KINDS,
+  type CustomResourceObject,
+  isClusterScoped,
+  SCOPE_ANNOTATION,
+} from '../../definitions/custom-resources.ts'
 import { buildDesiredConfigEntries, type DesiredConfigEntries } from '../../definitions/desired-entries.ts'
 import type { ServiceNaming } from '../../definitions/naming.ts'
 import { PORT_EXCEPTIONS } from '../../definitions/port-exceptions.ts'
 import { hasFinalizer } from '../entries/entry-claims.ts'
+import { isSameEntry } from '../entries/entry-copies.ts'
+import { type EntryChange, findChangeWarnings, type ReviewContext } from './change-warnings.ts'
 
 /** Maximum number of admission warnings. The Kubernetes API server would truncate a long list anyway. */
 const MAX_WARNINGS = 10
@@ -22,6 +29,7 @@ export function admitCustomResource(
   before: CustomResourceObject | null | undefined,
   datacenter: string,
   naming: ServiceNaming,
+  hasLocalEntries = true,
 ): Omit<DesiredConfigEntries, 'entries'> {
   const rejected = (rejection: string) => ({ rejection, warnings: [] })
   const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === kindName)
@@ -50,28 +58,35 @@ export function admitCustomResource(
     )
   }
   const ambiguous = next?.entry ? findProxyTypeWarnings(next.entry) : []
+  const scope = `annotation ${SCOPE_ANNOTATION}: "cluster" needs global.defaults 0.5`
+  const lacksScope = isClusterScoped(object) && !hasLocalEntries
+  // The defaults may have been lowered since, and the controller must still be able to change the finalizers.
+  if (lacksScope && !(before && isClusterScoped(before))) return rejected(scope)
   return {
     rejection: undefined,
-    warnings: [...ambiguous, ...drainWarnings(earlier, entries), ...warnings].slice(0, MAX_WARNINGS),
+    warnings: [...(lacksScope ? [scope] : []), ...ambiguous, ...warnings].slice(0, MAX_WARNINGS),
   }
 }
 
-/** Returns the warnings for kubectl to print when a custom resource is deleted. */
-export function deletionWarnings(
+/** Returns the entries that a resource's creation, update or deletion changes. */
+export function findEntryChanges(
   kindName: string,
-  object: CustomResourceObject,
+  versions: { readonly before?: CustomResourceObject | null | undefined; readonly after?: CustomResourceObject | null },
   datacenter: string,
   naming: ServiceNaming,
-): readonly string[] {
+): readonly EntryChange[] {
   const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === kindName)
-  return kind ? drainWarnings(buildDesiredConfigEntries({ kind, object }, datacenter, naming).entries, []) : []
+  const [old = [], next = []] = [versions.before, versions.after].map((object) =>
+    kind && object ? buildDesiredConfigEntries({ kind, object }, datacenter, naming).entries : [],
+  )
+  const isPublished = !!versions.after && !isClusterScoped(versions.after)
+  return [...new Set([...old, ...next].map(({ name }) => name))].flatMap((name) => {
+    const [before, after] = [old, next].map((entries) => entries.find((each) => each.name === name)?.entry)
+    const isSame = before && after ? isSameEntry(before, after) : before === after
+    return isSame ? [] : { name, before, after, isPublished }
+  })
 }
 
-function drainWarnings(before: DesiredConfigEntries['entries'], after: DesiredConfigEntries['entries']): string[] {
-  const entryOf = (entries: typeof before, name: string) => entries.find((each) => each.name === name)?.entry
-  return [
-    ...new Set(
-      [...before, ...after].flatMap(({ name }) => findDrainWarnings(entryOf(before, name), entryOf(after, name))),
-    ),
-  ]
-}
+/** Returns the warnings for kubectl to print about the effects of changes. */
+export const changeWarnings = (changes: readonly EntryChange[], context: ReviewContext): readonly string[] =>
+  [...new Set(changes.flatMap((each) => findChangeWarnings(each, context)))].slice(0, MAX_WARNINGS)

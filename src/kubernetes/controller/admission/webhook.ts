@@ -1,7 +1,7 @@
 /**
  * The admission webhook server. It validates custom resources (reporting the invalid field), injects the sidecar into
  * new pods, rejects destructive changes of the release, and warns about the pod templates of workloads and about changes
- * that drain connections.
+ * that drain connections or reach other clusters.
  *
  * The same server responds to the kubelet's probes: `/healthz` for readiness, `/livez` for liveness.
  *
@@ -19,10 +19,12 @@ import { type AdmissionResponse, admitEphemeralContainers, type Workload } from 
 import type { InjectablePod } from '../../injection/pods.ts'
 import type { createServiceReviewer } from '../../registration/identity-warnings.ts'
 import type { TrimmedKubeService } from '../../registration/trimmed-objects.ts'
+import type { AppliedEntries } from './applied-entries.ts'
+import type { ReviewContext } from './change-warnings.ts'
 import { gatewayDrainWarnings } from './gateway-review.ts'
 import { AdmissionReviewLimiter } from './in-flight-reviews.ts'
 import type { ReleaseChange, ReleaseReviewer } from './release-review.ts'
-import { admitCustomResource, deletionWarnings } from './resource-review.ts'
+import { admitCustomResource, changeWarnings, findEntryChanges } from './resource-review.ts'
 
 /** Large enough for an AdmissionReview with both the old and the new object, each of which can be 1.5 MiB. */
 const MAX_REVIEW_BYTES = 4 * 1024 * 1024
@@ -61,9 +63,10 @@ export type PodAdmissionHandler = (
 /** Handles the admission review of a Deployment or another workload. */
 export type WorkloadAdmissionHandler = (workload: Workload, namespace: string) => Promise<AdmissionResponse>
 
-interface WebhookOptions {
+interface WebhookOptions extends Omit<ReviewContext, 'applied'> {
   readonly port: number
-  readonly datacenter: string
+  /** Never rejects, and never waits long. */
+  readonly readApplied?: (kind: string, names: readonly string[]) => Promise<AppliedEntries | undefined>
   /** How mesh services are named. Defaults to flat names, which have no namespace. */
   readonly naming?: ServiceNaming
   /** The GatewayClass whose Gateways get drain warnings. */
@@ -165,20 +168,25 @@ export class AdmissionWebhook {
     return Buffer.concat(chunks).toString('utf8')
   }
 
-  #review(text: string): object {
+  async #review(text: string): Promise<object> {
     const { apiVersion = 'admission.k8s.io/v1', request }: Review = JSON.parse(text)
     if (request === undefined) throw new Error('the admission review has no request')
     const { uid, kind, namespace, object, oldObject } = request
-    const { datacenter, naming = FLAT_SERVICE_NAMING } = this.#options
+    const { datacenter, naming = FLAT_SERVICE_NAMING, hasLocalEntries, readApplied } = this.#options
     const response = (result: object) => ({ apiVersion, kind: 'AdmissionReview', response: { uid, ...result } })
     const allowed = (warnings: readonly string[]) =>
       response({ allowed: true, ...(warnings.length > 0 && { warnings }) })
-    if (object === null) return allowed(oldObject ? deletionWarnings(kind.kind, oldObject, datacenter, naming) : [])
-    if (object.metadata.deletionTimestamp !== undefined) return allowed([])
-    const placed = namespace ? { ...object, metadata: { ...object.metadata, namespace } } : object
-    const { rejection, warnings } = admitCustomResource(kind.kind, placed, oldObject, datacenter, naming)
+    if (object?.metadata.deletionTimestamp !== undefined) return allowed([])
+    const after = object && namespace ? { ...object, metadata: { ...object.metadata, namespace } } : object
+    const { rejection, warnings = [] } = after
+      ? admitCustomResource(kind.kind, after, oldObject, datacenter, naming, hasLocalEntries)
+      : {}
     if (rejection !== undefined) return response({ allowed: false, status: { code: 422, message: rejection } })
-    return allowed(warnings)
+    const changes = findEntryChanges(kind.kind, { before: oldObject, after }, datacenter, naming)
+    const entryKind = (changes[0]?.after ?? changes[0]?.before)?.Kind
+    const names = changes.map(({ name }) => name)
+    const applied = entryKind && (await readApplied?.(entryKind, names))
+    return allowed([...changeWarnings(changes, { ...this.#options, applied }), ...warnings])
   }
 }
 

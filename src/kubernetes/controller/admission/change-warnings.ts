@@ -1,0 +1,118 @@
+/**
+ * The webhook's warnings about what a change of a custom resource does to open connections and to other clusters. No I/O.
+ */
+import { foldCase } from '#base'
+import type { ConfigEntry } from '#codec'
+import { copiesOf, findDrainWarnings, LOCAL_KINDS, mergeLocalIntentions } from '#mesh'
+import { ownerNameOf } from '../../definitions/entry-owners.ts'
+import { guardsOf, hasPartIn, isManagedByThisCluster, ownerOfEntry } from '../entries/entry-copies.ts'
+import type { LocalPlace } from '../entries/local-stores.ts'
+import type { AppliedEntries } from './applied-entries.ts'
+
+/** Where a resource is changed. */
+export interface ReviewContext extends LocalPlace {
+  readonly hasLocalEntries?: boolean
+  readonly isSecondary?: boolean
+  /** Undefined if the servers did not respond. The warnings then rest on the manifests alone. */
+  readonly applied?: AppliedEntries | undefined
+}
+
+/** One entry of a resource. A version is undefined if the resource does not define the entry. */
+export interface EntryChange {
+  readonly name: string
+  readonly before: ConfigEntry | undefined
+  readonly after: ConfigEntry | undefined
+  readonly isPublished: boolean
+}
+
+type Entry = ConfigEntry | undefined
+
+function protocolOf(entry: Entry, proxyDefaults?: ConfigEntry): string {
+  if (entry?.Kind === 'proxy-defaults') return foldCase(String(entry.Config?.['protocol'] ?? 'tcp'))
+  if (entry?.Kind === 'service-defaults' && entry.Protocol) return foldCase(entry.Protocol)
+  return proxyDefaults ? protocolOf(proxyDefaults) : 'tcp'
+}
+
+const subsetsOf = (entry: Entry) => (entry?.Kind === 'service-resolver' ? Object.keys(entry.Subsets ?? {}) : [])
+
+/** Describes the denies and JWT requirements of intentions. */
+function restrictionsOf(entry: Entry): readonly string[] {
+  if (entry?.Kind !== 'service-intentions') return []
+  const denied = (entry.Sources ?? []).filter(
+    (each) => each?.Action === 'deny' || each?.Permissions?.some((permission) => permission?.Action === 'deny'),
+  )
+  return [
+    ...denied.map((each) => `the deny for "${each?.Name}"`),
+    ...(entry.JWT?.Providers ?? []).map((each) => `the JWT requirement "${each?.Name}"`),
+  ]
+}
+
+/** Names the cluster or tool that keeps the federation's entry alive without this cluster, if there is one. */
+function otherKeeperOf(federation: Entry, place: LocalPlace): string | undefined {
+  if (federation === undefined) return undefined
+  const owner = ownerOfEntry(federation, place)
+  if (owner === undefined) return 'which was written outside Kubernetes'
+  const other = [owner, ...copiesOf(federation)].find((each) => each !== ownerNameOf(place))
+  return other && `which "${other}" keeps`
+}
+
+/** Returns the warnings for kubectl to print. */
+export function findChangeWarnings(change: EntryChange, context: ReviewContext): readonly string[] {
+  const { name, before, after } = change
+  const known = context.applied?.byName.get(name)
+  const { proxyDefaults, hasOtherDatacenters } = context.applied ?? {}
+  const kind = (after ?? before)?.Kind
+  const isLocal = context.hasLocalEntries === true && kind !== undefined && LOCAL_KINDS.includes(kind)
+  const federation = known?.federation
+  const keeper = otherKeeperOf(federation, context)
+  const old = known ? known.effective : before
+  const isBound = isLocal && federation?.Kind === 'service-intentions' && !isManagedByThisCluster(federation, context)
+  const merged =
+    isBound && after?.Kind === federation.Kind ? mergeLocalIntentions(after, [federation], false) : undefined
+  const next = merged?.entry ?? after ?? (keeper ? federation : undefined)
+  const warnings = known?.isHidden ? [] : findDrainWarnings(old, next, proxyDefaults)
+  if (isLocal && keeper && !after && !known?.isHidden)
+    warnings.push(`The federation's ${kind} "${name}", ${keeper}, applies in this cluster once the resource is deleted`)
+  if (!hasOtherDatacenters && !context.isSecondary) return warnings
+  if (isLocal) return [...warnings, ...findRolloutWarnings(change, old, federation, context)]
+  const losesGuards = !after && federation && !keeper && guardsOf(federation) !== undefined
+  if (!losesGuards) return warnings
+  const guards =
+    kind === 'service-intentions' ? 'denies, L7 permissions and JWT requirements' : 'required Envoy extensions'
+  const where =
+    kind === 'service-intentions'
+      ? 'from every cluster that has no intentions of its own for the service'
+      : 'from every cluster, even from one that has the same resource but no grant'
+  return [
+    ...warnings,
+    `This deletion removes the ${guards} of "${name}" ${where}, so calls there may no longer be checked`,
+  ]
+}
+
+/** Warns of the edits of a local entry that other clusters notice. @param old - the entry that applied so far */
+function findRolloutWarnings(
+  { name, before, after, isPublished }: EntryChange,
+  old: Entry,
+  federation: Entry,
+  context: ReviewContext,
+): readonly string[] {
+  if (after === undefined || old === undefined) return []
+  const { proxyDefaults } = context.applied ?? {}
+  const warnings: string[] = []
+  const [from, to] = [protocolOf(old, proxyDefaults), protocolOf(after, proxyDefaults)]
+  // A cluster that follows the federation's entry ends a disagreement.
+  if (from !== to && !(federation && protocolOf(federation, proxyDefaults) === to))
+    warnings.push(
+      `The protocol must be the same in all clusters: calls between this one and those that still use ${from} can fail until they have ${to} too`,
+    )
+  const removed = subsetsOf(before).filter((each) => !subsetsOf(after).includes(each))
+  if (removed.length > 0)
+    warnings.push(
+      `Other clusters may still send calls to the removed subset "${removed[0]}" of "${name}" in this one: change their routes first`,
+    )
+  const existing = [before, federation].flatMap(restrictionsOf)
+  const [added] = restrictionsOf(after).filter((each) => !existing.includes(each))
+  if (added && before && isPublished && federation && hasPartIn(federation, context))
+    warnings.push(`Once this edit is published, ${added} holds in all clusters, whatever their own resources say`)
+  return warnings
+}
