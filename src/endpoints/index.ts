@@ -111,11 +111,12 @@ export {
   mergeCentralConfig,
   withCentralConfig,
 } from './config/central-config.ts'
+export { compileWithFallback } from './config/chain-fallback.ts'
 export * as configEntry from './config/config-entry.ts'
 export { seedConfigEntries } from './config/config-entry-seed.ts'
 export * as discoveryChain from './config/discovery-chain.ts'
 export { checkEnforcedIntention } from './config/enforced-intentions.ts'
-export { compileWithFallback, configEntrySourceForReads } from './config/entry-source.ts'
+export { configEntrySourceForReads } from './config/entry-source.ts'
 export * as intention from './config/intention.ts'
 export { kubernetesPortsIn } from './config/kubernetes-ports.ts'
 export { listLocalRenames, readRenamedCallers } from './config/renamed-callers.ts'

@@ -263,7 +263,7 @@ function chainOf(tx: ReadTx, query: UpstreamQuery, here: string, cluster: string
   try {
     const complete = isOptional || query.servicePort ? query : withServicePort(tx, query, here, cluster)
     const compiled = withMatchedTargetPorts(
-      compileWithFallback(tx, (source) => compileUpstreamChain(source, complete)),
+      compileWithFallback(tx, chain.service, (source) => compileUpstreamChain(source, complete)),
       complete,
       (service, datacenter) => readKubernetesService(tx, service, datacenter, here, cluster),
     )

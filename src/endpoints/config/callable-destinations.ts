@@ -35,7 +35,10 @@ export function summarizeLocalAllows(tx: ReadTx): readonly string[] {
       ? { written: record.Entry, isCopy: !record.IsOverlay && replicas.has(entry) }
       : [],
   )
-  const all = local.map(({ written }) => written)
+  // The summary names no source datacenters, so a copy's limited sources would give every datacenter's callers an upstream.
+  const all = local.map(({ written, isCopy }) =>
+    isCopy ? { ...written, Sources: written.Sources?.filter((each) => !each?.Datacenter) ?? null } : written,
+  )
   // A summary that is too long widens the upstreams of other datacenters, which an identical copy must not cause.
   const isShort = sizeOf(all.flatMap(pairsOf)) <= MAX_SUMMARY_BYTES
   return summarize(isShort ? all : local.flatMap(({ written, isCopy }) => (isCopy ? [] : written)))

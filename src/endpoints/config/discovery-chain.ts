@@ -7,7 +7,7 @@ import { compileServiceChain } from '#mesh'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { defineReadOperation } from '../operation.ts'
-import { compileWithFallback } from './entry-source.ts'
+import { compileWithFallback } from './chain-fallback.ts'
 
 export const get = defineReadOperation({
   name: 'DiscoveryChain.Get',
@@ -31,7 +31,7 @@ export const get = defineReadOperation({
       overrideConnectTimeoutNs: args.OverrideConnectTimeout,
     }
     return DiscoveryChainResponse.of({
-      Chain: compileWithFallback(tx, (source) => compileServiceChain(source, request)),
+      Chain: compileWithFallback(tx, args.Name, (source) => compileServiceChain(source, request)),
     })
   },
 })

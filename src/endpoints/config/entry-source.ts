@@ -10,7 +10,6 @@ import {
   effectiveEntrySource,
   findMissingGrant,
   listedLayers,
-  meshError,
   publishedSubsetName,
 } from '#mesh'
 import type { ReadTx } from '#state'
@@ -25,20 +24,6 @@ const sources = new ObjectIdentityMemo<ConfigEntrySource>()
  */
 export const configEntrySourceForReads = (tx: ReadTx): ConfigEntrySource =>
   sources.get([tx], () => effectiveSourceOf(tx, entryLayersOf(tx)))
-
-/**
- * Compiles a discovery chain from the entries that this datacenter applies. A change of the federation's entries can make a
- * local chain invalid, and the federation's own chain is then used.
- */
-export function compileWithFallback<T>(tx: ReadTx, compile: (source: ConfigEntrySource) => T): T {
-  const kubernetes = kubernetesPortsIn(tx)
-  try {
-    return compile({ ...configEntrySourceForReads(tx), kubernetes })
-  } catch (error) {
-    if (!meshError.is(error, 'CHAIN_INVALID')) throw error
-    return compile({ ...replicatedConfigEntrySource(tx), kubernetes })
-  }
-}
 
 /** Like `configEntrySourceForReads()`, but without this datacenter's local entries. */
 export function replicatedConfigEntrySource(tx: ReadTx): ConfigEntrySource {

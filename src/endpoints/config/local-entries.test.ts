@@ -17,7 +17,8 @@ import { renewControllerLease } from '../catalog/controller-leases.ts'
 import { ControllerTracker } from '../catalog/controller-tracker.ts'
 import { federation } from '../testing/fixture.ts'
 import { summarizeLocalAllows } from './callable-destinations.ts'
-import { compileWithFallback, configEntrySourceForReads } from './entry-source.ts'
+import { compileWithFallback } from './chain-fallback.ts'
+import { configEntrySourceForReads } from './entry-source.ts'
 import { applyLocalEntry, listLocalEntries } from './local-entries.ts'
 
 const entry = (Kind: string, fields: object, owner = 'dc2'): ConfigEntry =>
@@ -75,7 +76,7 @@ async function datacenter(t: TestContext) {
     defaults: () => read((tx) => configEntrySourceForReads(tx).get('service-defaults', 'api')),
     targets: () => {
       const request = { service: 'api', datacenter: 'dc2', trustDomain: 'consul' }
-      const chain = read((tx) => compileWithFallback(tx, (source) => compileServiceChain(source, request)))
+      const chain = read((tx) => compileWithFallback(tx, 'api', (source) => compileServiceChain(source, request)))
       return Object.values(chain.Targets ?? {}).map((each) => `${each?.ServiceSubset}@${each?.Datacenter}`)
     },
   }
@@ -154,8 +155,49 @@ test('a rejected resource fails closed, and a rejected write of a user changes n
   await assert.rejects(put(entry('service-defaults', { MutualTLSMode: 'permissive', EnvoyExtensions: [LUA] })))
   assert.deepEqual(
     defaults()?.EnvoyExtensions?.map(({ Required, Arguments }) => [Required, Arguments]),
-    [[true, null]],
+    [[true, { ...LUA.Arguments, DisabledByHanse: true }]],
   )
+})
+
+test('a rejected edit keeps the accepted denies, and ends the plaintext that it removes', async (t) => {
+  const { put, replicate, allowed, defaults } = await datacenter(t)
+  await put(intentions({ web: 'deny', '*': 'allow' }))
+  await assert.rejects(put(intentions({ 'we*': 'deny', '*': 'allow' })), /partial values/)
+  assert.deepEqual(allowed(), ['batch'])
+  await replicate(normalizeAndHashEntry(decodeEntryValue({ Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true })))
+  await put(entry('service-defaults', { MutualTLSMode: 'permissive', EnvoyExtensions: [LUA] }))
+  const edited = entry('service-defaults', { EnvoyExtensions: [LUA, { ...LUA, Arguments: { Listener: 'inbound' } }] })
+  for (const _ of ['first', 'retry']) {
+    await assert.rejects(put(edited), /invalid EnvoyExtensions/)
+    assert.deepEqual([defaults()?.MutualTLSMode, defaults()?.EnvoyExtensions?.length], ['strict', 2])
+  }
+})
+
+test("omitting the federation's strict mode does not let proxy-defaults open a restricted service", async (t) => {
+  const { put, replicate, defaults, problems } = await datacenter(t)
+  await replicate(entry('service-defaults', { MutualTLSMode: 'strict' }, 'dc1'))
+  await replicate(intentions({ web: 'deny' }, 'dc1'))
+  await put(entry('service-defaults', { Protocol: 'http' }))
+  assert.deepEqual([defaults()?.MutualTLSMode, await problems()], ['strict', ''])
+})
+
+test("the federation's new router does not replace a TCP service's own resolver", async (t) => {
+  const { put, replicate, targets, problems } = await datacenter(t)
+  await put(entry('service-defaults', { Protocol: 'tcp' }))
+  await put(entry('service-resolver', { Subsets: { v1: {} }, DefaultSubset: 'v1' }))
+  await replicate(entry('service-defaults', { Protocol: 'http' }, 'dc1'))
+  await replicate(entry('service-router', {}, 'dc1'))
+  assert.deepEqual([targets(), await problems()], [['v1@dc2'], ''])
+})
+
+test("only the datacenter's own entries can hold up a deletion", async (t) => {
+  const { put, apply, replicate } = await datacenter(t)
+  const [http, router] = [entry('service-defaults', { Protocol: 'http' }), entry('service-router', {})]
+  for (const each of [http, router]) await put(each, { IsPublished: true })
+  await replicate(http)
+  await replicate(entry('service-router', {}, 'dc1'))
+  await assert.rejects(apply('withdraw', http), /does not permit advanced routing/)
+  for (const each of [router, http]) assert.equal(await apply('withdraw', each), true)
 })
 
 test('a local subset is used only in the datacenters whose gateways know it', async (t) => {

@@ -2,6 +2,7 @@
  * RPC operations for local entries, with which a datacenter governs itself. They are not replicated, so writing them needs
  * neither a grant nor the primary. mesh/local/effective.ts merges them with the federation's.
  */
+
 import { foldCase, HanseError } from '#base'
 import {
   bool,
@@ -36,6 +37,7 @@ import { ALL_CLUSTERS, requireClusterName } from '../catalog/cluster-records.ts'
 import { endpointError } from '../errors.ts'
 import { type CallContext, defineReadOperation, defineWriteOperation } from '../operation.ts'
 import { filterVisibleItems, type TokenAgnosticPermissions } from '../permissions.ts'
+import { firstValidChain, isRoutingKind, sourcesWithLocalEntries } from './chain-fallback.ts'
 import { canReadConfigEntry, requireConfigEntryWrite } from './config-entry-acl.ts'
 import { effectiveSourceOf, entryLayersOf } from './entry-source.ts'
 import { kubernetesPortsIn } from './kubernetes-ports.ts'
@@ -48,8 +50,6 @@ import {
   validateRemoval,
   withdrawRecord,
 } from './local-writes.ts'
-
-const ROUTING_KINDS: ReadonlySet<string> = new Set(['service-router', 'service-splitter', 'service-resolver'])
 
 function checkKind(Kind: string): void {
   if (Kind !== '' && !isConfigEntryKind(Kind)) throw meshError('ENTRY_KIND', { kind: Kind })
@@ -69,10 +69,13 @@ function visibleEntries<R extends { readonly Entries: readonly { readonly Entry:
 
 /** A change of the federation's entries can make a local chain invalid after it was accepted. */
 function problemsOf(tx: ReadTx, layers: EntryLayers, { entry, record, problems }: ResolvedEntry): readonly string[] {
-  if (record === undefined || !ROUTING_KINDS.has(entry.Kind)) return problems
+  if (record === undefined || !isRoutingKind(entry.Kind)) return problems
   const source = { ...effectiveSourceOf(tx, layers), kubernetes: kubernetesPortsIn(tx) }
   try {
-    compileServiceChain(source, { service: configEntryName(entry), datacenter: tx.datacenter, trustDomain: '' })
+    const request = { service: configEntryName(entry), datacenter: tx.datacenter, trustDomain: '' }
+    firstValidChain(sourcesWithLocalEntries(layers, source, request.service), (each) =>
+      compileServiceChain(each, request),
+    )
     return problems
   } catch (error) {
     if (!(error instanceof HanseError)) throw error

@@ -6,6 +6,7 @@ import { foldCase, HanseError, intentionNamespace } from '#base'
 import { type ConfigEntry, configEntryName, LocalEntry } from '#codec'
 import {
   API_WRITER,
+  type ConfigEntrySource,
   type EntryLayers,
   earlierVersionsAfter,
   failClosedVersion,
@@ -45,7 +46,7 @@ export function findLimitProblem(tx: ReadTx, record: LocalEntry): string | undef
   if (all.length >= entries) return `the datacenter has reached the limit of ${entries} entries`
   // Without qualified names, all services are in one namespace.
   if (!IsOverlay && namespace === 'default') return undefined
-  const own = all.filter((each) => isSameWriter(each, record) && each.WithdrawnMs === 0)
+  const own = all.filter((each) => isSameWriter(each, record))
   if (own.filter((each) => intentionNamespace(configEntryName(each.Entry)) === namespace).length < entriesPerNamespace)
     return undefined
   return `namespace "${namespace}" has reached the limit of ${entriesPerNamespace} entries`
@@ -107,21 +108,37 @@ export function upsertRecord(tx: WriteTx, record: LocalEntry): HanseError | unde
   }
 }
 
-/** Rejects the removal of a record that other entries need. @throws HanseError ENTRY_INVALID, CHAIN_INVALID */
-export function validateRemoval(tx: ReadTx, record: LocalEntry): void {
+const BUILT_UPON: ReadonlySet<string> = new Set(['service-defaults', 'proxy-defaults', 'service-resolver'])
+
+/**
+ * Rejects the removal of a record that other local entries need. The federation's entries do not count, because this
+ * datacenter could not remove those.
+ *
+ * @param rest - the tombstone that replaces the record
+ * @throws HanseError ENTRY_INVALID, CHAIN_INVALID
+ */
+export function validateRemoval(tx: ReadTx, record: LocalEntry, rest?: LocalEntry): void {
   const { Entry } = record
-  if (record.WithdrawnMs !== 0 || Entry.Kind === 'service-intentions') return
+  if (record.WithdrawnMs !== 0 || !BUILT_UPON.has(Entry.Kind)) return
   const [layers, kind, name] = [entryLayersForWrites(tx), Entry.Kind, configEntryName(Entry)]
-  const others = recordsFor(tx, Entry).filter((each) => each !== record)
+  const others = recordsFor(tx, Entry).flatMap((each) => (each === record ? (rest ?? []) : each))
   const entry = effectiveSourceOf(tx, withRecords(layers, Entry, others)).get(kind, name)
-  validateConfigEntryChange(effectiveSourceOf(tx, layers), { kind, name, entry }, tx.datacenter)
+  const effective = effectiveSourceOf(tx, layers)
+  const isLocal = (of: ConfigEntry['Kind'], named: string) =>
+    layers.local.get(of, named).some((each) => !each.WithdrawnMs)
+  const before: ConfigEntrySource = {
+    ...effective,
+    get: (of, named) => (BUILT_UPON.has(of) || isLocal(of, named) ? effective.get(of, named) : undefined),
+    all: (of) => effective.all(of).filter((each: ConfigEntry) => isLocal(of, configEntryName(each))),
+  }
+  validateConfigEntryChange(before, { kind, name, entry }, tx.datacenter)
 }
 
 /** Marks a resource's record as deleted. A cluster that has none gets one, if it has a part in the federation's entry. */
 export function withdrawRecord(tx: WriteTx, key: LocalEntry, nowMs: number): void {
   const old = storedRecord(tx, key)
   if (old && old.WithdrawnMs !== 0) return
-  if (old) validateRemoval(tx, old)
+  if (old) validateRemoval(tx, old, { ...old, WithdrawnMs: nowMs })
   const replica = tx.federationEntries.get(key.Entry.Kind, configEntryName(key.Entry))
   const record =
     old ?? (replica && LocalEntry.of({ Entry: { ...replica, Meta: key.Entry.Meta }, Cluster: key.Cluster }))

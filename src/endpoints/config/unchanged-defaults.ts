@@ -45,11 +45,10 @@ export function hasCurrentDefaults(tx: ReadTx, request: ServiceConfigRequest): b
     if (hasSeenSnapshot) isCurrent &&= entry ? entry.ModifyIndex <= MinQueryIndex : isComplete
     else isCurrent &&= tx.federationEntries.unchangedSince(kind, name) <= MinQueryIndex
     const applied = source.get(kind, name)
-    // A local entry that has always been a copy of the federation's has changed nothing.
-    const isSeen = ({ CreateIndex, ModifyIndex }: LocalEntry) =>
-      ModifyIndex <= MinQueryIndex || (CreateIndex === ModifyIndex && applied === entry)
+    // A local entry that has always been a copy of the federation's has changed nothing. Others also depend on intentions.
+    const isCopy = ({ CreateIndex, ModifyIndex }: LocalEntry) => CreateIndex === ModifyIndex && applied === entry
     isCurrent &&=
-      tx.localEntries.get(kind, name).every(isSeen) && tx.localEntries.lastDeletion(kind, name) <= MinQueryIndex
+      tx.localEntries.get(kind, name).every(isCopy) && tx.localEntries.lastDeletion(kind, name) <= MinQueryIndex
     return applied
   }
   resolveDefaults({ ...source, get }, request)

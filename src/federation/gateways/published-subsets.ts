@@ -3,7 +3,8 @@
  * other datacenters wait for them (proxy-watch/new-subsets.ts).
  */
 
-import type { FederationState } from '#codec'
+import { intentionNamespace } from '#base'
+import type { FederationState, ServiceResolver } from '#codec'
 import { configEntrySourceForReads } from '#endpoints'
 import { publishedSubsetName } from '#mesh'
 import type { ReadTx } from '#state'
@@ -16,6 +17,26 @@ export const SUBSET_SETTLE_MS = 10_000
 /** Size limit of the list. Above it, no list is published, and callers wait for a fixed time. */
 const MAX_SUBSET_BYTES = 32 * 1024
 
+const subsetsOf = ({ Name, Subsets }: ServiceResolver): readonly string[] =>
+  Object.keys(Subsets ?? {}).map((subset) => publishedSubsetName(Name, subset))
+
+/** Lists the federation's subsets, and the local ones that fit. The namespaces with the most are left out first. */
+function subsetsToPublish(tx: ReadTx): string[] {
+  const shared = new Set(tx.federationEntries.ofKind('service-resolver').flatMap(subsetsOf))
+  const applied = configEntrySourceForReads(tx).all('service-resolver')
+  const names = applied.flatMap(subsetsOf).filter((name) => shared.has(name))
+  const local = Array.from(Map.groupBy(applied, ({ Name }) => intentionNamespace(Name)).values(), (resolvers) =>
+    resolvers.flatMap(subsetsOf).filter((name) => !shared.has(name)),
+  )
+  const sizeOf = (list: readonly string[]) => list.reduce((sum, name) => sum + name.length + 1, 0)
+  let bytes = sizeOf(names)
+  for (const own of local.sort((a, b) => sizeOf(a) - sizeOf(b))) {
+    bytes += sizeOf(own)
+    if (bytes <= MAX_SUBSET_BYTES) names.push(...own)
+  }
+  return names
+}
+
 /** Tracks when each subset arrived in this datacenter. */
 export class PublishedSubsets {
   #readyAtMs: ReadonlyMap<string, number> | undefined
@@ -26,9 +47,7 @@ export class PublishedSubsets {
     datacenter: string,
     nowMs: number,
   ): { readonly routes: FederationState['GatewayRoutes']; readonly nextMs: number } {
-    const names = configEntrySourceForReads(tx)
-      .all('service-resolver')
-      .flatMap(({ Name, Subsets }) => Object.keys(Subsets ?? {}).map((subset) => publishedSubsetName(Name, subset)))
+    const names = subsetsToPublish(tx)
     if (names.join().length > MAX_SUBSET_BYTES) return { routes: null, nextMs: Number.POSITIVE_INFINITY }
     // A new leader starts from what its predecessor published.
     const known =

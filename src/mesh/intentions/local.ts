@@ -6,7 +6,7 @@
  * The result is an ordinary entry, so sidecars, `intention check` and revocation need no special case.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { foldCase, intentionWildcardRank, matchingIntentionPatterns } from '#base'
+import { foldCase, intentionWildcardRank, matchingIntentionPatterns, ObjectIdentityMemo } from '#base'
 import { encode, type JwtRequirement, ServiceIntentions, SourceIntention } from '#codec'
 import { intentionPrecedence } from '../entries/intentions.ts'
 import { bindingIntentions } from './forfeited.ts'
@@ -37,7 +37,7 @@ const breadth = ({ Name, Datacenter }: SourceIntention): number => 2 * intention
 const DENY = SourceIntention.of({ Action: 'deny' })
 
 /** The cost of merging an entry grows with its sources times its datacenters. */
-const LIMITS = { overlayBytes: 64 * 1024, datacenters: 32 } as const
+const LIMITS = { overlayBytes: 64 * 1024, datacenters: 32, comparisons: 1_000_000 } as const
 
 /** Returns why a local entry is too large to merge, if it is. */
 export function findLocalIntentionsSizeProblem(entry: ServiceIntentions, isOverlay: boolean, isStored = false) {
@@ -101,7 +101,7 @@ function decideAsOverlay({ own, federated: [other], stored, isCaptured, JWT }: C
   return { source: isDeepStrictEqual(other.entry.JWT, JWT) ? other.source : DENY, boundBy: other }
 }
 
-function decide({ own, federated: [other, wider], stored, isCaptured, JWT }: Callers): Decision {
+function decide({ own, federated: [other, wider], stored, isCaptured, JWT }: Callers, combine: Combine): Decision {
   if (own === undefined) {
     const isRestricted = stored && restrictsCaller(stored, other?.isSame ? other.entry.JWT : null)
     return { source: isRestricted ? (stored.Action === 'deny' ? stored : DENY) : undefined }
@@ -109,17 +109,37 @@ function decide({ own, federated: [other, wider], stored, isCaptured, JWT }: Cal
   if (own.Action === 'deny' || other === undefined) return { source: own }
   if (other.source.Action === 'deny' || !impliesJwt(JWT, other.entry.JWT)) {
     if (other.isSame) return { source: other.source.Action === 'deny' ? other.source : DENY, boundBy: other }
-    // An entry has one JWT requirement, so only the wider entry can ask for its own.
-    const isWiderEnough = other.source.Action === 'deny' || (own.Action === 'allow' && JWT === null)
+    // The wider entry has its own JWT requirement, and audit mode may suspend its deny. It must not replace a restriction.
+    const isWiderEnough = own.Action === 'allow' && JWT === null
     return { source: isWiderEnough && !isCaptured ? undefined : DENY, boundBy: other }
   }
-  const [ours, theirs] = [permissionsOf(own), permissionsOf(other.source)]
-  if (theirs.length === 0 || isDeepStrictEqual(ours, theirs)) return { source: own }
-  // Permissions are exceptions to a wider deny, which holds for the other requests.
-  const binding = wider?.source.Action === 'deny' ? [...theirs, DENY_EVERY_REQUEST] : theirs
-  if (!binding.some(canDeny)) return { source: own }
-  const { permissions, isNarrowed } = restrictedPermissions(ours.length > 0 ? ours : [ALLOW_EVERY_REQUEST], binding)
-  return { source: { ...own, Action: '', Permissions: permissions }, boundBy: isNarrowed ? other : undefined }
+  if (other.source.Action === 'allow') return { source: own }
+  const { source, isNarrowed } = combine(own, other.source, wider?.source.Action === 'deny')
+  return { source, boundBy: isNarrowed ? other : undefined }
+}
+
+/** @param isException - whether the federation's permissions are exceptions to a wider deny, which holds for the other requests */
+type Combine = (
+  own: SourceIntention,
+  other: SourceIntention,
+  isException: boolean,
+) => { readonly source: SourceIntention; readonly isNarrowed: boolean }
+
+/** Returns a function that combines L7 permissions within the budget of one merge. Beyond that, it denies the caller. */
+function permissionCombiner(): Combine {
+  let budget: number = LIMITS.comparisons
+  const combine: Combine = (own, other, isException) => {
+    const [ours, theirs] = [permissionsOf(own), permissionsOf(other)]
+    const binding = isException ? [...theirs, DENY_EVERY_REQUEST] : theirs
+    if (isDeepStrictEqual(ours, theirs) || !binding.some(canDeny)) return { source: own, isNarrowed: false }
+    budget -= (ours.length + binding.length) ** 2
+    if (budget < 0) return { source: DENY, isNarrowed: true }
+    const { permissions, isNarrowed } = restrictedPermissions(ours.length > 0 ? ours : [ALLOW_EVERY_REQUEST], binding)
+    return { source: { ...own, Action: '', Permissions: permissions }, isNarrowed }
+  }
+  const results = new ObjectIdentityMemo<ReturnType<Combine>>()
+  return (own, other, isException) =>
+    results.get(isException ? [own, other, DENY] : [own, other], () => combine(own, other, isException))
 }
 
 const MAX_PROBLEMS = 5
@@ -154,6 +174,7 @@ export function mergeLocalIntentions(
   const [ours, theirs] = [indexOf(sourcesOf(local)), shared.map((entry) => indexOf(sourcesOf(entry)))]
   const stored = indexOf(sourcesOf(federated[0]))
   const result = new Map<string, SourceIntention>()
+  const combine = permissionCombiner()
 
   const all = [stored, ...theirs, ours].flatMap((each) => [...each.values()])
   const names = [...new Map(all.map(({ Name }) => [foldCase(Name), Name])).values()]
@@ -165,7 +186,7 @@ export function mergeLocalIntentions(
         matches(result, Name, Datacenter),
         matches(ours, Name, Datacenter),
       ]
-      const { source, boundBy } = (isOverlay ? decideAsOverlay : decide)({
+      const callers = {
         own,
         federated: shared.flatMap((entry, level) =>
           matches(theirs[level] ?? new Map(), Name, Datacenter).flatMap((each) =>
@@ -175,7 +196,8 @@ export function mergeLocalIntentions(
         stored: matches(stored, Name, Datacenter)[0],
         isCaptured: wider !== undefined,
         JWT,
-      })
+      }
+      const { source, boundBy } = isOverlay ? decideAsOverlay(callers) : decide(callers, combine)
       if (boundBy && problems.size < MAX_PROBLEMS) problems.add(describeBinding(Name, boundBy))
       if (source === undefined) continue
       if (isOverlay && own === undefined && source.Action !== 'deny' && problems.size < MAX_PROBLEMS)

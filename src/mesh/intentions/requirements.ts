@@ -72,19 +72,15 @@ function groupsOf(permissions: readonly IntentionPermission[]): readonly Intenti
   return groups
 }
 
-/** Comparing two lists takes quadratic time. Above this, the caller is denied. */
-const MAX_COMPARISONS = 65_536
-
 /**
  * Returns the local permissions with the federation's restrictions ahead of the allows that they bind, and whether one of
- * those may deny a request that the local ones allow.
+ * those may deny a request that the local ones allow. It takes quadratic time.
  */
 export function restrictedPermissions(
   own: readonly IntentionPermission[],
   federation: readonly IntentionPermission[],
 ): { readonly permissions: readonly IntentionPermission[]; readonly isNarrowed: boolean } {
   if (!federation.some(canDeny)) return { permissions: own, isNarrowed: false }
-  if (own.length * federation.length > MAX_COMPARISONS) return { permissions: [DENY_EVERY_REQUEST], isNarrowed: true }
   const permissions: IntentionPermission[] = []
   const inserted: IntentionPermission[] = []
   let isNarrowed = false

@@ -16,7 +16,7 @@ import {
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { bindingIntentions } from '../intentions/forfeited.ts'
 import { mergeLocalIntentions, restrictsCaller } from '../intentions/local.ts'
-import { sharesDestination, withoutBypasses } from './bypasses.ts'
+import { entriesWithSameDestination, withoutBypasses } from './bypasses.ts'
 import { contentDigest } from './origin.ts'
 import { enforcedRecord, LOCAL_KINDS, withPendingPublication } from './records.ts'
 
@@ -71,11 +71,15 @@ function mergeDefaults(
 ): Merged {
   const safe = isRestricted ? withoutBypasses(local, federation) : local
   const entry = rival ? { ...safe, Destination: federation?.Destination ?? null } : safe
-  const problems = BYPASS_FIELDS.filter((field) => !isDeepStrictEqual(entry[field], local[field])).map(
-    (field) =>
-      `${field} could bypass the federation's intentions for "${field === 'Destination' ? rival?.Name : local.Name}", so it applies only as far as the federation's entry has it`,
-  )
-  return { entry: problems.length === 0 ? local : entry, problems }
+  const changed = BYPASS_FIELDS.filter((field) => !isDeepStrictEqual(entry[field], local[field]))
+  // A mode that the entry leaves unset is not overridden.
+  const problems = changed
+    .filter((field) => local[field] !== '')
+    .map(
+      (field) =>
+        `${field} could bypass the federation's intentions for "${field === 'Destination' ? rival?.Name : local.Name}", so it applies only as far as the federation's entry has it`,
+    )
+  return { entry: changed.length === 0 ? local : entry, problems }
 }
 
 /** Reads what a merge depends on. The inputs identify the result. */
@@ -97,11 +101,12 @@ function planMerge(
   if (local.Kind !== 'service-defaults') return { inputs: [], merge: () => unchanged }
   const federation = bindingEntry(layers, local.Kind, local.Name)
   const isRestricted = (service: string) => bindingIntentionsFor(layers, service).some(restrictsCallers)
-  const isRival = (other: ServiceDefaults) =>
-    foldCase(other.Name) !== foldCase(local.Name) && sharesDestination(local, other) && isRestricted(other.Name)
+  const isRival = (other: ServiceDefaults) => foldCase(other.Name) !== foldCase(local.Name) && isRestricted(other.Name)
   const hasOwnDestination = local.Destination && !isDeepStrictEqual(local.Destination, federation?.Destination)
-  const rival = hasOwnDestination ? layers.replicas.all(local.Kind).find(isRival) : undefined
-  const restricted = hasBypasses(local) && isRestricted(local.Name)
+  const rival = hasOwnDestination
+    ? entriesWithSameDestination(local, layers.replicas.all(local.Kind)).find(isRival)
+    : undefined
+  const restricted = (hasBypasses(local) || federation?.MutualTLSMode === 'strict') && isRestricted(local.Name)
   return {
     inputs: [federation, rival, restricted ? local : undefined],
     merge: () => mergeDefaults(local, federation, restricted, rival),
@@ -152,26 +157,34 @@ export function resolveEntries(layers: EntryLayers, kind: ConfigEntryKind): read
 
 /** Returns layers that read each kind once, as a list, and look names up in that. */
 export function listedLayers({ replicas, local, mayPublish }: EntryLayers): EntryLayers {
-  const indexed = <T>(list: (kind: ConfigEntryKind) => readonly T[], entryOf: (item: T) => ConfigEntry) => {
-    const byKind = new Map<ConfigEntryKind, ReadonlyMap<string, readonly T[]>>()
-    return (kind: ConfigEntryKind, name: string): readonly T[] => {
-      const byName = byKind.get(kind) ?? Map.groupBy(list(kind), (each) => foldCase(configEntryName(entryOf(each))))
-      byKind.set(kind, byName)
+  const listed = <T>(list: (kind: ConfigEntryKind) => readonly T[], entryOf: (item: T) => ConfigEntry) => {
+    const lists = new Map<ConfigEntryKind, readonly T[]>()
+    const indexes = new Map<ConfigEntryKind, ReadonlyMap<string, readonly T[]>>()
+    const ofKind = (kind: ConfigEntryKind) => {
+      const items = lists.get(kind) ?? list(kind)
+      lists.set(kind, items)
+      return items
+    }
+    const get = (kind: ConfigEntryKind, name: string): readonly T[] => {
+      const byName = indexes.get(kind) ?? Map.groupBy(ofKind(kind), (each) => foldCase(configEntryName(entryOf(each))))
+      indexes.set(kind, byName)
       return byName.get(foldCase(name)) ?? []
     }
+    return { ofKind, get }
   }
-  const replicasOf = indexed<ConfigEntry>(replicas.all, (entry) => entry)
+  const shared = listed<ConfigEntry>(replicas.all, (entry) => entry)
   return {
     mayPublish,
-    // The cast is safe: the list has only entries of that kind.
-    replicas: { ...replicas, get: (kind, name) => replicasOf(kind, name)[0] as never },
-    local: {
-      ofKind: (kind) => local.ofKind(kind),
-      get: indexed(
-        (kind) => local.ofKind(kind),
-        ({ Entry }) => Entry,
-      ),
+    // The casts are safe: the list has only entries of that kind.
+    replicas: {
+      ...replicas,
+      get: (kind, name) => shared.get(kind, name)[0] as never,
+      all: (kind) => shared.ofKind(kind) as never,
     },
+    local: listed(
+      (kind) => local.ofKind(kind),
+      ({ Entry }) => Entry,
+    ),
   }
 }
 

@@ -2,19 +2,23 @@
  * What stays in effect of a local entry that cannot be applied as written, so that a cluster is never more open than its
  * manifests.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import { foldCase, HanseError } from '#base'
 import {
   type ConfigEntry,
   configEntryFromJson,
   configEntryName,
+  type EnvoyExtension,
   type ServiceIntentions,
   type SourceIntention,
 } from '#codec'
 import { normalizeAndHashEntry } from '../entries/normalize.ts'
 import { MAX_ENTRY_LIST_ITEMS, validateEntry } from '../entries/validate.ts'
+import { targetsOutboundListeners } from '../extensions/parse-extension.ts'
 import { restrictsCaller } from '../intentions/local.ts'
-import { disabledExtension } from './bypasses.ts'
+import { disabledExtension, limitedPlaintext } from './bypasses.ts'
+import { contentDigest } from './origin.ts'
 
 const sourcesOf = (entry: ServiceIntentions | undefined) => (entry?.Sources ?? []).filter((each) => each !== null)
 const asDeny = (source: SourceIntention): SourceIntention => ({ ...source, Action: 'deny', Permissions: null })
@@ -40,17 +44,22 @@ function narrowedIntentions(rejected: ServiceIntentions, accepted: ServiceIntent
   const known = new Set(isSameJwt ? sourcesOf(accepted).map(effectOf) : [])
   const trustsAllows = rejected.JWT === null && isValid(rejected)
   const isWellFormed = (source: SourceIntention) => isValid({ ...rejected, Sources: [asDeny(source)] })
-  const Sources = sourcesOf(rejected)
-    .slice(0, MAX_ENTRY_LIST_ITEMS)
-    .filter(isWellFormed)
-    .map((each) => (known.has(effectOf(each)) || (trustsAllows && each.Action === 'allow') ? each : asDeny(each)))
+  const written = sourcesOf(rejected).slice(0, MAX_ENTRY_LIST_ITEMS)
+  const narrowed = written.flatMap((each) => {
+    if (!isWellFormed(each)) return [asDeny({ ...each, Datacenter: '' })].filter(isWellFormed)
+    return known.has(effectOf(each)) || (trustsAllows && each.Action === 'allow') ? each : asDeny(each)
+  })
+  const isComplete = narrowed.length === sourcesOf(rejected).length
+  const kept = isComplete ? [] : sourcesOf(accepted).filter(({ Action }) => Action === 'deny')
+  const Sources = [...new Map([...narrowed, ...kept].map((each) => [effectOf(each), each])).values()]
   return { ...rejected, Sources, JWT: isSameJwt ? rejected.JWT : null }
 }
 
 /**
  * Returns the entry to store in place of one that was rejected; undefined if the accepted one is strict enough.
  *
- * Intentions admit only the callers whose rules could be applied. A required extension that is new closes its listeners.
+ * Intentions admit only the callers whose rules could be applied. A required extension that is new closes its listeners, and
+ * plaintext that the edit ends does end.
  */
 export function failClosedVersion(rejected: ConfigEntry, accepted: ConfigEntry | undefined): ConfigEntry | undefined {
   const bare = { ...configEntryFromJson(rejected.Kind, { Name: configEntryName(rejected) }).entry, Meta: rejected.Meta }
@@ -58,12 +67,20 @@ export function failClosedVersion(rejected: ConfigEntry, accepted: ConfigEntry |
     const narrowed = narrowedIntentions(rejected, accepted?.Kind === rejected.Kind ? accepted : undefined)
     return narrowed.Sources?.length || accepted ? normalizeAndHashEntry(narrowed) : undefined
   }
-  const guards = requiredExtensionsOf(accepted).map(({ Name }) => Name)
-  const missing = requiredExtensionsOf(rejected).filter(({ Name }) => !guards.includes(Name))
   const base = accepted ?? bare
-  if (missing.length === 0 || !('EnvoyExtensions' in base) || !isValid(bare)) return undefined
+  if (!('EnvoyExtensions' in base && 'EnvoyExtensions' in rejected) || !isValid(bare)) return undefined
+  const roleOf = (each: EnvoyExtension) => `${each.Name} ${targetsOutboundListeners(each)}`
+  const guards = Map.groupBy(requiredExtensionsOf(accepted), roleOf)
+  const missing = [...Map.groupBy(requiredExtensionsOf(rejected), roleOf)].flatMap(([role, all]) =>
+    all.slice(guards.get(role)?.length ?? 0),
+  )
+  const strict = { ...base, ...limitedPlaintext(base, rejected), Meta: rejected.Meta }
+  if (missing.length === 0) {
+    const isNarrowed = accepted && contentDigest(strict) !== contentDigest(accepted)
+    return isNarrowed ? normalizeAndHashEntry(strict) : undefined
+  }
   const EnvoyExtensions = [...(base.EnvoyExtensions ?? []), ...missing.map(disabledExtension)]
-  return normalizeAndHashEntry({ ...base, Meta: rejected.Meta, EnvoyExtensions })
+  return normalizeAndHashEntry({ ...strict, EnvoyExtensions })
 }
 
 /**
