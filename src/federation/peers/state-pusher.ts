@@ -37,7 +37,9 @@ export class StatePusher {
   /** The secondaries whose pushes this datacenter needs. */
   #wanted: ReadonlySet<string> = new Set()
   /** The publication that all peers' loops share; undefined after a change. */
-  #own: { readonly value: Publication; readonly unwatch: () => void } | undefined
+  #own: Publication | undefined
+  /** These outlast `#own`, because a loop that has pushed everything reads again only when it is triggered. */
+  #watching: readonly (() => void)[] = []
   #isCutOff = false
   #stopTimers = () => {}
   #isComparing = false
@@ -62,39 +64,34 @@ export class StatePusher {
   stop(): void {
     this.#stopTimers()
     this.#setPeers(new Set())
-    this.#invalidate()
+    this.#unwatch()
   }
 
   /** Pushes again, because this datacenter's state or services have changed. */
   trigger(): void {
-    this.#invalidate()
+    this.#own = undefined
     for (const { loop } of this.#peers.values()) loop.trigger()
   }
 
-  #invalidate(): void {
-    this.#own?.unwatch()
-    this.#own = undefined
+  #unwatch(): void {
+    for (const cancel of this.#watching) cancel()
+    this.#watching = []
   }
 
   #read(): Publication {
-    if (this.#own) return this.#own.value
-    const value = this.#dependencies.antiEntropy.read()
-    const cancels: (() => void)[] = []
-    this.#own = {
-      value,
-      unwatch: () => {
-        for (const cancel of cancels) cancel()
-      },
-    }
-    for (const watch of value.watches) cancels.push(watch.onFire(() => this.trigger()))
-    return value
+    if (this.#own) return this.#own
+    const own = this.#dependencies.antiEntropy.read()
+    this.#own = own
+    this.#unwatch()
+    this.#watching = own.watches.map((watch) => watch.onFire(() => this.trigger()))
+    return own
   }
 
   #selectPeers(): void {
     const { router, pushedStates, antiEntropy } = this.#dependencies
     const { datacenter, primaryDatacenter } = this.#options
     // Subsets and instance routing also change with time.
-    this.#invalidate()
+    this.#own = undefined
     const others = new Set(router.servers().map((server) => server.datacenter))
     for (const name of [datacenter, primaryDatacenter]) others.delete(name)
     const isCutOff = isCutOffFromPrimary(this.#options, this.#dependencies)
