@@ -105,7 +105,9 @@ export class StatePusher {
 
   /** Failed servers count only if none is alive: they may be replaced. */
   #canPushTo(name: string): boolean {
-    const { state, router, storesRecords } = this.#dependencies
+    const { state, router, link, storesRecords } = this.#dependencies
+    // Without TLS, no certificate names this datacenter, and the receiver would refuse every push.
+    if (link.direct?.tls().verifyOutgoing === false) return false
     const { datacenter } = this.#options
     const [trust, own] = state.read((tx) => [tx.federationTrust(), tx.federationStates.get(datacenter)] as const).value
     const all = router.servers(name)
