@@ -2,6 +2,7 @@
  * Watches the paths to other datacenters: probes them, and reacts when gateways, servers or reachability change.
  */
 
+import { isDeepStrictEqual } from 'node:util'
 import { listLocalMeshGateways } from '#endpoints'
 import type { GossipEvent } from '#gossip'
 import type { FederationDependencies, FederationOptions } from '../dependencies.ts'
@@ -57,6 +58,7 @@ export class ConnectivityMonitor {
   watchGateways(): () => void {
     const { state, link, membership } = this.#dependencies
     let cancel = () => {}
+    let known: unknown
     const follow = () => {
       const { value, watch } = state.read((tx) => ({
         states: tx.federationStates.all(),
@@ -65,7 +67,10 @@ export class ConnectivityMonitor {
       link.locator.setStates(value.states)
       link.locator.setOwn(value.own)
       membership.setSecondaries(value.states)
-      this.retryUnreachable()
+      // Each push of endpoints rewrites a state, and must not close the circuit breaker of the lost primary.
+      const paths = [value.own, value.states.map((each) => (each.Pushes > 0 ? each.MeshGateways : each))]
+      if (!isDeepStrictEqual(paths, known)) this.retryUnreachable()
+      known = paths
       cancel = watch.onFire(follow)
     }
     follow()
