@@ -98,6 +98,7 @@ export class PushedStates {
     // After a gap, the primary may have only just returned.
     const before = nowMs - this.#comparedAtMs < PUSH_TIMEOUT_MS ? this.#silentSinceMs : undefined
     const silentSinceMs = new Map<string, number>()
+    const primary = state.read((tx) => tx.federationTrust()?.Primary).value
     const sums = new Map(Object.entries({ ...changes?.Digests, ...changes?.HashSums }))
     const isSuperseded = (pushed: FederationState) => {
       const { Datacenter: name } = pushed
@@ -105,6 +106,8 @@ export class PushedStates {
       const records = state.read((tx) => tx.federatedServices.publishedBy(name)).value
       if (theirs && haveSameContent(theirs, pushed) && (sums.get(name) ?? 0) === hashSumOfRecords(records)) return true
       if (this.#recentPush(name) || nowMs - this.#leadingSinceMs < PUSH_TIMEOUT_MS) return false
+      // A promoted datacenter has had that time to publish to itself.
+      if (name === primary) return true
       if (theirs === undefined || Date.parse(theirs.UpdatedAt) > Date.parse(pushed.UpdatedAt)) return true
       // A change of records alone leaves `UpdatedAt` as it is, and the datacenter's clock may have gone back.
       if (router.aliveServers(name).length === 0) return false

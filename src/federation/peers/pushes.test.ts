@@ -126,6 +126,14 @@ test('a push from the future does not outlast a datacenter that runs without pus
   assert.deepEqual([stored()?.Pushes, stored()?.LocalAllows], [0, null])
 })
 
+test('the last push of a promoted datacenter does not hold back its services', async (t) => {
+  const { dc2, push, replicate, services } = await receiver(t)
+  await push({ State: stateAt(10), ...adding(recordOf('deleted-since')) })
+  await dc2.state.write((tx) => tx.updateFederationTrust((trust) => ({ ...trust, Primary: 'dc3' })))
+  await replicate(PUSH_TIMEOUT_MS)
+  assert.deepEqual(services(), ['old'])
+})
+
 test("a receiver applies the primary's checks, and drops the push of an evicted member", async (t) => {
   const { all, push, replicate, setStatus, stored, services } = await receiver(t)
   const Servers = [{ ID: 'first', Name: 's1', Address: '10.0.0.1:8300' }]
