@@ -65,7 +65,7 @@ export function createStatePushOperation(
         storePush(tx, { ...State, HasServiceRecords: true }, request, context)
         return true
       })
-      pushed.recordPush(sender, request.WantsPushes)
+      pushed.recordPush(sender, request)
       if (!isNeeded) return PushStateResponse.of({ IsDeclined: true })
       return context.state.read((tx) =>
         PushStateResponse.of({

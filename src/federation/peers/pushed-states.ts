@@ -4,7 +4,7 @@
  */
 import { BoundedMap, type Clock } from '#base'
 import { isFormerFederationMember } from '#ca'
-import type { FederationChanges, FederationState } from '#codec'
+import type { FederationChanges, FederationState, PushStateRequest } from '#codec'
 import { hashSumOfRecords } from '#endpoints'
 import type { ReadTx, State } from '#state'
 import type { FederationOptions } from '../dependencies.ts'
@@ -20,6 +20,8 @@ export const PUSH_INTERVAL_MS = 5_000
 export const PUSH_TIMEOUT_MS = 3 * PUSH_INTERVAL_MS
 /** The time that a running datacenter gets to publish to a primary that has returned. */
 export const CATCH_UP_MS = 60_000
+/** How often a pushed state is compared while its datacenter cannot publish. */
+export const IDLE_COMPARISON_MS = 60_000
 
 /** The name under which federation states are replicated. */
 export const STATE_REPLICATION = 'federation-state'
@@ -48,10 +50,12 @@ interface Dependencies {
   readonly clock: Clock
 }
 
+type SenderStatus = Pick<PushStateRequest, 'IsCutOff' | 'WantsPushes'>
+
 /** Only the leader receives pushes, so a follower's instance knows of none. */
 export class PushedStates {
   readonly #dependencies: Dependencies
-  readonly #lastPushes = new BoundedMap<string, { readonly atMs: number; readonly wantsPushes: boolean }>({
+  readonly #lastPushes = new BoundedMap<string, SenderStatus & { readonly atMs: number }>({
     maxEntries: MAX_MEMBER_DATACENTERS,
   })
   /** The previous leader may have received pushes until this time. */
@@ -69,12 +73,12 @@ export class PushedStates {
     this.#leadingSinceMs = this.#dependencies.clock.nowMs()
   }
 
-  recordPush(datacenter: string, wantsPushes: boolean): void {
-    this.#lastPushes.set(datacenter, { atMs: this.#dependencies.clock.nowMs(), wantsPushes })
+  recordPush(datacenter: string, { IsCutOff, WantsPushes }: SenderStatus): void {
+    this.#lastPushes.set(datacenter, { atMs: this.#dependencies.clock.nowMs(), IsCutOff, WantsPushes })
   }
 
   wantsPushes(datacenter: string): boolean {
-    return this.#recentPush(datacenter)?.wantsPushes ?? false
+    return this.#recentPush(datacenter)?.WantsPushes ?? false
   }
 
   /** Whether a change of another secondary's state would arrive here. */
@@ -86,6 +90,21 @@ export class PushedStates {
   /** Returns the stored states that are pushes. */
   list(): readonly FederationState[] {
     return this.#dependencies.state.read((tx) => tx.federationStates.all().filter((each) => isPushed(tx, each))).value
+  }
+
+  /** Whether a comparison may end a push. It lists all states, which every secondary would do for one lost member. */
+  isComparisonDue(): boolean {
+    const { state, router, clock } = this.#dependencies
+    const isOverdue = clock.nowMs() - this.#comparedAtMs >= IDLE_COMPARISON_MS
+    const mayPublish = (name: string) => {
+      const last = this.#recentPush(name)
+      return last ? !last.IsCutOff : router.aliveServers(name).length > 0
+    }
+    return state.read((tx) =>
+      tx.federationStates
+        .all()
+        .some((each) => each.Pushes > 0 && (isOverdue || !isPushed(tx, each) || mayPublish(each.Datacenter))),
+    ).value
   }
 
   /**

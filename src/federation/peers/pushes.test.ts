@@ -23,7 +23,14 @@ import { createReplicators, dependencies } from '../replication/testing/replicat
 import { exportOf } from '../testing/services-fixture.ts'
 import { PeerSync } from './peer-sync.ts'
 import { createStatePushOperation, PUSH_STATE_METHOD, RECORDS_PER_PAGE } from './push-operation.ts'
-import { CATCH_UP_MS, PUSH_INTERVAL_MS, PUSH_TIMEOUT_MS, PushedStates, STATE_REPLICATION } from './pushed-states.ts'
+import {
+  CATCH_UP_MS,
+  IDLE_COMPARISON_MS,
+  PUSH_INTERVAL_MS,
+  PUSH_TIMEOUT_MS,
+  PushedStates,
+  STATE_REPLICATION,
+} from './pushed-states.ts'
 
 const recordOf = (Service: string) => withRecordHash(FederatedService.of({ Datacenter: 'dc3', Service }))
 const stateAt = (seconds: number, more: Partial<FederationState> = {}) =>
@@ -81,7 +88,15 @@ async function receiver(t: TestContext) {
   await publish(stateAt(0), [recordOf('old')])
   replicators.start(dc2.endpoints)
   await replicate()
-  return { ...{ all, dc1, dc2, pushed, replicators, setStatus }, push, publish, replicate, stored, records, services }
+  return {
+    ...{ all, clock, dc1, dc2, pushed, replicators, setStatus },
+    push,
+    publish,
+    replicate,
+    stored,
+    records,
+    services,
+  }
 }
 
 const adding = (...Put: FederatedService[]) => ({ Services: { Put, Delete: null } })
@@ -126,11 +141,49 @@ test('a push from the future does not outlast a datacenter that runs without pus
   assert.deepEqual([stored()?.Pushes, stored()?.LocalAllows], [0, null])
 })
 
+test('a push is compared often only while its datacenter can publish, or once it is evicted', async (t) => {
+  const { all, clock, push, pushed, setStatus } = await receiver(t)
+  const State = stateAt(10, { LocalAllows: ['api web'] })
+  all.alive.set('dc3', ['server'])
+  await push({ State })
+  assert.equal(pushed.isComparisonDue(), false, 'cut off')
+  await push({ State, IsCutOff: false })
+  assert.equal(pushed.isComparisonDue(), true, 'publishing')
+  clock.advance(PUSH_TIMEOUT_MS)
+  assert.equal(pushed.isComparisonDue(), true, 'alive and silent')
+  all.alive.delete('dc3')
+  assert.equal(pushed.isComparisonDue(), false, 'failed')
+  await setStatus('evicted')
+  assert.equal(pushed.isComparisonDue(), true, 'evicted')
+  await setStatus('active')
+  clock.advance(IDLE_COMPARISON_MS)
+  assert.equal(pushed.isComparisonDue(), true, 'overdue')
+})
+
+test("a stored push causes a resync only for its own datacenter's state", async (t) => {
+  const { clock, dc2, push, publish, pushed, services } = await receiver(t)
+  await push({ State: stateAt(10), ...adding(recordOf('new')) })
+  const comparisons = t.mock.method(pushed, 'findSuperseded')
+  for (const Service of ['first', 'second']) {
+    const Put = [withRecordHash(FederatedService.of({ Datacenter: 'dc4', Service }))]
+    await publish(stateAt(1, { Datacenter: 'dc4' }), Put)
+    await eventually(
+      'dc2 has the record',
+      () =>
+        dc2.state.read((tx) => tx.federatedServices.publishedBy('dc4').some((each) => each.Service === Service)).value,
+    )
+  }
+  assert.equal(comparisons.mock.callCount(), 0)
+  clock.advance(PUSH_TIMEOUT_MS)
+  await publish(stateAt(11))
+  await eventually('the later state replaces the push', () => services().join() === 'old')
+})
+
 test('the last push of a promoted datacenter does not hold back its services', async (t) => {
   const { dc2, push, replicate, services } = await receiver(t)
   await push({ State: stateAt(10), ...adding(recordOf('deleted-since')) })
   await dc2.state.write((tx) => tx.updateFederationTrust((trust) => ({ ...trust, Primary: 'dc3' })))
-  await replicate(PUSH_TIMEOUT_MS)
+  await replicate(PUSH_TIMEOUT_MS + PUSH_INTERVAL_MS)
   assert.deepEqual(services(), ['old'])
 })
 

@@ -162,7 +162,7 @@ export class StatePusher {
   /** A push can make a state equal to the primary's, which no blocking query reports. */
   async #compareWithPrimary(): Promise<void> {
     const { pushedStates, replicators } = this.#dependencies
-    if (this.#isComparing || pushedStates.list().length === 0) return
+    if (this.#isComparing || !pushedStates.isComparisonDue()) return
     this.#isComparing = true
     await replicators.replicateNow(STATE_REPLICATION)
     this.#isComparing = false

@@ -78,7 +78,7 @@ export class FederationStateReplication implements ReplicationSpec<Item> {
   #isComplete = false
   /** The digest that the last round's changes should have produced. */
   #expectedDigest: number | undefined
-  /** Whether the last round applied only states, and left the resync of the records to this one. */
+  /** Whether the last round applied only states and left the records to this one, or skipped a pushed state's change. */
   #isResyncDue = false
   readonly #pushed: Pick<PushedStates, 'findSuperseded'> | undefined
   /** The `ModifyIndex` of each pushed state that this round may replace, by datacenter. */
@@ -99,7 +99,9 @@ export class FederationStateReplication implements ReplicationSpec<Item> {
     const reply = await this.#call(minIndex, cursor, round)
     const { Changes } = reply
     const { Services, Digest, Digests, DataSet } = Changes ?? {}
-    this.#expectedDigest = Services ? Digest : undefined
+    // Pushed records make the digest differ after every change. The periodic comparison verifies the replica instead.
+    const hasPushes = this.#hasPushAmong(this.local())
+    this.#expectedDigest = Services && !hasPushes ? Digest : undefined
     const all = [...(reply.States ?? []), ...this.#unchangedStates(Changes)]
     // A primary that was restored from an older snapshot may no longer know of an eviction (trust/replica.ts).
     const [trust, followed] = this.#state.read((tx) => [tx.federationTrust(), tx.followedPrimary()] as const).value
@@ -107,7 +109,9 @@ export class FederationStateReplication implements ReplicationSpec<Item> {
     if (Changes === null || states.length < all.length) this.#isComplete = false
     this.#superseded = (Services ? undefined : this.#pushed?.findSuperseded(states, Changes)) ?? new Map()
     const needsResync = Changes !== null && !Services
-    this.#isResyncDue = needsResync && !this.#isResyncDue && this.#hasUrgentStates(states)
+    this.#isResyncDue = needsResync
+      ? !this.#isResyncDue && this.#hasUrgentStates(states)
+      : Changes !== null && this.#hasPushAmong(reply.States ?? [])
     const services =
       needsResync && !this.#isResyncDue
         ? await this.#resync(Digests, round)
@@ -159,6 +163,11 @@ export class FederationStateReplication implements ReplicationSpec<Item> {
       tx.putFederationState(withStoredServiceLists(tx, replicaOf(entry))),
     )
     await writeServices(deletions)
+  }
+
+  #hasPushAmong(states: readonly FederationState[]): boolean {
+    return this.#state.read((tx) => states.some(({ Datacenter }) => isPushed(tx, tx.federationStates.get(Datacenter))))
+      .value
   }
 
   #isRetained(tx: ReadTx, datacenter: string): boolean {
