@@ -124,6 +124,23 @@ test("restarted secondaries learn each other's new services", async () => {
   await eventually('dc2 resolves it', () => virtualIp('new', dc3, dc2))
 })
 
+test("secondaries fail over by each other's health", async () => {
+  const failOver = async (from: Datacenter, to: Datacenter) => {
+    const body = { Kind: 'service-resolver', Name: 'app', Failover: { '*': { Datacenters: [from.name] } } }
+    await from.client.expect('PUT', '/v1/local-config', { body })
+    for (const [enable, { name }] of [
+      ['true', from],
+      ['false', to],
+    ] as const) {
+      await to.client.expect('PUT', '/v1/agent/service/maintenance/app-sidecar-proxy', { query: { enable } })
+      await eventually(`${name} responds`, async () => assert.equal(await services.call(from.name, to.name), name))
+    }
+    await from.client.expect('DELETE', '/v1/local-config/service-resolver/app')
+  }
+  await failOver(dc2, dc3)
+  await failOver(dc3, dc2)
+})
+
 test('a member cannot speak for another datacenter', async (t) => {
   const [cert, key] = ['cert', 'key'].map((name) => readFileSync(join(bed.root, 'dc2', `${name}.pem`)))
   const to = { host: dc3.host, port: dc3.ports.server, servername: `${dc3.node}.server.dc3.consul` }

@@ -116,14 +116,20 @@ export class CallingServices {
     assert.deepEqual(failures, [])
   }
 
+  /** Calls the service in `to` on a new connection. @returns the datacenter that has responded, or the error */
+  call(from: string, to: string): Promise<string> {
+    const port = this.#routes.find((route) => route.from === from && route.to === to)?.port
+    const options = { headers: { connection: 'close' }, signal: AbortSignal.timeout(15_000) }
+    return fetch(`http://127.0.0.1:${port}`, options).then((answer) => answer.text(), errorMessageOf)
+  }
+
   /** Makes one call on a new connection in each direction. @returns the failures */
   async #round(datacenters: readonly Datacenter[]): Promise<string[]> {
     const names = datacenters.map(({ name }) => name)
     const calls = this.#routes
       .filter(({ from, to }) => names.includes(from) && names.includes(to))
-      .map(async ({ from, to, port }) => {
-        const options = { headers: { connection: 'close' }, signal: AbortSignal.timeout(15_000) }
-        const text = await fetch(`http://127.0.0.1:${port}`, options).then((answer) => answer.text(), errorMessageOf)
+      .map(async ({ from, to }) => {
+        const text = await this.call(from, to)
         return text === to ? [] : [`${new Date().toISOString()} ${from} to ${to}: ${text}`]
       })
     return (await Promise.all(calls)).flat()
