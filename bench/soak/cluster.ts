@@ -10,8 +10,9 @@ import { until } from './wait.ts'
 
 const CORE = '/api/v1'
 const SLICES = '/apis/discovery.k8s.io/v1/endpointslices'
-const INTENTIONS = '/apis/consul.hashicorp.com/v1alpha1/serviceintentions'
-const INTENTIONS_PATCH = /\/namespaces\/([^/]+)\/serviceintentions\/([^/]+)/
+const CUSTOM = '/apis/consul.hashicorp.com/v1alpha1'
+const INTENTIONS = `${CUSTOM}/serviceintentions`
+const CUSTOM_PATCH = /\/namespaces\/([^/]+)\/(serviceintentions|servicerouters)\/([^/]+)/
 const POD_TEMPLATE_HASH = '7497b49d5'
 /** New pods go to a new node after this many, so nodes are replaced too. */
 const PODS_PER_NODE = 20
@@ -42,11 +43,12 @@ export class Cluster {
     this.#fleet = fleet
     this.#kube = kube
     kube.onPatch = (path, { metadata, ...fields }) => {
-      const [, namespace, name] = INTENTIONS_PATCH.exec(path) ?? []
+      const [, namespace, plural, name] = CUSTOM_PATCH.exec(path) ?? []
       if (!namespace || !name) return undefined
-      const at = pathOf(INTENTIONS, { namespace, name })
+      const list = `${CUSTOM}/${plural}`
+      const at = pathOf(list, { namespace, name })
       if (!kube.objects.has(at)) return {}
-      const patched = this.#merge(INTENTIONS, { ...metadata, namespace, name }, fields)
+      const patched = this.#merge(list, { ...metadata, namespace, name }, fields)
       if ('deletionTimestamp' in patched.metadata && 'finalizers' in metadata) kube.delete(at)
       return patched
     }
@@ -89,11 +91,20 @@ export class Cluster {
   }
 
   /** Replaces the callers that a workload's intentions allow. */
-  async allow(workload: Workload, callers: readonly Named[]): Promise<void> {
-    const { namespace, name } = workload
+  putIntentions({ namespace, name }: Workload, callers: readonly Named[]): void {
     const sources = callers.map((caller) => ({ name: caller.name, namespace: caller.namespace, action: 'allow' }))
     const metadata = { namespace, name, generation: ++this.#generation }
     this.#merge(INTENTIONS, metadata, { kind: 'ServiceIntentions', spec: { destination: { name }, sources } })
+  }
+
+  putRouter({ namespace, name }: Workload, routes: readonly object[]): void {
+    const metadata = { namespace, name, generation: ++this.#generation }
+    this.#merge(`${CUSTOM}/servicerouters`, metadata, { kind: 'ServiceRouter', spec: { routes } })
+  }
+
+  /** Like putIntentions(), but waits until the federation has intentions for the workload. */
+  async allow(workload: Workload, callers: readonly Named[]): Promise<void> {
+    this.putIntentions(workload, callers)
     await until(`${workload.service} has intentions`, () => this.#hasIntentions(workload))
   }
 

@@ -54,6 +54,8 @@ const SETTINGS = {
   },
 }
 
+const INVITED_SETTINGS = { invitation: { secretName: 'invitation' }, meshGateway: { enabled: true } }
+
 const forwardTo = (port: number) => (socket: Socket) =>
   pipeline(socket.setNoDelay(), connect({ port, host: LOOPBACK, noDelay: true }), socket, () => undefined)
 
@@ -71,8 +73,8 @@ function publishServices({ bed, reviewer, datacenter }: Fleet): void {
   createTlsServer({ cert, key }, forwardTo(datacenter.ports.http)).listen(PORTS.server, LOOPBACK).unref()
 }
 
-/** Starts the controller, without waiting for it. */
-export function startController(fleet: Fleet, kube: KubeServer): Program {
+/** Starts the controller, without waiting for it. @param invitation - if the fleet's datacenter has joined with one */
+export function startController(fleet: Fleet, kube: KubeServer, invitation?: string): Program {
   const { bed, reviewer } = fleet
   const { server, caPem } = kube.optionsOf('controller')
   publishServices(fleet)
@@ -87,10 +89,11 @@ export function startController(fleet: Fleet, kube: KubeServer): Program {
       data: { [key]: btoa(value) },
     })
   putSecret('ca', 'tls.crt', bed.ca.certPem)
-  putSecret('bootstrap', 'token', fleet.token)
+  putSecret(invitation ? 'consul-local-management-acl-token' : 'bootstrap', 'token', fleet.token)
+  if (invitation) putSecret('invitation', 'invitation', invitation)
   putSecret('consul-auth-method', 'token', reviewer.method.Config.ServiceAccountJWT)
   const file = join(bed.root, 'controller.json')
-  writeFileSync(file, JSON.stringify(SETTINGS))
+  writeFileSync(file, JSON.stringify({ ...SETTINGS, ...(invitation && INVITED_SETTINGS) }))
   const flags = [`-config-file=${file}`, `-identity=${pod.name}`, `-webhook-port=${PORTS.webhook}`]
   const env = { KUBERNETES_SERVICE_HOST: LOOPBACK, KUBERNETES_SERVICE_PORT: new URL(server).port }
   return bed.programs.start('controller', [...INSPECTED, HANSE, 'k8s', 'controller', ...flags], { env })

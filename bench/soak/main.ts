@@ -2,8 +2,6 @@
  * Runs the soak, and prints a line of JSON for each sample and one for each figure's growth after the first third.
  * bench/README.md describes the arguments.
  */
-import { spawnSync } from 'node:child_process'
-import { readlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
@@ -12,12 +10,12 @@ import { Fleet, inParallel, numbers } from '../../test/support/fleet/fleet.ts'
 import { KubeServer } from '../../test/support/kube-api.ts'
 import { median } from '../child.ts'
 import { INSPECTED } from '../fleet/inspector.ts'
-import { setUpNetwork } from '../fleet/real-pods.ts'
 import { Reports } from '../fleet/reports.ts'
 import { Churn } from './churn.ts'
 import { ClientAgent } from './client-agent.ts'
 import { Cluster } from './cluster.ts'
 import { startController } from './controller.ts'
+import { enterNamespaces, stopOnExit } from './process.ts'
 import { RealPod } from './real-pod.ts'
 import { Sampler } from './sampler.ts'
 
@@ -32,16 +30,7 @@ const { values } = parseArgs({
     snapshots: { type: 'string' },
   },
 })
-// The soak mounts over system files, which it must never do in its caller's namespace.
-if (
-  process.env.HANSE_SOAK_PARENT !== `${process.ppid}` ||
-  readlinkSync('/proc/self/ns/mnt') === readlinkSync(`/proc/${process.ppid}/ns/mnt`)
-) {
-  const command = ['setpriv', '--pdeathsig=TERM', process.execPath, ...process.execArgv, ...process.argv.slice(1)]
-  const env = { ...process.env, HANSE_SOAK_PARENT: `${process.pid}` }
-  process.exit(spawnSync('unshare', ['--net', '--mount', ...command], { stdio: 'inherit', env }).status ?? 1)
-}
-setUpNetwork()
+enterNamespaces()
 
 const print = (line: object) => process.stdout.write(`${JSON.stringify(line)}\n`)
 const fleet = new Fleet({ settings: { client_addr: '0.0.0.0' }, serverPrefix: INSPECTED })
@@ -74,21 +63,7 @@ async function soak(churn: Churn, sampler: Sampler, { created }: Cluster): Promi
   }
 }
 
-let isExiting = false
-async function exit(code: number): Promise<void> {
-  if (isExiting) return
-  isExiting = true
-  for (const { name, output } of code === 0 ? [] : fleet.bed.programs.started)
-    process.stderr.write(`${name}:\n${output.slice(-2_000)}\n`)
-  await fleet.stop()
-  process.exit(code)
-}
-process.on('SIGTERM', () => exit(1)).on('SIGINT', () => exit(1))
-process.on('uncaughtException', (error) => {
-  process.stderr.write(`${error.stack}\n`)
-  void exit(1)
-})
-
+const exit = stopOnExit(fleet.bed.programs, () => fleet.stop())
 await fleet.start()
 const kube = await KubeServer.start({ after: () => undefined })
 const controller = startController(fleet, kube)
