@@ -36,6 +36,7 @@ const { values, positionals } = parseArgs({
     isolated: { type: 'boolean' },
     list: { type: 'boolean' },
     profile: { type: 'string' },
+    'live-heap': { type: 'boolean', default: false },
     'heap-snapshot': { type: 'boolean' },
   },
 })
@@ -54,15 +55,16 @@ if (values.profile) mkdirSync(values.profile, { recursive: true })
 const baseline = values.released ? baselineRelease() : undefined
 const program = baseline?.program ?? HANSE
 const limit = values.memory ? new MemoryLimit(Number(values.memory), Number(values.neighbor)) : undefined
+const isInspected = values['live-heap'] || Boolean(values.profile)
 const fleet = new Fleet({
   program,
   servers: Number(values.servers),
   ...(values.defaults && { defaults: values.defaults }),
   ...baseline,
   settings: { ...(values.real && { client_addr: '0.0.0.0' }), ...JSON.parse(values.settings) },
-  serverPrefix: [...(limit?.prefix ?? []), ...(values.profile ? INSPECTED : [])],
+  serverPrefix: [...(limit?.prefix ?? []), ...(isInspected ? INSPECTED : [])],
 })
-const meter = new Meter(fleet, values.profile)
+const meter = new Meter(fleet, isInspected, values.profile)
 const scenario: Scenario = {
   fleet,
   meter,

@@ -22,10 +22,15 @@ export type Figures = Readonly<Record<string, number>>
 export class Meter {
   readonly #fleet: Fleet
   readonly #profiles: string | undefined
+  readonly #isInspected: boolean
   readonly #inspectors = new Map<Program, Promise<Inspector>>()
 
-  /** @param profiles - the directory for a CPU profile of each step */
-  constructor(fleet: Fleet, profiles?: string) {
+  /**
+   * @param isInspected - whether the server has an inspector port. Each step then ends with a garbage collection.
+   * @param profiles - the directory for a CPU profile of each step
+   */
+  constructor(fleet: Fleet, isInspected = false, profiles?: string) {
+    this.#isInspected = isInspected
     this.#fleet = fleet
     this.#profiles = profiles
   }
@@ -36,10 +41,10 @@ export class Meter {
     return server
   }
 
-  /** Undefined unless profiles were requested. */
+  /** Undefined unless the server has an inspector port. */
   async inspector(): Promise<Inspector | undefined> {
     const { server } = this
-    if (this.#profiles && !this.#inspectors.has(server)) this.#inspectors.set(server, Inspector.attach(server))
+    if (this.#isInspected && !this.#inspectors.has(server)) this.#inspectors.set(server, Inspector.attach(server))
     return this.#inspectors.get(server)
   }
 
@@ -94,7 +99,7 @@ export class Meter {
   async measure(name: string, step: () => Promise<Figures | undefined>): Promise<Figures> {
     const { totals } = this.#fleet
     const inspector = await this.inspector()
-    await inspector?.startProfile()
+    if (this.#profiles) await inspector?.startProfile()
     const [cpuMs, bytes, startMs] = [this.cpuMs, totals.bytes, performance.now()]
     let peakMib = this.memoryMib
     const poll = setInterval(() => {
@@ -111,7 +116,7 @@ export class Meter {
       ...(this.#fleet.servers.length > 1 && { containerMib: this.#containerMib }),
     }
     if (inspector === undefined) return figures
-    await inspector.saveProfile(join(this.#profiles ?? '', name))
+    if (this.#profiles) await inspector.saveProfile(join(this.#profiles, name))
     const { heap, buffers } = await inspector.liveBytes()
     return { ...figures, liveHeapMib: heap / MIB, liveBuffersMib: buffers / MIB }
   }

@@ -7,6 +7,7 @@ import { TRAFFIC_REPORT_INTERVAL_MS } from '#traffic'
 import { eventually } from '../../test/support/eventually.ts'
 import { type Fleet, type FleetPod, inParallel, numbers, serviceName } from '../../test/support/fleet/fleet.ts'
 import { median } from '../child.ts'
+import { differing, edit, entries, identical } from './entries.ts'
 import type { Figures, Meter } from './meter.ts'
 import type { RealPods } from './real-pods.ts'
 import { Reports } from './reports.ts'
@@ -265,4 +266,8 @@ export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<Figu
   restart,
   upgrade: restart,
   status,
+  entries,
+  edit,
+  identical,
+  differing,
 }
