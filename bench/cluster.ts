@@ -25,13 +25,13 @@ const SMALL_CHANGES = '--warm-up=40 --rounds=31'
 
 interface Run {
   readonly label: string
-  figure(step: string, name: string): number
+  /** @param occurrence - for a step that ran several times; by default the last */
+  figure(step: string, name: string, occurrence?: number): number
 }
 
-async function runFleet(size: Size, words: string): Promise<Run> {
-  const args = [...Object.entries(size).map(([name, value]) => `--${name}=${value}`), ...words.split(' ')]
-  process.stdout.write(`  ${args.join(' ')}\n`)
-  const child = spawn(process.execPath, [...process.execArgv, MAIN, WINDOW, ...args], {
+/** Runs a script that prints lines of JSON, and returns those. */
+export async function runSteps(script: string, args: readonly string[]) {
+  const child = spawn(process.execPath, [...process.execArgv, script, ...args], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   const exited = once(child, 'exit')
@@ -41,11 +41,19 @@ async function runFleet(size: Size, words: string): Promise<Run> {
     steps.push(JSON.parse(line))
   }
   const [code] = await exited
-  if (code !== 0) throw new Error(`the fleet exited with status ${code}`)
+  if (code !== 0) throw new Error(`${script} exited with status ${code}`)
+  return steps
+}
+
+export async function runFleet(size: Size, words: string): Promise<Run> {
+  const args = [...Object.entries(size).map(([name, value]) => `--${name}=${value}`), ...words.split(' ')]
+  process.stdout.write(`  ${args.join(' ')}\n`)
+  const steps = await runSteps(MAIN, [WINDOW, ...args])
   const calls = size.upstreams === 'all' ? 'allow-all' : `${size.upstreams} upstreams each`
   return {
     label: `${size.pods.toLocaleString('en')} pods, ${size.services.toLocaleString('en')} Services, ${calls}`,
-    figure: (step, name) => Number(steps.findLast((each) => each['step'] === step)?.[name]),
+    figure: (step, name, occurrence = -1) =>
+      Number(steps.filter((each) => each['step'] === step).at(occurrence)?.[name]),
   }
 }
 

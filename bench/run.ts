@@ -44,6 +44,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   gateway: () => import('./gateway.ts'),
   'gateway-connections': () => import('./gateway-connections.ts'),
   federation: () => import('./federation.ts'),
+  'local-entries': () => import('./local-entries.ts'),
   tunnel: () => import('./tunnel.ts'),
   pods: () => import('./pods.ts'),
   'catalog-sync': () => import('./catalog-sync.ts'),
