@@ -433,7 +433,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'service:write on the gateway, or event:write on `mesh-gateway-traffic`',
     ],
     'GET /v1/internal/proxies/acknowledgements': [
-      'Reports whether the proxies have acknowledged the config entry `?kind=` and `?name=`, or all changes. Repeat the request with `?at=` and the `Index` of the first response.',
+      'Reports whether the proxies have acknowledged the config entry `?kind=` and `?name=`, or all changes. Repeat the request with `?at=` and the `Index` of the first response. With `?local`, the datacenter does not first catch up with the primary.',
       'service:read, or mesh:read',
     ],
     'GET /v1/internal/proxies': [

@@ -130,6 +130,7 @@ export {
   routesToInstances,
 } from './instance-routing.ts'
 export { type CallerRule, type CallerRuleQuery, intentionCallerRule } from './intentions/caller-rule.ts'
+export { type CallerDifference, findCallerDifferences } from './intentions/differences.ts'
 export {
   createLegacyIntention,
   legacyIntentionsAsEntry,

@@ -42,7 +42,13 @@ function acknowledgementsHandler(agent: AgentBackend): RouteHandler {
       throw apiError('BAD_PARAMETER', { text: 'Parameter "at" must be the index of an earlier response' })
     const change = { Kind: query.get('kind') ?? '', Name: query.get('name') ?? '', Callers: query.getAll('caller') }
     const reply = await agent.proxyAcknowledgements(
-      AcknowledgementsRequest.of({ Datacenter, Index, ...change }),
+      AcknowledgementsRequest.of({
+        Datacenter,
+        Index,
+        ...change,
+        Sources: query.getAll('source'),
+        IsLocal: query.has('local'),
+      }),
       request,
     )
     return jsonResponse(AcknowledgementsReply.toJson(reply), request.pretty)

@@ -108,6 +108,8 @@ export const EffectiveEntry = struct('EffectiveEntry', {
   Origin: string,
   /** The resource's cluster, if its servers are external. */
   Cluster: string,
+  /** Whether the resource is one of defaults 0.3 or 0.4, which keeps the federation's allows for the callers it omits. */
+  IsOverlay: bool,
   /** Equal for entries with the same content, in every datacenter. */
   Digest: string,
   /** The digest of the federation's entry; empty if it has none. */

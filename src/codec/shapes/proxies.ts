@@ -166,13 +166,25 @@ export const AcknowledgementsRequest = struct('AcknowledgementsRequest', {
   Name: string,
   /** For intentions, the sources that may have gained access. A transparent proxy then needs a new upstream. */
   Callers: list(string),
+  /** For intentions, the sources that the change is about. Without any, all are meant. */
+  Sources: list(string),
+  /** Whether the change is the datacenter's own, so that the primary is not needed. */
+  IsLocal: bool,
   /** The `Index` of the first reply. With 0, the datacenter first catches up with the primary. */
   Index: int,
   ...queryOptions,
 })
 export type AcknowledgementsRequest = ReturnType<typeof AcknowledgementsRequest.of>
 
-/** The change is in effect in the datacenter if `Pending` is 0 and `Obstacles` and `Gaps` are empty. */
+/** A datacenter's own entry that applies instead of the federation's. */
+export const HidingEntry = struct('HidingEntry', {
+  Text: string,
+  /** Whether it keeps the change from being confirmed. Otherwise, it deserves only a note. */
+  IsObstacle: bool,
+})
+export type HidingEntry = ReturnType<typeof HidingEntry.of>
+
+/** The change is in effect in the datacenter if `Pending` is 0 and `Obstacles`, `Gaps` and `HiddenBy` are empty. */
 export const AcknowledgementsReply = struct('AcknowledgementsReply', {
   Datacenter: string,
   /** An index of this datacenter that includes the change. */
@@ -186,6 +198,7 @@ export const AcknowledgementsReply = struct('AcknowledgementsReply', {
   Obstacles: list(string),
   /** Describes the instances that may accept calls, but that no change reaches. They do not hinder an allow. */
   Gaps: list(string),
+  HiddenBy: list(HidingEntry),
   /** How many of the affected proxies do not serve `Name`, such as those of its callers. */
   NotServing: int,
   /** If no proxy serves `Name`, the services with that name in other namespaces. */

@@ -132,6 +132,7 @@ export const listEffectiveEntries = defineReadOperation({
         Entry: entry,
         Origin: record === undefined ? 'federation' : isApi ? 'api' : 'resource',
         Cluster: isApi ? '' : (record?.Cluster ?? ''),
+        IsOverlay: record?.IsOverlay ?? false,
         Digest: contentDigest(entry),
         FederationDigest: replica ? contentDigest(replica) : '',
         Problems: problemsOf(tx, layers, resolved),

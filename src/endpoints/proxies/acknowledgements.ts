@@ -2,18 +2,21 @@
  * Hanse.ProxyAcknowledgements: whether the proxies of a datacenter have acknowledged a change.
  *
  * The first request makes the datacenter catch up with the primary, and returns an index that includes every write
- * before that request. The client repeats the request with that index until no affected proxy is pending.
+ * before that request. The client repeats the request with that index until no affected proxy is pending. A
+ * local change needs no catching up.
  */
 import { foldCase, intentionPatternCovers, isWildcardName, splitQualifiedName } from '#base'
 import { AcknowledgementsReply, AcknowledgementsRequest } from '#codec'
 import type { ReadTx } from '#state'
 import { canReadInstance } from '../acl-filters.ts'
+import { isDefaultIntentionAllow } from '../acl-settings.ts'
 import { logicalServiceName } from '../catalog/service-topology.ts'
 import { endpointError } from '../errors.ts'
 import { type CallContext, defineCallOperation } from '../operation.ts'
 import type { AclPermissions } from '../permissions.ts'
 import { affectedBy, servesNameOf } from './affected-proxies.ts'
 import { type EnforcementGap, findEnforcementGaps } from './enforcement-gaps.ts'
+import { findHidingEntries } from './hiding-entries.ts'
 import { oncePerProcess, type RegisteredProxyState, resolveProxyStates, toProxyStatus } from './proxy-states.ts'
 import { surveyDatacenter } from './survey.ts'
 
@@ -79,7 +82,7 @@ export const proxyAcknowledgements = defineCallOperation({
   scope: 'datacenter',
   authorize,
   async run(context, args) {
-    if ((args.Callers?.length ?? 0) > MAX_CALLERS)
+    if (Math.max(args.Callers?.length ?? 0, args.Sources?.length ?? 0) > MAX_CALLERS)
       throw endpointError('INVALID_REQUEST', { text: `A request may name at most ${MAX_CALLERS} callers` })
     const { ports, state, permissions, clock, datacenter: Datacenter } = context
     const Datacenters = ports.expectedDatacenters?.() ?? [Datacenter]
@@ -87,7 +90,7 @@ export const proxyAcknowledgements = defineCallOperation({
     if (obstacle) return AcknowledgementsReply.of({ Datacenter, Datacenters, Obstacles: [obstacle] })
     const Index = args.Index || Math.max(1, state.index)
     const found = await surveyDatacenter(ports, { Index, Keys: null })
-    const { affected, serving, gaps, SimilarNames } = state.read((tx) => {
+    const { affected, serving, gaps, HiddenBy, SimilarNames } = state.read((tx) => {
       const states = resolveProxyStates(tx, found, ports.proxies, clock.wallMs()).filter(affectedBy(tx, args))
       const all = oncePerProcess(states)
       const servesName = servesNameOf(tx, args)
@@ -96,6 +99,7 @@ export const proxyAcknowledgements = defineCallOperation({
         affected: all.filter(isRunning),
         serving,
         gaps: findEnforcementGaps(tx, found, args, all),
+        HiddenBy: args.IsLocal ? [] : findHidingEntries(tx, args, permissions, isDefaultIntentionAllow(context.acl)),
         SimilarNames: serving === 0 ? similarNames(tx, args, permissions) : [],
       }
     }).value
@@ -112,6 +116,7 @@ export const proxyAcknowledgements = defineCallOperation({
         .slice(0, MAX_LISTED)
         .map(toProxyStatus),
       Gaps: describeGaps(gaps, args, permissions),
+      HiddenBy,
       NotServing: affected.length - serving,
       SimilarNames,
       Obstacles: [
@@ -125,9 +130,9 @@ export const proxyAcknowledgements = defineCallOperation({
 /** Makes this server apply all config entries that the primary has now. @returns why that failed, if it did */
 async function catchUp(
   { ports, state, datacenter, primaryDatacenter }: CallContext,
-  { Kind, Name }: AcknowledgementsRequest,
+  { Kind, Name, IsLocal }: AcknowledgementsRequest,
 ): Promise<string | undefined> {
-  if (datacenter !== primaryDatacenter) {
+  if (datacenter !== primaryDatacenter && !IsLocal) {
     const skipped = await ports.replicateConfigEntries?.()
     if (!skipped) return `it cannot replicate config entries from "${primaryDatacenter}"`
     // The list may end with a count of further entries, and an entry that cannot be decoded may have no name.

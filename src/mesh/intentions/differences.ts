@@ -1,0 +1,64 @@
+/**
+ * Finds the callers for which two versions of a destination's intentions decide differently.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { foldCase, intentionPatternCovers, matchingIntentionPatterns } from '#base'
+import type { ServiceIntentions } from '#codec'
+
+/** The entries for `matchingIntentionPatterns()` of a destination, in that order. */
+export type MatchingIntentionEntries = readonly (ServiceIntentions | undefined)[]
+
+/** A source name, which may be a wildcard, that the versions treat differently. */
+export interface CallerDifference {
+  readonly name: string
+  /** Whether the first version may allow a request that the second denies. */
+  readonly isMoreOpen: boolean
+}
+
+const keyOf = (name: string, datacenter: string): string => `${datacenter} ${foldCase(name)}`
+const sourcesOf = (entry: ServiceIntentions | undefined) =>
+  (entry?.Sources ?? []).flatMap((each) => (each?.Peer === '' ? each : []))
+
+/** Returns a function that decides a class of callers: "allow", "deny", or the conditions of its requests. */
+function deciderOf(entries: MatchingIntentionEntries, defaultAllow: boolean) {
+  const indexed = entries.map((entry) => ({
+    JWT: entry?.JWT ?? null,
+    sources: new Map(sourcesOf(entry).map((each) => [keyOf(each.Name, each.Datacenter), each])),
+  }))
+  return (name: string, datacenter: string) => {
+    const keys = matchingIntentionPatterns(name).flatMap((each) => [keyOf(each, datacenter), keyOf(each, '')])
+    for (const { JWT, sources } of indexed) {
+      const [source] = keys.flatMap((key) => sources.get(key) ?? [])
+      if (source?.Action === 'deny' || (source?.Action === 'allow' && JWT === null)) return source.Action
+      if (source) return { JWT, Permissions: source.Permissions }
+    }
+    return defaultAllow ? 'allow' : 'deny'
+  }
+}
+
+/**
+ * Compares the decisions for every source that either version names. In doubt, different conditions are more open.
+ *
+ * @param within - if set, only these callers are compared, and those that their wildcards cover
+ */
+export function findCallerDifferences(
+  first: MatchingIntentionEntries,
+  second: MatchingIntentionEntries,
+  defaultAllow: boolean,
+  within?: readonly string[],
+): readonly CallerDifference[] {
+  const [decideFirst, decideSecond] = [deciderOf(first, defaultAllow), deciderOf(second, defaultAllow)]
+  const sources = [...first, ...second].flatMap(sourcesOf)
+  const datacenters = [...new Set(['', ...sources.map(({ Datacenter }) => Datacenter)])]
+  const named = sources.map(({ Name }) => Name)
+  const names = within
+    ? [...within, ...named.filter((name) => within.some((each) => intentionPatternCovers(each, name)))]
+    : named
+  return [...new Set(names.map(foldCase))].sort().flatMap((name) => {
+    const differing = datacenters
+      .map((each) => [decideFirst(name, each), decideSecond(name, each)])
+      .filter(([one, other]) => !isDeepStrictEqual(one, other))
+    const isMoreOpen = differing.some(([one, other]) => one !== 'deny' && other !== 'allow')
+    return differing.length === 0 ? [] : { name, isMoreOpen }
+  })
+}
