@@ -3,7 +3,7 @@
  * primary.
  */
 import { foldCase, HanseError, intentionNamespace } from '#base'
-import { type ConfigEntry, configEntryName, LocalEntry } from '#codec'
+import { type ConfigEntry, configEntryName, LocalEntry, SourceIntention } from '#codec'
 import {
   API_WRITER,
   type ConfigEntrySource,
@@ -70,6 +70,12 @@ function withRecords(layers: EntryLayers, entry: ConfigEntry, records: readonly 
 /** @returns the entry to store @throws HanseError ENTRY_INVALID, CHAIN_INVALID, CHAIN_TOO_LARGE */
 function validated(tx: ReadTx, record: LocalEntry, accepted: ConfigEntry | undefined): ConfigEntry {
   const entry = normalizeAndHashEntry(record.Entry)
+  if (record.Cluster === API_WRITER && entry.Kind === 'service-intentions' && !entry.Sources?.length) {
+    // An entry without sources keeps the federation's allows hidden. Its other fields are validated as usual.
+    const Sources = [SourceIntention.of({ Name: '*', Action: 'deny' })]
+    validated(tx, { ...record, Entry: { ...entry, Sources } }, accepted)
+    return entry
+  }
   validateEntry(entry)
   const [layers, kind, name] = [entryLayersForWrites(tx), entry.Kind, configEntryName(entry)]
   const after = effectiveSourceOf(tx, withRecords(layers, entry, [{ ...record, Entry: entry }]))
