@@ -17,6 +17,9 @@ export const effectiveEntriesResource = (kind = '', name = ''): ApiResource<read
   kind: EffectiveEntries,
 })
 
+/** Whether a datacenter's own entry decides, so that a change of the federation's may not apply there. */
+export const isOwnEntry = ({ Origin }: EffectiveEntry): boolean => Origin !== 'federation'
+
 /** Whether a request failed because the agent or the servers run Consul, or a release before 0.5.0. */
 export const lacksLocalEntries = (error: unknown): boolean =>
   clientError.is(error, 'API_STATUS') && (error.facts['statusCode'] === 404 || isUnknownRpcMethod(error.facts['body']))
@@ -37,4 +40,25 @@ export async function readEffectiveEntries(
   }
   const entries = await client.get({ path: `/v1/config/${encodePathSegment(kind)}`, kind: FederationEntries }, options)
   return entries.map((Entry) => EffectiveEntry.of({ Entry, Origin: 'federation' }))
+}
+
+/** Like `readEffectiveEntries()`, for one name. @returns undefined if no entry applies, or the token may not read it */
+export async function readEffectiveEntry(
+  client: Pick<HttpClient, 'get'>,
+  kind: string,
+  name: string,
+  options: RequestOptions = {},
+): Promise<EffectiveEntry | undefined> {
+  try {
+    return (await client.get(effectiveEntriesResource(kind, name), options))[0]
+  } catch (error) {
+    if (!lacksLocalEntries(error)) throw error
+  }
+  const path = `/v1/config/${encodePathSegment(kind)}/${encodePathSegment(name)}`
+  try {
+    return EffectiveEntry.of({ Entry: await client.get({ path, kind: anyConfigEntry }, options), Origin: 'federation' })
+  } catch (error) {
+    if (clientError.is(error, 'API_STATUS') && error.facts['statusCode'] === 404) return undefined
+    throw error
+  }
 }

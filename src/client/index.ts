@@ -5,7 +5,13 @@
 export { type BlockingQuery, type SendQuery, watchApiResource, watchBlockingQuery } from './blocking-query.ts'
 export { type RequestHeaders, withContentLength } from './body-length.ts'
 export { CONTROLLER_RENEWAL_RESOURCE, lacksControllerLeases, readControllers } from './controllers.ts'
-export { effectiveEntriesResource, lacksLocalEntries, readEffectiveEntries } from './effective-entries.ts'
+export {
+  effectiveEntriesResource,
+  isOwnEntry,
+  lacksLocalEntries,
+  readEffectiveEntries,
+  readEffectiveEntry,
+} from './effective-entries.ts'
 export { clientError } from './errors.ts'
 export {
   type ClientResponse,

@@ -258,5 +258,8 @@ export const ChainExplanation = struct('ExplainedChain', {
   Service: string,
   Datacenter: string,
   Lines: nonNullList(struct('Line', { Depth: int, Text: string, Source: string })),
+  Entries: nonNullList(
+    struct('EntryOrigin', { Entry: string, Origin: string, Cluster: string, Problems: nonNullList(string) }),
+  ),
 })
 export type ChainExplanation = ReturnType<typeof ChainExplanation.of>

@@ -2,19 +2,27 @@
  * Queries the servers of any datacenter with the user's token. A denied or failed query is returned as a result, not
  * thrown.
  */
-import { HanseError } from '#base'
+import { HanseError, isUnknownRpcMethod } from '#base'
 import type { FederationStatus } from '#client'
-import type { ProxiesReply, ProxiesRequest, QueryMeta } from '#codec'
+import {
+  ConfigEntryQuery,
+  EffectiveEntry,
+  LocalEntryQuery,
+  type ProxiesReply,
+  type ProxiesRequest,
+  type QueryMeta,
+} from '#codec'
 import {
   type CallOperation,
   type CallOptions,
+  configEntry,
   type Endpoints,
   isDefaultIntentionAllow,
   type ReadOperation,
   type ReadOperationArgs,
 } from '#endpoints'
 import { netError } from '#net'
-import type { FetchResult } from './facts.ts'
+import { type FetchResult, fetchedValueOr } from './facts.ts'
 
 /** Data sources other than the RPC endpoints. */
 export interface TroubleshootSources {
@@ -77,6 +85,24 @@ export class TroubleshootClient {
       const reply = await this.#endpoints.call(operation, args, this.#caller)
       return { value: read(reply), isPartial: false }
     })
+  }
+
+  /** Returns the entry that a datacenter applies, or undefined if it has none or the query fails. */
+  async entry(Kind: string, Name: string, Datacenter: string): Promise<EffectiveEntry | undefined> {
+    const query = { Kind, Name, Datacenter }
+    const found = await this.read(
+      configEntry.listEffectiveEntries,
+      LocalEntryQuery.of(query),
+      ({ Entries }) => Entries?.[0],
+    )
+    if ('value' in found) return found.value
+    // Consul and earlier releases have only the federation's entries.
+    if (!isUnknownRpcMethod(found.error)) return undefined
+    const Entry = fetchedValueOr(
+      await this.read(configEntry.get, ConfigEntryQuery.of(query), ({ Entry }) => Entry),
+      null,
+    )
+    return Entry ? EffectiveEntry.of({ Entry, Origin: 'federation' }) : undefined
   }
 
   proxies(args: ProxiesRequest): Promise<FetchResult<ProxiesReply>> {

@@ -3,7 +3,7 @@
  * call.
  */
 import { foldCase, isWildcardName } from '#base'
-import type { Intention } from '#codec'
+import type { EffectiveEntry, Intention } from '#codec'
 import {
   authorizeRequest,
   buildIntentionRules,
@@ -22,7 +22,7 @@ import { findUpstream } from './upstream.ts'
 /** Returns the decision that the destination's sidecar makes for this call. */
 export function diagnoseIntention(
   facts: CallFacts,
-  { target, service, ports, intentions, isAllowed, allowsSomeRequests }: TargetFacts,
+  { target, service, ports, intentions, isAllowed, allowsSomeRequests, intentionsEntry }: TargetFacts,
 ): HopDiagnosis {
   const { source, datacenter, request } = facts.question
   const name = target.Service
@@ -35,7 +35,11 @@ export function diagnoseIntention(
   /** INTENTION_DENIES says that the service has its own config entry, which a new one would conflict with. */
   const denied = (text: string, remedy: Remedy, by?: Intention) => {
     const Code = by && foldCase(by.DestinationName) === foldCase(name) ? 'INTENTION_DENIES' : 'INTENTION_MISSING'
-    return brokenHop('intention', text, { ...remedy, Code, Service: name })
+    return brokenHop('intention', text, {
+      ...forOwnEntry(remedy, intentionsEntry, target.Datacenter),
+      Code,
+      Service: name,
+    })
   }
   const pair = `${shellQuote(source)} ${shellQuote(name)}`
   if (!('value' in isAllowed)) return diagnoseFailedQuery('intention', `whether ${source} may call ${name}`, isAllowed)
@@ -114,6 +118,20 @@ export function diagnoseIntention(
     ? 'some requests are allowed only with a JWT'
     : 'a different request may be allowed: try -method and -path'
   return denied(`${which} does not allow ${what}`, { Hint, Command: readCommand(intention) }, intention)
+}
+
+/** Points a remedy at the datacenter's own entry, because a change of the federation's would not allow the call there. */
+function forOwnEntry(remedy: Remedy, applied: EffectiveEntry | undefined, datacenter: string): Remedy {
+  if (!applied || applied.Origin === 'federation' || applied.IsOverlay) return remedy
+  const isApi = applied.Origin === 'api'
+  const own = `${datacenter} has its own intentions for this service, ${isApi ? 'written with -local' : 'from a ServiceIntentions resource'}`
+  const Hint = [remedy.Hint ?? [], own, applied.Problems ?? []].flat().join('; ')
+  const { Command } = remedy
+  if (Command === undefined) return { Hint }
+  if (!isApi && Command.startsWith('hanse intention create'))
+    return { Hint, Command: 'kubectl get serviceintentions --all-namespaces' }
+  const local = (words: string) => `${words} -local -datacenter ${shellQuote(datacenter)}`
+  return { Hint, Command: Command.replace(/^hanse (?:intention create|config read)/, local) }
 }
 
 /**

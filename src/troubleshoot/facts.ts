@@ -7,6 +7,7 @@ import type {
   CheckServiceNode,
   CompiledDiscoveryChain,
   DiscoveryTarget,
+  EffectiveEntry,
   IndexedCARoots,
   Intention,
   PortProtocol,
@@ -101,6 +102,8 @@ export interface TargetFacts {
   readonly isAllowed: FetchResult<boolean>
   /** Like `isAllowed`, but L7 permissions count as an allow. Consul and earlier versions repeat `isAllowed`. */
   readonly allowsSomeRequests?: FetchResult<boolean>
+  /** The service's entry of intentions in the target's datacenter, with its origin. */
+  readonly intentionsEntry?: EffectiveEntry | undefined
 }
 
 /** One cluster that the call may be routed to, with its targets in failover order. */

@@ -219,30 +219,43 @@ async function targetFacts(
 ): Promise<TargetFacts> {
   const { Service, Datacenter, Subset } = target
   const service = serviceFacts(client, Service, Datacenter, clock)
-  const [known, ports, chosen, authority, gateways, intentions, isAllowed, allowsSomeRequests] = await Promise.all([
-    service,
-    fetchProtocolFacts(client, Service, Datacenter),
-    Subset.Filter === ''
-      ? service.then(({ meshEndpoints: speakers }) => speakers)
-      : instancesOf(client, Service, { Datacenter, Connect: true, Filter: Subset.Filter }),
-    caRootsOf(client, Datacenter),
-    gatewaysOf(client, Datacenter),
-    client.read(
-      intention.match,
-      IntentionQueryRequest.of({
-        Datacenter,
-        Match: {
-          Type: 'destination',
-          Entries: [{ Partition: '', Namespace: 'default', Name: Service }],
-          WithSamenessGroups: false,
-        },
-      }),
-      ({ Matches }) => (Matches?.[0] ?? []).flatMap((each) => each ?? []),
-    ),
-    allows(client, question, target),
-    allows(client, question, target, true),
-  ])
-  return { target, service: known, ports, chosen, authority, gateways, intentions, isAllowed, allowsSomeRequests }
+  const [known, ports, chosen, authority, gateways, intentions, isAllowed, allowsSomeRequests, intentionsEntry] =
+    await Promise.all([
+      service,
+      fetchProtocolFacts(client, Service, Datacenter),
+      Subset.Filter === ''
+        ? service.then(({ meshEndpoints: speakers }) => speakers)
+        : instancesOf(client, Service, { Datacenter, Connect: true, Filter: Subset.Filter }),
+      caRootsOf(client, Datacenter),
+      gatewaysOf(client, Datacenter),
+      client.read(
+        intention.match,
+        IntentionQueryRequest.of({
+          Datacenter,
+          Match: {
+            Type: 'destination',
+            Entries: [{ Partition: '', Namespace: 'default', Name: Service }],
+            WithSamenessGroups: false,
+          },
+        }),
+        ({ Matches }) => (Matches?.[0] ?? []).flatMap((each) => each ?? []),
+      ),
+      allows(client, question, target),
+      allows(client, question, target, true),
+      client.entry('service-intentions', Service, Datacenter),
+    ])
+  return {
+    target,
+    service: known,
+    ports,
+    chosen,
+    authority,
+    gateways,
+    intentions,
+    isAllowed,
+    allowsSomeRequests,
+    intentionsEntry,
+  }
 }
 
 function allows(

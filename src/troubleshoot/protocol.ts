@@ -5,13 +5,12 @@
 import { foldCase } from '#base'
 import {
   type ConfigEntry,
-  ConfigEntryQuery,
   DCSpecificRequest,
   type NodeService,
   type PortProtocol,
   ServiceSpecificRequest,
 } from '#codec'
-import { catalog, configEntry } from '#endpoints'
+import { catalog } from '#endpoints'
 import {
   ConfigEntrySet,
   effectivePortProtocol,
@@ -40,8 +39,7 @@ export async function fetchProtocolFacts(
 ): Promise<ProtocolFacts> {
   const entries: ConfigEntry[] = []
   const protocolOf = async (Kind: string, Name: string) => {
-    const query = ConfigEntryQuery.of({ Kind, Name, Datacenter })
-    const entry = fetchedValueOr(await client.read(configEntry.get, query, ({ Entry }) => Entry), null)
+    const entry = (await client.entry(Kind, Name, Datacenter))?.Entry
     if (entry) entries.push(entry)
     if (entry?.Kind === 'service-defaults') return entry.Protocol
     return entry?.Kind === 'proxy-defaults' ? entry.Protocol || readOpaqueString(entry.Config ?? {}, 'protocol') : ''

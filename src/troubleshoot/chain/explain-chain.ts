@@ -9,6 +9,7 @@ import type {
   DiscoveryGraphNode,
   DiscoveryResolver,
   DiscoveryTarget,
+  EffectiveEntry,
   RouteDestination,
 } from '#codec'
 import { datacenterRoute, localityPreferenceOf } from '#mesh'
@@ -24,12 +25,17 @@ export interface ChainExplanation {
   /** The source service's datacenter. */
   readonly Datacenter: string
   readonly Lines: readonly ExplanationLine[]
+  /** The origins of the chain's config entries. `Entry` has the form of a line's `Source`. */
+  readonly Entries: readonly ({ readonly Entry: string } & Pick<EffectiveEntry, 'Origin' | 'Cluster' | 'Problems'>)[]
 }
 
 /** Builds a human-readable explanation of a chain. */
 export function explainChain(facts: ChainFacts): ChainExplanation {
   const { destination: Service, datacenter: Datacenter } = facts.question
-  return { Service, Datacenter, Lines: [...new Explanation(facts).lines(), ...explainRoutes(facts.routes)] }
+  const Entries = [...facts.entries]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([Entry, { Origin, Cluster, Problems }]) => ({ Entry, Origin, Cluster, Problems: Problems ?? [] }))
+  return { Service, Datacenter, Entries, Lines: [...new Explanation(facts).lines(), ...explainRoutes(facts.routes)] }
 }
 
 class Explanation {
@@ -52,7 +58,7 @@ class Explanation {
   }
 
   #entry<K extends ConfigEntryKind>(kind: K, name: string): ConfigEntryOfKind<K> | undefined {
-    const entry = this.#facts.entries.get(configEntryLookupKey(kind, name))
+    const entry = this.#facts.entries.get(configEntryLookupKey(kind, name))?.Entry
     return entry?.Kind === kind ? (entry as ConfigEntryOfKind<K>) : undefined
   }
 

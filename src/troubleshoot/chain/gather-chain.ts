@@ -5,11 +5,10 @@
 import { foldCase } from '#base'
 import {
   CompiledDiscoveryChain,
-  type ConfigEntry,
   type ConfigEntryKind,
-  ConfigEntryQuery,
   DCSpecificRequest,
   DiscoveryChainRequest,
+  type EffectiveEntry,
   type NodeService,
   ServiceConfigRequest,
   ServiceConfigResponse,
@@ -37,6 +36,7 @@ export type ChainExplanationQuery = Pick<
  * name the responsible config entry.
  */
 const MAX_SERVICES = 100
+const SERVICE_KINDS = ['service-resolver', 'service-defaults', 'service-router', 'service-splitter'] as const
 
 export interface UpstreamChainResult {
   /** The ID of the source service's upstream. */
@@ -50,8 +50,8 @@ export interface UpstreamChainResult {
 export interface ChainFacts extends Omit<UpstreamChainResult, 'chain'> {
   readonly question: ChainExplanationQuery
   readonly chain: CompiledDiscoveryChain
-  /** The config entries, keyed by configEntryLookupKey(). */
-  readonly entries: ReadonlyMap<string, ConfigEntry>
+  /** The config entries that the datacenter applies, keyed by configEntryLookupKey(). */
+  readonly entries: ReadonlyMap<string, EffectiveEntry>
   readonly routes: RouteFacts
   /** The protocol of the main port. */
   readonly protocol: CallerProtocol
@@ -110,18 +110,17 @@ export async function gatherChainFacts(
   const sidecar = question.source === '' ? undefined : await sidecarOf(client, question)
   const { id, overrides, chain } = await fetchUpstreamChain(client, question, { sidecar, trustDomain: '' })
   if (!('value' in chain)) throw chain.error
-  const entries = new Map<string, ConfigEntry>()
+  const entries = new Map<string, EffectiveEntry>()
   const read = async (kind: ConfigEntryKind, name: string) => {
-    const args = ConfigEntryQuery.of({ Kind: kind, Name: name, Datacenter: question.datacenter })
-    const entry = fetchedValueOr(await client.read(configEntry.get, args, ({ Entry }) => Entry), null)
-    if (entry) entries.set(configEntryLookupKey(kind, name), entry)
-    return entry
+    const found = await client.entry(kind, name, question.datacenter)
+    if (found) entries.set(configEntryLookupKey(kind, name), found)
+    return found?.Entry
   }
   await read('proxy-defaults', 'global')
   const names = servicesOf(chain.value)
   // A redirect's target may redirect too, so the set grows during iteration.
   for (const name of names) {
-    const [resolver] = await Promise.all([read('service-resolver', name), read('service-defaults', name)])
+    const [resolver] = await Promise.all(SERVICE_KINDS.map((kind) => read(kind, name)))
     const next = resolver?.Kind === 'service-resolver' ? resolver.Redirect?.Service : undefined
     if (next && names.size < MAX_SERVICES) names.add(next)
   }

@@ -4,14 +4,13 @@
 
 import { foldCase } from '#base'
 import {
-  ConfigEntryQuery,
   DCSpecificRequest,
   type GatewayTarget,
   type KubernetesRoute,
   type NodeService,
   ServiceSpecificRequest,
 } from '#codec'
-import { catalog, configEntry } from '#endpoints'
+import { catalog } from '#endpoints'
 import { compileRoutes, findServicePortsWithRoutes, ROUTE_OVERRIDING_ENTRY_KINDS, sidecarPodNamespace } from '#mesh'
 import { recordsSeenFrom } from '#state'
 import { callerCluster } from '../caller-cluster.ts'
@@ -61,13 +60,9 @@ export async function fetchGatewayApiRoutes(
       : findServicePortsWithRoutes(records, destination, sidecar ? sidecarPodNamespace(sidecar) : '')
   const [services, ...entries] = await Promise.all([
     client.read(catalog.listKubernetesServices, args, ({ Services }) => recordsSeenFrom(Services ?? [], cluster)),
-    ...ROUTE_OVERRIDING_ENTRY_KINDS.map(async (Kind) => {
-      const query = ConfigEntryQuery.of({ Kind, Name: destination, Datacenter })
-      return (
-        fetchedValueOr(await client.read(configEntry.get, query, ({ Entry }) => Entry), null) &&
-        `${Kind}/${destination}`
-      )
-    }),
+    ...ROUTE_OVERRIDING_ENTRY_KINDS.map(
+      async (Kind) => (await client.entry(Kind, destination, Datacenter)) && `${Kind}/${destination}`,
+    ),
   ])
   const own = fetchedValueOr(services, []).filter(({ Service }) => isNamed(Service))
   // If service names do not include the namespace, routes apply only to calls to a ClusterIP. Assume such a call only
