@@ -67,6 +67,15 @@ export class AgentApi {
     return this.#withErrorPrefix(errorPrefix, () => this.#client.find(resource, { query, signal: this.#signal }))
   }
 
+  /** Runs one of the client's readers. @throws REQUEST_FAILED */
+  read<T>(
+    errorPrefix: string,
+    reader: (client: HttpClient, options: RequestOptions) => Promise<T>,
+    query: QueryParams = {},
+  ): Promise<T> {
+    return this.#withErrorPrefix(errorPrefix, () => reader(this.#client, { query, signal: this.#signal }))
+  }
+
   /** Sends a write request and returns the object as written. @throws REQUEST_FAILED */
   write<T>(
     errorPrefix: string,

@@ -150,6 +150,10 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: () => import('./completion.ts'),
   },
   'config delete': { summary: 'Deletes a config entry', load: () => import('./config/delete.ts') },
+  'config diff': {
+    summary: 'Shows where the datacenters’ config entries differ',
+    load: () => import('./config/diff.ts'),
+  },
   'config explain': {
     summary: 'Shows how traffic to a service is routed, and which config entry causes each step',
     load: () => import('./config/explain.ts'),

@@ -24,7 +24,7 @@ test("config write accepts HCL, also from standard input, and prints a singleton
   const hcl = 'kind = "mesh"\ntransparent_proxy {\n  mesh_destinations_only = true\n}\n'
   const ran = await runCommand(['config', 'write', '-'], { answers, stdin: Readable.from([hcl]) })
   assert.equal(ran.stdout, 'Config entry written: mesh/mesh\n')
-  assert.deepEqual(JSON.parse(ran.asked.at(-1)?.body ?? ''), {
+  assert.deepEqual(JSON.parse(ran.asked.find(({ line }) => line.startsWith('PUT'))?.body ?? ''), {
     kind: 'mesh',
     transparent_proxy: { mesh_destinations_only: true },
   })
@@ -34,6 +34,7 @@ test('config write and delete warn of a change that drains connections', async (
   const entry = { Kind: 'service-defaults', Name: 'web', Protocol: 'http' }
   const answers: CannedResponses = {
     'GET /v1/config/service-defaults/web': { body: JSON.stringify({ ...entry, CreateIndex: 1, ModifyIndex: 1 }) },
+    'GET /v1/effective-config/proxy-defaults/global': { status: 404, body: '' },
     'GET /v1/config/proxy-defaults/global': { status: 404, body: '' },
     'PUT /v1/config': { body: 'true' },
     'DELETE /v1/config/service-defaults/web': { body: '{}' },
@@ -203,7 +204,7 @@ test('intention commands select a source datacenter with -source-datacenter', as
     answers: { ...known, [list]: { body: [intention({}), ofDc2] }, [`PUT ${exact}`]: { body: 'true' } },
   })
   assert.equal(created.both, 'Created: web of dc2 => db (allow)\n')
-  assert.equal(JSON.parse(created.asked.at(-1)?.body ?? '').SourceDatacenter, 'dc2')
+  assert.equal(JSON.parse(created.asked.find(({ line }) => line.startsWith('PUT'))?.body ?? '').SourceDatacenter, 'dc2')
   const shown = await runCommand(['intention', 'get', ...flag], { answers: { [`GET ${exact}`]: { body: ofDc2 } } })
   assert.match(shown.stdout, /^Source: +web\nSource Datacenter: +dc2\nDestination: +db\n/)
   const removed = await runCommand(['intention', 'delete', ...flag], {

@@ -49,6 +49,7 @@ const READS: Readonly<Record<string, readonly Read[]>> = {
   'catalog datacenters': [{ shows: /dc1/ }],
   'catalog nodes': [{ shows: /server-dc/ }],
   'catalog services': [{ shows: /mesh-gateway/ }],
+  'config diff': [{ shows: /service-intentions\/q_db|Unknown in dc1: the token is local/, hasFindings: true }],
   'config explain': [{ args: 'q_api', shows: /q.api/ }],
   'config list': [{ args: '-kind service-defaults', shows: /q_api/ }],
   'config read': [{ args: '-kind service-defaults -name q_api', shows: /http/ }],

@@ -44,7 +44,7 @@ test('intention create translates namespace/service, unless a service has that v
   })) {
     const ran = await runCommand(['intention', 'create', argument, 'prod/db'], { answers })
     assert.equal(ran.both, `Created: ${name} => prod_db (allow)\n`)
-    assert.equal(JSON.parse(ran.asked.at(-1)?.body ?? '').SourceName, name)
+    assert.equal(JSON.parse(ran.asked.find(({ line }) => line.startsWith('POST'))?.body ?? '').SourceName, name)
   }
 })
 

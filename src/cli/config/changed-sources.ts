@@ -2,10 +2,11 @@
  * Finds the callers that a write of service-intentions may have allowed or denied, which decides what `-wait` needs.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { any, list, string, struct } from '#codec'
+import { any, configEntryToJson, list, string, struct } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import type { Change } from '../connect/acknowledgements.ts'
 import { configEntryApiPath } from './entry-name.ts'
+import { findAppliedEntry } from './local.ts'
 
 /** With more callers, the URL could become too long. */
 const MAX_CALLERS = 50
@@ -28,10 +29,15 @@ interface Rule {
 }
 type Source = Rule & { readonly Name: string }
 
-/** Returns undefined if the entry cannot be read. */
-export function readSources(agent: AgentApi, name: string): Promise<readonly Source[] | undefined> {
-  const path = configEntryApiPath({ kind: 'service-intentions', name })
-  return agent.find('Error reading the entry', { path, kind: Entry }, { stale: false }).then(
+/** Reads the entry that a write changes: the federation's, or the one that applies. Returns undefined on failure. */
+export function readSources(agent: AgentApi, name: string, isLocal: boolean): Promise<readonly Source[] | undefined> {
+  const named = { kind: 'service-intentions', name }
+  const reading = isLocal
+    ? findAppliedEntry(agent, named).then(
+        (applied) => applied && Entry.fromJson(configEntryToJson(applied.Entry), '', { unknownKeys: 'skip' }),
+      )
+    : agent.find('Error reading the entry', { path: configEntryApiPath(named), kind: Entry }, { stale: false })
+  return reading.then(
     (entry) => entry?.Sources?.map((source) => ({ ...source, JWT: entry.JWT })) ?? [],
     () => undefined,
   )
@@ -64,6 +70,16 @@ export function effectOfWrite(
   const effects = (isRepeated ? after : added).map((source) => effectOfIntention(source))
   if (effects.includes('deny') || removed.some(({ Action }) => Action !== 'deny')) return 'deny'
   return isRepeated || effects.includes('unknown') ? 'unknown' : 'allow'
+}
+
+/** Returns the sources that a write has added, changed or removed. Without any, it may repeat a write of all. */
+export function changedSourceNames(
+  before: readonly Source[] | undefined,
+  after: readonly Source[] | undefined,
+): readonly string[] {
+  if (!before || !after) return []
+  const names = [...new Set([...onlyIn(after, before), ...onlyIn(before, after)].map(({ Name }) => Name))]
+  return names.length > MAX_CALLERS ? ['*'] : names
 }
 
 /** Returns the sources that are new or changed and do not deny, and those that no longer restrict. */

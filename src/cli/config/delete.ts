@@ -1,6 +1,7 @@
 /**
  * `hanse config delete`: deletes a config entry.
  */
+import { escapeControlCharacters } from '#base'
 import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
@@ -16,6 +17,7 @@ import {
   configEntryNameOrDefault,
   kindAndNameFromFlags,
 } from './entry-name.ts'
+import { describeOrigin, findAppliedEntry, LOCAL_FLAG, warnIfHidden, withLocalHints } from './local.ts'
 
 /** Identifies the entry from -kind and -name, or from -filename. @throws ARGUMENTS */
 async function entryOf(context: CommandContext): Promise<ConfigEntryKindAndName> {
@@ -45,6 +47,7 @@ export const command: Command = {
     ...API_FLAGS,
     ...CONFIG_ENTRY_FLAGS,
     ...CAS_FLAGS,
+    ...LOCAL_FLAG,
     filename: {
       kind: 'string',
       value: 'file',
@@ -58,13 +61,18 @@ export const command: Command = {
     const label = `${entry.kind}/${entry.name}`
     return withAgentApi(context, async (agent) => {
       await warnOfDrains(context, agent, entry)
-      const { body } = await agent.send(`Error deleting config entry ${label}`, 'DELETE', configEntryApiPath(entry), {
-        query,
-      })
+      const isLocal = flags.bool('local')
+      const { body } = await withLocalHints(flags, entry.kind, () =>
+        agent.send(`Error deleting config entry ${label}`, 'DELETE', configEntryApiPath(entry, isLocal), { query }),
+      )
       const deleted = query.cas === undefined || body.toString('utf8').trim() === 'true'
       if (deleted) print(`Config entry deleted: ${label}`)
       else warn(`Config entry not deleted: ${label}`)
-      return deleted ? 0 : 1
+      if (!deleted) return 1
+      if (!isLocal) await warnIfHidden(context, agent, entry)
+      const applied = isLocal ? await findAppliedEntry(agent, entry).catch(() => undefined) : undefined
+      if (applied) warn(escapeControlCharacters(`Note: ${label} is now ${describeOrigin(applied)}.`))
+      return 0
     })
   },
 }

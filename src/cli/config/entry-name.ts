@@ -70,5 +70,8 @@ export function configEntryNameOrDefault(kind: string, name: string): string {
   return name === '' ? (SINGLETON_NAMES[kind] ?? '') : name
 }
 
-export const configEntryApiPath = ({ kind, name }: ConfigEntryKindAndName): string =>
-  `/v1/config/${encodePathSegment(kind)}/${encodePathSegment(name)}`
+/** The route of the federation's entries, or of the datacenter's own. */
+export const configApiRoot = (isLocal: boolean): string => (isLocal ? '/v1/local-config' : '/v1/config')
+
+export const configEntryApiPath = ({ kind, name }: ConfigEntryKindAndName, isLocal = false): string =>
+  `${configApiRoot(isLocal)}/${encodePathSegment(kind)}/${encodePathSegment(name)}`

@@ -8,6 +8,7 @@ import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { resolveServiceArguments } from '../namespaces.ts'
+import { describeOrigin } from './local.ts'
 
 const JSON_INDENT = '    '
 
@@ -30,11 +31,22 @@ function treeOf(lines: ChainExplanation['Lines']): string {
     .join('\n')
 }
 
+/** Lists the entries' origins and problems. It is empty if all entries are the federation's. */
+function originsOf({ Datacenter, Entries }: ChainExplanation): string {
+  if (Entries.every(({ Origin }) => Origin === 'federation')) return ''
+  const lines = Entries.flatMap((each) => [
+    `  ${each.Entry}: ${describeOrigin(each)}`,
+    ...each.Problems.map((problem) => `    not wholly in effect: ${problem}`),
+  ])
+  return `\n\nOrigins in ${Datacenter}:\n${lines.join('\n')}`
+}
+
 export const command: Command = {
   name: 'config explain',
   usage: 'SERVICE',
   help: `Shows the routes, splits, redirects, failover, subsets and timeouts of a service as a tree. Each line ends with the config
-entry that defines the line's setting. A line without a config entry shows a default value.`,
+entry that defines the line's setting. A line without a config entry shows a default value. If the datacenter has its own
+entries, a list of all entries' origins follows, with the parts that are not in effect.`,
   args: [1, 1],
   flagsAnywhere: true,
   flags: {
@@ -63,7 +75,7 @@ entry that defines the line's setting. A line without a config entry shows a def
       print(
         format === 'json'
           ? encodeGoJson(question.kind.toJson(found), { indent: JSON_INDENT })
-          : escapeControlCharacters(treeOf(found.Lines)),
+          : escapeControlCharacters(treeOf(found.Lines) + originsOf(found)),
       )
       return 0
     })

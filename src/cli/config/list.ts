@@ -7,8 +7,10 @@ import { string, struct } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
+import { cliError } from '../errors.ts'
 import { NAMESPACE_FLAG, parseNamespaceFlag, stripNamespacePrefix } from '../namespaces.ts'
-import { configEntryNameOrDefault, KIND_FLAG, requireKindFlag } from './entry-name.ts'
+import { configApiRoot, configEntryNameOrDefault, KIND_FLAG, requireKindFlag } from './entry-name.ts'
+import { LOCAL_FLAG, withLocalHints } from './local.ts'
 
 const Entries = nonNullList(struct('ConfigEntry', { Kind: string, Name: string }))
 
@@ -18,16 +20,21 @@ export const command: Command = {
     ...API_FLAGS,
     kind: KIND_FLAG,
     ...NAMESPACE_FLAG,
+    ...LOCAL_FLAG,
     filter: { kind: 'string', value: 'expression', help: 'Filter expression; list only matching entries' },
   },
   run(context) {
     const { flags, print } = context
     const kind = requireKindFlag(flags)
     const namespace = parseNamespaceFlag(flags)
+    if (flags.bool('local') && flags.has('filter'))
+      throw cliError('ARGUMENTS', { message: 'Cannot use -filter with -local' })
     return withAgentApi(context, async (agent) => {
       const doing = `Error listing config entries for kind "${kind}"`
-      const path = `/v1/config/${encodePathSegment(kind)}`
-      const entries = await agent.get(doing, { path, kind: Entries }, { filter: flags.string('filter') })
+      const path = `${configApiRoot(flags.bool('local'))}/${encodePathSegment(kind)}`
+      const entries = await withLocalHints(flags, '', () =>
+        agent.get(doing, { path, kind: Entries }, { filter: flags.string('filter') }),
+      )
       for (const { Name } of entries) {
         const name = stripNamespacePrefix(namespace, configEntryNameOrDefault(kind, Name))
         if (name !== undefined) print(name)

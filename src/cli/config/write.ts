@@ -5,20 +5,22 @@ import { CONFIG_ENTRY_SCHEMAS, findRepeatedKeys, isConfigEntryKind } from '#code
 import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { awaitChanges, WAIT_EXITS, WAIT_FLAGS, waitTimeoutMs } from '../connect/acknowledgements.ts'
+import { WAIT_EXITS, WAIT_FLAGS, waitTimeoutMs } from '../connect/acknowledgements.ts'
 import { getHclOrJsonStringField, readHclOrJsonFile } from '../entry-text.ts'
-import { callersThatMayGain, effectOfWrite, readSources } from './changed-sources.ts'
+import { callersThatMayGain, changedSourceNames, effectOfWrite, readSources } from './changed-sources.ts'
 import { warnOfDrains } from './drain-warnings.ts'
-import { CAS_FLAGS, casQueryFromFlags, configEntryNameOrDefault } from './entry-name.ts'
+import { CAS_FLAGS, casQueryFromFlags, configApiRoot, configEntryNameOrDefault } from './entry-name.ts'
+import { finishChanges, LOCAL_FLAG, noteOwnEntry, withLocalHints } from './local.ts'
 
 export const command: Command = {
   name: 'config write',
   usage: 'FILE',
   help: `Writes the config entry in FILE (HCL or JSON; - reads standard input). You can run this in any datacenter: the entry is
-written in the primary datacenter and replicated from there.`,
+written in the primary datacenter and replicated from there. With -local, it applies only in this datacenter, instead of the
+federation's entry, whose denies still hold.`,
   args: [1, 1],
   exits: WAIT_EXITS,
-  flags: { ...API_FLAGS, ...WAIT_FLAGS, ...CAS_FLAGS },
+  flags: { ...API_FLAGS, ...WAIT_FLAGS, ...CAS_FLAGS, ...LOCAL_FLAG },
   async run(context) {
     const { args, flags, print, warn } = context
     const timeoutMs = waitTimeoutMs(flags)
@@ -27,23 +29,29 @@ written in the primary datacenter and replicated from there.`,
     const kind = getHclOrJsonStringField(entry, 'Kind')
     const name = configEntryNameOrDefault(kind, getHclOrJsonStringField(entry, 'Name'))
     const label = `${kind}/${name}`
+    const isLocal = flags.bool('local')
     return withAgentApi(context, async (agent) => {
       agent.reportRepeatedKeys(
         findRepeatedKeys(entry, isConfigEntryKind(kind) ? CONFIG_ENTRY_SCHEMAS[kind] : undefined),
       )
-      const sourcesOf = () => (timeoutMs !== undefined && kind === 'service-intentions' ? readSources(agent, name) : [])
+      const sourcesOf = () =>
+        timeoutMs !== undefined && kind === 'service-intentions' ? readSources(agent, name, isLocal) : []
       await warnOfDrains(context, agent, { kind, name }, entry)
       const sourcesBefore = await sourcesOf()
       const doing = `Error writing config entry ${label}`
-      const { body } = await agent.send(doing, 'PUT', '/v1/config', { query, body: entry })
+      const { body } = await withLocalHints(flags, kind, () =>
+        agent.send(doing, 'PUT', configApiRoot(isLocal), { query, body: entry }),
+      )
       const written = body.toString('utf8').trim() === 'true'
       if (written) print(`Config entry written: ${label}`)
       else warn(`Config entry not updated: ${label}`)
       if (!written) return 1
+      if (isLocal) noteOwnEntry(context, { kind, name })
       const sourcesAfter = await sourcesOf()
       const callers = callersThatMayGain(sourcesBefore, sourcesAfter)
       const effect = effectOfWrite(sourcesBefore, sourcesAfter)
-      return awaitChanges(agent, [{ kind, name, callers, effect }], timeoutMs, context)
+      const sources = changedSourceNames(sourcesBefore, sourcesAfter)
+      return finishChanges(context, agent, [{ kind, name, callers, sources, effect }], timeoutMs)
     })
   },
 }

@@ -26,7 +26,7 @@ const LAST_REQUEST_MS = 3_000
 export const NOT_ACKNOWLEDGED = 2
 export const WAIT_EXITS = {
   [NOT_ACKNOWLEDGED]:
-    'with -wait: a proxy or datacenter has not acknowledged the change in time, or no proxy enforces a deny',
+    'with -wait: a proxy or datacenter has not acknowledged the change in time, no proxy enforces a deny, or another entry overrides the change',
 }
 export const WAIT_FLAGS: FlagSpecs = {
   wait: { kind: 'bool', help: 'Wait until the affected proxies of all datacenters have acknowledged the change' },
@@ -39,6 +39,10 @@ export interface Change {
   readonly name: string
   /** For intentions, the sources that may have gained access. */
   readonly callers?: readonly string[]
+  /** For intentions, the sources that have changed. Without any, all may have. */
+  readonly sources?: readonly string[]
+  /** Whether only the queried datacenter is meant, which then does not need the primary. */
+  readonly isLocal?: boolean
   /** A deny needs a proxy that serves `name`. Only an allow is confirmed despite instances that it does not reach. */
   readonly effect: 'allow' | 'deny' | 'unknown'
 }
@@ -54,6 +58,8 @@ export function waitTimeoutMs(flags: Flags): number | undefined {
 const isAcknowledged = ({ Index, Pending, Obstacles, Gaps }: AcknowledgementsReply, { effect }: Change): boolean =>
   Index > 0 && Pending === 0 && !Obstacles?.length && (effect === 'allow' || !Gaps?.length)
 
+const isHidden = ({ HiddenBy }: AcknowledgementsReply): boolean => !!HiddenBy?.some(({ IsObstacle }) => IsObstacle)
+
 /** Whether every datacenter has reported that it has no proxy for the change. One datacenter with a proxy is enough. */
 const isUnserved = (results: readonly AcknowledgementsReply[]): boolean =>
   results.every(
@@ -63,7 +69,8 @@ const isUnserved = (results: readonly AcknowledgementsReply[]): boolean =>
 
 /** Whether the results of all datacenters show that a change is in effect. */
 export const isConfirmed = (results: readonly AcknowledgementsReply[], change: Change): boolean =>
-  results.every((each) => isAcknowledged(each, change)) && !(change.effect === 'deny' && isUnserved(results))
+  results.every((each) => isAcknowledged(each, change) && !isHidden(each)) &&
+  !(change.effect === 'deny' && isUnserved(results))
 
 /** Returns the last result of each datacenter. A deny also waits for its service's first proxy, which may be starting. */
 export async function waitForAcknowledgements(
@@ -87,7 +94,7 @@ async function pollDatacenters(
   deadlineMs: number,
   signal: AbortSignal,
 ): Promise<readonly AcknowledgementsReply[]> {
-  const { kind, name, callers = [] } = change
+  const { kind, name, callers = [], sources, isLocal } = change
   const late = new AbortController()
   const timer = systemClock.after(Math.max(0, deadlineMs - systemClock.nowMs()) + LAST_REQUEST_MS, () =>
     late.abort(new Error('it did not respond')),
@@ -98,17 +105,19 @@ async function pollDatacenters(
     let isNamed = dc !== undefined
     for (let pauseMs = POLL_MS.first; ; pauseMs = Math.min(2 * pauseMs, POLL_MS.longest)) {
       try {
-        const query = { dc, kind, name, caller: callers, at: last.Index }
+        // If the hiding entry changes meanwhile, the proxies must acknowledge that too.
+        const at = isHidden(last) ? 0 : last.Index
+        const query = { dc, kind, name, caller: callers, source: sources, local: isLocal, at }
         const request = agent.get('its state is unknown', PROXY_ACKNOWLEDGEMENTS_RESOURCE, query)
         last = await raceWithAbort(request, late.signal)
         if (!isNamed) polls.set(last.Datacenter, polls.get('') ?? Promise.resolve(last))
         isNamed = true
-        for (const other of last.Datacenters ?? []) if (!polls.has(other)) polls.set(other, poll(other))
+        for (const other of (!isLocal && last.Datacenters) || []) if (!polls.has(other)) polls.set(other, poll(other))
       } catch (error) {
         signal.throwIfAborted()
         last = AcknowledgementsReply.of({
           Datacenter: last.Datacenter,
-          Index: last.Index,
+          Index: isHidden(last) ? 0 : last.Index,
           Obstacles: [obstacleOf(error)],
         })
       }
@@ -163,20 +172,26 @@ export function reportAcknowledgements(
   { print, warn }: Pick<CommandContext, 'print' | 'warn'>,
 ): number {
   const done = results
-    .filter((each) => isAcknowledged(each, change))
+    .filter((each) => isAcknowledged(each, change) && !isHidden(each))
     .map((each) => `${proxies(each.Acknowledged)} in ${each.Datacenter}`)
   const unserved = isUnserved(results) ? [describeUnserved(results, change)] : []
+  const hidingOf = ({ HiddenBy }: AcknowledgementsReply) => (HiddenBy ?? []).map(({ Text }) => Text)
   if (isConfirmed(results, change)) {
-    print(escapeControlCharacters(`Acknowledged by all affected proxies: ${done.join(', ')}.`))
-    const gaps = results.flatMap(({ Datacenter, Gaps }) => (Gaps ?? []).map((gap) => `${Datacenter}: ${gap}`))
+    const which = change.isLocal ? 'the affected proxies of this datacenter' : 'all affected proxies'
+    print(escapeControlCharacters(`Acknowledged by ${which}: ${done.join(', ')}.`))
+    const gaps = results.flatMap((each) =>
+      [...(each.Gaps ?? []), ...hidingOf(each)].map((gap) => `${each.Datacenter}: ${gap}`),
+    )
     for (const note of [...unserved, ...gaps]) warn(escapeControlCharacters(`Note: ${note}`))
     return 0
   }
-  const lines = results.flatMap(({ Datacenter, Pending, Proxies, Obstacles, Gaps }) => {
+  const lines = results.flatMap((result) => {
+    const { Datacenter, Pending, Proxies, Obstacles, Gaps } = result
     const others = Pending - (Proxies?.length ?? 0)
     return [
       ...(Obstacles ?? []),
       ...(Gaps ?? []),
+      ...hidingOf(result),
       ...(Proxies ?? []).map(describeProxyState),
       ...(others > 0 ? [`${proxies(others)} not listed here, or hidden from this token, did not acknowledge`] : []),
     ].map((line) => `  ${Datacenter || 'the local datacenter'}: ${line}`)
@@ -184,7 +199,11 @@ export function reportAcknowledgements(
   const rest = done.length === 0 || unserved.length > 0 ? unserved : [`Acknowledged by ${done.join(', ')}.`]
   warn(
     escapeControlCharacters(
-      ['Timed out: the change is not known to be in effect everywhere.', ...lines, ...rest].join('\n'),
+      [
+        `Timed out: the change is not known to be in effect ${change.isLocal ? 'here' : 'everywhere'}.`,
+        ...lines,
+        ...rest,
+      ].join('\n'),
     ),
   )
   return NOT_ACKNOWLEDGED

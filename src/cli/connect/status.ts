@@ -8,7 +8,8 @@ import type { ClusterTools, WaitCheck } from '#k8s-commands'
 import { withAgentApi } from '../agent-api.ts'
 import { DATACENTER_AND_STALE_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
-import type { Command, CommandContext } from '../command.ts'
+import type { Command, CommandContext, Flags } from '../command.ts'
+import { cliError } from '../errors.ts'
 import { resolveServiceArguments } from '../namespaces.ts'
 import { kubectlFromContextFlag, TRAFFIC_SOURCE_FLAGS } from '../traffic/source.ts'
 import {
@@ -87,14 +88,19 @@ const isHealthy = (found: ProxiesReply): boolean =>
   !found.Silent?.length && allOf(found).every(({ Refusals, NeedsAttention }) => !Refusals?.length && !NeedsAttention)
 
 /** Any of the changes so far may be a deny, so a named service must have a proxy. */
-const allChanges = (service = ''): Change => ({ kind: '', name: service, effect: service === '' ? 'unknown' : 'deny' })
+const allChanges = (flags: Flags, service = ''): Change => ({
+  kind: '',
+  name: service,
+  isLocal: flags.bool('local'),
+  effect: service === '' ? 'unknown' : 'deny',
+})
 
 async function readFromAgent(context: CommandContext, omitsUpstreams: boolean, deadlineMs: number | undefined) {
   const { flags, signal } = context
   let result: Result = { found: ProxiesReply.of() }
   await withAgentApi(context, async (agent) => {
     const [service] = await resolveServiceArguments(agent, ERROR_PREFIX, flags.list('service').slice(-1))
-    const change = allChanges(service)
+    const change = allChanges(flags, service)
     const acknowledgements =
       deadlineMs === undefined ? undefined : await waitForAcknowledgements(agent, change, deadlineMs, signal)
     const query = { service, 'omit-upstreams': omitsUpstreams || undefined }
@@ -133,12 +139,13 @@ async function waitInCluster(
   read: (...flags: readonly string[]) => Promise<Result>,
 ): Promise<Result> {
   const sinceMs = systemClock.nowMs()
-  const { failedCheck, listPodsWithoutSidecar, listUnsyncedResources, readReleaseSettings, waitForController } =
+  const { checkCustomResources, failedCheck, listPodsWithoutSidecar, readReleaseSettings, waitForController } =
     await import('#k8s-commands')
   // This is not retried, so that a wrong context or release fails at once.
   const settings = await readReleaseSettings(flags.string('release'), cluster)
   const service = flags.string('service')?.replace('/', '_') ?? ''
   const namespace = service.includes('_') ? splitQualifiedName(service).namespace : undefined
+  const isLocal = flags.bool('local')
   const leftMs = () => Math.max(0, Math.ceil(deadlineMs - systemClock.nowMs()))
   const podWaitMs = () => Math.min(leftMs(), MAX_POD_WAIT_MS)
   const untilPassed = async (check: () => Promise<WaitCheck>) => {
@@ -152,22 +159,23 @@ async function waitInCluster(
     waitForController(cluster, settings, { sinceMs, timeoutMs: Math.max(MIN_CONTROLLER_WAIT_MS, podWaitMs()) }),
   )
   const ofResources = await untilPassed(() =>
-    listUnsyncedResources(cluster, settings.release, namespace).then(
-      (obstacles) => ({ obstacles }),
-      (error: unknown) => failedCheck('the custom resources', error),
+    checkCustomResources(cluster, settings.release, { namespace, isLocal }).catch((error: unknown) =>
+      failedCheck('the custom resources', error),
     ),
   )
   for (;;) {
     const checks = [ofController, ofResources]
-    const result = await read('-wait', `-timeout=${podWaitMs()}ms`).catch((error: unknown): Result => {
-      checks.push(failedCheck('the proxies', error))
-      return {}
-    })
+    const result = await read('-wait', `-timeout=${podWaitMs()}ms`, ...(isLocal ? ['-local'] : [])).catch(
+      (error: unknown): Result => {
+        checks.push(failedCheck('the proxies', error))
+        return {}
+      },
+    )
     checks.push(await listPodsWithoutSidecar(cluster, settings, service))
     const Obstacles = checks.flatMap(({ obstacles }) => obstacles)
     const ofCluster = Obstacles.length === 0 ? [] : [AcknowledgementsReply.of({ Datacenter: cluster.name, Obstacles })]
     const acknowledgements = [...ofCluster, ...(result.acknowledgements ?? [])]
-    if (leftMs() === 0 || isConfirmed(acknowledgements, allChanges(service))) {
+    if (leftMs() === 0 || isConfirmed(acknowledgements, allChanges(flags, service))) {
       for (const { warning } of checks) if (warning) warn(escapeControlCharacters(`WARNING: ${warning}`))
       return { ...result, acknowledgements }
     }
@@ -181,7 +189,8 @@ export const command: Command = {
 unsupported or unknown. The reason for each state but "current" appears below the table.
 
 With -wait, first waits until the proxies of all datacenters have acknowledged every change so far. With -context, that includes
-everything that was written to that cluster before, and the pods that should have a sidecar but have none.`,
+everything that was written to that cluster before, and the pods that should have a sidecar but have none. With -local, waits
+only for this datacenter, also while the primary is unreachable.`,
   exits: {
     1: 'an Envoy rejected its configuration or is unsupported, a proxy has been behind or disconnected for 30 seconds, or a server did not respond',
     ...WAIT_EXITS,
@@ -190,6 +199,7 @@ everything that was written to that cluster before, and the pods that should hav
     ...TRAFFIC_SOURCE_FLAGS,
     ...DATACENTER_AND_STALE_FLAGS,
     ...WAIT_FLAGS,
+    local: { kind: 'bool', help: 'With -wait: confirm only this datacenter, without the primary' },
     service: { kind: 'string', value: 'name', help: 'List, and wait for, only the proxies of this service' },
     format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
     'omit-upstreams': {
@@ -202,6 +212,8 @@ everything that was written to that cluster before, and the pods that should hav
     const isJson = flags.choice('format', ['pretty', 'json']) === 'json'
     const omitsUpstreams = !isJson || flags.bool('omit-upstreams')
     const timeoutMs = waitTimeoutMs(flags)
+    if (flags.bool('local') && timeoutMs === undefined)
+      throw cliError('ARGUMENTS', { message: '-local requires -wait' })
     const deadlineMs = timeoutMs === undefined ? undefined : systemClock.nowMs() + timeoutMs
     const cluster = await kubectlFromContextFlag(context)
     const { found, acknowledgements } = cluster
@@ -214,7 +226,7 @@ everything that was written to that cluster before, and the pods that should hav
       )
     } else if (found) print(escapeControlCharacters(pretty(found)))
     if (!acknowledgements) return found && isHealthy(found) ? 0 : 1
-    const change = allChanges(flags.string('service'))
+    const change = allChanges(flags, flags.string('service'))
     if (isJson) return isConfirmed(acknowledgements, change) ? 0 : NOT_ACKNOWLEDGED
     print('')
     return reportAcknowledgements(acknowledgements, change, context)

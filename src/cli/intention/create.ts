@@ -1,17 +1,20 @@
 /**
  * `hanse intention create`: creates intentions from arguments or from files.
  */
-import { INTENTIONS_RESOURCE } from '#client'
-import { findRepeatedKeys, Intention } from '#codec'
+import { INTENTIONS_RESOURCE, isOwnEntry } from '#client'
+import { findRepeatedKeys, Intention, ServiceIntentions } from '#codec'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { effectOfIntention } from '../config/changed-sources.ts'
-import { awaitChanges, type Change, WAIT_EXITS, WAIT_FLAGS, waitTimeoutMs } from '../connect/acknowledgements.ts'
+import { configEntryApiPath } from '../config/entry-name.ts'
+import { findAppliedEntry, finishChanges, isMissingEntry, LOCAL_FLAG, withLocalHints } from '../config/local.ts'
+import { type Change, WAIT_EXITS, WAIT_FLAGS, waitTimeoutMs } from '../connect/acknowledgements.ts'
 import { readHclOrJsonFile } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
 import { resolveServiceArguments } from '../namespaces.ts'
 import { primaryDatacenterReadParams } from '../read-modify-write.ts'
+import { createLocally } from './local.ts'
 import {
   EXACT_INTENTION_PATH,
   formatIntention,
@@ -97,6 +100,31 @@ function bodyOf(intention: Intention): object {
   return Intention.toJson(Intention.of({ ...callers, Action, Meta, Description, Permissions })) as object
 }
 
+/** Returns at least the federation's intentions for a destination. The primary's list has its own entry instead. */
+async function federationIntentions(agent: AgentApi, doing: string, name: string): Promise<readonly Intention[]> {
+  const [named, query] = [{ kind: 'service-intentions', name }, await primaryDatacenterReadParams(agent)]
+  const listed = await agent.get(doing, INTENTIONS_RESOURCE, query)
+  const applied = await findAppliedEntry(agent, named, query).catch(() => undefined)
+  if (!applied || !isOwnEntry(applied)) return listed
+  const entry = await agent
+    .get(doing, { path: configEntryApiPath(named), kind: ServiceIntentions }, query)
+    .catch((error: unknown) => {
+      if (!isMissingEntry(error)) throw error
+    })
+  return (entry?.Sources ?? []).flatMap((source) => {
+    if (!source) return []
+    const {
+      Name: SourceName,
+      Datacenter: SourceDatacenter,
+      Peer: SourcePeer,
+      LegacyID: ID,
+      Action,
+      Permissions,
+    } = source
+    return Intention.of({ ID, SourceName, SourceDatacenter, SourcePeer, DestinationName: name, Action, Permissions })
+  })
+}
+
 /**
  * Replaces the existing intention with the same source and destination, if there is one. All fields are overwritten, so
  * no check-and-set is needed. The existing intention is looked up in the primary datacenter, because a secondary may
@@ -106,10 +134,10 @@ function bodyOf(intention: Intention): object {
  */
 async function replace(agent: AgentApi, doing: string, intention: Intention): Promise<Intention | undefined> {
   const { SourceName, SourceDatacenter, DestinationName } = intention
-  const known = await agent.get(
+  const known = await federationIntentions(
+    agent,
     `${doing}: failed to look up the intention to replace`,
-    INTENTIONS_RESOURCE,
-    await primaryDatacenterReadParams(agent),
+    DestinationName,
   )
   const old = known.find(
     (each) =>
@@ -129,16 +157,31 @@ async function replace(agent: AgentApi, doing: string, intention: Intention): Pr
   return old
 }
 
+/** Writes an intention to the federation's entry. */
+async function create(
+  { flags }: CommandContext,
+  agent: AgentApi,
+  doing: string,
+  intention: Intention,
+): Promise<Change['effect']> {
+  const { SourceDatacenter } = intention
+  if (SourceDatacenter !== '') await requireSourceDatacenterSupport(agent, doing, SourceDatacenter)
+  const replaced = flags.bool('replace') ? await replace(agent, doing, intention) : undefined
+  if (!replaced) await agent.send(doing, 'POST', INTENTIONS_RESOURCE.path, { body: bodyOf(intention) })
+  return effectOfIntention(intention, replaced)
+}
+
 export const command: Command = {
   name: 'intention create',
   usage: 'SOURCE DESTINATION',
-  help: 'Creates an intention that allows or denies calls from SOURCE to DESTINATION. "*" matches all services, and "NAMESPACE/*" matches all services in a namespace. With -file, reads the intentions from files.',
+  help: 'Creates an intention that allows or denies calls from SOURCE to DESTINATION. "*" matches all services, and "NAMESPACE/*" matches all services in a namespace. With -file, reads the intentions from files. With -local, this datacenter gets its own copy of the intentions for DESTINATION, and only that changes.',
   args: [0, Number.POSITIVE_INFINITY],
   exits: WAIT_EXITS,
   flags: {
     ...API_FLAGS,
     ...WAIT_FLAGS,
     ...SOURCE_DATACENTER_FLAG,
+    ...LOCAL_FLAG,
     allow: { kind: 'bool', help: 'Allow the calls (default)' },
     deny: { kind: 'bool', help: 'Deny the calls' },
     file: { kind: 'bool', help: 'Treat the arguments as JSON or HCL files, each containing one intention' },
@@ -155,20 +198,19 @@ export const command: Command = {
       for (const given of intentions) {
         const intention = flags.bool('file') ? given : await qualified(agent, given)
         const doing = `Error creating intention "${formatIntention(intention)}"`
-        const { SourceDatacenter } = intention
-        if (SourceDatacenter !== '') await requireSourceDatacenterSupport(agent, doing, SourceDatacenter)
-        const replaced = flags.bool('replace') ? await replace(agent, doing, intention) : undefined
-        if (!replaced) await agent.send(doing, 'POST', INTENTIONS_RESOURCE.path, { body: bodyOf(intention) })
+        const write = flags.bool('local') ? createLocally : create
+        const effect = await withLocalHints(flags, 'service-intentions', () => write(context, agent, doing, intention))
         print(`Created: ${formatIntention(intention)}`)
         const callers = intention.Action === 'deny' ? [] : [intention.SourceName]
         changes.push({
           kind: 'service-intentions',
           name: intention.DestinationName,
           callers,
-          effect: effectOfIntention(intention, replaced),
+          sources: [intention.SourceName],
+          effect,
         })
       }
-      return awaitChanges(agent, changes, timeoutMs, context)
+      return finishChanges(context, agent, changes, timeoutMs)
     })
   },
 }

@@ -1,36 +1,69 @@
 /**
  * `hanse intention delete`: deletes an intention.
  */
-import { withAgentApi } from '../agent-api.ts'
+import { isOwnEntry } from '#client'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
-import type { Command } from '../command.ts'
-import { awaitChanges, WAIT_EXITS, WAIT_FLAGS, waitTimeoutMs } from '../connect/acknowledgements.ts'
-import { findIntention, intentionPathAndQuery, qualifyIntentionArguments, SOURCE_DATACENTER_FLAG } from './names.ts'
+import type { Command, CommandContext } from '../command.ts'
+import { findAppliedEntry, finishChanges, LOCAL_FLAG, withLocalHints } from '../config/local.ts'
+import { type Change, WAIT_EXITS, WAIT_FLAGS, waitTimeoutMs } from '../connect/acknowledgements.ts'
+import { deleteLocally } from './local.ts'
+import {
+  findIntention,
+  intentionPathAndQuery,
+  parseSourceAndDestination,
+  qualifyIntentionArguments,
+  SOURCE_DATACENTER_FLAG,
+} from './names.ts'
 
 const ERROR_PREFIX = 'Error deleting the intention'
+const kind = 'service-intentions'
+
+type Named = Pick<CommandContext, 'args' | 'flags'>
+
+/** Deletes an intention of the federation's entry. The change has no name if only an ID is known. */
+async function remove(agent: AgentApi, named: Named, waits: boolean): Promise<Change> {
+  const { path, query } = intentionPathAndQuery(named)
+  const isById = named.args.length === 1
+  // Read the intention first, because the read detects an agent that does not support -source-datacenter. Such an
+  // agent would ignore the flag and delete the wrong intention: the one that applies to all source datacenters.
+  const needsRead = named.flags.has('source-datacenter') || (waits && isById)
+  const reading = needsRead || waits ? findIntention(agent, ERROR_PREFIX, named) : undefined
+  const found = await (needsRead ? reading : reading?.catch(() => undefined))
+  const [source = '', name = ''] = found ? [found.SourceName, found.DestinationName] : named.args
+  // If the datacenter has its own entry, the read has returned that one's action.
+  const isFederationDeny =
+    waits &&
+    found?.Action === 'deny' &&
+    (await findAppliedEntry(agent, { kind, name }).then(
+      (applied) => !applied || !isOwnEntry(applied),
+      () => false,
+    ))
+  await agent.send(ERROR_PREFIX, 'DELETE', path, { query })
+  return { kind, name, callers: [source], sources: [source], effect: isFederationDeny ? 'allow' : 'deny' }
+}
 
 export const command: Command = {
   name: 'intention delete',
   usage: 'SOURCE DESTINATION',
-  help: 'Deletes an intention, identified by its source and destination or by its ID.',
+  help: `Deletes an intention, identified by its source and destination or by its ID. With -local, this datacenter gets its own copy of
+the intentions for DESTINATION, and only that changes. The copy stays when its last intention is deleted.`,
   args: [1, 2],
   exits: WAIT_EXITS,
-  flags: { ...API_FLAGS, ...WAIT_FLAGS, ...SOURCE_DATACENTER_FLAG },
+  flags: { ...API_FLAGS, ...WAIT_FLAGS, ...SOURCE_DATACENTER_FLAG, ...LOCAL_FLAG },
   run(context) {
-    const timeoutMs = waitTimeoutMs(context.flags)
+    const { flags } = context
+    const timeoutMs = waitTimeoutMs(flags)
     return withAgentApi(context, async (agent) => {
       const named = await qualifyIntentionArguments(agent, ERROR_PREFIX, context)
-      const { path, query } = intentionPathAndQuery(named)
-      // Read the intention first, because the read detects an agent that does not support -source-datacenter. Such an
-      // agent would ignore the flag and delete the wrong intention: the one that applies to all source datacenters.
-      const needsRead = context.flags.has('source-datacenter') || (timeoutMs !== undefined && named.args.length === 1)
-      const reading = needsRead || timeoutMs !== undefined ? findIntention(agent, ERROR_PREFIX, named) : undefined
-      const found = await (needsRead ? reading : reading?.catch(() => undefined))
-      await agent.send(ERROR_PREFIX, 'DELETE', path, { query })
+      const change = await withLocalHints(flags, kind, () => {
+        if (!flags.bool('local')) return remove(agent, named, timeoutMs !== undefined)
+        const { source: SourceName, destination: DestinationName } = parseSourceAndDestination(named.args)
+        const SourceDatacenter = flags.string('source-datacenter') ?? ''
+        return deleteLocally(context, agent, ERROR_PREFIX, { SourceName, SourceDatacenter, DestinationName })
+      })
       context.print('Intention deleted.')
-      const [source = '', name = ''] = found ? [found.SourceName, found.DestinationName] : named.args
-      const effect = found?.Action === 'deny' ? 'allow' : 'deny'
-      return awaitChanges(agent, [{ kind: 'service-intentions', name, callers: [source], effect }], timeoutMs, context)
+      return finishChanges(context, agent, change.name === '' ? [] : [change], timeoutMs)
     })
   },
 }

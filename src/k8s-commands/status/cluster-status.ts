@@ -25,6 +25,7 @@ import { hasLeader } from '../cluster/controller-progress.ts'
 import { type Finding, ignoredValueFinding } from '../cluster/finding.ts'
 import { listReleaseSettings } from '../cluster/releases.ts'
 import { execInServerPod, findExecTarget, missingTargetReason, type ServerExecTarget } from '../cluster/server-exec.ts'
+import { nameResources, staysLocal, unpublishedConditionOf } from '../cluster/unsynced-resources.ts'
 import { additionalDnsDomains, diagnoseDnsForwarding, readDnsForwardingTarget } from '../dns/cluster-dns.ts'
 import { checkSocketBalancer } from '../platforms/socket-balancer.ts'
 import { checkRestore } from '../restore/restore-objects.ts'
@@ -223,9 +224,20 @@ async function configEntryFindings(tools: ClusterTools): Promise<readonly Findin
       { level: 'problem', code, what, text, since: synced?.lastTransitionTime ?? metadata.creationTimestamp ?? '' },
     ]
   })
-  return wrong.length > 0 || objects.length === 0
-    ? wrong
-    : [{ level: 'ok', what: 'config entries', text: `all ${objects.length} are synced to the primary` }]
+  const notes = unpublishedFindings(objects)
+  if (wrong.length > 0 || objects.length === 0) return [...wrong, ...notes]
+  const text = `all ${objects.length} are ${notes.length === 0 ? 'synced to the primary' : 'in effect in this cluster'}`
+  return [{ level: 'ok', what: 'config entries', text }, ...notes]
+}
+
+/** An unpublished resource governs its cluster all the same. An outage affects them all, so each reason gets one line. */
+function unpublishedFindings(objects: readonly CustomResourceObject[]): readonly Finding[] {
+  const unpublished = objects.filter((each) => unpublishedConditionOf(each) !== undefined)
+  return [...Map.groupBy(unpublished, (each) => unpublishedConditionOf(each)?.reason)].map(([reason, group]) => ({
+    level: group.every(staysLocal) ? 'ok' : 'warning',
+    what: 'config entries',
+    text: `not published to other clusters (${reason}): ${nameResources(group)}`,
+  }))
 }
 
 /** Runs `hanse federation status` with this datacenter's management token. */

@@ -1,28 +1,34 @@
 /**
  * Applies the test's custom resources: the check `config entries`.
  */
-import { errorMessageOf } from '#base'
+import { errorMessageOf, resolveForeignDefaults } from '#base'
 import type { CustomResourceObject } from '#kubernetes'
 import { listObjects } from '../cluster/mesh-pods.ts'
-import { syncProblemOf } from '../cluster/unsynced-resources.ts'
+import { syncProblemOf, unpublishedConditionOf } from '../cluster/unsynced-resources.ts'
 import { waitFor } from '../helm/install.ts'
 import { adviseOnInstallation } from './advice.ts'
 import { applyObjects, RESOURCE_KINDS } from './test-namespace.ts'
 import { ALLOW_INTENTION, routingResources } from './test-objects.ts'
-import { failed, record, type TestCluster, type TestRun } from './test-run.ts'
+import { failed, record, skipped, type TestCluster, type TestRun } from './test-run.ts'
 
 const lacksGrant = ({ status }: CustomResourceObject) =>
-  status?.conditions?.some(({ reason }) => reason === 'NotGrantedError')
+  status?.conditions?.some(({ type, reason }) => type === 'Synced' && reason === 'NotGrantedError')
 
-/** @returns false if the cluster may not write routing entries */
-async function assertSynced(cluster: TestCluster, run: TestRun): Promise<boolean> {
+/** @returns where the routing resources apply */
+async function assertSynced(cluster: TestCluster, run: TestRun): Promise<'nowhere' | 'here' | 'everywhere'> {
   const objects = await listObjects<CustomResourceObject>(cluster.tools, RESOURCE_KINDS, '--namespace', run.namespace)
-  if (objects.some(lacksGrant)) return false
+  if (objects.some(lacksGrant)) return 'nowhere'
   for (const object of objects) {
     const problem = syncProblemOf(object)
     if (problem !== undefined) throw new Error(`${object.kind} ${object.metadata.name}: ${problem}`)
   }
-  return true
+  const unpublished = objects.flatMap((object) => unpublishedConditionOf(object) ?? [])
+  const outage = unpublished.find(({ reason }) => reason === 'PrimaryUnreachable')
+  if (outage) {
+    const hint = 'the other checks use the resources of this cluster; see "hanse k8s status"'
+    record(run, [cluster], 'publication', skipped(outage.message, hint))
+  }
+  return unpublished.length === 0 ? 'everywhere' : 'here'
 }
 
 /** Where the test's config entries are written. */
@@ -34,24 +40,26 @@ export interface TestConfig {
 }
 
 /**
- * Applies the resources in one cluster after the other, until one may write them. The others get them by replication,
- * which is then tested too. If none may, each has the intentions for its own pods.
+ * Applies the resources in one cluster after the other, until one publishes them. The others get them by replication,
+ * which is then tested too. If none does, each has the intentions for its own pods and, with defaults 0.5, the routing.
  *
  * @param clusters - the likeliest writer first
  */
 export async function applyConfig(clusters: readonly TestCluster[], run: TestRun): Promise<TestConfig> {
   const holders: TestCluster[] = []
+  let hasRouting = true
   const seconds = Math.ceil(run.startMs / 1_000)
   for (const cluster of clusters) {
     holders.push(cluster)
     try {
       const apply = () => applyObjects([ALLOW_INTENTION, ...routingResources(run)], cluster, run)
       await waitFor('the custom resources to be accepted', apply, run, seconds)
-      if (await waitFor('the custom resources to be synced', () => assertSynced(cluster, run), run, seconds))
-        return { holders, hasRouting: true }
+      const scope = await waitFor('the custom resources to be synced', () => assertSynced(cluster, run), run, seconds)
+      if (scope === 'everywhere') return { holders, hasRouting: true }
+      hasRouting &&= scope === 'here'
     } catch (error) {
       const otherwise = {
-        cause: 'the controller cannot write to the primary datacenter',
+        cause: `the controller cannot write to ${resolveForeignDefaults(cluster.settings.defaults).localEntries ? 'its servers' : 'the primary datacenter'}`,
         hint: "read the controller's log",
       }
       record(
@@ -63,5 +71,5 @@ export async function applyConfig(clusters: readonly TestCluster[], run: TestRun
       return { holders: [], hasRouting: false }
     }
   }
-  return { holders, hasRouting: false }
+  return { holders, hasRouting }
 }

@@ -1,0 +1,176 @@
+/**
+ * Tests `-local`, `config diff` and `-wait` with a datacenter's own entries, in a primary and an invited datacenter.
+ */
+import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
+import { after, before, test } from 'node:test'
+import type { Datacenter } from '../../../test/support/datacenter.ts'
+import { eventually } from '../../../test/support/eventually.ts'
+import { TestBed } from '../../../test/support/federation.ts'
+import { GLOBAL_MANAGEMENT, localManagementToken, startInvitedPair } from '../../../test/support/invited.ts'
+import { type CliRunResult, runCommand } from '../test-run.ts'
+
+const bed = new TestBed()
+let dc1: Datacenter
+let dc2: Datacenter
+
+function run(at: Datacenter, token: string, line: string, entry?: object): Promise<CliRunResult> {
+  const env = { CONSUL_HTTP_ADDR: `${at.host}:${at.ports.http}`, CONSUL_HTTP_TOKEN: token }
+  return runCommand(line.split(' '), { env, stdin: Readable.from([JSON.stringify(entry ?? {})]) })
+}
+const inDc1 = (line: string, entry?: object) => run(dc1, GLOBAL_MANAGEMENT, line, entry)
+const inDc2 = (line: string, entry?: object) => run(dc2, localManagementToken('dc2'), line, entry)
+
+async function expect(running: Promise<CliRunResult>, status: number, output: RegExp): Promise<CliRunResult> {
+  const result = await running
+  assert.match(result.both, output)
+  assert.equal(result.status, status, result.both)
+  return result
+}
+
+const resolver = (ConnectTimeout: string) => ({ Kind: 'service-resolver', Name: 'pay', ConnectTimeout })
+
+before(async () => {
+  ;({ dc1, dc2 } = await startInvitedPair(bed))
+  for (const each of ['web db', 'web api', 'job api', '-deny bad api'])
+    await expect(inDc1(`intention create ${each}`), 0, /Created/)
+  await eventually('dc2 has the entries', () => expect(inDc1('config write -wait -', resolver('3s')), 0, /in dc2/))
+})
+after(() => bed.stop())
+
+test('config diff finds no difference only if it could read every datacenter', async () => {
+  await eventually('dc2 knows the token', () => expect(inDc1('config diff'), 0, /^No differences in dc1, dc2\.\n$/))
+  await expect(inDc2('config diff'), 2, /^Unknown in dc1: the token is local/)
+  await expect(inDc2('config diff -kind service-resolver -name pay'), 0, /^No differences/)
+  await expect(run(dc1, '', 'config diff'), 2, /Unknown in dc1: the token may not read all entries/)
+  await expect(inDc1('config diff -kind nope'), 2, /not a config entry kind/)
+})
+
+test("a local intention starts from the federation's sources, and cannot lift its deny", async () => {
+  await expect(inDc2('intention create -local -wait new api'), 0, /now has its own.*\n.*config delete -local -kind/)
+  for (const caller of ['new', 'web']) await expect(inDc2(`intention check ${caller} api`), 0, /Allowed/)
+  await expect(inDc1('intention check new api'), 1, /Denied/)
+  await expect(inDc2('intention create -local new api'), 1, /already applies\nhint: add -replace/)
+  await expect(inDc2('intention delete -local -wait bad api'), 2, /"bad" stays denied/)
+  await expect(inDc2('intention create -local -wait bad api'), 2, /not wholly in effect: "bad" stays denied/)
+  await expect(inDc2('intention delete -local bad api'), 0, /^Intention deleted\.\n$/)
+})
+
+test('concurrent local intentions are all kept', async () => {
+  await Promise.all(['a', 'b', 'c'].map((each) => expect(inDc2(`intention create -local ${each} cache`), 0, /Created/)))
+  const { stdout } = await inDc2('config read -local -kind service-intentions -name cache')
+  assert.equal(JSON.parse(stdout).Sources.length, 3)
+  await expect(inDc2('config delete -local -kind service-intentions -name cache'), 0, /deleted/)
+})
+
+test("deleting the last local source does not bring the federation's allow back", async () => {
+  await expect(inDc2('intention delete -local web db'), 0, /now has its own service-intentions\/db/)
+  await expect(inDc2('intention check web db'), 1, /Denied/)
+  await expect(inDc2('config delete -local -kind service-intentions -name db'), 0, /is now the federation's entry/)
+  await expect(inDc2('intention check web db'), 0, /Allowed/)
+})
+
+test('-wait names the datacenter whose own entry hides a change, but not for a deny', async () => {
+  const hidden = /dc2: its own service-intentions\/api \(written with -local\).* still allows "job"\n/
+  await expect(inDc1('intention delete -wait -timeout 0s job api'), 2, hidden)
+  await expect(inDc1('connect status -wait -timeout 0s'), 2, /dc2: its own .* still allows "job", "new"/)
+  await expect(inDc1('connect status -wait -local'), 0, /proxies of this datacenter: \d+ prox\w+ in dc1\./)
+  await expect(inDc1('intention create -wait -timeout 0s late api'), 2, /dc2: its own .* restricts "late"/)
+  const denied = await expect(inDc1('intention create -deny -wait -timeout 0s job api'), 2, /No connected proxy serves/)
+  assert.doesNotMatch(denied.both, /its own/)
+  await expect(inDc2('intention check job api'), 1, /Denied/)
+
+  await expect(inDc2('config write -local -wait -', resolver('7s')), 0, /Acknowledged/)
+  await expect(inDc1('config write -wait -timeout 0s -', resolver('4s')), 2, /dc2: its own service-resolver\/pay/)
+  await expect(inDc1('config write -datacenter dc2 -', resolver('4s')), 0, /Warning: dc2 has its own service-resolver/)
+})
+
+test('an overlay of older defaults fails -wait only if it hides a revocation', async () => {
+  const Sources = [
+    { Name: 'web', Action: 'allow' },
+    { Name: 'job', Action: 'deny' },
+  ]
+  const body = { Kind: 'service-intentions', Name: 'mail', Sources }
+  await dc2.client.expect('PUT', '/v1/internal/local-intentions', { body })
+  await expect(inDc1('intention create -wait job mail'), 0, /Note: dc2: its own .* restricts "job"/)
+  await expect(inDc1('intention create -wait web mail'), 0, /Acknowledged/)
+  await expect(inDc1('intention delete -wait -timeout 0s web mail'), 2, /dc2: its own .* still allows "web"/)
+})
+
+test("-replace changes the federation's intention, also if the primary has its own entry", async () => {
+  await expect(inDc1('intention delete -local web db'), 0, /deleted/)
+  await expect(inDc1('intention create -replace -deny web db'), 0, /Warning: this datacenter has its own/)
+  await expect(inDc1('config delete -local -kind service-intentions -name db'), 0, /deleted/)
+  await expect(inDc1('intention get web db'), 0, /Action: +deny/)
+})
+
+test('config diff and explain show origins and differing fields', async () => {
+  const { stdout } = await expect(inDc1('config diff -name pay'), 1, /./)
+  const lines = ["  dc1: the federation's entry", '  dc2: written with -local', '  ConnectTimeout']
+  assert.equal(stdout, ['service-resolver/pay', ...lines, '    dc1: "4s"', '    dc2: "7s"', ''].join('\n'))
+  const json = JSON.parse((await inDc1('config diff -name api -format json')).stdout)
+  assert.deepEqual(
+    json.Entries[0].Fields.map(({ Path }: { Path: string }) => Path),
+    ['Sources.late', 'Sources.new'],
+  )
+  await expect(
+    inDc2('config explain pay'),
+    0,
+    /timeout 7s {2}\[service-resolver\/pay\]\n\n.*\n {2}service-resolver\/pay: written with -local\n$/,
+  )
+})
+
+test('local commands work without the primary, and the others suggest them', async () => {
+  await dc1.server?.stop()
+  await eventually('the write fails', () => expect(inDc2('config write -', resolver('1s')), 1, /hint: .*add -local/))
+  await expect(inDc2('intention create -replace web api'), 1, /hint: .*add -local/)
+  await expect(inDc2('config write -local -cas -modify-index 0 -', resolver('1s')), 1, /not updated/)
+  const { ModifyIndex } = JSON.parse((await inDc2('config read -local -kind service-resolver -name pay')).stdout)
+  await expect(
+    inDc2(`config write -local -wait -cas -modify-index ${ModifyIndex} -`, resolver('1s')),
+    0,
+    /Acknowledged/,
+  )
+  await expect(inDc2('config list -local -kind service-resolver'), 0, /^pay\n$/)
+  await expect(inDc2('config read -local -kind service-resolver -name nope'), 1, /Config entry not found/)
+  await expect(inDc2('intention delete -local web api'), 0, /deleted/)
+  await expect(inDc2('intention check web api'), 1, /Denied/)
+  await expect(inDc2('connect status -wait -local'), 0, /Acknowledged/)
+  await expect(inDc2('config diff'), 2, /^Unknown in dc1: failed to list/)
+})
+
+test('-local changes nothing on an older server', async () => {
+  const missing = { status: 404, body: 'Invalid URL path' }
+  const answers = { 'PUT /v1/local-config': missing, 'GET /v1/local-config/service-intentions/api': missing }
+  for (const line of ['config write -local -', 'intention create -local web api', 'intention delete -local web api']) {
+    const stdin = Readable.from([JSON.stringify(resolver('1s'))])
+    const { asked } = await expect(runCommand(line.split(' '), { answers, stdin }), 1, /-local needs Hanse 0\.5\.0/)
+    assert.ok(asked.every(({ line }) => line.startsWith('GET') || line === 'PUT /v1/local-config'))
+  }
+})
+
+test("config diff reads an older datacenter's /v1/config, and escapes another datacenter's text", async () => {
+  const forged = { Kind: 'service-resolver', Name: 'x\nNo differences\u001b[2J' }
+  const answers = {
+    'GET /v1/internal/proxies/acknowledgements?name=&local&at=1': { body: { Datacenters: ['dc1', 'gone', 'old'] } },
+    'GET /v1/catalog/datacenters': { body: ['dc1', 'old'] },
+    'GET /v1/effective-config/service-resolver?dc=dc1': { body: [{ Entry: resolver('3s'), Origin: 'resource' }] },
+    'GET /v1/effective-config/service-resolver?dc=old': {
+      status: 500,
+      body: "rpc: can't find service Hanse.Effective",
+    },
+    'GET /v1/config/service-resolver?dc=old': { body: [{ ...resolver('3s'), ModifyIndex: 9 }, forged] },
+  }
+  const { stdout } = await expect(
+    runCommand(['config', 'diff', '-kind=service-resolver'], { answers }),
+    2,
+    /Unknown in gone/,
+  )
+  assert.deepEqual(stdout.split('\n').slice(0, 5), [
+    'service-resolver/x\\nNo differences\\u001b[2J',
+    '  dc1: no entry',
+    '  gone: unknown',
+    "  old: the federation's entry",
+    '',
+  ])
+})
