@@ -1,9 +1,12 @@
 /**
  * Reads the traffic and the configuration from which `hanse intention suggest` computes its output.
  */
-import { errorMessageOf, foldCase } from '#base'
-import { type ApiResource, nonNullList } from '#client'
+import { errorMessageOf, foldCase, HanseError } from '#base'
+import { type ApiResource, effectiveEntriesResource, isOwnEntry, lacksLocalEntries, nonNullList } from '#client'
 import {
+  type ConfigEntryKind,
+  type ConfigEntryOfKind,
+  type EffectiveEntry,
   KubernetesRoute,
   KubernetesService,
   NamespacePolicy,
@@ -27,6 +30,8 @@ import { fetchTrafficSummary } from '../traffic/source.ts'
 export const IntentionSuggestCommandInputs = struct('SuggestInputs', {
   Traffic: TrafficSummary,
   Intentions: nonNullList(ServiceIntentions),
+  /** The local datacenter's own entries of defaults 0.5 or of `-local`, as they apply and as they were written. */
+  OwnIntentions: nonNullList(struct('OwnIntentions', { Applied: ServiceIntentions, Written: ServiceIntentions })),
   Routers: nonNullList(ServiceRouter),
   Splitters: nonNullList(ServiceSplitter),
   Resolvers: nonNullList(ServiceResolver),
@@ -41,6 +46,7 @@ export const IntentionSuggestCommandInputs = struct('SuggestInputs', {
       Datacenter: string,
       AuditNamespaces: nonNullList(string),
       LocalIntentions: nonNullList(ServiceIntentions),
+      OwnIntentions: nonNullList(ServiceIntentions),
     }),
   ),
   /** Warnings about inputs that could not be read, or were filtered by ACLs. */
@@ -57,6 +63,7 @@ const GATEWAY_API = {
 const ROUTE_BACKENDS = { ...GATEWAY_API, path: '/v1/internal/route-backends' }
 const KUBERNETES_SERVICES = { path: '/v1/internal/kubernetes-services', kind: nonNullList(KubernetesService) }
 const LOCAL_INTENTIONS = { path: '/v1/internal/local-intentions', kind: nonNullList(ServiceIntentions) }
+const WRITTEN_INTENTIONS = { path: '/v1/local-config/service-intentions', kind: nonNullList(ServiceIntentions) }
 const NAMESPACE_POLICIES = { path: '/v1/internal/namespace-policies', kind: nonNullList(NamespacePolicy) }
 
 /** Another datacenter treats a local token as anonymous, which may usually read the routes' backends but not the routes. */
@@ -74,17 +81,41 @@ async function fetchRoutes(agent: AgentApi, Datacenter: string) {
   return [{ Datacenter, Routes }]
 }
 
+/** Lists the entries that a datacenter applies instead of the federation's, without overlays. An older server has none. */
+async function fetchOwnEntries<K extends ConfigEntryKind>(agent: AgentApi, kind: K, dc?: string) {
+  const all = await agent
+    .get(`Error listing ${kind} entries`, effectiveEntriesResource(kind), dc === undefined ? {} : { dc })
+    .catch((error: unknown): readonly EffectiveEntry[] => {
+      if (error instanceof HanseError && lacksLocalEntries(error.cause)) return []
+      throw error
+    })
+  const own = all.filter((each) => isOwnEntry(each) && !each.IsOverlay).map(({ Entry }) => Entry)
+  return own.filter((entry): entry is ConfigEntryOfKind<K> => entry.Kind === kind)
+}
+
+interface Named {
+  readonly Name: string
+}
+
+/** Returns the entries that are not replaced by one of the same name. */
+export function withoutNamesOf<T extends Named>(entries: readonly T[], replacing: readonly Named[]): readonly T[] {
+  const names = new Set(replacing.map(({ Name }) => foldCase(Name)))
+  return entries.filter(({ Name }) => !names.has(foldCase(Name)))
+}
+
 /** Returns nothing if the overrides are unreadable or too large. The report then names the calls that they may explain. */
 async function fetchOverrides(agent: AgentApi, Datacenter: string) {
   const doing = `failed to read the overrides of ${Datacenter}`
   try {
     const policies = await agent.get(doing, NAMESPACE_POLICIES, { dc: Datacenter, ...ALL_CLUSTERS })
-    const LocalIntentions = await agent.get(doing, LOCAL_INTENTIONS, { dc: Datacenter, ...ALL_CLUSTERS })
+    const written = await agent.get(doing, LOCAL_INTENTIONS, { dc: Datacenter, ...ALL_CLUSTERS })
+    const OwnIntentions = await fetchOwnEntries(agent, 'service-intentions', Datacenter)
+    const LocalIntentions = withoutNamesOf(written, OwnIntentions)
     const { findLocalIntentionsSizeProblem } = await import('#mesh')
     // A hostile datacenter may send entries that no server would store, to stall this command.
     if (LocalIntentions.some((entry) => findLocalIntentionsSizeProblem(entry, true, true))) return []
     const AuditNamespaces = policies.filter(({ Audit }) => Audit).map(({ Namespace }) => Namespace)
-    return [{ Datacenter, AuditNamespaces, LocalIntentions }]
+    return [{ Datacenter, AuditNamespaces, LocalIntentions, OwnIntentions }]
   } catch {
     return []
   }
@@ -107,6 +138,13 @@ export async function fetchIntentionSuggestInputs(
     if (isFiltered) Warnings.push(`the token lacks permission to read some ${kind} entries, so ${effect}`)
     return value
   }
+  const applied = async <K extends 'service-router' | 'service-splitter' | 'service-resolver'>(
+    kind: K,
+    schema: ApiResource<ConfigEntryOfKind<K> & Named>['kind'],
+  ) => {
+    const own = (await fetchOwnEntries(agent, kind)) as readonly (ConfigEntryOfKind<K> & Named)[]
+    return [...withoutNamesOf(await entries(kind, schema), own), ...own]
+  }
   const optional = (error: unknown) => {
     Warnings.push(errorMessageOf(error))
     return []
@@ -119,13 +157,20 @@ export async function fetchIntentionSuggestInputs(
     .map(({ Datacenter }) => Datacenter)
   const [replicated, Routers, Splitters, Resolvers, Services, Routes, Overrides] = await Promise.all([
     entries('service-intentions', ServiceIntentions),
-    entries('service-router', ServiceRouter),
-    entries('service-splitter', ServiceSplitter),
-    entries('service-resolver', ServiceResolver),
+    applied('service-router', ServiceRouter),
+    applied('service-splitter', ServiceSplitter),
+    applied('service-resolver', ServiceResolver),
     agent.get('failed to read the Kubernetes Services', KUBERNETES_SERVICES, ALL_CLUSTERS).catch(optional),
     Promise.all(responding.map((name) => fetchRoutes(agent, name).catch(optional))).then((each) => each.flat()),
     Promise.all(responding.map((name) => fetchOverrides(agent, name))).then((each) => each.flat()),
   ])
+  const own = await fetchOwnEntries(agent, 'service-intentions')
+  const written = own.length === 0 ? [] : await agent.get('Error listing the local intentions', WRITTEN_INTENTIONS)
+  const writtenByName = new Map(written.map((entry) => [foldCase(entry.Name), entry]))
+  const OwnIntentions = own.map((Applied) => ({
+    Applied,
+    Written: writtenByName.get(foldCase(Applied.Name)) ?? Applied,
+  }))
   // In an invited cluster without a grant, the namespace's resources may be stored only there.
   const local =
     namespace === ''
@@ -133,7 +178,7 @@ export async function fetchIntentionSuggestInputs(
       : await agent.get('failed to read the local intentions', LOCAL_INTENTIONS, ALL_CLUSTERS).catch(optional)
   const { mergeLocalIntentions } = await import('#mesh')
   const byName = new Map(replicated.map((entry) => [foldCase(entry.Name), entry]))
-  for (const entry of local) {
+  for (const entry of withoutNamesOf(local, own)) {
     const same = byName.get(foldCase(entry.Name))
     byName.set(foldCase(entry.Name), same ? mergeLocalIntentions(entry, [same], true).entry : entry)
   }
@@ -147,6 +192,7 @@ export async function fetchIntentionSuggestInputs(
     Policies,
     Traffic,
     Intentions,
+    OwnIntentions,
     Routers,
     Splitters,
     Resolvers,

@@ -23,9 +23,10 @@ function suggest(
   remoteRoutes: object[] = [],
   otherAnswers: object = {},
 ) {
-  const lists = ['intentions', 'router', 'splitter', 'resolver'].map((kind) => [
-    `GET /v1/config/service-${kind}`,
-    { body: entries[kind] ? [{ Kind: `service-${kind}`, ...entries[kind] }] : [] },
+  const lists = ['intentions', 'router', 'splitter', 'resolver'].flatMap((kind) => [
+    [`GET /v1/config/service-${kind}`, { body: entries[kind] ? [{ Kind: `service-${kind}`, ...entries[kind] }] : [] }],
+    [`GET /v1/effective-config/service-${kind}`, { status: 404 }],
+    [`GET /v1/effective-config/service-${kind}?dc=dc2`, { status: 404 }],
   ])
   const answers = {
     ...Object.fromEntries(lists),

@@ -111,4 +111,13 @@ test('the suggested intentions allow the observed calls after the switch to defa
     for (const source of [/"cart","Action":"allow"/, /"old","Action":"allow"/, /"spy","Action":"deny"/])
       assert.match(stdout, source, both)
   })
+
+  await context.test("a suggestion starts from the datacenter's own entry, as it was written", async () => {
+    const own = { Kind: 'service-intentions', Name: 'shop_api', Sources: [{ Name: 'own', Action: 'allow' }] }
+    await succeed('config write -local -', JSON.stringify(own))
+    const { stdout, stderr } = await hanse('intention suggest -format=entries')
+    const { Sources } = JSON.parse(stdout.split('\n').find((line) => line.includes('"shop_api","Sources"')) ?? '')
+    assert.deepEqual(Sources.map(({ Name }: { Name: string }) => Name).sort(), ['cart', 'own', 'web'])
+    assert.match(stderr, /written with -local/)
+  })
 })

@@ -1,7 +1,7 @@
 /**
  * `hanse intention suggest`: prints the intentions that the observed traffic needs under default-deny.
  */
-import { escapeControlCharacters, isNamespaceName } from '#base'
+import { escapeControlCharacters, foldCase, isNamespaceName } from '#base'
 import { encodeGoJson, Intention, NamespacePolicy, ServiceIntentions, SourceIntention } from '#codec'
 import type { ClusterTools } from '#k8s-commands'
 import type {
@@ -25,6 +25,7 @@ import {
   fetchIntentionSuggestInputs,
   IntentionSuggestCommandInputs,
   readSavedTrafficSummaries,
+  withoutNamesOf,
 } from './suggest-inputs.ts'
 import {
   auditModeWarnings,
@@ -61,6 +62,46 @@ function entryJson({ entry: { Name, Sources, JWT, Meta } }: SuggestedIntentionsE
   }
 }
 
+const ownEntryFor = ({ OwnIntentions }: IntentionSuggestCommandInputs, name: string) =>
+  OwnIntentions.find(({ Written }) => foldCase(Written.Name) === foldCase(name))?.Written
+
+/** Applies a suggestion to the datacenter's own entry as it was written, which lacks the federation's denies. */
+function onOwnEntry(
+  suggested: SuggestedIntentionsEntry,
+  inputs: IntentionSuggestCommandInputs,
+): SuggestedIntentionsEntry {
+  const before = ownEntryFor(inputs, suggested.entry.Name)
+  if (!before) return suggested
+  const keyOf = (source: SourceIntention | null) =>
+    foldCase(JSON.stringify([source?.Name, source?.Datacenter, source?.Peer]))
+  const all = [...(before.Sources ?? []), ...suggested.changes.map(({ source }) => source)]
+  const Sources = [...new Map(all.map((source) => [keyOf(source), source])).values()]
+  return { ...suggested, before, entry: { ...before, Sources } }
+}
+
+/** Names the suggestions that do not reach a datacenter in the usual way, because it has its own entry. */
+function ownEntryWarnings({ entries }: Suggestion, inputs: IntentionSuggestCommandInputs): readonly string[] {
+  const others = inputs.Overrides.filter(({ Datacenter }) => Datacenter !== localDatacenter(inputs))
+  return entries.flatMap(({ entry: { Name }, changes }) => {
+    const own = ownEntryFor(inputs, Name)
+    const elsewhere = others.filter(
+      ({ Datacenter, OwnIntentions }) =>
+        changes.some(({ call }) => call.datacenter === Datacenter) &&
+        OwnIntentions.some((each) => foldCase(each.Name) === foldCase(Name)),
+    )
+    return [
+      ...(own && own.Meta?.['external-source'] !== 'kubernetes'
+        ? [
+            `the intentions for ${Name} were written with -local: use -format=entries, and write that entry with "hanse config write -local"`,
+          ]
+        : []),
+      ...elsewhere.map(
+        ({ Datacenter }) => `${Datacenter} has its own intentions for ${Name}: run this command there too`,
+      ),
+    ]
+  })
+}
+
 async function asEntries(
   { entries, exceptions = [] }: Suggestion,
   inputs: IntentionSuggestCommandInputs,
@@ -89,11 +130,12 @@ async function asResources(
 ): Promise<Output> {
   const { readClusterIntentions } = await import('#k8s-commands')
   const { portExceptionFor, renderResourcesAsYaml, suggestIntentionResources } = await import('#kubernetes')
+  const written = inputs.OwnIntentions.map(({ Written }) => Written)
   const { resources, warnings } = suggestIntentionResources(entries, {
     datacenter: localDatacenter(inputs),
     releaseNamespace: releaseNamespaceFromFlags(flags),
     services: inputs.Services,
-    entries: inputs.Intentions,
+    entries: [...withoutNamesOf(inputs.Intentions, written), ...written],
     known: cluster && (await readClusterIntentions(flags.string('release'), cluster)),
   })
   return { text: renderResourcesAsYaml([...resources, ...exceptions.map(portExceptionFor)]).trimEnd(), warnings }
@@ -172,10 +214,12 @@ observed. The command changes nothing.`,
       }
       const { explainDeniedCalls, suggestForNamespace, suggestIntentions } = await import('#mesh')
       const summaries = [inputs.Traffic, ...saved] as const
+      const own = inputs.OwnIntentions.map(({ Applied }) => Applied)
+      const routing = [...inputs.Routers, ...inputs.Splitters, ...inputs.Resolvers]
       const observed = {
         edges: summaries.flatMap(({ Edges }) => Edges ?? []),
         datacenters: inputs.Traffic.Datacenters ?? [],
-        entries: [...inputs.Intentions, ...inputs.Routers, ...inputs.Splitters, ...inputs.Resolvers],
+        entries: [...withoutNamesOf(inputs.Intentions, own), ...own, ...routing],
         routes: inputs.Routes.map(({ Datacenter, Routes }) => ({ datacenter: Datacenter, routes: Routes })),
         services: inputs.Services,
         observedOnly: flags.bool('observed-only'),
@@ -189,11 +233,17 @@ observed. The command changes nothing.`,
       const scoped =
         namespace === '' ? undefined : { policy, auditedIn, suggestion: suggestForNamespace(observed, policy, callers) }
       const unexplained = scoped?.suggestion ?? suggestIntentions(observed)
-      const suggestion = { ...unexplained, ...explainDeniedCalls(observed, unexplained.denied, inputs.Overrides) }
+      const ofFederation = { ...observed, entries: [...inputs.Intentions, ...routing] }
+      const suggestion = {
+        ...unexplained,
+        ...explainDeniedCalls(ofFederation, unexplained.denied, inputs.Overrides),
+        entries: unexplained.entries.map((each) => onOwnEntry(each, inputs)),
+      }
       const warnings = [
         ...intentionSuggestionWarnings(summaries, suggestion),
         ...(scoped ? namespaceWarnings(scoped) : []),
         ...auditModeWarnings(suggestion, namespace),
+        ...ownEntryWarnings(suggestion, inputs),
         ...inputs.Warnings,
       ]
       if (format === 'json') {

@@ -19,7 +19,10 @@ import {
 export interface DatacenterOverrides {
   readonly Datacenter: string
   readonly AuditNamespaces: readonly string[]
+  /** The overlays of defaults 0.3 and 0.4, as they were written. */
   readonly LocalIntentions: readonly ServiceIntentions[]
+  /** The entries that replace the federation's, as the datacenter applies them. */
+  readonly OwnIntentions?: readonly ServiceIntentions[]
 }
 
 /** The result of `explainDeniedCalls()`. A call that a local intention allows is in none of the lists. */
@@ -31,13 +34,19 @@ export interface ExplainedCalls {
   readonly unknown: readonly ServiceCall[]
 }
 
-function withLocalIntentions(entries: readonly ConfigEntry[], local: readonly ServiceIntentions[]): ConfigEntry[] {
+function withLocalIntentions(
+  entries: readonly ConfigEntry[],
+  overrides: DatacenterOverrides | undefined,
+): ConfigEntry[] {
+  const { LocalIntentions: local = [], OwnIntentions: own = [] } = overrides ?? {}
   const shared = new ConfigEntrySet(entries)
   const sharedFor = ({ Name }: ServiceIntentions) =>
     matchingIntentionPatterns(Name).map((name) => shared.get('service-intentions', name))
   const merged = local.map((entry) => mergeLocalIntentions(entry, sharedFor(entry), true).entry)
   return [
-    ...new Map([...shared.all('service-intentions'), ...merged].map((each) => [foldCase(each.Name), each])).values(),
+    ...new Map(
+      [...shared.all('service-intentions'), ...merged, ...own].map((each) => [foldCase(each.Name), each]),
+    ).values(),
   ]
 }
 
@@ -53,7 +62,7 @@ export function explainDeniedCalls(
       new Set(suggestIntentions({ ...inputs, edges, entries, routes: [] }).denied.map(callKey))
     const observed = new Set(edges.map(observedCall).map(callKey))
     const known = overrides.find(({ Datacenter }) => Datacenter === datacenter)
-    const enforced = withLocalIntentions(inputs.entries, known?.LocalIntentions ?? [])
+    const enforced = withLocalIntentions(inputs.entries, known)
     const denied = deniedBy(enforced)
     const deniedInAudit = deniedBy(withAuditMode(new ConfigEntrySet(enforced)).all('service-intentions'))
     const verdictOf = (call: ServiceCall): keyof ExplainedCalls | 'allowed' => {
