@@ -10,6 +10,7 @@ import { injectedPodsSummary } from '../cluster/dependents.ts'
 import type { Finding } from '../cluster/finding.ts'
 import { DEFAULTED_VALUES } from '../helm/chart-defaults.ts'
 import { identityChangeWarnings } from './identity-check.ts'
+import { localEntryWarnings } from './local-entries-check.ts'
 
 /** The chart's list of the values that the user left to the generation. */
 const DEFAULTED_VALUES_ANNOTATION = 'hanse/defaulted-values'
@@ -84,6 +85,7 @@ export async function checkDefaults(
   const findings = describeGenerationChange(before, after).map((text): Finding => ({ level: 'ok', what, text }))
   findings.push(...forwardingHeaderWarnings(before, after))
   for (const warning of await identityChangeWarnings(before, after, tools)) findings.push({ ...warning, what })
+  for (const warning of await localEntryWarnings(before, after, tools)) findings.push({ ...warning, what })
   const defaulted = objects.flatMap(({ metadata }) => metadata.annotations?.[DEFAULTED_VALUES_ANNOTATION]?.split(','))
   const changed = DEFAULTED_VALUES.filter(({ path, isOn }) => defaulted.includes(path) && isOn(before) !== isOn(after))
   const injectsFlatPods = after.injection.enabled && !resolveNaming(after.injection).hasQualifiedNames

@@ -1,0 +1,111 @@
+/**
+ * Lists what changes in a cluster when its resources begin to govern it, as they do with defaults 0.5.
+ */
+import { errorMessageOf, foldCase, intentionPatternCovers, resolveDefaults } from '#base'
+import { nonNullList } from '#client'
+import { ServiceIntentions, type SourceIntention, struct } from '#codec'
+import {
+  buildDesiredConfigEntries,
+  CONSUL_API_GROUP,
+  type ControllerSettings,
+  CUSTOM_RESOURCE_KINDS,
+  type CustomResourceObject,
+  serviceNamingFromSettings,
+} from '#kubernetes'
+import { LOCAL_KINDS } from '#mesh'
+import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import type { Finding } from '../cluster/finding.ts'
+import { ALL_NAMESPACES_ARGS, listObjects } from '../cluster/mesh-pods.ts'
+import { runHanseInServerPod } from '../cluster/server-shell.ts'
+
+const MAX_LISTED = { findings: 50, callers: 10 } as const
+/** The only command of earlier releases that prints all of the federation's intentions as JSON. */
+const DUMP_INTENTIONS = ['intention', 'suggest', '-dump-inputs', '-window=5s']
+const Dump = struct('SuggestInputs', { Intentions: nonNullList(ServiceIntentions) })
+
+type Warning = Omit<Finding, 'what'>
+
+const sourcesOf = (entry: ServiceIntentions | undefined) => (entry?.Sources ?? []).filter((each) => each !== null)
+
+const covers = (own: SourceIntention, other: SourceIntention): boolean =>
+  own.Peer === other.Peer &&
+  ['', other.Datacenter].includes(own.Datacenter) &&
+  intentionPatternCovers(own.Name, other.Name)
+
+/** Returns the callers that the federation's entry allows, and for which the resource has no source that may allow. */
+function omittedAllows(own: ServiceIntentions, federation: ServiceIntentions | undefined): readonly string[] {
+  const ours = sourcesOf(own)
+  const isNamed = (source: SourceIntention) => (each: SourceIntention) =>
+    covers(each, source) && (each.Action !== 'deny' || covers(source, each))
+  return sourcesOf(federation)
+    .filter((source) => source.Action !== 'deny' && !ours.some(isNamed(source)))
+    .map(({ Name, Datacenter }) => `"${Name}"${Datacenter && ` of ${Datacenter}`}`)
+}
+
+async function findChanges(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Warning[]> {
+  const naming = serviceNamingFromSettings(settings)
+  const lists = CUSTOM_RESOURCE_KINDS.filter(({ entryKind }) => LOCAL_KINDS.includes(entryKind)).map(async (kind) => {
+    const objects = await listObjects<CustomResourceObject>(
+      tools,
+      `${kind.plural}.${CONSUL_API_GROUP}`,
+      ...ALL_NAMESPACES_ARGS,
+    )
+    return objects.map((object) => ({
+      label: `${kind.kind} ${object.metadata.namespace}/${object.metadata.name}`,
+      synced: object.status?.conditions?.find(({ type }) => type === 'Synced'),
+      entries: buildDesiredConfigEntries({ kind, object }, settings.datacenter, naming).entries.flatMap(
+        ({ entry }) => entry ?? [],
+      ),
+    }))
+  })
+  const resources = (await Promise.all(lists)).flat().filter(({ entries }) => entries.length > 0)
+  const starting = resources.flatMap(({ label, synced }): readonly Warning[] => {
+    if (synced?.status !== 'False') return []
+    const text = `${label} is not synced today (${synced.reason}), and will apply in this cluster as far as it is valid`
+    return [{ level: 'warning', text, hint: 'review the resource, or delete it to keep the federation’s entry' }]
+  })
+  const intentions = resources.flatMap(({ label, entries }) =>
+    entries.flatMap((entry) => (entry.Kind === 'service-intentions' ? { label, entry } : [])),
+  )
+  if (intentions.length === 0) return starting
+  try {
+    const json = await runHanseInServerPod(DUMP_INTENTIONS, settings.release, tools)
+    const stored = new Map(
+      Dump.fromJson(json, '', { unknownKeys: 'skip' }).Intentions.map((each) => [foldCase(each.Name), each]),
+    )
+    const ending = intentions.flatMap(({ label, entry }): readonly Warning[] => {
+      const callers = omittedAllows(entry, stored.get(foldCase(entry.Name)))
+      if (callers.length === 0) return []
+      const more = callers.length > MAX_LISTED.callers ? ` and ${callers.length - MAX_LISTED.callers} more` : ''
+      const text = `${label} omits ${callers.slice(0, MAX_LISTED.callers).join(', ')}${more}, so the federation's allows for these callers of "${entry.Name}" will end in this cluster`
+      return [{ level: 'warning', text, hint: 'add the callers that this cluster needs to the resource first' }]
+    })
+    return [...ending, ...starting]
+  } catch (error) {
+    return [notChecked("which of the federation's allows will end", error, tools), ...starting]
+  }
+}
+
+function notChecked(question: string, error: unknown, { signal }: ClusterTools): Warning {
+  signal.throwIfAborted()
+  return { level: 'warning', text: `could not determine ${question} in this cluster: ${errorMessageOf(error)}` }
+}
+
+/** Warns of the resources that will begin to apply, and of the allows that will end. */
+export async function localEntryWarnings(
+  before: ControllerSettings,
+  after: ControllerSettings,
+  tools: ClusterTools,
+): Promise<readonly Warning[]> {
+  const begins = resolveDefaults(after.defaults).localEntries && !resolveDefaults(before.defaults).localEntries
+  if (!begins || !before.customResources || !after.customResources) return []
+  const all = await findChanges(before, tools).catch((error: unknown) => [
+    notChecked('which resources will begin to apply', error, tools),
+  ])
+  const others = all.length - MAX_LISTED.findings
+  if (others <= 0) return all
+  return [
+    ...all.slice(0, MAX_LISTED.findings),
+    { level: 'warning', text: `further resources whose effect will change: ${others}` },
+  ]
+}
