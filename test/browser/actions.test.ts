@@ -141,6 +141,26 @@ test('a config entry is updated and deleted in a secondary, whose replicas have 
   assert.equal((await client.request('GET', '/v1/config/service-defaults/copied')).status, 404)
 })
 
+test("a datacenter's own entry is shown with its origin and problems, and its intentions are read-only", async () => {
+  const { client } = federation
+  const entry = (...Sources: readonly object[]) => ({ Kind: 'service-intentions', Name: 'till', Sources })
+  await client.expect('PUT', '/v1/config', { body: entry({ Name: 'thief', Action: 'deny' }) })
+  const body = entry({ Name: 'thief', Action: 'allow' }, { Name: 'clerk', Action: 'allow' })
+  await client.expect('PUT', '/v1/local-config', { body, query: { dc: 'dc2' } })
+  const page = await federation.open('/ui/dc2/config')
+  await page.getByRole('link', { name: /till.*Own entry of dc2.*Not wholly in effect/ }).click()
+  await shows(page, /Changes to the federation's entry do not apply there/)
+  await shows(page, /"thief" stays denied/)
+  assert.doesNotMatch(await page.getByLabel('Config entry (JSON)').inputValue(), /clerk/)
+  await assertUsable(page, "a datacenter's own config entry")
+  await page.goto('/ui/dc2/intentions')
+  await page.getByRole('link', { name: /clerk.*till.*Own entry of dc2/ }).click()
+  await shows(page, /written with -local/)
+  assert.equal(await button(page, 'Save').count(), 0)
+  await client.expect('DELETE', '/v1/local-config/service-intentions/till', { query: { dc: 'dc2' } })
+  await client.expect('DELETE', '/v1/config/service-intentions/till')
+})
+
 test("config entries are created and updated, and a service's page shows the resulting routing", async () => {
   const page = await federation.open('/ui/dc1/config')
   const create = async (entry: object) => {

@@ -5,6 +5,7 @@
 import { useState } from 'preact/hooks'
 import { CodeBlock, CodeField } from '../parts/code-field.tsx'
 import { isManagedByKubernetes, ManagedByKubernetesNotice } from '../parts/kubernetes.tsx'
+import { OwnEntryNotice, useOwnEntries } from '../parts/own-entries.tsx'
 import { Page, QueryResultView } from '../parts/parts.tsx'
 import { MissingPermissionBanner, usePermission } from '../parts/permissions.tsx'
 import { currentRoute, navigateTo, pageUrl } from '../parts/router.ts'
@@ -34,54 +35,75 @@ interface EntryProps {
   readonly name: string
 }
 
-/** Shows an entry, which is editable unless a custom resource manages it. */
+/** Shows the datacenter's own entry if it has one, and the federation's. */
 export function ConfigEntryPage({ datacenter, kind, name }: EntryProps) {
-  const path = apiPath(datacenter, CONFIG_ENTRIES_PATH, kind, name)
-  const live = useLiveQuery<ConfigEntry>(path)
-  const needed = requiredWritePermission(kind, name)
-  const mayWrite = usePermission({ datacenter, ...needed })
+  const [own] = useOwnEntries(datacenter, kind, name)
   return (
     <Page title={name} datacenter={datacenter} above={<a href={pageUrl(datacenter, 'config')}>Config entries</a>}>
       <p class="soft">
         <bdi class="badge">{kind}</bdi> {entryKindDescription(kind)}
       </p>
-      <QueryResultView live={live} needs={CONFIG_READ_PERMISSIONS}>
-        {(entry) =>
-          isManagedByKubernetes(entry.Meta) ? (
-            <>
-              <ManagedByKubernetesNotice kind={kind} name={name} meta={entry.Meta} />
-              <CodeBlock text={formatEntryJson(entry)} language="json" />
-            </>
-          ) : (
-            <>
-              {!mayWrite && <MissingPermissionBanner {...needed} />}
-              <TextEditor
-                label={LABEL}
-                what={`${kind} ${name}`}
-                text={formatEntryJson(entry)}
-                language="json"
-                version={entry.ModifyIndex}
-                isReadOnly={!mayWrite}
-                save={async (typed) => {
-                  const named = entry.Name === undefined ? {} : { Name: name }
-                  const changed = { ...parseConfigEntry(typed), Kind: kind, ...named }
-                  const cas = await fetchPrimaryModifyIndex(entry)
-                  return cas !== undefined && writeConfigEntry(datacenter, changed, cas)
-                }}
-                remove={async () => {
-                  const cas = await fetchPrimaryModifyIndex(entry)
-                  if (cas === undefined) return false
-                  return (
-                    (await (await apiRequest(withQueryParams(path, { cas }), { method: 'DELETE' })).json()) === true
-                  )
-                }}
-                onDeleted={() => navigateTo(pageUrl(datacenter, 'config'))}
-              />
-            </>
-          )
-        }
-      </QueryResultView>
+      {own && (
+        <>
+          <OwnEntryNotice datacenter={datacenter} own={own} />
+          <h2>
+            In effect in <bdi>{datacenter}</bdi>
+          </h2>
+          <CodeBlock text={formatEntryJson(own.Entry)} language="json" />
+          <h2>The federation's entry</h2>
+        </>
+      )}
+      {own && !own.FederationDigest ? (
+        <p class="soft">The federation has no such entry.</p>
+      ) : (
+        <FederationEntry datacenter={datacenter} kind={kind} name={name} />
+      )}
     </Page>
+  )
+}
+
+/** The federation's entry is editable unless a custom resource manages it. */
+function FederationEntry({ datacenter, kind, name }: EntryProps) {
+  const path = apiPath(datacenter, CONFIG_ENTRIES_PATH, kind, name)
+  const live = useLiveQuery<ConfigEntry>(path)
+  const needed = requiredWritePermission(kind, name)
+  const mayWrite = usePermission({ datacenter, ...needed })
+  return (
+    <QueryResultView live={live} needs={CONFIG_READ_PERMISSIONS}>
+      {(entry) =>
+        isManagedByKubernetes(entry.Meta) ? (
+          <>
+            <ManagedByKubernetesNotice kind={kind} name={name} meta={entry.Meta} />
+            <CodeBlock text={formatEntryJson(entry)} language="json" />
+          </>
+        ) : (
+          <>
+            {!mayWrite && <MissingPermissionBanner {...needed} />}
+            <p class="soft">Changes apply in every datacenter that has no entry of its own.</p>
+            <TextEditor
+              label={LABEL}
+              what={`${kind} ${name}`}
+              text={formatEntryJson(entry)}
+              language="json"
+              version={entry.ModifyIndex}
+              isReadOnly={!mayWrite}
+              save={async (typed) => {
+                const named = entry.Name === undefined ? {} : { Name: name }
+                const changed = { ...parseConfigEntry(typed), Kind: kind, ...named }
+                const cas = await fetchPrimaryModifyIndex(entry)
+                return cas !== undefined && writeConfigEntry(datacenter, changed, cas)
+              }}
+              remove={async () => {
+                const cas = await fetchPrimaryModifyIndex(entry)
+                if (cas === undefined) return false
+                return (await (await apiRequest(withQueryParams(path, { cas }), { method: 'DELETE' })).json()) === true
+              }}
+              onDeleted={() => navigateTo(pageUrl(datacenter, 'config'))}
+            />
+          </>
+        )
+      }
+    </QueryResultView>
   )
 }
 

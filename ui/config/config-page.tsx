@@ -1,19 +1,18 @@
 /**
- * The list page for config entries, which are the same in all datacenters.
+ * The list page for the config entries that a datacenter applies.
  */
 
 import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
+import { isOwnEntry, OwnEntryBadges, useEffectiveEntries } from '../parts/own-entries.tsx'
 import { Notice, Page, QueryResultView } from '../parts/parts.tsx'
 import { navigateTo, pageUrl } from '../parts/router.ts'
 import { FilteredRows, SearchBar, searchText, selectedFilterValue } from '../parts/search.tsx'
-import { useLiveQuery } from '../server/live.ts'
-import { apiPath } from '../server/request.ts'
-import type { ConfigEntry } from '../server/responses.ts'
-import { CONFIG_ENTRIES_PATH, CONFIG_READ_PERMISSIONS, configEntryApiName } from './config-entry.ts'
+import type { EffectiveEntry } from '../server/responses.ts'
+import { CONFIG_READ_PERMISSIONS, configEntryApiName } from './config-entry.ts'
 
 export function ConfigPage({ datacenter }: { readonly datacenter: string }) {
-  const live = useLiveQuery<readonly ConfigEntry[]>(apiPath(datacenter, `${CONFIG_ENTRIES_PATH}/`))
-  const kinds = [...new Set((live.value ?? []).map(({ Kind }) => Kind))].sort()
+  const live = useEffectiveEntries(datacenter)
+  const kinds = [...new Set((live.value ?? []).map(({ Entry }) => Entry.Kind))].sort()
   const choice = {
     name: 'kind',
     label: 'Kind',
@@ -40,8 +39,10 @@ export function ConfigPage({ datacenter }: { readonly datacenter: string }) {
         {(entries) => {
           const kind = selectedFilterValue(choice)
           const shown = entries
-            .filter(({ Kind }) => kind === '' || kind === Kind)
-            .filter((entry) => `${entry.Kind} ${configEntryApiName(entry)}`.toLowerCase().includes(searchText()))
+            .filter(({ Entry }) => kind === '' || kind === Entry.Kind)
+            .filter(({ Entry: entry }) =>
+              `${entry.Kind} ${configEntryApiName(entry)}`.toLowerCase().includes(searchText()),
+            )
           return (
             <FilteredRows
               all={entries.length}
@@ -49,11 +50,9 @@ export function ConfigPage({ datacenter }: { readonly datacenter: string }) {
               many="config entries"
               label="Config entries"
               items={shown}
-              keyOf={(entry) => `${entry.Kind}/${configEntryApiName(entry)}`}
+              keyOf={({ Entry: entry }) => `${entry.Kind}/${configEntryApiName(entry)}`}
             >
-              {(entry) => (
-                <Row entry={entry} href={pageUrl(datacenter, 'config', entry.Kind, configEntryApiName(entry))} />
-              )}
+              {(applied) => <Row datacenter={datacenter} applied={applied} />}
             </FilteredRows>
           )
         }}
@@ -62,12 +61,14 @@ export function ConfigPage({ datacenter }: { readonly datacenter: string }) {
   )
 }
 
-function Row({ entry, href }: { readonly entry: ConfigEntry; readonly href: string }) {
+function Row({ datacenter, applied }: { readonly datacenter: string; readonly applied: EffectiveEntry }) {
+  const entry = applied.Entry
   return (
-    <a href={href}>
+    <a href={pageUrl(datacenter, 'config', entry.Kind, configEntryApiName(entry))}>
       <bdi class="name">{configEntryApiName(entry)}</bdi>
       <span class="notes soft">{entry.Kind}</span>
       {isManagedByKubernetes(entry.Meta) && <span class="badge">Managed by Kubernetes</span>}
+      {isOwnEntry(applied) && <OwnEntryBadges datacenter={datacenter} own={applied} />}
     </a>
   )
 }

@@ -1,11 +1,13 @@
 /**
- * The page to create, edit or delete an intention. Intentions managed by a Kubernetes custom resource are read-only.
+ * The page to create, edit or delete an intention. Intentions of a Kubernetes custom resource or of a datacenter's own
+ * entry are read-only.
  */
 import { useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.tsx'
 import { useRecordEditor } from '../parts/edit.ts'
 import { ConflictBanner, EditorButtons, SAVING_STATUS_TEXT } from '../parts/editor.tsx'
 import { isManagedByKubernetes, ManagedByKubernetesNotice } from '../parts/kubernetes.tsx'
+import { OwnEntryNotice, useOwnEntries } from '../parts/own-entries.tsx'
 import { Page, QueryResultView } from '../parts/parts.tsx'
 import { MissingPermissionBanner, usePermission } from '../parts/permissions.tsx'
 import { currentRoute, navigateTo, pageUrl } from '../parts/router.ts'
@@ -75,7 +77,11 @@ function Editor({ datacenter, intention, isNew }: EditorProps) {
   const [isDeleting, setDeleting] = useState(false)
   const { source, sourceDatacenter, destination } = draft
   const mayWrite = usePermission({ datacenter, right: 'intention:write', on: destination })
-  const isManaged = isManagedByKubernetes(intention.Meta)
+  const [own] = useOwnEntries(datacenter, 'service-intentions').filter(
+    ({ Entry }) => Entry.Name?.toLowerCase() === destination.toLowerCase(),
+  )
+  // The form would show the datacenter's own intention, but write the federation's.
+  const isManaged = isManagedByKubernetes(intention.Meta) || (own !== undefined && !own.IsOverlay && !isNew)
   const all = pageUrl(datacenter, 'intentions')
 
   const save = async (event: SubmitEvent) => {
@@ -98,7 +104,10 @@ function Editor({ datacenter, intention, isNew }: EditorProps) {
   }
   return (
     <>
-      {isManaged && <ManagedByKubernetesNotice kind="service-intentions" name={destination} meta={intention.Meta} />}
+      {own && <OwnEntryNotice datacenter={datacenter} own={own} />}
+      {isManaged && !own && (
+        <ManagedByKubernetesNotice kind="service-intentions" name={destination} meta={intention.Meta} />
+      )}
       {!mayWrite && !isManaged && <MissingPermissionBanner right="intention:write" on={destination} />}
       {!isNew && statusText !== SAVING_STATUS_TEXT && edit.hasConflict && <ConflictBanner onMerge={edit.mergeTheirs} />}
       <form onSubmit={save}>

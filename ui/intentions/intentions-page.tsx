@@ -1,14 +1,15 @@
 /**
- * The list page for intentions, which are stored in the primary and apply in all datacenters.
+ * The list page for the intentions that a datacenter applies.
  */
 import { useMemo } from 'preact/hooks'
 import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
+import { OwnEntryBadges, useOwnEntries } from '../parts/own-entries.tsx'
 import { Notice, Page, pluralize, QueryResultView } from '../parts/parts.tsx'
 import { navigateTo, pageUrl } from '../parts/router.ts'
 import { FilteredRows, type ListFilter, SearchBar, searchText, selectedFilterValue } from '../parts/search.tsx'
 import { useLiveQuery } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
-import type { Intention } from '../server/responses.ts'
+import type { EffectiveEntry, Intention } from '../server/responses.ts'
 import { intentionPageUrl, intentionServiceLabel, intentionSourceLabel } from './intention.ts'
 import { IntentionCheck } from './intention-check.tsx'
 import {
@@ -40,8 +41,8 @@ export function IntentionsPage({ datacenter }: { readonly datacenter: string }) 
   return (
     <Page title="Intentions" datacenter={datacenter} actions={create}>
       <p class="soft">
-        Intentions control which services can call each other, in all datacenters. The most specific one applies; if
-        none matches, the default policy decides.
+        Intentions control which services can call each other, in every datacenter that has none of its own for the
+        destination. The most specific one applies; if none matches, the default policy decides.
       </p>
       <IntentionCheck datacenter={datacenter} />
       <SearchBar label="Search by service" choices={namespaces ? [namespaces, CALLS] : [CALLS]} />
@@ -79,6 +80,7 @@ interface ListProps extends Omit<IntentionRowProps, 'intention'> {
 }
 
 function List({ datacenter, intentions, namespaceOf, namespaces }: ListProps) {
+  const own = new Map(useOwnEntries(datacenter, 'service-intentions').map((each) => [each.Entry.Name, each]))
   const namespace = namespaces === undefined ? ANY_NAMESPACE : selectedFilterValue(namespaces)
   const isInNamespace = (name: string) =>
     name !== '*' && (parseNamespaceWildcard(name) ?? namespaceOf(name) ?? DEFAULT_NAMESPACE) === namespace
@@ -106,7 +108,14 @@ function List({ datacenter, intentions, namespaceOf, namespaces }: ListProps) {
       items={shown}
       keyOf={(each) => `${each.SourceName} ${each.DestinationName} ${each.SourceDatacenter ?? ''}`}
     >
-      {(intention) => <IntentionRow datacenter={datacenter} intention={intention} namespaceOf={namespaceOf} />}
+      {(intention) => (
+        <IntentionRow
+          datacenter={datacenter}
+          intention={intention}
+          namespaceOf={namespaceOf}
+          own={own.get(intention.DestinationName)}
+        />
+      )}
     </FilteredRows>
   )
 }
@@ -115,9 +124,11 @@ interface IntentionRowProps {
   readonly datacenter: string
   readonly intention: Intention
   readonly namespaceOf: NamespaceLookup
+  /** The datacenter's own entry for the destination. */
+  readonly own?: EffectiveEntry | undefined
 }
 
-export function IntentionRow({ datacenter, intention, namespaceOf }: IntentionRowProps) {
+export function IntentionRow({ datacenter, intention, namespaceOf, own }: IntentionRowProps) {
   const { DestinationName, Permissions, Description = '', Meta } = intention
   const action = actionOf(intention)
   const notes = [action === 'requests' ? pluralize(Permissions?.length ?? 0, 'permission') : '', Description]
@@ -132,6 +143,7 @@ export function IntentionRow({ datacenter, intention, namespaceOf }: IntentionRo
       </span>
       <span class="notes soft">{notes.filter((note) => note !== '').join(' · ')}</span>
       {isManagedByKubernetes(Meta) && <span class="badge">Managed by Kubernetes</span>}
+      {own && <OwnEntryBadges datacenter={datacenter} own={own} />}
     </a>
   )
 }

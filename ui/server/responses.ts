@@ -233,6 +233,19 @@ export interface ConfigEntry {
   readonly ModifyIndex: number
 }
 
+/** The config entry that a datacenter applies, and where it comes from. */
+export interface EffectiveEntry {
+  readonly Entry: ConfigEntry
+  readonly Origin: 'federation' | 'resource' | 'api'
+  /** The resource's cluster, if its servers are external. */
+  readonly Cluster?: string
+  /** Whether the federation's intentions still decide the callers that the resource omits. */
+  readonly IsOverlay?: boolean
+  /** Empty if the federation has no such entry. */
+  readonly FederationDigest?: string
+  readonly Problems?: readonly string[] | null
+}
+
 /** A service's discovery chain, compiled from its config entries. */
 export interface DiscoveryChain {
   /** True if no config entry affects the chain. */

@@ -16,6 +16,7 @@ import {
 } from '../intentions/intention.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import { ManagedByKubernetesNotice } from '../parts/kubernetes.tsx'
+import { OwnEntryNotice, useOwnEntries } from '../parts/own-entries.tsx'
 import { serverInfo } from '../server/facts.ts'
 import { EditConflictError, writeIfUnchanged } from '../server/overwrite.ts'
 
@@ -52,6 +53,7 @@ export function EdgeIntentionDialog({
 }: EdgeIntentionDialogProps) {
   const { source, sourceDatacenter, destination } = pair
   const { verdict, intention, managed } = decision
+  const [own] = useOwnEntries(datacenter, 'service-intentions', destination)
   const isExact =
     intention !== undefined &&
     isSameName(intention.SourceName, source) &&
@@ -85,6 +87,7 @@ export function EdgeIntentionDialog({
       onClose={onClose}
     >
       <p class="soft">{reasonOf(decision)}</p>
+      {own && !managed && <OwnEntryNotice datacenter={datacenter} own={own} />}
       {managed !== undefined && (
         <ManagedByKubernetesNotice kind="service-intentions" name={destination} meta={managed.Meta} />
       )}
