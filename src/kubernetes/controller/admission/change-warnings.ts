@@ -27,10 +27,9 @@ export interface EntryChange {
 
 type Entry = ConfigEntry | undefined
 
-function protocolOf(entry: Entry, proxyDefaults?: ConfigEntry): string {
-  if (entry?.Kind === 'proxy-defaults') return foldCase(String(entry.Config?.['protocol'] ?? 'tcp'))
-  if (entry?.Kind === 'service-defaults' && entry.Protocol) return foldCase(entry.Protocol)
-  return proxyDefaults ? protocolOf(proxyDefaults) : 'tcp'
+function protocolOf(entry: ConfigEntry): string {
+  if (entry.Kind === 'proxy-defaults') return foldCase(String(entry.Config?.['protocol'] || 'tcp'))
+  return foldCase((entry.Kind === 'service-defaults' && entry.Protocol) || 'tcp')
 }
 
 const subsetsOf = (entry: Entry) => (entry?.Kind === 'service-resolver' ? Object.keys(entry.Subsets ?? {}) : [])
@@ -97,11 +96,10 @@ function findRolloutWarnings(
   context: ReviewContext,
 ): readonly string[] {
   if (after === undefined || old === undefined) return []
-  const { proxyDefaults } = context.applied ?? {}
   const warnings: string[] = []
-  const [from, to] = [protocolOf(old, proxyDefaults), protocolOf(after, proxyDefaults)]
+  const [from, to] = [protocolOf(old), protocolOf(after)]
   // A cluster that follows the federation's entry ends a disagreement.
-  if (from !== to && !(federation && protocolOf(federation, proxyDefaults) === to))
+  if (from !== to && !(federation && protocolOf(federation) === to))
     warnings.push(
       `The protocol must be the same in all clusters: calls between this one and those that still use ${from} can fail until they have ${to} too`,
     )
