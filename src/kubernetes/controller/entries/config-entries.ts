@@ -77,6 +77,11 @@ export class ConfigEntrySync {
     return this.#latest !== undefined
   }
 
+  /** Whether the federation's entries may still depend on deleted resources. */
+  get hasTombstones(): boolean {
+    return (this.#latest?.round.tombstones.size ?? 0) > 0
+  }
+
   /**
    * Runs the local step.
    *

@@ -35,6 +35,7 @@ export function startConfigEntryTasks(tasks: LeaderTasks, kind: CustomResourceKi
   const options = { defaults, isInvited: joinsByInvitation(settings), needsGrants: settings.acls.manage }
   /** Since when the publish task has been waiting for a response. */
   let silentSinceMs: number | undefined
+  let hasResponded = false
   const sync = new ConfigEntrySync(kind, place, naming, options, {
     ...dependencies,
     repeatFilter: new MessageDeduplicator(clock),
@@ -42,6 +43,7 @@ export function startConfigEntryTasks(tasks: LeaderTasks, kind: CustomResourceKi
     onFeedback: () => local.trigger(),
     onProgress() {
       silentSinceMs = clock.nowMs()
+      hasResponded = true
     },
   })
   const onChange = () => local.trigger()
@@ -59,11 +61,11 @@ export function startConfigEntryTasks(tasks: LeaderTasks, kind: CustomResourceKi
   ]
   for (const query of queries) void firstResource.promise.then(() => watch(tasks, query, onChange, logFailure))
 
-  /** Without resources there are only leftovers to remove, which can wait for the next resync. */
+  /** Without resources there are only leftovers to remove. Except for tombstones, they can wait for the next resync. */
   const unlessEmpty = (error: unknown) => {
     if (objects.all.length > 0) throw error
     logFailure(error)
-    return false
+    return sync.hasTombstones
   }
   const [recheckLocal, recheckPublisher] = [recheck(tasks, () => local), recheck(tasks, () => publisher)]
   const syncLocally = async () => {
@@ -78,15 +80,17 @@ export function startConfigEntryTasks(tasks: LeaderTasks, kind: CustomResourceKi
   const publish = async () => {
     if (!sync.knowsRecords) return
     silentSinceMs ??= clock.nowMs()
-    const startedMs = silentSinceMs
+    hasResponded = false
     try {
       if (await sync.publish(() => entryWriterOf(tasks)).catch(unlessEmpty)) recheckPublisher()
     } finally {
-      if (silentSinceMs !== startedMs) silentSinceMs = undefined
+      // The next attempt continues an outage, so that `-wait` does not wait for each one anew.
+      if (hasResponded) silentSinceMs = undefined
     }
   }
   // A resource keeps its finalizer, or lacks a current condition, until its change is stored and published.
-  const local = tasks.startPublisher(`resources of kind ${kind.kind}`, RESYNC_MS, syncLocally, () => true)
+  const isReported = () => sync.knowsRecords || !wantsLocalEntries(kind, defaults)
+  const local = tasks.startPublisher(`resources of kind ${kind.kind}`, RESYNC_MS, syncLocally, isReported)
   const publisher = tasks.start(`config entries of kind ${kind.entryKind}`, RESYNC_MS, publish)
   const isStalled = () => silentSinceMs !== undefined && clock.nowMs() - silentSinceMs >= PRIMARY_PATIENCE_MS
   tasks.publishers.push({ task: publisher, isReportedOnObject: () => true, isStalled })

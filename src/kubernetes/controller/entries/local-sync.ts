@@ -96,7 +96,8 @@ export async function syncLocalRecords(inputs: LocalSyncInputs): Promise<LocalRo
       const records = await run.store(entries, stored, overlaid ?? NONE)
       return await run.finish(entries, records)
     } catch (error) {
-      if (!areServersTooOld(error)) throw error
+      // Stored records show that the servers have supported them, and would hide whatever else is written.
+      if (!areServersTooOld(error) || stored.size > 0) throw error
     }
   }
   const mode = overlaid && defaults.localIntentions ? 'overlays' : 'none'
