@@ -97,7 +97,7 @@ async function syncedSeconds(datacenter: KubeDatacenter): Promise<number> {
     const object = { apiVersion: 'consul.hashicorp.com/v1alpha1', kind: 'ServiceDefaults', metadata: { name } }
     const isSynced = async () => {
       const { status } = await datacenter.kube<Synced>('GET', `${GROUP}/${name}`)
-      if (status?.conditions?.[0]?.status !== 'True') throw new Error(JSON.stringify(status))
+      if (status?.conditions?.at(-1)?.status !== 'True') throw new Error(JSON.stringify(status))
     }
     took.push(
       await secondsOf(async () => {

@@ -88,7 +88,7 @@ export async function configure(
   clusters.write('entry.json', { apiVersion, kind, metadata: { name }, spec })
   clusters.sh(`${kubectl} apply --filename entry.json`)
   const row = `${kubectl} get ${kind.toLowerCase()} ${name} --no-headers`
-  await clusters.until(`${kind} ${name} is synced`, row, (text) => / True /.test(text))
+  await clusters.until(`${kind} ${name} is synced`, row, (text) => /^\S+ +True (?!.*Unknown)/.test(text))
 }
 
 /** Sends requests from the `from` pod in dc1 while a command runs, and counts each distinct result. */

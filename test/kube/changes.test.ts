@@ -77,7 +77,8 @@ test('a custom resource in a secondary is synced to the primary, and an invalid 
   apply('ServiceDefaults', { protocol: 'http' })
   const synced = dc2.kubectl('get servicedefaults api --no-headers')
   await clusters.until('it is synced', synced, (row) => row.split(/ +/)[1] === 'True')
-  const entry: unknown = JSON.parse(clusters.sh(dc1.consul('config read -kind service-defaults -name api')))
+  const read = dc1.consul('config read -kind service-defaults -name api')
+  const entry: unknown = JSON.parse(await clusters.until('it is published', read))
   assert.ok(typeof entry === 'object' && entry !== null && 'Protocol' in entry && 'Meta' in entry)
   assert.equal(entry.Protocol, 'http')
   assert.deepEqual(entry.Meta, { 'consul.hashicorp.com/source-datacenter': 'dc2', 'external-source': 'kubernetes' })
@@ -88,7 +89,11 @@ test('a custom resource in a secondary is synced to the primary, and an invalid 
     /spec\.meshGateway\.mode: .*supported values: .*"local"/,
   )
   clusters.sh(dc2.kubectl('delete servicedefaults api'))
-  assert.throws(() => clusters.sh(dc1.consul('config read -kind service-defaults -name api')))
+  await clusters.until(
+    'it is withdrawn',
+    dc1.consul('config list -kind service-defaults'),
+    (text) => !/^api$/m.test(text),
+  )
 })
 
 test('the federation recovers from deleted pods, a changed gateway address and deleted Secrets', async (t) => {

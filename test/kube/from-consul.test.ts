@@ -115,7 +115,11 @@ test("three servers replace Consul's, with its data, Secrets, Services and custo
   assert.deepEqual([resourceIds(), dnsAddress(), get('connect/ca/roots').ActiveRootID], [ids, address, rootId])
   const ports = `get service consul-dns --output jsonpath='{range .spec.ports[*]}{.protocol} {.targetPort} {end}'`
   assert.equal(clusters.sh(dc1.kubectl(ports)), 'TCP dns-tcp UDP dns-udp ')
-  await clusters.until('the resource is synced', 'kubectl get servicedefaults api', (text) => / True /.test(text))
+  await clusters.until(
+    'the resource is synced',
+    'kubectl get servicedefaults api',
+    (text) => / True /.test(text) && !/Unknown/.test(text),
+  )
   assert.equal(get('config/service-defaults/api').Meta['external-source'], 'kubernetes')
   assert.equal(get('config/service-defaults/by-hand').Protocol, 'http')
   assert.equal(get('catalog/service/database').length, 1)

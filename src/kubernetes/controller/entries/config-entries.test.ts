@@ -2,8 +2,10 @@
  * Tests how the controller moves config entries between flat and qualified names, against a real server.
  */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
-import { NAMING_MODES, type NamingMode, silentLogger, systemClock } from '#base'
+import { type TestContext, test } from 'node:test'
+import { NAMING_MODES, type NamingMode, resolveDefaults, silentLogger, systemClock } from '#base'
+import { readEffectiveEntries } from '#client'
+import { configEntryName } from '#codec'
 import { eventually } from '../../../../test/support/eventually.ts'
 import { KubeServer } from '../../../../test/support/kube-api.ts'
 import { testServers } from '../../../../test/support/servers.ts'
@@ -13,7 +15,11 @@ import { MessageDeduplicator } from '../repeat-filter.ts'
 import { reconcileConfigEntries } from './config-entries.ts'
 import { FINALIZER } from './entry-claims.ts'
 
-test('config entries with namespaces', { timeout: 60_000 }, async (context) => {
+for (const generation of ['0.4', '0.5'])
+  test(`config entries with namespaces and defaults ${generation}`, { timeout: 60_000 }, (t) => migrate(t, generation))
+
+async function migrate(context: TestContext, generation: string): Promise<void> {
+  const options = { defaults: resolveDefaults(generation), isInvited: false, needsGrants: true }
   const kube = await KubeServer.start(context)
   const { client } = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
   const api = new KubeApi(kube.optionsOf('controller'))
@@ -46,10 +52,13 @@ test('config entries with namespaces', { timeout: 60_000 }, async (context) => {
     eventually('all kinds are reconciled', async () => {
       const naming = { ...NAMING_MODES[mode], releaseNamespace: 'mesh', reservedNames: ['consul'] }
       const failures: unknown[] = []
-      for (const kind of CUSTOM_RESOURCE_KINDS.toReversed()) {
+      // A replaced local entry is withdrawn in one round, and released in the next.
+      for (const kind of [...CUSTOM_RESOURCE_KINDS, ...CUSTOM_RESOURCE_KINDS].toReversed()) {
         const ofKind = [...objects].flatMap(([id, object]) => (id.startsWith(`${kind.kind} `) ? [object] : []))
         const place = { datacenter, primaryDatacenter: 'dc1' }
-        await reconcileConfigEntries(kind, ofKind, place, dependencies, naming).catch((error) => failures.push(error))
+        await reconcileConfigEntries(kind, ofKind, place, dependencies, naming, options).catch((error) =>
+          failures.push(error),
+        )
       }
       assert.deepEqual(failures, [])
     })
@@ -60,7 +69,14 @@ test('config entries with namespaces', { timeout: 60_000 }, async (context) => {
   }
   const stored = async (kind: string): Promise<readonly { Name: string; CreateIndex: number }[]> =>
     JSON.parse(String((await client.expect('GET', `/v1/config/${kind}`)).body))
-  const names = async (kind: string) => (await stored(kind)).map(({ Name }) => Name)
+  const names = async (kind: string) => {
+    const published = (await stored(kind)).map(({ Name }) => Name)
+    assert.deepEqual(
+      (await readEffectiveEntries(client, kind)).map(({ Entry }) => configEntryName(Entry)),
+      published,
+    )
+    return published
+  }
   const statusOf = (namespace: string, path: string) =>
     JSON.stringify(kube.objects.get(`/apis/consul.hashicorp.com/v1alpha1/namespaces/${namespace}/${path}/status`))
   const intentions = (name: string) => ({ destination: { name }, sources: [{ name: 'web', action: 'allow' }] })
@@ -161,4 +177,4 @@ test('config entries with namespaces', { timeout: 60_000 }, async (context) => {
     await reconcile('qualified')
     assert.deepEqual(await names('service-intentions'), ['shop_db'])
   })
-})
+}
