@@ -84,7 +84,7 @@ export function startConfigEntryTasks(tasks: LeaderTasks, kind: CustomResourceKi
     try {
       if (await sync.publish(() => entryWriterOf(tasks)).catch(unlessEmpty)) recheckPublisher()
     } finally {
-      // The next attempt continues an outage, so that `-wait` does not wait for each one anew.
+      // The next attempt continues an outage, so that `-wait` does not wait for each one again.
       if (hasResponded) silentSinceMs = undefined
     }
   }
