@@ -114,8 +114,13 @@ export class Machine {
     throw new Error(`"${words.join(' ')}" in ${this.name} exited with ${status}: ${stderr || stdout}`.trim())
   }
 
+  /** Returns a new client of this machine's server, which the caller must close. */
+  client(token: string): HttpClient {
+    return new HttpClient({ address: `${this.host}:${SERVER_PORTS.http}`, token })
+  }
+
   async api<T>(token: string, method: 'GET' | 'PUT', path: string, options: RequestOptions = {}): Promise<T> {
-    const client = new HttpClient({ address: `${this.host}:${SERVER_PORTS.http}`, token })
+    const client = this.client(token)
     const { status, body } = await client.request(method, path, options).finally(() => client.close())
     if (status !== 200) throw new Error(`${method} ${path} in ${this.name}: ${status} ${body}`)
     return JSON.parse(String(body) || 'null')

@@ -35,10 +35,12 @@ export interface Outcome {
   readonly logFile: string
 }
 
-async function failureOf(world: World, steps: readonly string[]): Promise<string | undefined> {
+type Scenario = (world: World) => Promise<void>
+
+async function failureOf(world: World, scenario: Scenario): Promise<string | undefined> {
   try {
     await startPrimary(world)
-    for (const step of ['backup:dc1', ...steps, 'repair']) await runStep(world, step)
+    await scenario(world)
     return undefined
   } catch (error) {
     world.log('=====', (error instanceof Error && error.stack) || String(error))
@@ -50,15 +52,26 @@ async function failureOf(world: World, steps: readonly string[]): Promise<string
 }
 
 /** Plays one history at a time. It keeps the files of a failure, or always with `keep`. */
-export async function play(words: readonly string[], keep = false): Promise<Outcome> {
-  const directory = mkdtempSync(join(tmpdir(), 'hanse-history-'))
-  const etcd = words.includes('etcd') ? await startExternalEtcd() : undefined
+export function play(words: readonly string[], keep = false): Promise<Outcome> {
   const defaults = words.includes('defaults:0.2') ? '0.2' : NEWEST_DEFAULTS
   const steps = words.filter((word) => !/^(etcd$|defaults:)/.test(word))
+  const scenario = async (world: World) => {
+    for (const step of ['backup:dc1', ...steps, 'repair']) await runStep(world, step)
+  }
+  return playScenario(scenario, { defaults, hasEtcd: words.includes('etcd'), keep })
+}
+
+/** Runs one scenario at a time, in a world that has only its first primary. */
+export async function playScenario(
+  scenario: Scenario,
+  { defaults = NEWEST_DEFAULTS as string, hasEtcd = false, keep = false } = {},
+): Promise<Outcome> {
+  const directory = mkdtempSync(join(tmpdir(), 'hanse-history-'))
+  const etcd = hasEtcd ? await startExternalEtcd() : undefined
   const removeErrorHandlers = trackErrorHandlers()
   const run = async () => {
     const world = new World({ directory, defaults, etcd })
-    const failure = await failureOf(world, steps)
+    const failure = await failureOf(world, scenario)
     const logFile = world.path('log')
     if (failure || keep) writeFileSync(logFile, `${world.lines.join('\n')}\n`)
     else rmSync(directory, { recursive: true })
