@@ -34,8 +34,13 @@ export const unitTests = () => inSource.filter((file) => !endToEndInSource.has(f
 
 /** Files that start whole servers, or are slow. */
 export const endToEndTests = () => [
-  ...['test/e2e-local', 'test/e2e-agent', 'test/servers', 'test/simulation', 'test/xds-golden'].flatMap((folder) =>
-    testFiles(folder),
-  ),
+  ...[
+    'test/autonomy',
+    'test/e2e-local',
+    'test/e2e-agent',
+    'test/servers',
+    'test/simulation',
+    'test/xds-golden',
+  ].flatMap((folder) => testFiles(folder)),
   ...endToEndInSource,
 ]
