@@ -48,7 +48,10 @@ export function compileWithFallback<T>(tx: ReadTx, service: string, compile: (so
   const effective = { ...configEntrySourceForReads(tx), kubernetes: kubernetesPortsIn(tx) }
   function* sources(): Generator<ConfigEntrySource> {
     yield* sourcesWithLocalEntries(layers, effective, service)
-    yield { ...effective, get: (kind, name) => (isRoutingKind(kind) ? layers.replicas : effective).get(kind, name) }
+    // A tombstone may hide the defaults that give the federation's routing its protocol.
+    const get: ConfigEntrySource['get'] = (kind, name) =>
+      (isRoutingKind(kind) ? undefined : effective.get(kind, name)) ?? layers.replicas.get(kind, name)
+    yield { ...effective, get }
   }
   return firstValidChain(sources(), compile)
 }

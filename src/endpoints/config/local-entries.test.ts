@@ -200,6 +200,16 @@ test("only the datacenter's own entries can hold up a deletion", async (t) => {
   for (const each of [router, http]) assert.equal(await apply('withdraw', each), true)
 })
 
+test("another cluster's router keeps working after this one has deleted the defaults that it needs", async (t) => {
+  const { put, apply, replicate, targets } = await datacenter(t)
+  const http = entry('service-defaults', { Protocol: 'http' })
+  await put(http, { IsPublished: true })
+  await replicate(http)
+  await replicate(entry('service-router', {}, 'dc1'))
+  await apply('withdraw', http)
+  assert.deepEqual(targets(), ['@dc2'])
+})
+
 test('a local subset is used only in the datacenters whose gateways know it', async (t) => {
   const { put, state, targets } = await datacenter(t)
   const knows = (...Subsets: string[]) =>
