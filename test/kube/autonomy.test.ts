@@ -113,7 +113,7 @@ test('without the primary, and after a restart, dc2 deploys, revokes and moves i
 
     await clusters.shAsync(legacy.kubectl.concat(' delete namespace legacy --timeout=120s'))
     await untilAll(member, 'Synced', 'True')
-    await clusters.shAsync('hanse k8s verify -context dc2 -local')
+    await clusters.shAsync('hanse k8s verify -context dc2')
   })
   assert.deepEqual(results, { 'http://stock': ['dc2:8080'] }, failures)
 })
