@@ -22,6 +22,7 @@ import { contentDigest } from './origin.ts'
 
 const sourcesOf = (entry: ServiceIntentions | undefined) => (entry?.Sources ?? []).filter((each) => each !== null)
 const asDeny = (source: SourceIntention): SourceIntention => ({ ...source, Action: 'deny', Permissions: null })
+const callerOf = ({ Name, Datacenter, Peer }: SourceIntention) => JSON.stringify([foldCase(Name), Datacenter, Peer])
 const effectOf = ({ Name, Datacenter, Peer, Action, Permissions }: SourceIntention) =>
   JSON.stringify([foldCase(Name), Datacenter, Peer, Action, Permissions])
 
@@ -51,7 +52,10 @@ function narrowedIntentions(rejected: ServiceIntentions, accepted: ServiceIntent
   })
   const isComplete = narrowed.length === sourcesOf(rejected).length
   const kept = isComplete ? [] : sourcesOf(accepted).filter(({ Action }) => Action === 'deny')
-  const Sources = [...new Map([...narrowed, ...kept].map((each) => [effectOf(each), each])).values()]
+  // A caller that is listed twice, as when a deny was appended beside its allow, is denied.
+  const Sources = [...Map.groupBy([...narrowed, ...kept], callerOf).values()].flatMap((all) =>
+    all.slice(0, 1).map((first) => (all.every((each) => effectOf(each) === effectOf(first)) ? first : asDeny(first))),
+  )
   return { ...rejected, Sources, JWT: isSameJwt ? rejected.JWT : null }
 }
 
