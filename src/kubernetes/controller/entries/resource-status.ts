@@ -10,7 +10,7 @@ import { formatKubeTimestamp } from '../../api/resources.ts'
 import type { Condition, CustomResourceKind, CustomResourceObject } from '../../definitions/custom-resources.ts'
 import { resourceKey } from '../../definitions/desired-entries.ts'
 import { kubernetesError } from '../../errors.ts'
-import type { MessageDeduplicator } from '../repeat-filter.ts'
+import { MessageDeduplicator } from '../repeat-filter.ts'
 import { FINALIZER } from './entry-claims.ts'
 
 const MAX_NOTES = 5
@@ -82,6 +82,8 @@ interface Tracked {
   object: CustomResourceObject
   readonly verdicts: Partial<Record<ConditionType, Verdict & { readonly generation: number | undefined }>>
   writing: Promise<unknown>
+  /** A filter for all resources would forget their messages in an outage, when each resource has one. */
+  repeatFilter?: MessageDeduplicator
 }
 
 type Status = NonNullable<CustomResourceObject['status']>
@@ -173,8 +175,9 @@ export class ResourceStatusWriter {
   }
 
   /** Returns the stored condition itself if it needs no change. */
-  #conditionOf({ object, verdicts }: Tracked, type: ConditionType, now: string): Condition | undefined {
-    const { name, namespace, generation } = object.metadata
+  #conditionOf(tracked: Tracked, type: ConditionType, now: string): Condition | undefined {
+    const { object, verdicts } = tracked
+    const { generation } = object.metadata
     const before = object.status?.conditions?.find((each) => each.type === type)
     const known = verdicts[type]
     const isCurrent = known ? known.generation === generation : currentCondition(object, type) !== undefined
@@ -183,9 +186,12 @@ export class ResourceStatusWriter {
     const { status, reason, message } = verdict
     const observedGeneration = this.#hasGeneration ? verdict.generation : undefined
     // Only server errors are throttled, because their text may differ with each retry.
-    const isThrottled = () =>
-      ['ConsulAgentError', 'PrimaryUnreachable'].includes(reason) &&
-      !this.#dependencies.repeatFilter.isDue(`${namespace}/${name} ${type}: ${message}`)
+    const isThrottled = () => {
+      if (!['ConsulAgentError', 'PrimaryUnreachable'].includes(reason)) return false
+      tracked.repeatFilter ??= new MessageDeduplicator(this.#dependencies.clock)
+      // An outage concerns all resources, and its cause may be worded differently each time.
+      return !tracked.repeatFilter.isDue(reason === 'PrimaryUnreachable' ? reason : `${type}: ${message}`)
+    }
     const isSame =
       before?.status === status &&
       (observedGeneration === undefined || before.observedGeneration === observedGeneration) &&
