@@ -170,7 +170,8 @@ class LocalRun {
     const remaining = new Map(tombstones)
     for (const [key, { entry, index }] of tombstones) {
       if (feedback.released.get(key) !== index) continue
-      if (await entries.delete(entry)) remaining.delete(key)
+      // One tombstone must not stop the other resources.
+      if (await entries.delete(entry).catch(() => false)) remaining.delete(key)
       else this.#isWaiting = true
     }
     const records = filtered(all, ({ isWithdrawn }) => !isWithdrawn)
