@@ -70,7 +70,7 @@ export { ENTRY_KINDS, getEntryKindDefinition } from './entries/kinds.ts'
 export { findMissingGrant, isNameGranted } from './entries/member-grants.ts'
 export { entryHash, normalizeAndHashEntry, normalizeEntry } from './entries/normalize.ts'
 export { findProxyTypeWarnings } from './entries/spellings.ts'
-export { validateEntry } from './entries/validate.ts'
+export { MAX_ENTRY_LIST_ITEMS, validateEntry } from './entries/validate.ts'
 export {
   ENVOY_PROFILES,
   type EnvoyBuild,

@@ -1,6 +1,7 @@
 /**
  * The validating webhook's decision on a custom resource. No I/O.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { findIntroducedEnvoyProblem, findProxyTypeWarnings } from '#mesh'
 import {
   CUSTOM_RESOURCE_KINDS,
@@ -17,6 +18,8 @@ import { type EntryChange, findChangeWarnings, type ReviewContext } from './chan
 
 /** Maximum number of admission warnings. The Kubernetes API server would truncate a long list anyway. */
 const MAX_WARNINGS = 10
+
+const contentOf = ({ spec, metadata }: CustomResourceObject) => [spec, metadata.annotations]
 
 /**
  * Validates a custom resource. Returns the reason to reject it, if any, and the warnings for kubectl to print.
@@ -35,6 +38,10 @@ export function admitCustomResource(
   const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === kindName)
   if (kindName === PORT_EXCEPTIONS.kind) return { rejection: undefined, warnings: [] }
   if (kind === undefined) return rejected(`unknown kind "${kindName}"`)
+  // An invalid resource that was admitted while the webhook was down needs the finalizer for its fail-closed entry.
+  const gainsFinalizer = before && !hasFinalizer(before) && hasFinalizer(object)
+  if (gainsFinalizer && isDeepStrictEqual(contentOf(before), contentOf(object)))
+    return { rejection: undefined, warnings: [] }
   if (kind.onlyName !== undefined && object.metadata.name !== kind.onlyName) {
     return rejected(`${kind.kind} resource name must be "${kind.onlyName}"`)
   }

@@ -15,6 +15,7 @@ import {
 } from '../../definitions/custom-resources.ts'
 import { buildDesiredConfigEntries, type DesiredConfigEntries, resourceKey } from '../../definitions/desired-entries.ts'
 import type { ServiceNaming } from '../../definitions/naming.ts'
+import { readableRestrictionsOf } from './invalid-resources.ts'
 
 export const FINALIZER = `finalizers.${CONSUL_API_GROUP}`
 export const MIGRATE_ANNOTATION = `${CONSUL_API_GROUP}/migrate-entry`
@@ -47,6 +48,8 @@ export class ConfigEntryOwnership {
   readonly #byFlatName = new Map<string, ConfigEntryClaim>()
   readonly #keepsOrphans: boolean
   readonly #kind: CustomResourceKind
+  readonly #datacenter: string
+  readonly #naming: ServiceNaming
 
   constructor(
     kind: CustomResourceKind,
@@ -57,6 +60,8 @@ export class ConfigEntryOwnership {
   ) {
     this.#keepsOrphans = keepsOrphans
     this.#kind = kind
+    this.#datacenter = datacenter
+    this.#naming = naming
     this.all = objects
       .toSorted(byAge)
       .map((object) => ({ object, ...buildDesiredConfigEntries({ kind, object }, datacenter, naming) }))
@@ -86,6 +91,12 @@ export class ConfigEntryOwnership {
   /** The valid entries that a resource may write. */
   entriesOf(claim: ConfigEntryClaim): readonly ConfigEntry[] {
     return claim.entries.flatMap(({ name, entry }) => (entry && this.ownerOf(name) === claim ? entry : []))
+  }
+
+  /** What an invalid resource restricts in one of its entries, unless another resource owns that. */
+  restrictionsOf(claim: ConfigEntryClaim, name: string): ConfigEntry | undefined {
+    if ((this.ownerOf(name) ?? claim) !== claim || isMarkedForDeletion(claim.object)) return undefined
+    return readableRestrictionsOf({ kind: this.#kind, object: claim.object }, name, this.#datacenter, this.#naming)
   }
 
   /** Says which older resource defines one of a resource's entries, if one does. */

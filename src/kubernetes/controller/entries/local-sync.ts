@@ -7,7 +7,7 @@
 import { type Defaults, foldCase } from '#base'
 import type { HttpClient } from '#client'
 import { type ConfigEntry, configEntryName } from '#codec'
-import { API_WRITER, contentDigest, LOCAL_KINDS } from '#mesh'
+import { API_WRITER, contentDigest, failClosedVersion, LOCAL_KINDS } from '#mesh'
 import { type CustomResourceKind, isClusterScoped } from '../../definitions/custom-resources.ts'
 import {
   type ConfigEntryClaim,
@@ -17,7 +17,7 @@ import {
   takesOver,
 } from './entry-claims.ts'
 import { hasPartIn } from './entry-copies.ts'
-import { entryKeyOf, readEntriesIn } from './federation-entries.ts'
+import { type EntriesByName, entryKeyOf, readEntriesIn } from './federation-entries.ts'
 import {
   areServersTooOld,
   type LocalPlace,
@@ -122,6 +122,7 @@ class LocalRun {
   readonly #failures = new Map<ConfigEntryClaim, unknown>()
   readonly #flatNames = new Map<string, ConfigEntryClaim>()
   readonly #withdrawn = new Set<string>()
+  #replicas: Promise<EntriesByName> | undefined
   #hasWritten = false
   #isWaiting = false
 
@@ -205,11 +206,15 @@ class LocalRun {
     const { claims, status, feedback } = this.#inputs
     const { object } = claim
     const owned = claims.entriesOf(claim)
-    if (this.#mode === 'entries' && owned.length > 0) await status.addFinalizer(object)
-    for (const entry of owned) {
+    const strict = this.#mode === 'entries' ? await this.#failClosedEntries(claim, stored) : []
+    if (this.#mode === 'entries' && owned.length + strict.length > 0) await status.addFinalizer(object)
+    // An invalid resource owns its entries only once it is seen with the finalizer.
+    for (const entry of [...owned, ...(hasFinalizer(object) ? strict : [])]) {
       const key = entryKeyOf(entry)
       const there = stored.get(key)
-      const write = { entry, isPublished: !isClusterScoped(object), takesOver: takesOver(object) }
+      const keepsScope = there && !owned.includes(entry)
+      const isPublished = keepsScope ? there.isPublished : !isClusterScoped(object)
+      const write = { entry, isPublished, takesOver: takesOver(object) }
       if (there && store.isCurrent(there, write) && !(this.#mode === 'entries' && isContested(there))) continue
       this.#hasWritten = true
       try {
@@ -225,12 +230,33 @@ class LocalRun {
     }
   }
 
+  /** Returns what must be stored in place of a resource's invalid entries. The servers do the same for those that they reject. */
+  async #failClosedEntries(claim: ConfigEntryClaim, stored: LocalRecords): Promise<readonly ConfigEntry[]> {
+    const entries: ConfigEntry[] = []
+    for (const { name } of claim.entries.filter(({ entry }) => entry === undefined)) {
+      const record = stored.get(foldCase(name))
+      const own = record?.isWithdrawn ? undefined : record?.entry
+      // During a migration, a valid resource may lack one of its two forms on purpose.
+      const restrictions = (own || claim.rejection !== undefined) && this.#inputs.claims.restrictionsOf(claim, name)
+      if (!restrictions) continue
+      const strict = failClosedVersion(restrictions, own ?? (await this.#readReplicas()).get(foldCase(name)))
+      if (strict) entries.push(strict)
+    }
+    return entries
+  }
+
+  #readReplicas(): Promise<EntriesByName> {
+    const { kind, place, client } = this.#inputs
+    this.#replicas ??= readEntriesIn(place.datacenter, kind, client)
+    return this.#replicas
+  }
+
   /** Returns the entries that deleted resources have published before they had a local entry. These need a tombstone too. */
   async #publishedWithoutRecord(stored: LocalRecords): Promise<readonly ConfigEntry[]> {
-    const { kind, claims, place, client } = this.#inputs
+    const { claims, place } = this.#inputs
     const deleted = claims.all.filter(({ object }) => isMarkedForDeletion(object) && hasFinalizer(object))
     if (this.#mode !== 'entries' || deleted.length === 0) return []
-    const replicas = [...(await readEntriesIn(place.datacenter, kind, client)).values()]
+    const replicas = [...(await this.#readReplicas()).values()]
     const abandoned = claims.abandoned(
       replicas.filter((each) => hasPartIn(each, place) && !stored.has(entryKeyOf(each))),
     )
