@@ -49,7 +49,7 @@ export function OwnEntryNotice({ datacenter, own }: { readonly datacenter: strin
   const exception = IsOverlay
     ? 'its denies, and the callers that the resource omits'
     : 'its denies and JWT requirements'
-  const selection = `-datacenter ${shellWord(datacenter)} -kind ${Entry.Kind} -name ${shellWord(name)}`
+  const selection = `-datacenter ${shellWord(datacenter)} -kind ${shellWord(Entry.Kind)} -name ${shellWord(name)}`
   return (
     <div class="banner">
       <p>
@@ -72,7 +72,7 @@ export function OwnEntryNotice({ datacenter, own }: { readonly datacenter: strin
         text={
           Origin === 'api'
             ? `hanse config delete -local ${selection}`
-            : `kubectl get ${Entry.Kind.replaceAll('-', '')} --all-namespaces`
+            : `kubectl get ${shellWord(Entry.Kind.replaceAll('-', ''))} --all-namespaces`
         }
       />
     </div>
