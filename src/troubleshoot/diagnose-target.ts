@@ -38,14 +38,15 @@ export function healthyInstancesOf({ target, chosen }: TargetFacts): readonly Ch
 
 /** Checks that a target has a healthy instance. */
 export function diagnoseTargetHealth(facts: TargetFacts): HopDiagnosis {
-  const { target, chosen, service } = facts
+  const { target, chosen, service, ownResolverIn } = facts
   const { Service: name, Datacenter, ServiceSubset, Subset } = target
   const where = `${name} in ${Datacenter}`
   if (!('value' in chosen)) return diagnoseFailedQuery('endpoints', `the health of ${where}`, chosen)
   if (chosen.value.length === 0) {
     if (chosen.isPartial) return unknownHop('endpoints', `the instances of ${where} are not visible with this token`)
     const text = `no instance of ${where} matches subset "${ServiceSubset}" (${Subset.Filter})`
-    const Command = `hanse config read -kind service-resolver -name ${shellQuote(name)}`
+    const local = ownResolverIn === undefined ? '' : ` -local -datacenter ${shellQuote(ownResolverIn)}`
+    const Command = `hanse config read${local} -kind service-resolver -name ${shellQuote(name)}`
     return brokenHop('endpoints', text, {
       Hint: 'register instances that match the filter, or change the filter',
       Command,

@@ -104,6 +104,8 @@ export interface TargetFacts {
   readonly allowsSomeRequests?: FetchResult<boolean>
   /** The service's entry of intentions in the target's datacenter, with its origin. */
   readonly intentionsEntry?: EffectiveEntry | undefined
+  /** For a subset, the caller's datacenter, if that has its own resolver for the service. */
+  readonly ownResolverIn?: string | undefined
 }
 
 /** One cluster that the call may be routed to, with its targets in failover order. */

@@ -219,6 +219,7 @@ async function targetFacts(
 ): Promise<TargetFacts> {
   const { Service, Datacenter, Subset } = target
   const service = serviceFacts(client, Service, Datacenter, clock)
+  const resolver = Subset.Filter === '' ? undefined : client.entry('service-resolver', Service, question.datacenter)
   const [known, ports, chosen, authority, gateways, intentions, isAllowed, allowsSomeRequests, intentionsEntry] =
     await Promise.all([
       service,
@@ -255,6 +256,7 @@ async function targetFacts(
     isAllowed,
     allowsSomeRequests,
     intentionsEntry,
+    ownResolverIn: ((await resolver)?.Origin ?? 'federation') === 'federation' ? undefined : question.datacenter,
   }
 }
 

@@ -117,6 +117,9 @@ test('the first line names the broken hop of a call, followed by the command tha
   const subset = 'web cannot call api: no instance of api in dc1 matches subset "v2" (Service.Meta.version == 2)'
   assert.equal(await says(subset, 1), 'config read -kind service-resolver -name api')
   await applyFix('config delete -kind service-resolver -name api')
+  await applyFix(`config write -local ${join(folder, 'entry.json')}`)
+  assert.equal(await says(subset, 1), 'config read -local -datacenter dc1 -kind service-resolver -name api')
+  await applyFix('config delete -local -kind service-resolver -name api')
 
   await entry({ Kind: 'service-defaults', Name: 'api', Protocol: 'http' })
   const Permissions = [
