@@ -10,7 +10,7 @@ import { applyConfig } from './test-config.ts'
 import { RESOURCE_KINDS } from './test-namespace.ts'
 import { siteOf, type TestRun } from './test-run.ts'
 
-async function outcomeWith(...conditions: readonly object[]) {
+async function outcomeIn(count: number, ...conditions: readonly object[]) {
   const tools = new FakeCluster()
   const resource = { kind: 'ServiceSplitter', metadata: { name: 'split', namespace: 'test' }, status: { conditions } }
   tools.objects[RESOURCE_KINDS] = [resource]
@@ -22,9 +22,23 @@ async function outcomeWith(...conditions: readonly object[]) {
     ...{ clock: systemClock, random: systemRandom, signal: tools.signal, print: () => {} },
     report: ({ level }) => void levels.push(level),
   }
-  const { holders, hasRouting } = await applyConfig([{ tools, settings, site }], run)
+  const { holders, hasRouting } = await applyConfig(
+    Array.from({ length: count }, () => ({ tools, settings, site })),
+    run,
+  )
   return [holders.length, hasRouting, levels]
 }
+
+const outcomeWith = (...conditions: readonly object[]) => outcomeIn(1, ...conditions)
+
+test("the next cluster gets no resources while the primary's publication is pending", async () => {
+  const conditions = [
+    { type: 'Synced', status: 'True' },
+    { type: 'Published', status: 'Unknown', reason: 'Pending', message: 'pending' },
+  ]
+  assert.deepEqual(await outcomeIn(1, ...conditions), [1, true, []])
+  assert.deepEqual(await outcomeIn(2, ...conditions), [0, false, ['problem']])
+})
 
 test('resources that are synced but not published are enough for one cluster', async () => {
   const synced = { type: 'Synced', status: 'True' }

@@ -2,7 +2,7 @@
  * Applies the test's custom resources: the check `config entries`.
  */
 import { errorMessageOf, resolveForeignDefaults } from '#base'
-import type { CustomResourceObject } from '#kubernetes'
+import { type CustomResourceObject, isInstalledAsSecondary } from '#kubernetes'
 import { listObjects } from '../cluster/mesh-pods.ts'
 import { syncProblemOf, unpublishedConditionOf } from '../cluster/unsynced-resources.ts'
 import { waitFor } from '../helm/install.ts'
@@ -15,7 +15,11 @@ const lacksGrant = ({ status }: CustomResourceObject) =>
   status?.conditions?.some(({ type, reason }) => type === 'Synced' && reason === 'NotGrantedError')
 
 /** @returns where the routing resources apply */
-async function assertSynced(cluster: TestCluster, run: TestRun): Promise<'nowhere' | 'here' | 'everywhere'> {
+async function assertSynced(
+  cluster: TestCluster,
+  run: TestRun,
+  isLast: boolean,
+): Promise<'nowhere' | 'here' | 'everywhere'> {
   const objects = await listObjects<CustomResourceObject>(cluster.tools, RESOURCE_KINDS, '--namespace', run.namespace)
   if (objects.some(lacksGrant)) return 'nowhere'
   for (const object of objects) {
@@ -23,6 +27,9 @@ async function assertSynced(cluster: TestCluster, run: TestRun): Promise<'nowher
     if (problem !== undefined) throw new Error(`${object.kind} ${object.metadata.name}: ${problem}`)
   }
   const unpublished = objects.flatMap((object) => unpublishedConditionOf(object) ?? [])
+  // Otherwise, the next cluster would race the primary's publication, and might need a grant.
+  const pending = unpublished.find(({ status }) => status === 'Unknown')
+  if (pending && !isLast && !isInstalledAsSecondary(cluster.settings)) throw new Error(pending.message)
   const outage = unpublished.find(({ reason }) => reason === 'PrimaryUnreachable')
   if (outage) {
     const hint = 'the other checks use the resources of this cluster; see "hanse k8s status"'
@@ -54,7 +61,8 @@ export async function applyConfig(clusters: readonly TestCluster[], run: TestRun
     try {
       const apply = () => applyObjects([ALLOW_INTENTION, ...routingResources(run)], cluster, run)
       await waitFor('the custom resources to be accepted', apply, run, seconds)
-      const scope = await waitFor('the custom resources to be synced', () => assertSynced(cluster, run), run, seconds)
+      const check = () => assertSynced(cluster, run, cluster === clusters.at(-1))
+      const scope = await waitFor('the custom resources to be synced', check, run, seconds)
       if (scope === 'everywhere') return { holders, hasRouting: true }
       hasRouting &&= scope === 'here'
     } catch (error) {
