@@ -44,6 +44,11 @@ test('before defaults 0.5, the resources that will begin to apply and the allows
     /^ServiceIntentions default\/api omits "job", so .*\nServiceResolver default\/pay is not synced.*$/,
   )
   assert.equal(await listed('0.4'), '')
+  const restricted = [...sources, { name: '*', permissions: [{ action: 'allow', http: { pathPrefix: '/public' } }] }]
+  cluster.objects[`serviceintentions.${CONSUL_API_GROUP}`] = [
+    resource('ServiceIntentions', 'api', { destination: { name: 'api' }, sources: restricted }, condition('Synced')),
+  ]
+  assert.match(await listed('0.5'), /^ServiceIntentions default\/api omits "job", so /)
   cluster.exec = () => Promise.reject(new Error('no server'))
   assert.match(await listed('0.5'), /^could not determine which of the federation's allows will end/)
 })

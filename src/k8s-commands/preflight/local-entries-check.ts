@@ -1,7 +1,7 @@
 /**
  * Lists what changes in a cluster when its resources begin to govern it, as they do with defaults 0.5.
  */
-import { errorMessageOf, foldCase, intentionPatternCovers, resolveDefaults } from '#base'
+import { errorMessageOf, foldCase, intentionPatternCovers, intentionWildcardRank, resolveDefaults } from '#base'
 import { nonNullList } from '#client'
 import { ServiceIntentions, type SourceIntention, struct } from '#codec'
 import {
@@ -32,13 +32,18 @@ const covers = (own: SourceIntention, other: SourceIntention): boolean =>
   ['', other.Datacenter].includes(own.Datacenter) &&
   intentionPatternCovers(own.Name, other.Name)
 
-/** Returns the callers that the federation's entry allows, and for which the resource has no source that may allow. */
+const breadthOf = ({ Name, Datacenter }: SourceIntention): number =>
+  2 * intentionWildcardRank(Name) + Number(!Datacenter)
+
+/** Returns the callers that the federation's entry allows, and that the resource omits or restricts with a wildcard. */
 function omittedAllows(own: ServiceIntentions, federation: ServiceIntentions | undefined): readonly string[] {
   const ours = sourcesOf(own)
-  const isNamed = (source: SourceIntention) => (each: SourceIntention) =>
-    covers(each, source) && (each.Action !== 'deny' || covers(source, each))
+  const isKept = (source: SourceIntention) => {
+    const [deciding] = ours.filter((each) => covers(each, source)).sort((a, b) => breadthOf(a) - breadthOf(b))
+    return deciding !== undefined && (deciding.Action === 'allow' || covers(source, deciding))
+  }
   return sourcesOf(federation)
-    .filter((source) => source.Action !== 'deny' && !ours.some(isNamed(source)))
+    .filter((source) => source.Action !== 'deny' && !isKept(source))
     .map(({ Name, Datacenter }) => `"${Name}"${Datacenter && ` of ${Datacenter}`}`)
 }
 
