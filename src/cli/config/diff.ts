@@ -4,6 +4,7 @@
 import { errorMessageOf, escapeControlCharacters, foldCase, HanseError, SECOND_MS } from '#base'
 import {
   type ApiResource,
+  clientError,
   type HttpClient,
   lacksLocalEntries,
   nonNullList,
@@ -11,11 +12,12 @@ import {
   type RequestOptions,
   readEffectiveEntries,
 } from '#client'
-import { configEntryName, type EffectiveEntry, encodeGoJson, isConfigEntryKind, string } from '#codec'
+import { configEntryName, type EffectiveEntry, encodeGoJson, isConfigEntryKind, string, struct } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import { httpClientOptionsFromFlags } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
+import { resolveServiceArguments } from '../namespaces.ts'
 import { kubectlFromContextFlag, TRAFFIC_SOURCE_FLAGS, withLocalAgentApi } from '../traffic/source.ts'
 import {
   ConfigDifferences,
@@ -31,6 +33,8 @@ const STATUS = { equal: 0, different: 1, unknown: 2 } as const
 const REQUEST_TIMEOUT_MS = 10 * SECOND_MS
 const MAX_ENTRIES_PER_KIND = 100_000
 const DATACENTERS = { path: '/v1/catalog/datacenters', kind: nonNullList(string) }
+const OVERLAYS = { path: '/v1/internal/local-intentions', kind: nonNullList(struct('Overlay', { Name: string })) }
+const OLDER_AGENT = "the agent runs Consul or a release before 0.5.0, and shows only the federation's entries"
 
 interface Selection {
   readonly kinds: readonly string[]
@@ -51,10 +55,18 @@ function gapIn(headers: Readonly<Record<string, unknown>>, { isAnonymous }: Sele
 async function readDatacenter(agent: AgentApi, datacenter: string, selection: Selection): Promise<DatacenterEntries> {
   const { withoutOrigin } = await import('#mesh')
   const { kinds, name } = selection
+  const isSelected = (each: string) => name === '' || foldCase(each) === foldCase(name)
   let gap: string | undefined
+  let older: 'agent' | 'servers' | undefined
   const noting = (client: HttpClient) => ({
     async get<T>(resource: ApiResource<T>, options: RequestOptions = {}): Promise<T> {
-      const response = await client.expect('GET', resource.path, { ...options, timeoutMs: REQUEST_TIMEOUT_MS })
+      const response = await client
+        .expect('GET', resource.path, { ...options, timeoutMs: REQUEST_TIMEOUT_MS })
+        .catch((error: unknown) => {
+          if (clientError.is(error, 'API_STATUS') && error.facts['statusCode'] === 404) older = 'agent'
+          else if (lacksLocalEntries(error)) older ??= 'servers'
+          throw error
+        })
       gap ??= gapIn(response.headers, selection)
       return client.decode(resource, response)
     },
@@ -72,11 +84,27 @@ async function readDatacenter(agent: AgentApi, datacenter: string, selection: Se
     if (all.length > MAX_ENTRIES_PER_KIND || names.size < all.length || all.some(({ Entry }) => Entry.Kind !== kind))
       throw new Error(`its list of ${kind} is invalid or too long`)
     return all
-      .filter(({ Entry }) => name === '' || foldCase(configEntryName(Entry)) === foldCase(name))
+      .filter(({ Entry }) => isSelected(configEntryName(Entry)))
       .map((each) => ({ ...each, Entry: withoutOrigin(each.Entry) }))
+  }
+  const findOverlay = async () => {
+    const query = { dc: datacenter, cluster: '*' }
+    const readAll = (client: HttpClient, options: RequestOptions) =>
+      noting(client)
+        .get(OVERLAYS, options)
+        .catch((error: unknown) => (lacksLocalEntries(error) ? [] : Promise.reject(error)))
+    return (await agent.read('failed to list its own intentions', readAll, query)).find(({ Name }) => isSelected(Name))
   }
   try {
     const entries = (await Promise.all(kinds.map(read))).flat()
+    if (older === 'agent') return { datacenter, entries, gap: OLDER_AGENT }
+    const overlay = older && kinds.includes('service-intentions') ? await findOverlay() : undefined
+    if (overlay)
+      return {
+        datacenter,
+        entries,
+        gap: clip(`its release does not report how its own intentions for ${overlay.Name} apply`),
+      }
     return { datacenter, entries, gap: name !== '' && entries.length === kinds.length ? undefined : gap }
   } catch (error) {
     return { datacenter, entries: [], gap: clip(errorMessageOf(error)) }
@@ -85,7 +113,13 @@ async function readDatacenter(agent: AgentApi, datacenter: string, selection: Se
 
 async function compare(context: CommandContext, agent: AgentApi): Promise<ConfigDifferences> {
   const { LOCAL_KINDS } = await import('#mesh')
-  const [kind, name = ''] = [context.flags.string('kind'), context.flags.string('name')]
+  const kind = context.flags.string('kind')
+  const [name = ''] = await resolveServiceArguments(
+    agent,
+    'Error comparing',
+    context.flags.list('name').slice(-1),
+    true,
+  )
   const isAnonymous = ['', 'anonymous'].includes(httpClientOptionsFromFlags(context).token ?? '')
   const selection = { kinds: kind ? [kind] : LOCAL_KINDS, name, isAnonymous }
   const doing = 'Error listing the datacenters'
