@@ -47,6 +47,7 @@ function acknowledgementsHandler(agent: AgentBackend): RouteHandler {
         Index,
         ...change,
         Sources: query.getAll('source'),
+        SourceDatacenter: query.get('source-datacenter') ?? '',
         IsLocal: query.has('local'),
       }),
       request,

@@ -27,7 +27,7 @@ interface Rule {
   /** The entry's requirement, which applies to each of its sources. */
   readonly JWT?: unknown
 }
-type Source = Rule & { readonly Name: string }
+type Source = Rule & { readonly Name: string; readonly Datacenter?: string }
 
 /** Reads the entry that a write changes: the federation's, or the one that applies. Returns undefined on failure. */
 export function readSources(agent: AgentApi, name: string, isLocal: boolean): Promise<readonly Source[] | undefined> {
@@ -73,13 +73,15 @@ export function effectOfWrite(
 }
 
 /** Returns the sources that a write has added, changed or removed. Without any, it may repeat a write of all. */
-export function changedSourceNames(
+export function changedSources(
   before: readonly Source[] | undefined,
   after: readonly Source[] | undefined,
-): readonly string[] {
-  if (!before || !after) return []
-  const names = [...new Set([...onlyIn(after, before), ...onlyIn(before, after)].map(({ Name }) => Name))]
-  return names.length > MAX_CALLERS ? ['*'] : names
+): Pick<Change, 'sources' | 'sourceDatacenter'> {
+  if (!before || !after) return {}
+  const changed = [...onlyIn(after, before), ...onlyIn(before, after)]
+  const names = [...new Set(changed.map(({ Name }) => Name))]
+  const [first = '', ...others] = new Set(changed.map(({ Datacenter }) => Datacenter))
+  return { sources: names.length > MAX_CALLERS ? ['*'] : names, sourceDatacenter: others.length === 0 ? first : '' }
 }
 
 /** Returns the sources that are new or changed and do not deny, and those that no longer restrict. */

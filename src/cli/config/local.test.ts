@@ -85,6 +85,46 @@ test('-wait names the datacenter whose own entry hides a change, but not for a d
   await expect(inDc1('config write -datacenter dc2 -', resolver('4s')), 0, /Warning: dc2 has its own service-resolver/)
 })
 
+test('-wait confirms a deny that holds, whatever an own entry says about other callers', async () => {
+  const own = { Kind: 'service-intentions', Name: 'shop', Sources: [{ Name: 'web', Action: 'allow' }] }
+  await expect(inDc2('config write -local -', own), 0, /written/)
+  await expect(inDc1('intention create job shop'), 0, /Created/)
+  const ofDc1 = await inDc1('intention create -deny -source-datacenter dc1 -wait -timeout 0s web shop')
+  assert.match(ofDc1.both, /^Created: .*\nTimed out.*\nNo connected proxy serves/)
+  const all = await inDc1('intention create -deny -wait -timeout 0s * shop')
+  assert.match(all.both, /dc2: its own .* restricts "job"/)
+  const path = '/v1/internal/proxies/acknowledgements'
+  const query = { kind: 'service-intentions', name: 'shop', source: '*' }
+  const { body } = await dc2.client.expect('GET', path, { query })
+  assert.deepEqual(JSON.parse(body.toString()).HiddenBy[0].IsObstacle, false)
+})
+
+test("a datacenter whose own entry lacks an intention can delete the federation's", async () => {
+  await expect(inDc1('intention create -source-datacenter dc2 web cart'), 0, /Created/)
+  await expect(inDc1('config write -local -', { Kind: 'service-intentions', Name: 'cart' }), 0, /written/)
+  await expect(inDc1('intention delete -source-datacenter dc2 web cart'), 0, /deleted/)
+  await expect(inDc1('config read -kind service-intentions -name cart'), 1, /not found/)
+  await expect(inDc1('config delete -local -kind service-intentions -name cart'), 0, /deleted/)
+})
+
+test('-wait for a wildcard destination names the own entries that still allow the caller', async () => {
+  await expect(inDc1('intention create new *'), 0, /Created/)
+  await expect(inDc1('intention delete -wait -timeout 0s new *'), 2, /dc2: its own .*\/api .* still allows "new"\n/)
+})
+
+test('-wait does not confirm the deletion of a resource before it is published', async () => {
+  const Meta = { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc1' }
+  const body = { Kind: 'service-intentions', Name: 'gone', Meta, Sources: [{ Name: 'web', Action: 'allow' }] }
+  await expect(inDc1('config write -', body), 0, /written/)
+  for (const query of [{ published: true }, { withdraw: true }])
+    await dc1.client.expect('PUT', '/v1/internal/local-entries', { body, query })
+  const pending = /dc1: it has deleted its service-intentions\/gone \(a resource\), but the federation's entry remains/
+  await expect(inDc1('connect status -wait -timeout 0s'), 2, pending)
+  await expect(inDc1('connect status -wait -local'), 0, /Acknowledged/)
+  await expect(inDc1('config delete -kind service-intentions -name gone'), 0, /deleted/)
+  assert.doesNotMatch((await inDc1('connect status -wait -timeout 0s')).both, pending)
+})
+
 test('an overlay of older defaults fails -wait only if it hides a revocation', async () => {
   const Sources = [
     { Name: 'web', Action: 'allow' },
@@ -173,4 +213,21 @@ test("config diff reads an older datacenter's /v1/config, and escapes another da
     "  old: the federation's entry",
     '',
   ])
+})
+
+test('config diff calls own entries unknown that an older agent or datacenter cannot report', async () => {
+  const diff = (effective: object, overlays: object) => {
+    const answers = {
+      'GET /v1/internal/proxies/acknowledgements?name=&local&at=1': { body: {} },
+      'GET /v1/catalog/datacenters': { body: ['old'] },
+      'GET /v1/effective-config/service-intentions?dc=old': effective,
+      'GET /v1/config/service-intentions?dc=old': { body: [] },
+      'GET /v1/internal/local-intentions?dc=old&cluster=*': overlays,
+    }
+    return runCommand(['config', 'diff', '-kind=service-intentions'], { answers })
+  }
+  const unknownMethod = { status: 500, body: "rpc: can't find service Hanse.Any" }
+  await expect(diff(unknownMethod, unknownMethod), 0, /^No differences/)
+  await expect(diff(unknownMethod, { body: [{ Name: 'api' }] }), 2, /^Unknown in old: .* own intentions for api/)
+  await expect(diff({ status: 404, body: '' }, { body: [] }), 2, /^Unknown in old: the agent runs/)
 })

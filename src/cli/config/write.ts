@@ -7,7 +7,7 @@ import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { WAIT_EXITS, WAIT_FLAGS, waitTimeoutMs } from '../connect/acknowledgements.ts'
 import { getHclOrJsonStringField, readHclOrJsonFile } from '../entry-text.ts'
-import { callersThatMayGain, changedSourceNames, effectOfWrite, readSources } from './changed-sources.ts'
+import { callersThatMayGain, changedSources, effectOfWrite, readSources } from './changed-sources.ts'
 import { warnOfDrains } from './drain-warnings.ts'
 import { CAS_FLAGS, casQueryFromFlags, configApiRoot, configEntryNameOrDefault } from './entry-name.ts'
 import { finishChanges, LOCAL_FLAG, noteOwnEntry, withLocalHints } from './local.ts'
@@ -50,8 +50,8 @@ federation's entry, whose denies still hold.`,
       const sourcesAfter = await sourcesOf()
       const callers = callersThatMayGain(sourcesBefore, sourcesAfter)
       const effect = effectOfWrite(sourcesBefore, sourcesAfter)
-      const sources = changedSourceNames(sourcesBefore, sourcesAfter)
-      return finishChanges(context, agent, [{ kind, name, callers, sources, effect }], timeoutMs)
+      const changed = changedSources(sourcesBefore, sourcesAfter)
+      return finishChanges(context, agent, [{ kind, name, callers, ...changed, effect }], timeoutMs)
     })
   },
 }

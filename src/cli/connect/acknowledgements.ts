@@ -41,6 +41,8 @@ export interface Change {
   readonly callers?: readonly string[]
   /** For intentions, the sources that have changed. Without any, all may have. */
   readonly sources?: readonly string[]
+  /** If not empty, the only datacenter whose `sources` are meant. */
+  readonly sourceDatacenter?: string
   /** Whether only the queried datacenter is meant, which then does not need the primary. */
   readonly isLocal?: boolean
   /** A deny needs a proxy that serves `name`. Only an allow is confirmed despite instances that it does not reach. */
@@ -94,7 +96,8 @@ async function pollDatacenters(
   deadlineMs: number,
   signal: AbortSignal,
 ): Promise<readonly AcknowledgementsReply[]> {
-  const { kind, name, callers = [], sources, isLocal } = change
+  const { kind, name, callers = [], sources, sourceDatacenter, isLocal } = change
+  const about = { kind, name, caller: callers, source: sources, 'source-datacenter': sourceDatacenter || undefined }
   const late = new AbortController()
   const timer = systemClock.after(Math.max(0, deadlineMs - systemClock.nowMs()) + LAST_REQUEST_MS, () =>
     late.abort(new Error('it did not respond')),
@@ -107,7 +110,7 @@ async function pollDatacenters(
       try {
         // If the hiding entry changes meanwhile, the proxies must acknowledge that too.
         const at = isHidden(last) ? 0 : last.Index
-        const query = { dc, kind, name, caller: callers, source: sources, local: isLocal, at }
+        const query = { dc, ...about, local: isLocal, at }
         const request = agent.get('its state is unknown', PROXY_ACKNOWLEDGEMENTS_RESOURCE, query)
         last = await raceWithAbort(request, late.signal)
         if (!isNamed) polls.set(last.Datacenter, polls.get('') ?? Promise.resolve(last))

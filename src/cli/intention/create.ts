@@ -207,6 +207,7 @@ export const command: Command = {
           name: intention.DestinationName,
           callers,
           sources: [intention.SourceName],
+          sourceDatacenter: intention.SourceDatacenter,
           effect,
         })
       }

@@ -5,7 +5,7 @@ import { isOwnEntry } from '#client'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
-import { findAppliedEntry, finishChanges, LOCAL_FLAG, withLocalHints } from '../config/local.ts'
+import { bodyOfFailure, findAppliedEntry, finishChanges, LOCAL_FLAG, withLocalHints } from '../config/local.ts'
 import { type Change, WAIT_EXITS, WAIT_FLAGS, waitTimeoutMs } from '../connect/acknowledgements.ts'
 import { deleteLocally } from './local.ts'
 import {
@@ -21,6 +21,13 @@ const kind = 'service-intentions'
 
 type Named = Pick<CommandContext, 'args' | 'flags'>
 
+/** Whether the queried datacenter has its own intentions for a destination. Undefined if that is unknown. */
+const hasOwnEntry = (agent: AgentApi, name = ''): Promise<boolean | undefined> =>
+  findAppliedEntry(agent, { kind, name }).then(
+    (applied) => applied !== undefined && isOwnEntry(applied),
+    () => undefined,
+  )
+
 /** Deletes an intention of the federation's entry. The change has no name if only an ID is known. */
 async function remove(agent: AgentApi, named: Named, waits: boolean): Promise<Change> {
   const { path, query } = intentionPathAndQuery(named)
@@ -29,18 +36,24 @@ async function remove(agent: AgentApi, named: Named, waits: boolean): Promise<Ch
   // agent would ignore the flag and delete the wrong intention: the one that applies to all source datacenters.
   const needsRead = named.flags.has('source-datacenter') || (waits && isById)
   const reading = needsRead || waits ? findIntention(agent, ERROR_PREFIX, named) : undefined
-  const found = await (needsRead ? reading : reading?.catch(() => undefined))
+  const found = await reading?.catch(async (error: unknown): Promise<undefined> => {
+    // An agent that reports an own entry supports the flag, and that entry may lack the federation's intention.
+    const mayBeHidden = !isById && bodyOfFailure(error, 404) !== undefined
+    if (needsRead && !(mayBeHidden && (await hasOwnEntry(agent, named.args[1])))) throw error
+  })
   const [source = '', name = ''] = found ? [found.SourceName, found.DestinationName] : named.args
   // If the datacenter has its own entry, the read has returned that one's action.
-  const isFederationDeny =
-    waits &&
-    found?.Action === 'deny' &&
-    (await findAppliedEntry(agent, { kind, name }).then(
-      (applied) => !applied || !isOwnEntry(applied),
-      () => false,
-    ))
+  const isFederationDeny = waits && found?.Action === 'deny' && (await hasOwnEntry(agent, name)) === false
+  const sourceDatacenter = found?.SourceDatacenter ?? named.flags.string('source-datacenter') ?? ''
   await agent.send(ERROR_PREFIX, 'DELETE', path, { query })
-  return { kind, name, callers: [source], sources: [source], effect: isFederationDeny ? 'allow' : 'deny' }
+  return {
+    kind,
+    name,
+    callers: [source],
+    sources: [source],
+    sourceDatacenter,
+    effect: isFederationDeny ? 'allow' : 'deny',
+  }
 }
 
 export const command: Command = {

@@ -168,6 +168,8 @@ export const AcknowledgementsRequest = struct('AcknowledgementsRequest', {
   Callers: list(string),
   /** For intentions, the sources that the change is about. Without any, all are meant. */
   Sources: list(string),
+  /** If set, the change is only about the `Sources` in this datacenter. */
+  SourceDatacenter: string,
   /** Whether the change is the datacenter's own, so that the primary is not needed. */
   IsLocal: bool,
   /** The `Index` of the first reply. With 0, the datacenter first catches up with the primary. */

@@ -1,7 +1,7 @@
 /**
  * Finds the local entries that keep a change of the federation's entries from applying in this datacenter.
  */
-import { foldCase, matchingIntentionPatterns, ObjectIdentityMemo } from '#base'
+import { foldCase, intentionPatternCovers, isWildcardName, matchingIntentionPatterns, ObjectIdentityMemo } from '#base'
 import {
   type AcknowledgementsRequest,
   type ConfigEntryKind,
@@ -42,50 +42,71 @@ function differingCallers(
   layers: EntryLayers,
   name: string,
   defaultAllow: boolean,
-  sources: readonly string[] | null,
+  only: Pick<AcknowledgementsRequest, 'Sources' | 'SourceDatacenter'> | undefined,
 ): readonly CallerDifference[] {
   const [applied = [], federation = []] = [effectiveEntrySource(layers), layers.replicas].map((source) =>
     matchingIntentionPatterns(name).map((each) => source.get('service-intentions', each)),
   )
-  if (sources?.length) return findCallerDifferences(applied, federation, defaultAllow, sources)
+  if (only) return findCallerDifferences(applied, federation, defaultAllow, only.Sources ?? [], only.SourceDatacenter)
   const inputs = [...applied, ...federation].map((each) => each ?? ABSENT)
   return differences.get([...inputs, DEFAULT_POLICIES[defaultAllow ? 'allow' : 'deny']], () =>
     findCallerDifferences(applied, federation, defaultAllow),
   )
 }
 
+const overlaps = (patterns: readonly string[] | null, { name }: CallerDifference): boolean =>
+  !!patterns?.some((each) => intentionPatternCovers(each, name) || intentionPatternCovers(name, each))
+
+/** Returns the record that applies instead of the federation's entry. A tombstone does until its deletion is published. */
+function hidingRecord(layers: EntryLayers, kind: ConfigEntryKind, name: string): LocalEntry | undefined {
+  const resolved = resolveEntry(layers, kind, name)
+  return resolved || !layers.replicas.get(kind, name) ? resolved?.record : layers.local.get(kind, name)[0]
+}
+
 function hidingOf(
   layers: EntryLayers,
   [kind, name]: readonly [ConfigEntryKind, string],
-  { Kind, Name, Sources }: AcknowledgementsRequest,
+  args: AcknowledgementsRequest,
   defaultAllow: boolean,
 ): Hiding | undefined {
+  const { Kind, Name, Sources, Callers } = args
   const replica = layers.replicas.get(kind, name)
-  const isWrite = Kind !== ''
+  const isWrite = Kind !== '' && Name !== ''
   // Without a known change, an entry that only this datacenter has is no sign of a hidden one.
-  if (!isWrite && Name === '' && replica === undefined) return undefined
+  if (Kind === '' && Name === '' && replica === undefined) return undefined
   if (kind !== 'service-intentions') {
-    const { entry, record } = resolveEntry(layers, kind, name) ?? {}
-    if (!entry || !record || (replica && contentDigest(replica) === contentDigest(entry))) return undefined
-    return { record, callers: [], isObstacle: isWrite }
+    const [record, entry] = [hidingRecord(layers, kind, name), resolveEntry(layers, kind, name)?.entry]
+    if (!record || (replica && entry && contentDigest(replica) === contentDigest(entry))) return undefined
+    return { record, callers: [], isObstacle: Kind !== '' }
   }
   // A local entry for a wider destination decides the callers that the federation's entry no longer names.
-  const [record] = matchingIntentionPatterns(name).flatMap((each) => resolveEntry(layers, kind, each)?.record ?? [])
+  const [record] = matchingIntentionPatterns(name).flatMap((each) => hidingRecord(layers, kind, each) ?? [])
   if (!record) return undefined
-  const callers = differingCallers(layers, name, defaultAllow, Sources)
+  // Only the written entry is compared for each request, so that a request for many entries stays cheap.
+  const isWritten = isWrite && name === foldCase(Name)
+  const hasSources = isWrite && !!Sources?.length
+  const callers = differingCallers(layers, name, defaultAllow, isWritten && hasSources ? args : undefined)
+  if (isWrite && !isWritten) {
+    // A more exact intention outranks the written wildcard by design, but the federation's entries do not show this one.
+    const open = callers.filter((each) => each.isMoreOpen && (!hasSources || overlaps(Sources, each)))
+    return open.length === 0 ? undefined : { record, callers: open, isObstacle: false }
+  }
   if (callers.length === 0) return undefined
   const isMoreOpen = callers.some((each) => each.isMoreOpen)
   // Released versions confirm changes despite overlays, so only a revocation that is known to be hidden fails there.
-  const isObstacle = record.IsOverlay
-    ? isMoreOpen && !!Sources?.length
-    : isWrite || (isMoreOpen && replica !== undefined)
-  return { record, callers, isObstacle }
+  if (record.IsOverlay) return { record, callers, isObstacle: isMoreOpen && hasSources }
+  // A stricter entry hides only a change by which a caller may gain access.
+  const hidesWrite = isMoreOpen || !hasSources || callers.some((each) => overlaps(Callers, each))
+  const isPending = isMoreOpen || record.WithdrawnMs !== 0
+  return { record, callers, isObstacle: isWrite ? hidesWrite : isPending && replica !== undefined }
 }
 
-function describe({ record: { Entry, Cluster }, callers }: Hiding, namesCallers: boolean): string {
+function describe({ record: { Entry, Cluster, WithdrawnMs }, callers }: Hiding, namesCallers: boolean): string {
   const writer =
     Cluster === API_WRITER ? 'written with -local' : `a resource${Cluster === '' ? '' : ` in cluster "${Cluster}"`}`
-  const text = `its own ${Entry.Kind}/${configEntryName(Entry)} (${writer}) applies instead of the federation's`
+  const label = `${Entry.Kind}/${configEntryName(Entry)} (${writer})`
+  if (WithdrawnMs !== 0) return `it has deleted its ${label}, but the federation's entry remains`
+  const text = `its own ${label} applies instead of the federation's`
   const open = callers.filter(({ isMoreOpen }) => isMoreOpen)
   const shown = open.length > 0 ? open : callers
   if (shown.length === 0) return text
@@ -94,11 +115,14 @@ function describe({ record: { Entry, Cluster }, callers }: Hiding, namesCallers:
   return `${text}, and ${open.length > 0 ? 'still allows' : 'restricts'} ${who}`
 }
 
-/** Returns the entries that a change is about: the written one, or those of one service or of all. */
+/** Returns the entries that a change is about: the written one and those that its wildcard covers, or those of one service or of all. */
 function changedEntries({ local }: EntryLayers, { Kind, Name }: AcknowledgementsRequest) {
   return LOCAL_KINDS.filter((kind) => Kind === '' || kind === Kind).flatMap((kind) => {
     if (Kind !== '' && kind === 'proxy-defaults') return [[kind, 'global'] as const]
-    const names = Name === '' ? local.ofKind(kind).map(({ Entry }) => configEntryName(Entry)) : [Name]
+    const own = () => local.ofKind(kind).map(({ Entry }) => configEntryName(Entry))
+    const isWildcard = Kind === 'service-intentions' && isWildcardName(Name)
+    const covered = isWildcard ? own().filter((each) => intentionPatternCovers(Name, each)) : []
+    const names = Name === '' ? own() : [Name, ...covered]
     return [...new Set(names.map(foldCase))].map((name) => [kind, name] as const)
   })
 }

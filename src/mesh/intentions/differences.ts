@@ -40,16 +40,20 @@ function deciderOf(entries: MatchingIntentionEntries, defaultAllow: boolean) {
  * Compares the decisions for every source that either version names. In doubt, different conditions are more open.
  *
  * @param within - if set, only these callers are compared, and those that their wildcards cover
+ * @param datacenter - if not empty, only the callers in this datacenter are compared
  */
 export function findCallerDifferences(
   first: MatchingIntentionEntries,
   second: MatchingIntentionEntries,
   defaultAllow: boolean,
   within?: readonly string[],
+  datacenter = '',
 ): readonly CallerDifference[] {
   const [decideFirst, decideSecond] = [deciderOf(first, defaultAllow), deciderOf(second, defaultAllow)]
   const sources = [...first, ...second].flatMap(sourcesOf)
-  const datacenters = [...new Set(['', ...sources.map(({ Datacenter }) => Datacenter)])]
+  const datacenters = datacenter
+    ? [foldCase(datacenter)]
+    : [...new Set(['', ...sources.map(({ Datacenter }) => Datacenter)])]
   const named = sources.map(({ Name }) => Name)
   const names = within
     ? [...within, ...named.filter((name) => within.some((each) => intentionPatternCovers(each, name)))]
