@@ -112,7 +112,9 @@ export async function publishEntry(
   const next = there === undefined ? entry : replacementFor(there, entry, place, alsoListed)
   if (there !== undefined && isSameEntry(there, next)) return undefined
   if (missingGrant !== undefined) throw new NotSyncedError('NotGrantedError', `Permission denied: ${missingGrant}`)
-  await writeOrKeepLastGood(next, there, narrows && (owner === self || isListed), write)
+  // With a local entry, the primary's last accepted version is not what stays in effect here.
+  if (defaults.localEntries && !narrows) await write(next)
+  else await writeOrKeepLastGood(next, there, narrows && (owner === self || isListed), write)
   return undefined
 }
 
