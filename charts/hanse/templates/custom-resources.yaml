@@ -29,10 +29,6 @@ spec:
           type: string
           description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
-        - name: Published
-          type: string
-          description: Whether the config entry is in the primary datacenter
-          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -40,6 +36,10 @@ spec:
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
       schema:
         openAPIV3Schema:
           type: object
@@ -209,10 +209,6 @@ spec:
           type: string
           description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
-        - name: Published
-          type: string
-          description: Whether the config entry is in the primary datacenter
-          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -220,6 +216,10 @@ spec:
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
       schema:
         openAPIV3Schema:
           type: object
@@ -348,10 +348,6 @@ spec:
           type: string
           description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
-        - name: Published
-          type: string
-          description: Whether the config entry is in the primary datacenter
-          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -359,6 +355,10 @@ spec:
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
       schema:
         openAPIV3Schema:
           type: object
@@ -659,10 +659,6 @@ spec:
           type: string
           description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
-        - name: Published
-          type: string
-          description: Whether the config entry is in the primary datacenter
-          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -670,6 +666,10 @@ spec:
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
       schema:
         openAPIV3Schema:
           type: object
@@ -865,10 +865,6 @@ spec:
           type: string
           description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
-        - name: Published
-          type: string
-          description: Whether the config entry is in the primary datacenter
-          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -876,6 +872,10 @@ spec:
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
       schema:
         openAPIV3Schema:
           type: object
@@ -1064,10 +1064,6 @@ spec:
           type: string
           description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
-        - name: Published
-          type: string
-          description: Whether the config entry is in the primary datacenter
-          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -1075,6 +1071,10 @@ spec:
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
       schema:
         openAPIV3Schema:
           type: object
@@ -1190,10 +1190,6 @@ spec:
           type: string
           description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
-        - name: Published
-          type: string
-          description: Whether the config entry is in the primary datacenter
-          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -1201,6 +1197,10 @@ spec:
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
       schema:
         openAPIV3Schema:
           type: object
@@ -1392,10 +1392,6 @@ spec:
           type: string
           description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
-        - name: Published
-          type: string
-          description: Whether the config entry is in the primary datacenter
-          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -1403,6 +1399,10 @@ spec:
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
       schema:
         openAPIV3Schema:
           type: object
@@ -1496,10 +1496,6 @@ spec:
           type: string
           description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
-        - name: Published
-          type: string
-          description: Whether the config entry is in the primary datacenter
-          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -1507,6 +1503,10 @@ spec:
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
       schema:
         openAPIV3Schema:
           type: object
@@ -1744,10 +1744,6 @@ spec:
           type: string
           description: Whether the resource is in effect in this cluster
           jsonPath: .status.conditions[?(@.type=="Synced")].status
-        - name: Published
-          type: string
-          description: Whether the config entry is in the primary datacenter
-          jsonPath: .status.conditions[?(@.type=="Published")].status
         - name: Last Synced
           type: date
           description: When the config entry was last written to the primary datacenter
@@ -1755,6 +1751,10 @@ spec:
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
       schema:
         openAPIV3Schema:
           type: object

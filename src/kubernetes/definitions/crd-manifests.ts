@@ -131,16 +131,18 @@ export function crdManifest(kind: CustomResourceKind): object {
         jsonPath: '.status.conditions[?(@.type=="Synced")].status',
       },
       {
-        name: 'Published',
-        type: 'string',
-        description: 'Whether the config entry is in the primary datacenter',
-        jsonPath: '.status.conditions[?(@.type=="Published")].status',
-      },
-      {
         name: 'Last Synced',
         type: 'date',
         description: 'When the config entry was last written to the primary datacenter',
         jsonPath: '.status.lastSyncedTime',
+      },
+    ],
+    lastColumns: [
+      {
+        name: 'Published',
+        type: 'string',
+        description: 'Whether the config entry is in the primary datacenter',
+        jsonPath: '.status.conditions[?(@.type=="Published")].status',
       },
     ],
   })
@@ -181,9 +183,14 @@ interface ManifestParts {
   readonly root: Schema
   readonly spec: Schema
   readonly columns: readonly object[]
+  /** They follow `Age`, so that scripts find the columns of earlier releases in their positions. */
+  readonly lastColumns?: readonly object[]
 }
 
-function manifestOf(kind: KubeResourceType, { shortNames, root, spec, columns }: ManifestParts): object {
+function manifestOf(
+  kind: KubeResourceType,
+  { shortNames, root, spec, columns, lastColumns = [] }: ManifestParts,
+): object {
   const { plural, version } = kind
   return {
     apiVersion: 'apiextensions.k8s.io/v1',
@@ -214,6 +221,7 @@ function manifestOf(kind: KubeResourceType, { shortNames, root, spec, columns }:
           additionalPrinterColumns: [
             ...columns,
             { name: 'Age', type: 'date', jsonPath: '.metadata.creationTimestamp' },
+            ...lastColumns,
           ],
           schema: {
             openAPIV3Schema: {
