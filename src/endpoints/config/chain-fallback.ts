@@ -1,6 +1,6 @@
 /**
- * Keeps a service routable when a change of the federation's entries no longer fits the local ones. The local defaults always
- * stay, because the service's own sidecars use them.
+ * Keeps a service routable when a change of the federation's entries no longer fits the local ones. The local defaults stay
+ * as long as possible, because the service's own sidecars use them.
  */
 import type { ConfigEntryKind } from '#codec'
 import { type ConfigEntrySource, type EntryLayers, meshError } from '#mesh'
@@ -52,6 +52,8 @@ export function compileWithFallback<T>(tx: ReadTx, service: string, compile: (so
     const get: ConfigEntrySource['get'] = (kind, name) =>
       (isRoutingKind(kind) ? undefined : effective.get(kind, name)) ?? layers.replicas.get(kind, name)
     yield { ...effective, get }
+    // The federation's routing may lead to a service whose local protocol differs.
+    yield { ...layers.replicas, kubernetes: effective.kubernetes }
   }
   return firstValidChain(sources(), compile)
 }

@@ -210,6 +210,30 @@ test("another cluster's router keeps working after this one has deleted the defa
   assert.deepEqual(targets(), ['@dc2'])
 })
 
+test('a misspelled source does not leave its restricted caller to a wildcard', async (t) => {
+  const { put, allowed } = await datacenter(t)
+  await put(entry('service-defaults', { Protocol: 'http' }))
+  const Permissions = [{ Action: 'deny', HTTP: { PathPrefix: '/admin' } }]
+  const version = (Name: string) =>
+    entry('service-intentions', {
+      Sources: [
+        { Name, Permissions },
+        { Name: '*', Action: 'allow' },
+      ],
+    })
+  await put(version('web'))
+  await assert.rejects(put(version('we*')))
+  assert.deepEqual(allowed(), ['batch'])
+})
+
+test("the federation's routing still compiles if it leads to a service with another local protocol", async (t) => {
+  const { put, replicate, targets } = await datacenter(t)
+  await put(entry('service-defaults', { Name: 'next', Protocol: 'tcp' }))
+  for (const Name of ['api', 'next']) await replicate(entry('service-defaults', { Name, Protocol: 'http' }, 'dc1'))
+  await replicate(entry('service-splitter', { Splits: [{ Weight: 100, Service: 'next' }] }, 'dc1'))
+  assert.deepEqual(targets(), ['@dc2'])
+})
+
 test('a local subset is used only in the datacenters whose gateways know it', async (t) => {
   const { put, state, targets } = await datacenter(t)
   const knows = (...Subsets: string[]) =>

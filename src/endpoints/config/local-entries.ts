@@ -69,17 +69,20 @@ function visibleEntries<R extends { readonly Entries: readonly { readonly Entry:
 
 /** A change of the federation's entries can make a local chain invalid after it was accepted. */
 function problemsOf(tx: ReadTx, layers: EntryLayers, { entry, record, problems }: ResolvedEntry): readonly string[] {
-  if (record === undefined || !isRoutingKind(entry.Kind)) return problems
+  if (!isRoutingKind(entry.Kind)) return problems
   const source = { ...effectiveSourceOf(tx, layers), kubernetes: kubernetesPortsIn(tx) }
+  const request = { service: configEntryName(entry), datacenter: tx.datacenter, trustDomain: '' }
+  const sources = [...sourcesWithLocalEntries(layers, source, request.service)]
+  if (record === undefined && (sources.length === 1 || entry.Kind === 'service-resolver')) return problems
   try {
-    const request = { service: configEntryName(entry), datacenter: tx.datacenter, trustDomain: '' }
-    firstValidChain(sourcesWithLocalEntries(layers, source, request.service), (each) =>
-      compileServiceChain(each, request),
-    )
+    firstValidChain(record ? sources : [source], (each) => compileServiceChain(each, request))
     return problems
   } catch (error) {
     if (!(error instanceof HanseError)) throw error
-    return [...problems, `the routing is no longer valid, so proxies use the federation's: ${error.message}`]
+    const effect = record
+      ? "the routing is no longer valid, so proxies use the federation's"
+      : "it does not fit this datacenter's own entries, so proxies leave it out"
+    return [...problems, `${effect}: ${error.message}`]
   }
 }
 

@@ -26,6 +26,8 @@ import { entryLayersOf } from '../config/entry-source.ts'
 import type { AclPermissions } from '../permissions.ts'
 
 const MAX_LISTED = { entries: 20, callers: 5 } as const
+/** A datacenter whose own defaults make a service TCP leaves these out. */
+const L7_KINDS: ReadonlySet<ConfigEntryKind> = new Set(['service-router', 'service-splitter'])
 const ABSENT = {}
 const DEFAULT_POLICIES = { allow: {}, deny: {} } as const
 /** Clients poll, and a comparison costs as much as a merge. */
@@ -75,6 +77,9 @@ function hidingOf(
   // Without a known change, an entry that only this datacenter has is no sign of a hidden one.
   if (Kind === '' && Name === '' && replica === undefined) return undefined
   if (kind !== 'service-intentions') {
+    const defaults = replica && L7_KINDS.has(kind) ? resolveEntry(layers, 'service-defaults', name) : undefined
+    if (defaults?.record && defaults.entry.Kind === 'service-defaults' && defaults.entry.Protocol === 'tcp')
+      return { record: defaults.record, callers: [], isObstacle: Kind !== '' }
     const [record, entry] = [hidingRecord(layers, kind, name), resolveEntry(layers, kind, name)?.entry]
     if (!record || (replica && entry && contentDigest(replica) === contentDigest(entry))) return undefined
     return { record, callers: [], isObstacle: Kind !== '' }

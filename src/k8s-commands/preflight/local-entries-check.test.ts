@@ -49,6 +49,10 @@ test('before defaults 0.5, the resources that will begin to apply and the allows
     resource('ServiceIntentions', 'api', { destination: { name: 'api' }, sources: restricted }, condition('Synced')),
   ]
   assert.match(await listed('0.5'), /^ServiceIntentions default\/api omits "job", so /)
+  cluster.objects[`servicedefaults.${CONSUL_API_GROUP}`] = [
+    resource('ServiceDefaults', 'bad', { unknownField: 1 }, condition('Synced', 'InvalidSpecError')),
+  ]
+  assert.match(await listed('0.5'), /ServiceDefaults default\/bad is not synced .* will fail closed/)
   cluster.exec = () => Promise.reject(new Error('no server'))
   assert.match(await listed('0.5'), /^could not determine which of the federation's allows will end/)
 })

@@ -63,10 +63,14 @@ async function findChanges(settings: ControllerSettings, tools: ClusterTools): P
       ),
     }))
   })
-  const resources = (await Promise.all(lists)).flat().filter(({ entries }) => entries.length > 0)
-  const starting = resources.flatMap(({ label, synced }): readonly Warning[] => {
+  const resources = (await Promise.all(lists)).flat()
+  const starting = resources.flatMap(({ label, synced, entries }): readonly Warning[] => {
     if (synced?.status !== 'False') return []
-    const text = `${label} is not synced today (${synced.reason}), and will apply in this cluster as far as it is valid`
+    const effect =
+      entries.length > 0
+        ? 'apply in this cluster as far as it is valid'
+        : 'fail closed if it has intentions or required extensions'
+    const text = `${label} is not synced today (${synced.reason}), and will ${effect}`
     return [{ level: 'warning', text, hint: 'review the resource, or delete it to keep the federation’s entry' }]
   })
   const intentions = resources.flatMap(({ label, entries }) =>

@@ -15,10 +15,12 @@ import {
 } from '#codec'
 import { normalizeAndHashEntry } from '../entries/normalize.ts'
 import { MAX_ENTRY_LIST_ITEMS, validateEntry } from '../entries/validate.ts'
-import { targetsOutboundListeners } from '../extensions/parse-extension.ts'
+import { appliesToProxyKind, targetsOutboundListeners } from '../extensions/parse-extension.ts'
 import { restrictsCaller } from '../intentions/local.ts'
 import { disabledExtension, limitedPlaintext } from './bypasses.ts'
 import { contentDigest } from './origin.ts'
+
+const PROXY_KINDS = ['connect-proxy', 'api-gateway']
 
 const sourcesOf = (entry: ServiceIntentions | undefined) => (entry?.Sources ?? []).filter((each) => each !== null)
 const asDeny = (source: SourceIntention): SourceIntention => ({ ...source, Action: 'deny', Permissions: null })
@@ -51,7 +53,10 @@ function narrowedIntentions(rejected: ServiceIntentions, accepted: ServiceIntent
     return known.has(effectOf(each)) || (trustsAllows && each.Action === 'allow') ? each : asDeny(each)
   })
   const isComplete = narrowed.length === sourcesOf(rejected).length
-  const kept = isComplete ? [] : sourcesOf(accepted).filter(({ Action }) => Action === 'deny')
+  const listed = new Set(narrowed.map(callerOf))
+  const isKept = (each: SourceIntention) =>
+    each.Action === 'deny' || (restrictsCaller(each, accepted?.JWT ?? null) && !listed.has(callerOf(each)))
+  const kept = isComplete ? [] : sourcesOf(accepted).filter(isKept).map(asDeny)
   // A caller that is listed twice, as when a deny was appended beside its allow, is denied.
   const Sources = [...Map.groupBy([...narrowed, ...kept], callerOf).values()].flatMap((all) =>
     all.slice(0, 1).map((first) => (all.every((each) => effectOf(each) === effectOf(first)) ? first : asDeny(first))),
@@ -73,7 +78,8 @@ export function failClosedVersion(rejected: ConfigEntry, accepted: ConfigEntry |
   }
   const base = accepted ?? bare
   if (!('EnvoyExtensions' in base && 'EnvoyExtensions' in rejected) || !isValid(bare)) return undefined
-  const roleOf = (each: EnvoyExtension) => `${each.Name} ${targetsOutboundListeners(each)}`
+  const roleOf = (each: EnvoyExtension) =>
+    [each.Name, targetsOutboundListeners(each), ...PROXY_KINDS.map((kind) => appliesToProxyKind(each, kind))].join()
   const guards = Map.groupBy(requiredExtensionsOf(accepted), roleOf)
   const missing = [...Map.groupBy(requiredExtensionsOf(rejected), roleOf)].flatMap(([role, all]) =>
     all.slice(guards.get(role)?.length ?? 0),
