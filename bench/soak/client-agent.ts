@@ -10,7 +10,7 @@ import type { Fleet } from '../../test/support/fleet/fleet.ts'
 import { HANSE, type Program } from '../../test/support/programs.ts'
 import { INSPECTED } from '../fleet/inspector.ts'
 import type { Workload } from './cluster.ts'
-import { until } from './wait.ts'
+import { retried, until } from './wait.ts'
 
 const LOOPBACK = '127.0.0.1'
 const PORTS = { http: 8_500, dns: 8_600 }
@@ -63,8 +63,9 @@ export class ClientAgent {
     const Rules = `service "${Name}" { policy = "write" }
       service "${service}" { policy = "read" }
       node_prefix "" { policy = "read" }`
-    const { ID } = (await this.#fleet.put('/v1/acl/policy', { Name, Rules })) as { ID: string }
-    const created = await this.#fleet.put('/v1/acl/token', { Policies: [{ ID }] })
+    const put = (path: string, body: object) => retried(`${path} is written`, () => this.#fleet.put(path, body))
+    const { ID } = (await put('/v1/acl/policy', { Name, Rules })) as { ID: string }
+    const created = await put('/v1/acl/token', { Policies: [{ ID }] })
     const { SecretID: token, AccessorID } = created as { SecretID: string; AccessorID: string }
     const has = async (name: string, query = {}) =>
       ((await client.json('GET', `/v1/health/service/${name}`, { token, query })) as readonly unknown[]).length > 0
@@ -81,10 +82,10 @@ export class ClientAgent {
     return async () => {
       await until(`a blocking query reports that ${service} is gone`, () => isGone)
       await until(`the agent's cache has lost ${service}`, async () => !(await has(service, { cached: true })))
-      await client.expect('PUT', `/v1/agent/service/deregister/${Name}`, { token })
+      await until(`${Name} deregisters`, () => client.expect('PUT', `/v1/agent/service/deregister/${Name}`, { token }))
       await until(`${Name} has left the catalog`, async () => !(await has(Name)))
-      await server.expect('DELETE', `/v1/acl/token/${AccessorID}`)
-      await server.expect('DELETE', `/v1/acl/policy/${ID}`)
+      for (const path of [`/v1/acl/token/${AccessorID}`, `/v1/acl/policy/${ID}`])
+        await until(`${path} is deleted`, () => server.expect('DELETE', path))
     }
   }
 

@@ -144,7 +144,10 @@ export class Cluster {
   async #simulate(pod: FleetPod): Promise<void> {
     this.#fleet.pods.add(pod)
     await until(`${pod.name} has logged in`, () => this.#fleet.login(pod))
-    await this.#fleet.connect([pod])
+    await until(`${pod.name} has connected`, () => {
+      pod.envoy?.stop()
+      return this.#fleet.connect([pod])
+    })
   }
 
   /** Like a real pod, this one does not log out. */

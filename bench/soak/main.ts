@@ -18,6 +18,7 @@ import { startController } from './controller.ts'
 import { enterNamespaces, stopOnExit } from './process.ts'
 import { RealPod } from './real-pod.ts'
 import { Sampler } from './sampler.ts'
+import { retried } from './wait.ts'
 
 const SAMPLES_PER_MEDIAN = 3
 
@@ -49,7 +50,8 @@ async function soak(churn: Churn, sampler: Sampler, { created }: Cluster): Promi
       await churn.add()
       await churn.remove()
     })
-    samples.push(await sampler.sample())
+    // A busy Envoy may time out, and a copy of the store may catch it in the middle of a write.
+    samples.push(await retried('a sample is complete', () => sampler.sample()))
     print({ minute: Number(((performance.now() - startMs) / MINUTE_MS).toFixed(1)), ...created, ...samples.at(-1) })
     if (values.snapshots && [third, count].includes(samples.length))
       await sampler.saveSnapshots(join(values.snapshots, samples.length === count ? 'end' : 'third'))

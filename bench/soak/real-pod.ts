@@ -60,10 +60,10 @@ export class RealPod {
       const leaf = await this.#fleet.datacenter.client.json('GET', `/v1/agent/connect/ca/leaf/${service}`)
       const { CertPEM: cert, PrivateKeyPEM: key } = leaf as { CertPEM: string; PrivateKeyPEM: string }
       const target = { host: this.workload.pods[0]?.ip, port: PUBLIC_PORT, agent: false, rejectUnauthorized: false }
-      const [response] = await once(
-        get({ ...target, cert, key, signal: AbortSignal.timeout(CALL_TIMEOUT_MS) }),
-        'response',
-      )
+      const request = get({ ...target, cert, key, signal: AbortSignal.timeout(CALL_TIMEOUT_MS) })
+      // The timeout can also strike after the response has begun.
+      request.on('error', () => undefined)
+      const [response] = await once(request, 'response')
       return response.resume().statusCode === 200
     })
   }
