@@ -402,6 +402,13 @@ test('deleted namespaces leave room for a new one and stay revocable, and a full
   await ends(departed)
   await assertEchoes(red)
 
+  // Among so many lanes, Envoy selects a service's lane by a substring.
+  await intend('store', allow('shop_web'), deny('a10_app'))
+  const [named, neighbor] = [await hold(target, 'shop_web'), await hold(target, 'shop_web2')]
+  await intend('store', deny('shop_web'), deny('a10_app'))
+  await ends(named)
+  await Promise.all([red, neighbor].map(assertEchoes))
+
   await deploy('preview', [...apps('c'), ...apps('d')])
   await eventually('the status names the service', async () =>
     assert.ok((await limits()).some(({ Service, Limit }) => Service === 'store' && Limit === 'Lanes')),

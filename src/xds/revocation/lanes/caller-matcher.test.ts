@@ -1,5 +1,5 @@
 /**
- * Tests which lane a SPIFFE ID selects, with few namespaces and with many.
+ * Tests which lane a SPIFFE ID selects, with few callers and with many.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,25 +9,34 @@ import { selectFilterChainAction } from '../../resources/connection-matchers.ts'
 import { CLOSE_CONNECTION_CHAIN } from '../../resources/inbound/inbound-selection.ts'
 import { callerMatcher } from './caller-matcher.ts'
 
-function matcherFor(namespaces: number) {
-  const sources = ['*', ...Array.from({ length: namespaces }, (_, index) => `team${index}_*`), 'team1_api']
+function matcherFor(namespaces: number, services = 2) {
+  const named = (length: number, name: string) => Array.from({ length }, (_, index) => `team${index}_${name}`)
+  const sources = ['*', ...named(namespaces, '*'), ...named(services, 'api'), 'café']
   return callerMatcher(new Map([['dc1', new Map(sources.map((source) => [source, source]))]]))
 }
 
 function holds(predicate: Message<'xds.type.matcher.v3.Matcher.MatcherList.Predicate'>, id: string): boolean {
   if (predicate.not_matcher) return !holds(predicate.not_matcher, id)
-  const { contains, ignore_case, safe_regex } = predicate.single_predicate!.value_match!
-  if (contains) return (ignore_case ? id.toLowerCase() : id).includes(contains)
+  const { contains, suffix, ignore_case, safe_regex } = predicate.single_predicate!.value_match!
+  const text = ignore_case ? id.toLowerCase() : id
+  if (contains) return text.includes(contains)
+  if (suffix) return text.endsWith(suffix)
   return proxyRegexMatches(safe_regex!.regex!, id)
 }
 
-test('a caller gets the same lane however many namespaces there are', () => {
+test('a caller gets the same lane however many namespaces and services there are', () => {
   const closed = CLOSE_CONNECTION_CHAIN.name!
-  for (const { matcher_list, on_no_match } of [matcherFor(2), matcherFor(100)])
+  for (const { matcher_list, on_no_match } of [matcherFor(2), matcherFor(100), matcherFor(2, 100)])
     for (const [path, lane] of [
       ['dc1/svc/team1_web', 'team1_*'],
       ['DC1/svc/Team1_web', 'team1_*'],
       ['dc1/svc/team1_api', 'team1_api'],
+      ['dc1/svc/Team1_API', 'team1_api'],
+      ['dc1/svc/team1_api2', 'team1_*'],
+      ['dc1/svc/other_team1_api', '*'],
+      ['dc1/svc/CAF%C3%89', 'café'],
+      ['dc2/svc/team1_api', closed],
+      ['dc2/svc/web/ns/default/dc/dc1/svc/team1_api', closed],
       ['dc1/svc/other_team1_web', '*'],
       ['dc2/svc/team1_web', closed],
       ['dc2/svc/web/ns/default/dc/dc1/svc/team1_web', closed],
@@ -38,7 +47,8 @@ test('a caller gets the same lane however many namespaces there are', () => {
     }
 })
 
-test('further namespaces add no regex', () => {
-  const regexes = (namespaces: number) => JSON.stringify(matcherFor(namespaces)).split('safe_regex').length
-  assert.equal(regexes(300), regexes(10))
+test('further namespaces and services add no regex', () => {
+  const regexes = (...counts: [number, number]) => JSON.stringify(matcherFor(...counts)).split('safe_regex').length
+  assert.equal(regexes(300, 2), regexes(10, 2))
+  assert.equal(regexes(0, 128), regexes(0, 10))
 })

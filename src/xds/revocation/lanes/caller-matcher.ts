@@ -28,10 +28,12 @@ const ANY_NAME = '[^/]+'
 /** Keeps each regex far below RE2's program size limit. */
 const MAX_SOURCES_PER_REGEX = 200
 /**
- * From this many namespaces on, they are matched as substrings. A compiled regex takes about 10 kB, and Envoy keeps the
- * matcher of each replaced listener for ten minutes. Substrings need one more regex for each connection.
+ * From this many namespaces or sources on, they are matched as substrings. A compiled regex takes about 10 kB, and Envoy
+ * keeps the matcher of each replaced listener for ten minutes. Substrings need one more regex for each connection.
  */
-const MANY_NAMESPACES = 4
+const MANY = { namespaces: 4, sources: 10 }
+/** A service name that a URI does not escape, and whose case Envoy can ignore. */
+const PLAIN_NAME = /^[\w.-]+$/
 
 const callerIs = (value_match: Message<'xds.type.matcher.v3.StringMatcher'>) => ({
   single_predicate: { input: CALLER, value_match },
@@ -51,7 +53,9 @@ const CLOSE_MALFORMED = {
 /** Builds the filter chain matcher of a port's internal listener. */
 export function callerMatcher(routes: CallerTable<string>): Message<'xds.type.matcher.v3.Matcher'> {
   const rows = [...routes].sort(([a], [b]) => Number(a === OTHERS) - Number(b === OTHERS))
-  const usesSubstrings = rows.some(([, row]) => [...row.keys()].filter(isNamespaceWildcard).length >= MANY_NAMESPACES)
+  const usesSubstrings = rows.some(
+    ([, row]) => row.size >= MANY.sources || [...row.keys()].filter(isNamespaceWildcard).length >= MANY.namespaces,
+  )
   const matchers = rows.flatMap(([datacenter, row]) => matchersOf(datacenter, row, usesSubstrings))
   return {
     matcher_list: { matchers: usesSubstrings ? [CLOSE_MALFORMED, ...matchers] : matchers },
@@ -61,16 +65,23 @@ export function callerMatcher(routes: CallerTable<string>): Message<'xds.type.ma
 
 const sourceRegex = (source: string) => (source === OTHERS ? ANY_NAME : (namespaceRegex(source) ?? anySpelling(source)))
 
+/** Returns the substring that identifies a source in a well-formed ID; undefined if that needs a regex. */
+function substringOf(path: string, source: string) {
+  if (PLAIN_NAME.test(source)) return { suffix: path + source }
+  const namespace = parseNamespaceWildcard(source)
+  return namespace === undefined || namespace === DEFAULT_NAMESPACE ? undefined : { contains: `${path}${namespace}_` }
+}
+
 /** Returns the matchers for one datacenter's callers, most specific first. The last one matches all of them. */
 function matchersOf(datacenter: string, row: ReadonlyMap<string, string | null>, usesSubstrings: boolean) {
   const encoded = encodeURIComponent(datacenter)
   const place = datacenter === OTHERS ? ANY_NAME : `(?i:${escapeRegex(encoded)})`
   const predicateOf = (sources: readonly string[]) => {
-    const isPlain = usesSubstrings && datacenter !== OTHERS && sources.length === 1
-    const namespace = isPlain ? parseNamespaceWildcard(sources[0]!) : undefined
-    return namespace === undefined || namespace === DEFAULT_NAMESPACE
-      ? callerMatches(place, sources.map(sourceRegex).join('|'))
-      : callerIs({ contains: `/ns/default/dc/${encoded}/svc/${namespace}_`, ignore_case: true })
+    const isSingle = usesSubstrings && datacenter !== OTHERS && sources.length === 1
+    const substring = isSingle && substringOf(`/ns/default/dc/${encoded}/svc/`, sources[0]!)
+    return substring
+      ? callerIs({ ...substring, ignore_case: true })
+      : callerMatches(place, sources.map(sourceRegex).join('|'))
   }
   const cells = [...new Map([[OTHERS, null], ...row])].reverse()
   const alike = Map.groupBy(
