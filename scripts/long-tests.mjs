@@ -37,7 +37,7 @@ export const LONG_TESTS = [
   ...inFolder('compat', 'accepted-entries all-pairs envoy-load-balancer join-in-use outbound-promotion'),
   ...inFolder(
     'netns',
-    'all-faults cluster-set dead-peers dns-redirection etcd-partition federation full-disk ipv6 lossy-link moving operating outbound-only-operations proxy-balance server-handover shared-datacenter systemd tunnel-routes tunnel-status',
+    'address-tables all-faults cluster-set dead-peers dns-redirection etcd-partition federation full-disk ipv6 lossy-link moving operating outbound-only-operations proxy-balance server-handover shared-datacenter systemd tunnel-routes tunnel-status',
   ),
   ...inFolder(
     'releases',

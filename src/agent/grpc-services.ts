@@ -5,7 +5,7 @@ import { hash } from 'node:crypto'
 import { type Clock, collectSmallHeap, createCgroupMemoryReader, HANSE_VERSION } from '#base'
 import { isDefaultIntentionAllow } from '#endpoints'
 import { BUILT_IN_PROXY_METHODS, GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
-import { podDialersOf } from '#proxy-watch'
+import { detectsPodDialers, podDialersOf } from '#proxy-watch'
 import {
   DELTA_ADS_METHOD_PATH,
   loadXdsHandlers,
@@ -53,7 +53,9 @@ export function startGrpcServices(
     memory,
     handshakes,
   })
-  const podDialers = options.config.defaults.meshAddresses ? podDialersOf({ state, clock, log, metrics }) : undefined
+  const podDialers = detectsPodDialers(options.config.defaults)
+    ? podDialersOf({ state, clock, log, metrics })
+    : undefined
   const load = async (): Promise<ReadonlyMap<string, Method>> => {
     const handlers = await loadXdsHandlers()
     const { createDataplaneHandlers, LoginTokenRenewer, ResourceEncoder, serveDeltaXds } = handlers

@@ -140,6 +140,8 @@ export function resolveDefaults(generation = '') {
     verifiesFederation: since('0.4'),
     /** Envoy mesh gateways close idle connections to servers, and all connections to Envoy's own clusters. */
     expiresGatewayClients: since('0.5'),
+    /** Pod IPs are in ECDS tables instead of the outbound listener. A server of 0.4.0 would drain the tables' chains. */
+    addressTables: since('0.5'),
   } as const
 }
 /** The options of a generation. */

@@ -58,6 +58,8 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
 
     /** Listeners have constant fields, select named filter chains by a matcher, and retain replaced chains. */
     retainsChains: stableListeners,
+    /** Pod IPs can move to ECDS tables, which needs CEL in format strings, and retained chains for open connections. */
+    addressTables: stableListeners && since(1, 36),
     /** Listeners and routes get their hop's timeouts, keepalives and other settings for clients. */
     clientSettings: stableListeners,
     /** The clusters behind inbound TCP ports get their hop's settings, as all other clusters do. */

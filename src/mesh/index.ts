@@ -307,6 +307,7 @@ export {
 } from './proxy-config/intention-rules.ts'
 export { withIssuerPolicy } from './proxy-config/issuer-policy.ts'
 export { joinImplicitUpstreams } from './proxy-config/join-upstreams.ts'
+export { listenerRulesOf } from './proxy-config/listener-rules.ts'
 export { LOCAL_SOURCE_CONFIG_KEY, localSourceAddress } from './proxy-config/local-source.ts'
 export {
   instanceLocality,

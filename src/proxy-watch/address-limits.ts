@@ -3,7 +3,7 @@
  * lists fewer of them.
  */
 import type { ServiceAddresses } from '#endpoints'
-import type { AddressPort, PodPort } from '#mesh'
+import type { DeniedAddress, PodPort } from '#mesh'
 
 export const ADDRESS_LIMITS = {
   /** The pod ports that one caller routes. */
@@ -26,7 +26,7 @@ interface Entry<T> {
 }
 
 /** A destination that the sidecars of a service's denied callers close. */
-export interface GuardedAddress extends Entry<AddressPort> {
+export interface GuardedAddress extends Entry<DeniedAddress> {
   /** Set if the address is a pod's. */
   readonly node?: string
   /** Set if the address is valid only in this cluster. */
@@ -68,8 +68,8 @@ const ofRecords = ({ namespace, service, guarded }: ServiceAddresses): readonly 
   guarded.map((each) => ({ namespace, service, ...each }))
 
 const destinationsOf = ({ address, port, hostPort, hostCluster = '' }: PodPort) => [
-  { value: { Address: address, Port: port } },
-  ...(hostPort ? [{ value: hostPort, cluster: hostCluster }] : []),
+  { value: { Address: address, Port: port, IsPod: true as const } },
+  ...(hostPort ? [{ value: { ...hostPort, IsPod: true as const }, cluster: hostCluster }] : []),
 ]
 
 const ofPods = (

@@ -340,7 +340,7 @@ test('in a large mesh, a new pod IP waits for a pause with defaults 0.4, unless 
   }
   assert.deepEqual(await knowsPod('0.4'), [false, true])
   assert.deepEqual(await knowsPod('0.4', permissive('api')), [true, true])
-  assert.deepEqual(await knowsPod('0.3'), [true, true])
+  for (const generation of ['0.3', '0.5']) assert.deepEqual(await knowsPod(generation), [true, true])
 })
 
 test('the services that dial pod IPs are limited for each namespace, and expire', async (context) => {

@@ -7,7 +7,7 @@ import type { ServiceAddresses } from '#endpoints'
 import { ANY_NODE, type CallerAddresses } from '#mesh'
 import { ADDRESS_LIMITS, withinLimits } from './address-limits.ts'
 import { ADDRESS_TOPICS, AddressTable } from './address-table.ts'
-import { type ListenerBudget, listenerBudgetOf, type Pace, PacedUpdate } from './listener-budget.ts'
+import { type ListenerBudget, listenerBudgetOf, type Pace, PacedUpdate, TABLE_PACE } from './listener-budget.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { reuseIfEqual, type WatchHandle } from './watches.ts'
 
@@ -52,6 +52,8 @@ const countOf = ({ pods, denied }: CallerAddresses): number =>
 export class CallerAddressesWatch implements WatchHandle {
   readonly #factory: WatchFactory
   readonly #subscription: AddressSubscription
+  /** With address tables, only a new node changes the listener, so nodes have their own pace. */
+  #nodeSubscription: AddressSubscription | undefined
   readonly #cluster: string
   readonly #budget: ListenerBudget
   #last: { readonly services: CallableServices; readonly addresses: CallerAddresses } | undefined
@@ -63,7 +65,12 @@ export class CallerAddressesWatch implements WatchHandle {
     this.#cluster = cluster
     this.#factory = factory
     this.#budget = listenerBudgetOf(factory.dependencies, dialsPods)
-    this.#subscription = new AddressSubscription(factory, this.#budget, () => this.#update())
+    const pace = this.#hasTables ? TABLE_PACE : this.#budget
+    this.#subscription = new AddressSubscription(factory, pace, () => this.#update())
+  }
+
+  get #hasTables(): boolean {
+    return this.#factory.here.defaults?.addressTables === true
   }
 
   /** Returns the same object until its content changes. */
@@ -77,9 +84,10 @@ export class CallerAddressesWatch implements WatchHandle {
   end(): void {
     this.#hasEnded = true
     this.#subscription.end()
+    this.#nodeSubscription?.end()
   }
 
-  #select(services: CallableServices): CallerAddresses {
+  #select(services: CallableServices, readsNodes = !this.#hasTables): CallerAddresses {
     const { table } = this.#subscription
     const { allows, here } = this.#factory
     const called = (services.Upstreams ?? []).filter(
@@ -93,12 +101,22 @@ export class CallerAddressesWatch implements WatchHandle {
       denied.some(({ Address }) => Address === ANY_NODE) ||
       called.some(({ Kubernetes }) => Kubernetes?.some(({ NodePorts }) => NodePorts?.length))
     const names = called.map(({ Service }) => Service)
-    const topics = [...names.map(foldCase), ADDRESS_TOPICS.guarded, ...(hasNodePorts ? [ADDRESS_TOPICS.nodes] : [])]
-    if (!this.#hasEnded) this.#subscription.watch(topics, this.#request)
+    if (!this.#hasEnded) this.#watch([...names.map(foldCase), ADDRESS_TOPICS.guarded], hasNodePorts)
     this.#guardedChanges = table.guardedChanges
-    const found = { pods: this.#podsOf(names), denied, ...(hasNodePorts && { nodes: this.#nodes() }) }
+    const nodes = hasNodePorts && ((!readsNodes && this.#last?.addresses.nodes) || this.#nodes())
+    const found = { pods: this.#podsOf(names), denied, ...(nodes && { nodes }) }
     this.#last = { services, addresses: reuseIfEqual(this.#last?.addresses, found) }
     return this.#last.addresses
+  }
+
+  #watch(topics: readonly string[], hasNodePorts: boolean): void {
+    const ofNodes = hasNodePorts ? [ADDRESS_TOPICS.nodes] : []
+    if (this.#hasTables) {
+      if (hasNodePorts)
+        this.#nodeSubscription ??= new AddressSubscription(this.#factory, this.#budget, () => this.#update(true))
+      this.#nodeSubscription?.watch(ofNodes)
+      this.#subscription.watch(topics)
+    } else this.#subscription.watch([...topics, ...ofNodes], this.#request)
   }
 
   readonly #request = (update: PacedUpdate): void => {
@@ -109,9 +127,9 @@ export class CallerAddressesWatch implements WatchHandle {
     else update.request()
   }
 
-  #update(): number {
+  #update(readsNodes?: true): number {
     const before = this.#last
-    const now = before && this.#select(before.services)
+    const now = before && this.#select(before.services, readsNodes)
     if (!now || now === before.addresses) return 0
     this.#factory.notify()
     return countOf(now)

@@ -21,7 +21,7 @@ import type { WatchHandle } from './watches.ts'
 /** A proxy config and its content hash. The same object is returned until an input of the config changes. */
 export class ProxyConfigSnapshot {
   #proxyConfig: ProxyConfig
-  /** The same object for successive configs that differ only in `Clusters`. */
+  /** The same object for successive configs that differ only in `Clusters`, and in the pods of `Transparent`. */
   readonly structure: object
   #json: unknown
   #hash: string | undefined
@@ -166,9 +166,9 @@ export class CachedProxyConfig {
   #withCurrentClusters(): ProxyConfig | undefined {
     const last = this.#reusable
     if (last?.config?.Kind !== 'connect-proxy') return undefined
-    const Clusters = this.#sidecar?.currentClusters()
-    if (!Clusters) return undefined
-    last.config = { ...last.config, Clusters }
+    const outbound = this.#sidecar?.currentOutbound()
+    if (!outbound) return undefined
+    last.config = { ...last.config, ...outbound }
     return withIssuerPolicy(last.config, this.#restrictions.part.get().policy)
   }
 

@@ -132,7 +132,7 @@ test("another cluster's addresses are neither routed, nor closed, nor refused", 
     [...new Set(JSON.stringify([Transparent, Vacant]).match(/10\.(?:96|0)\.0\.\d/g))].sort()
   assert.deepEqual(addressesIn(a), ['10.0.0.1', IP, '10.96.0.2', '10.96.0.3', '10.96.0.4'])
   assert.deepEqual([b, await configOf('')].flatMap(addressesIn), [])
-  assert.deepEqual(b.Transparent.Denied, [{ Address: '10.1.0.3', Port: 80 }])
+  assert.deepEqual(b.Transparent.Denied, [{ Address: '10.1.0.3', Port: 80, IsPod: true }])
   const denials = new DeniedDestinationResolver(state, true, DEFAULTS)
   assert.deepEqual(
     ['a', 'b'].map((cluster) => denials.deniedOwner('web', cluster, '10.96.0.3', 80)?.service),

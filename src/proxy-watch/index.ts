@@ -8,7 +8,7 @@ export type { ConfigProgress } from './config-progress.ts'
 export { readTunnelTopology } from './datacenter-gateways.ts'
 export { readIssuerPolicy } from './issuer-policy.ts'
 export { isCallerRegistered } from './known-callers.ts'
-export { type PodDialers, podDialersOf } from './pod-dialers.ts'
+export { detectsPodDialers, type PodDialers, podDialersOf } from './pod-dialers.ts'
 export {
   gatewaySubscriberId,
   type ProxyConfigOptions,

@@ -1,6 +1,7 @@
 /**
  * Paces the updates that only bring pod IPs. Envoy takes a listener as a whole, so under allow-all one new pod costs a
  * server its sidecars times its services. The sidecars that dial pod IPs (pod-dialers.ts) have a budget of their own.
+ * With address tables, pod IPs need no budget, and only the addresses of nodes and of audited callers wait for it.
  */
 import { type Clock, MINUTE_MS, ObjectIdentityMemo, SECOND_MS, type Timer } from '#base'
 import type { ProxyWatchDependencies } from './dependencies.ts'
@@ -60,6 +61,9 @@ export class ListenerBudget {
 
 /** What an update needs to know of a budget. */
 export type Pace = Pick<ListenerBudget, 'isSpent' | 'maxPauseMs'>
+
+/** The pace of address tables. */
+export const TABLE_PACE: Pace = { isSpent: false, maxPauseMs: MAX_DIALER_PAUSE_MS }
 
 const budgets = new ObjectIdentityMemo<readonly [ListenerBudget, ListenerBudget]>()
 

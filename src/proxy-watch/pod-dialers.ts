@@ -4,7 +4,7 @@
  * never which addresses it gets.
  */
 import { hash } from 'node:crypto'
-import { BoundedMap, foldCase, HOUR_MS, intentionNamespace, MINUTE_MS, ObjectIdentityMemo } from '#base'
+import { BoundedMap, type Defaults, foldCase, HOUR_MS, intentionNamespace, MINUTE_MS, ObjectIdentityMemo } from '#base'
 import { podSidecarsAt, redirectedPortsOf } from '#endpoints'
 import type { ReadTx } from '#state'
 import type { ProxyWatchDependencies } from './dependencies.ts'
@@ -13,6 +13,10 @@ import type { WatchHandle } from './watches.ts'
 export const POD_DIALER_LIMITS = { perNamespace: 128, total: 1_024, ttlMs: 25 * HOUR_MS } as const
 const MAX_PEERS = 8
 const MAX_CALLEES = 4_096
+
+/** With address tables, every sidecar gets new pod IPs as early. */
+export const detectsPodDialers = (defaults: Defaults | undefined): boolean =>
+  defaults?.meshAddresses === true && !defaults.addressTables
 
 type Dependencies = Pick<ProxyWatchDependencies, 'state' | 'clock' | 'log' | 'metrics'>
 

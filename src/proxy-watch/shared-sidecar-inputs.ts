@@ -91,9 +91,9 @@ export interface SharedSidecarSnapshot extends Shareable {
   readonly vacant: readonly VacantService[] | undefined
 }
 
-/** Whether two snapshots are the same, apart from their clusters. `serviceInputs` changes with an explicit upstream. */
+/** Whether two snapshots are the same, apart from their clusters and address tables. `serviceInputs` changes with an explicit upstream. */
 export const differOnlyInClusters = (a: SharedSidecarSnapshot, b: SharedSidecarSnapshot): boolean =>
-  a.serviceInputs === b.serviceInputs && a.set?.rules === b.set?.rules && a.vacant === b.vacant
+  a.serviceInputs === b.serviceInputs && a.set?.listenerRules === b.set?.listenerRules && a.vacant === b.vacant
 
 /**
  * Returns a reference to a sidecar's shared inputs. Sidecars share them if their registrations have the same service,
@@ -232,11 +232,12 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
     return snapshot
   }
 
-  /** Takes over the upstream set's new clusters, if nothing else has changed. Its warnings change only with its rules. */
+  /** Takes over the upstream set's new clusters and address tables, if nothing else has changed. */
   refresh(): SharedSidecarSnapshot | undefined {
     const last = this.#reusable
     const set = this.#transparent?.current
-    if (!last?.snapshot || !set || set.rules !== last.snapshot.set?.rules) return undefined
+    if (!last?.snapshot || !set || set.listenerRules !== last.snapshot.set?.listenerRules) return undefined
+    if (set.warnings !== last.snapshot.set.warnings) return undefined
     last.snapshot = { ...last.snapshot, set }
     return last.snapshot
   }

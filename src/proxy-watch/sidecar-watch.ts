@@ -10,7 +10,7 @@
  * - the sidecar's own config: all of the above except endpoints and implicit upstreams
  */
 import { countRecomputation, ObjectIdentityMemo } from '#base'
-import type { HealthCheck, NodeService } from '#codec'
+import type { HealthCheck, Node, NodeService } from '#codec'
 import {
   buildOwnSidecarConfig,
   clusterOfInstance,
@@ -63,12 +63,15 @@ function clustersOf(shared: SharedSidecarSnapshot, own: readonly UpstreamWithClu
   )
 }
 
-/** What a sidecar's clusters were last built from. */
+/** What a sidecar's clusters and transparent proxy rules were last built from. */
 interface ClusterInputs {
   shared: SharedSidecarSnapshot
   readonly own: readonly UpstreamWithClusters[]
   readonly place: ReturnType<typeof instanceLocality>
   readonly warnings: string
+  readonly node: Node
+  readonly proxy: NodeService
+  readonly isMigrating: boolean
 }
 
 /** The watches for one sidecar. */
@@ -121,7 +124,7 @@ export class SidecarWatch {
     const additional = await this.#additional?.get(listed)
     const serviceProtocol = this.#protocolOf(proxy)
     const { serviceInputs, set, vacant } = shared
-    this.#chargeForListener(set?.rules, set?.dialsPods)
+    this.#chargeForListener(set?.listenerRules, set?.dialsPods)
     const context = { datacenter, trustDomain: serviceInputs.trustDomain, proxy, defaults: serviceInputs.defaults }
     const checks = this.#checksOf(context, node.Node)
     const [collector, queries] = await Promise.all([
@@ -134,7 +137,6 @@ export class SidecarWatch {
     const place = instanceLocality(node, proxy)
     const ofLocality = localityWarnings(unranked, place)
     const warnings = [...ofProxy, ...ofLocality]
-    this.#clusterInputs = { shared, own, place, warnings: ofLocality.join() }
     const Plaintext = this.#plaintext.get(proxy, listed, [context, ...(additional?.inputs ?? [])])
     const rules = this.#rules.get(
       [
@@ -160,10 +162,9 @@ export class SidecarWatch {
         }
       },
     )
-    const outbound = podFactsIn(rules.Config).isMigrating ? set?.migrationRules() : set?.rules
-    const Transparent = this.#transparent.get([outbound, proxy, node], () =>
-      outbound ? withoutOwnAddresses(outbound, node, proxy) : NO_TRANSPARENT_PROXY,
-    )
+    const { isMigrating } = podFactsIn(rules.Config)
+    this.#clusterInputs = { shared, own, place, warnings: ofLocality.join(), node, proxy, isMigrating }
+    const Transparent = this.#transparentOf(this.#clusterInputs)
     const Clusters = rankEndpointsByLocality(unranked, place)
     return { ...rules, Transparent, Clusters, ...(vacant?.[0] && { Vacant: vacant }) }
   }
@@ -173,15 +174,15 @@ export class SidecarWatch {
     return this.#shared?.use.get()
   }
 
-  /** Undefined if the shared inputs need a build, or if they have changed more than clusters since the last build(). */
-  currentClusters(): Clusters | undefined {
+  /** Undefined if the shared inputs need a build, or if more than clusters and address tables have changed since the last build(). */
+  currentOutbound(): Pick<SidecarConfig, 'Clusters' | 'Transparent'> | undefined {
     const inputs = this.#clusterInputs
     const shared = this.#shared?.use.refresh()
     if (!inputs || !shared || !differOnlyInClusters(inputs.shared, shared)) return undefined
     inputs.shared = shared
     const unranked = clustersOf(shared, inputs.own)
     if (localityWarnings(unranked, inputs.place).join() !== inputs.warnings) return undefined
-    return rankEndpointsByLocality(unranked, inputs.place)
+    return { Clusters: rankEndpointsByLocality(unranked, inputs.place), Transparent: this.#transparentOf(inputs) }
   }
 
   /** Stops all watches. */
@@ -197,6 +198,13 @@ export class SidecarWatch {
       this.#trackedListener,
     ])
       part?.end()
+  }
+
+  #transparentOf({ shared: { set }, node, proxy, isMigrating }: ClusterInputs): TransparentProxyRules {
+    const outbound = isMigrating ? set?.migrationRules() : set?.rules
+    return this.#transparent.get([outbound, proxy, node], () =>
+      outbound ? withoutOwnAddresses(outbound, node, proxy) : NO_TRANSPARENT_PROXY,
+    )
   }
 
   #chargeForListener(rules: TransparentProxyRules | undefined, dialsPods = false): void {

@@ -11,7 +11,7 @@ import type { ReadTx } from '#state'
 import { type CallableServices, type CallIndex, useCallIndex } from './call-index.ts'
 import type { ProxyWatchServer } from './dependencies.ts'
 import { plaintextCallPredicate } from './plaintext-calls.ts'
-import { type PodDialers, podDialersOf } from './pod-dialers.ts'
+import { detectsPodDialers, type PodDialers, podDialersOf } from './pod-dialers.ts'
 import { type BuildSpec, SharedBuildRef } from './shared-build.ts'
 import type { WatchRef } from './shared-watches.ts'
 import { type UpstreamSet, type UpstreamSetArgs, UpstreamSetWatch } from './upstream-set.ts'
@@ -42,7 +42,7 @@ export class ImplicitUpstreamsWatch implements WatchHandle {
     this.#factory = factory
     this.#service = service
     this.#spec = factory.stateWatch()
-    if (factory.here.defaults?.meshAddresses)
+    if (detectsPodDialers(factory.here.defaults))
       this.#dialsPods = podDialersOf(factory.dependencies).watch(service, () => factory.notify())
     this.#index = useCallIndex(factory)
     this.#subscription = this.#index.part.subscribe(service, () => {

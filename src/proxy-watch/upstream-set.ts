@@ -12,6 +12,7 @@ import {
   distinctClusters,
   isPooledCluster,
   joinImplicitUpstreams,
+  listenerRulesOf,
   type OutboundSettings,
   type ResolvedCluster,
   splitOutboundSettings,
@@ -49,6 +50,8 @@ export interface UpstreamSetArgs {
 /** The outbound part of the proxy configs of a set's sidecars. */
 export interface UpstreamSet extends Shareable {
   readonly rules: TransparentProxyRules
+  /** Stays the same object while the rules change only in what address tables have. */
+  readonly listenerRules: TransparentProxyRules
   /** The rules with upstream aliases. They are built only if a sidecar is in a name migration. */
   readonly migrationRules: () => TransparentProxyRules
   readonly dialsPods: boolean
@@ -123,7 +126,8 @@ export class UpstreamSetWatch implements Builder<UpstreamSet> {
       countRecomputation(this.#factory.dependencies.metrics, 'upstream_set')
       return buildRules(this.#args.caller, { ...inputs(), addresses })
     })
-    return { ...built, dialsPods: this.#args.dialsPods, clusters: this.#clusters, warnings, needsToken }
+    const listenerRules = this.#factory.here.defaults?.addressTables ? listenerRulesOf(built.rules) : built.rules
+    return { ...built, listenerRules, dialsPods: this.#args.dialsPods, clusters: this.#clusters, warnings, needsToken }
   }
 
   end(): void {

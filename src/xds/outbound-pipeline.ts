@@ -6,6 +6,7 @@
  */
 
 import type { ResolvedCluster, ResolvedUpstream, SidecarConfig, TransparentProxyRules } from '#mesh'
+import { renderAddressTables } from './address-tables.ts'
 import { findResourceReferences } from './delta/references.ts'
 import type { Nack } from './delta/types.ts'
 import { withDenialLogs } from './denials/denial-logs.ts'
@@ -40,6 +41,7 @@ import {
   outboundSettingsOf,
   type UpstreamSet,
   upstreamSetOf,
+  usesAddressTables,
 } from './resources/sidecar-parts.ts'
 import { withHybridKeyExchange } from './resources/tls/key-exchange.ts'
 import { withSessionCaches } from './resources/tls/resumption.ts'
@@ -183,7 +185,7 @@ export const renderTransparentPart = (config: ClusterSettings & UpstreamSet, con
 type PodsConfig = ClusterSettings & { readonly pods: PodsTarget }
 
 const PODS_CLUSTER_STAGES: readonly Stage<PodsConfig, RenderContext>[] = [
-  (config, none) => ({ ...none, clusters: [podsCluster(config, config.pods)] }),
+  (config, none, context) => ({ ...none, clusters: [podsCluster(config, config.pods, usesAddressTables(context))] }),
   withHopSettings,
   ...FINAL_CLUSTER_STAGES,
 ]
@@ -266,7 +268,12 @@ export function renderOutboundParts(
   listenerVersions: ListenerVersions = new Map(),
 ): readonly OutboundPart[] {
   const { Clusters } = config
-  const all = { ...outboundSettingsOf(config), ...upstreamSetOf(config), Clusters, Service: outboundIdentityOf(config) }
+  const all = {
+    ...outboundSettingsOf(config),
+    ...upstreamSetOf(config, context),
+    Clusters,
+    Service: outboundIdentityOf(config),
+  }
   const uses = clusterUsesOf(all)
   const clusters = Clusters.flatMap((cluster) => {
     const use = uses.get(cluster.Name)
@@ -275,7 +282,16 @@ export function renderOutboundParts(
   const used = clusters.flatMap(({ handover }) => handover.usedExtensions)
   const listeners = withChainHistory(all, renderListenerPart(all, context, used), { ...context, listenerVersions })
   const ofPods = all.Transparent.Pods.map((pods) => renderPodsPart({ ...all, pods }, context))
-  return [renderGatewayPart(all, context), ...clusters, renderTransparentPart(all, context), ...ofPods, listeners]
+  const extensionConfigs = config.Kind === 'connect-proxy' ? renderAddressTables(all, config.Transparent) : []
+  const tables = { resources: { ...NO_RESOURCES, extensionConfigs }, handover: NO_HANDOVER }
+  return [
+    renderGatewayPart(all, context),
+    ...clusters,
+    renderTransparentPart(all, context),
+    ...ofPods,
+    listeners,
+    tables,
+  ]
 }
 
 /** Adds the filter chains that the outbound listeners must retain for an Envoy. */

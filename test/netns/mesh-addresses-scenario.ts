@@ -1,5 +1,5 @@
 /**
- * Calls through real transparent Envoys with defaults 0.3: pod IPs, load balancer addresses, denied Services and
+ * Calls through real transparent Envoys: pod IPs, load balancer addresses, denied Services and
  * `internalTrafficPolicy`. mesh-addresses.test.ts runs this file.
  */
 
@@ -124,8 +124,4 @@ test('a pod reaches its own IP without the mesh, and the same IP over mTLS from 
       assert.deepEqual(await Promise.all(answers), [`peer-${id} peer`, 'plain'])
     })
   }
-})
-
-test("the server learns from Envoy's reports that a service dials pod IPs", async () => {
-  await eventually('the server logs it', () => assert.match(world.dc1.server?.output ?? '', /dials pod IPs.*redis/))
 })

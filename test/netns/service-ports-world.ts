@@ -3,9 +3,11 @@
  * client pods on the newest and the oldest Envoy, and stand-ins for the sidecars of called pods. It changes the process's
  * network namespace.
  */
+
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
 import { type Agent, createServer as createHttpServer, type IncomingMessage, request } from 'node:http'
 import { createServer as createHttp2Server } from 'node:http2'
 import type { Server } from 'node:net'
@@ -38,7 +40,23 @@ const servers: Server[] = []
 export const put = (path: string, body: object, { client } = world.dc1) => client.expect('PUT', path, { body })
 export const write = (Kind: string, Name: string, body: object = {}) => put('/v1/config', { Kind, Name, ...body })
 
-function redirectClients(): void {
+const ipv6SourceOf = (network: string) => `fd00:9::${network.replaceAll('.', ':')}`
+
+/** Returns a client's source address in the IP family of a destination. */
+const sourceOf = (network: string, destination: string, from: number) =>
+  destination.startsWith('[') ? ipv6SourceOf(network) : `${network}.${from}`
+
+/** Also redirects the clients' connections to fd00::/16. */
+export function redirectIpv6(): void {
+  writeFileSync('/proc/sys/net/ipv6/ip_nonlocal_bind', '1')
+  execFileSync('ip', ['-6', 'route', 'add', 'local', 'fd00::/16', 'dev', 'lo'])
+  const rules = CLIENTS.map(
+    ({ network, port }) => `ip6 saddr ${ipv6SourceOf(network)} meta l4proto tcp redirect to :${port};`,
+  )
+  execFileSync('nft', [`table ip6 nat { chain output { type nat hook output priority -100; ${rules.join(' ')} }; }`])
+}
+
+export function redirectClients(): void {
   assert.deepEqual(networkInterfaces(), {}, 'the scenario needs an empty network namespace')
   const routes = ['10.0.0.0/8', '240.0.0.0/4'].map((network) => `route add local ${network} dev lo\n`)
   execFileSync('ip', ['-batch', '-'], { input: `link set lo up\n${routes.join('')}` })
@@ -97,7 +115,7 @@ export async function stopWorld(): Promise<void> {
 
 /** Starts a server outside the mesh. */
 export async function startPlainServer(address: string, port: number): Promise<void> {
-  const server = createHttpServer((_, response) => response.end('plain'))
+  const server = createHttpServer({ keepAliveTimeout: 0 }, (_, response) => response.end('plain'))
   servers.push(server)
   await once(server.listen(port, address), 'listening')
 }
@@ -108,6 +126,7 @@ export interface Pod {
   /** The ports of each service that selects the pod, by name. The empty name is the default port. */
   readonly services: Readonly<Record<string, Readonly<Record<string, number>>>>
   readonly datacenter?: Datacenter
+  readonly hasHostName?: false
   readonly isReady?: boolean
   readonly sidecarPort?: number
   readonly node?: string
@@ -157,7 +176,11 @@ export async function registerPod(pod: Pod): Promise<void> {
     const Service = {
       ...{ Kind: 'connect-proxy', ID, Service: `${service}-proxy`, Address: address, Port: sidecarPort },
       TaggedAddresses: pod.taggedAddresses,
-      Meta: { 'k8s-hostname': name, 'pod-uid': name, 'managed-by': POD_MANAGED_BY_META_VALUE },
+      Meta: {
+        ...(pod.hasHostName !== false && { 'k8s-hostname': name }),
+        'pod-uid': name,
+        'managed-by': POD_MANAGED_BY_META_VALUE,
+      },
       Proxy: { DestinationServiceName: service, LocalServicePort, LocalServicePorts, Mode: 'transparent', Config },
     }
     const Check = { CheckID: ID, Name: ID, ServiceID: ID, Status: isReady ? 'passing' : 'critical' }
@@ -193,7 +216,7 @@ export async function call(
     timeoutMs = 5_000,
   }: { readonly agent?: Agent | false; readonly from?: number; readonly timeoutMs?: number } = {},
 ): Promise<string> {
-  const options = { agent, localAddress: `${network}.${from}`, signal: AbortSignal.timeout(timeoutMs) }
+  const options = { agent, localAddress: sourceOf(network, destination, from), signal: AbortSignal.timeout(timeoutMs) }
   try {
     const [response] = (await once(request(`http://${destination}/`, options).end(), 'response')) as [IncomingMessage]
     return await text(response)

@@ -2,6 +2,7 @@
  * Proxies share values that the server updates incrementally. After random changes, each proxy must still have what a
  * computation from scratch gives it. HANSE_SEED replays one run.
  */
+
 import assert from 'node:assert/strict'
 import { env } from 'node:process'
 import { test } from 'node:test'
@@ -10,6 +11,7 @@ import { eventually } from '../support/eventually.ts'
 import { Fleet, numbers } from '../support/fleet/fleet.ts'
 import { assertSameAsFromScratch } from '../support/fleet/from-scratch.ts'
 import { RandomChanges } from '../support/fleet/random-changes.ts'
+import { KINDS } from '../support/fleet/resource-pool.ts'
 import type { SimulatedEnvoy } from '../support/fleet/simulated-envoy.ts'
 import { rounds } from '../support/long.ts'
 
@@ -21,10 +23,16 @@ const COMPARISONS = rounds(3, 21)
 /** The comparison would miss a leak that every server has. */
 function assertNoHiddenEndpoints({ pods }: Fleet, { restricted }: RandomChanges): void {
   for (const [{ name, envoy }, { hidden }] of restricted) {
-    const sent = envoy?.resources('endpoints').flatMap(({ bytes }) => String(bytes).match(/10\.8\.\d+\.\d+/g) ?? [])
+    const resources = envoy && [...envoy.resources('endpoints'), ...envoy.resources('extensionConfigs')]
+    const sent = resources?.flatMap(({ bytes }) => String(bytes).match(/10\.8\.\d+\.\d+/g) ?? [])
     const leaked = [...pods].filter(({ service, ip }) => hidden.includes(service) && sent?.includes(ip))
     assert.equal(leaked.map((pod) => pod.name).join(), '', `${name} has endpoints that its token cannot read`)
   }
+}
+
+function assertNewestPodRules(envoy: SimulatedEnvoy): void {
+  const names = KINDS.flatMap((kind) => envoy.resources(kind)).map(({ name }) => name.text)
+  for (const name of ['addresses~', 'refused_addresses', 'caller_ip']) assert.ok(names.includes(name), name)
 }
 
 /** The next changes then reach a stream that has adopted its Envoy's resources. */
@@ -43,6 +51,7 @@ for (const seed of SEEDS) {
     const changes = new RandomChanges(fleet, random)
     const envoys = () => [...fleet.pods].flatMap(({ envoy }) => envoy ?? [])
     await changes.start()
+    envoys().forEach(assertNewestPodRules)
     try {
       for (const comparison of numbers(COMPARISONS)) {
         if (comparison % 3 === 1) await Promise.all(envoys().map(reconnect))

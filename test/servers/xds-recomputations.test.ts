@@ -32,13 +32,13 @@ async function observed(fleet: Fleet, kind: Kind, change: () => unknown): Promis
   await eventually(`the caller has other ${kind}`, hasChanged, { pollMs: 10 })
 }
 
-/** Waits until the caller's listeners have the IP of a new pod, or lack that of a deleted one. These changes are batched. */
+/** Waits until the caller's address tables have a new pod's IP, or lack a deleted one's. These changes are batched. */
 async function waitForPodIp(fleet: Fleet, pod: FleetPod): Promise<void> {
   await fleet.write()
   const isListed = () =>
     podOf(fleet, CALLER)
-      .envoy?.resources('listeners')
-      .some(({ bytes }) => bytes.includes(pod.ip))
+      .envoy?.resources('extensionConfigs')
+      .some(({ bytes }) => bytes.includes(`"${pod.ip}:`))
   await eventually('the caller knows the pod IPs', () => isListed() === fleet.pods.has(pod), { pollMs: 10 })
 }
 
@@ -182,6 +182,13 @@ for (const upstreams of [2, 'all'] as const) {
       isReady = !isReady
       await observed(fleet, 'endpoints', () => fleet.workloads.putPod(spare, isReady))
       assert.equal((await settled(fleet))['stream'], before['stream'])
+    })
+
+    await eventually('a new pod takes the shortcut', async () => {
+      const before = await settled(fleet)
+      await waitForPodIp(fleet, fleet.addPod(CALLEE))
+      const after = await settled(fleet)
+      for (const stage of ['sidecar', 'stream', 'listeners']) assert.equal(after[stage], before[stage], stage)
     })
 
     if (upstreams !== 'all') {

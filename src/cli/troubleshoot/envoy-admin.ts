@@ -1,9 +1,12 @@
 /**
  * Reads an Envoy's upstreams, clusters, endpoint health, certificates and counters from its admin API.
  */
+
 import { isIP } from 'node:net'
+import { withoutBrackets } from '#base'
 import { HttpClient, nonNullList } from '#client'
 import { any, bool, int, pointer, string, struct } from '#codec'
+import { lookupEntriesOf } from '#xds'
 import type { CommandContext, FlagSpecs } from '../command.ts'
 import { cliError } from '../errors.ts'
 
@@ -33,6 +36,7 @@ const CONFIG = {
             error_state: any,
           }),
         ),
+        ecds_filters: nonNullList(struct('EcdsFilter', { ecds_filter: any })),
         dynamic_route_configs: nonNullList(struct('DynamicRoutes', { route_config: any })),
       }),
     ),
@@ -155,6 +159,7 @@ function upstreamsIn({ configs }: ReturnType<typeof CONFIG.kind.of>): readonly E
       each.dynamic_route_configs.map(({ route_config: config }) => [textOf(config, 'name'), config]),
     ),
   )
+  const filters = configs.flatMap((each) => each.ecds_filters.map(({ ecds_filter }) => ecds_filter))
   const listeners = configs.flatMap((each) => [
     ...each.static_listeners.map(({ listener }) => listener),
     ...each.dynamic_listeners.flatMap(({ active_state }) => active_state?.listener ?? []),
@@ -162,7 +167,7 @@ function upstreamsIn({ configs }: ReturnType<typeof CONFIG.kind.of>): readonly E
   return listeners.flatMap(({ name, filter_chains: chains, filter_chain_matcher: matcher, internal_listener }) => {
     if (internal_listener) return []
     if (name.startsWith(OUTBOUND_LISTENER_NAME)) {
-      if (matcher) return matchedUpstreams(matcher, chains, routes)
+      if (matcher) return matchedUpstreams(matcher, chains, routes, filters)
       const upstreams = chains.flatMap((chain) => {
         const ips = valuesOf(chain, 'address_prefix')
         return ips.length === 0 ? [] : [{ id: '', ips, clusters: clustersIn(chain, routes) }]
@@ -188,11 +193,17 @@ function matchedUpstreams(
   matcher: unknown,
   chains: readonly unknown[],
   routes: ReadonlyMap<string, unknown>,
+  filters: readonly unknown[],
 ): readonly EnvoyUpstream[] {
   const clustersOf = new Map(chains.map((chain) => [Object(chain).name, clustersIn(chain, routes)]))
   const [byAddress = {}] = membersOf(membersOf(matcher, 'exact_match_map')[0], 'map')
-  const addresses = Object.entries(byAddress ?? {}).flatMap(([ip, action]) => {
-    const clusters = [...new Set(valuesOf(action, 'value').flatMap((chain) => clustersOf.get(chain) ?? []))].sort()
+  const listed = Object.entries(byAddress ?? {}).map(([ip, action]) => ({
+    ip,
+    clusters: valuesOf(action, 'value').flatMap((chain) => clustersOf.get(chain) ?? []),
+  }))
+  const all = [...listed, ...addressTableEntries(matcher, chains, filters)]
+  const addresses = [...Map.groupBy(all, ({ ip }) => ip)].flatMap(([ip, same]) => {
+    const clusters = [...new Set(same.flatMap((each) => each.clusters))].sort()
     return isIP(ip) && clusters.length > 0 ? [{ ip, clusters }] : []
   })
   return [...Map.groupBy(addresses, ({ clusters }) => clusters.join(' ')).values()].map((same) => ({
@@ -200,6 +211,17 @@ function matchedUpstreams(
     ips: same.map(({ ip }) => ip).sort(),
     clusters: same[0]!.clusters,
   }))
+}
+
+/** Returns the addresses in the ECDS filters of the selected chains. A retained chain's table may be outdated. */
+function addressTableEntries(matcher: unknown, chains: readonly unknown[], filters: readonly unknown[]) {
+  const selected = new Set(valuesOf(matcher, 'value'))
+  const names = new Set(chains.flatMap((chain) => (selected.has(Object(chain).name) ? valuesOf(chain, 'name') : [])))
+  return filters
+    .flatMap((filter) => (names.has(Object(filter).name) ? membersOf(filter, 'on_new_connection').flat() : []))
+    .filter((setting) => textOf(setting, 'object_key') === 'envoy.tcp_proxy.cluster')
+    .flatMap((setting) => lookupEntriesOf(textOf(setting, 'inline_string')))
+    .map(([destination, cluster]) => ({ ip: withoutBrackets(destination.replace(/:\d+$/, '')), clusters: [cluster] }))
 }
 
 /**

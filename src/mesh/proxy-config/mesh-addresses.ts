@@ -5,14 +5,14 @@
 import type { KubernetesService } from '#codec'
 import { clusterIpsOf, externalDestinationsOf } from './implicit-routes.ts'
 import type { PodPort } from './pods.ts'
-import type { AddressPort } from './types.ts'
+import type { AddressPort, DeniedAddress } from './types.ts'
 
 /** The part of the datacenter's addresses that concerns one caller. */
 export interface CallerAddresses {
   /** The pods of the services that the caller may call, by service name. */
   readonly pods: ReadonlyMap<string, readonly PodPort[]>
   /** The destinations of other services that the caller's sidecar closes. Port 0 matches any port. */
-  readonly denied: readonly AddressPort[]
+  readonly denied: readonly DeniedAddress[]
   /** The addresses of the nodes, if one of these services has a node port. */
   readonly nodes?: readonly string[]
 }

@@ -331,9 +331,11 @@ export interface TransparentProxyRules {
   readonly RefusedPorts: readonly AddressPort[]
   readonly Pods: readonly DirectlyDialedPods[]
   /** The addresses of denied services, which are closed instead of passed through. Port 0 matches any port. */
-  readonly Denied?: readonly AddressPort[]
+  readonly Denied?: readonly DeniedAddress[]
   /** The addresses that ANY_NODE stands for. */
   readonly NodeAddresses?: readonly string[]
+  /** Set by listenerRulesOf(): how many of an address's last digits select its address table. */
+  readonly TableDigits?: number
   /** During a name migration, the upstream that reaches the same Service port under its other name, by upstream ID. */
   readonly Aliases?: readonly { readonly ID: string; readonly Alias: string }[]
   readonly Destinations: readonly TransparentProxyDestination[]
@@ -354,6 +356,12 @@ export interface TransparentProxyUpstream {
 export interface AddressPort {
   readonly Address: string
   readonly Port: number
+}
+
+/** A destination of a service that the sidecar may not call. */
+export interface DeniedAddress extends AddressPort {
+  /** Set for a pod's port or host port. */
+  readonly IsPod?: true
 }
 
 /** One port of a service's pods, which the application dials at their own IPs. */

@@ -142,7 +142,7 @@ export class DeltaSession {
   handleRequest(decoded: DecodedDeltaRequest): void {
     if (this.#isSteady && decoded.kind && this.#stream.ackEndpoints(decoded.kind, decoded)) {
       this.#memory.onProcessed()
-      if (!this.#stream.awaitsClusterAck) this.#recordSteady()
+      if (!this.#stream.awaitsEndpointsAck) this.#recordSteady()
       return
     }
     const { kind, typeUrl, ...request } = decoded
@@ -402,8 +402,8 @@ export class DeltaSession {
   }
 
   /**
-   * Takes a config that differs from the last one only in its clusters, and sends its endpoints without examining the
-   * rest of the stream. Returns false if the config needs an ordinary update.
+   * Takes a config that differs from the last one only in its clusters and pod addresses, and sends those without
+   * examining the rest of the stream. Returns false if the config needs an ordinary update.
    */
   #sendEndpoints(built: ProxyConfig, { sendParts }: GrpcCall, signal: AbortSignal): boolean {
     if (!this.#isSteady || !this.#renderer || this.#writing || !sendParts) return false

@@ -508,6 +508,30 @@ test('a rejected ECDS resource is removed if it enforces intentions, and otherwi
   }
 })
 
+test('a rejected address table is removed, whereas a replaced one stays, and is updated before its listener', () => {
+  const withTable = (table: string, listener: string): EncodedResources => {
+    const all = resources({ listeners: [listener], extensionConfigs: [table] })
+    return { ...all, listeners: new Map([['out', { ...all.listeners.get('out')!, extensionConfigs: ['addresses~'] }]]) }
+  }
+  const stream = new DeltaStream()
+  for (const kind of ['clusters', 'endpoints', 'listeners'] as const) stream.request(asks(kind))
+  stream.request(asks('extensionConfigs', { subscribe: ['addresses~'] }))
+  stream.update(withTable('addresses~', 'out'))
+  taking(stream)
+  stream.update(withTable('addresses~0', 'out:2'))
+  assert.deepEqual(taking(stream), ['listeners +out:2'])
+  const last = withTable('addresses~:2', 'out:3')
+  stream.update(last)
+  assert.deepEqual(taking(stream), ['extensionConfigs +addresses~:2', 'listeners +out:3'])
+  const { extensionConfigs } = resources({ extensionConfigs: ['addresses~:3'] })
+  const sent = stream.replaceEndpoints({ ...last, extensionConfigs }, FAIL_CLOSED_POLICY, 0) ?? []
+  assert.deepEqual(said(sent), ['extensionConfigs +addresses~:3'])
+  stream.request(asks('extensionConfigs', { responseNonce: sent[0]!.nonce, errorDetail: 'invalid' }))
+  assert.deepEqual(taking(stream), ['extensionConfigs -addresses~'])
+  stream.retry()
+  assert.deepEqual(taking(stream), ['extensionConfigs +addresses~:3'])
+})
+
 test('a chain history outlasts a version without one, but not its listener', () => {
   const stream = new DeltaStream()
   stream.request(asks('listeners', { initialVersions: { in: '1~a' } }))

@@ -14,6 +14,7 @@
 
 import { connectorName } from '../caller-ip.ts'
 import type { ResourceKind } from '../resources/kinds.ts'
+import { isAddressTable } from '../resources/outbound/table-chains.ts'
 import { isMeshSecret } from '../resources/tls/issuer-secrets.ts'
 import { versionSuffixOf } from '../stability/chain-history.ts'
 import { CHILD_RESOURCE_KIND } from './encoder.ts'
@@ -34,7 +35,8 @@ import type {
 import { NONCE_BYTES } from './wire.ts'
 
 const SEND_ORDER: readonly ResourceKind[] = ['secrets', 'clusters', 'endpoints', ...TRAFFIC_KINDS]
-const UNAFFECTED_BY_ENDPOINTS = SEND_ORDER.filter((kind) => kind !== 'clusters' && kind !== 'endpoints')
+const AFFECTED_BY_ENDPOINTS: readonly ResourceKind[] = ['clusters', 'endpoints', 'extensionConfigs']
+const UNAFFECTED_BY_ENDPOINTS = SEND_ORDER.filter((kind) => !AFFECTED_BY_ENDPOINTS.includes(kind))
 /** The resource types that other resources reference, in removal order. */
 const REMOVAL_ORDER: readonly ResourceKind[] = ['endpoints', 'clusters', 'secrets']
 
@@ -148,8 +150,8 @@ export class DeltaStream {
   }
 
   /**
-   * A shortcut for update() and next() after a change of endpoints, whose responses wait for nothing. The last next() must
-   * have left the stream settled and without NACKs, and only these shortcuts may have run since.
+   * A shortcut for update() and next() after a change of endpoints or address tables, whose responses wait for nothing.
+   * The last next() must have left the stream settled and without NACKs, and only these shortcuts may have run since.
    *
    * @returns the responses to send; undefined if the shortcut does not apply, and nothing was changed
    */
@@ -167,7 +169,10 @@ export class DeltaStream {
     const endpoints = eds.replacementsIn(resources.endpoints)
     if (!clusters || !endpoints || endpoints.some(({ name }) => policy.pending.has(name))) return undefined
     const fresh = warmingTogether(clusters, endpoints)
-    if (!fresh) return undefined
+    const ecds = this.#subscriptions.get('extensionConfigs')
+    const hasTables = resources.extensionConfigs !== before.extensionConfigs
+    const tables = hasTables ? ecds?.replacementsIn(resources.extensionConfigs) : []
+    if (!fresh || !tables?.every(({ name }) => isAddressTable(name))) return undefined
     const responses: DeltaResponse[] = []
     const send = (kind: ResourceKind, changed: readonly EncodedResource[]) => {
       if (changed.length === 0) return undefined
@@ -177,6 +182,7 @@ export class DeltaStream {
     }
     cds.replace(resources.clusters, send('clusters', clusters))
     eds.replace(resources.endpoints, send('endpoints', endpoints))
+    if (hasTables) ecds?.replace(resources.extensionConfigs, send('extensionConfigs', tables))
     this.#resources = resources
     this.#policy = policy
     this.#fallbacks.replace(resources, policy)
@@ -192,6 +198,11 @@ export class DeltaStream {
     const { responseNonce, errorDetail, subscribe, unsubscribe } = request
     if (errorDetail !== undefined || subscribe.length + unsubscribe.length > 0) return false
     return this.#subscriptions.get(kind)?.settled(responseNonce) !== undefined
+  }
+
+  /** Whether a response of replaceEndpoints() has not been ACKed. */
+  get awaitsEndpointsAck(): boolean {
+    return this.#isInFlight(AFFECTED_BY_ENDPOINTS)
   }
 
   /** Whether a CDS or EDS response has not been ACKed. */
@@ -537,7 +548,7 @@ export class DeltaStream {
     all: EncodedResources,
   ): { readonly ready: readonly EncodedResource[]; readonly removed: readonly string[] } {
     const { known, isStarting } = subscription
-    const warm = unsent.filter((each) => !this.#waitsForClusters(each, all))
+    const warm = unsent.filter((each) => !this.#waitsForClusters(each, all) && !this.#waitsForTables(each, all))
     // A starting Envoy has already waited for its clusters.
     const defers = kind === 'listeners' && !isStarting && this.#defers(subscription, warm)
     const ready = defers ? warm.filter(({ enforces }) => enforces) : warm
@@ -565,7 +576,11 @@ export class DeltaStream {
   #extensionConfigs(subscription: Subscription, unsent: readonly EncodedResource[], all: EncodedResources) {
     const isStale = (name: string) => {
       const wanted = all.extensionConfigs.get(name)
-      if (wanted) return wanted.enforces && !this.#offered('extensionConfigs', subscription, name, all)
+      // An outdated address table would pass calls to new pods through in plaintext.
+      const isTable = isAddressTable(name)
+      if (wanted) return (wanted.enforces || isTable) && !this.#offered('extensionConfigs', subscription, name, all)
+      // Envoy selects the chain of a replaced table until it has the new listener.
+      if (isTable) return false
       // A listener references a missing resource if that resource could not be encoded.
       return [...all.listeners.values()].some(({ extensionConfigs }) => extensionConfigs?.includes(name))
     }
@@ -681,6 +696,19 @@ export class DeltaStream {
     }
     this.#isHolding = true
     return true
+  }
+
+  /** Whether a listener must follow its address tables. It may select a retained chain again, whose table is outdated. */
+  #waitsForTables({ extensionConfigs = [], enforces }: EncodedResource, all: EncodedResources): boolean {
+    const configs = this.#subscriptions.get('extensionConfigs')
+    if (!configs || enforces) return false
+    const waits = extensionConfigs.some((name) => {
+      const table =
+        isAddressTable(name) && configs.names.has(name) && this.#offered('extensionConfigs', configs, name, all)
+      return table && table.version !== configs.known.get(name)
+    })
+    this.#isHolding ||= waits
+    return waits
   }
 
   /** Whether any cluster can be warming. If not, a listener's thousands of references need no check. */

@@ -6,6 +6,7 @@
 
 import { CALLER_IP_EXIT } from '../caller-ip.ts'
 import type { Cluster, Listener, ResourceKind } from '../resources/kinds.ts'
+import { tableClusters } from '../resources/outbound/table-chains.ts'
 import { isFileBackedSecret } from '../resources/tls/certificate-files.ts'
 import { CONNECTION_REVOCATION_LISTENER } from '../revocation/health-checks.ts'
 import { isLaneListener } from '../revocation/lanes/lane-port.ts'
@@ -27,6 +28,8 @@ export function findResourceReferences(kind: ResourceKind, name: string, resourc
       children: type === 'EDS' ? [eds?.service_name || name] : NO_REFERENCES.children,
     }
   }
+  const selected = tableClusters.get(resource)
+  if (selected) return { ...NO_REFERENCES, clusters: selected }
   const { traffic_direction: direction }: Listener = resource
   const references = findReferences(resource)
   return {

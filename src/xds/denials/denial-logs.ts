@@ -10,10 +10,12 @@
  *
  * The log configuration does not depend on intentions and contains no token, so it never causes a listener update.
  */
+
 import type { ProxyConfig } from '#mesh'
 import { type AnyMessage, type Message, packAny } from '../messages.ts'
 import type { FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
 import { mapFilterChains, mapTerminalFilters, withAccessLog } from '../resources/listener-settings.ts'
+import { hasSelected, isAddressTable, NO_CLUSTER } from '../resources/outbound/table-chains.ts'
 import { DENIED_CHAIN } from '../resources/outbound/transparent.ts'
 import { isMeshTls } from '../resources/tls/issuer-secrets.ts'
 import { ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../resources/values.ts'
@@ -59,7 +61,8 @@ export const REFUSED_PLAINTEXT_LOG: AccessLog = {
 
 const connectionLog = (filter?: LogFilter) => serverAccessLog('Tcp', filter)
 
-const cel = (expression: string): LogFilter => ({
+/** Logs the entries for which a CEL expression is true. */
+export const celLogFilter = (expression: string): LogFilter => ({
   extension_filter: {
     name: CEL_FILTER,
     typed_config: packAny('envoy.extensions.access_loggers.filters.cel.v3.ExpressionFilter', { expression }),
@@ -90,7 +93,7 @@ const DENIED_REQUESTS: AccessLog = {
  * is harmless here: `||` is still true if the other operand is true, and otherwise Envoy does not log the connection.
  */
 const DENIED_CONNECTIONS = connectionLog(
-  cel(
+  celLogFilter(
     `connection.transport_failure_reason.contains('${CLIENT_CERT_FAILURE_TEXT}') || ` +
       `connection.termination_details.startsWith('${RBAC_DENIAL_PREFIX}')`,
   ),
@@ -101,20 +104,27 @@ const UNMATCHED_CONNECTIONS = connectionLog({ response_flag_filter: { flags: ['N
  * Logs passthrough connections that received at most a TLS alert. This is how a denied call looks from the client:
  * nothing listens on a virtual IP, and the sidecar behind a ClusterIP rejects plaintext.
  */
-const UNANSWERED_CONNECTIONS = connectionLog(cel(`response.size <= ${TLS_ALERT_BYTES}`))
+const UNANSWERED_CONNECTIONS = connectionLog(celLogFilter(`response.size <= ${TLS_ALERT_BYTES}`))
+/** Logs the same for an address table, and the connections that it closes. */
+const UNROUTED_CONNECTIONS = connectionLog(
+  celLogFilter(
+    `response.size <= ${TLS_ALERT_BYTES} && ${hasSelected(PASSTHROUGH_CLUSTER, NO_CLUSTER.denied, NO_CLUSTER.unmatched)}`,
+  ),
+)
 
 const loggingDenials = (manager: AnyMessage) => withAccessLog(manager, DENIED_REQUESTS)
 const loggingPassthrough = (proxy: AnyMessage) =>
   proxy['cluster'] === PASSTHROUGH_CLUSTER ? withAccessLog(proxy, UNANSWERED_CONNECTIONS) : proxy
 
-const loggingClosed = (chain: FilterChain): FilterChain =>
-  chain.name === DENIED_CHAIN
-    ? mapTerminalFilters(
-        chain,
-        (manager) => manager,
-        (proxy) => withAccessLog(proxy, connectionLog()),
-      )
-    : chain
+function loggingClosed(chain: FilterChain): FilterChain {
+  if (chain.name !== DENIED_CHAIN && !isAddressTable(chain.name)) return chain
+  const log = chain.name === DENIED_CHAIN ? connectionLog() : UNROUTED_CONNECTIONS
+  return mapTerminalFilters(
+    chain,
+    (manager) => manager,
+    (proxy) => withAccessLog(proxy, log),
+  )
+}
 
 function withLogs(listener: Listener): Listener {
   const { filter_chains = [], default_filter_chain: others, listener_filters = [] } = listener

@@ -5,15 +5,17 @@
  */
 
 import { ObjectIdentityMemo } from '#base'
-import type {
-  IngressConfig,
-  ProxyExtension,
-  ResolvedCluster,
-  ResolvedTarget,
-  ResolvedUpstream,
-  SidecarConfig,
+import {
+  type IngressConfig,
+  listenerRulesOf,
+  type ProxyExtension,
+  type ResolvedCluster,
+  type ResolvedTarget,
+  type ResolvedUpstream,
+  type SidecarConfig,
 } from '#mesh'
 import { extensionAffectedDirections } from '../extensions/direction.ts'
+import type { RenderContext } from './render-context.ts'
 
 /** The keys of a proxy's opaque `Config` that outbound resources depend on. Other keys differ between pods. */
 const OUTBOUND_CONFIG_KEY =
@@ -98,12 +100,19 @@ const NO_RULES = {
   Destinations: NONE,
 }
 
+type Modes = Pick<RenderContext, 'envoy' | 'defaults'>
+
+/** Whether a sidecar has the addresses of pods in address tables, instead of in its outbound listener. */
+export const usesAddressTables = ({ envoy, defaults }: Modes): boolean =>
+  envoy.addressTables && defaults?.addressTables === true
+
 const sets = new ObjectIdentityMemo<UpstreamSet>()
 
 /** Returns a proxy's upstreams: the same object for all configs that have the same ones. */
-export function upstreamSetOf(config: CallerConfig): UpstreamSet {
+export function upstreamSetOf(config: CallerConfig, modes: Modes): UpstreamSet {
   if (config.Kind === 'connect-proxy') {
-    const { Upstreams, Collector, Transparent } = config
+    const { Upstreams, Collector } = config
+    const Transparent = usesAddressTables(modes) ? listenerRulesOf(config.Transparent) : config.Transparent
     return sets.get([...Upstreams, Transparent, ...(Collector ? [Collector] : [])], () => ({
       Upstreams,
       Collector,

@@ -75,9 +75,11 @@ export const filterStateSetter = (object_key: string, ...formats: readonly strin
   }),
 })
 
+/** The filter state from which an ORIGINAL_DST cluster takes its address. */
+export const ORIGINAL_DST_KEY = 'envoy.network.transport_socket.original_dst_address'
+
 /** Makes an ORIGINAL_DST cluster connect to another address than the client dialed. */
-export const originalDstOverride = (...formats: readonly string[]) =>
-  filterStateSetter('envoy.network.transport_socket.original_dst_address', ...formats)
+export const originalDstOverride = (...formats: readonly string[]) => filterStateSetter(ORIGINAL_DST_KEY, ...formats)
 
 /** The public filter chain already buffers for a slow reader. With Envoy's default, each later hop would add megabytes. */
 export const INTERNAL_BUFFERS = { per_connection_buffer_limit_bytes: 65_536 }

@@ -4,7 +4,9 @@
  * Sharing cannot leak between tokens: a view finds resources only through the objects of its own proxy config, which
  * was authorized for its token, and those resources depend on nothing else. Decision 0030 has the design.
  */
+
 import { ObjectIdentityMemo, WeakValueMap } from '#base'
+import { EMPTY_TABLE, type ResourceTable } from '../delta/resource-table.ts'
 import type { ListenerContext } from '../outbound-pipeline.ts'
 import {
   type CallerConfig,
@@ -33,6 +35,7 @@ const servers = new ObjectIdentityMemo<Renderers>()
 export interface OutboundTables {
   readonly clusters: ClusterTables
   readonly listeners: ListenerTables
+  readonly addresses: ResourceTable
 }
 
 /** Returns everything that the shared parts leave to each proxy. */
@@ -41,7 +44,7 @@ export const handoversOf = ({ clusters, listeners }: OutboundTables): readonly S
   ...listeners.handovers,
 ]
 
-/** Finds the shared resources for a proxy's settings and upstreams. It stays valid while only clusters change. */
+/** Finds the shared resources for a proxy's settings and upstreams. It stays valid while only clusters and address tables change. */
 export class OutboundView {
   readonly #set: UpstreamSet
   readonly #clusters: SharedClusters
@@ -49,7 +52,7 @@ export class OutboundView {
   readonly #listeners: SharedListeners
 
   constructor(config: CallerConfig, { telemetry, ...context }: ListenerContext, dependencies: SharingDependencies) {
-    this.#set = upstreamSetOf(config)
+    this.#set = upstreamSetOf(config, context)
     const { clusters, named, listeners } = servers.get([dependencies.encoder], () => ({
       clusters: new WeakValueMap(),
       named: new WeakValueMap(),
@@ -74,15 +77,17 @@ export class OutboundView {
 
   /** @param before - the proxy's last listeners, unless Envoy has since revealed other filter chains */
   tablesOf(
-    { Clusters }: Pick<CallerConfig, 'Clusters'>,
+    config: CallerConfig,
     before: ListenerTables | undefined,
     envoy: { readonly listenerVersions: ListenerVersions },
   ): OutboundTables {
-    const shared = this.#clusters.tablesOf(this.#set, Clusters)
+    const shared = this.#clusters.tablesOf(this.#set, config.Clusters)
     // Handovers need no name: an aggregate cluster has no TLS, and a cluster that failed to encode is never sent.
     const clusters = this.#named ? { ...shared, clusters: this.#named.tableOf(shared.clusters) } : shared
     const source = this.#listeners.of(this.#set, clusters.forListeners)
     const listeners = before?.source === source ? before : this.#listeners.tablesOf(source, envoy.listenerVersions)
-    return { clusters, listeners }
+    const addresses =
+      config.Kind === 'connect-proxy' ? this.#listeners.addressesOf(this.#set, config.Transparent) : EMPTY_TABLE
+    return { clusters, listeners, addresses }
   }
 }

@@ -3,13 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Metrics, seededRandom } from '#base'
+import { type Metrics, NEWEST_DEFAULTS, resolveDefaults, seededRandom } from '#base'
 import { type ProxyConfig, type ProxyExtension, resolveEnvoyFeatures, type SidecarConfig } from '#mesh'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import { proxyWatcherFor, registerSidecar, watchOptions } from '../../proxy-watch/testing/watcher-fixture.ts'
 import { ResourceEncoder } from '../delta/encoder.ts'
 import { buildResourceFallbackPolicy } from '../delta/fallback-policy.ts'
-import { LayeredTable } from '../delta/resource-table.ts'
+import { changedNames, LayeredTable } from '../delta/resource-table.ts'
 import type { EncodedResources } from '../delta/types.ts'
 import { renderResources } from '../pipeline.ts'
 import { ConnectionRevoker } from '../revocation/revocation.ts'
@@ -18,6 +18,7 @@ import { ProxyRenderer } from './proxy-renderer.ts'
 
 const OUTBOUND = 'outbound_listener:127.0.0.1:15001'
 const OPTIONS = {
+  defaults: resolveDefaults(NEWEST_DEFAULTS),
   // The newest Envoy without lanes, whose versions are no content hashes.
   envoy: resolveEnvoyFeatures({ version: '1.37.0', tls: 'BoringSSL', stableListeners: true }),
   telemetryDefaults: { accessLogs: false, tracing: { collector: { host: 'otlp', port: 4317 }, samplingPercent: 1 } },
@@ -63,6 +64,15 @@ const clustersWith = (Address: string): SidecarConfig['Clusters'] => {
   const api = BASE.Clusters[0]!
   const Endpoints = [{ Address, Port: 1, Healthy: true, Weight: 1 }]
   return BASE.Clusters.with(0, { ...api, Targets: [{ ...api.Targets[0]!, Endpoints }] })
+}
+
+const rulesWithPods = (count: number): SidecarConfig['Transparent'] => {
+  const AddressPorts = Array.from({ length: count }, (_, at) => ({ Address: `10.1.${at >> 8}.${at & 255}`, Port: 80 }))
+  return {
+    ...BASE.Transparent,
+    RoutesPorts: true,
+    Pods: [{ Service: 'db', PortName: '', SidecarPort: 1, AddressPorts }],
+  }
 }
 
 async function server() {
@@ -118,6 +128,42 @@ test('pods that name their service share the rendering of clusters, and get thei
   assert.deepEqual(takeStages(), ['cluster_table', 'cluster'])
 })
 
+test('a new pod changes one address table, which names its cluster, and renders nothing else', async () => {
+  const { connect, takeStages } = await server()
+  for (const [count, name] of [
+    [1, 'addresses~'],
+    [300, 'addresses~4'],
+    [5_000, 'addresses~36'],
+  ] as const) {
+    const [render, config] = [connect(), podOf('a')]
+    const before = render({ ...config, Transparent: rulesWithPods(count) }).resources
+    takeStages()
+    const after = render({ ...config, Transparent: rulesWithPods(count + 1) }).resources
+    assert.deepEqual([takeStages(), changedNames(before.extensionConfigs, after.extensionConfigs)], [[], [name]])
+    assert.equal(after.listeners, before.listeners)
+    assert.match(after.extensionConfigs.get(name)?.clusters.join() ?? '', /pods_1~db/)
+  }
+})
+
+test('a new outbound network filter also drains the chains of replaced address tables', async () => {
+  const { connect, encoder } = await server()
+  const render = connect()
+  const hasFirstTable = (config: SidecarConfig, pods: number) => {
+    const { listeners } = render({ ...config, Transparent: rulesWithPods(pods) }).resources
+    return JSON.stringify(encoder.decode('listeners', listeners.get(OUTBOUND)!)).includes('"addresses~"')
+  }
+  const Arguments = {
+    ListenerType: 'outbound',
+    Protocol: 'tcp',
+    PluginConfig: { VmConfig: { Code: { Local: { Filename: 'a.wasm' } } } },
+  }
+  const restricted = extended(podOf('a'), { Name: 'builtin/wasm', Required: true, EnvoyVersion: '>= 1.36', Arguments })
+  assert.deepEqual(
+    [hasFirstTable(podOf('a'), 1), hasFirstTable(podOf('a'), 300), hasFirstTable(restricted, 300)],
+    [true, true, false],
+  )
+})
+
 test('a new leaf certificate renders nothing else', async () => {
   const { connect, takeStages } = await server()
   const [render, config] = [connect(), podOf('a')]
@@ -159,6 +205,7 @@ test('after random changes of settings and endpoints, each sidecar has what a re
     ...['10.0.0.8', '10.0.0.9', 'api.example.com'].map((address) => ({ Clusters: clustersWith(address) })),
     { Clusters: BASE.Clusters.map((each) => ({ ...each, ClusterSet: 'sticky' })) },
     ...[{}, { dual_stack: true }, { max_request_headers_kb: 99 }].map((Config) => ({ Config })),
+    ...[1, 2, 300].map((count) => ({ Transparent: rulesWithPods(count) })),
     ...[null, policy].map((IssuerPolicy) => ({ IssuerPolicy })),
     ...[true, false].map((MeshOnly) => ({ Transparent: { ...BASE.Transparent, MeshOnly } })),
     ...[true, false].map((Enabled) => ({ AccessLogs: { ...BASE.AccessLogs, Enabled } })),

@@ -3,14 +3,14 @@
  * outbound-view.ts. The proxy's own resources come from own-renderer.ts, and only if their inputs have changed.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { ProxyConfig } from '#mesh'
+import type { ProxyConfig, SidecarConfig } from '#mesh'
 import { EMPTY_TABLE, LayeredTable, type ResourceTable } from '../delta/resource-table.ts'
 import type { EncodedResources, ResourceFallbackPolicy } from '../delta/types.ts'
 import { listenerContextOf, withoutOptionalExtensions } from '../pipeline.ts'
 import { Refusals } from '../refusals.ts'
 import type { ResourceKind } from '../resources/kinds.ts'
 import { sidecarLeafSecrets } from '../resources/render.ts'
-import { type CallerConfig, inboundConfigOf } from '../resources/sidecar-parts.ts'
+import { type CallerConfig, inboundConfigOf, upstreamSetOf } from '../resources/sidecar-parts.ts'
 import type { SharedHandover } from './encoded-part.ts'
 import { handoversOf, type OutboundTables, OutboundView } from './outbound-view.ts'
 import {
@@ -105,24 +105,35 @@ export class ProxyRenderer {
   }
 
   /**
-   * A shortcut for render(), for a sidecar's config that differs from the last one only in `Clusters`. Returns undefined
-   * if that changes more than CDS and EDS resources.
+   * A shortcut for render(), for a sidecar's config that differs from the last one only in `Clusters` and `Transparent`.
+   * Returns undefined if that changes more than CDS and EDS resources and address tables.
    */
   renderClusters(config: ProxyConfig): EncodedResources | undefined {
     const before = this.#outbound
     const isValid = this.#isOwnValid && this.#isHistoryValid && config.Kind === 'connect-proxy'
     if (!isValid || !before || !this.#view || !this.#own || !this.#resources) return undefined
+    if (!this.#hasSameSet(config)) return undefined
     const outbound = this.#view.tablesOf(config, before.listeners, this.#dependencies.stream)
     if (outbound.clusters.structure !== before.clusters.structure) return undefined
-    const { clusters, endpoints } = this.#withRefusals(config, this.#own.resources)
+    const { clusters, endpoints, extensionConfigs } = this.#withRefusals(config, this.#own.resources)
     this.#resources = {
       ...this.#resources,
       clusters: relayered(this.#resources.clusters, outbound.clusters.clusters, clusters),
       endpoints: relayered(this.#resources.endpoints, outbound.clusters.endpoints, endpoints),
+      extensionConfigs: relayered(this.#resources.extensionConfigs, outbound.addresses, extensionConfigs),
     }
     this.#config = config
     this.#outbound = outbound
     return this.#resources
+  }
+
+  #hasSameSet(config: SidecarConfig): boolean {
+    const last = this.#config
+    if (last?.Kind !== 'connect-proxy') return false
+    return (
+      last.Transparent === config.Transparent ||
+      upstreamSetOf(last, this.#options) === upstreamSetOf(config, this.#options)
+    )
   }
 
   #viewOf(config: CallerConfig, change: Change): OutboundView {
@@ -161,14 +172,14 @@ export class ProxyRenderer {
 
   /** The bottom layer has only shared resources, even if there are none (delta/reference-tables.ts). */
   #layered(outbound: OutboundTables | undefined, own: EncodedResources): EncodedResources {
-    const { clusters, listeners } = outbound ?? {}
+    const { clusters, listeners, addresses } = outbound ?? {}
     const layer = (kind: ResourceKind, shared = EMPTY_TABLE) => relayered(this.#resources?.[kind], shared, own[kind])
     return {
       secrets: layer('secrets', clusters?.secrets),
       clusters: layer('clusters', clusters?.clusters),
       endpoints: layer('endpoints', clusters?.endpoints),
       listeners: layer('listeners', listeners?.listeners),
-      extensionConfigs: own.extensionConfigs,
+      extensionConfigs: layer('extensionConfigs', addresses),
       routes: layer('routes', listeners?.routes),
     }
   }

@@ -2,8 +2,11 @@
  * The outbound listeners and routes of all sidecars that have the same settings. Each upstream's filter chain and routes
  * are rendered once, and the listeners once for each upstream set and each history of retained filter chains.
  */
+
 import { countRecomputation, ObjectIdentityMemo, WeakValueMap } from '#base'
-import type { ResourceTable } from '../delta/resource-table.ts'
+import type { TransparentProxyRules } from '#mesh'
+import { renderAddressTables } from '../address-tables.ts'
+import { EMPTY_TABLE, type ResourceTable } from '../delta/resource-table.ts'
 import { type ListenerContext, type OutboundPart, renderListenerPart, withChainHistory } from '../outbound-pipeline.ts'
 import type { OutboundSettings, UpstreamSet } from '../resources/sidecar-parts.ts'
 import { StageMemo } from '../resources/stage-memo.ts'
@@ -39,6 +42,7 @@ export class SharedListeners {
   readonly #context: ListenerContext
   readonly #dependencies: SharingDependencies
   readonly #sets = new ObjectIdentityMemo<WeakValueMap<SetListeners>>()
+  readonly #addresses = new ObjectIdentityMemo<ResourceTable>()
 
   constructor(settings: OutboundSettings, context: ListenerContext, dependencies: SharingDependencies) {
     this.#settings = settings
@@ -54,6 +58,16 @@ export class SharedListeners {
       const config = { ...this.#settings, ...set, Clusters: destinations }
       const part = renderListenerPart(config, this.#context, usedExtensions)
       return { part, byHistory: new WeakValueMap(MAX_HISTORIES), byResult: new WeakValueMap() }
+    })
+  }
+
+  /** Returns the address tables for a set's listener. @param rules - the complete rules, from which the set was derived */
+  addressesOf(set: UpstreamSet, rules: TransparentProxyRules): ResourceTable {
+    if (rules === set.Transparent) return EMPTY_TABLE
+    return this.#addresses.get([rules], () => {
+      const tables = renderAddressTables({ ...this.#settings, ...set }, rules)
+      const encoded = tables.map((each) => this.#dependencies.encoder.encodeOne('extensionConfigs', each))
+      return new Map(encoded.map((each) => [each.name, each]))
     })
   }
 

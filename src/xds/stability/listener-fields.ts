@@ -2,6 +2,7 @@
  * Makes listener filters and listener access logs independent of config entries. Envoy drains all filter chains of a
  * listener when one of its listener-wide fields changes.
  */
+
 import { type ProxyConfig, primaryService, type SidecarConfig } from '#mesh'
 import { packAny } from '../messages.ts'
 import { LISTENER_LOG_NAME } from '../resources/access-logs.ts'
@@ -10,6 +11,7 @@ import { tcpProxyFilter } from '../resources/http-manager.ts'
 import { hasCustomListener, servedInboundPorts } from '../resources/inbound/inbound-groups.ts'
 import { hasPort, inboundFilterChainName, permissiveFilterChainName } from '../resources/inbound/inbound-selection.ts'
 import type { Listener, ProxyResources } from '../resources/kinds.ts'
+import { NO_CLUSTER } from '../resources/outbound/table-chains.ts'
 import { outboundListenerName } from '../resources/outbound/transparent.ts'
 import type { OutboundConfig } from '../resources/sidecar-parts.ts'
 import { ORIGINAL_DST_FILTER, TLS_INSPECTOR } from '../resources/values.ts'
@@ -101,9 +103,6 @@ function mainPortSelection(config: SidecarConfig, { filter_chains: [mesh, plaint
   }
 }
 
-/** No cluster has this name, so the TCP proxy closes and logs each connection. */
-const UNMATCHED = '(unmatched)'
-
 /** Logs the connections that match no filter chain in a chain of their own, instead of in the listener. */
 function withoutListenerLog(listener: Listener): Listener {
   const { access_log: logs = [], ...rest } = listener
@@ -113,7 +112,10 @@ function withoutListenerLog(listener: Listener): Listener {
   const access_log = logs
     .filter(({ filter }) => filter?.response_flag_filter?.flags?.includes('NR'))
     .map(({ filter: _, ...log }) => JSON.parse(JSON.stringify(log).replaceAll('%RESPONSE_FLAGS%', 'NR')))
-  const proxy = tcpProxyFilter('passthrough', 'unmatched', { cluster: UNMATCHED })
+  const proxy = tcpProxyFilter('passthrough', 'unmatched', { cluster: NO_CLUSTER.unmatched })
   const filters = [{ ...proxy, typed_config: { ...proxy.typed_config!, access_log } }]
-  return withCatchAllChain({ ...rest, ...(kept.length > 0 && { access_log: kept }) }, { name: UNMATCHED, filters })
+  return withCatchAllChain(
+    { ...rest, ...(kept.length > 0 && { access_log: kept }) },
+    { name: NO_CLUSTER.unmatched, filters },
+  )
 }

@@ -4,15 +4,18 @@
  * An inspector stalls server-first protocols, so it may run only on the ports of destinations with a host name. Listing
  * those ports in the outbound listener would drain all of its connections whenever the list changes.
  */
+
 import { hash } from 'node:crypto'
-import { packAny } from '../messages.ts'
+import { celLogFilter } from '../denials/denial-logs.ts'
+import { type AnyMessage, packAny } from '../messages.ts'
 import { buildCluster, inlineEndpoints } from '../resources/cluster.ts'
 import { selectFilterChainAction } from '../resources/connection-matchers.ts'
 import { tcpProxyFilter } from '../resources/http-manager.ts'
 import type { Cluster, FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
-import { isHttpChain } from '../resources/listener-settings.ts'
+import { isHttpChain, mapTerminalFilters } from '../resources/listener-settings.ts'
 import { isSelectedByName } from '../resources/outbound/destination-matcher.ts'
 import { HTTP_INSPECTOR } from '../resources/outbound/destinations.ts'
+import { hasSelected, isAddressTable } from '../resources/outbound/table-chains.ts'
 import type { CallerConfig } from '../resources/sidecar-parts.ts'
 import { buildEnvoyAddress, ORIGINAL_DST_FILTER, TLS_INSPECTOR } from '../resources/values.ts'
 import type { ChainMatcher } from './chain-selection.ts'
@@ -72,8 +75,10 @@ export const withOwnSockets = (config: CallerConfig, resources: ProxyResources):
 export function splitOffNamedDestinations(outbound: Listener): { listeners: Listener[]; clusters: Cluster[] } {
   const { filter_chains: chains = [], filter_chain_matcher: matcher = {}, default_filter_chain, access_log } = outbound
   const named = chains.filter(isSelectedByName)
-  // The matcher by port follows all matchers by address (destination-matcher.ts).
-  const byPort = named.length === 0 ? undefined : lastOf(matcher)
+  // The matcher by port follows all matchers by address (destination-matcher.ts). Address tables take its place,
+  // because pods may use the same ports.
+  const { on_no_match: tables, ...byPort } = named.length === 0 ? {} : byPortOf(matcher)
+  const others = chains.filter((chain) => !isSelectedByName(chain))
   // Both have the TLS chains, so that nothing drains when their port gains or loses an HTTP destination.
   const inspecting = [
     { name: TLS_AND_HTTP, inspectors: [TLS_INSPECTOR, HTTP_INSPECTOR], own: named },
@@ -87,8 +92,9 @@ export function splitOffNamedDestinations(outbound: Listener): { listeners: List
     {
       ...outbound,
       listener_filters: [ORIGINAL_DST_FILTER],
-      filter_chains: [...chains.filter((chain) => !isSelectedByName(chain)), ...forwarding],
-      filter_chain_matcher: byPort ? withLast(matcher, forwarded(byPort, named)) : matcher,
+      filter_chains: [...(tables ? others.map(withoutForwardedLogs) : others), ...forwarding],
+      filter_chain_matcher:
+        named.length === 0 ? matcher : withByPort(matcher, tables?.matcher ?? forwarded(byPort, named)),
     },
   ]
   const clusters: Cluster[] = []
@@ -103,7 +109,7 @@ export function splitOffNamedDestinations(outbound: Listener): { listeners: List
       traffic_direction: 'OUTBOUND',
       listener_filters: [READ_ADDRESSES, ...inspectors],
       filter_chains: own,
-      filter_chain_matcher: byPort ?? {},
+      filter_chain_matcher: byPort,
       ...(default_filter_chain && { default_filter_chain }),
       ...(access_log && { access_log }),
     })
@@ -113,17 +119,43 @@ export function splitOffNamedDestinations(outbound: Listener): { listeners: List
   return { listeners, clusters }
 }
 
-const lastOf = (matcher: ChainMatcher): ChainMatcher =>
-  matcher.on_no_match?.matcher ? lastOf(matcher.on_no_match.matcher) : matcher
+const isByPort = ({ matcher_tree: tree }: ChainMatcher) => tree?.input?.name === 'DestinationPort'
 
-const withLast = (matcher: ChainMatcher, last: ChainMatcher): ChainMatcher =>
-  matcher.on_no_match?.matcher
-    ? { ...matcher, on_no_match: { matcher: withLast(matcher.on_no_match.matcher, last) } }
-    : last
+const byPortOf = (matcher: ChainMatcher): ChainMatcher =>
+  isByPort(matcher) || !matcher.on_no_match?.matcher ? matcher : byPortOf(matcher.on_no_match.matcher)
+
+const withByPort = (matcher: ChainMatcher, instead: ChainMatcher): ChainMatcher =>
+  isByPort(matcher) || !matcher.on_no_match?.matcher
+    ? instead
+    : { ...matcher, on_no_match: { matcher: withByPort(matcher.on_no_match.matcher, instead) } }
+
+const listenerFor = (chains: readonly FilterChain[]) => (chains.some(isHttpChain) ? TLS_AND_HTTP : TLS_ONLY)
 
 function forwarded({ matcher_tree: tree }: ChainMatcher, named: readonly FilterChain[]): ChainMatcher {
-  const httpPorts = new Set(named.filter(isHttpChain).map(({ name = '' }) => name.split(':').at(-1)))
-  const actionOf = (port: string) => selectFilterChainAction(httpPorts.has(port) ? TLS_AND_HTTP : TLS_ONLY)
+  const byPort = Map.groupBy(named, ({ name = '' }) => name.split(':').at(-1))
+  const actionOf = (port: string) => selectFilterChainAction(listenerFor(byPort.get(port) ?? []))
   const map = Object.fromEntries(Object.keys(tree?.exact_match_map?.map ?? {}).map((port) => [port, actionOf(port)]))
   return { matcher_tree: { ...tree, exact_match_map: { map } } }
+}
+
+/** Returns the clusters to which an address table forwards. @param external - the chains of all destinations */
+export function inspectingClustersByPort(external: readonly FilterChain[]): ReadonlyMap<number, string> {
+  const named = external.filter(({ filter_chain_match: match }) => !match?.prefix_ranges?.length)
+  const byPort = Map.groupBy(named, ({ filter_chain_match: match }) => match?.destination_port ?? 0)
+  return new Map([...byPort].map(([port, chains]) => [port, listenerFor(chains)]))
+}
+
+const NOT_FORWARDED = celLogFilter(`!(${hasSelected(TLS_AND_HTTP, TLS_ONLY)})`)
+
+/** An inspecting listener logs the connections that a table's chain forwards to it. */
+function withoutForwardedLogs(chain: FilterChain): FilterChain {
+  if (!isAddressTable(chain.name)) return chain
+  return mapTerminalFilters(
+    chain,
+    (manager) => manager,
+    (proxy: AnyMessage & Pick<Listener, 'access_log'>) => ({
+      ...proxy,
+      access_log: proxy.access_log?.map((log) => ({ filter: NOT_FORWARDED, ...log })),
+    }),
+  )
 }

@@ -4,6 +4,7 @@
  *
  * Reasons and alternatives: docs/decisions/0024-retained-filter-chains.md.
  */
+
 import { hash } from 'node:crypto'
 import type { ProxyConfig, ProxyIssuerPolicy, TransparentProxyRules } from '#mesh'
 import { findResourceReferences } from '../delta/references.ts'
@@ -33,12 +34,14 @@ import { chainJson, chainsJson } from './chain-json.ts'
 import { matcherOf, supportsMatcher, withRenamedChains } from './chain-selection.ts'
 import { withReconnectFilter, withReconnects } from './graceful-reconnect.ts'
 import { isHarmlessChange } from './harmless-changes.ts'
+import { movedChains } from './moved-chains.ts'
 
 /** The version of each listener that Envoy has accepted, by name. */
 export type ListenerVersions = ReadonlyMap<string, string>
 
 /** The server cannot see which retained chains still have connections, and Envoy pays memory for each. */
 export const maxRetainedChains = (selected: number): number => 32 + 2 * selected
+const MAX_MOVED_CHAINS = 8_192
 
 const MIB = 1024 * 1024
 /** Follows the proxy's real size, so that a small proxy cannot make the server decompress a huge history. */
@@ -215,7 +218,10 @@ function nextHistory(
     for (const each of byName.get(name) ?? [])
       if (!routesTo(each, revoked) && !isUpstreamIn(name, revoked)) kept.add(each)
   }
-  const retained = earlier.filter((chain) => kept.has(chain)).slice(0, maxRetainedChains(chains.length))
+  // One table replaces any number of chains, so these have a limit of their own.
+  const moved = new Set(isOutbound ? movedChains(earlier, chains).slice(0, MAX_MOVED_CHAINS) : [])
+  const replaced = earlier.filter((chain) => kept.has(chain) && !moved.has(chain))
+  const retained = [...replaced.slice(0, maxRetainedChains(chains.length)), ...moved]
   const present = new Set([...bases, ...retained.map(({ name }) => baseChainName(name))])
   const inUse = [...aliases].filter(([name]) => present.has(name))
   const history = {

@@ -38,11 +38,13 @@ export type FilterChainsWithMatcher = Pick<Listener, 'filter_chains' | 'filter_c
  *
  * @param external - the chains of external destinations, whose `filter_chain_match` is moved into the matcher
  * @param nodes - the addresses that ANY_NODE stands for
+ * @param tables - selects the chain for all other destinations
  */
 export function buildOriginalDstChainMatcher(
   inMesh: readonly FilterChainWithAddresses[],
   external: readonly FilterChain[],
   nodes: readonly string[] = [],
+  tables?: OnMatch,
 ): FilterChainsWithMatcher {
   const outside = external.map(({ filter_chain_match: match = {}, filters = [] }) => {
     const { destination_port: Port = 0, prefix_ranges: ranges = [], server_names: [serverName = ''] = [] } = match
@@ -53,7 +55,7 @@ export function buildOriginalDstChainMatcher(
   const byName = outside.filter(({ addressPorts }) => addressPorts.length === 0)
   const byAddress = [...inMesh, ...outside].filter((each) => each.addresses.length + each.addressPorts.length > 0)
   const filter_chains = [...byAddress, ...byName].map(({ name, filters }) => ({ name, filters }))
-  const otherwise = exactMatch('DestinationPort', actionsByName(byName), undefined)
+  const otherwise = exactMatch('DestinationPort', actionsByName(byName), tables)
   const actions = actionsByAddress(byAddress)
   const atNodes = nodePortMatch(nodes, actions.get(ANY_NODE), otherwise)
   actions.delete(ANY_NODE)

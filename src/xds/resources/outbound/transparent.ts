@@ -2,6 +2,7 @@
  * xDS resources for transparent proxy mode. The application's outbound connections are redirected to one listener,
  * which routes them by original destination.
  */
+
 import { formatHostPort } from '#base'
 import {
   type DirectlyDialedPods,
@@ -14,6 +15,7 @@ import {
 } from '#mesh'
 import { buildCluster } from '../cluster.ts'
 import { isDualStack } from '../dual-stack.ts'
+import { HOPS } from '../hops.ts'
 import { CLOSE_CONNECTION_FILTER, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, FilterChain, Listener } from '../kinds.ts'
 import type { ClusterSettings, OutboundConfig, OutboundSettings, UpstreamSet } from '../sidecar-parts.ts'
@@ -37,6 +39,7 @@ import {
   inspectorListenerFilters,
 } from './destinations.ts'
 import { routeConfigName, upstreamNetworkFilter, upstreamStatPrefix } from './outbound.ts'
+import { NO_CLUSTER, tableChains, tableMatcher } from './table-chains.ts'
 
 /** The outbound listener binds to loopback, which is where the iptables or nftables rules redirect connections. */
 const ADDRESS = '127.0.0.1'
@@ -50,8 +53,12 @@ export const PODS_CLUSTER_PREFIX = 'pods_'
 /** The name of an implicit upstream's filter chain. */
 export const upstreamChainName = (id: string): string => `upstream~${id}`
 
+/** Whether a filter chain is for the pod IPs or a host port of one service. */
+export const isPodsChain = (name = ''): boolean => /^(?:pods|host)_/.test(name)
+
 /** Whether a filter chain leads to a mesh service or its pods, and so is named after that service. */
-export const isMeshUpstreamChain = (name: string): boolean => /^(?:upstream~|passthrough~|pods_|host_)/.test(name)
+export const isMeshUpstreamChain = (name: string): boolean =>
+  /^(?:upstream|passthrough)~/.test(name) || isPodsChain(name)
 
 /** The name of the listener for redirected connections. */
 export const outboundListenerName = ({ Transparent }: UpstreamSet): string =>
@@ -117,14 +124,18 @@ function routingByMatcher(proxyConfig: OutboundConfig, retainsChains: boolean): 
   }
   const denied = {
     name: DENIED_CHAIN,
-    // No cluster has this name, so the TCP proxy closes the connection. Unlike a direct response, it has an access log.
-    filters: [tcpProxyFilter('passthrough', DENIED_CHAIN, { cluster: '(denied)' })],
+    filters: [tcpProxyFilter('passthrough', DENIED_CHAIN, { cluster: NO_CLUSTER.denied })],
     addresses: Denied.flatMap(({ Address, Port }) => (Port === 0 ? Address : [])),
     addressPorts: Denied.filter(({ Port }) => Port !== 0),
   }
   const inMesh = [...Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)), ...pods, refused, denied]
   const chains = isDualStack(proxyConfig) ? inMesh.map(withIpv6VirtualIps) : inMesh
-  const routing = buildOriginalDstChainMatcher(chains, externalDestinationFilterChains(proxyConfig), NodeAddresses)
+  const external = externalDestinationFilterChains(proxyConfig)
+  const listed = buildOriginalDstChainMatcher(chains, external, NodeAddresses, tableMatcher(proxyConfig.Transparent))
+  const routing = {
+    ...listed,
+    filter_chains: [...(listed.filter_chains ?? []), ...tableChains(proxyConfig.Transparent)],
+  }
   return proxyConfig.Transparent.PassesOwnIP ? passingOwnIp(routing, retainsChains) : routing
 }
 
@@ -209,7 +220,7 @@ export type PodsTarget = Pick<DirectlyDialedPods, 'Service' | 'PortName' | 'Side
  * Returns the name of the cluster for dialing a service's pods directly. The name does not depend on individual pods,
  * so the cluster and its filter chain stay unchanged while pods come and go.
  */
-function podsClusterName(
+export function podsClusterName(
   { TrustDomain, Datacenter }: OutboundSettings,
   { Service, PortName, SidecarPort }: PodsTarget,
 ): string {
@@ -218,7 +229,8 @@ function podsClusterName(
 }
 
 /** Connects to the sidecar of the pod that the application dialed. The SNI selects the application's port. */
-export function podsCluster(proxyConfig: ClusterSettings, pods: PodsTarget): Cluster {
+export function podsCluster(proxyConfig: ClusterSettings, pods: PodsTarget, hasTables: boolean): Cluster {
+  const { connectTimeoutMs = 0, tcpProxy } = HOPS.dialedDirectly
   const { TrustDomain, Datacenter: datacenter, TLS } = proxyConfig
   const { Service: service, PortName: port, SidecarPort } = pods
   const sni = sniForEndpointSelector(TrustDomain, { service, datacenter, subset: '', host: '', port })
@@ -226,6 +238,8 @@ export function podsCluster(proxyConfig: ClusterSettings, pods: PodsTarget): Clu
   return buildCluster('dialedDirectly', {
     name: podsClusterName(proxyConfig, pods),
     ...ORIGINAL_DST,
+    // A table's chain also has passthrough connections, so it makes one attempt, which gets the time of all.
+    ...(hasTables && { connectTimeoutMs: connectTimeoutMs * (tcpProxy?.max_connect_attempts ?? 1) }),
     original_dst_lb_config: { upstream_port_override: SidecarPort },
     transport_socket: upstreamMtlsSocket(proxyConfig.Service, sni, [identity], TLS.Outgoing),
   })
