@@ -20,8 +20,7 @@ test('a full server refuses a new sidecar, keeps serving the others, and admits 
   await fleet.connect([first, second])
   const refused = fleet.startEnvoy(late, await fleet.login(late))
   late.envoy = refused
-  await eventually('the stream is refused', () => refused.closeReason !== '')
-  assert.match(refused.closeReason, /at its capacity of 2 xDS streams/)
+  await eventually('the stream is refused', () => /at its capacity of 2 xDS streams/.test(refused.closeReason))
   assert.equal(refused.responses, 0)
   const status = await fleet.datacenter.problems()
   assert.match(JSON.stringify(status), /SERVER_AT_CAPACITY/)

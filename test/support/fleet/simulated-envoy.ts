@@ -60,7 +60,7 @@ class Subscription {
 export class SimulatedEnvoy {
   readonly options: SimulatedEnvoyOptions
   responses = 0
-  /** Why the last stream closed; empty once the next one has had a response. */
+  /** Why the last stream closed; empty once the next one is open. */
   closeReason = ''
   readonly #of = Object.fromEntries(KINDS.map((kind) => [kind, new Subscription()])) as Record<Kind, Subscription>
   #stream: GrpcStream | undefined
@@ -79,7 +79,10 @@ export class SimulatedEnvoy {
     this.#connect()
   }
 
-  /** Whether the open stream has had a response, and Envoy has clusters, listeners and all that they reference. */
+  /**
+   * Whether a stream is open, and Envoy has clusters, listeners and all that they reference. Only the server knows whether
+   * those are current, because it sends nothing to an Envoy that is.
+   */
   get isReady(): boolean {
     return (
       this.closeReason === '' &&
@@ -137,7 +140,10 @@ export class SimulatedEnvoy {
   #connect(): void {
     for (const kind of KINDS) this.#of[kind].isRequested = false
     this.#stream = new GrpcStream(this.options.target, DELTA_ADS_METHOD_PATH, {
-      onConnect: () => this.#sendRequests(),
+      onConnect: () => {
+        this.closeReason = ''
+        this.#sendRequests()
+      },
       onMessage: (message) => this.#stream && this.#receive(message),
       onClose: (reason) => this.#stream && this.#reconnect(reason),
     })
@@ -167,7 +173,6 @@ export class SimulatedEnvoy {
     this.responses++
     totals.responses++
     totals.bytes += response.length
-    this.closeReason = ''
     this.#backoffMs = BACKOFF_MS.base
     this.#wantsListeners ||= this.#of.endpoints.isWarm && this.#of.secrets.isWarm
     this.#sendRequests()
