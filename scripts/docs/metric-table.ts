@@ -95,6 +95,9 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'hanse.traffic.denial_logs_dropped': counter(
       'Envoy access log messages about denied calls that the server dropped because they exceeded its rate limit.',
     ),
+    'hanse.traffic.reports_discarded': counter(
+      'Traffic reports that this server discarded while many proxies waited to start.',
+    ),
     'hanse.traffic.streams_refused': counter(
       'Traffic report streams from Envoy that the server closed because the token was invalid, a report was malformed, or a limit was reached.',
     ),
@@ -106,6 +109,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'hanse.xds.refused': counter('xDS updates that an Envoy rejected (NACK).'),
     'hanse.xds.streams': gauge('Open xDS streams.'),
     'consul.xds.server.streams': gauge('The same as `hanse.xds.streams`.', 'version'),
+    'hanse.xds.streams_waiting': gauge('Authenticated xDS streams that wait to start, as after a restart.'),
     'hanse.xds.capacity': gauge('The number of xDS streams that this server admits while it has free memory.'),
     'hanse.xds.streams_refused': counter(
       'xDS streams that this server refused. `reason` is `capacity`, `memory` (near the memory limit), `starting` (too many at once), `duplicate` (too many of one proxy) or `outdated` (the server has lost its store; includes built-in proxies).',

@@ -45,13 +45,13 @@ export function startGrpcServices(
 ): () => void {
   const log = logSink.logger('agent.envoy')
   const memory = memoryGuardOf(options, clock)
-  const { handshakes } = grpc.ports
+  const { accepts } = grpc.ports
   const admission = new StreamAdmission(options.config.nodeName, grpc.limits, {
     clock,
     metrics,
     log,
     memory,
-    handshakes,
+    accepts,
   })
   const podDialers = detectsPodDialers(options.config.defaults)
     ? podDialersOf({ state, clock, log, metrics })
@@ -104,7 +104,7 @@ export function startGrpcServices(
         reports.serve(call, (message, proxy) => denials.collect(message, proxy)),
       )
       methods.set(STREAM_METRICS_METHOD_PATH, (call) =>
-        reports.serve(call, (message, proxy) => collector.receive(message, proxy)),
+        reports.serve(call, (message, proxy) => collector.receive(message, proxy), admission.starts),
       )
     }
     return methods

@@ -26,9 +26,9 @@ import {
 } from '#base'
 import { FailureLog } from './failure-log.ts'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, serveGrpc } from './grpc-server.ts'
-import { HandshakeQueue } from './handshake-queue.ts'
 import { RateLimitedLog } from './limited-log.ts'
 import { listeningAddress, listenOn } from './listen.ts'
+import { AcceptActivity, startUnlessAbandoned } from './new-connections.ts'
 import { PendingConnections } from './pending-connections.ts'
 import { decodeRelayOrigin, RELAY_METADATA_KEY } from './relay-protocol.ts'
 import { type TlsIdentity, toClientAuthContextOptions, toSecureContextOptions } from './tls-identity.ts'
@@ -107,8 +107,8 @@ interface RunningCall {
 
 /** Serves gRPC at any number of addresses. */
 export class GrpcListeners {
-  /** Lets the services hold back new TLS connections while they are busy. */
-  readonly handshakes: HandshakeQueue
+  /** Lets the services postpone other work while connections wait. */
+  readonly accepts = new AcceptActivity()
   readonly #options: GrpcListenersOptions
   readonly #log: RateLimitedLog
   readonly #failures: FailureLog
@@ -129,7 +129,6 @@ export class GrpcListeners {
 
   constructor(options: GrpcListenersOptions) {
     this.#options = options
-    this.handshakes = new HandshakeQueue(options.clock)
     this.#calls = new FairEvictionSet(options.limits.calls)
     this.#backgroundCalls = new FairEvictionSet(options.limits.backgroundCalls)
     this.#failures = new FailureLog(options.log, options.clock)
@@ -222,6 +221,7 @@ export class GrpcListeners {
       socket.destroy()
       return
     }
+    this.accepts.accepted()
     this.#sockets.add(socket)
     socket.on('close', () => this.#sockets.delete(socket))
     // Limit pending connections only for TCP. Access to a Unix socket is already restricted by its file mode.
@@ -257,7 +257,7 @@ export class GrpcListeners {
       socket.off('close', stopTimer)
       if (socket.readableLength === 0 || socket.destroyed) fail('socket hang up')
       else if (servePlaintext && peekByte(socket) !== TLS_HANDSHAKE_BYTE) servePlaintext()
-      else this.handshakes.add(socket, () => server.emit('connection', socket), onAbandoned)
+      else startUnlessAbandoned(socket, () => server.emit('connection', socket), onAbandoned)
     })
   }
 

@@ -6,6 +6,7 @@ export { authorizeAdditionalProxies, withAdditionalProxies } from './additional-
 export type { ProxyConfigSnapshot } from './cached-config.ts'
 export type { ConfigProgress } from './config-progress.ts'
 export { readTunnelTopology } from './datacenter-gateways.ts'
+export type { InputIndexes } from './input-indexes.ts'
 export { readIssuerPolicy } from './issuer-policy.ts'
 export { isCallerRegistered } from './known-callers.ts'
 export { detectsPodDialers, type PodDialers, podDialersOf } from './pod-dialers.ts'

@@ -22,12 +22,13 @@ import { CachedProxyConfig, type CallerDetail, type ProxyConfigSnapshot } from '
 import { ConfigProgress } from './config-progress.ts'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
 import { ProxyDisconnections } from './disconnections.ts'
+import { type InputIndexes, watchInputIndexes } from './input-indexes.ts'
 import { ProxyKeyAuditor } from './key-audit.ts'
 import { PendingChanges, RebuildScheduler } from './rebuild-scheduler.ts'
 import { type ProxySubscriber, ProxySubscribers } from './subscribers.ts'
 import { ProxyTrustLedger, type TrustLedgerSession } from './trust-ledger.ts'
 import { findTunnelGateway } from './tunnel-agent-watch.ts'
-import { createWatchPools, type WatchOwner } from './watch-factory.ts'
+import { createWatchPools, WatchFactory, type WatchOwner } from './watch-factory.ts'
 
 /** How long a cached config is kept up to date after its last request has finished. */
 const IDLE_TTL_MS = 30_000
@@ -330,6 +331,21 @@ export class ProxyConfigWatcher {
       return authenticated ? accessor : ''
     } catch {
       // The token cannot be resolved. Ignore the error here, because follow() reports it later.
+      return undefined
+    }
+  }
+
+  /** Watches when a proxy's inputs last changed. Returns undefined unless the token may act as that proxy. */
+  async inputIndexesOf(name: RegisteredProxyRef, token: string): Promise<InputIndexes | undefined> {
+    try {
+      const rights = await this.#dependencies.endpoints.permissionsOf(token)
+      const proxy = this.#find(name).value
+      if (proxy.service.Kind === '' || !rights.allows.serviceWrite(representedService(proxy.service))) return undefined
+      const owner = { token: '', rightsKey: rights.key, allows: rights.allows, onChange: () => {} }
+      const factory = new WatchFactory(this.#here, this.#dependencies, this.#pools, owner)
+      return watchInputIndexes(factory, authorizeAdditionalProxies(proxy, rights))
+    } catch {
+      // follow() reports an unknown proxy or token.
       return undefined
     }
   }

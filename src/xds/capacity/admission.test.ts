@@ -9,9 +9,10 @@ import { ManualClock, Metrics, MINUTE_MS, SECOND_MS, silentLogger } from '#base'
 import { Node, NodeService } from '#codec'
 import { GRPC_STATUS, type GrpcCall } from '#net'
 import { XdsMemoryBudgets } from '../delta/memory-budget.ts'
-import { BUSY_STARTS, LOW_MEMORY_WAITING, START_LIMITS, StreamAdmission, TICKS_PER_START } from './admission.ts'
+import { StreamAdmission } from './admission.ts'
 import { deriveStreamLimits } from './limits.ts'
 import { MemoryGuard } from './memory-guard.ts'
+import { START_SLOTS, TICKS_PER_START } from './start-queue.ts'
 
 const EXHAUSTED = { status: GRPC_STATUS.resourceExhausted }
 const CALL: GrpcCall = {
@@ -24,7 +25,7 @@ const CALL: GrpcCall = {
 }
 
 async function passStarts(count: number): Promise<void> {
-  for (let tick = 0; tick < count * TICKS_PER_START; tick++) await setImmediate()
+  for (let tick = 0; tick < count * TICKS_PER_START.usual; tick++) await setImmediate()
 }
 
 function server(capacity: number) {
@@ -102,45 +103,47 @@ test("read-only tokens under a mesh gateway's ID neither fill the server nor loc
 test('streams start a few at a time, and silent streams of one client do not block another', async () => {
   const { clock, admission } = server(1)
   const started: string[] = []
-  const start = (client: string, call = { ...CALL }) => admission.start(call, client).then(() => started.push(client))
+  const start = (client: string, call = { ...CALL }) =>
+    admission.starts.wait(call, client).then(() => started.push(client))
   await start('first', CALL)
-  for (let count = 0; count < 500; count++) void start('silent')
+  for (let count = 0; count < 90; count++) void start('silent')
   void start('web')
   admission.started(CALL)
-  await passStarts(START_LIMITS.running + 1)
-  assert.equal(started.length, START_LIMITS.running + 1)
+  await passStarts(START_SLOTS + 1)
+  assert.equal(started.length, START_SLOTS + 1)
   clock.advance(SECOND_MS)
   await passStarts(2)
-  assert.equal(started[START_LIMITS.running + 1], 'web')
+  assert.ok(started.length > START_SLOTS + 1)
+  assert.equal(started[2], 'web')
 })
 
 test('starts leave event-loop ticks between them, in which the server can accept connections', async () => {
   const { admission } = server(1)
   let started = 0
-  for (let pod = 0; pod < 10; pod++) void admission.start({ ...CALL }, String(pod)).then(() => started++)
-  for (let tick = 0; tick < TICKS_PER_START - 1; tick++) await setImmediate()
+  for (let pod = 0; pod < 10; pod++) void admission.starts.wait({ ...CALL }, String(pod)).then(() => started++)
+  for (let tick = 0; tick < TICKS_PER_START.usual - 1; tick++) await setImmediate()
   assert.equal(started, 1)
   await passStarts(10)
   assert.equal(started, 10)
 })
 
 test('reconnecting Envoys whose configs are slow wait for a slot instead of exhausting the memory budget', async () => {
-  const { clock, admission } = server(1)
+  const { clock, admission } = server(1_000)
   const budget = new XdsMemoryBudgets().authenticated
   let started = 0
-  for (let pod = 0; pod < 1_000; pod++) {
-    void admission
-      .start({ ...CALL }, String(pod), () => budget.isCrowded)
+  for (let pod = 0; pod < 400; pod++) {
+    void admission.starts
+      .wait({ ...CALL }, String(pod), () => budget.isCrowded)
       .then(() => {
         budget.open(String(pod), assert.fail).hold(1_200_000)
         started++
       })
   }
   for (let second = 0; second < 25; second++) {
-    await passStarts(START_LIMITS.running)
+    await passStarts(START_SLOTS)
     clock.advance(SECOND_MS)
   }
-  assert.equal(started, 3 * START_LIMITS.running)
+  assert.equal(started, 3 * START_SLOTS)
 })
 
 test('a sidecar gets no further streams by logging in again', () => {
@@ -164,41 +167,16 @@ test('near its memory limit, a server admits only gateways and replacements', ()
   admit('edge', 'api-gateway')
 })
 
-test('with little free memory, few streams wait to start', async () => {
-  const { admission, useMemory } = server(5_000)
-  useMemory(0.7)
-  await admission.start(CALL, 'first')
-  for (let pod = 1; pod < START_LIMITS.running + LOW_MEMORY_WAITING; pod++) void admission.start({ ...CALL }, 'pod')
-  await assert.rejects(admission.start({ ...CALL }, 'late'), EXHAUSTED)
-  admission.started(CALL)
-  await passStarts(1)
-  await assert.doesNotReject(Promise.race([admission.start({ ...CALL }, 'late'), setImmediate()]))
-})
-
-test('a busy server allows one handshake for each start, until the queue is short again', async () => {
-  const events: string[] = []
-  const record = (event: string) => () => void events.push(event)
-  const admission = new StreamAdmission('s1', deriveStreamLimits(0, 0), {
-    clock: new ManualClock(),
-    metrics: new Metrics(),
-    log: silentLogger,
-    handshakes: { pause: record('pause'), allowOne: record('allowOne'), resume: record('resume') },
-  })
-  const calls = Array.from({ length: BUSY_STARTS + 1 }, (_, at) => ({
-    ...CALL,
-    remote: { ...CALL.remote, address: `fd00::${at}` },
-  }))
-  const starts = calls.map((call, at) => admission.start(call, `pod-${at}`))
-  await Promise.all(starts.slice(0, 2))
-  for (const call of calls.slice(0, 2)) admission.started(call)
-  await passStarts(1)
-  assert.deepEqual(events, ['pause', 'pause', 'allowOne', 'resume'])
-})
-
-test("one address's streams do not hold back handshakes", (t) => {
-  const handshakes = { pause: t.mock.fn(), allowOne: t.mock.fn(), resume: t.mock.fn() }
-  const dependencies = { clock: new ManualClock(), metrics: new Metrics(), log: silentLogger, handshakes }
-  const admission = new StreamAdmission('s1', deriveStreamLimits(0, 0), dependencies)
-  for (let token = 0; token <= BUSY_STARTS; token++) void admission.start({ ...CALL }, String(token))
-  assert.equal(handshakes.pause.mock.callCount(), 0)
+test('streams wait only as far as the capacity and the free memory allow', async () => {
+  const waitingOf = async (capacity: number, usedShare: number) => {
+    const { admission, useMemory } = server(capacity)
+    useMemory(usedShare)
+    let waiting = 1_000
+    for (let pod = 0; pod < 1_000; pod++) admission.starts.wait({ ...CALL }, String(pod)).catch(() => waiting--)
+    await setImmediate()
+    return waiting
+  }
+  assert.equal(await waitingOf(100, 0), deriveStreamLimits(100, 0).streamsWithGateways)
+  assert.equal(await waitingOf(5_000, 0.4), 113)
+  assert.equal(await waitingOf(5_000, 0.7), START_SLOTS)
 })

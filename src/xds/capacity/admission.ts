@@ -4,32 +4,14 @@
  * A stream counts only once its token is authorized for a registered proxy, so that an unauthenticated client cannot
  * fill the server. An admitted stream is never closed to make room for another.
  */
-import { type Clock, foldCase, type Logger, type Metrics, MINUTE_MS, PerTickTaskLimiter, SECOND_MS } from '#base'
-import { FairSemaphore, type SemaphoreLimits } from '#endpoints'
-import { GRPC_STATUS, type GrpcCall, GrpcError, type HandshakeQueue, RateLimitedLog } from '#net'
+import { type Clock, foldCase, type Logger, type Metrics, MINUTE_MS } from '#base'
+import { type AcceptActivity, GRPC_STATUS, type GrpcCall, GrpcError, RateLimitedLog } from '#net'
 import type { ServiceInstance } from '#state'
 import type { MovableStream } from './balancer.ts'
 import type { StreamLimits } from './limits.ts'
 import type { MemoryGuard } from './memory-guard.ts'
+import { StartQueue } from './start-queue.ts'
 
-/** A starting stream holds the versions of all of Envoy's resources, and a waiting one holds up to 64 KiB. */
-export const START_LIMITS: SemaphoreLimits = { running: 32, waiting: 1_024 }
-/**
- * With pending starts from this many addresses, further proxies wait before their TLS handshake, at almost no cost. It is
- * enough work for the 3 s of Envoy's longest backoff, so the server does not idle until the last proxies return.
- */
-export const BUSY_STARTS = 256
-/** Each waiting stream has a connection, which costs half as much as an admitted proxy. */
-export const LOW_MEMORY_WAITING = 32
-/**
- * Node accepts one connection per event-loop tick, and a first render can take 20 ms. With a start in every tick,
- * connections would stay in the accept queue for longer than Envoy waits.
- */
-export const TICKS_PER_START = 4
-/** How long a stream that sends nothing, or whose config is not ready, delays the others. */
-const START_TIMEOUT_MS = SECOND_MS
-/** The same while memory is short, when further starts would only get streams evicted. */
-const CROWDED_START_TIMEOUT_MS = 10 * SECOND_MS
 /** Once the server is half full, one proxy gets no more streams, so that one pod's token cannot lock the others out. */
 const MAX_STREAMS_PER_PROXY = 4
 /** Many proxies can share an address, as behind NAT. Each has connections for xDS and for its workers' reports. */
@@ -43,7 +25,7 @@ interface Dependencies {
   readonly log: Logger
   /** Without it, the capacity is fixed. */
   readonly memory?: MemoryGuard | undefined
-  readonly handshakes?: Pick<HandshakeQueue, 'pause' | 'allowOne' | 'resume'>
+  readonly accepts?: Pick<AcceptActivity, 'isBusy'>
 }
 
 /** An admitted stream. */
@@ -62,22 +44,13 @@ function addTo(counts: Map<string, number>, key: string, amount: number): void {
 /** Counts the xDS streams of one server. */
 export class StreamAdmission {
   readonly limits: StreamLimits
+  readonly starts: StartQueue
   readonly #nodeName: string
   readonly #dependencies: Dependencies
   readonly #log: RateLimitedLog
   readonly #admitted = new Map<GrpcCall, Admitted>()
   readonly #streamsOfProxy = new Map<string, number>()
   readonly #streamsOfAddress = new Map<string, number>()
-  /** The functions that release the start slots. */
-  readonly #starting = new Map<GrpcCall, () => void>()
-  readonly #starts = new FairSemaphore(START_LIMITS, () =>
-    this.#refusal('starting', `already has ${START_LIMITS.waiting} xDS streams waiting to start`),
-  )
-  readonly #ticks = new PerTickTaskLimiter(1)
-  /** The streams that have a start slot or wait for one. */
-  #pendingStarts = 0
-  /** The same by address, so that one pod's streams cannot hold back the handshakes of all others. */
-  readonly #startsOfAddress = new Map<string, number>()
   #fullAtMs = Number.NEGATIVE_INFINITY
 
   constructor(nodeName: string, limits: StreamLimits, dependencies: Dependencies) {
@@ -85,6 +58,13 @@ export class StreamAdmission {
     this.#nodeName = nodeName
     this.#dependencies = dependencies
     this.#log = new RateLimitedLog(dependencies.log, dependencies.clock)
+    this.starts = new StartQueue({
+      ...dependencies,
+      hasRoomFor: (waiting) =>
+        this.count + waiting <= limits.streamsWithGateways &&
+        (dependencies.memory?.hasRoomFor(this.count, waiting) ?? true),
+      refusal: (waiting) => this.#refusal('starting', `already has ${waiting} xDS streams waiting to start`),
+    })
     dependencies.metrics.gauge('hanse.xds.capacity', limits.streams)
   }
 
@@ -111,64 +91,9 @@ export class StreamAdmission {
     return [...this.#admitted.values()].filter(({ isMovable }) => isMovable)
   }
 
-  /**
-   * Waits for a start slot, which the stream holds until started(). Until the stream is read, HTTP/2 flow control leaves
-   * most of its first requests in Envoy.
-   *
-   * @param client - the key for fairness
-   * @param isCrowded - whether the requests of starting streams already take much memory
-   * @throws GrpcError if too many streams are waiting
-   */
-  start(call: GrpcCall, client: string, isCrowded = () => false): Promise<void> {
-    return new Promise((resolve, reject) => {
-      if (this.#pendingStarts >= START_LIMITS.running + LOW_MEMORY_WAITING && this.#isMemoryLow) {
-        const refusal = this.#refusal('starting', 'has too little memory for more xDS streams waiting to start')
-        call.drainConnection?.(refusal)
-        throw refusal
-      }
-      const hold = async () => {
-        await this.#reserveTicks()
-        const released = Promise.withResolvers<void>()
-        let heldMs = 0
-        const timer = this.#dependencies.clock.every(START_TIMEOUT_MS, () => {
-          heldMs += START_TIMEOUT_MS
-          if (heldMs >= CROWDED_START_TIMEOUT_MS || !isCrowded()) released.resolve()
-        })
-        this.#starting.set(call, released.resolve)
-        resolve()
-        await released.promise
-        timer.cancel()
-        this.#starting.delete(call)
-      }
-      const { address } = call.remote
-      this.#pendingStarts++
-      addTo(this.#startsOfAddress, address, 1)
-      if (this.#startsOfAddress.size >= BUSY_STARTS) this.#dependencies.handshakes?.pause()
-      this.#starts
-        .run(client, hold)
-        .finally(() => this.#onStartEnd(address))
-        .catch(reject)
-    })
-  }
-
-  /** Each start makes room for a new connection. */
-  #onStartEnd(address: string): void {
-    const { handshakes } = this.#dependencies
-    this.#pendingStarts--
-    addTo(this.#startsOfAddress, address, -1)
-    if (this.#startsOfAddress.size < BUSY_STARTS) handshakes?.resume()
-    else handshakes?.allowOne()
-  }
-
-  /** Reserves consecutive ticks for one start, and waits for the first. The start slots already ensure fairness. */
-  #reserveTicks(): Promise<void> | undefined {
-    const [first] = Array.from({ length: TICKS_PER_START }, () => this.#ticks.wait(''))
-    return first
-  }
-
-  /** Releases a stream's start slot, if it has one. */
+  /** Releases a stream's start slot, or its place in the queue. */
   started(call: GrpcCall): void {
-    this.#starting.get(call)?.()
+    this.starts.release(call)
   }
 
   /**

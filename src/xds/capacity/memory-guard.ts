@@ -68,6 +68,14 @@ export class MemoryGuard {
   }
 
   /**
+   * Whether streams may wait to start. Their connections must not take the memory that their configs will need, or the
+   * server would reach its ceiling with few proxies.
+   */
+  hasRoomFor(admitted: number, waiting: number): boolean {
+    return this.#freeReserves(admitted, BASE_RESERVE_BYTES + waiting * STREAM_RESERVE_BYTES) >= 1
+  }
+
+  /**
    * Counts a stream that has ended or was refused, and collects garbage if memory is short. Refused proxies keep
    * retrying, and V8 would let their buffers pile up beyond the reserve of a small server.
    */
@@ -82,14 +90,15 @@ export class MemoryGuard {
   }
 
   /** Returns the free memory under the tightest limit, as a multiple of the reserve. */
-  #freeReserves(admitted: number): number {
+  #freeReserves(admitted: number, promisedBytes = 0): number {
     const { clock, usage } = this.#dependencies
     const atMs = clock.nowMs()
     if (!this.#sample || atMs - this.#sample.atMs >= SAMPLE_MS) this.#sample = { atMs, usage: usage() }
     const wantedBytes = BASE_RESERVE_BYTES + Math.max(admitted, this.#ceiling ?? 0) * STREAM_RESERVE_BYTES
     return Math.min(
       ...this.#sample.usage.map(
-        ({ limitBytes, usedBytes }) => (limitBytes - usedBytes) / Math.min(wantedBytes, limitBytes * this.#maxShare),
+        ({ limitBytes, usedBytes }) =>
+          (limitBytes - usedBytes - promisedBytes) / Math.min(wantedBytes, limitBytes * this.#maxShare),
       ),
     )
   }

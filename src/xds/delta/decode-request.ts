@@ -2,7 +2,7 @@
  * Decodes the requests of a delta xDS stream, and rejects a malformed one with a gRPC status.
  */
 import { errorMessageOf } from '#base'
-import { GRPC_STATUS, GrpcError } from '#net'
+import { invalidXdsRequest } from '#net'
 import type { DeltaStream } from './delta-stream.ts'
 import type { ReferenceTables } from './reference-tables.ts'
 import { decodeDeltaRequest } from './wire.ts'
@@ -16,10 +16,6 @@ export function decodeOrReject<T>(read: () => T): T {
   try {
     return read()
   } catch (error) {
-    throw new GrpcError(
-      GRPC_STATUS.invalidArgument,
-      `failed to decode the xDS request: ${errorMessageOf(error)}`,
-      error,
-    )
+    throw invalidXdsRequest(errorMessageOf(error), error)
   }
 }

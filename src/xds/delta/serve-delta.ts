@@ -11,6 +11,7 @@ import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import { decodeOrReject, decodeRequest } from './decode-request.ts'
 import { DeltaSession } from './delta-session.ts'
 import { type DeltaXdsDependencies, sharedOf } from './dependencies.ts'
+import { takeEnvoyNode } from './first-request.ts'
 import { StreamMemoryTracker } from './memory-budget.ts'
 import type { ReferenceTables } from './reference-tables.ts'
 import { type DecodedDeltaRequest, decodeEnvoyNode, type EnvoyNode, encodeDeltaResponse } from './wire.ts'
@@ -18,20 +19,25 @@ import { type DecodedDeltaRequest, decodeEnvoyNode, type EnvoyNode, encodeDeltaR
 /** The abort reason of a stream that closes normally. */
 const CLOSED_NORMALLY = 'over'
 
-/** Waits for a stream's start slot and starts its memory accounting, before any request is read. @throws GrpcError */
-async function memoryOf(
+/** Queues a stream, and ranks it once it has named its proxy. @returns Envoy's node, if it was taken from the request */
+async function waitToStart(
   dependencies: DeltaXdsDependencies,
   call: GrpcCall,
-  evict: (error: GrpcError) => void,
-): Promise<StreamMemoryTracker> {
-  const writer = await dependencies.proxyConfigs.writerOf(call.metadata(TOKEN_METADATA_KEY))
-  const client = writer || clientNetworkKey(call.remote.address)
-  const { budgets } = sharedOf(dependencies)
-  // Other clients have a small memory budget of their own, and must not be able to occupy the slots.
-  if (writer !== undefined) await dependencies.admission?.start(call, client, () => budgets.authenticated.isCrowded)
-  const memory = new StreamMemoryTracker(budgets, client, writer === undefined, evict)
-  call.onMessageLength?.((bytes) => memory.onIncoming(bytes))
-  return memory
+  client: string,
+  signal: AbortSignal,
+): Promise<EnvoyNode | undefined> {
+  const { admission, proxyConfigs } = dependencies
+  if (!admission) return undefined
+  const identify = async () => {
+    const head = call.stream && (await takeEnvoyNode(call.stream, signal))
+    if (!head) return undefined
+    const name = nameOf(head.node, call.relay?.origin)
+    const inputs = await proxyConfigs.inputIndexesOf(name, call.metadata(TOKEN_METADATA_KEY))
+    if (inputs) admission.starts.rank(call, inputs, !head.hasResources)
+    return head.node
+  }
+  const turn = admission.starts.wait(call, client, () => sharedOf(dependencies).budgets.authenticated.isCrowded)
+  return (await unlessAborted(Promise.all([identify(), turn]), signal))?.[0]
 }
 
 /** Serves one delta xDS stream. @throws GrpcError */
@@ -48,8 +54,13 @@ export async function* serveDeltaXds(dependencies: DeltaXdsDependencies, call: G
   let failure: unknown
   const { signal } = ended
   try {
-    memory = await memoryOf(dependencies, call, end)
-    session = await openSession(dependencies, call, requests, memory, signal)
+    const writer = await dependencies.proxyConfigs.writerOf(call.metadata(TOKEN_METADATA_KEY))
+    const client = writer || clientNetworkKey(call.remote.address)
+    // Other clients have a small memory budget of their own, and must not be able to occupy the slots.
+    const node = writer === undefined ? undefined : await waitToStart(dependencies, call, client, signal)
+    memory = new StreamMemoryTracker(sharedOf(dependencies).budgets, client, writer === undefined, end)
+    call.onMessageLength?.((bytes) => memory?.onIncoming(bytes))
+    if (!signal.aborted) session = await openSession(dependencies, call, { requests, node }, memory, signal)
     if (session) {
       void session.watchConfig(call, signal).catch(end)
       void session.listen(call, requests).then(() => end(undefined), end)
@@ -80,13 +91,13 @@ export async function* serveDeltaXds(dependencies: DeltaXdsDependencies, call: G
 async function openSession(
   dependencies: DeltaXdsDependencies,
   call: GrpcCall,
-  requests: AsyncIterator<Buffer>,
+  { requests, node: taken }: { readonly requests: AsyncIterator<Buffer>; readonly node: EnvoyNode | undefined },
   memory: StreamMemoryTracker,
   signal: AbortSignal,
 ): Promise<DeltaSession | undefined> {
   const first = await unlessAborted(nextRequest(requests, sharedOf(dependencies).references), signal)
   if (!first) return undefined
-  const node = decodeOrReject(() => decodeEnvoyNode(first.node ?? new Uint8Array()))
+  const node = taken ?? decodeOrReject(() => decodeEnvoyNode(first.node ?? new Uint8Array()))
   if (node.id === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the first xDS request has no node ID')
   const session = new DeltaSession(dependencies, node, nameOf(node, call.relay?.origin), memory)
   try {
@@ -98,7 +109,7 @@ async function openSession(
   return session
 }
 
-/** Returns undefined if the stream closes before the request is complete. */
+/** Returns undefined if the stream closes first. */
 function unlessAborted<T>(request: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
   const { promise, resolve, reject } = Promise.withResolvers<T | undefined>()
   const onEnd = () => resolve(undefined)

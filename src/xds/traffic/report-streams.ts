@@ -9,6 +9,7 @@ import { type AclPermissions, type RpcEndpoints, requireServiceWrite } from '#en
 import { GATEWAY_TRAFFIC_EVENT } from '#federation'
 import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
 import type { State } from '#state'
+import type { StartQueue } from '../capacity/start-queue.ts'
 import { MemoryBudget, type MemoryBudgetLimits } from '../delta/memory-budget.ts'
 import { decodeEnvoyNode, type EnvoyNode, readBytesField } from '../delta/wire.ts'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
@@ -69,10 +70,15 @@ export class TrafficReportServer {
     this.#dependencies = dependencies
   }
 
-  /** Passes each message of a stream to `handle`, and responds when the stream is over. @throws GrpcError */
-  async *serve(call: GrpcCall, handle: TrafficReportHandler): AsyncGenerator<Buffer> {
+  /**
+   * Passes each message of a stream to `handle`, and responds when the stream is over.
+   *
+   * @param queue - may defer the stream once it is authenticated
+   * @throws GrpcError
+   */
+  async *serve(call: GrpcCall, handle: TrafficReportHandler, queue?: StartQueue): AsyncGenerator<Buffer> {
     try {
-      await this.#receive(await this.#dependencies.renewal.withValidToken(call), handle)
+      await this.#receive(await this.#dependencies.renewal.withValidToken(call), handle, queue)
     } catch (error) {
       // The client is gone, or the server is ending the call.
       if (call.signal.aborted) throw error
@@ -83,9 +89,11 @@ export class TrafficReportServer {
     yield Buffer.alloc(0)
   }
 
-  async #receive(call: GrpcCall, handle: TrafficReportHandler): Promise<void> {
+  async #receive(call: GrpcCall, handle: TrafficReportHandler, queue?: StartQueue): Promise<void> {
     const rights = await this.#rightsOf(call)
     rights.need(rights.allows.serviceWriteAny() || reportsAsGateway(rights), 'service:write', 'any service')
+    const deferral = queue?.deferReports(call)
+    if (deferral?.staysUnread) await deferral.turn
     const ended = Promise.withResolvers<never>()
     const account = this.#budget.open(
       rights.authenticated ? rights.accessor : clientNetworkKey(call.remote.address),
@@ -108,6 +116,10 @@ export class TrafficReportServer {
       allowance: RATE.burstBytes,
       lastMs: 0,
       release: () => account.hold(0),
+    }
+    if (deferral && !deferral.staysUnread) {
+      stream.handle = () => this.#dependencies.metrics.count('hanse.traffic.reports_discarded')
+      void deferral.turn.then(() => (stream.handle = handle))
     }
     try {
       await Promise.race([ended.promise, call.forEachMessage?.((message) => this.#read(stream, message))])
@@ -161,7 +173,7 @@ export class TrafficReportServer {
 
 interface Stream {
   readonly call: GrpcCall
-  readonly handle: TrafficReportHandler
+  handle: TrafficReportHandler
   /** Returns a message's bytes to the memory budget. @throws GrpcError if the stream has ended */
   readonly release: () => void
   envoy?: Pick<EnvoyNode, 'id' | 'nodeName'>

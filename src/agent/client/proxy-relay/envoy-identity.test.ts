@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
 import { EnvoyIdentity } from '#codec'
-import { frameGrpcMessage, GrpcError } from '#net'
-import { MAX_ENVOY_NODE_BYTES, parseNamedProxy } from './envoy-identity.ts'
+import { frameGrpcMessage, GrpcError, MAX_ENVOY_NODE_BYTES } from '#net'
+import { parseNamedProxy } from './envoy-identity.ts'
 
 const varint = (value: number): number[] => (value < 0x80 ? [value] : [(value & 0x7f) | 0x80, ...varint(value >> 7)])
 

@@ -4,13 +4,15 @@
 import type { Readable } from 'node:stream'
 import { errorMessageOf } from '#base'
 import { EnvoyIdentity, XdsResourceVersions } from '#codec'
-import { ByteAccumulator, GRPC_PREFIX_BYTES, GRPC_STATUS, GrpcError, readChunk } from '#net'
+import {
+  ByteAccumulator,
+  GRPC_PREFIX_BYTES,
+  invalidXdsRequest,
+  locateEnvoyNode,
+  MAX_ENVOY_NODE_BYTES,
+  readChunk,
+} from '#net'
 
-/** Envoy's `node` lists its extensions, and has about 50 KB. */
-export const MAX_ENVOY_NODE_BYTES = 256 * 1024
-/** The protobuf tag of field 1 with a length. Serializers write fields in the order of their numbers. */
-const NODE_TAG = 0x0a
-const MAX_LENGTH_BYTES = 3
 /** A longer first request lists resources besides its node. */
 const MAX_BARE_REQUEST_BYTES = MAX_ENVOY_NODE_BYTES + 4 * 1024
 
@@ -20,9 +22,6 @@ export interface NamedProxy {
   readonly node: string
 }
 
-const invalid = (problem: string, cause?: unknown) =>
-  new GrpcError(GRPC_STATUS.invalidArgument, `failed to decode the xDS request: ${problem}`, cause)
-
 /**
  * Parses the start of a request stream.
  *
@@ -30,21 +29,8 @@ const invalid = (problem: string, cause?: unknown) =>
  * @throws GrpcError
  */
 export function parseNamedProxy(start: Buffer): NamedProxy | undefined {
-  if (start.length < GRPC_PREFIX_BYTES) return undefined
-  if (start[0] !== 0) throw new GrpcError(GRPC_STATUS.unimplemented, 'Compressed requests are not supported')
-  const tag = start.readUInt32BE(1) === 0 ? 0 : start[GRPC_PREFIX_BYTES]
-  if (tag === undefined) return undefined
-  if (tag !== NODE_TAG) throw invalid('it does not start with a node')
-  let length = 0
-  for (let count = 0; count < MAX_LENGTH_BYTES && length <= MAX_ENVOY_NODE_BYTES; count++) {
-    const at = GRPC_PREFIX_BYTES + 1 + count
-    const byte = start[at]
-    if (byte === undefined) return undefined
-    length += (byte & 0x7f) << (7 * count)
-    if (byte >= 0x80 || length > MAX_ENVOY_NODE_BYTES) continue
-    return start.length < at + 1 + length ? undefined : decodeNode(start.subarray(at + 1, at + 1 + length))
-  }
-  throw invalid(`its node is above the limit of ${MAX_ENVOY_NODE_BYTES} bytes`)
+  const node = locateEnvoyNode(start)
+  return node && start.length >= node.end ? decodeNode(start.subarray(node.start, node.end)) : undefined
 }
 
 function decodeNode(bytes: Buffer): NamedProxy {
@@ -52,9 +38,9 @@ function decodeNode(bytes: Buffer): NamedProxy {
   try {
     identity = EnvoyIdentity.decode(bytes)
   } catch (error) {
-    throw invalid(errorMessageOf(error), error)
+    throw invalidXdsRequest(errorMessageOf(error), error)
   }
-  if (identity.id === '') throw invalid('it has no node ID')
+  if (identity.id === '') throw invalidXdsRequest('it has no node ID')
   const node = identity.metadata?.['node_name']
   return { id: identity.id, node: typeof node === 'string' ? node : '' }
 }
@@ -68,7 +54,7 @@ export async function peekNamedProxy(requests: Readable, signal: AbortSignal): P
   const start = new ByteAccumulator()
   for (;;) {
     const chunk = await readChunk(requests, signal)
-    if (!chunk) throw invalid('the stream ended before its first request')
+    if (!chunk) throw invalidXdsRequest('the stream ended before its first request')
     start.add(chunk)
     const proxy = parseNamedProxy(start.bytes())
     if (!proxy) continue
@@ -86,7 +72,7 @@ export async function peekHasResources(requests: Readable, signal: AbortSignal):
   const start = new ByteAccumulator()
   for (;;) {
     const chunk = await readChunk(requests, signal)
-    if (!chunk) throw invalid('the stream ended before its first request')
+    if (!chunk) throw invalidXdsRequest('the stream ended before its first request')
     start.add(chunk)
     const bytes = start.bytes()
     if (bytes.length < GRPC_PREFIX_BYTES) continue
@@ -96,7 +82,7 @@ export async function peekHasResources(requests: Readable, signal: AbortSignal):
     try {
       return bytes.length < end || XdsResourceVersions.decode(bytes.subarray(GRPC_PREFIX_BYTES, end)).last !== null
     } catch (error) {
-      throw invalid(errorMessageOf(error), error)
+      throw invalidXdsRequest(errorMessageOf(error), error)
     }
   }
 }

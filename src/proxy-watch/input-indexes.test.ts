@@ -1,0 +1,44 @@
+/**
+ * Tests that the indexes of a proxy's inputs follow the changes that concern it, whenever the watch began.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { LocalEntry } from '#codec'
+import { decodeEntryValue } from '#mesh'
+import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-fixture.ts'
+import { check, proxyWatcherFor, registerSidecar } from './testing/watcher-fixture.ts'
+
+const allow = (Name: string, source: string) =>
+  decodeEntryValue({ Kind: 'service-intentions', Name, Sources: [{ Name: source, Action: 'allow' }] })
+
+test("a change raises the indexes of the proxies that it concerns, and no other's", async (context) => {
+  const datacenters = await federation(['dc1'])
+  context.after(() => datacenters.close())
+  const dc1 = datacenters.of('dc1')
+  const { state } = dc1
+  const services = ['api', 'web', 'job']
+  for (const service of services) await registerSidecar(dc1, service, { upstreams: service === 'job' ? ['web'] : [] })
+  await assignVirtualIps(state)
+  const watchAll = () => {
+    const { proxies } = proxyWatcherFor(dc1)
+    context.after(() => proxies.close())
+    return Promise.all(services.map((service) => proxies.inputIndexesOf({ id: `${service}-sidecar-proxy` }, '')))
+  }
+  const running = await watchAll()
+  const assertRaises = async (change: Promise<unknown>, expected: string) => {
+    await change
+    for (const watches of [running, await watchAll()]) {
+      const raised = (['intentions', 'inbound', 'upstreams'] as const).map((input) =>
+        services.filter((_, at) => watches[at]?.[input].value === state.index),
+      )
+      assert.equal(raised.join(' | '), expected)
+    }
+  }
+  const write = (work: Parameters<typeof state.write>[0], expected: string) => assertRaises(state.write(work), expected)
+  await assertRaises(check(dc1, 'web', 'critical'), ' |  | job')
+  await write((tx) => tx.putConfigEntry(allow('api', 'web')), 'api | api | web')
+  await assertRaises(check(dc1, 'api', 'critical'), ' |  | web')
+  await write((tx) => tx.deleteConfigEntry('service-intentions', 'api'), ' | api | ')
+  await write((tx) => tx.putLocalEntry(LocalEntry.of({ Entry: allow('job', 'api') })), 'job | job | api')
+  await write((tx) => tx.putConfigEntry(allow('*', 'other')), 'api,web,job | api,web,job | api')
+})
