@@ -4,9 +4,11 @@
  *
  * The two pods are loaded alternately in short rounds, because machine speed drifts.
  */
+import { NEWEST_DEFAULTS } from '#base'
 import { AS_APPLICATION, type Pod, PodNetwork } from '../test/netns/pod-network.ts'
 import { ENVOY } from '../test/support/envoy.ts'
 import { eventually } from '../test/support/eventually.ts'
+import { reportDefaults } from '../test/support/server-defaults.ts'
 import { median } from './child.ts'
 import { type BenchResult, benchResult } from './result.ts'
 import { application } from './static-envoys.ts'
@@ -67,6 +69,7 @@ export async function run(): Promise<readonly BenchResult[]> {
   const network = new PodNetwork()
   try {
     await network.start()
+    reportDefaults(NEWEST_DEFAULTS)
     return await measure(network)
   } finally {
     await network.stop()

@@ -9,6 +9,7 @@ import { NEWEST_DEFAULTS, SECOND_MS } from '#base'
 import { deploy } from '../test/kube/applications.ts'
 import { Clusters } from '../test/kube/clusters.ts'
 import { eventually } from '../test/support/eventually.ts'
+import { reportDefaults } from '../test/support/server-defaults.ts'
 import { median } from './child.ts'
 import { isReady, KubeDatacenter, type Pod } from './kube-datacenter.ts'
 import { type BenchResult, benchResult } from './result.ts'
@@ -48,6 +49,7 @@ async function secondsUntilReady(datacenter: KubeDatacenter, isInjected: boolean
 async function measure(clusters: Clusters, datacenter: KubeDatacenter): Promise<readonly BenchResult[]> {
   clusters.sh(`helm install consul ./charts/hanse --kube-context dc1 --create-namespace --namespace consul --wait \\
     --set-string global.defaults=${NEWEST_DEFAULTS} --set global.name=consul,server.replicas=1,connectInject.enabled=true`)
+  reportDefaults(NEWEST_DEFAULTS)
   deploy(clusters, 'dc1', NAME)
   clusters.sh(`kubectl --context dc1 rollout status deployment/${NAME}`)
   const rounds = []

@@ -7,6 +7,7 @@
  */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { arch, cpus, loadavg, platform, release, totalmem } from 'node:os'
+import { releaseOf, runObservingDefaults } from './provenance.ts'
 import { useReleaseBuild } from './release.ts'
 import { asMarkdown, asText, FOLDER, type Results, recordedResults } from './report.ts'
 import type { BenchResult } from './result.ts'
@@ -65,6 +66,14 @@ function machine(): string {
   return `${cpus().length} × ${model}, ${memoryGb} GB, ${system}, Node ${process.versions.node}, load before ${loadavg()[0]?.toFixed(1)}`
 }
 
+function record(fresh: Results): void {
+  const all = { ...recordedResults(), ...fresh }
+  const inOrder = Object.fromEntries(Object.keys(BENCHMARKS).flatMap((name) => (all[name] ? [[name, all[name]]] : [])))
+  mkdirSync(FOLDER, { recursive: true })
+  writeFileSync(new URL('latest.json', FOLDER), `${JSON.stringify(inOrder, undefined, 2)}\n`)
+  writeFileSync(new URL('README.md', FOLDER), asMarkdown(inOrder))
+}
+
 async function main(names: readonly string[]): Promise<number> {
   const unknown = names.filter((name) => !Object.hasOwn(BENCHMARKS, name))
   if (unknown.length > 0) {
@@ -73,28 +82,23 @@ async function main(names: readonly string[]): Promise<number> {
     )
     return 2
   }
-  await useReleaseBuild()
-  const fresh: Record<string, Results[string]> = {}
+  const version = releaseOf(await useReleaseBuild())
   let failures = 0
   for (const [name, load] of Object.entries(BENCHMARKS)) {
     if (names.length > 0 ? !names.includes(name) : ONLY_BY_NAME.includes(name)) continue
     process.stdout.write(`\n${name}\n`)
     const measuredOn = machine()
     try {
-      const results = await (await load()).run()
-      fresh[name] = { machine: measuredOn, day: new Date().toISOString().slice(0, 10), results }
+      const { defaults, results } = await runObservingDefaults(async () => (await load()).run())
       process.stdout.write(asText(results))
+      const day = new Date().toISOString().slice(0, 10)
+      record({ [name]: { machine: measuredOn, day, release: version, defaults, results } })
+      process.stdout.write(`  recorded in bench/results/ for release ${version}, defaults ${defaults}\n`)
     } catch (error) {
       failures++
       process.stdout.write(`  FAILED: ${error instanceof Error ? error.stack : String(error)}\n`)
     }
   }
-  const all = { ...recordedResults(), ...fresh }
-  const inOrder = Object.fromEntries(Object.keys(BENCHMARKS).flatMap((name) => (all[name] ? [[name, all[name]]] : [])))
-  mkdirSync(FOLDER, { recursive: true })
-  writeFileSync(new URL('latest.json', FOLDER), `${JSON.stringify(inOrder, undefined, 2)}\n`)
-  writeFileSync(new URL('README.md', FOLDER), asMarkdown(inOrder))
-  process.stdout.write('\nresults written to bench/results/\n')
   return failures === 0 ? 0 : 1
 }
 
