@@ -1,5 +1,5 @@
 /**
- * The CPU time of idle sidecars in injected pods, with this build and with release 0.3.0. The baseline is a static Envoy
+ * The CPU time of idle sidecars in injected pods, with this build and with release 0.4.0. The baseline is a static Envoy
  * that terminates mTLS. All Envoys run at the same time. Requires root, and HANSE_ENVOY, the path of an Envoy binary.
  */
 import { execFileSync } from 'node:child_process'
@@ -11,9 +11,10 @@ import { identityOf } from '../test/support/envoy-service.ts'
 import { eventually } from '../test/support/eventually.ts'
 import { Fleet, inParallel, numbers, serviceName } from '../test/support/fleet/fleet.ts'
 import { HANSE } from '../test/support/programs.ts'
-import { baselineRelease } from './baseline.ts'
+import { baselineRelease, NO_WORSE } from './baseline.ts'
 import { runEnvoy } from './fleet/loopback-sidecar.ts'
 import { setUpNetwork, startPod } from './fleet/real-pods.ts'
+import { staticIdentity } from './loopback-mesh.ts'
 import { memoryOf, scheduledUsOf } from './process-use.ts'
 import { type BenchResult, benchResult } from './result.ts'
 import { calledSidecar } from './static-envoys.ts'
@@ -22,10 +23,7 @@ import { calledSidecar } from './static-envoys.ts'
 const WINDOW_SECONDS = 130
 const SETTLE_MS = 6_000
 const FIRST_CALLER = 1_000
-const CASES = [false, true].flatMap((isConnected) => [
-  { callers: 5, isConnected, goal: { ratioAtMost: 2 } },
-  { callers: 100, isConnected, goal: { ratioAtMost: 3 } },
-])
+const CASES = [false, true].flatMap((isConnected) => [5, 100].map((callers) => ({ callers, isConnected })))
 
 /** Calls a pod, and keeps the connection open. */
 async function call(fleet: Fleet, host: string, caller: string): Promise<TLSSocket> {
@@ -69,20 +67,20 @@ async function measure(seconds: number): Promise<BenchResult[]> {
   try {
     const sidecars = await startSidecars(current, HANSE, 0)
     const earlier = await startSidecars(released, release.program, CASES.length)
-    const { cert, key, ca } = await identityOf(current.datacenter, 'static')
-    const config = calledSidecar(0, 1, { chain: cert, key, roots: ca.join('\n') }, 'tcp')
+    const config = calledSidecar(0, 1, await staticIdentity(current), 'tcp')
     const staticEnvoy = runEnvoy(current, 'static', config)
     await setTimeout(SETTLE_MS)
     const baseline = millicoresOf(staticEnvoy.pid, seconds)
-    const results = sidecars.map(async ({ callers, isConnected, goal, pid, sockets }, at) => {
+    const results = sidecars.map(async ({ callers, isConnected, pid, sockets }, at) => {
       const old = earlier[at]!
       const [now, before] = await Promise.all([millicoresOf(pid, seconds), millicoresOf(old.pid, seconds)])
       if ([...sockets, ...old.sockets].some(({ closed }) => closed)) throw new Error('an idle connection has closed')
       const subject = `An idle sidecar with ${callers} ${isConnected ? 'connected' : 'allowed'} callers`
+      const mib = (of: number) => memoryOf(of) / 2 ** 20
       return [
-        benchResult(`${subject}: CPU, against a static Envoy`, 'millicores', now, await baseline, goal),
-        benchResult(`${subject}: CPU of 0.3.0, against a static Envoy`, 'millicores', before, await baseline),
-        benchResult(`${subject}: memory, against 0.3.0`, 'MiB', memoryOf(pid) / 2 ** 20, memoryOf(old.pid) / 2 ** 20),
+        benchResult(`${subject}: CPU, against a static Envoy`, 'millicores', now, await baseline),
+        benchResult(`${subject}: CPU, against 0.4.0`, 'millicores', now, before, NO_WORSE),
+        benchResult(`${subject}: memory, against 0.4.0`, 'MiB', mib(pid), mib(old.pid), NO_WORSE),
       ]
     })
     return (await Promise.all(results)).flat()

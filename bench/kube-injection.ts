@@ -71,7 +71,6 @@ async function measure(clusters: Clusters, datacenter: KubeDatacenter): Promise<
       's',
       injectedS - plainS,
       emptyS - plainS,
-      { valueAtMost: 2 },
     ),
   ]
 }

@@ -2,19 +2,18 @@
  * What a real Envoy costs in the recommended set-up: its start with 300 upstreams, and the CPU time of two sidecars for
  * a request and for a new connection. Requires HANSE_ENVOY, the path of an Envoy binary.
  *
- * The baseline of the calls is a minimal static configuration with TLS 1.3 (static-envoys.ts). The pairs are loaded
- * alternately in short rounds, because machine speed drifts.
+ * The baselines are release 0.4.0, and a minimal static configuration with TLS 1.3 (static-envoys.ts). The pairs are
+ * loaded alternately in short rounds, because machine speed drifts.
  */
-import { IssuedCert } from '#codec'
 import { findFreePorts } from '#local'
-import { eventually } from '../test/support/eventually.ts'
-import { Fleet, type FleetOptions, numbers, serviceName } from '../test/support/fleet/fleet.ts'
+import { type Fleet, type FleetOptions, numbers, serviceName } from '../test/support/fleet/fleet.ts'
 import { invite } from '../test/support/invited.ts'
 import type { Program } from '../test/support/programs.ts'
-import { baselineRelease } from './baseline.ts'
+import { baselineRelease, NO_WORSE } from './baseline.ts'
 import { median } from './child.ts'
 import { runEnvoy, startSidecar } from './fleet/loopback-sidecar.ts'
 import { open } from './http-load.ts'
+import { FEDERATED, staticIdentity, untilCallSucceeds, untilIssuersAreChecked, withFleet } from './loopback-mesh.ts'
 import { memoryOf, scheduledUsOf } from './process-use.ts'
 import { type BenchResult, benchResult } from './result.ts'
 import { application, calledSidecar, callingSidecar } from './static-envoys.ts'
@@ -35,16 +34,6 @@ interface Pair {
 
 const cpuUsOf = (programs: readonly Program[]): number => programs.reduce((sum, { pid }) => sum + scheduledUsOf(pid), 0)
 
-async function withFleet<T>(options: FleetOptions, work: (fleet: Fleet) => Promise<T>): Promise<T> {
-  const fleet = new Fleet(options)
-  try {
-    await fleet.start()
-    return await work(fleet)
-  } finally {
-    await fleet.stop()
-  }
-}
-
 const measureStart = (options: FleetOptions) =>
   withFleet(options, async (fleet) => {
     await fleet.populate(UPSTREAMS, UPSTREAMS, 'all')
@@ -52,14 +41,14 @@ const measureStart = (options: FleetOptions) =>
     return { cpuS: cpuUsOf([program]) / 1e6, mib: memoryOf(program.pid) / 2 ** 20 }
   })
 
-/** Measures the start of a sidecar that may call every Service. The baseline has the server and defaults of 0.3.0. */
-export async function startCost(): Promise<BenchResult[]> {
+/** Measures the start of a sidecar that may call every Service. The baseline has the server and defaults of 0.4.0. */
+async function startCost(): Promise<BenchResult[]> {
   const now = await measureStart({})
   const released = await measureStart(baselineRelease())
-  const question = (what: string) => `An Envoy with ${UPSTREAMS} upstreams: ${what}, against 0.3.0`
+  const question = (what: string) => `An Envoy with ${UPSTREAMS} upstreams: ${what}, against 0.4.0`
   return [
     benchResult(question('CPU time until it is ready'), 's', now.cpuS, released.cpuS),
-    benchResult(question('anonymous memory'), 'MiB', now.mib, released.mib, { ratioAtMost: 0.75 }),
+    benchResult(question('anonymous memory'), 'MiB', now.mib, released.mib, NO_WORSE),
   ]
 }
 
@@ -76,18 +65,13 @@ async function meshPair(fleet: Fleet, protocol: Protocol, applicationPort: numbe
   )
   const called = await startSidecar(fleet, callee, { applicationPort })
   const calling = await startSidecar(fleet, caller, { Upstreams: [{ DestinationName, LocalBindPort: port }] })
-  await eventually('the sidecar checks issuers', async () =>
-    String((await called.admin.expect('GET', '/config_dump')).body).includes('mesh_caller'),
-  )
+  await untilIssuersAreChecked(called)
   return { port, envoys: [calling.program, called.program] }
 }
 
 async function staticPair(fleet: Fleet, protocol: Protocol, applicationPort: number, tls: object = {}): Promise<Pair> {
   const [port = 0, inbound = 0] = await findFreePorts(2)
-  const { client } = fleet.datacenter
-  const leaf = await client.get({ path: '/v1/agent/connect/ca/leaf/static', kind: IssuedCert })
-  const { body } = await client.expect('GET', '/v1/connect/ca/roots', { query: { pem: 'true' } })
-  const identity = { chain: leaf.CertPEM, key: leaf.PrivateKeyPEM, roots: String(body) }
+  const identity = await staticIdentity(fleet)
   const configs = [
     callingSidecar(port, inbound, identity, protocol, tls),
     calledSidecar(inbound, applicationPort, identity, protocol),
@@ -110,40 +94,44 @@ async function round({ port, envoys }: Pair, protocol: Protocol): Promise<number
   return (cpuUsOf(envoys) - beforeUs) / (CONCURRENCY * connections * requests)
 }
 
-async function compare(pairs: readonly Pair[], protocol: Protocol, rounds: number): Promise<number[]> {
+async function compare(pairs: readonly Pair[], protocol: Protocol): Promise<number[]> {
   for (const pair of pairs) {
-    await eventually(
-      'a call succeeds',
-      async () => (await (await fetch(`http://127.0.0.1:${pair.port}`)).text()) === 'hello',
-    )
+    await untilCallSucceeds(pair.port)
     await round(pair, protocol)
   }
   const costs = pairs.map((): number[] => [])
-  for (const _ of numbers(rounds))
+  for (const _ of numbers(ROUNDS))
     for (const [at, pair] of pairs.entries()) costs[at]?.push(await round(pair, protocol))
   return costs.map(median)
 }
 
 /** Measures calls in a federation with issuer binding, to a Service with one pod. */
-export const callCost = (rounds = ROUNDS): Promise<BenchResult[]> =>
-  withFleet({ settings: { connect: { enabled: true, enable_mesh_gateway_wan_federation: true } } }, async (fleet) => {
-    fleet.datacenter.startGateway(await fleet.bed.address())
-    await invite(fleet.datacenter, 'dc2')
-    const [app = 0] = await findFreePorts(1)
-    runEnvoy(fleet, 'application', application(app))
-    const pairsFor = async (protocol: Protocol) => [
-      await meshPair(fleet, protocol, app),
-      await staticPair(fleet, protocol, app),
-    ]
-    const [request = 0, staticRequest] = await compare(await pairsFor('http'), 'http', rounds)
-    const tcp = [...(await pairsFor('tcp')), await staticPair(fleet, 'tcp', app, { max_session_keys: 32 })]
-    const [connection = 0, staticConnection, resumed] = await compare(tcp, 'tcp', rounds)
-    const question = (what: string) => `CPU time of two sidecars for ${what}, against static mTLS`
-    return [
-      benchResult(question('an HTTP request'), 'µs', request, staticRequest, { ratioAtMost: 1.15 }),
-      benchResult(question('a new connection'), 'µs', connection, staticConnection, { ratioAtMost: 1.25 }),
-      benchResult(`${question('a new connection')} with as large a session cache`, 'µs', connection, resumed),
-    ]
-  })
+async function callCost(fleet: Fleet, released: Fleet): Promise<BenchResult[]> {
+  for (const { datacenter, bed } of [fleet, released]) {
+    datacenter.startGateway(await bed.address())
+    await invite(datacenter, 'dc2')
+  }
+  const [app = 0] = await findFreePorts(1)
+  runEnvoy(fleet, 'application', application(app))
+  const pairsFor = async (protocol: Protocol) => [
+    await meshPair(fleet, protocol, app),
+    await staticPair(fleet, protocol, app),
+  ]
+  const http = [...(await pairsFor('http')), await meshPair(released, 'http', app)]
+  const [request = 0, staticRequest, releasedRequest] = await compare(http, 'http')
+  const tcp = [...(await pairsFor('tcp')), await staticPair(fleet, 'tcp', app, { max_session_keys: 32 })]
+  const [connection = 0, staticConnection, resumed] = await compare(tcp, 'tcp')
+  const question = (what: string, other = 'static mTLS') => `CPU time of two sidecars for ${what}, against ${other}`
+  return [
+    benchResult(question('an HTTP request'), 'µs', request, staticRequest, { ratioAtMost: 1.15 }),
+    benchResult(question('an HTTP request', '0.4.0'), 'µs', request, releasedRequest, NO_WORSE),
+    benchResult(question('a new connection'), 'µs', connection, staticConnection, { ratioAtMost: 1.25 }),
+    benchResult(`${question('a new connection')} with as large a session cache`, 'µs', connection, resumed),
+  ]
+}
 
-export const run = async (): Promise<readonly BenchResult[]> => [...(await startCost()), ...(await callCost())]
+export async function run(): Promise<readonly BenchResult[]> {
+  const earlier = { ...FEDERATED, ...baselineRelease() }
+  const calls = await withFleet(FEDERATED, (fleet) => withFleet(earlier, (released) => callCost(fleet, released)))
+  return [...(await startCost()), ...calls]
+}

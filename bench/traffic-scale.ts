@@ -1,13 +1,13 @@
 /**
  * What traffic reports cost a server in the recommended set-up. Each simulated Envoy is a service of its own with ten
- * busy upstreams, and reports every five seconds on the TLS connection of its xDS stream. A server of release 0.3.0
+ * busy upstreams, and reports every five seconds on the TLS connection of its xDS stream. A server of release 0.4.0
  * gets the same load at the same time.
  */
 import { setTimeout } from 'node:timers/promises'
 import { MAX_QUERY_WINDOW_MS, TRAFFIC_REPORT_INTERVAL_MS, TrafficStore } from '#traffic'
 import { pointsOf } from '../src/xds/traffic/testing/report-fixture.ts'
 import { Fleet, numbers } from '../test/support/fleet/fleet.ts'
-import { baselineRelease } from './baseline.ts'
+import { baselineRelease, NO_WORSE } from './baseline.ts'
 import { TIMES } from './envoy-report.ts'
 import { Meter } from './fleet/meter.ts'
 import { Reports } from './fleet/reports.ts'
@@ -100,10 +100,10 @@ export function hourOfHistory(proxies = 50): number {
 
 export async function run(): Promise<readonly BenchResult[]> {
   const [own, released] = await compareWithRelease()
-  const question = (what: string) => `1,000 proxies with 10 upstreams each: ${what} of the server, against 0.3.0`
+  const question = (what: string) => `1,000 proxies with 10 upstreams each: ${what} of the server, against 0.4.0`
   return [
-    benchResult(question('CPU'), '% of a core', own.percent, released.percent, { ratioAtMost: 0.4 }),
-    benchResult(question('memory'), 'MiB', own.memoryMib, released.memoryMib),
+    benchResult(question('CPU'), '% of a core', own.percent, released.percent, NO_WORSE),
+    benchResult(question('memory'), 'MiB', own.memoryMib, released.memoryMib, NO_WORSE),
     benchResult('1,000 proxies: size of a full hour of history', 'MB', (hourOfHistory() * PROXIES) / 1e6, undefined),
   ]
 }
