@@ -22,6 +22,7 @@ const SETTINGS = {
   connect: { enabled: true },
   acl: { enabled: true, default_policy: 'deny', down_policy: 'extend-cache', enable_token_persistence: true },
   auto_reload_config: true,
+  telemetry: { prometheus_retention_time: '1m' },
   gossip_lan: {},
 }
 

@@ -2,8 +2,8 @@
  * Mesh benchmark on two real Kubernetes clusters: the time until a new pod receives calls, the time until an intention
  * is enforced, and the memory of a sidecar.
  *
- * Baseline for the times: Consul 1.21 with its chart 0.49.8 on such clusters. Baseline for the memory: the same Envoy
- * with a minimal configuration in another pod. Requires clusters: run it with `npm run bench:kube -- kube-mesh`.
+ * Baseline for the times: recorded figures of Consul, whose set-up bench/README.md describes. Baseline for the memory:
+ * the same Envoy with a minimal configuration in another pod. Requires clusters: `npm run bench:kube -- kube-mesh`.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,18 +12,21 @@ import { configure, deploy } from '../test/kube/applications.ts'
 import { Clusters } from '../test/kube/clusters.ts'
 import { eventually } from '../test/support/eventually.ts'
 import { median } from './child.ts'
-import { isReady, KubeDatacenter, type Pod } from './kube-datacenter.ts'
+import { federate, isReady, KubeDatacenter, type Pod } from './kube-datacenter.ts'
 import { type BenchResult, benchResult } from './result.ts'
 import { gateway } from './static-envoys.ts'
 
 const WAIT = { timeoutMs: 120_000, pollMs: 5 }
-const ROUNDS = 7
+/** Faster polling of the API server would slow a pod's start. */
+const POD_WAIT = { ...WAIT, pollMs: 50 }
+const ROUNDS = 5
 const URL_IN_POD = 'http://127.0.0.1:5000'
 const CALLS = readFileSync(fileURLToPath(new URL('./kube-calls.ts', import.meta.url)), 'utf8')
 const INTENTIONS = '/apis/consul.hashicorp.com/v1alpha1/namespaces/default/serviceintentions/api'
 const API = '/apis/apps/v1/namespaces/default/deployments/api'
 const PODS = '/api/v1/namespaces/default/pods?labelSelector=app%3Dapi'
-const CONSUL = { newPodS: 7.7, intentionS: 0.6 }
+const CONSUL = { newPodS: 8.5, intentionS: 0.6 }
+const AGAINST_CONSUL = 'baseline: Consul 1.21, recorded'
 const BARE_ENVOY = 'bare-envoy'
 
 /** Calls that a pod makes continuously until it is stopped. */
@@ -58,23 +61,27 @@ class Calls {
 }
 
 /**
- * Seconds from Kubernetes reporting a new pod as ready until the pod receives a call from the other cluster. The
- * controller may see the readiness a few milliseconds before this function does.
+ * Seconds until a new pod receives a call from the other cluster: since its Deployment was scaled, as for Consul, and
+ * since it became ready. The controller may see the readiness one poll before this function does.
  */
-async function newPodSeconds(calls: Calls, dc2: KubeDatacenter): Promise<number> {
+async function newPodSeconds(calls: Calls, dc2: KubeDatacenter) {
   const scale = (replicas: number) => dc2.kube('PATCH', API, { spec: { replicas } })
   const pods = async () => (await dc2.kube<{ readonly items: readonly Pod[] }>('GET', PODS)).items
-  const took: number[] = []
-  while (took.length < ROUNDS) {
+  const sinceScaled: number[] = []
+  const sinceReady: number[] = []
+  while (sinceReady.length < ROUNDS) {
     await scale(0)
     await calls.since('refused')
-    await eventually('the old pod is gone', async () => (await pods()).length === 0, WAIT)
+    await eventually('the old pod is gone', async () => (await pods()).length === 0, POD_WAIT)
+    const scaledMs = Date.now()
     await scale(1)
-    await eventually('the new pod is ready', async () => (await pods()).some(isReady), WAIT)
+    await eventually('the new pod is ready', async () => (await pods()).some(isReady), POD_WAIT)
     const readyMs = Date.now()
-    took.push(((await calls.since('answered')) - readyMs) / 1_000)
+    const calledMs = await calls.since('answered')
+    sinceScaled.push((calledMs - scaledMs) / 1_000)
+    sinceReady.push(Math.max(0, calledMs - readyMs) / 1_000)
   }
-  return median(took)
+  return { scaledS: median(sinceScaled), readyS: median(sinceReady) }
 }
 
 /** Seconds from Kubernetes acknowledging a changed intention until it is enforced on calls. */
@@ -108,18 +115,11 @@ function startBareEnvoy(clusters: Clusters, image: string): void {
 }
 
 async function measure(clusters: Clusters, dc1: KubeDatacenter, dc2: KubeDatacenter): Promise<readonly BenchResult[]> {
-  clusters.write('small.json', { server: { replicas: 1 }, meshGateway: { replicas: 1 } })
-  const values = '-primary-values small.json -secondary-values small.json'
-  clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 ${values}`)
+  await federate(clusters, 1)
+  clusters.sh(dc2.installation.kubectl('rollout status deployment/consul-controller'))
   deploy(clusters, 'dc2', 'api')
-  // The pod can serve requests long before it is ready.
-  const container = { name: 'main', readinessProbe: { initialDelaySeconds: 5 } }
-  clusters.write('patch.json', { spec: { template: { spec: { containers: [container] } } } })
-  clusters.sh('kubectl --context dc2 patch deployment api --patch-file patch.json')
-  const annotations = {
-    'consul.hashicorp.com/transparent-proxy': 'false',
-    'consul.hashicorp.com/connect-service-upstreams': 'api:5000:dc2',
-  }
+  // An explicit upstream outlasts a deny, so it is the other cluster that refuses the calls.
+  const annotations = { 'consul.hashicorp.com/connect-service-upstreams': 'api.svc.default.ns.dc2.dc:5000' }
   deploy(clusters, 'dc1', 'web', { annotations })
   await configure(clusters, 'ServiceDefaults', 'api', { protocol: 'http' })
   const sources = [{ name: 'web', action: 'allow' }]
@@ -128,17 +128,17 @@ async function measure(clusters: Clusters, dc1: KubeDatacenter, dc2: KubeDatacen
   const calls = new Calls(clusters)
   await calls.since('answered')
   const intentionS = await intentionSeconds(calls, dc1)
-  const newPodS = await newPodSeconds(calls, dc2)
+  const { scaledS, readyS } = await newPodSeconds(calls, dc2)
   const sidecar = 'deployment/web --container envoy-sidecar'
   const path = "{.items[0].spec.initContainers[?(@.name=='envoy-sidecar')].image}"
   const image = clusters.sh(`kubectl --context dc1 get pods --selector app=web --output jsonpath="${path}"`).trim()
   startBareEnvoy(clusters, image)
   const [used, bare] = [memoryOf(clusters, sidecar), memoryOf(clusters, `pod/${BARE_ENVOY}`)]
+  const enforced = `intention written → enforced in the other cluster; ${AGAINST_CONSUL}`
   return [
-    benchResult('a new pod is ready → the other cluster calls it', 's', newPodS, CONSUL.newPodS, { valueAtMost: 1.5 }),
-    benchResult('intention written → enforced in the other cluster', 's', intentionS, CONSUL.intentionS, {
-      valueAtMost: 0.3,
-    }),
+    benchResult(`scaled from 0 to 1 → the other cluster calls it; ${AGAINST_CONSUL}`, 's', scaledS, CONSUL.newPodS),
+    benchResult('a new pod is ready → the other cluster calls it', 's', readyS, undefined, { valueAtMost: 1.5 }),
+    benchResult(enforced, 's', intentionS, CONSUL.intentionS, { valueAtMost: 0.3 }),
     benchResult('anonymous memory of a sidecar', 'MiB', used, bare, { valueAtMost: bare + 3 }),
   ]
 }

@@ -3,11 +3,14 @@
  * affects clients.
  */
 import { setTimeout as delay } from 'node:timers/promises'
+import { errorMessageOf } from '#base'
+import { eventually } from '../test/support/eventually.ts'
 import type { KubeDatacenter } from './kube-datacenter.ts'
 
 const PAUSE_MS = 50
 /** The system counts as recovered after this long without a failure. */
 const QUIET_MS = 5_000
+const WAIT = { timeoutMs: 300_000, pollMs: PAUSE_MS }
 
 export interface Noticed {
   readonly failures: number
@@ -39,10 +42,11 @@ export async function readsWhile(
       const isAnswered = () =>
         from.consul(`snapshot?dc=${of.installation.context}`, token).then(
           () => true,
-          () => false,
+          // The primary rejects an invited member's request, which shows that the request has arrived.
+          (error: unknown) => /: 403 .*joined by invitation/.test(errorMessageOf(error)),
         )
       let hasFailed = false
-      while (!(await isAnswered())) {
+      while (!(await isAnswered()) && !ended.signal.aborted) {
         hasFailed = true
         failedMs = performance.now()
         noticed.failures++
@@ -57,15 +61,18 @@ export async function readsWhile(
   const reading = Promise.all([readOn(one, other), readOn(other, one)])
   const quiet = async () => {
     failedMs = performance.now()
-    while (performance.now() - failedMs < QUIET_MS) await delay(PAUSE_MS)
+    await eventually('no read fails', () => performance.now() - failedMs >= QUIET_MS, WAIT)
   }
-  await quiet()
-  Object.assign(noticed, { failures: 0, healedMs: 0, longestMs: 0 })
-  disturbedMs = performance.now()
-  await disturb()
-  while (!(await isOver())) await delay(PAUSE_MS)
-  await quiet()
-  ended.abort()
-  await reading
+  try {
+    await quiet()
+    Object.assign(noticed, { failures: 0, healedMs: 0, longestMs: 0 })
+    disturbedMs = performance.now()
+    await disturb()
+    await eventually('the disruption is over', isOver, WAIT)
+    await quiet()
+  } finally {
+    ended.abort()
+    await reading
+  }
   return noticed
 }

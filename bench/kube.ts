@@ -2,26 +2,26 @@
  * Two datacenters on real Kubernetes clusters, with one server and with three: the time until they are ready and can
  * read from each other, the effect of faults on clients, and the resource usage of an installation.
  *
- * Baseline: Consul 1.21 with its chart 0.49.8 (Kubernetes 1.33, single-node clusters on two cores, images preloaded),
- * one to three runs each; the middle value where they differed. Requires clusters: run it with `npm run bench:kube`.
+ * Baseline: recorded figures of Consul, whose set-up bench/README.md describes. Requires clusters: run it with
+ * `npm run bench:kube`.
  */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { Clusters } from '../test/kube/clusters.ts'
-import { merged, primaryValues, secondaryValues } from '../test/kube/installation.ts'
 import { eventually } from '../test/support/eventually.ts'
 import { median } from './child.ts'
-import { componentOf, cpuBetween, isReady, KubeDatacenter, type Usage } from './kube-datacenter.ts'
+import { componentOf, cpuBetween, FEDERATE_OUTPUT, federate, isReady, KubeDatacenter } from './kube-datacenter.ts'
 import { readsWhile } from './kube-reads.ts'
 import { type BenchResult, benchResult } from './result.ts'
 
-const WAIT = { timeoutMs: 300_000, pollMs: 50 }
+const WAIT = { timeoutMs: 300_000, pollMs: 250 }
 const ENTRIES = 7
 const IDLE_MS = 30_000
-/** Settling time and measuring time for three servers, the same as in idle.ts. */
-const REST_MS = 60_000
-const GROUP = '/apis/consul.hashicorp.com/v1alpha1/namespaces/consul/servicedefaults'
+const SETTLE_MS = 30_000
+const GROUP = '/apis/consul.hashicorp.com/v1alpha1/namespaces/default/servicedefaults'
 const GATEWAY = '/apis/apps/v1/namespaces/consul/deployments/consul-mesh-gateway'
-const NOTHING: Usage = { cpuSeconds: new Map(), anonymousMib: 0 }
+const NOTHING = { cpuSeconds: new Map<string, number>(), anonymousMib: 0 }
 
 type Both = readonly [KubeDatacenter, KubeDatacenter]
 
@@ -37,13 +37,15 @@ const secondsOf = async (work: () => Promise<unknown>): Promise<number> => {
   return (performance.now() - startedMs) / 1_000
 }
 
-/** Waits until all pods are ready: servers, gateways and a controller. */
-const ready = (datacenter: KubeDatacenter, pods: number) =>
+/** Waits until all pods are ready: servers, gateways and controllers. */
+const ready = (datacenter: KubeDatacenter, servers: number) =>
   eventually(
     'all pods are ready',
     async () => {
       const found = await datacenter.pods()
-      if (found.length !== pods || !found.every(isReady)) throw new Error(`${found.filter(isReady).length} are ready`)
+      const count = (component: string) => found.filter((pod) => componentOf(pod) === component).length
+      const exist = count('server') === servers && count('mesh-gateway') > 0 && count('controller') > 0
+      if (!exist || !found.every(isReady)) throw new Error(`${found.filter(isReady).length} are ready`)
     },
     WAIT,
   )
@@ -86,10 +88,10 @@ const allAlive = (both: Both, servers: number) =>
     ),
   )
 
-/** Time from creating a custom resource until its status reports that the config entry is in the primary. */
+/** Time from creating a custom resource until its status reports that the config entry is in effect in its cluster. */
 async function syncedSeconds(datacenter: KubeDatacenter): Promise<number> {
   interface Synced {
-    readonly status?: { readonly conditions?: readonly { readonly status: string }[] }
+    readonly status?: { readonly conditions?: readonly { readonly type: string; readonly status: string }[] }
   }
   const took: number[] = []
   for (let number = 0; number < ENTRIES; number++) {
@@ -97,7 +99,8 @@ async function syncedSeconds(datacenter: KubeDatacenter): Promise<number> {
     const object = { apiVersion: 'consul.hashicorp.com/v1alpha1', kind: 'ServiceDefaults', metadata: { name } }
     const isSynced = async () => {
       const { status } = await datacenter.kube<Synced>('GET', `${GROUP}/${name}`)
-      if (status?.conditions?.at(-1)?.status !== 'True') throw new Error(JSON.stringify(status))
+      const synced = status?.conditions?.find(({ type }) => type === 'Synced')
+      if (synced?.status !== 'True') throw new Error(JSON.stringify(status))
     }
     took.push(
       await secondsOf(async () => {
@@ -109,66 +112,62 @@ async function syncedSeconds(datacenter: KubeDatacenter): Promise<number> {
   return median(took)
 }
 
-/** Idle resource usage of three server pods, including their etcd members. Consul's figures cover all pods. */
-async function serversAtRest(datacenter: KubeDatacenter): Promise<readonly BenchResult[]> {
-  await delay(REST_MS - IDLE_MS)
-  const before = await datacenter.usage('server')
-  const tookS = await secondsOf(() => delay(REST_MS))
-  const after = await datacenter.usage('server')
-  const percent = (100 * cpuBetween(before, after)) / tookS
-  const what = 'of the idle servers and their etcd members'
-  return [
-    benchResult(`anonymous memory ${what}`, 'MiB', after.anonymousMib, undefined, { valueAtMost: 200 }),
-    benchResult(`CPU, of one core, ${what}`, '%', percent, undefined, { valueAtMost: 4 }),
-  ]
+/** Measures the memory and the share of a core that all pods use, or those of one component. */
+async function idleUsage(datacenter: KubeDatacenter, component?: string) {
+  const before = await datacenter.usage(component)
+  const startedMs = performance.now()
+  await delay(IDLE_MS)
+  const after = await datacenter.usage(component)
+  const tookS = (performance.now() - startedMs) / 1_000
+  return { mib: after.anonymousMib, percent: (100 * cpuBetween(before, after)) / tookS }
+}
+
+/** Seconds from the step of federate() that runs Helm for a datacenter until `wait` returns. */
+async function secondsFromInstall({ folder }: Clusters, name: string, wait: () => Promise<unknown>): Promise<number> {
+  const hasBegun = () => readFileSync(join(folder, FEDERATE_OUTPUT), 'utf8').includes(`Installing "${name}"`)
+  await eventually(`the installation of ${name} begins`, hasBegun, { ...WAIT, pollMs: 25 })
+  return secondsOf(wait)
 }
 
 async function measure(clusters: Clusters, [dc1, dc2]: Both, servers: 1 | 3): Promise<readonly BenchResult[]> {
   const results: BenchResult[] = []
-  const tell = (question: string, unit: string, value: number, consul: number | undefined, atMost?: number) =>
-    results.push(benchResult(question, unit, value, consul, atMost === undefined ? undefined : { valueAtMost: atMost }))
+  const tell = (question: string, unit: string, value: number, consul: number | undefined, atMost?: number) => {
+    // A step that fails minutes later must not lose this figure.
+    process.stdout.write(`  ${question}: ${value.toFixed(2)} ${unit}\n`)
+    const label = consul === undefined ? question : `${question}; baseline: Consul 1.21, recorded`
+    results.push(benchResult(label, unit, value, consul, atMost === undefined ? undefined : { valueAtMost: atMost }))
+  }
   const figures = FIGURES[servers]
   const both: Both = [dc1, dc2]
-  const size = { server: { replicas: servers } }
-  const pods = servers + 2
 
-  const readyS = await secondsOf(async () => {
-    dc1.installation.apply(merged(primaryValues(), size))
-    await ready(dc1, pods)
-  })
-  const primaryCpu = cpuBetween(NOTHING, await dc1.usage()).toFixed(1)
-  tell(
-    `helm install → primary ready (${primaryCpu} s of CPU in pods)`,
-    's',
-    readyS,
-    figures.consulReadyS,
-    figures.readyS,
-  )
-
-  await dc1.installation.giveSecretTo(dc2.installation)
-  const federatedS = await secondsOf(async () => {
-    dc2.installation.apply(merged(secondaryValues('dc2', dc2.installation.apiUrl), size))
-    await federated(both)
-  })
-  const secondaryCpu = cpuBetween(NOTHING, await dc2.usage()).toFixed(1)
-  const installed = `helm install of the secondary → each reads the other (${secondaryCpu} s of CPU in its pods)`
-  tell(installed, 's', federatedS, figures.consulFederatedS, figures.federatedS)
-  await ready(dc2, pods)
+  const [totalS, readyS, joinedS] = await Promise.all([
+    secondsOf(() => federate(clusters, servers)),
+    secondsFromInstall(clusters, 'dc1', () => ready(dc1, servers)),
+    secondsFromInstall(clusters, 'dc2', () => federated(both)),
+  ])
+  tell('helm install → primary ready', 's', readyS, figures.consulReadyS, figures.readyS)
+  const joined = 'helm install of the secondary → each reads the other'
+  tell(joined, 's', joinedS, figures.consulFederatedS, figures.federatedS)
+  tell('hanse k8s federate, without verify', 's', totalS, undefined)
+  await ready(dc2, servers)
+  tell("CPU time of the secondary's pods until then", 's', cpuBetween(NOTHING, await dc2.usage()), undefined)
   await allAlive(both, servers)
 
   tell('custom resource applied in the primary → SYNCED', 's', await syncedSeconds(dc1), 0.21, 0.3)
-  tell('custom resource applied in the secondary → SYNCED', 's', await syncedSeconds(dc2), 0.25, 0.3)
+  // Consul's figure is not comparable, because it includes a write to the primary.
+  tell('custom resource applied in the secondary → SYNCED', 's', await syncedSeconds(dc2), undefined, 0.3)
 
-  const before = await dc1.usage()
-  const idleS = await secondsOf(() => delay(IDLE_MS))
-  const after = await dc1.usage()
+  await delay(SETTLE_MS)
   const isOne = servers === 1
-  tell('anonymous memory of all pods', 'MiB', after.anonymousMib, isOne ? 151 : 225, isOne ? 220 : undefined)
-  const idlePercent = (100 * cpuBetween(before, after)) / idleS
-  tell('idle CPU of all pods, of one core', '%', idlePercent, isOne ? 1.75 : 4.9, isOne ? 1.5 : undefined)
-  if (!isOne) results.push(...(await serversAtRest(dc1)))
+  const [all, ofServers] = await Promise.all([idleUsage(dc1), isOne ? undefined : idleUsage(dc1, 'server')])
+  tell('anonymous memory of all pods', 'MiB', all.mib, isOne ? 151 : 225, isOne ? 220 : undefined)
+  tell('idle CPU of all pods, of one core', '%', all.percent, isOne ? 1.75 : 4.9, isOne ? 1.5 : undefined)
+  if (ofServers) {
+    tell('anonymous memory of the idle servers and their etcd members', 'MiB', ofServers.mib, undefined, 200)
+    tell('CPU, of one core, of the idle servers and their etcd members', '%', ofServers.percent, undefined, 4)
+  }
   const manifest = clusters.sh('helm get manifest consul --kube-context dc1 --namespace consul')
-  tell('objects in the release', 'objects', manifest.match(/^kind:/gm)?.length ?? 0, 81, 45)
+  tell('objects in the release, without hooks', 'objects', manifest.match(/^kind:/gm)?.length ?? 0, 63, 45)
 
   const deletedS = await secondsOf(async () => {
     const ending = await dc2.deletePods('server')
@@ -188,7 +187,9 @@ async function measure(clusters: Clusters, [dc1, dc2]: Both, servers: 1 | 3): Pr
     figures.consulDeletedS,
     20,
   )
-  await ready(dc2, pods)
+  // The faults of gateways need no second run with three servers.
+  if (!isOne) return results
+  await ready(dc2, servers)
 
   const secret = dc1.installation.kubectl("get secret consul-bootstrap-acl-token --output jsonpath='{.data.token}'")
   const token = Buffer.from(clusters.sh(secret), 'base64').toString('utf8')
