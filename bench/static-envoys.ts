@@ -2,13 +2,12 @@
  * Minimal static Envoy configurations for a path between two services through two gateways: mTLS from sidecar to
  * sidecar, gateways that route by SNI, and nothing else.
  */
-import type { ChaosWorld } from '../test/compat/chaos-world.ts'
 
 const LOOPBACK = '127.0.0.1'
 const SERVER_NAME = 'api.dc2.internal'
 const ROUTER = { name: 'envoy.filters.http.router', typed_config: typed('filters.http.router.v3.Router') }
 
-type Identity = Awaited<ReturnType<ChaosWorld['identityOf']>>
+type Identity = Readonly<Record<'chain' | 'key' | 'roots', string>>
 
 function typed(name: string, value: object = {}): object {
   return { '@type': `type.googleapis.com/envoy.extensions.${name}`, ...value }

@@ -54,14 +54,8 @@ export class ChaosWorld {
   readonly #sidecars = new Map<string, Proxy>()
   readonly #instances = new Map<string, Instance>()
   #datacenters: readonly Datacenter[] = []
-  readonly #applicationPort: number | undefined
   #steps = 0
   #gatewaysMade = 0
-
-  /** @param applicationPort - port of an application shared by all instances; by default each instance gets its own */
-  constructor(applicationPort?: number) {
-    this.#applicationPort = applicationPort
-  }
 
   /** Every Envoy that was started. */
   get envoys(): readonly Program[] {
@@ -152,7 +146,7 @@ export class ChaosWorld {
   /** Registers an instance of a service, with an application and a sidecar. */
   async addInstance(instance: Instance): Promise<void> {
     const { id, service, datacenter, upstreams: Upstreams } = instance
-    const applicationPort = this.#applicationPort ?? (await this.#startApplication(id))
+    const applicationPort = await this.#startApplication(id)
     const [Port = 0] = await findFreePorts(1)
     const Checks = [{ Name: 'Sidecar Listening', TCP: `${LOOPBACK}:${Port}`, Interval: '1s' }]
     const Connect = { SidecarService: { Port, Proxy: { Upstreams }, Checks } }
@@ -302,21 +296,6 @@ export class ChaosWorld {
         { timeoutMs: ROTATED_MS },
       )
     }
-  }
-
-  /** Returns the loopback port of a call's upstream listener. */
-  portOf(call: Call): number {
-    return this.#ports.get(call) ?? 0
-  }
-
-  /** Returns the certificate chain and key of an instance's sidecar, and the CA roots that it trusts. */
-  async identityOf(id: string): Promise<{ chain: string; key: string; roots: string }> {
-    const instance = this.#instances.get(id)
-    assert.ok(instance)
-    const path = `/v1/agent/connect/ca/leaf/${instance.service}`
-    const { CertPEM, PrivateKeyPEM } = await instance.datacenter.client.get({ path, kind: IssuedCert })
-    const { Roots } = await instance.datacenter.client.get(ROOTS)
-    return { chain: CertPEM, key: PrivateKeyPEM, roots: (Roots ?? []).map(({ RootCert }) => RootCert).join('\n') }
   }
 
   get #primary(): Datacenter {
