@@ -5,29 +5,15 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
+import { NO_WORSE } from './baseline.ts'
+import { compareFleets, type FleetProcess, type FleetSize, runFleet } from './fleet/fleet-process.ts'
 import { type BenchResult, benchResult, type Goal } from './result.ts'
 
-const MAIN = fileURLToPath(new URL('fleet/main.ts', import.meta.url))
-/** In a longer window, the server's periodic work and garbage collection would drown the cost of one change. */
-const WINDOW = '--window=100'
 /** The chart's memory limit for a server. */
 const LIMIT_MIB = 1_024
 
-interface Size {
-  readonly pods: number
-  readonly services: number
-  readonly upstreams: number | 'all'
-}
-
-const TYPICAL: Size = { pods: 2_000, services: 1_000, upstreams: 10 }
+const TYPICAL: FleetSize = { pods: 2_000, services: 1_000, upstreams: 10 }
 const SMALL_CHANGES = '--warm-up=40 --rounds=31'
-
-interface Run {
-  readonly label: string
-  /** @param occurrence - for a step that ran several times; by default the last */
-  figure(step: string, name: string, occurrence?: number): number
-}
 
 /** Runs a script that prints lines of JSON, and returns those. */
 export async function runSteps(script: string, args: readonly string[]) {
@@ -45,85 +31,100 @@ export async function runSteps(script: string, args: readonly string[]) {
   return steps
 }
 
-export async function runFleet(size: Size, words: string): Promise<Run> {
-  const args = [...Object.entries(size).map(([name, value]) => `--${name}=${value}`), ...words.split(' ')]
-  process.stdout.write(`  ${args.join(' ')}\n`)
-  const steps = await runSteps(MAIN, [WINDOW, ...args])
-  const calls = size.upstreams === 'all' ? 'allow-all' : `${size.upstreams} upstreams each`
-  return {
-    label: `${size.pods.toLocaleString('en')} pods, ${size.services.toLocaleString('en')} Services, ${calls}`,
-    figure: (step, name, occurrence = -1) =>
-      Number(steps.filter((each) => each['step'] === step).at(occurrence)?.[name]),
-  }
-}
+/** Returns a function that makes a result from one figure of a run. @param released - the same run with 0.4.0 */
+const resultsOf =
+  (run: FleetProcess, released?: FleetProcess) =>
+  (what: string, unit: string, step: string, name: string, goal?: Goal) =>
+    benchResult(
+      `${run.label}: ${what}${released ? '; baseline: 0.4.0' : ''}`,
+      unit,
+      run.figure(step, name),
+      released?.figure(step, name),
+      goal,
+    )
 
-/** Returns a function that makes a result from one figure of a run. @param released - the same run with 0.3.0 */
-const resultsOf = (run: Run, released?: Run) => (what: string, unit: string, step: string, name: string, goal?: Goal) =>
-  benchResult(
-    `${run.label}: ${what}${released ? '; baseline: 0.3.0' : ''}`,
-    unit,
-    run.figure(step, name),
-    released?.figure(step, name),
-    goal,
-  )
+const memory = (run: FleetProcess, released?: FleetProcess): BenchResult =>
+  resultsOf(run, released)('server memory', 'MiB', 'reports', 'peakMib', released && NO_WORSE)
 
-const memory = (run: Run, released?: Run, goal?: Goal): BenchResult =>
-  resultsOf(run, released)('server memory', 'MiB', 'reports', 'peakMib', goal)
-
-function unready(run: Run, released?: Run): BenchResult {
+function unready(run: FleetProcess, released?: FleetProcess): BenchResult {
   const what = `server CPU when a pod with ${run.figure('unready', 'affectedProxies')} callers becomes unready`
-  return resultsOf(run, released)(what, 'ms', 'unready', 'changeMs', released && { ratioAtMost: 0.3 })
+  return resultsOf(run, released)(what, 'ms', 'unready', 'changeMs', released && NO_WORSE)
 }
 
-function restart(run: Run, released: Run): BenchResult[] {
-  const result = resultsOf(run, released)
+/** @param ratioAtMost - the goal of the three changes */
+function afterCrash(run: FleetProcess, released: FleetProcess, step: string, event: string, ratioAtMost: number) {
+  const result = (what: string, unit: string, name: string, goal: Goal) =>
+    benchResult(
+      `${run.label}, ${event}: ${what}; baseline: ${step === 'restart' ? '' : 'a restart of '}0.4.0`,
+      unit,
+      run.figure(step, name),
+      released.figure('restart', name),
+      goal,
+    )
+  const peakMib = Math.max(...run.figures(step, 'peakMib'))
   return [
-    result('restart until all proxies are current', 's', 'restart', 'currentS', { ratioAtMost: 0.25 }),
-    result('server CPU during the restart', 's', 'restart', 'cpuS'),
-    result('connect timeouts during the restart', 'timeouts', 'restart', 'connectTimeouts'),
-    result('peak server memory during the restart', 'MiB', 'restart', 'peakMib', { valueAtMost: LIMIT_MIB }),
-    resultsOf(run)('failed calls during the restart', 'calls', 'restart', 'failedCalls', { valueAtMost: 0 }),
+    result('slowest of five denies', 's', 'denyS', { ratioAtMost }),
+    result('a new endpoint at all callers', 's', 'endpointS', { ratioAtMost }),
+    result('a new pod is ready', 's', 'newPodS', { ratioAtMost }),
+    result('all proxies are current', 's', 'currentS', { ratioAtMost: 0.7 }),
+    result('peak server memory', 'MiB', 'peakMib', { ratioAtMost: 1.2 }),
+    benchResult(`${run.label}, ${event}: highest peak`, 'MiB', peakMib, undefined, { valueAtMost: LIMIT_MIB }),
   ]
 }
 
-export async function runAllowAll(): Promise<readonly BenchResult[]> {
-  const size: Size = { ...TYPICAL, upstreams: 'all' }
-  const steps = '--real --warm-up=5 --rounds=9 reports unready restart'
-  const run = await runFleet(size, `${steps} --rolling=500 deny`)
-  const released = await runFleet(size, `--released ${steps}`)
-  const result = resultsOf(run)
-  return [
-    memory(run, released, { ratioAtMost: 0.65 }),
-    unready(run, released),
-    ...restart(run, released),
-    result('slowest deny while 500 pods roll, until new calls fail', 's', 'deny', 'refusedS', { valueAtMost: 1 }),
-    result('slowest deny while 500 pods roll, until an open stream closes', 's', 'deny', 'closedS', { valueAtMost: 2 }),
-    result('peak server memory while 500 pods roll', 'MiB', 'deny', 'peakMib', { valueAtMost: LIMIT_MIB }),
-  ]
+function failedCalls(run: FleetProcess, step: string): BenchResult {
+  const failed = Math.max(...run.figures(step, 'failedCalls'))
+  return benchResult(`${run.label}, ${step}: failed calls and closed streams`, 'calls', failed, undefined, {
+    valueAtMost: 0,
+  })
 }
 
-export async function runEvents(): Promise<readonly BenchResult[]> {
-  const steps = `--real ${SMALL_CHANGES} reports unready restart`
-  const run = await runFleet(TYPICAL, steps)
-  const released = await runFleet(TYPICAL, `--released ${steps} upgrade`)
-  const upgraded = resultsOf(released)
+async function restarts(size: FleetSize): Promise<readonly BenchResult[]> {
+  const { run, released } = await compareFleets(size, '--real --warm-up=10 --rounds=11', {
+    first: ['reports'],
+    alternating: ['unready', 'restart'],
+    last: ['upgrade'],
+  })
   return [
     memory(run, released),
     unready(run, released),
-    ...restart(run, released),
-    upgraded('upgrade from 0.3.0 until all proxies are current', 's', 'upgrade', 'currentS'),
-    upgraded('failed calls during the upgrade', 'calls', 'upgrade', 'failedCalls', { valueAtMost: 0 }),
+    ...afterCrash(run, released, 'restart', 'restart', 0.3),
+    failedCalls(run, 'restart'),
+    ...afterCrash(released, released, 'upgrade', 'one upgrade from 0.4.0', 0.5),
+    failedCalls(released, 'upgrade'),
+  ]
+}
+
+export const runEvents = () => restarts(TYPICAL)
+export const runAllowAll = () => restarts({ ...TYPICAL, upstreams: 'all' })
+
+export async function runRollout(): Promise<readonly BenchResult[]> {
+  const size: FleetSize = { pods: 500, services: 200, upstreams: 'all' }
+  const { run, released } = await compareFleets(size, '--real --rounds=1 --rolling=500', {
+    alternating: ['pod-ip', 'deny'],
+  })
+  const result = resultsOf(run, released)
+  return [
+    result('xDS bytes for each proxy when a pod starts', 'kB', 'pod-ip', 'proxyKb', { ratioAtMost: 0.1 }),
+    result("Envoy's CPU when a pod starts", 'ms', 'pod-ip', 'envoyMs', { ratioAtMost: 0.1 }),
+    result("until all proxies have a new pod's IP", 's', 'pod-ip', 'dialableS'),
+    result('slowest deny while 500 pods roll, until new calls fail', 's', 'deny', 'refusedS', { ratioAtMost: 0.25 }),
+    result('slowest deny while 500 pods roll, until an open stream closes', 's', 'deny', 'closedS'),
+    result('duration of the rollout', 's', 'deny', 'wallS'),
+    result('peak server memory while 500 pods roll', 'MiB', 'deny', 'peakMib', { valueAtMost: LIMIT_MIB }),
   ]
 }
 
 /** Three servers on managed etcd, as the chart installs them. Requires HANSE_ETCD. */
 export async function runEtcd(): Promise<readonly BenchResult[]> {
-  const run = await runFleet(TYPICAL, `--servers=3 ${SMALL_CHANGES} reports unready restart`)
-  const result = resultsOf(run)
+  const { run, released } = await compareFleets(TYPICAL, '--servers=3', {
+    first: ['reports'],
+    alternating: ['restart'],
+  })
+  const result = resultsOf(run, released)
   return [
-    result('memory of the largest of three servers, with its etcd member', 'MiB', 'reports', 'containerMib'),
-    unready(run),
-    result('crash of one server until all proxies are current', 's', 'restart', 'currentS'),
+    result('memory of the largest of three servers, with its etcd member', 'MiB', 'reports', 'containerMib', NO_WORSE),
+    ...afterCrash(run, released, 'restart', 'crash of one server', 0.5),
     result('memory of the largest server after that, with its etcd member', 'MiB', 'restart', 'containerMib', {
       valueAtMost: LIMIT_MIB,
     }),
@@ -150,7 +151,6 @@ export async function runStatus(): Promise<readonly BenchResult[]> {
 export async function runLarge(): Promise<readonly BenchResult[]> {
   const size = { pods: 10_000, services: 2_000, upstreams: 10 }
   const steps = `${SMALL_CHANGES} reports unready service`
-  // Without traffic reports, because 0.3.0 does not keep up with them.
   const released = await runFleet(size, '--released')
   const small = await runFleet({ pods: 1_000, services: 200, upstreams: 10 }, steps)
   const large = await runFleet(size, steps)
@@ -158,9 +158,7 @@ export async function runLarge(): Promise<readonly BenchResult[]> {
   return [
     memory(small),
     unready(small),
-    resultsOf(large, released)('server memory without traffic reports', 'MiB', 'connect', 'peakMib', {
-      ratioAtMost: 0.5,
-    }),
+    resultsOf(large, released)('server memory without traffic reports', 'MiB', 'connect', 'peakMib', NO_WORSE),
     memory(large),
     unready(large),
     result('server CPU while all proxies report traffic', '% of a core', 'reports', 'cpuPercent'),

@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
-import { runFleet, runSteps } from './cluster.ts'
+import { runSteps } from './cluster.ts'
+import { runFleet } from './fleet/fleet-process.ts'
 import { type BenchResult, benchResult } from './result.ts'
 
 const EDITS = fileURLToPath(new URL('local-edits.ts', import.meta.url))
@@ -38,7 +39,9 @@ async function memory(): Promise<readonly BenchResult[]> {
   // Rendering all proxies again leaves the allocator with more memory, wherever the entries change. The baseline is
   // therefore the second `reports`, after an edit of the federation's entries.
   const steps = '--live-heap --connected=0 entries rest reports edit reports identical reports differing reports'
-  const { label, figure } = await runFleet(SIZE, steps)
+  const fleet = await runFleet(SIZE, steps)
+  const { label } = fleet
+  const figure = (step: string, name: string, occurrence = 0) => Number(fleet.figures(step, name)[occurrence])
   const responses = figure('identical', 'responses')
   assert.equal(responses, 0, 'the identical copies caused xDS responses')
   assert.ok(figure('differing', 'responses') > 0, 'the differing copies caused no xDS response')

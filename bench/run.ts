@@ -33,6 +33,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   xds: () => import('./xds.ts'),
   'cluster-allow-all': async () => ({ run: (await import('./cluster.ts')).runAllowAll }),
   'cluster-events': async () => ({ run: (await import('./cluster.ts')).runEvents }),
+  'cluster-rollout': async () => ({ run: (await import('./cluster.ts')).runRollout }),
   'cluster-etcd': async () => ({ run: (await import('./cluster.ts')).runEtcd }),
   'cluster-status': async () => ({ run: (await import('./cluster.ts')).runStatus }),
   'cluster-large': async () => ({ run: (await import('./cluster.ts')).runLarge }),

@@ -4,6 +4,7 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { createInterface } from 'node:readline'
 import { parseArgs } from 'node:util'
 import { Fleet, inParallel } from '../../test/support/fleet/fleet.ts'
 import { KINDS } from '../../test/support/fleet/resource-pool.ts'
@@ -13,6 +14,7 @@ import { INSPECTED } from './inspector.ts'
 import { MemoryLimit } from './memory-limit.ts'
 import { type Figures, Meter } from './meter.ts'
 import { RealPods, setUpNetwork } from './real-pods.ts'
+import { crash } from './restart.ts'
 import { type Scenario, STEPS } from './steps.ts'
 
 const { values, positionals } = parseArgs({
@@ -34,17 +36,21 @@ const { values, positionals } = parseArgs({
     released: { type: 'boolean' },
     real: { type: 'boolean' },
     isolated: { type: 'boolean' },
+    stdin: { type: 'boolean' },
     list: { type: 'boolean' },
     profile: { type: 'string' },
     'live-heap': { type: 'boolean', default: false },
     'heap-snapshot': { type: 'boolean' },
   },
 })
-const steps = positionals.map((name) => {
+
+function stepNamed(name: string) {
   const step = STEPS[name]
   if (step === undefined) throw new Error(`unknown step "${name}"; available: ${Object.keys(STEPS).join(', ')}`)
   return { name, step }
-})
+}
+
+const steps = positionals.map(stepNamed)
 if (values.real && !values.isolated) {
   const command = [process.execPath, ...process.execArgv, ...process.argv.slice(1), '--isolated']
   process.exit(spawnSync('unshare', ['--net', ...command], { stdio: 'inherit' }).status ?? 1)
@@ -69,9 +75,11 @@ const scenario: Scenario = {
   fleet,
   meter,
   services: Number(values.services),
+  upstreams: values.upstreams === 'all' ? 'all' : Number(values.upstreams),
   rounds: Number(values.rounds),
   warmUpRounds: Number(values['warm-up']),
   windowMs: Number(values.window),
+  readinessChanges: 0,
   rollingPods: Number(values.rolling),
 }
 
@@ -84,6 +92,17 @@ async function report(step: string, work: () => Promise<Figures | undefined>): P
   fleet.totals.closed.clear()
 }
 
+async function runStep({ name, step }: ReturnType<typeof stepNamed>): Promise<void> {
+  const startMs = Date.now()
+  if (scenario.reports) scenario.reports.isPaused = false
+  if (name === 'restart' || name === 'upgrade') scenario.lost = await crash(fleet, name === 'upgrade' ? HANSE : program)
+  await report(name, async () => ({
+    ...(await step(scenario)),
+    ...(name !== 'deny' && scenario.real?.callsSince(startMs)),
+  }))
+  if (scenario.reports) scenario.reports.isPaused = true
+}
+
 function listResources(): void {
   for (const { name, bytes } of KINDS.flatMap((kind) => [...fleet.pods][0]?.envoy?.resources(kind) ?? []))
     process.stderr.write(`${name.kind} ${name.text} ${bytes.length}\n`)
@@ -92,8 +111,7 @@ function listResources(): void {
 try {
   await fleet.start()
   await report('register', async () => {
-    const upstreams = values.upstreams === 'all' ? 'all' : Number(values.upstreams)
-    await fleet.populate(scenario.services, Number(values.pods), upstreams)
+    await fleet.populate(scenario.services, Number(values.pods), scenario.upstreams)
     await inParallel(fleet.pods, (pod) => fleet.login(pod))
     return undefined
   })
@@ -104,17 +122,8 @@ try {
     return { clusters: [...fleet.pods][0]?.envoy?.resources('clusters').length ?? 0 }
   })
   if (values.list) listResources()
-  for (const { name, step } of steps) {
-    const startMs = Date.now()
-    if (name === 'restart' || name === 'upgrade') {
-      await meter.server.stop('SIGKILL')
-      fleet.datacenter.startServer(name === 'upgrade' ? HANSE : program)
-    }
-    await report(name, async () => ({
-      ...(await step(scenario)),
-      ...(name !== 'deny' && scenario.real?.callsSince(startMs)),
-    }))
-  }
+  for (const step of steps) await runStep(step)
+  if (values.stdin) for await (const name of createInterface(process.stdin)) await runStep(stepNamed(name))
   if (values['heap-snapshot'])
     await (await meter.inspector())?.saveHeapSnapshot(join(values.profile ?? '', 'server.heapsnapshot'))
 } finally {

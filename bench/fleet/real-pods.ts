@@ -3,7 +3,7 @@
  * real init container with its redirection rules, and a real Envoy. The fleet must have a network namespace of its own.
  */
 import { execFileSync } from 'node:child_process'
-import { chmodSync, copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
+import { chmodSync, copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { SIDECAR_PORTS } from '#base'
@@ -84,8 +84,10 @@ export async function startPod(
 export class RealPods {
   readonly #fleet: Fleet
   readonly #caller: Program
+  readonly #envoy: Program
 
-  private constructor(fleet: Fleet, caller: Program) {
+  private constructor(fleet: Fleet, caller: Program, envoy: Program) {
+    this.#envoy = envoy
     this.#fleet = fleet
     this.#caller = caller
   }
@@ -95,11 +97,19 @@ export class RealPods {
     for (const service of [CALLER, CALLEE]) fleet.putService(service)
     const [from, to] = [fleet.addPod(CALLER), fleet.addPod(CALLEE)]
     await fleet.write()
-    const [{ application: caller }] = await Promise.all([startPod(fleet, from, hanse), startPod(fleet, to, hanse)])
+    const [{ application: caller, envoy }] = await Promise.all([
+      startPod(fleet, from, hanse),
+      startPod(fleet, to, hanse),
+    ])
     caller.write(`call ${CALLEE_URL}\n`)
-    const pods = new RealPods(fleet, caller)
+    const pods = new RealPods(fleet, caller, envoy)
     await pods.allow()
     return pods
+  }
+
+  /** The CPU time of the main thread of the caller's Envoy, which applies xDS updates and carries no calls. */
+  get configCpuMs(): number {
+    return Number.parseInt(readFileSync(`/proc/${this.#envoy.pid}/schedstat`, 'latin1'), 10) / 1e6
   }
 
   /** Counts the calls since a wall-clock time. A closed stream counts as a failed call. */

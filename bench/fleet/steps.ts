@@ -11,12 +11,15 @@ import { differing, edit, entries, identical } from './entries.ts'
 import type { Figures, Meter } from './meter.ts'
 import type { RealPods } from './real-pods.ts'
 import { Reports } from './reports.ts'
+import { received, restart, returnProxies } from './restart.ts'
 
 /** A Deployment replaces a quarter of its pods at a time. */
 const ROLL_WAVES = 4
 const WARM_UP_WINDOW_MS = 30
 const DENY_PAUSE_MS = 500
 const OVERLOAD_QUIET_MS = 10_000
+/** Long enough for a real Envoy to apply a listener. */
+const ENVOY_UPDATE_MS = 1_000
 const CHECKS = 100
 const CURRENT = { timeoutMs: 600_000, pollMs: 100 }
 
@@ -24,14 +27,18 @@ export interface Scenario {
   readonly fleet: Fleet
   readonly meter: Meter
   readonly services: number
+  readonly upstreams: number | 'all'
   /** How often each small change is measured. */
   readonly rounds: number
   readonly warmUpRounds: number
   /** A change is measured for at least this long. */
   readonly windowMs: number
   readonly rollingPods: number
+  readinessChanges: number
   reports?: Reports
   real?: RealPods
+  /** The pods of the server that crashed last. */
+  lost?: readonly FleetPod[]
 }
 
 const simulatedPods = ({ pods }: Fleet): FleetPod[] => [...pods].filter(({ envoy }) => envoy)
@@ -73,9 +80,10 @@ async function costOf(scenario: Scenario, change: (round: number) => unknown): P
 
 function unready(scenario: Scenario): Promise<Figures> {
   const pods = simulatedPods(scenario.fleet)
-  return costOf(scenario, (round) => {
+  return costOf(scenario, () => {
+    const round = scenario.readinessChanges++
     const pod = pods[round % pods.length]
-    if (pod) scenario.fleet.workloads.putPod(pod, round >= pods.length)
+    if (pod) scenario.fleet.workloads.putPod(pod, Math.floor(round / pods.length) % 2 === 1)
   })
 }
 
@@ -88,6 +96,38 @@ const service = (scenario: Scenario) =>
 
 /** Adds a pod to an existing Service. */
 const pod = (scenario: Scenario) => costOf(scenario, (round) => scenario.fleet.addPod(round % scenario.services))
+
+/** Adds pods one at a time, and measures what each costs the callers until they can dial its IP. */
+async function podIp({ fleet, meter, real, rounds, services }: Scenario): Promise<Figures> {
+  if (real === undefined) throw new Error('the step "pod-ip" needs --real')
+  const callers = simulatedPods(fleet)
+  const costs = []
+  for (const round of numbers(rounds)) {
+    const [bytes, envoyMs, startMs] = [fleet.totals.bytes, real.configCpuMs, performance.now()]
+    const { ip } = fleet.addPod(round % services)
+    await fleet.write()
+    await received(callers, ['listeners', 'extensionConfigs'], ip)
+    const dialableS = (performance.now() - startMs) / 1_000
+    await meter.settle(ENVOY_UPDATE_MS)
+    const wallMs = performance.now() - startMs
+    costs.push({ bytes: fleet.totals.bytes - bytes, envoyMs: real.configCpuMs - envoyMs, wallMs, dialableS })
+  }
+  const idleMs: number[] = []
+  for (const _ of numbers(TRAFFIC_REPORT_INTERVAL_MS / 1_000)) {
+    const beforeMs = real.configCpuMs
+    await setTimeout(1_000)
+    idleMs.push(real.configCpuMs - beforeMs)
+  }
+  // Envoy flushes its statistics once in each interval, so only a whole interval is sure to include that.
+  const idleDuring = (wallMs: number) =>
+    Math.floor(wallMs / TRAFFIC_REPORT_INTERVAL_MS) * idleMs.reduce((a, b) => a + b) +
+    ((wallMs % TRAFFIC_REPORT_INTERVAL_MS) / 1_000) * median(idleMs)
+  return {
+    proxyKb: median(costs.map(({ bytes }) => bytes / callers.length / 1_000)),
+    envoyMs: median(costs.map(({ envoyMs, wallMs }) => envoyMs - idleDuring(wallMs))),
+    dialableS: median(costs.map(({ dialableS }) => dialableS)),
+  }
+}
 
 /** Adds a pod that no Service selects. */
 const client = (scenario: Scenario) => costOf(scenario, (round) => scenario.fleet.addPod(20_000 + round))
@@ -194,19 +234,13 @@ async function deny(scenario: Scenario): Promise<Figures> {
   return figures
 }
 
-/** Runs right after the server has been killed and started again. */
-async function restart({ fleet }: Scenario): Promise<Figures> {
-  const startMs = performance.now()
-  const pods = simulatedPods(fleet)
-  await eventually('the streams have closed', () => fleet.totals.closed.size > 0, CURRENT)
-  await eventually('all Envoys are current', () => pods.every(({ envoy }) => envoy?.isReady), CURRENT)
-  let lastResponseMs = performance.now()
-  for (let responses = 0; performance.now() - lastResponseMs < 2_000; await setTimeout(CURRENT.pollMs)) {
-    if (fleet.totals.responses !== responses) lastResponseMs = performance.now()
-    responses = fleet.totals.responses
-  }
-  const connectTimeouts = fleet.totals.closed.get('connect timeout') ?? 0
-  return { currentS: (lastResponseMs - startMs) / 1_000, connectTimeouts }
+/** Runs right after crash(). It ends only after the deferred traffic reports, which count towards the peak memory. */
+async function afterCrash(scenario: Scenario): Promise<Figures> {
+  const figures = await restart(scenario, scenario.lost ?? [])
+  if (scenario.reports) await setTimeout(TRAFFIC_REPORT_INTERVAL_MS)
+  if (scenario.reports) scenario.reports.isPaused = true
+  await returnProxies(scenario.fleet, scenario.lost ?? [])
+  return figures
 }
 
 /**
@@ -254,6 +288,7 @@ export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<Figu
   unready,
   service,
   pod,
+  'pod-ip': podIp,
   client,
   intention,
   login,
@@ -263,8 +298,8 @@ export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<Figu
   replace,
   roll,
   deny,
-  restart,
-  upgrade: restart,
+  restart: afterCrash,
+  upgrade: afterCrash,
   status,
   entries,
   edit,

@@ -42,6 +42,8 @@ export interface FleetPod extends WorkloadPod {
   /** The ID of the pod's sidecar, if a controller process has registered it. */
   proxyId?: string
   token?: string
+  /** Makes the pod's new connections go to one server. */
+  grpcPort?: number | undefined
   envoy?: SimulatedEnvoy
 }
 
@@ -89,7 +91,7 @@ export class Fleet {
   readonly token = randomUUID()
   readonly servers: Datacenter[] = []
   reviewer!: Awaited<ReturnType<typeof tokenReviewer>>
-  readonly #grpcPorts: number[] = []
+  readonly grpcPorts: number[] = []
   readonly #options: FleetOptions
   readonly #cleanups: (() => void)[] = []
   #createdPods = 0
@@ -105,7 +107,7 @@ export class Fleet {
   }
 
   get grpcPort(): number {
-    return this.#grpcPorts[0]!
+    return this.grpcPorts[0]!
   }
 
   /** The optional packet rules that the injector gives each pod, and that its bootstrap lists. */
@@ -148,7 +150,7 @@ export class Fleet {
       },
     })
     this.servers.push(made)
-    this.#grpcPorts.push(grpc_tls)
+    this.grpcPorts.push(grpc_tls)
     made.startServer()
   }
 
@@ -249,11 +251,11 @@ export class Fleet {
       metadata: { ...common, node_name: `${pod.node}-virtual` },
     }
     const metadata = { 'x-consul-token': token }
-    const ports = this.#grpcPorts
+    const ports = this.grpcPorts
     const target = {
       // Like kube-proxy, picks a server for each connection.
       get port() {
-        return ports[randomInt(ports.length)]!
+        return pod.grpcPort ?? ports[randomInt(ports.length)]!
       },
       localAddress: pod.localAddress,
       metadata,

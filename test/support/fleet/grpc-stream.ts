@@ -67,6 +67,7 @@ export class GrpcStream {
   #socket: Socket | undefined
   #stream: ClientHttp2Stream | undefined
   #session: ClientHttp2Session | undefined
+  #port: number | undefined
   #chunks: Buffer[] = []
   #bufferedBytes = 0
   #neededBytes = HEADER_BYTES
@@ -101,8 +102,14 @@ export class GrpcStream {
   }
 
   #dial(target: GrpcTarget): Promise<ClientHttp2Session> {
-    this.#socket = connectTcp({ host: LOOPBACK, port: target.port, localAddress: target.localAddress, noDelay: true })
+    this.#port = target.port
+    this.#socket = connectTcp({ host: LOOPBACK, port: this.#port, localAddress: target.localAddress, noDelay: true })
     return openSession(this.#socket)
+  }
+
+  /** The port of the server that this stream has dialed. */
+  get port(): number | undefined {
+    return this.#port
   }
 
   /** Whether the connection can carry another stream. */
