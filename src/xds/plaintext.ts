@@ -9,13 +9,19 @@ import { callerIpCluster, dialingAsCaller } from './caller-ip.ts'
 import { REFUSED_PLAINTEXT_LOG, serverAccessLog } from './denials/denial-logs.ts'
 import { PLAINTEXT_NAME } from './denials/log-entries.ts'
 import { buildCluster, type ClusterOptions } from './resources/cluster.ts'
-import { inputOf, isAnyOf, selectFilterChainAction } from './resources/connection-matchers.ts'
+import {
+  hasSourceIn,
+  inputOf,
+  isAnyOf,
+  type Predicate,
+  selectFilterChainAction,
+} from './resources/connection-matchers.ts'
 import { httpConnectionManager, tcpProxyFilter } from './resources/http-manager.ts'
 import { hasCustomListener, servedInboundPorts } from './resources/inbound/inbound-groups.ts'
 import { acceptsPlaintext, hasPort } from './resources/inbound/inbound-selection.ts'
 import type { FilterChain, Listener, ProxyResources } from './resources/kinds.ts'
 import type { RenderContext } from './resources/render-context.ts'
-import { NO_TIMEOUTS, ORIGINAL_DST_FILTER } from './resources/values.ts'
+import { hostRange, NO_TIMEOUTS, ORIGINAL_DST_FILTER } from './resources/values.ts'
 import { synFilterCluster } from './syn-filter.ts'
 
 const STAT_PREFIX = 'plaintext_public_listener'
@@ -94,16 +100,27 @@ function withRefusals(listener: Listener, publicPort: number, isLogged: boolean)
 const isDialedAtSidecar = ({ Config }: SidecarConfig, { defaults }: RenderContext): boolean =>
   defaults?.meshAddresses === true && podFactsIn(Config).isFixedIdentity
 
-const tree = (
-  input: 'SourceIP' | 'DestinationPort',
-  chains: readonly (readonly [key: string | number, chain: string])[],
-) =>
-  chains.length > 0 && {
+const portTree = (ports: readonly number[]) =>
+  ports.length > 0 && {
     matcher_tree: {
-      input: inputOf(input),
-      exact_match_map: { map: Object.fromEntries(chains.map(([key, chain]) => [key, selectFilterChainAction(chain)])) },
+      input: inputOf('DestinationPort'),
+      exact_match_map: {
+        map: Object.fromEntries(ports.map((port) => [port, selectFilterChainAction(chainName(port))])),
+      },
     },
   }
+
+/**
+ * Sends some pods' connections to a chain. Each new pod leaves a copy of the list in Envoy for ten minutes, and ranges
+ * take a third of the memory of a regex, and a seventh of that of a map.
+ */
+function fromPods(addresses: readonly string[], conditions: readonly Predicate[], chain: 'mesh' | 'refused') {
+  // Envoy would reject the listener if an IPv6 address named an unknown zone.
+  const ranges = addresses.map((each) => hostRange(each.replace(/%.*/s, '')))
+  if (ranges.length === 0) return []
+  const predicate = [...conditions, hasSourceIn(ranges, STAT_PREFIX)]
+  return [{ predicate: { and_matcher: { predicate } }, on_match: selectFilterChainAction(chainName(chain)) }]
+}
 
 /** The pipeline stage. It must run before the listener filters are made constant. */
 export function withPlaintextPorts(
@@ -149,28 +166,14 @@ export function withPlaintextPorts(
     and_matcher: { predicate: [...isForApplication, ...(ports ? [isAnyOf('DestinationPort', ports)] : [])] },
   })
   const byPort = {
-    ...tree(
-      'DestinationPort',
-      opened.map((port) => [port, chainName(port)]),
-    ),
+    ...portTree(opened),
     ...(Audit && { on_no_match: selectFilterChainAction(chainName('other')) }),
-  }
-  const bySource = {
-    ...tree(
-      'SourceIP',
-      MeshAddresses.map((address) => [address, chainName('mesh')]),
-    ),
-    on_no_match: { matcher: byPort },
   }
   const isOnPort = (port: number) =>
     port === 0 ? { not_matcher: isAnyOf('DestinationPort', [0, ...listed]) } : hasPort(port)
-  const denials = Denied.map(({ Port, Addresses: sources }) => ({
-    predicate: { and_matcher: { predicate: [...isForApplication, isOnPort(Port), isAnyOf('SourceIP', sources)] } },
-    on_match: selectFilterChainAction(chainName('refused')),
-  }))
   const matchers = [
-    ...denials,
-    ...(reconnected.length > 0 ? [{ predicate: toPorts(reconnected), on_match: { matcher: bySource } }] : []),
+    ...Denied.flatMap((each) => fromPods(each.Addresses, [...isForApplication, isOnPort(each.Port)], 'refused')),
+    ...(reconnected.length > 0 ? fromPods(MeshAddresses, [toPorts(reconnected)], 'mesh') : []),
     ...(opensPorts ? [{ predicate: toPorts(Audit ? undefined : opened), on_match: { matcher: byPort } }] : []),
     ...(matcher.matcher_list?.matchers ?? []),
   ]

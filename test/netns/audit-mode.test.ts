@@ -104,6 +104,9 @@ before(async () => {
   await intentions('*', { '*': 'deny' })
   await intentions('team_db', { team_denied: 'deny' })
   await register('team_web', MESHED)
+  // Envoy must accept every address that a sidecar can register.
+  await register('other_ipv6', 'fd00::7')
+  await register('other_zoned', 'fe80::7%missing')
   // Outside audit mode, so many services share the lane of their namespace.
   for (const [index, name] of ['job', 'web', ...'abcdefghijklmno'].entries())
     await register(`other_${name}`, `10.1.1.${index + 1}`)

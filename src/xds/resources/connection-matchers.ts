@@ -33,6 +33,20 @@ export const matches = (input: Input, value_match: StringMatcher, name?: string)
 export const isAnyOf = (input: Input, values: readonly (string | number)[]): Predicate =>
   matches(input, { safe_regex: { google_re2: {}, regex: values.map((each) => escapeRegex(String(each))).join('|') } })
 
+/** Matches a connection whose source is in one of the ranges. Envoy rejects an empty list. */
+export const hasSourceIn = (
+  cidr_ranges: readonly Message<'envoy.config.core.v3.CidrRange'>[],
+  stat_prefix: string,
+): Predicate => ({
+  single_predicate: {
+    input: inputOf('SourceIP'),
+    custom_match: {
+      name: 'envoy.matching.matchers.ip',
+      typed_config: packAny('envoy.extensions.matching.input_matchers.ip.v3.Ip', { cidr_ranges, stat_prefix }),
+    },
+  },
+})
+
 /** Matches a connection whose whole SNI matches a regex, ignoring case. */
 export const sniPredicate = (pattern: string): Predicate =>
   matches('ServerName', { safe_regex: { google_re2: {}, regex: `(?i)${pattern}` } }, 'sni')

@@ -6,7 +6,7 @@
  */
 import type { IngressConfig, TrustedProxies } from '#mesh'
 import { packAny } from '../../messages.ts'
-import { inputOf, type OnMatch, selectFilterChainAction } from '../connection-matchers.ts'
+import { hasSourceIn, type OnMatch, selectFilterChainAction } from '../connection-matchers.ts'
 import type { FilterChain, Listener, RouteConfiguration } from '../kinds.ts'
 import {
   type HttpConnectionManagerConfig,
@@ -70,16 +70,6 @@ function withTrustedProxies(listener: Listener, trusted: TrustedProxies): Listen
     const [address_prefix = '', bits] = cidr.split('/')
     return { address_prefix, prefix_len: Number(bits) }
   })
-  const isTrustedPeer = {
-    input: inputOf('SourceIP'),
-    custom_match: {
-      name: 'envoy.matching.matchers.ip',
-      typed_config: packAny('envoy.extensions.matching.input_matchers.ip.v3.Ip', {
-        cidr_ranges: cidrs,
-        stat_prefix: 'trusted_proxies',
-      }),
-    },
-  }
   const chains = listener.filter_chains.map((chain) => ({ ...chain, name: chain.name ?? OTHER_CLIENTS }))
   const select = (prefix: string): OnMatch =>
     listener.filter_chain_matcher
@@ -94,7 +84,7 @@ function withTrustedProxies(listener: Listener, trusted: TrustedProxies): Listen
     ...listener,
     filter_chain_matcher: {
       matcher_list: {
-        matchers: [{ predicate: { single_predicate: isTrustedPeer }, on_match: select(TRUSTED_PREFIX) }],
+        matchers: [{ predicate: hasSourceIn(cidrs, 'trusted_proxies'), on_match: select(TRUSTED_PREFIX) }],
       },
       on_no_match: select(''),
     },

@@ -91,7 +91,7 @@ Listener lanes:tcp:local_app_shop_db_5432_tcp:
       on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
-  xds: {version: 4258f99e0108~plain.ee5b44e5fd0d1af04943cda0.236615cb298e, bytes: ce49690a711e}
+  xds: {version: 01de92897f67~plain.ee5b44e5fd0d1af04943cda0.236615cb298e, bytes: "0e4013680729"}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - {same: local_app_shop_db_5432_tcp}
@@ -122,7 +122,9 @@ Listener public_listener:10.1.0.3:20000:
       - {single_predicate: {input: {name: port, typed_config.@type: DestinationPortInput}, value_match.exact: "5432"}}
       - single_predicate:
           input: {name: SourceIP, typed_config.@type: SourceIPInput}
-          value_match.safe_regex: {google_re2: {}, regex: 10\.1\.0\.1}
+          custom_match:
+            name: envoy.matching.matchers.ip
+            typed_config: {cidr_ranges: [{address_prefix: 10.1.0.1, prefix_len: 32}], stat_prefix: plaintext_public_listener, "@type": Ip}
       on_match.action: {name: plaintext:refused, typed_config: {value: plaintext:refused, "@type": StringValue}}
     - predicate.and_matcher.predicate:
       - single_predicate:

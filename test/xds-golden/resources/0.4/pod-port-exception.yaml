@@ -109,7 +109,7 @@ Listener lanes:tcp:local_app_shop_db_5432_tcp:
       on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
-  xds: {version: e2fa41e8b273~plain.3d52dd3fa82a6f18538f8a4a.759a315f456a, bytes: 00ede1451600}
+  xds: {version: 39aede8794ef~plain.3d52dd3fa82a6f18538f8a4a.759a315f456a, bytes: 27a7563c1164}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - {same: local_app_shop_db_5432_tcp}
@@ -148,7 +148,9 @@ Listener public_listener:10.1.0.3:20000:
       - {single_predicate: {input: {name: port, typed_config.@type: DestinationPortInput}, value_match.exact: "5432"}}
       - single_predicate:
           input: {name: SourceIP, typed_config.@type: SourceIPInput}
-          value_match.safe_regex: {google_re2: {}, regex: 10\.1\.0\.1}
+          custom_match:
+            name: envoy.matching.matchers.ip
+            typed_config: {cidr_ranges: [{address_prefix: 10.1.0.1, prefix_len: 32}], stat_prefix: plaintext_public_listener, "@type": Ip}
       on_match.action: {name: plaintext:refused, typed_config: {value: plaintext:refused, "@type": StringValue}}
     - predicate.and_matcher.predicate:
       - single_predicate:
