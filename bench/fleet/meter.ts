@@ -48,10 +48,13 @@ export class Meter {
     return this.#inspectors.get(server)
   }
 
-  /** The server's anonymous resident memory. */
+  /** The anonymous resident memory of the largest server. */
   get memoryMib(): number {
-    const status = readFileSync(`/proc/${this.server.pid}/status`, 'latin1')
-    return Number(/^RssAnon:\s+(\d+)/m.exec(status)?.[1] ?? 0) / 1_024
+    const sizes = this.#fleet.servers.map(({ server }) => {
+      const status = server?.running ? readFileSync(`/proc/${server.pid}/status`, 'latin1') : ''
+      return Number(/^RssAnon:\s+(\d+)/m.exec(status)?.[1] ?? 0) / 1_024
+    })
+    return Math.max(...sizes)
   }
 
   /** The anonymous memory of the largest server, together with its etcd member. */

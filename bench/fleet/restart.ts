@@ -46,13 +46,14 @@ async function deny(scenario: Scenario, service: number): Promise<void> {
   await received(podsOf(fleet, [service]), ['listeners', 'extensionConfigs', 'routes'], marker)
 }
 
-async function allCurrent({ totals, datacenter }: Fleet): Promise<void> {
+async function allCurrent({ totals, datacenter, pods }: Fleet): Promise<void> {
   const areCurrent = async () => {
     const { responses } = totals
     await setTimeout(SURVEY_MS)
     if (totals.responses - responses >= QUIET_RESPONSES) return false
     const reply = await datacenter.client.json('GET', '/v1/internal/proxies/acknowledgements')
-    return (reply as { Pending: number }).Pending === 0
+    const { Pending, Acknowledged } = reply as { Pending: number; Acknowledged: number }
+    return Pending === 0 && Acknowledged >= [...pods].filter(({ envoy }) => envoy).length
   }
   await eventually('the servers report every proxy as current', areCurrent, { ...WAIT, pollMs: 0 })
 }
@@ -76,10 +77,11 @@ export async function restart(scenario: Scenario, lost: readonly FleetPod[]): Pr
     pod.envoy = fleet.startEnvoy(pod, pod.token ?? '')
     await eventually('the new pod is ready', () => pod.envoy?.isReady, WAIT)
   }
+  // An earlier run may have denied the first caller.
   const [denyS, newPodS, endpointS] = await Promise.all([
     secondsUntil(Promise.all(denying.map((service) => deny(scenario, service)))),
     secondsUntil(startPod()),
-    secondsUntil(received(podsOf(fleet, callersOf(scenario, grown)), ['endpoints'], pod.ip)),
+    secondsUntil(received(podsOf(fleet, callersOf(scenario, grown).slice(1)), ['endpoints'], pod.ip)),
   ])
   for (const { name, envoy } of lost) await eventually(`${name} has reconnected`, () => envoy?.isReady, WAIT)
   await allCurrent(fleet)

@@ -240,6 +240,7 @@ async function afterCrash(scenario: Scenario): Promise<Figures> {
   if (scenario.reports) await setTimeout(TRAFFIC_REPORT_INTERVAL_MS)
   if (scenario.reports) scenario.reports.isPaused = true
   await returnProxies(scenario.fleet, scenario.lost ?? [])
+  await scenario.meter.settle()
   return figures
 }
 
