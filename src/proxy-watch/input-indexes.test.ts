@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { LocalEntry } from '#codec'
 import { decodeEntryValue } from '#mesh'
 import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-fixture.ts'
-import { check, proxyWatcherFor, registerSidecar } from './testing/watcher-fixture.ts'
+import { check, NODE, proxyWatcherFor, registerSidecar } from './testing/watcher-fixture.ts'
 
 const allow = (Name: string, source: string) =>
   decodeEntryValue({ Kind: 'service-intentions', Name, Sources: [{ Name: source, Action: 'allow' }] })
@@ -22,7 +22,7 @@ test("a change raises the indexes of the proxies that it concerns, and no other'
   const watchAll = () => {
     const { proxies } = proxyWatcherFor(dc1)
     context.after(() => proxies.close())
-    return Promise.all(services.map((service) => proxies.inputIndexesOf({ id: `${service}-sidecar-proxy` }, '')))
+    return Promise.all(services.map((service) => proxies.watchWaiting({ id: `${service}-sidecar-proxy` }, '')))
   }
   const running = await watchAll()
   const assertRaises = async (change: Promise<unknown>, expected: string) => {
@@ -41,4 +41,21 @@ test("a change raises the indexes of the proxies that it concerns, and no other'
   await write((tx) => tx.deleteConfigEntry('service-intentions', 'api'), ' | api | ')
   await write((tx) => tx.putLocalEntry(LocalEntry.of({ Entry: allow('job', 'api') })), 'job | job | api')
   await write((tx) => tx.putConfigEntry(allow('*', 'other')), 'api,web,job | api,web,job | api')
+})
+
+test('a waiting proxy with an earlier config trusts no known root, and its stream takes over that record', async (context) => {
+  const datacenters = await federation(['dc1'])
+  context.after(() => datacenters.close())
+  await registerSidecar(datacenters.of('dc1'), 'web')
+  const { proxies } = proxyWatcherFor(datacenters.of('dc1'))
+  context.after(() => proxies.close())
+  const roots = () => proxies.trust.proxies(false).map(({ trust }) => trust.roots)
+  const id = 'web-sidecar-proxy'
+  await proxies.watchWaiting({ id }, '')
+  assert.deepEqual(roots(), [])
+  const waiting = await proxies.watchWaiting({ id }, '', true)
+  assert.deepEqual(roots(), [[]])
+  waiting?.end()
+  proxies.trust.open(id, NODE).resumed()
+  assert.deepEqual(roots(), [[]])
 })

@@ -335,15 +335,28 @@ export class ProxyConfigWatcher {
     }
   }
 
-  /** Watches when a proxy's inputs last changed. Returns undefined unless the token may act as that proxy. */
-  async inputIndexesOf(name: RegisteredProxyRef, token: string): Promise<InputIndexes | undefined> {
+  /**
+   * Watches when the inputs of a proxy that waits to start last changed.
+   *
+   * @param isResuming - whether the proxy has an earlier config. A CA rotation then waits for it
+   * @returns undefined unless the token may act as that proxy
+   */
+  async watchWaiting(name: RegisteredProxyRef, token: string, isResuming = false): Promise<InputIndexes | undefined> {
     try {
       const rights = await this.#dependencies.endpoints.permissionsOf(token)
       const proxy = this.#find(name).value
       if (proxy.service.Kind === '' || !rights.allows.serviceWrite(representedService(proxy.service))) return undefined
       const owner = { token: '', rightsKey: rights.key, allows: rights.allows, onChange: () => {} }
       const factory = new WatchFactory(this.#here, this.#dependencies, this.#pools, owner)
-      return watchInputIndexes(factory, authorizeAdditionalProxies(proxy, rights))
+      const inputs = watchInputIndexes(factory, authorizeAdditionalProxies(proxy, rights))
+      if (!isResuming || proxy.service.Kind === 'mesh-gateway') return inputs
+      const session = this.trust.open(proxy.service.ID, proxy.node.Node)
+      session.resumed()
+      const end = () => {
+        inputs.end()
+        session.end()
+      }
+      return { ...inputs, end }
     } catch {
       // follow() reports an unknown proxy or token.
       return undefined

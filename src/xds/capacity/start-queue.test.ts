@@ -43,13 +43,13 @@ function setUp(room = 1_000) {
     refusal: () => new GrpcError(GRPC_STATUS.resourceExhausted, 'full'),
   })
   const [started, refused]: [string[], string[]] = [[], []]
-  const connect = (key: string, { intentions = 1, inbound = 1, upstreams = 1, isNew = false } = {}) => {
+  const connect = (key: string, { intentions = 1, inbound = 1, upstreams = 1, isNew = false, client = key } = {}) => {
     const call = newCall()
     const onStart = () => {
       started.push(key)
       queue.release(call)
     }
-    queue.wait(call, key).then(onStart, () => refused.push(key))
+    queue.wait(call, client).then(onStart, () => refused.push(key))
     const indexes = { intentions: { value: intentions }, inbound: { value: inbound }, upstreams: { value: upstreams } }
     watches.add(call)
     queue.rank(call, { ...indexes, key, connected: NOW, end: () => watches.delete(call) }, isNew)
@@ -103,6 +103,14 @@ test('a full queue refuses streams that need nothing, and keeps a late deny', as
   await passStarts(41)
   assert.deepEqual(started.slice(0, 2), ['deny', 'early 0'])
   assert.deepEqual([started.length, refused.length, watches.size], [40, 60, 0])
+})
+
+test("one token's urgent proxies do not push the others out of a full queue", async () => {
+  const { connect, connectMany, started } = setUp(40)
+  connect('web')
+  connectMany('greedy', 100, { client: 'one', isNew: true })
+  await passStarts(41)
+  assert.ok(started.includes('web'))
 })
 
 test('new connections go first, but only while they bring further proxies', async () => {

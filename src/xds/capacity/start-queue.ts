@@ -24,7 +24,7 @@ const START_TIMEOUT_MS = SECOND_MS
 /** The same while memory is short, when further starts would only get streams evicted. */
 const CROWDED_START_TIMEOUT_MS = 10 * SECOND_MS
 /** A full queue spares its newest streams, which may not have named their proxies yet. */
-export const SPARED_STREAMS = 8
+const SPARED_STREAMS = 8
 
 /** The dependencies of a `StartQueue`. */
 export interface StartQueueDependencies {
@@ -92,7 +92,7 @@ export class StartQueue {
     this.#startsOfClient.set(client, own)
     this.#starts.set(call, start)
     this.#waiting.add(start)
-    if (this.#isLong && !this.#dependencies.hasRoomFor(this.#waiting.size)) this.#refuseOne()
+    if (this.#waiting.size > START_SLOTS && !this.#dependencies.hasRoomFor(this.#waiting.size)) this.#refuseOne()
     const { size: length } = this.#waiting
     if (length === 1 || length > this.#peak.length) this.#peak = { length, atMs: this.#dependencies.clock.nowMs() }
     this.#schedule()
@@ -122,9 +122,9 @@ export class StartQueue {
     this.#schedule()
   }
 
-  /** Puts a new stream of traffic reports behind a long queue. @returns undefined if it need not wait */
+  /** Puts a new stream of traffic reports behind many proxies. @returns undefined if it need not wait */
   deferReports({ signal }: GrpcCall): ReportDeferral | undefined {
-    if (!this.#isLong || signal.aborted) return undefined
+    if (this.#rankedProxies.size <= START_SLOTS || signal.aborted) return undefined
     const { size } = this.#reports
     const staysUnread = size < MAX_UNREAD_REPORT_STREAMS && this.#dependencies.hasRoomFor(this.#waiting.size)
     const { promise, resolve } = Promise.withResolvers<void>()
@@ -140,12 +140,11 @@ export class StartQueue {
     return { turn: promise, staysUnread }
   }
 
-  get #isLong(): boolean {
-    return this.#waiting.size > START_SLOTS
-  }
-
   #refuseOne(): void {
-    const start = chooseRefused([...this.#waiting].slice(0, -SPARED_STREAMS))
+    const all = [...this.#waiting].slice(0, -SPARED_STREAMS)
+    // A client may register many proxies, and give each a priority.
+    const greedy = all.filter(({ client }) => (this.#startsOfClient.get(client) ?? 0) > this.#starts.size / 2)
+    const start = chooseRefused(greedy.length > 0 ? greedy : all)
     if (!start) return
     this.release(start.call)
     const refusal = this.#dependencies.refusal(this.#waiting.size)
@@ -192,7 +191,7 @@ export class StartQueue {
 
   #stepReports(): boolean {
     const [resume] = this.#reports
-    if (!resume || this.#waiting.size > 0) return false
+    if (!resume || this.#rankedProxies.size > 0) return false
     resume()
     return true
   }

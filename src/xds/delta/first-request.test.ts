@@ -39,8 +39,9 @@ test('takeEnvoyNode() recognizes a new Envoy, and leaves everything but the node
   }
 })
 
-test('takeEnvoyNode() leaves a request that does not start with a whole node to the decoder', async () => {
+test('takeEnvoyNode() leaves a request that does not start with an ordinary node to the decoder', async () => {
   const node = field(1, field(1, 'web'))
-  for (const request of [framed(), framed(TYPE, node), framed(node.subarray(0, 1)), framed(node.subarray(0, 4))])
+  const large = framed(field(1, field(9, 'x'.repeat(200_000))))
+  for (const request of [large, framed(), framed(TYPE, node), framed(node.subarray(0, 1)), framed(node.subarray(0, 4))])
     assert.deepEqual(await take(request), { head: undefined, rest: request })
 })

@@ -5,6 +5,7 @@
 import type { Readable } from 'node:stream'
 import { ByteAccumulator, GRPC_PREFIX_BYTES, locateEnvoyNode, readChunk } from '#net'
 import { decodeOrReject } from './decode-request.ts'
+import { ORDINARY_REQUEST_BYTES } from './memory-budget.ts'
 import { decodeEnvoyNode, type EnvoyNode, joined } from './wire.ts'
 
 /** Beside its node, the first request of an Envoy without resources has only a type URL. */
@@ -14,6 +15,15 @@ const MAX_BARE_REQUEST_BYTES = 72
 export interface FirstRequestHead {
   readonly node: EnvoyNode
   readonly hasResources: boolean
+}
+
+function locate(bytes: Buffer): ReturnType<typeof locateEnvoyNode> {
+  try {
+    return locateEnvoyNode(bytes)
+  } catch {
+    // Protobuf allows any order of fields, so only the decoder of the whole request can reject it.
+    return { start: 0, end: Number.POSITIVE_INFINITY }
+  }
 }
 
 /**
@@ -27,10 +37,9 @@ export async function takeEnvoyNode(stream: Readable, signal: AbortSignal): Prom
     const chunk = await readChunk(stream, signal)
     if (!chunk) return undefined
     received.add(chunk, found?.end)
-    try {
-      found ??= locateEnvoyNode(received.bytes())
-    } catch {
-      // Protobuf allows any order of fields, so only the decoder of the whole request can reject it.
+    found ??= locate(received.bytes())
+    // Anything larger must count against a memory budget.
+    if (found && found.end > ORDINARY_REQUEST_BYTES) {
       stream.unshift(received.bytes())
       return undefined
     }

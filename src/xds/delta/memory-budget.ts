@@ -136,7 +136,7 @@ export class XdsMemoryBudgets {
  */
 export const BYTES_PER_RESOURCE = 1_024
 /** The size of an ordinary request. Most of a request is the list of the extensions that Envoy supports. */
-const ORDINARY_REQUEST_BYTES = 128 * 1024
+export const ORDINARY_REQUEST_BYTES = 128 * 1024
 
 /** Memory accounting for one stream. */
 export class StreamMemoryTracker {

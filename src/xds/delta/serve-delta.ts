@@ -32,7 +32,7 @@ async function waitToStart(
     const head = call.stream && (await takeEnvoyNode(call.stream, signal))
     if (!head) return undefined
     const name = nameOf(head.node, call.relay?.origin)
-    const inputs = await proxyConfigs.inputIndexesOf(name, call.metadata(TOKEN_METADATA_KEY))
+    const inputs = await proxyConfigs.watchWaiting(name, call.metadata(TOKEN_METADATA_KEY), head.hasResources)
     if (inputs) admission.starts.rank(call, inputs, !head.hasResources)
     return head.node
   }
