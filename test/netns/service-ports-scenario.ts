@@ -251,8 +251,8 @@ test('an endpoint change updates only the endpoints of its service', async () =>
 
 test('connections survive while other pods, ports and Services come and go', async () => {
   await startPod({ name: 'doomed', address: '10.1.3.1', services: { doomed: { '': 80 } } })
-  await publish('doomed', { Ports: [{ Port: 80, Default: true }], DialedDirectly: true })
-  await expectCalls({ '10.1.3.1:80': 'doomed doomed' })
+  await publish('doomed', { ClusterIPs: ['10.96.3.1'], Ports: [{ Port: 80, Default: true }] })
+  await expectCalls({ '10.96.3.1:80': 'doomed doomed' })
   const open = (destination: string) =>
     Promise.all(
       CLIENTS.map(async (client) => {
@@ -263,14 +263,14 @@ test('connections survive while other pods, ports and Services come and go', asy
       }),
     )
   const kept = [...(await open('10.1.1.0:6379')), ...(await open('10.96.0.1:81'))]
-  const doomed = await open('10.1.3.1:80')
+  const doomed = await open('10.96.3.1:80')
 
   await startPod({ name: 'redis-2', address: '10.1.1.2', services: REDIS })
   await removePod('redis-1')
   await publish('api', { ClusterIPs: ['10.96.0.1', '10.96.0.9'], Ports: [...API_PORTS, { Port: 84, Name: 'admin' }] })
   await expectCalls({ '10.1.1.2:6379': 'redis-2 redis', '10.96.0.9:84': 'api-a admin.port.api' })
   // Envoy drains this filter chain last, so its end shows that the drain time of the earlier changes has passed.
-  await removePod('doomed')
+  await write('service-intentions', 'doomed', { Sources: [{ Name: 'redis', Action: 'deny' }] })
   await eventually('the removed filter chain is drained', async () => doomed.every(({ destroyed }) => destroyed))
   assert.deepEqual(
     kept.map(({ destroyed }) => destroyed),
