@@ -532,6 +532,13 @@ test('a rejected address table is removed, whereas a replaced one stays, and is 
   assert.deepEqual(taking(stream), ['extensionConfigs +addresses~:3'])
 })
 
+test('a reconnecting Envoy keeps an address table that this server does not render', () => {
+  const stream = new DeltaStream()
+  stream.request(asks('extensionConfigs', { subscribe: ['addresses~'], initialVersions: { 'addresses~': '1' } }))
+  stream.update(resources({}))
+  assert.deepEqual(taking(stream), [])
+})
+
 test('a chain history outlasts a version without one, but not its listener', () => {
   const stream = new DeltaStream()
   stream.request(asks('listeners', { initialVersions: { in: '1~a' } }))
