@@ -115,10 +115,8 @@ const portTree = (ports: readonly number[]) =>
  * take a third of the memory of a regex, and a seventh of that of a map.
  */
 function fromPods(addresses: readonly string[], conditions: readonly Predicate[], chain: 'mesh' | 'refused') {
-  // Envoy would reject the listener if an IPv6 address named an unknown zone.
-  const ranges = addresses.map((each) => hostRange(each.replace(/%.*/s, '')))
-  if (ranges.length === 0) return []
-  const predicate = [...conditions, hasSourceIn(ranges, STAT_PREFIX)]
+  if (addresses.length === 0) return []
+  const predicate = [...conditions, hasSourceIn(addresses.map(hostRange), STAT_PREFIX)]
   return [{ predicate: { and_matcher: { predicate } }, on_match: selectFilterChainAction(chainName(chain)) }]
 }
 
