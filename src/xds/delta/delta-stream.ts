@@ -15,8 +15,9 @@
 import { connectorName } from '../caller-ip.ts'
 import type { ResourceKind } from '../resources/kinds.ts'
 import { isAddressTable } from '../resources/outbound/table-chains.ts'
+import { PODS_CLUSTER_PREFIX } from '../resources/outbound/transparent.ts'
 import { isMeshSecret } from '../resources/tls/issuer-secrets.ts'
-import { versionSuffixOf } from '../stability/chain-history.ts'
+import { isRetaining, versionSuffixOf } from '../stability/chain-history.ts'
 import { CHILD_RESOURCE_KIND } from './encoder.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
 import { NackFallbacks } from './fallbacks.ts'
@@ -40,7 +41,7 @@ const UNAFFECTED_BY_ENDPOINTS = SEND_ORDER.filter((kind) => !AFFECTED_BY_ENDPOIN
 /** The resource types that other resources reference, in removal order. */
 const REMOVAL_ORDER: readonly ResourceKind[] = ['endpoints', 'clusters', 'secrets']
 
-/** How long intention updates and further cluster changes wait for the CDS ACK. */
+/** How long intention updates, new pod IPs and further cluster changes wait for the CDS ACK. */
 export const CDS_ACK_WAIT_MS = 250
 /** How long other resources wait for a new cluster to warm. */
 export const CLUSTER_WARMING_TIMEOUT_MS = 10_000
@@ -122,6 +123,7 @@ export class DeltaStream {
   /** The size of the large responses that the last call of next() has deferred. */
   deferredBytes = 0
   #intentionsHeldSinceMs: number | undefined
+  #tablesHeldSinceMs: number | undefined
   /** When the wait for each pending EDS resource began, by resource name. */
   readonly #pendingSinceMs = new Map<string, number>()
   /** The versions of the listeners that hasEnforcingChildren() has checked. */
@@ -168,6 +170,8 @@ export class DeltaStream {
     const clusters = cds.replacementsIn(resources.clusters)
     const endpoints = eds.replacementsIn(resources.endpoints)
     if (!clusters || !endpoints || endpoints.some(({ name }) => policy.pending.has(name))) return undefined
+    // An empty result means that Envoy is current.
+    if (endpoints.length === 0 && this.awaitsEndpointsAck) return undefined
     const fresh = warmingTogether(clusters, endpoints)
     const ecds = this.#subscriptions.get('extensionConfigs')
     const hasTables = resources.extensionConfigs !== before.extensionConfigs
@@ -422,8 +426,8 @@ export class DeltaStream {
   }
 
   /**
-   * Whether Envoy has the routes and extension configs of every listener that enforces intentions. It requests them only
-   * after the listeners, so in between nothing is in flight.
+   * Whether Envoy has every listener's extension configs, and the routes of those that enforce intentions. It requests
+   * them only after the listeners, so in between nothing is in flight.
    */
   hasEnforcingChildren(): boolean {
     const all = this.#resources
@@ -431,8 +435,8 @@ export class DeltaStream {
     const has = (kind: ResourceKind, names: readonly string[] = []) =>
       names.every((name) => !all[kind].has(name) || this.#subscriptions.get(kind)?.has(name))
     for (const { name, version, enforces, children, extensionConfigs } of all.listeners.values()) {
-      if (!enforces || this.#completeListeners.get(name) === version) continue
-      if (!has('routes', children) || !has('extensionConfigs', extensionConfigs)) return false
+      if (!(enforces || extensionConfigs) || this.#completeListeners.get(name) === version) continue
+      if ((enforces && !has('routes', children)) || !has('extensionConfigs', extensionConfigs)) return false
       this.#completeListeners.set(name, version)
     }
     if (this.#completeListeners.size > all.listeners.size) this.#completeListeners.clear()
@@ -579,16 +583,31 @@ export class DeltaStream {
       // An outdated address table would pass calls to new pods through in plaintext.
       const isTable = isAddressTable(name)
       if (wanted) return (wanted.enforces || isTable) && !this.#offered('extensionConfigs', subscription, name, all)
-      // Envoy selects the chain of a replaced table until it has the new listener.
+      // With earlier defaults, Envoy still selects a table's chain until it has the new listener.
       if (isTable) return false
       // A listener references a missing resource if that resource could not be encoded.
       return [...all.listeners.values()].some(({ extensionConfigs }) => extensionConfigs?.includes(name))
     }
+    // A listener has already waited for the clusters of its new resources, and is warming until they arrive.
+    const held = unsent.filter(
+      (each) => subscription.has(each.name) && this.#waitsForClusters(each, all) && !this.#isOverdueTable(each, all),
+    )
+    if (!held.some(({ name }) => isAddressTable(name))) this.#tablesHeldSinceMs = undefined
     return {
-      // A listener has already waited for the clusters of its new resources, and is warming until they arrive.
-      ready: unsent.filter((each) => !subscription.has(each.name) || !this.#waitsForClusters(each, all)),
+      ready: unsent.filter((each) => !held.includes(each)),
       removed: this.#unsettledKnown('extensionConfigs', subscription).filter(isStale),
     }
+  }
+
+  /**
+   * While a table waits, calls to all its new pods pass in plaintext, whereas a missing pod cluster closes only its own
+   * calls. A table's other clusters carry passthrough connections, and get the full wait.
+   */
+  #isOverdueTable({ name, clusters }: EncodedResource, all: EncodedResources): boolean {
+    if (!isAddressTable(name)) return false
+    this.#tablesHeldSinceMs ??= this.#nowMs
+    if (this.isBefore(this.#tablesHeldSinceMs + CDS_ACK_WAIT_MS)) return false
+    return clusters.every((each) => each.startsWith(PODS_CLUSTER_PREFIX) || !this.#isWarming(each, all))
   }
 
   #send(
@@ -699,12 +718,16 @@ export class DeltaStream {
   }
 
   /** Whether a listener must follow its address tables. It may select a retained chain again, whose table is outdated. */
-  #waitsForTables({ extensionConfigs = [], enforces }: EncodedResource, all: EncodedResources): boolean {
+  #waitsForTables(
+    { name: listener, extensionConfigs = [], enforces }: EncodedResource,
+    all: EncodedResources,
+  ): boolean {
+    if (enforces) return false
     const configs = this.#subscriptions.get('extensionConfigs')
-    if (!configs || enforces) return false
-    const waits = extensionConfigs.some((name) => {
-      const table =
-        isAddressTable(name) && configs.names.has(name) && this.#offered('extensionConfigs', configs, name, all)
+    const waits = extensionConfigs.filter(isAddressTable).some((name) => {
+      // A reconnecting Envoy reports its tables after its listeners.
+      if (!configs) return isRetaining(this.knownVersion('listeners', listener) ?? '') && this.#isResuming(all)
+      const table = configs.names.has(name) && this.#offered('extensionConfigs', configs, name, all)
       return table && table.version !== configs.known.get(name)
     })
     this.#isHolding ||= waits
