@@ -8,10 +8,10 @@ import { packAny } from './messages.ts'
 import type { ExtensionConfig } from './resources/kinds.ts'
 import { lookupFormat, portLookupFormat } from './resources/outbound/address-lookup.ts'
 import { externalDestinationFilterChains } from './resources/outbound/destinations.ts'
-import { CLUSTER_KEY, NO_CLUSTER, tableClusters, tableNameOf, tableNamesOf } from './resources/outbound/table-chains.ts'
+import { CLUSTER_KEY, NO_CLUSTER, TABLE_NAMES, tableClusters, tableNameOf } from './resources/outbound/table-chains.ts'
 import { podsClusterName } from './resources/outbound/transparent.ts'
 import type { OutboundConfig } from './resources/sidecar-parts.ts'
-import { ORIGINAL_DST_KEY, PASSTHROUGH_CLUSTER } from './resources/values.ts'
+import { ORIGINAL_DST_KEY } from './resources/values.ts'
 import { inspectingClustersByPort } from './stability/named-destinations.ts'
 
 interface Entry {
@@ -46,16 +46,14 @@ const setting = (object_key: string, inline_string: string) =>
  * @param rules - the sidecar's complete rules
  */
 export function renderAddressTables(config: OutboundConfig, rules: TransparentProxyRules): readonly ExtensionConfig[] {
-  const { Transparent: layout } = config
-  if (layout.TableDigits === undefined) return []
+  if (!config.Transparent.HasTables) return []
   const byPort = inspectingClustersByPort(externalDestinationFilterChains(config))
-  const otherwise = layout.MeshOnly ? NO_CLUSTER.unmatched : PASSTHROUGH_CLUSTER
-  const byTable = Map.groupBy(entriesOf(config, rules), ([, { address }]) => tableNameOf(layout, address))
-  return tableNamesOf(layout).map((name) => {
+  const byTable = Map.groupBy(entriesOf(config, rules), ([, { address }]) => tableNameOf(address))
+  return TABLE_NAMES.map((name) => {
     const entries = byTable.get(name) ?? []
     const typed_config = packAny('envoy.extensions.filters.network.set_filter_state.v3.Config', {
       on_new_connection: [
-        ...setting(CLUSTER_KEY, portLookupFormat(byPort, otherwise)),
+        ...setting(CLUSTER_KEY, portLookupFormat(byPort)),
         ...setting(CLUSTER_KEY, lookupFormat(entries.map(([key, { cluster }]) => [key, cluster]))),
         ...setting(
           ORIGINAL_DST_KEY,
@@ -64,7 +62,7 @@ export function renderAddressTables(config: OutboundConfig, rules: TransparentPr
       ],
     })
     const table = { name, typed_config }
-    tableClusters.set(table, [...new Set([otherwise, ...byPort.values(), ...entries.map(([, each]) => each.cluster)])])
+    tableClusters.set(table, [...new Set([...byPort.values(), ...entries.map(([, each]) => each.cluster)])])
     return table
   })
 }

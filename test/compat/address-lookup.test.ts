@@ -27,7 +27,7 @@ const Address = '127.0.0.1'
 const ODD_NAME = `a"'\\)%%CEL(1)% é😀`
 const Transparent = listenerRulesOf({ ...NO_TRANSPARENT_PROXY, RoutesPorts: true })
 const CONFIG = { Datacenter: 'dc1', TrustDomain: 'test.consul', Transparent } as OutboundConfig
-const [lookup, proxy] = tableChains(Transparent)[0]?.filters ?? []
+const [otherwise, lookup, proxy] = tableChains(Transparent)[1]?.filters ?? []
 
 const podsOf = (Service: string, Port: number) => ({
   Service,
@@ -35,7 +35,7 @@ const podsOf = (Service: string, Port: number) => ({
   SidecarPort: 1,
   AddressPorts: [{ Address, Port }],
 })
-const tableOf = (...Pods: ReturnType<typeof podsOf>[]) => renderAddressTables(CONFIG, { ...Transparent, Pods })[0]
+const tableOf = (...Pods: ReturnType<typeof podsOf>[]) => renderAddressTables(CONFIG, { ...Transparent, Pods })[1]
 
 const NEVER_ARRIVES = {
   initial_fetch_timeout: '0.01s',
@@ -84,7 +84,7 @@ for (const [age, binary] of Object.entries({ newest: ENVOY, oldest: OLD_ENVOY })
       ],
       listeners: cases.map(([, [, filterOf]], at) => ({
         address: buildEnvoyAddress({ Address, Port: ports[at]! }),
-        filter_chains: [{ filters: [filterOf(ports[at]!), proxy] }],
+        filter_chains: [{ filters: [otherwise, filterOf(ports[at]!), proxy] }],
       })),
     }
     const file = join(bed.root, 'bootstrap.json')

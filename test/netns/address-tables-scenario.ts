@@ -19,7 +19,6 @@ import {
   put,
   redirectClients,
   redirectIpv6,
-  registerPod,
   removePod,
   startPlainServer,
   startPod,
@@ -142,7 +141,7 @@ test('an upgrade from 0.4.0 drains no connection, nor does raising the defaults'
   await eventually('the server detects the calls', () => /dials pod IPs.*client/.test(world.dc1.server?.output ?? ''))
   await holdMore()
   await restartWith(NEWEST_DEFAULTS)
-  await selects(/addresses~"/)
+  await selects(/addresses~/)
   await holdMore()
 })
 
@@ -157,7 +156,7 @@ test('new pods of allowed, headless and denied Services change no listener', asy
   await startPod({ name: 'daemon', address: '10.1.9.9', services: WEB, taggedAddresses: hostPortAt('10.5.0.2') })
   await removePod('pod-10-1-0-2')
   await expectCalls({
-    ...(await startPods('web', ['10.200.13.77', 'fd00:1::1:0:0:beef'])),
+    ...(await startPods('web', ['10.200.13.77', '10.1.1.10', '10.1.1.29', 'fd00:1::3:abc', 'fd00:1::1:0:0:beef'])),
     ...(await startPods('peers', ['10.22.0.5', 'fd00:2::5'])),
     ...{ '10.5.0.2:81': 'daemon web', '10.33.7.2:8080': 'closed', '[fd00:3::a]:8080': 'closed' },
     ...{ '10.1.0.2:8080': 'plain', ...OUTSIDE },
@@ -191,27 +190,14 @@ test('pods keep a port that a destination shares, and each connection is logged 
   await expectCalls({ '10.50.0.1:8080': 'plain' })
 })
 
-test('a mesh that grows to ten tables and shrinks again keeps its connections', async () => {
-  const named = Object.fromEntries(Array.from({ length: 15 }, (_, at) => [`p${at}`, at + 1]))
-  const names = Array.from({ length: 16 }, (_, at) => `wide-${at}`)
-  for (const [at, name] of names.entries())
-    await registerPod({ name, address: `10.6.0.${at}`, services: { web: { ...WEB.web, ...named } } })
-  await selects(/addresses~\d/)
-  const pods = await startPods('web', ['10.1.1.10', '10.1.1.29', 'fd00:1::3:abc'])
-  await expectCalls({ ...pods, ...OUTSIDE })
-  await holdMore()
-  for (const name of names) await removePod(name)
-  await selects(/addresses~(?!\d)/)
-  await expectCalls(pods)
-  await holdMore()
-})
-
 test('lowering the defaults drains no connection', async () => {
   await restartWith('0.4')
   await selects(/pods_/)
+  const pods = await startPods('web', ['10.1.2.1'])
   await holdMore()
   await restartWith(NEWEST_DEFAULTS)
   await selects(/addresses~/)
+  await expectCalls(pods)
   await holdMore()
 })
 

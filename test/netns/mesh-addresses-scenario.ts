@@ -33,6 +33,22 @@ async function answersOf(destination: string, from = 1): Promise<readonly string
   return [...new Set((await Promise.all(calls)).map((answer) => answer.split(' ')[0]!))].sort()
 }
 
+test('a new pod is called over mTLS without a listener update', async () => {
+  const startAt = async (address: string, name: string) => {
+    await startPlainServer(address, 8080)
+    await startPod({ name, address, services: { db: { '': 8080 } }, hasHostName: false })
+  }
+  const path = '/config_dump?resource=dynamic_listeners&name_regex=outbound_listener.*'
+  const listener = async () => String((await world.envoys[0]!.admin.expect('GET', path)).body)
+  await startAt('10.1.2.1', 'db-a')
+  await publish('db', { ClusterIPs: ['10.96.0.3'], Ports: [MAIN] })
+  await expectCalls({ '10.96.0.3:80': 'db-a db', '10.1.2.1:8080': 'db-a db' })
+  const before = await listener()
+  await startAt('10.1.2.2', 'db-b')
+  await expectCalls({ '10.1.2.2:8080': 'db-b db' })
+  assert.equal(await listener(), before)
+})
+
 test('every address of a permissive Service uses mTLS, and is closed once the caller is denied', async () => {
   await put('/v1/config', { Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true })
   await write('service-defaults', 'web', { MutualTLSMode: 'permissive' })

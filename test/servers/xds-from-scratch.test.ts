@@ -32,7 +32,7 @@ function assertNoHiddenEndpoints({ pods }: Fleet, { restricted }: RandomChanges)
 
 function assertNewestPodRules(envoy: SimulatedEnvoy): void {
   const names = KINDS.flatMap((kind) => envoy.resources(kind)).map(({ name }) => name.text)
-  for (const name of ['addresses~', 'refused_addresses', 'caller_ip']) assert.ok(names.includes(name), name)
+  for (const name of ['addresses~0', 'refused_addresses', 'caller_ip']) assert.ok(names.includes(name), name)
 }
 
 /** The next changes then reach a stream that has adopted its Envoy's resources. */

@@ -55,7 +55,10 @@ const SERVER_EFFECTS: readonly (readonly [keyof Defaults, string])[] = [
     "other datacenters dial all addresses of the mesh gateways' Service, not only the first",
   ],
   ['defersPodAddresses', 'in a large mesh, services that have not dialed a pod IP learn new pod IPs after a rollout'],
-  ['addressTables', "Envoy's TCP proxy statistics count calls to pod IPs and passthrough together, as tcp.addresses"],
+  [
+    'addressTables',
+    "Envoy's TCP proxy statistics count calls to pod IPs and passthrough together, as tcp.addresses; restart pods injected by 0.2.0 or earlier first",
+  ],
   ['expiresGatewayClients', "Envoy mesh gateways close servers' connections once, and then after five idle minutes"],
   ['untimedRequests', 'Envoy sidecars have no default request timeout, instead of 15 seconds'],
   [

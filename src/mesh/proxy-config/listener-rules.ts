@@ -4,12 +4,8 @@
  */
 import { hash } from 'node:crypto'
 import { ObjectIdentityMemo, WeakValueMap } from '#base'
+import { ANY_NODE } from './implicit-routes.ts'
 import type { AddressPort, DirectlyDialedPods, TransparentProxyRules } from './types.ts'
-
-/** The numbers of addresses above which a sidecar has 10 and 100 tables. Envoy scans one table for each connection. */
-const TABLE_STEPS = [256, 4_096]
-/** With this estimate, it is mostly a new Service that crosses a step, and that changes the listener anyway. */
-const ADDRESSES_PER_UPSTREAM = 8
 
 const results = new ObjectIdentityMemo<TransparentProxyRules>()
 const interned = new WeakValueMap<TransparentProxyRules>()
@@ -28,19 +24,31 @@ export function listenerRulesOf(rules: TransparentProxyRules): TransparentProxyR
 
 const sortKeyOf = ({ Service, PortName, SidecarPort }: DirectlyDialedPods) => `${Service} ${PortName} ${SidecarPort}`
 
-function withoutTableEntries(rules: TransparentProxyRules): TransparentProxyRules {
-  const { Upstreams, Pods, Denied = [], Destinations } = rules
-  // The listener's matcher comes before the tables, and must not give a pod's port to one of these.
-  const contested = new Set([
+/** The listener's matcher comes before the tables, so it must keep the pod ports that it would give to another chain. */
+function contestedIn(rules: TransparentProxyRules): (pod: AddressPort) => boolean {
+  const { Upstreams, Denied = [], Destinations, RefusedPorts, NodeAddresses } = rules
+  const addresses = new Set([
     ...Upstreams.flatMap(({ InstanceAddresses }) => InstanceAddresses),
     ...Destinations.map(({ Address }) => Address),
   ])
-  const stays = (each: AddressPort) => contested.has(each.Address)
-  const count = Pods.reduce(
-    (sum, each) => sum + each.AddressPorts.length + (each.HostPorts?.length ?? 0),
-    Denied.length,
+  const ofServices = Map.groupBy(
+    [
+      ...Upstreams.flatMap(({ AddressPorts }) => AddressPorts),
+      ...RefusedPorts,
+      ...Denied.filter(({ IsPod }) => !IsPod),
+    ],
+    ({ Address }) => Address,
   )
-  const size = Math.max(count, ADDRESSES_PER_UPSTREAM * Upstreams.length)
+  const isListed = (address: string, port: number) =>
+    ofServices.get(address)?.some(({ Port }) => Port === port) === true
+  const nodes = new Set(NodeAddresses)
+  return ({ Address, Port }) =>
+    addresses.has(Address) || isListed(Address, Port) || (nodes.has(Address) && isListed(ANY_NODE, Port))
+}
+
+function withoutTableEntries(rules: TransparentProxyRules): TransparentProxyRules {
+  const { Pods, Denied = [] } = rules
+  const stays = contestedIn(rules)
   return {
     ...rules,
     Pods: Pods.map(({ AddressPorts, HostPorts = [], ...target }) => ({
@@ -50,6 +58,6 @@ function withoutTableEntries(rules: TransparentProxyRules): TransparentProxyRule
     })).sort((a, b) => (sortKeyOf(a) < sortKeyOf(b) ? -1 : 1)),
     // An allow turns a Service's address into an upstream's. Between two resources, it would be in neither for a moment.
     Denied: Denied.filter((each) => !each.IsPod || stays(each)),
-    TableDigits: TABLE_STEPS.filter((step) => size > step).length,
+    HasTables: true,
   }
 }

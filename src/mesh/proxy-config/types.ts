@@ -334,8 +334,8 @@ export interface TransparentProxyRules {
   readonly Denied?: readonly DeniedAddress[]
   /** The addresses that ANY_NODE stands for. */
   readonly NodeAddresses?: readonly string[]
-  /** Set by listenerRulesOf(): how many of an address's last digits select its address table. */
-  readonly TableDigits?: number
+  /** Set by listenerRulesOf(): address tables have the pods' addresses that these rules omit. */
+  readonly HasTables?: true
   /** During a name migration, the upstream that reaches the same Service port under its other name, by upstream ID. */
   readonly Aliases?: readonly { readonly ID: string; readonly Alias: string }[]
   readonly Destinations: readonly TransparentProxyDestination[]

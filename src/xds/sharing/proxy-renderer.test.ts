@@ -131,9 +131,9 @@ test('pods that name their service share the rendering of clusters, and get thei
 test('a new pod changes one address table, which names its cluster, and renders nothing else', async () => {
   const { connect, takeStages } = await server()
   for (const [count, name] of [
-    [1, 'addresses~'],
-    [300, 'addresses~4'],
-    [5_000, 'addresses~36'],
+    [1, 'addresses~1'],
+    [256, 'addresses~0'],
+    [4_096, 'addresses~0'],
   ] as const) {
     const [render, config] = [connect(), podOf('a')]
     const before = render({ ...config, Transparent: rulesWithPods(count) }).resources
@@ -145,12 +145,30 @@ test('a new pod changes one address table, which names its cluster, and renders 
   }
 })
 
-test('a new outbound network filter also drains the chains of replaced address tables', async () => {
+test('a listener waits for its address tables without a timeout, and MeshDestinationsOnly changes none of them', async () => {
   const { connect, encoder } = await server()
   const render = connect()
-  const hasFirstTable = (config: SidecarConfig, pods: number) => {
-    const { listeners } = render({ ...config, Transparent: rulesWithPods(pods) }).resources
-    return JSON.stringify(encoder.decode('listeners', listeners.get(OUTBOUND)!)).includes('"addresses~"')
+  const resourcesWith = (MeshOnly: boolean) =>
+    render({ ...podOf('a'), Transparent: { ...rulesWithPods(1), MeshOnly } }).resources
+  const [before, after] = [resourcesWith(true), resourcesWith(false)]
+  assert.deepEqual(changedNames(before.extensionConfigs, after.extensionConfigs), [])
+  const listener = after.listeners.get(OUTBOUND)!
+  assert.deepEqual(
+    listener.extensionConfigs?.filter((name) => !after.extensionConfigs.has(name)),
+    [],
+  )
+  assert.match(
+    JSON.stringify(encoder.decode('listeners', listener)),
+    /"addresses~0","config_discovery":.{0,80}"initial_fetch_timeout":"0s"/,
+  )
+})
+
+test('a new outbound network filter also drains the retained chains of address tables', async () => {
+  const { connect, encoder } = await server()
+  const render = connect()
+  const hasFirstChain = (config: SidecarConfig, MeshOnly: boolean) => {
+    const { listeners } = render({ ...config, Transparent: { ...rulesWithPods(1), MeshOnly } }).resources
+    return JSON.stringify(encoder.decode('listeners', listeners.get(OUTBOUND)!)).includes('"mesh_addresses~0"')
   }
   const Arguments = {
     ListenerType: 'outbound',
@@ -159,7 +177,7 @@ test('a new outbound network filter also drains the chains of replaced address t
   }
   const restricted = extended(podOf('a'), { Name: 'builtin/wasm', Required: true, EnvoyVersion: '>= 1.36', Arguments })
   assert.deepEqual(
-    [hasFirstTable(podOf('a'), 1), hasFirstTable(podOf('a'), 300), hasFirstTable(restricted, 300)],
+    [hasFirstChain(podOf('a'), true), hasFirstChain(podOf('a'), false), hasFirstChain(restricted, false)],
     [true, true, false],
   )
 })

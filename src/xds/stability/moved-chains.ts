@@ -1,6 +1,6 @@
 /**
  * Extends the retention of filter chains to those whose addresses have moved into address tables, out of them, or into
- * other tables. No chain of the same name succeeds them.
+ * the tables' other chains. No chain of the same name succeeds them.
  */
 import { DEFAULT_CHAIN } from '../resources/connection-matchers.ts'
 import type { FilterChain } from '../resources/kinds.ts'

@@ -33,6 +33,7 @@ function inBoth({ federation }: Shop, action: 'apply' | 'delete', ...items: read
 const isOnlyForAudit: IsRemovable = ({ pod, key }) => {
   if (key.includes('plaintext:')) return !(pod.includes('/web-') ? /plaintext:(8080|9100)/ : /plaintext:9100/).test(key)
   if (key.includes(' lane:')) return !/\/shop_(web:shop_orders|orders:shop_stock):/.test(key)
+  if (key.includes('addresses~')) return false
   const upstream = pod.includes('/web-') ? 'orders' : pod.includes('/orders-') ? 'stock' : undefined
   return key.startsWith('outbound') && !(upstream && new RegExp(`shop_${upstream}(?!-)`).test(key))
 }
@@ -174,7 +175,7 @@ async function move(shop: Shop): Promise<void> {
     shop.kubectl('dc1', 'scale deployment/stock --replicas 0')
     return shop.untilServedBy('stock', shop.pods('dc2', 'stock'))
   }
-  await shop.step('Move: stop stock in dc1', stopLocalPods, chainsOf(/pods_.*stock/))
+  await shop.step('Move: stop stock in dc1', stopLocalPods)
   await shop.step("Move: delete dc1's copy of the intentions of stock", async () => {
     await shop.holdStream()
     shop.kubectl('dc1', 'delete serviceintentions stock')

@@ -33,12 +33,12 @@ export function lookupFormat(entries: readonly LookupEntry[]): string {
   return [...chunks.values()].map(expressionOf).join('')
 }
 
-/** Returns a format that gives the value of the destination's port, or `otherwise`. */
-export function portLookupFormat(values: ReadonlyMap<number, string>, otherwise: string): string {
+/** Returns a format that gives the value of the destination's port, or is empty. */
+export function portLookupFormat(values: ReadonlyMap<number, string>): string {
   const cases = [...Map.groupBy(values.keys(), (port) => values.get(port)!)].map(
     ([value, ports]) => `destination.port in [${ports}] ? ${literal(value)} : `,
   )
-  return cases.length === 0 ? otherwise : `%CEL(${cases.join('')}${literal(otherwise)})%`
+  return cases.length === 0 ? '' : `%CEL(${cases.join('')}"")%`
 }
 
 /** The inverse of lookupFormat(). Other formats have no entries. */

@@ -207,7 +207,7 @@ ClusterLoadAssignment pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
   - lb_endpoints: [{endpoint.address.socket_address: {address: 10.1.9.1, port_value: 8443}, health_status: HEALTHY, load_balancing_weight: 1}]
 ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul: absent
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: a71ce7f40bf8~plain.25c4860fda1d28c4a170e74a.98077071f41a, bytes: 18887bceebda}
+  xds: {version: 5fb39f455397~plain.91db1d5a9f0006921d263084.562507ca81a5, bytes: a9ce52c0dc78}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - {same: upstream~shop_api?protocol=http}
@@ -233,7 +233,16 @@ Listener outbound_listener:127.0.0.1:15001:
         "@type": TcpProxy
     name: upstream~shop_db?host=db-0?dc=dc2
   - {same: refused}
-  - {same: addresses~}
+  - {same: addresses~0}
+  - {same: addresses~1}
+  - {same: addresses~2}
+  - {same: addresses~3}
+  - {same: addresses~4}
+  - {same: addresses~5}
+  - {same: addresses~6}
+  - {same: addresses~7}
+  - {same: addresses~8}
+  - {same: addresses~9}
   - {same: named_destinations}
   - {same: named_destinations_tls}
   - {same: (default)}
@@ -305,6 +314,42 @@ Listener outbound_listener:127.0.0.1:15001:
         matcher_list.matchers:
         - predicate.single_predicate:
             input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*0[.:a-f]*"}
+          on_match.action: {name: addresses~0, typed_config: {value: addresses~0, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*1[.:a-f]*"}
+          on_match.action: {name: addresses~1, typed_config: {value: addresses~1, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*2[.:a-f]*"}
+          on_match.action: {name: addresses~2, typed_config: {value: addresses~2, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*3[.:a-f]*"}
+          on_match.action: {name: addresses~3, typed_config: {value: addresses~3, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*4[.:a-f]*"}
+          on_match.action: {name: addresses~4, typed_config: {value: addresses~4, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*5[.:a-f]*"}
+          on_match.action: {name: addresses~5, typed_config: {value: addresses~5, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*6[.:a-f]*"}
+          on_match.action: {name: addresses~6, typed_config: {value: addresses~6, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*7[.:a-f]*"}
+          on_match.action: {name: addresses~7, typed_config: {value: addresses~7, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*8[.:a-f]*"}
+          on_match.action: {name: addresses~8, typed_config: {value: addresses~8, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
             value_match.safe_regex: {google_re2: {}, regex: .*}
-          on_match.action: {name: addresses~, typed_config: {value: addresses~, "@type": StringValue}}
+          on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
         on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}

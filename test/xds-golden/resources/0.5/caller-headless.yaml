@@ -7,7 +7,7 @@ Cluster pods_20000~shop_api.default.dc1.internal.ID.consul: absent
 ClusterLoadAssignment AnyHTTP~shop_api.default.dc1.internal.ID.consul: absent
 ClusterLoadAssignment pod_api-0~shop_api.default.dc1.internal.ID.consul: absent
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: ced7f54b3629~plain.dcb89a2ed5ba9238b002b33f.89d6f00589e0, bytes: aec49ca47c01}
+  xds: {version: edf9c1838072~plain.1a63bf3f09478761591fb73a.d8a6baa75b65, bytes: ff43d88e16af}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - {same: upstream~shop_db}
@@ -26,7 +26,16 @@ Listener outbound_listener:127.0.0.1:15001:
         idle_timeout: 0s
         "@type": TcpProxy
     name: denied
-  - {same: addresses~}
+  - {same: addresses~0}
+  - {same: addresses~1}
+  - {same: addresses~2}
+  - {same: addresses~3}
+  - {same: addresses~4}
+  - {same: addresses~5}
+  - {same: addresses~6}
+  - {same: addresses~7}
+  - {same: addresses~8}
+  - {same: addresses~9}
   - {same: named_destinations}
   - {same: named_destinations_tls}
   - {same: (default)}
@@ -60,18 +69,51 @@ Listener outbound_listener:127.0.0.1:15001:
         matcher_list.matchers:
         - predicate.single_predicate:
             input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*0[.:a-f]*"}
+          on_match.action: {name: addresses~0, typed_config: {value: addresses~0, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*1[.:a-f]*"}
+          on_match.action: {name: addresses~1, typed_config: {value: addresses~1, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*2[.:a-f]*"}
+          on_match.action: {name: addresses~2, typed_config: {value: addresses~2, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*3[.:a-f]*"}
+          on_match.action: {name: addresses~3, typed_config: {value: addresses~3, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*4[.:a-f]*"}
+          on_match.action: {name: addresses~4, typed_config: {value: addresses~4, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*5[.:a-f]*"}
+          on_match.action: {name: addresses~5, typed_config: {value: addresses~5, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*6[.:a-f]*"}
+          on_match.action: {name: addresses~6, typed_config: {value: addresses~6, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*7[.:a-f]*"}
+          on_match.action: {name: addresses~7, typed_config: {value: addresses~7, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*8[.:a-f]*"}
+          on_match.action: {name: addresses~8, typed_config: {value: addresses~8, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
             value_match.safe_regex: {google_re2: {}, regex: .*}
-          on_match.action: {name: addresses~, typed_config: {value: addresses~, "@type": StringValue}}
+          on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
         on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 RouteConfiguration shop_api?protocol=http: absent
-TypedExtensionConfig addresses~:
-  xds: {version: fb512cada89f, bytes: 41699faccd9a}
+TypedExtensionConfig addresses~2:
+  xds: {version: db04e051eeb2, bytes: 6151fb7506bc}
   typed_config:
     on_new_connection:
     - object_key: envoy.tcp_proxy.cluster
-      format_string.text_format_source.inline_string: original-destination
-      skip_if_empty: true
-    - object_key: envoy.tcp_proxy.cluster
-      format_string.text_format_source.inline_string: '%CEL(destination.address in ["10.1.0.2:8080","10.1.0.3:5432"] ? ["\u0028denied\u0029","pods_20000~shop_db.default.dc1.internal.ID.consul"][{"10.1.0.2:8080":0,"10.1.0.3:5432":1}[destination.address]] : "")%'
+      format_string.text_format_source.inline_string: '%CEL(destination.address in ["10.1.0.2:8080"] ? ["\u0028denied\u0029"][{"10.1.0.2:8080":0}[destination.address]] : "")%'
       skip_if_empty: true
     "@type": Config

@@ -322,7 +322,7 @@ Listener named_destinations_tls:
   enable_reuse_port: false
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 8befa6870752~plain.66dee509deed74651f93009e.9aac9007111f, bytes: 1b97ab5e1d8a}
+  xds: {version: 9d29f04ae264~plain.50c474cee29b6ab1cc335bdf.aede8e8fff27, bytes: e16f00eb3f08}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
   filter_chains:
   - filters:
@@ -376,7 +376,12 @@ Listener outbound_listener:127.0.0.1:15001:
     name: upstream~shop_db?host=db-0
   - {filters: [{name: envoy.filters.network.direct_response, typed_config.@type: Config}], name: refused}
   - filters:
-    - {name: addresses~, config_discovery: {config_source: {ads: {}, resource_api_version: V3}, type_urls: [Config]}}
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~0
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
     - name: envoy.filters.network.tcp_proxy
       typed_config:
         stat_prefix: addresses
@@ -393,7 +398,223 @@ Listener outbound_listener:127.0.0.1:15001:
             "@type": TcpGrpcAccessLogConfig
         idle_timeout: 0s
         "@type": TcpProxy
-    name: addresses~
+    name: addresses~0
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~1
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~1
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~2
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~2
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~3
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~3
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~4
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~4
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~5
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~5
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~6
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~6
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~7
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~7
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~8
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~8
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~9
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~9
   - filters:
     - name: envoy.filters.network.tcp_proxy
       typed_config: {stat_prefix: named_destinations, cluster: named_destinations, idle_timeout: 0s, "@type": TcpProxy}
@@ -480,8 +701,44 @@ Listener outbound_listener:127.0.0.1:15001:
         matcher_list.matchers:
         - predicate.single_predicate:
             input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*0[.:a-f]*"}
+          on_match.action: {name: addresses~0, typed_config: {value: addresses~0, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*1[.:a-f]*"}
+          on_match.action: {name: addresses~1, typed_config: {value: addresses~1, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*2[.:a-f]*"}
+          on_match.action: {name: addresses~2, typed_config: {value: addresses~2, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*3[.:a-f]*"}
+          on_match.action: {name: addresses~3, typed_config: {value: addresses~3, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*4[.:a-f]*"}
+          on_match.action: {name: addresses~4, typed_config: {value: addresses~4, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*5[.:a-f]*"}
+          on_match.action: {name: addresses~5, typed_config: {value: addresses~5, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*6[.:a-f]*"}
+          on_match.action: {name: addresses~6, typed_config: {value: addresses~6, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*7[.:a-f]*"}
+          on_match.action: {name: addresses~7, typed_config: {value: addresses~7, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*8[.:a-f]*"}
+          on_match.action: {name: addresses~8, typed_config: {value: addresses~8, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
             value_match.safe_regex: {google_re2: {}, regex: .*}
-          on_match.action: {name: addresses~, typed_config: {value: addresses~, "@type": StringValue}}
+          on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
         on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.1:20000:
   xds: {version: 681ee965e22f~plain.65974ff15a3ffedb9f49e75c.ff754879fc38, bytes: bf5951db0bdc}
@@ -552,15 +809,28 @@ Secret leaf:shop_web:
   xds: {version: e2d1f381b038, bytes: 4ada9231df4d}
   tls_certificate: {certificate_chain.inline_string: of shop_web, private_key.inline_string: the key of the service}
 Secret roots: {xds: {version: bdf2ca7834cd, bytes: d6386a84d5da}, validation_context.trusted_ca.inline_string: root certificate}
-TypedExtensionConfig addresses~:
-  xds: {version: ca722d7b762e, bytes: 084b135374b2}
+TypedExtensionConfig addresses~0: {xds: {version: d89413f4466d, bytes: de0d0d493680}, typed_config.@type: Config}
+TypedExtensionConfig addresses~1: {xds: {version: 790b20d9f15f, bytes: 8d70fa038683}, typed_config.@type: Config}
+TypedExtensionConfig addresses~2:
+  xds: {version: 33758efb93cd, bytes: 73c37fa8316f}
   typed_config:
     on_new_connection:
     - object_key: envoy.tcp_proxy.cluster
-      format_string.text_format_source.inline_string: original-destination
-      skip_if_empty: true
-    - object_key: envoy.tcp_proxy.cluster
-      format_string.text_format_source.inline_string: '%CEL(destination.address in ["10.1.0.2:8080","10.1.0.3:5432"] ? ["pods_20000~shop_api.default.dc1.internal.ID.consul","pods_20000~shop_db.default.dc1.internal.ID.consul"][{"10.1.0.2:8080":0,"10.1.0.3:5432":1}[destination.address]] : "")%'
+      format_string.text_format_source.inline_string: '%CEL(destination.address in ["10.1.0.2:8080"] ? ["pods_20000~shop_api.default.dc1.internal.ID.consul"][{"10.1.0.2:8080":0}[destination.address]] : "")%'
       skip_if_empty: true
     "@type": Config
+TypedExtensionConfig addresses~3:
+  xds: {version: 03c245542128, bytes: b41f990afb5b}
+  typed_config:
+    on_new_connection:
+    - object_key: envoy.tcp_proxy.cluster
+      format_string.text_format_source.inline_string: '%CEL(destination.address in ["10.1.0.3:5432"] ? ["pods_20000~shop_db.default.dc1.internal.ID.consul"][{"10.1.0.3:5432":0}[destination.address]] : "")%'
+      skip_if_empty: true
+    "@type": Config
+TypedExtensionConfig addresses~4: {xds: {version: f2f271ccbb28, bytes: c0d2369f9b7a}, typed_config.@type: Config}
+TypedExtensionConfig addresses~5: {xds: {version: ad5d64509c01, bytes: 20ca1fa9251c}, typed_config.@type: Config}
+TypedExtensionConfig addresses~6: {xds: {version: 1ec5f6f9040a, bytes: 04e94e0fbeaa}, typed_config.@type: Config}
+TypedExtensionConfig addresses~7: {xds: {version: 715538ea0d22, bytes: 8a62b717766e}, typed_config.@type: Config}
+TypedExtensionConfig addresses~8: {xds: {version: d0f89356ab11, bytes: "226091523808"}, typed_config.@type: Config}
+TypedExtensionConfig addresses~9: {xds: {version: 39771504c726, bytes: c8ddefb5cf33}, typed_config.@type: Config}
 TypedExtensionConfig permissive_mtls: {xds: {version: 1092f6531ef3, bytes: 07f4c77cb38b}, typed_config.@type: OriginalDst}

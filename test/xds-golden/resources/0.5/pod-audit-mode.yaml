@@ -180,7 +180,7 @@ Listener lanes:tcp:local_app_shop_db_5432_tcp:
       on_match.action: {name: lane:2:*/*:shop_db:5432, typed_config: {value: lane:2:*/*:shop_db:5432, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 1650040f0fbe~plain.9d2f4e6c93f9cadda56b0bbe.086c3e84f163, bytes: 419ce19f88af}
+  xds: {version: a09a9bdf89b9~plain.fb92a6279566c0f8eff2117b.f53683a6c346, bytes: fd04e6535eb4}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - filters:
@@ -202,7 +202,16 @@ Listener outbound_listener:127.0.0.1:15001:
         "@type": TcpProxy
     name: upstream~shop_db?host=db-0
   - {filters: [{name: envoy.filters.network.direct_response, typed_config.@type: Config}], name: refused}
-  - {same: addresses~}
+  - {same: addresses~0}
+  - {same: addresses~1}
+  - {same: addresses~2}
+  - {same: addresses~3}
+  - {same: addresses~4}
+  - {same: addresses~5}
+  - {same: addresses~6}
+  - {same: addresses~7}
+  - {same: addresses~8}
+  - {same: addresses~9}
   - {same: named_destinations}
   - {same: named_destinations_tls}
   - {same: (default)}
@@ -240,8 +249,44 @@ Listener outbound_listener:127.0.0.1:15001:
         matcher_list.matchers:
         - predicate.single_predicate:
             input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*0[.:a-f]*"}
+          on_match.action: {name: addresses~0, typed_config: {value: addresses~0, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*1[.:a-f]*"}
+          on_match.action: {name: addresses~1, typed_config: {value: addresses~1, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*2[.:a-f]*"}
+          on_match.action: {name: addresses~2, typed_config: {value: addresses~2, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*3[.:a-f]*"}
+          on_match.action: {name: addresses~3, typed_config: {value: addresses~3, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*4[.:a-f]*"}
+          on_match.action: {name: addresses~4, typed_config: {value: addresses~4, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*5[.:a-f]*"}
+          on_match.action: {name: addresses~5, typed_config: {value: addresses~5, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*6[.:a-f]*"}
+          on_match.action: {name: addresses~6, typed_config: {value: addresses~6, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*7[.:a-f]*"}
+          on_match.action: {name: addresses~7, typed_config: {value: addresses~7, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*8[.:a-f]*"}
+          on_match.action: {name: addresses~8, typed_config: {value: addresses~8, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
             value_match.safe_regex: {google_re2: {}, regex: .*}
-          on_match.action: {name: addresses~, typed_config: {value: addresses~, "@type": StringValue}}
+          on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
         on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
   xds: {version: 0f63f8bd50f9~plain.2b0c12e530002f1c81a50254.42835a59f33b, bytes: cf7d69c5f70d}
@@ -376,13 +421,10 @@ Secret handshake:shop_db:5432:
   validation_context:
     trusted_ca.inline_string: root certificate
     match_typed_subject_alt_names: [{san_type: URI, matcher.prefix: spiffe://ID.consul/ns/default/dc/}]
-TypedExtensionConfig addresses~:
-  xds: {version: 84db1b241706, bytes: f3436c72e7a5}
+TypedExtensionConfig addresses~3:
+  xds: {version: 03c245542128, bytes: b41f990afb5b}
   typed_config:
     on_new_connection:
-    - object_key: envoy.tcp_proxy.cluster
-      format_string.text_format_source.inline_string: original-destination
-      skip_if_empty: true
     - object_key: envoy.tcp_proxy.cluster
       format_string.text_format_source.inline_string: '%CEL(destination.address in ["10.1.0.3:5432"] ? ["pods_20000~shop_db.default.dc1.internal.ID.consul"][{"10.1.0.3:5432":0}[destination.address]] : "")%'
       skip_if_empty: true

@@ -242,7 +242,7 @@ Listener named_destinations_tls:
   - {same: (default)}
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: fd65362d2547~retaining.2bd2c1098742308e579f7c9f.3423e6028838, bytes: 124a34214d58}
+  xds: {version: af287246bed8~retaining.44b2cfc61920cf5714633a74.9ed13de31209, bytes: 1367acf3a375}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - filters:
@@ -286,7 +286,12 @@ Listener outbound_listener:127.0.0.1:15001:
         "@type": TcpProxy
     name: denied#v2
   - filters:
-    - {name: addresses~, config_discovery: {config_source: {ads: {}, resource_api_version: V3}, type_urls: [Config]}}
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~0
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
     - name: envoy.filters.network.tcp_proxy
       typed_config:
         stat_prefix: addresses
@@ -305,7 +310,241 @@ Listener outbound_listener:127.0.0.1:15001:
             "@type": TcpGrpcAccessLogConfig
         idle_timeout: 0s
         "@type": TcpProxy
-    name: addresses~#v2
+    name: addresses~0#v2
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~1
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: Consul Listener Filter Log
+          typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~1#v2
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~2
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: Consul Listener Filter Log
+          typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~2#v2
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~3
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: Consul Listener Filter Log
+          typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~3#v2
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~4
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: Consul Listener Filter Log
+          typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~4#v2
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~5
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: Consul Listener Filter Log
+          typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~5#v2
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~6
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: Consul Listener Filter Log
+          typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~6#v2
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~7
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: Consul Listener Filter Log
+          typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~7#v2
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~8
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: Consul Listener Filter Log
+          typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~8#v2
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~9
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: Consul Listener Filter Log
+          typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~9#v2
   - {same: named_destinations}
   - {same: named_destinations_tls}
   - filters:
@@ -327,7 +566,16 @@ Listener outbound_listener:127.0.0.1:15001:
         "@type": TcpProxy
     name: (default)#v2
   - {same: denied}
-  - {same: addresses~}
+  - {same: addresses~0}
+  - {same: addresses~1}
+  - {same: addresses~2}
+  - {same: addresses~3}
+  - {same: addresses~4}
+  - {same: addresses~5}
+  - {same: addresses~6}
+  - {same: addresses~7}
+  - {same: addresses~8}
+  - {same: addresses~9}
   - {same: (default)}
   filter_chain_matcher:
     matcher_list.matchers:
@@ -364,8 +612,44 @@ Listener outbound_listener:127.0.0.1:15001:
         matcher_list.matchers:
         - predicate.single_predicate:
             input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*0[.:a-f]*"}
+          on_match.action: {name: addresses~0, typed_config: {value: addresses~0#v2, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*1[.:a-f]*"}
+          on_match.action: {name: addresses~1, typed_config: {value: addresses~1#v2, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*2[.:a-f]*"}
+          on_match.action: {name: addresses~2, typed_config: {value: addresses~2#v2, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*3[.:a-f]*"}
+          on_match.action: {name: addresses~3, typed_config: {value: addresses~3#v2, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*4[.:a-f]*"}
+          on_match.action: {name: addresses~4, typed_config: {value: addresses~4#v2, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*5[.:a-f]*"}
+          on_match.action: {name: addresses~5, typed_config: {value: addresses~5#v2, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*6[.:a-f]*"}
+          on_match.action: {name: addresses~6, typed_config: {value: addresses~6#v2, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*7[.:a-f]*"}
+          on_match.action: {name: addresses~7, typed_config: {value: addresses~7#v2, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*8[.:a-f]*"}
+          on_match.action: {name: addresses~8, typed_config: {value: addresses~8#v2, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
             value_match.safe_regex: {google_re2: {}, regex: .*}
-          on_match.action: {name: addresses~, typed_config: {value: addresses~#v2, "@type": StringValue}}
+          on_match.action: {name: addresses~9, typed_config: {value: addresses~9#v2, "@type": StringValue}}
         on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
   xds: {version: b710bc92d908~switching.2b58cbb248290eb14bd1496d.84a09a1eabba, bytes: 9c787dd96da0}
@@ -490,14 +774,11 @@ RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
   typed_per_filter_config.hanse_reconnect_60a6e159b284:
     source_code.inline_string: function envoy_on_request(h) h:streamInfo():drainConnectionUponCompletion() end
     "@type": LuaPerRoute
-TypedExtensionConfig addresses~:
-  xds: {version: fb512cada89f, bytes: 41699faccd9a}
+TypedExtensionConfig addresses~3:
+  xds: {version: 03c245542128, bytes: b41f990afb5b}
   typed_config:
     on_new_connection:
     - object_key: envoy.tcp_proxy.cluster
-      format_string.text_format_source.inline_string: original-destination
-      skip_if_empty: true
-    - object_key: envoy.tcp_proxy.cluster
-      format_string.text_format_source.inline_string: '%CEL(destination.address in ["10.1.0.2:8080","10.1.0.3:5432"] ? ["\u0028denied\u0029","pods_20000~shop_db.default.dc1.internal.ID.consul"][{"10.1.0.2:8080":0,"10.1.0.3:5432":1}[destination.address]] : "")%'
+      format_string.text_format_source.inline_string: '%CEL(destination.address in ["10.1.0.3:5432"] ? ["pods_20000~shop_db.default.dc1.internal.ID.consul"][{"10.1.0.3:5432":0}[destination.address]] : "")%'
       skip_if_empty: true
     "@type": Config

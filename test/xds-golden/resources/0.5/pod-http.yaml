@@ -498,7 +498,7 @@ Listener open_connections:
     name: (other)
   metadata.filter_metadata.hanse.cluster: held_checks
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 35a62a9a5679~plain.e2e23c6be35e2eab9fbe7b46.dabe770f04e3, bytes: b97904ce3bb2}
+  xds: {version: 89d7b5541fbc~plain.628df6c63c25ded7c40f7878.57710f630afa, bytes: 8cee881768be}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
   filter_chains:
   - filters:
@@ -515,7 +515,12 @@ Listener outbound_listener:127.0.0.1:15001:
         "@type": TcpProxy
     name: denied
   - filters:
-    - {name: addresses~, config_discovery: {config_source: {ads: {}, resource_api_version: V3}, type_urls: [Config]}}
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~0
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
     - name: envoy.filters.network.tcp_proxy
       typed_config:
         stat_prefix: addresses
@@ -532,7 +537,223 @@ Listener outbound_listener:127.0.0.1:15001:
             "@type": TcpGrpcAccessLogConfig
         idle_timeout: 0s
         "@type": TcpProxy
-    name: addresses~
+    name: addresses~0
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~1
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~1
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~2
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~2
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~3
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~3
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~4
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~4
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~5
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~5
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~6
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~6
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~7
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~7
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~8
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~8
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection: [{object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: original-destination}]
+        "@type": Config
+    - name: addresses~9
+      config_discovery: {config_source: {ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3}, type_urls: [Config]}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: addresses
+        cluster: (failed)
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config:
+              expression: response.size <= 7 && filter_state['envoy.tcp_proxy.cluster'] in [b'original-destination',b'(denied)',b'(unmatched)']
+              "@type": ExpressionFilter
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: addresses~9
   - filters:
     - name: envoy.filters.network.tcp_proxy
       typed_config: {stat_prefix: named_destinations, cluster: named_destinations, idle_timeout: 0s, "@type": TcpProxy}
@@ -580,8 +801,44 @@ Listener outbound_listener:127.0.0.1:15001:
         matcher_list.matchers:
         - predicate.single_predicate:
             input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*0[.:a-f]*"}
+          on_match.action: {name: addresses~0, typed_config: {value: addresses~0, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*1[.:a-f]*"}
+          on_match.action: {name: addresses~1, typed_config: {value: addresses~1, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*2[.:a-f]*"}
+          on_match.action: {name: addresses~2, typed_config: {value: addresses~2, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*3[.:a-f]*"}
+          on_match.action: {name: addresses~3, typed_config: {value: addresses~3, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*4[.:a-f]*"}
+          on_match.action: {name: addresses~4, typed_config: {value: addresses~4, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*5[.:a-f]*"}
+          on_match.action: {name: addresses~5, typed_config: {value: addresses~5, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*6[.:a-f]*"}
+          on_match.action: {name: addresses~6, typed_config: {value: addresses~6, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*7[.:a-f]*"}
+          on_match.action: {name: addresses~7, typed_config: {value: addresses~7, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*8[.:a-f]*"}
+          on_match.action: {name: addresses~8, typed_config: {value: addresses~8, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
             value_match.safe_regex: {google_re2: {}, regex: .*}
-          on_match.action: {name: addresses~, typed_config: {value: addresses~, "@type": StringValue}}
+          on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
         on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
   xds: {version: eec52415cb85~plain.9a3cba965a15d0120720be89.e3c0b396ec19, bytes: "576238e17677"}
@@ -777,15 +1034,21 @@ Secret leaf:shop_api:
   xds: {version: 1192b4f2fe4f, bytes: 606b65e62e0a}
   tls_certificate: {certificate_chain.inline_string: of shop_api, private_key.inline_string: the key of the service}
 Secret roots: {xds: {version: bdf2ca7834cd, bytes: d6386a84d5da}, validation_context.trusted_ca.inline_string: root certificate}
-TypedExtensionConfig addresses~:
-  xds: {version: 7235d4086b9b, bytes: f4710c56ad5e}
+TypedExtensionConfig addresses~0: {xds: {version: d89413f4466d, bytes: de0d0d493680}, typed_config.@type: Config}
+TypedExtensionConfig addresses~1: {xds: {version: 790b20d9f15f, bytes: 8d70fa038683}, typed_config.@type: Config}
+TypedExtensionConfig addresses~2:
+  xds: {version: db04e051eeb2, bytes: 6151fb7506bc}
   typed_config:
     on_new_connection:
-    - object_key: envoy.tcp_proxy.cluster
-      format_string.text_format_source.inline_string: original-destination
-      skip_if_empty: true
     - object_key: envoy.tcp_proxy.cluster
       format_string.text_format_source.inline_string: '%CEL(destination.address in ["10.1.0.2:8080"] ? ["\u0028denied\u0029"][{"10.1.0.2:8080":0}[destination.address]] : "")%'
       skip_if_empty: true
     "@type": Config
+TypedExtensionConfig addresses~3: {xds: {version: a94f4d36b97e, bytes: 0fbe0e5c5d8b}, typed_config.@type: Config}
+TypedExtensionConfig addresses~4: {xds: {version: f2f271ccbb28, bytes: c0d2369f9b7a}, typed_config.@type: Config}
+TypedExtensionConfig addresses~5: {xds: {version: ad5d64509c01, bytes: 20ca1fa9251c}, typed_config.@type: Config}
+TypedExtensionConfig addresses~6: {xds: {version: 1ec5f6f9040a, bytes: 04e94e0fbeaa}, typed_config.@type: Config}
+TypedExtensionConfig addresses~7: {xds: {version: 715538ea0d22, bytes: 8a62b717766e}, typed_config.@type: Config}
+TypedExtensionConfig addresses~8: {xds: {version: d0f89356ab11, bytes: "226091523808"}, typed_config.@type: Config}
+TypedExtensionConfig addresses~9: {xds: {version: 39771504c726, bytes: c8ddefb5cf33}, typed_config.@type: Config}
 TypedExtensionConfig permissive_mtls: {xds: {version: 1092f6531ef3, bytes: 07f4c77cb38b}, typed_config.@type: OriginalDst}

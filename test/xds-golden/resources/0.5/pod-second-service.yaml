@@ -172,7 +172,7 @@ Listener lanes:tcp:local_app_shop_primary_5432_tcp:
       on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 91a9e93afb90~plain.e2e23c6be35e2eab9fbe7b46.dabe770f04e3, bytes: 3c23a559a144}
+  xds: {version: 28b4efdd513b~plain.628df6c63c25ded7c40f7878.57710f630afa, bytes: bfda8266a191}
   same: address filter_chains listener_filters traffic_direction access_log
   filter_chain_matcher:
     matcher_list.matchers:
@@ -191,8 +191,44 @@ Listener outbound_listener:127.0.0.1:15001:
         matcher_list.matchers:
         - predicate.single_predicate:
             input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*0[.:a-f]*"}
+          on_match.action: {name: addresses~0, typed_config: {value: addresses~0, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*1[.:a-f]*"}
+          on_match.action: {name: addresses~1, typed_config: {value: addresses~1, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*2[.:a-f]*"}
+          on_match.action: {name: addresses~2, typed_config: {value: addresses~2, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*3[.:a-f]*"}
+          on_match.action: {name: addresses~3, typed_config: {value: addresses~3, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*4[.:a-f]*"}
+          on_match.action: {name: addresses~4, typed_config: {value: addresses~4, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*5[.:a-f]*"}
+          on_match.action: {name: addresses~5, typed_config: {value: addresses~5, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*6[.:a-f]*"}
+          on_match.action: {name: addresses~6, typed_config: {value: addresses~6, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*7[.:a-f]*"}
+          on_match.action: {name: addresses~7, typed_config: {value: addresses~7, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+            value_match.safe_regex: {google_re2: {}, regex: ".*8[.:a-f]*"}
+          on_match.action: {name: addresses~8, typed_config: {value: addresses~8, "@type": StringValue}}
+        - predicate.single_predicate:
+            input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
             value_match.safe_regex: {google_re2: {}, regex: .*}
-          on_match.action: {name: addresses~, typed_config: {value: addresses~, "@type": StringValue}}
+          on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
         on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
   xds: {version: af86fc357f48~plain.e0eaece6c98acf6ed5c581b2.be524d85a8f7, bytes: 080f45b0621e}
