@@ -2,6 +2,8 @@
  * Pure encoders and decoders: the wire protocol's msgpack dialect, protobuf, schemas, LZW, certificates, HCL and
  * filters.
  */
+
+export { lookupEntriesOf, lookupFormat, portLookupFormat } from './address-lookup.ts'
 export { checkFilterSyntax, compileFilter, type FilterFields, type FilterPredicate } from './bexpr/bexpr.ts'
 export { FilterEvaluationBudget } from './bexpr/bexpr-budget.ts'
 export { compileRegex } from './bexpr/bexpr-regex.ts'

@@ -76,8 +76,8 @@ export interface ProxyConfigClient {
   /** Receives the changes and builds. The client reports what it sends, and what the proxy acknowledges. */
   readonly progress?: ConfigProgress
   /**
-   * Offers a config that differs from the last one only in `Clusters`. If this returns true, follow() does not yield it.
-   * The last snapshot is updated either way.
+   * Offers a config that differs from the last one only in `Clusters` and the pods of `Transparent`. If this returns
+   * true, follow() does not yield it. The last snapshot is updated either way.
    */
   readonly onClusters?: (config: ProxyConfig) => boolean
   /** Called after each authorization, before the config is built. It may throw to refuse the proxy. */

@@ -3,10 +3,10 @@
  * changes no listener. See docs/decisions/0027-mesh-addresses.md.
  */
 import { formatHostPort } from '#base'
+import { lookupFormat, portLookupFormat } from '#codec'
 import type { AddressPort, TransparentProxyRules } from '#mesh'
 import { packAny } from './messages.ts'
 import type { ExtensionConfig } from './resources/kinds.ts'
-import { lookupFormat, portLookupFormat } from './resources/outbound/address-lookup.ts'
 import { externalDestinationFilterChains } from './resources/outbound/destinations.ts'
 import { CLUSTER_KEY, NO_CLUSTER, TABLE_NAMES, tableClusters, tableNameOf } from './resources/outbound/table-chains.ts'
 import { podsClusterName } from './resources/outbound/transparent.ts'

@@ -1,12 +1,10 @@
 /**
  * Reads an Envoy's upstreams, clusters, endpoint health, certificates and counters from its admin API.
  */
-
 import { isIP } from 'node:net'
 import { withoutBrackets } from '#base'
 import { HttpClient, nonNullList } from '#client'
-import { any, bool, int, pointer, string, struct } from '#codec'
-import { lookupEntriesOf } from '#xds'
+import { any, bool, int, lookupEntriesOf, pointer, string, struct } from '#codec'
 import type { CommandContext, FlagSpecs } from '../command.ts'
 import { cliError } from '../errors.ts'
 
