@@ -65,7 +65,7 @@ function afterCrash(run: FleetProcess, released: FleetProcess, step: string, eve
   return [
     result('slowest of five denies', 's', 'denyS', { ratioAtMost }),
     result('a new endpoint at all callers', 's', 'endpointS', { ratioAtMost }),
-    result('a new pod is ready', 's', 'newPodS', { ratioAtMost }),
+    result('slowest of five new pods', 's', 'newPodS', { ratioAtMost }),
     result('all proxies are current', 's', 'currentS', { ratioAtMost: 0.7 }),
     result('peak server memory', 'MiB', 'peakMib', { ratioAtMost: 1.2 }),
     benchResult(`${run.label}, ${event}: highest peak`, 'MiB', peakMib, undefined, { valueAtMost: LIMIT_MIB }),

@@ -8,6 +8,8 @@ import type { Kind } from '../../test/support/fleet/resource-pool.ts'
 import type { Figures } from './meter.ts'
 
 const DENIES = 5
+/** Whether one pod's connection fits into the listen queue is a matter of luck. */
+const NEW_PODS = 5
 const WAIT = { timeoutMs: 600_000, pollMs: 100 }
 /** By then, the proxies have begun to reconnect. */
 const CHANGES_AFTER_MS = 1_000
@@ -71,8 +73,10 @@ export async function restart(scenario: Scenario, lost: readonly FleetPod[]): Pr
   const startMs = performance.now()
   const secondsUntil = (done: Promise<unknown>) => done.then(() => (performance.now() - startMs) / 1_000)
   const pod = fleet.addPod(grown)
-  const startPod = async () => {
-    await fleet.write()
+  const newPods = [pod, ...numbers(NEW_PODS - 1).map(() => fleet.addPod(grown))]
+  const registered = fleet.write()
+  const startPod = async (pod: FleetPod) => {
+    await registered
     await eventually('the pod has logged in', () => fleet.login(pod), WAIT)
     pod.envoy = fleet.startEnvoy(pod, pod.token ?? '')
     await eventually('the new pod is ready', () => pod.envoy?.isReady, WAIT)
@@ -80,7 +84,7 @@ export async function restart(scenario: Scenario, lost: readonly FleetPod[]): Pr
   // An earlier run may have denied the first caller.
   const [denyS, newPodS, endpointS] = await Promise.all([
     secondsUntil(Promise.all(denying.map((service) => deny(scenario, service)))),
-    secondsUntil(startPod()),
+    secondsUntil(Promise.all(newPods.map(startPod))),
     secondsUntil(received(podsOf(fleet, callersOf(scenario, grown).slice(1)), ['endpoints'], pod.ip)),
   ])
   for (const { name, envoy } of lost) await eventually(`${name} has reconnected`, () => envoy?.isReady, WAIT)
