@@ -460,11 +460,11 @@ export class DeltaStream {
    * Whether a reconnecting Envoy has yet to report its listeners and routes, which may still use a removed cluster.
    * Those requests follow the large ones for CDS and EDS.
    */
-  #isResuming(all: EncodedResources): boolean {
+  #isResuming(all: EncodedResources, waitMs = CLUSTER_WARMING_TIMEOUT_MS): boolean {
     if (!this.#subscriptions.get('clusters')?.initial.size) return false
     if (TRAFFIC_KINDS.every((kind) => all[kind].size === 0 || this.#subscriptions.has(kind))) return false
     this.#resumingSinceMs ??= this.#nowMs
-    return this.isBefore(this.#resumingSinceMs + CLUSTER_WARMING_TIMEOUT_MS)
+    return this.isBefore(this.#resumingSinceMs + waitMs)
   }
 
   #isInFlight(kinds: readonly ResourceKind[]): boolean {
@@ -725,8 +725,9 @@ export class DeltaStream {
     if (enforces) return false
     const configs = this.#subscriptions.get('extensionConfigs')
     const waits = extensionConfigs.filter(isAddressTable).some((name) => {
-      // A reconnecting Envoy reports its tables after its listeners.
-      if (!configs) return isRetaining(this.knownVersion('listeners', listener) ?? '') && this.#isResuming(all)
+      // A reconnecting Envoy reports its tables right after its listeners, unless it has none yet.
+      if (!configs)
+        return isRetaining(this.knownVersion('listeners', listener) ?? '') && this.#isResuming(all, CDS_ACK_WAIT_MS)
       const table = configs.names.has(name) && this.#offered('extensionConfigs', configs, name, all)
       return table && table.version !== configs.known.get(name)
     })

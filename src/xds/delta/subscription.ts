@@ -4,6 +4,7 @@
  */
 
 import type { ResourceKind } from '../resources/kinds.ts'
+import { isAddressTable } from '../resources/outbound/table-chains.ts'
 import { versionSuffixOf } from '../stability/chain-history.ts'
 import type { NackIsolationProbe } from './isolation.ts'
 import { changedNames, EMPTY_TABLE, type ResourceTable } from './resource-table.ts'
@@ -206,7 +207,9 @@ export class Subscription {
 
   /** Whether Envoy uses a resource of TRAFFIC_KINDS whose content, and so whose clusters, this stream does not know. */
   get hasUnseenResources(): boolean {
-    return this.#accepted.deviations().some((name) => this.#accepted.get(name) === UNSEEN)
+    // With earlier defaults, only retained chains have address tables, and they get no new connections.
+    const isUsed = (name: string) => !isAddressTable(name) || this.#table.has(name)
+    return this.#accepted.deviations().some((name) => this.#accepted.get(name) === UNSEEN && isUsed(name))
   }
 
   /**

@@ -56,7 +56,7 @@ test('after a reconnect, a listener with retained chains follows the tables that
   }
   stale.request('extensionConfigs', { subscribe: [TABLE], initialVersions: { [TABLE]: '0' } })
   assert.deepEqual([stale.take(), stale.take()], [['extensionConfigs'], ['listeners']])
-  assert.deepEqual(tableless.take(CLUSTER_WARMING_TIMEOUT_MS), ['listeners'])
+  assert.deepEqual(tableless.take(CDS_ACK_WAIT_MS), ['listeners'])
   plain.request('listeners', { initialVersions: { out: '0' } })
   assert.deepEqual(plain.take(), ['listeners'])
 })
@@ -77,4 +77,14 @@ test('a table waits briefly for each new pod cluster, and longer for one that ca
     nowMs += waitMs
     assert.deepEqual([take(nowMs - 1), take(nowMs)], [[], ['extensionConfigs']])
   }
+})
+
+test('the tables of retained chains do not keep endpoints from their short path', () => {
+  const { stream, request, take } = open()
+  const earlier = { ...BASE, listeners: named(['out']), extensionConfigs: named([]) }
+  stream.update(earlier)
+  request('listeners', { initialVersions: { out: '1' } })
+  request('extensionConfigs', { subscribe: [TABLE], initialVersions: { [TABLE]: '1' } })
+  while (take().length > 0);
+  assert.deepEqual(stream.replaceEndpoints(earlier, FAIL_CLOSED_POLICY, 0), [])
 })
