@@ -55,6 +55,7 @@ const ORDER: readonly StartReason[] = [...URGENT, 'rest', 'oldest']
 /** A wildcard intention concerns every proxy, so the lower priorities go first in some turns of each cycle. */
 export const TURNS_PER_CYCLE = 8
 const RESERVED_TURNS: Readonly<Record<number, readonly StartReason[]>> = {
+  2: ['inbound'],
   3: ['new', 'upstreams'],
   5: ['upstreams'],
   7: ['oldest'],

@@ -82,9 +82,10 @@ test('a change of all intentions leaves a turn of each cycle to every other prio
   connectMany('denying', 100, { intentions: NOW })
   connect('caller', { upstreams: NOW })
   connect('new', { isNew: true })
+  connect('deleted allow', { inbound: NOW + 1 })
   await passStarts(TURNS_PER_CYCLE)
   const others = started.slice(0, TURNS_PER_CYCLE).filter((name) => !name.startsWith('denying'))
-  assert.deepEqual(others, ['new', 'caller', 'unchanged'])
+  assert.deepEqual(others, ['deleted allow', 'new', 'caller', 'unchanged'])
 })
 
 test('further streams of a proxy gain no priority', async () => {
