@@ -82,7 +82,11 @@ export function startGrpcServices(
     if (traffic) {
       const { DenialCollector, EnvoyTrafficCollector, createGatewayStatsForwarder, TrafficReportServer } = handlers
       const { nodeName, acl, domain } = options.config
-      const reports = new TrafficReportServer({ nodeName, endpoints, state, renewal, clock, metrics })
+      const onLost = () => {
+        metrics.count('hanse.traffic.reports_discarded')
+        traffic.markIncomplete()
+      }
+      const reports = new TrafficReportServer({ nodeName, endpoints, state, renewal, clock, metrics, onLost })
       const onGateway = createGatewayStatsForwarder(
         domain,
         (report) => endpoints.call(federation.trafficOperation, report),

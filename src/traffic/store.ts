@@ -438,7 +438,12 @@ export class TrafficStore implements TrafficSink {
    * their filter, because the sample could have described a call to any service.
    */
   #overLimit(): void {
-    this.#truncatedMs = this.#options.wallMs()
+    this.markIncomplete()
     this.#options.onDropped?.('limit')
+  }
+
+  /** Makes the queries that cover this moment report missing calls. */
+  markIncomplete(): void {
+    this.#truncatedMs = this.#options.wallMs()
   }
 }

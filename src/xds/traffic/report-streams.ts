@@ -51,6 +51,8 @@ export interface TrafficReportServerDependencies {
   readonly renewal: Pick<LoginTokenRenewer, 'withValidToken'>
   readonly clock: Clock
   readonly metrics: Metrics
+  /** Called when a deferred stream loses reports. */
+  readonly onLost: () => void
 }
 
 /** Handles one report message. If the handler throws, the report is treated as malformed and the stream is closed. */
@@ -94,6 +96,7 @@ export class TrafficReportServer {
     rights.need(rights.allows.serviceWriteAny() || reportsAsGateway(rights), 'service:write', 'any service')
     const deferral = queue?.deferReports(call)
     if (deferral?.staysUnread) await deferral.turn
+    if (deferral && call.signal.aborted) this.#dependencies.onLost()
     const ended = Promise.withResolvers<never>()
     const account = this.#budget.open(
       rights.authenticated ? rights.accessor : clientNetworkKey(call.remote.address),
@@ -118,7 +121,7 @@ export class TrafficReportServer {
       release: () => account.hold(0),
     }
     if (deferral && !deferral.staysUnread) {
-      stream.handle = () => this.#dependencies.metrics.count('hanse.traffic.reports_discarded')
+      stream.handle = this.#dependencies.onLost
       void deferral.turn.then(() => (stream.handle = handle))
     }
     try {
