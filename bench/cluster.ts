@@ -80,7 +80,7 @@ function failedCalls(run: FleetProcess, step: string): BenchResult {
 }
 
 async function restarts(size: FleetSize): Promise<readonly BenchResult[]> {
-  const { run, released } = await compareFleets(size, '--real --warm-up=10 --rounds=11', {
+  const { run, released } = await compareFleets(size, '--real --warm-up=20 --rounds=21', {
     first: ['reports'],
     alternating: ['unready', 'restart'],
     last: ['upgrade'],
@@ -100,17 +100,17 @@ export const runAllowAll = () => restarts({ ...TYPICAL, upstreams: 'all' })
 
 export async function runRollout(): Promise<readonly BenchResult[]> {
   const size: FleetSize = { pods: 500, services: 200, upstreams: 'all' }
-  const { run, released } = await compareFleets(size, '--real --rounds=1 --rolling=500', {
+  const { run, released } = await compareFleets(size, '--real --rounds=3 --rolling=500', {
     alternating: ['pod-ip', 'deny'],
   })
   const result = resultsOf(run, released)
   return [
     result('xDS bytes for each proxy when a pod starts', 'kB', 'pod-ip', 'proxyKb', { ratioAtMost: 0.1 }),
     result("Envoy's CPU when a pod starts", 'ms', 'pod-ip', 'envoyMs', { ratioAtMost: 0.1 }),
-    result("until all proxies have a new pod's IP", 's', 'pod-ip', 'dialableS'),
+    result('until all proxies have the IP of a pod that follows another', 's', 'pod-ip', 'dialableS'),
     result('slowest deny while 500 pods roll, until new calls fail', 's', 'deny', 'refusedS', { ratioAtMost: 0.25 }),
     result('slowest deny while 500 pods roll, until an open stream closes', 's', 'deny', 'closedS'),
-    result('duration of the rollout', 's', 'deny', 'wallS'),
+    result('duration of the rollout', 's', 'deny', 'rolloutS'),
     result('peak server memory while 500 pods roll', 'MiB', 'deny', 'peakMib', { valueAtMost: LIMIT_MIB }),
   ]
 }

@@ -159,7 +159,8 @@ async function measure(clusters: Clusters, [dc1, dc2]: Both, servers: 1 | 3): Pr
 
   await delay(SETTLE_MS)
   const isOne = servers === 1
-  const [all, ofServers] = await Promise.all([idleUsage(dc1), isOne ? undefined : idleUsage(dc1, 'server')])
+  const all = await idleUsage(dc1)
+  const ofServers = isOne ? undefined : await idleUsage(dc1, 'server')
   tell('anonymous memory of all pods', 'MiB', all.mib, isOne ? 151 : 225, isOne ? 220 : undefined)
   tell('idle CPU of all pods, of one core', '%', all.percent, isOne ? 1.75 : 4.9, isOne ? 1.5 : undefined)
   if (ofServers) {

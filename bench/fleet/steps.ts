@@ -229,9 +229,15 @@ async function deny(scenario: Scenario): Promise<Figures> {
       await real.allow()
     }
   }
+  const startMs = performance.now()
   await Promise.all([roll(scenario).finally(() => (isRolling = false)), denyRepeatedly()])
   if (figures.denies === 0) throw new Error('the rollout ended before the first deny; increase --rolling')
-  return figures
+  const rolloutS = (performance.now() - startMs) / 1_000
+  // Otherwise a paced update would fall into the other fleet's turn.
+  const pods = simulatedPods(scenario.fleet)
+  await received(pods, ['listeners', 'extensionConfigs'], pods.at(-1)?.ip ?? '')
+  await scenario.meter.settle()
+  return { ...figures, rolloutS }
 }
 
 /** Runs right after crash(). It ends only after the deferred traffic reports, which count towards the peak memory. */
