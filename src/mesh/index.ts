@@ -24,7 +24,7 @@ export { applyChainRouter, KNOWN_RETRY_CONDITIONS, type RequestRoute, routeReque
 export { isFullRegexMatch, resolveTextMatch, type TextMatch } from './calls/text-match.ts'
 export { compileDiscoveryChain } from './chains/compile.ts'
 export { serviceProtocol } from './chains/context.ts'
-export { compileServiceChain } from './chains/port-chains.ts'
+export { compileServiceChain, L7_KINDS } from './chains/port-chains.ts'
 export { resolveServiceConfig } from './chains/service-config.ts'
 export * from './cluster-names.ts'
 export {
@@ -142,6 +142,7 @@ export {
 } from './intentions/edit.ts'
 export { FORFEITED_DENY_DESCRIPTION, withoutForfeitedDenies } from './intentions/forfeited.ts'
 export { findLocalIntentionsSizeProblem, mergeLocalIntentions } from './intentions/local.ts'
+export { asDeny, intentionCallerKey, intentionSourcesOf } from './intentions/sources.ts'
 export {
   type IntentionSuggestion,
   type ServiceCall,

@@ -3,12 +3,10 @@
  * as long as possible, because the service's own sidecars use them.
  */
 import type { ConfigEntryKind } from '#codec'
-import { type ConfigEntrySource, type EntryLayers, meshError } from '#mesh'
+import { type ConfigEntrySource, type EntryLayers, L7_KINDS, meshError } from '#mesh'
 import type { ReadTx } from '#state'
 import { configEntrySourceForReads, entryLayersOf } from './entry-source.ts'
 import { kubernetesPortsIn } from './kubernetes-ports.ts'
-
-const L7_KINDS: ReadonlySet<ConfigEntryKind> = new Set(['service-router', 'service-splitter'])
 
 export const isRoutingKind = (kind: ConfigEntryKind): boolean => L7_KINDS.has(kind) || kind === 'service-resolver'
 

@@ -146,7 +146,7 @@ export const listEffectiveEntries = defineReadOperation({
   filter: visibleEntries,
 })
 
-export const invalidLocalEntry = (problem: string) => endpointError('LOCAL_ENTRY_INVALID', { problem })
+const invalidLocalEntry = (problem: string) => endpointError('LOCAL_ENTRY_INVALID', { problem })
 
 /** An earlier release ignores local entries, so its proxies would stay open. @throws HanseError LOCAL_ENTRIES_UNSUPPORTED */
 function requireSupport({ ports, datacenter }: CallContext, tx: ReadTx): void {

@@ -16,6 +16,7 @@ import {
   type EntryLayers,
   effectiveEntrySource,
   findCallerDifferences,
+  L7_KINDS,
   LOCAL_KINDS,
   listedLayers,
   resolveEntry,
@@ -26,8 +27,6 @@ import { entryLayersOf } from '../config/entry-source.ts'
 import type { AclPermissions } from '../permissions.ts'
 
 const MAX_LISTED = { entries: 20, callers: 5 } as const
-/** A datacenter whose own defaults make a service TCP leaves these out. */
-const L7_KINDS: ReadonlySet<ConfigEntryKind> = new Set(['service-router', 'service-splitter'])
 const ABSENT = {}
 const DEFAULT_POLICIES = { allow: {}, deny: {} } as const
 /** Clients poll, and a comparison costs as much as a merge. */

@@ -12,7 +12,7 @@ import {
   type CustomResourceObject,
   serviceNamingFromSettings,
 } from '#kubernetes'
-import { LOCAL_KINDS } from '#mesh'
+import { intentionSourcesOf, LOCAL_KINDS } from '#mesh'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
 import { ALL_NAMESPACES_ARGS, listObjects } from '../cluster/mesh-pods.ts'
@@ -25,8 +25,6 @@ const Dump = struct('SuggestInputs', { Intentions: nonNullList(ServiceIntentions
 
 type Warning = Omit<Finding, 'what'>
 
-const sourcesOf = (entry: ServiceIntentions | undefined) => (entry?.Sources ?? []).filter((each) => each !== null)
-
 const covers = (own: SourceIntention, other: SourceIntention): boolean =>
   own.Peer === other.Peer &&
   ['', other.Datacenter].includes(own.Datacenter) &&
@@ -37,12 +35,12 @@ const breadthOf = ({ Name, Datacenter }: SourceIntention): number =>
 
 /** Returns the callers that the federation's entry allows, and that the resource omits or restricts with a wildcard. */
 function omittedAllows(own: ServiceIntentions, federation: ServiceIntentions | undefined): readonly string[] {
-  const ours = sourcesOf(own)
+  const ours = intentionSourcesOf(own)
   const isKept = (source: SourceIntention) => {
     const [deciding] = ours.filter((each) => covers(each, source)).sort((a, b) => breadthOf(a) - breadthOf(b))
     return deciding !== undefined && (deciding.Action === 'allow' || covers(source, deciding))
   }
-  return sourcesOf(federation)
+  return intentionSourcesOf(federation)
     .filter((source) => source.Action !== 'deny' && !isKept(source))
     .map(({ Name, Datacenter }) => `"${Name}"${Datacenter && ` of ${Datacenter}`}`)
 }

@@ -8,7 +8,8 @@ import { isL7Protocol } from '../names.ts'
 import { compileDiscoveryChain } from './compile.ts'
 import type { ChainCompileRequest } from './context.ts'
 
-const L7_KINDS: ReadonlySet<string> = new Set(['service-router', 'service-splitter'])
+/** The kinds of entries that a TCP service leaves out. */
+export const L7_KINDS: ReadonlySet<string> = new Set(['service-router', 'service-splitter'])
 
 /** Returns a view of the entries in which every service has the given protocol. At L4, it has no routers or splitters. */
 export function withUniformProtocol(source: ConfigEntrySource, Protocol: string): ConfigEntrySource {

@@ -18,11 +18,11 @@ import {
   impliesJwt,
   restrictedPermissions,
 } from './requirements.ts'
+import { intentionSourcesOf } from './sources.ts'
 
 type SourceIndex = ReadonlyMap<string, SourceIntention>
 
 const keyOf = (name: string, datacenter: string): string => `${datacenter} ${foldCase(name)}`
-const sourcesOf = (entry: ServiceIntentions | undefined) => (entry?.Sources ?? []).filter((each) => each !== null)
 const permissionsOf = ({ Permissions }: SourceIntention) => (Permissions ?? []).filter((each) => each !== null)
 const indexOf = (sources: readonly SourceIntention[]): SourceIndex =>
   new Map(
@@ -171,8 +171,8 @@ export function mergeLocalIntentions(
   const JWT = isOverlay ? (required ?? local.JWT) : (bothJwtRequirements(local.JWT, required) ?? local.JWT)
   const problems = new Set<string>()
   if (!isDeepStrictEqual(JWT, local.JWT)) problems.add(`the JWT requirement of the federation's entry applies`)
-  const [ours, theirs] = [indexOf(sourcesOf(local)), shared.map((entry) => indexOf(sourcesOf(entry)))]
-  const stored = indexOf(sourcesOf(federated[0]))
+  const [ours, theirs] = [indexOf(intentionSourcesOf(local)), shared.map((entry) => indexOf(intentionSourcesOf(entry)))]
+  const stored = indexOf(intentionSourcesOf(federated[0]))
   const result = new Map<string, SourceIntention>()
   const combine = permissionCombiner()
 
@@ -211,7 +211,7 @@ export function mergeLocalIntentions(
       }
     }
   }
-  const peers = sourcesOf(isOverlay ? same : local).filter(({ Peer }) => Peer !== '')
+  const peers = intentionSourcesOf(isOverlay ? same : local).filter(({ Peer }) => Peer !== '')
   const Sources = [...result.values(), ...peers].sort((a, b) => breadth(a) - breadth(b))
   return { entry: { ...((isOverlay && same) || local), JWT, Sources }, problems: [...problems] }
 }

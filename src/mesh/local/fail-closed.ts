@@ -17,14 +17,12 @@ import { normalizeAndHashEntry } from '../entries/normalize.ts'
 import { MAX_ENTRY_LIST_ITEMS, validateEntry } from '../entries/validate.ts'
 import { appliesToProxyKind, targetsOutboundListeners } from '../extensions/parse-extension.ts'
 import { restrictsCaller } from '../intentions/local.ts'
+import { asDeny, intentionCallerKey, intentionSourcesOf } from '../intentions/sources.ts'
 import { disabledExtension, limitedPlaintext } from './bypasses.ts'
 import { contentDigest } from './origin.ts'
 
 const PROXY_KINDS = ['connect-proxy', 'api-gateway']
 
-const sourcesOf = (entry: ServiceIntentions | undefined) => (entry?.Sources ?? []).filter((each) => each !== null)
-const asDeny = (source: SourceIntention): SourceIntention => ({ ...source, Action: 'deny', Permissions: null })
-const callerOf = ({ Name, Datacenter, Peer }: SourceIntention) => JSON.stringify([foldCase(Name), Datacenter, Peer])
 const effectOf = ({ Name, Datacenter, Peer, Action, Permissions }: SourceIntention) =>
   JSON.stringify([foldCase(Name), Datacenter, Peer, Action, Permissions])
 
@@ -44,21 +42,21 @@ function isValid(entry: ConfigEntry): boolean {
 /** An invalid source may be a misspelled deny, so then even a plain allow must have been accepted before. */
 function narrowedIntentions(rejected: ServiceIntentions, accepted: ServiceIntentions | undefined): ServiceIntentions {
   const isSameJwt = isDeepStrictEqual(rejected.JWT, accepted?.JWT ?? null)
-  const known = new Set(isSameJwt ? sourcesOf(accepted).map(effectOf) : [])
+  const known = new Set(isSameJwt ? intentionSourcesOf(accepted).map(effectOf) : [])
   const trustsAllows = rejected.JWT === null && isValid(rejected)
   const isWellFormed = (source: SourceIntention) => isValid({ ...rejected, Sources: [asDeny(source)] })
-  const written = sourcesOf(rejected).slice(0, MAX_ENTRY_LIST_ITEMS)
+  const written = intentionSourcesOf(rejected).slice(0, MAX_ENTRY_LIST_ITEMS)
   const narrowed = written.flatMap((each) => {
     if (!isWellFormed(each)) return [asDeny({ ...each, Datacenter: '' })].filter(isWellFormed)
     return known.has(effectOf(each)) || (trustsAllows && each.Action === 'allow') ? each : asDeny(each)
   })
-  const isComplete = narrowed.length === sourcesOf(rejected).length
-  const listed = new Set(narrowed.map(callerOf))
+  const isComplete = narrowed.length === intentionSourcesOf(rejected).length
+  const listed = new Set(narrowed.map(intentionCallerKey))
   const isKept = (each: SourceIntention) =>
-    each.Action === 'deny' || (restrictsCaller(each, accepted?.JWT ?? null) && !listed.has(callerOf(each)))
-  const kept = isComplete ? [] : sourcesOf(accepted).filter(isKept).map(asDeny)
+    each.Action === 'deny' || (restrictsCaller(each, accepted?.JWT ?? null) && !listed.has(intentionCallerKey(each)))
+  const kept = isComplete ? [] : intentionSourcesOf(accepted).filter(isKept).map(asDeny)
   // A caller that is listed twice, as when a deny was appended beside its allow, is denied.
-  const Sources = [...Map.groupBy([...narrowed, ...kept], callerOf).values()].flatMap((all) =>
+  const Sources = [...Map.groupBy([...narrowed, ...kept], intentionCallerKey).values()].flatMap((all) =>
     all.slice(0, 1).map((first) => (all.every((each) => effectOf(each) === effectOf(first)) ? first : asDeny(first))),
   )
   return { ...rejected, Sources, JWT: isSameJwt ? rejected.JWT : null }
@@ -99,6 +97,6 @@ export function failClosedVersion(rejected: ConfigEntry, accepted: ConfigEntry |
  */
 export function remainsOfSilentCluster(entry: ConfigEntry): ConfigEntry | undefined {
   if (entry.Kind !== 'service-intentions') return requiredExtensionsOf(entry).length > 0 ? entry : undefined
-  const restricted = sourcesOf(entry).filter((each) => restrictsCaller(each, entry.JWT))
+  const restricted = intentionSourcesOf(entry).filter((each) => restrictsCaller(each, entry.JWT))
   return normalizeAndHashEntry({ ...entry, Sources: restricted.map(asDeny) })
 }

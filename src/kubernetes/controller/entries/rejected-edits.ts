@@ -2,15 +2,12 @@
  * Handles an edit that the servers reject. The stored entry keeps serving, but must not keep admitting a caller that the
  * edit was meant to shut out.
  */
-import { errorMessageOf, foldCase, intentionPatternCovers } from '#base'
+import { errorMessageOf, intentionPatternCovers } from '#base'
 import { clientError } from '#client'
 import type { ConfigEntry, ServiceIntentions, SourceIntention } from '#codec'
-import { FORFEITED_DENY_DESCRIPTION, normalizeEntry } from '#mesh'
+import { asDeny, FORFEITED_DENY_DESCRIPTION, intentionCallerKey, intentionSourcesOf, normalizeEntry } from '#mesh'
 
-const sourcesOf = ({ Sources }: ServiceIntentions) => (Sources ?? []).filter((each) => each !== null)
 const isDeny = ({ Action }: SourceIntention): boolean => Action === 'deny'
-const keyOf = ({ Name, Datacenter, Peer }: SourceIntention): string =>
-  JSON.stringify([foldCase(Name), Datacenter, Peer])
 
 /** Whether some caller matches both sources. */
 const overlaps = (a: SourceIntention, b: SourceIntention): boolean =>
@@ -22,8 +19,6 @@ const overlaps = (a: SourceIntention, b: SourceIntention): boolean =>
 const covers = (a: SourceIntention, b: SourceIntention): boolean =>
   a.Peer === b.Peer && (a.Datacenter === '' || a.Datacenter === b.Datacenter) && intentionPatternCovers(a.Name, b.Name)
 
-const asDeny = (source: SourceIntention): SourceIntention => ({ ...source, Action: 'deny', Permissions: null })
-
 /** Withdraws a source's access. A restricted source becomes a deny, because a wildcard could otherwise admit it fully. */
 const withdrawn = (source: SourceIntention, { JWT }: ServiceIntentions): readonly SourceIntention[] =>
   source.Action === 'allow' && JWT === null ? [] : [asDeny(source)]
@@ -31,7 +26,7 @@ const withdrawn = (source: SourceIntention, { JWT }: ServiceIntentions): readonl
 /** Returns intentions that keep a forfeited entry's restrictions and allow nothing; undefined if it has none. */
 export function onlyRestrictionsOf(entry: ConfigEntry): ConfigEntry | undefined {
   if (entry.Kind !== 'service-intentions') return undefined
-  const Sources = sourcesOf(entry)
+  const Sources = intentionSourcesOf(entry)
     .flatMap((each) => withdrawn(each, entry))
     .map((each) => ({ ...each, Description: FORFEITED_DENY_DESCRIPTION }))
   return Sources.length > 0 ? { ...entry, Sources } : undefined
@@ -39,11 +34,11 @@ export function onlyRestrictionsOf(entry: ConfigEntry): ConfigEntry | undefined 
 
 /** Returns the stored intentions with an edit's denies and without the allows that it drops; undefined if that is no change. */
 function narrowed(stored: ServiceIntentions, edited: ServiceIntentions): ConfigEntry | undefined {
-  const before = sourcesOf(stored)
-  const denied = new Set(before.filter(isDeny).map(keyOf))
-  const denies = sourcesOf(edited).filter((each) => isDeny(each) && !denied.has(keyOf(each)))
-  const allows = sourcesOf(edited).filter((each) => !isDeny(each))
-  const restrictions = sourcesOf(edited).filter(isDeny)
+  const before = intentionSourcesOf(stored)
+  const denied = new Set(before.filter(isDeny).map(intentionCallerKey))
+  const denies = intentionSourcesOf(edited).filter((each) => isDeny(each) && !denied.has(intentionCallerKey(each)))
+  const allows = intentionSourcesOf(edited).filter((each) => !isDeny(each))
+  const restrictions = intentionSourcesOf(edited).filter(isDeny)
   // A deny outranks a wider allow.
   const isKept = (source: SourceIntention) =>
     allows.some(
@@ -62,7 +57,8 @@ function narrowed(stored: ServiceIntentions, edited: ServiceIntentions): ConfigE
   })
   const all = [...before.flatMap((each) => (dropped.has(each) ? withdrawn(each, stored) : each)), ...named, ...denies]
   // An entry needs at least one source.
-  const Sources = all.length > 0 ? [...new Map(all.map((each) => [keyOf(each), each])).values()] : before.map(asDeny)
+  const Sources =
+    all.length > 0 ? [...new Map(all.map((each) => [intentionCallerKey(each), each])).values()] : before.map(asDeny)
   return normalizeEntry({ ...stored, Meta: edited.Meta, Sources })
 }
 
