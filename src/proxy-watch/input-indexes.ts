@@ -138,9 +138,16 @@ const callableBy = (factory: WatchFactory, caller: string): Compute =>
     return shared(factory, `list ${id}`, all)(keep, outdate)
   })
 
+function readMode(tx: ReadTx, service: string): string | undefined {
+  const entries = configEntrySourceForReads(tx)
+  return entries.get('service-defaults', service)?.Mode || entries.get('proxy-defaults', 'global')?.Mode
+}
+
 function upstreamsOf(factory: WatchFactory, { Proxy: proxy }: NodeService): Compute[] {
-  const explicit = (proxy.Upstreams ?? []).map(({ DestinationName }) => upstream(factory, DestinationName))
-  return proxy.Mode === 'direct' ? explicit : [...explicit, callableBy(factory, proxy.DestinationServiceName)]
+  const { Mode, DestinationServiceName: name } = proxy
+  const isTransparent = queried(factory, (tx) => Number((Mode || readMode(tx, name)) === 'transparent'))
+  const implicit: Compute = (...watching) => isTransparent(...watching) && callableBy(factory, name)(...watching)
+  return [implicit, ...(proxy.Upstreams ?? []).map(({ DestinationName }) => upstream(factory, DestinationName))]
 }
 
 /** Starts to watch a proxy's inputs. A gateway has many, and there are few gateways, so it always counts as changed. */
