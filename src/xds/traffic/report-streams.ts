@@ -105,9 +105,6 @@ export class TrafficReportServer {
     const onAbort = () => ended.reject(call.signal.reason)
     call.signal.throwIfAborted()
     call.signal.addEventListener('abort', onAbort, { once: true })
-    // Enlarge the HTTP/2 flow control window. A partial report holds budgeted memory while it waits for a window
-    // update, and on a busy server such reports would exhaust the budget.
-    call.widenWindow?.()
     call.onMessageLength?.((bytes) => {
       if (bytes > MAX_TRAFFIC_REPORT_BYTES)
         throw exhausted(`a report is above the limit of ${MAX_TRAFFIC_REPORT_BYTES} bytes`)
@@ -115,15 +112,19 @@ export class TrafficReportServer {
     })
     const stream: Stream = {
       call,
-      handle,
+      handle: this.#dependencies.onLost,
       allowance: RATE.burstBytes,
       lastMs: 0,
       release: () => account.hold(0),
     }
-    if (deferral && !deferral.staysUnread) {
-      stream.handle = this.#dependencies.onLost
-      void deferral.turn.then(() => (stream.handle = handle))
+    const begin = () => {
+      stream.handle = handle
+      // A partial report holds budgeted memory while it waits for a window update, and on a busy server such reports
+      // would exhaust the budget. Any earlier, the proxy's waiting xDS stream could fill the wider window too.
+      call.widenWindow?.()
     }
+    if (deferral && !deferral.staysUnread) void deferral.turn.then(begin)
+    else begin()
     try {
       await Promise.race([ended.promise, call.forEachMessage?.((message) => this.#read(stream, message))])
     } finally {
