@@ -68,6 +68,12 @@ export class ProxyDisconnections {
     this.record(node, id, reason, { wasSent: true, behindSinceMs: this.sinceMs(node, id) })
   }
 
+  /** Records that a proxy with an earlier config waits to start. It still serves its connections, even if it is unready. */
+  waiting(node: string, id: string): void {
+    const progress = { wasSent: true, behindSinceMs: this.sinceMs(node, id) }
+    this.record(node, id, 'it has reconnected, and waits for its configuration', progress)
+  }
+
   /** Returns since when a disconnected proxy has been without updates. A proxy that reconnects in vain keeps this time. */
   sinceMs(node: string, id: string): number | undefined {
     return this.#entries.get(proxyKey(node, id))?.SinceMs

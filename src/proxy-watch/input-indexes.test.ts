@@ -36,7 +36,11 @@ test("a change raises the indexes of the proxies that it concerns, and no other'
   }
   const write = (work: Parameters<typeof state.write>[0], expected: string) => assertRaises(state.write(work), expected)
   await assertRaises(check(dc1, 'web', 'critical'), ' |  | job')
-  await write((tx) => tx.putConfigEntry(allow('api', 'web')), 'api | api | web')
+  await write((tx) => tx.putConfigEntry(allow('api', 'web')), 'api | api | ')
+  // Only a transparent proxy has the services that it may call as upstreams.
+  await state.write((tx) =>
+    tx.putConfigEntry(decodeEntryValue({ Kind: 'proxy-defaults', Name: 'global', Mode: 'transparent' })),
+  )
   await assertRaises(check(dc1, 'api', 'critical'), ' |  | web')
   await write((tx) => tx.deleteConfigEntry('service-intentions', 'api'), ' | api | ')
   await write((tx) => tx.putLocalEntry(LocalEntry.of({ Entry: allow('job', 'api') })), 'job | job | api')
@@ -52,9 +56,11 @@ test('a waiting proxy with an earlier config trusts no known root, and its strea
   const roots = () => proxies.trust.proxies(false).map(({ trust }) => trust.roots)
   const id = 'web-sidecar-proxy'
   await proxies.watchWaiting({ id }, '')
-  assert.deepEqual(roots(), [])
+  assert.deepEqual([roots(), proxies.disconnections.list()], [[], []])
   const waiting = await proxies.watchWaiting({ id }, '', true)
   assert.deepEqual(roots(), [[]])
+  const [disconnection] = proxies.disconnections.list()
+  assert.equal(disconnection?.WasConfigured, true, 'it must not count as a proxy that has not started')
   waiting?.end()
   proxies.trust.open(id, NODE).resumed()
   assert.deepEqual(roots(), [[]])

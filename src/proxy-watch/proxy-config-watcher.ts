@@ -338,7 +338,7 @@ export class ProxyConfigWatcher {
   /**
    * Watches when the inputs of a proxy that waits to start last changed.
    *
-   * @param isResuming - whether the proxy has an earlier config. A CA rotation then waits for it
+   * @param isResuming - whether the proxy has an earlier config. A CA rotation and `-wait` then wait for it
    * @returns undefined unless the token may act as that proxy
    */
   async watchWaiting(name: RegisteredProxyRef, token: string, isResuming = false): Promise<InputIndexes | undefined> {
@@ -349,7 +349,9 @@ export class ProxyConfigWatcher {
       const owner = { token: '', rightsKey: rights.key, allows: rights.allows, onChange: () => {} }
       const factory = new WatchFactory(this.#here, this.#dependencies, this.#pools, owner)
       const inputs = watchInputIndexes(factory, authorizeAdditionalProxies(proxy, rights))
-      if (!isResuming || proxy.service.Kind === 'mesh-gateway') return inputs
+      if (!isResuming) return inputs
+      this.disconnections.waiting(proxy.node.Node, proxy.service.ID)
+      if (proxy.service.Kind === 'mesh-gateway') return inputs
       const session = this.trust.open(proxy.service.ID, proxy.node.Node)
       session.resumed()
       const end = () => {
