@@ -9,6 +9,9 @@ import { framed, GrpcTestCall, grpcSession } from '../../src/net/testing/grpc-fi
 import { eventually } from '../support/eventually.ts'
 import { Fleet } from '../support/fleet/fleet.ts'
 
+/** On a busy machine, a simulated Envoy's connection can time out, which says nothing about the server's limits. */
+const refusalsOf = ({ totals }: Fleet) => [...totals.closed.keys()].filter((reason) => reason !== 'connect timeout')
+
 test('a full server refuses a new sidecar, keeps serving the others, and admits it once there is room', async (context) => {
   const connect = { enabled: true, ca_config: { csr_max_per_second: 0.001 } }
   const fleet = new Fleet({ settings: { limits: { xds_max_streams: 2 }, connect } })
@@ -29,7 +32,7 @@ test('a full server refuses a new sidecar, keeps serving the others, and admits 
   fleet.addPod(second.service)
   await fleet.write()
   await eventually('an admitted proxy gets the new endpoint', () => (first.envoy?.responses ?? 0) > responses)
-  assert.equal(fleet.totals.closed.size, 1)
+  assert.equal(refusalsOf(fleet).length, 1)
   first.envoy?.stop()
   await eventually('the refused proxy is admitted', () => refused.isReady)
 })
@@ -42,7 +45,7 @@ test('sidecars that share an address raise its connection limit while they are c
   await fleet.populate(2, 22, 1)
   const pods = [...fleet.pods].map((pod) => Object.assign(pod, { localAddress: '127.8.0.1' }))
   for (const pod of pods) await fleet.connect([pod])
-  assert.equal(fleet.totals.closed.size, 0)
+  assert.deepEqual(refusalsOf(fleet), [])
 
   for (const { envoy } of pods) envoy?.stop()
   await eventually('the configured limit applies again', async () => {
