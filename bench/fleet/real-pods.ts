@@ -21,6 +21,7 @@ const HOST = '10.9.0.1'
 const PROXY_UID = 5_995
 const APPLICATION = fileURLToPath(new URL('application.ts', import.meta.url))
 const WAIT = { timeoutMs: 240_000, pollMs: 100 }
+const OPEN_WAIT = { ...WAIT, timeoutMs: 5_000 }
 
 const shell = (script: string) => execFileSync('sh', ['-ec', script])
 
@@ -133,8 +134,12 @@ export class RealPods {
   async allow(): Promise<void> {
     await this.#fleet.setIntentions(serviceName(CALLEE), [serviceName(CALLER)])
     const sinceMs = await this.#next('succeeded', Date.now())
-    this.#caller.write(`hold ${CALLEE_URL}\n`)
-    await this.#next('opened', sinceMs)
+    // A stream can still fail right after an allow, and the application does not retry it.
+    const open = () => {
+      this.#caller.write(`hold ${CALLEE_URL}\n`)
+      return eventually('the stream has opened', () => this.timesOf('opened', sinceMs).length > 0, OPEN_WAIT)
+    }
+    await eventually('a stream is open', open, WAIT)
   }
 
   /** Denies the calls. Returns the time from the start of that write until calls fail, and until the stream closes. */
