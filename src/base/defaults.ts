@@ -142,6 +142,16 @@ export function resolveDefaults(generation = '') {
     expiresGatewayClients: since('0.5'),
     /** Pod IPs are in ECDS tables instead of the outbound listener. A server of 0.4.0 would drain the tables' chains. */
     addressTables: since('0.5'),
+    /** Sidecars recognize a TCP Destination's host name by its addresses too. Such calls used to bypass the gateway. */
+    resolvesDestinations: since('0.5'),
+    /** A tenant's Destination applies only in its namespace, and cannot reach loopback or link-local addresses. */
+    confinesDestinations: since('0.5'),
+    /** A terminating gateway verifies the host without `SNI`, offers curl's TLS parameters, and uses TLS with only `SNI`. */
+    verifiesOriginatedTls: since('0.5'),
+    /** `MeshDestinationsOnly` passes DNS over TCP to cluster DNS, and a pod's connections to its own IP. */
+    passesClusterDns: since('0.5'),
+    /** An outbound listener has a place for the TLS inspector of egress control. Adding it would drain the listener. */
+    readsServerNames: since('0.5'),
   } as const
 }
 /** The options of a generation. */

@@ -41,6 +41,7 @@ export {
   type ServerConnectionForm,
   serverConnectionForm,
 } from './datacenter-route.ts'
+export * from './destinations.ts'
 export {
   bindApiGateway,
   GATEWAY_BINDING_ENTRY_KINDS,
@@ -236,7 +237,13 @@ export {
   sniForEndpointSelector,
   upstreamId,
 } from './names.ts'
-export { findNamespacePolicyProblem, NAMESPACE_POLICY_LIMITS, withAuditMode } from './namespace-policy.ts'
+export {
+  type EgressMode,
+  findNamespacePolicyProblem,
+  NAME_SERVERS_NAMESPACE,
+  NAMESPACE_POLICY_LIMITS,
+  withAuditMode,
+} from './namespace-policy.ts'
 export * from './namespaces.ts'
 export { withNormalizedKeys } from './opaque-config.ts'
 export * from './pod-facts.ts'

@@ -11,6 +11,12 @@ import { isSameIntentionSource } from './intentions/view.ts'
 /** `namespaces` applies to a datacenter, and the others to one namespace. */
 export const NAMESPACE_POLICY_LIMITS = { namespaces: 10_000, exceptions: 256, joiningPods: 1_000, nameLength: 253 }
 
+/** Whether a sidecar passes connections that leave the mesh through (empty), reports them too, or blocks them. */
+export type EgressMode = '' | 'audit' | 'enforce'
+
+/** The namespace whose policy lists the cluster's name servers. */
+export const NAME_SERVERS_NAMESPACE = 'kube-system'
+
 /** Describes why a policy cannot be stored, if it cannot. */
 export function findNamespacePolicyProblem({
   Namespace,

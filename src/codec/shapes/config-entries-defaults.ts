@@ -4,7 +4,7 @@
  * Fields are in the order of Consul's JSON.
  */
 import { withFieldDowngrades } from '../schema/legacy-form.ts'
-import { jsonOnly, pointer, wireOnly } from '../schema/schema.ts'
+import { jsonOnly, pointer, wireOmitEmpty, wireOnly } from '../schema/schema.ts'
 import {
   constant,
   lenientBool,
@@ -122,6 +122,8 @@ const UpstreamConfiguration = lenientStruct('UpstreamConfiguration', {
 export const DestinationConfig = lenientStruct('DestinationConfig', {
   Addresses: omitEmpty(list(text)),
   Port: omitEmpty(lenientInt),
+  /** Hanse extension: the port that the terminating gateway dials, if it differs from the one that applications dial. */
+  TargetPort: wireOmitEmpty(omitEmpty(lenientInt)),
 })
 const RouteRateLimits = lenientStruct('InstanceLevelRouteRateLimits', {
   PathExact: omitEmpty(text),

@@ -20,6 +20,10 @@ export const NamespacePolicy = struct('NamespacePolicy', {
   Exceptions: list(ExceptedPort),
   /** Listed only in audit mode. */
   JoiningPods: list(JoiningPod),
+  /** `audit` or `enforce`: whether sidecars report or block the connections that leave the mesh. */
+  Egress: wireOmitEmpty(jsonOmitEmpty(string)),
+  /** The addresses of cluster DNS. Only the record of `kube-system` has them. */
+  NameServers: wireOmitEmpty(jsonOmitEmpty(list(string))),
   /** The cluster that published the record. The servers set it. */
   Cluster: wireOmitEmpty(jsonOmitEmpty(string)),
 })

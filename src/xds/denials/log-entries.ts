@@ -13,6 +13,8 @@ const MAX_TEXT_BYTES = 1_024
 
 /** The name of the cluster and of the route by which a sidecar serves plaintext (plaintext.ts). */
 export const PLAINTEXT_NAME = 'plaintext'
+/** The custom tag of the entries that an auditing sidecar logs for connections that leave the mesh. */
+export const EGRESS_TAG = 'egress'
 /** The values `TcpPeriodic` and `DownstreamPeriodic` of AccessLogType. */
 const PERIODIC_TYPES = [2, 5]
 const CONNECTION_REFUSED = /connection.refused/i
