@@ -3,12 +3,12 @@
  * servers. This module does no I/O.
  */
 
+export { limitConnectionRecords, MAX_CONNECTION_RECORDS_PER_RESPONSE } from './connection-records.ts'
 export type { EdgeServicePair } from './edge-counters.ts'
 export { GRPC_SERVER_ERRORS } from './grpc-errors.ts'
 export { type InstanceTrafficStore, parseInstanceSource } from './instances.ts'
 export {
   isValidOutsideCaller,
-  MAX_OUTSIDE_CALLERS_PER_RESPONSE,
   mergeOutsideCallers,
   type OutsideCallerSample,
   type OutsideCallers,

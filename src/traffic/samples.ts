@@ -1,6 +1,7 @@
 /**
  * Validates the samples in a proxy's traffic report, and converts them to the counters that the store uses.
  */
+import { isIP } from 'node:net'
 import { isWildcardName } from '#base'
 import type { TrafficSample } from '#codec'
 import { COUNTER_INDEX_BY_FIELD, type TrafficAccumulator } from './edge-counters.ts'
@@ -29,6 +30,10 @@ const isName = (name: string): boolean =>
  */
 export const isValidTrafficPeer = (service: string, datacenter: string): boolean =>
   service !== '' && datacenter !== '' && isName(service) && isName(datacenter) && !isWildcardName(service)
+
+/** Whether a record has a port, and an IP address or none. */
+export const isValidPeerAddress = ({ Address, Port }: { readonly Address: string; readonly Port: number }): boolean =>
+  (Address === '' || (isIP(Address) !== 0 && !Address.includes('%'))) && Port >= 1 && Port <= 65_535
 
 /** Whether every number of a sample is in range. */
 export const areSampleValuesInRange = (sample: TrafficSample): boolean =>

@@ -16,7 +16,7 @@ import {
 import {
   isValidOutsideCaller,
   isValidTrafficPeer,
-  MAX_OUTSIDE_CALLERS_PER_RESPONSE,
+  MAX_CONNECTION_RECORDS_PER_RESPONSE,
   sanitizeDatacenterCounters,
 } from '#traffic'
 import { endpointError } from '../errors.ts'
@@ -147,7 +147,7 @@ async function queryDatacenter(
   // Skip Consul datacenters, whose servers would log an error for each call to this unknown RPC method.
   if (requireTrafficQueryState(context).runsConsul(datacenter))
     return failedContribution(datacenter, 'unsupported', 'its servers run Consul')
-  const records = (args.WantsInstances ? 2 : 1) * args.MaxTallies + MAX_OUTSIDE_CALLERS_PER_RESPONSE + 1
+  const records = (args.WantsInstances ? 2 : 1) * args.MaxTallies + MAX_CONNECTION_RECORDS_PER_RESPONSE + 1
   const replyLimits = { records, values: records * MAX_VALUES_PER_RECORD + MAX_NON_REPORTING_SERVICES }
   const to = { datacenter, timeoutMs: RPC_TIMEOUT_MS, repeatable: true, replyLimits }
   try {
@@ -194,7 +194,7 @@ function validatedContribution(
   const instances = sanitizeDatacenterCounters(own, datacenter, 1)
   const outside = (part.OutsideCallers ?? [])
     .filter((each) => each.Datacenter === datacenter && isValidOutsideCaller(each))
-    .slice(0, MAX_OUTSIDE_CALLERS_PER_RESPONSE)
+    .slice(0, MAX_CONNECTION_RECORDS_PER_RESPONSE)
   return { coverage, tallies, outside, instances, firstSinceMs: part.FirstSinceMs }
 }
 

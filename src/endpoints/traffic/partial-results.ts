@@ -17,7 +17,7 @@ import {
   TrafficSubqueryRequest,
 } from '#codec'
 import {
-  MAX_OUTSIDE_CALLERS_PER_RESPONSE,
+  MAX_CONNECTION_RECORDS_PER_RESPONSE,
   MAX_SERIES_STEPS,
   mergeEdgeCounters,
   mergeOutsideCallers,
@@ -179,7 +179,7 @@ export function collectDatacenterTraffic(
       const tallies = mergeEdgeCounters(parts.flatMap(({ Tallies }) => Tallies ?? []))
       const outside = mergeOutsideCallers(parts.flatMap(({ OutsideCallers }) => OutsideCallers ?? []))
       const isTooLarge =
-        outside.length > MAX_OUTSIDE_CALLERS_PER_RESPONSE ||
+        outside.length > MAX_CONNECTION_RECORDS_PER_RESPONSE ||
         tallies.length > args.MaxTallies ||
         silent.length > MAX_NON_REPORTING_SERVICES
       const instances = mergeEdgeCounters(parts.flatMap(({ Instances }) => Instances ?? []))
@@ -190,7 +190,7 @@ export function collectDatacenterTraffic(
         SinceMs: Math.max(0, ...parts.map(({ SinceMs }) => SinceMs)),
         FirstSinceMs: parts.length === 0 ? 0 : Math.min(...parts.map(({ SinceMs }) => SinceMs)),
         Proxies: proxies,
-        OutsideCallers: outside.slice(0, MAX_OUTSIDE_CALLERS_PER_RESPONSE),
+        OutsideCallers: outside.slice(0, MAX_CONNECTION_RECORDS_PER_RESPONSE),
         Instances: instances.slice(0, args.MaxTallies),
         HasAllInstances: instances.length <= args.MaxTallies && parts.every(({ HasAllInstances }) => HasAllInstances),
         SilentServices: silent.slice(0, MAX_NON_REPORTING_SERVICES),
