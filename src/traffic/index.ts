@@ -5,6 +5,13 @@
 
 export { limitConnectionRecords, MAX_CONNECTION_RECORDS_PER_RESPONSE } from './connection-records.ts'
 export type { EdgeServicePair } from './edge-counters.ts'
+export {
+  type EgressCalls,
+  type EgressSample,
+  isValidEgressCall,
+  mergeEgressCalls,
+  toEgressServerName,
+} from './egress-calls.ts'
 export { GRPC_SERVER_ERRORS } from './grpc-errors.ts'
 export { type InstanceTrafficStore, parseInstanceSource } from './instances.ts'
 export {

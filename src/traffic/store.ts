@@ -7,6 +7,7 @@
 import { internString } from '#base'
 import type { TrafficEdgeCounters, TrafficSample } from '#codec'
 import { COUNTER_INDEX_BY_FIELD, type EdgeServicePair, TrafficAccumulator } from './edge-counters.ts'
+import { EgressCalls } from './egress-calls.ts'
 import { TrafficHistory } from './history.ts'
 import { type InstanceLimits, InstanceTrafficStore } from './instances.ts'
 import { OutsideCallers } from './outside-callers.ts'
@@ -154,6 +155,7 @@ interface Proxy {
 export class TrafficStore implements TrafficSink {
   readonly reachedLimits: ReachedLimits
   readonly outsideCallers: OutsideCallers
+  readonly egress: EgressCalls
   readonly instances: InstanceTrafficStore
   readonly #options: TrafficStoreOptions
   readonly #quotas: Readonly<Record<Resource | EdgeResource, FairShareQuota>>
@@ -177,6 +179,7 @@ export class TrafficStore implements TrafficSink {
     this.#options = options
     this.reachedLimits = new ReachedLimits(options)
     this.outsideCallers = new OutsideCallers(options)
+    this.egress = new EgressCalls(options)
     this.#quotas = {
       edges: new FairShareQuota(edges),
       deniedEdges: new FairShareQuota(deniedEdges),

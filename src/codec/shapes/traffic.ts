@@ -154,6 +154,28 @@ export const InstanceTraffic = struct('InstanceTraffic', {
 })
 export type InstanceTraffic = ReturnType<typeof InstanceTraffic.of>
 
+/** The connections from one service to one destination outside the mesh. */
+export const EgressCall = struct('EgressCall', {
+  /** The caller's identity. */
+  Service: string,
+  Datacenter: string,
+  /** The namespace of the caller's pods; empty outside Kubernetes. */
+  Namespace: string,
+  /** The TLS server name that the application sent, if any. Nothing has verified it. */
+  ServerName: string,
+  /** With a server name, its latest address. Empty in the record that sums up the destinations beyond the limit. */
+  Address: string,
+  Port: uint,
+  /** Whether the sidecar closed the connections. Otherwise it passed them through in audit mode. */
+  IsBlocked: bool,
+  /** The connections since `FirstMs`, whatever the query's window. On a port with an HTTP Destination, the requests. */
+  Connections: uint,
+  FirstMs: uint,
+  /** When a connection was last known to be open. */
+  LastMs: uint,
+})
+export type EgressCall = ReturnType<typeof EgressCall.of>
+
 /** Describes how complete the traffic data is for calls that originate in one datacenter. */
 export const TrafficCoverage = struct('TrafficCoverage', {
   Datacenter: string,
@@ -189,6 +211,8 @@ export const TrafficCoverage = struct('TrafficCoverage', {
   DefaultIntentionPolicy: string,
   /** Whether requested instances are missing, because a server runs an earlier release or reached a limit. */
   LacksInstances: jsonOmitEmpty(bool),
+  /** Whether records of egress were dropped at a limit. */
+  IsEgressTruncated: jsonOmitEmpty(bool),
 })
 export type TrafficCoverage = ReturnType<typeof TrafficCoverage.of>
 
@@ -205,6 +229,7 @@ export const TrafficSummary = struct('TrafficSummary', {
   Services: list(ServiceTraffic),
   Edges: list(TrafficEdge),
   OutsideCallers: jsonOmitEmpty(list(OutsideCaller)),
+  Egress: jsonOmitEmpty(list(EgressCall)),
   /** Only with the parameter `pods`. */
   Instances: jsonOmitEmpty(list(InstanceTraffic)),
 })

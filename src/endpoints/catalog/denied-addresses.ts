@@ -23,7 +23,10 @@ export interface ServiceInDatacenter {
 }
 
 type Owner = ServiceInDatacenter & { readonly isVirtual: boolean }
-/** By `<address> <port>`, where port 0 stands for any port. A Service's addresses have the prefix `<cluster> `. */
+/**
+ * By `<address> <port>`, where port 0 stands for any port. A Service's addresses have the prefix `<cluster> `.
+ * A ClusterIP is also listed without a port, because a Service's excluded ports have no owner.
+ */
 type Owners = ReadonlyMap<string, readonly Owner[]>
 
 function ownersOf(tx: ReadTx, here: string): Owners {
@@ -35,6 +38,7 @@ function ownersOf(tx: ReadTx, here: string): Owners {
     if (tx.virtualAddresses.get(record.Service) === undefined) continue
     for (const { Address, Port } of guardedAddressesOf(record))
       add(`${record.Cluster} ${Address} ${Port}`, record.Service)
+    for (const address of record.ClusterIPs ?? []) add(`${record.Cluster} ${canonicalHost(address)}`, record.Service)
   }
   for (const { Service, Address, Manual } of tx.virtualAddresses.all()) {
     const { service, datacenter } = parseUpstreamId(Service, here)
@@ -97,15 +101,9 @@ export class DeniedDestinationResolver {
   /** Returns the service at an address, if intentions deny all calls from `source` in `cluster` to that service. */
   deniedOwner(source: string, cluster: string, address: string, port: number): ServiceInDatacenter | undefined {
     const here = this.#state.datacenter
-    if (!this.#owners || this.#owners.watch.fired) this.#owners = this.#state.read((tx) => ownersOf(tx, here))
-    const ip = canonicalHost(address)
-    const known = this.#owners.value
+    const known = this.#known()
     return this.#state.read((tx) => {
-      const owners =
-        known.get(`${ip} 0`) ??
-        known.get(`${cluster} ${ip} 0`) ??
-        known.get(`${cluster} ${ip} ${port}`) ??
-        (this.#hasMeshAddresses ? ownersOnNodes(tx, here, cluster, ip, port, known) : [])
+      const owners = this.#ownersAt(tx, known, cluster, canonicalHost(address), port)
       const [owner] = owners
       if (!owner) return undefined
       const { service, datacenter, isVirtual } = owner
@@ -116,5 +114,29 @@ export class DeniedDestinationResolver {
       if (!this.#hasMeshAddresses && !isVirtual && isPermissiveService(tx, service)) return undefined
       return { service, datacenter: datacenter === CLUSTER_SET_DOMAIN ? exporterOf(tx, here, service) : datacenter }
     }).value
+  }
+
+  /** Whether a canonical address belongs to a mesh service or to one of its pods. */
+  isMeshAddress(cluster: string, ip: string, port: number): boolean {
+    const known = this.#known()
+    if (known.has(`${cluster} ${ip}`)) return true
+    return this.#state.read(
+      (tx) => podSidecarsAt(tx, ip).length > 0 || this.#ownersAt(tx, known, cluster, ip, port).length > 0,
+    ).value
+  }
+
+  #known(): Owners {
+    if (!this.#owners || this.#owners.watch.fired)
+      this.#owners = this.#state.read((tx) => ownersOf(tx, this.#state.datacenter))
+    return this.#owners.value
+  }
+
+  #ownersAt(tx: ReadTx, known: Owners, cluster: string, ip: string, port: number): readonly Owner[] {
+    return (
+      known.get(`${ip} 0`) ??
+      known.get(`${cluster} ${ip} 0`) ??
+      known.get(`${cluster} ${ip} ${port}`) ??
+      (this.#hasMeshAddresses ? ownersOnNodes(tx, this.#state.datacenter, cluster, ip, port, known) : [])
+    )
   }
 }

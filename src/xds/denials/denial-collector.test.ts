@@ -9,6 +9,7 @@ import { ManualClock, Metrics } from '#base'
 import {
   ConnectProxyConfig,
   KubernetesService,
+  NamespacePolicy,
   Node,
   NodeService,
   ServiceDefaults,
@@ -17,11 +18,14 @@ import {
   SourceIntention,
   type TrafficSample,
 } from '#codec'
+import { POD_NAMESPACE_META_KEY } from '#mesh'
 import { StoredRoots } from '#state'
+import { TrafficStore } from '#traffic'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
+import { PASSTHROUGH_CLUSTER } from '../resources/values.ts'
 import { DenialCollector, MAX_DENIAL_LOG_BYTES_PER_SECOND } from './denial-collector.ts'
 import { deniedCallFromLogEntry } from './inbound-denials.ts'
-import { decodeAccessLogEntries, MAX_LOG_ENTRIES_PER_MESSAGE } from './log-entries.ts'
+import { decodeAccessLogEntries, EGRESS_TAG, MAX_LOG_ENTRIES_PER_MESSAGE } from './log-entries.ts'
 
 const field = (number: number, ...parts: readonly (string | Uint8Array)[]) =>
   new BinaryWriter()
@@ -64,15 +68,17 @@ async function setUp(context: TestContext) {
       lines.push(`${service} ${IsInbound ? '←' : '→'} ${Peer}@${PeerDatacenter}: ${Denied} of ${Requests}`)
     }
   }
-  const collector = new DenialCollector({ state, clock, metrics, sink: { reportDenials }, defaultAllow: false })
+  const { egress } = new TrafficStore({ datacenter: 'dc1', wallMs: () => 1 })
+  const collector = new DenialCollector({ state, clock, metrics, sink: { reportDenials, egress }, defaultAllow: false })
   const rights = await endpoints.permissionsOf('')
   const collect = (message: Uint8Array, DestinationServiceName = 'api') => {
-    const service = NodeService.of({ Kind: 'connect-proxy', Proxy: ConnectProxyConfig.of({ DestinationServiceName }) })
+    const pod = { Address: '10.1.0.1', Meta: { [POD_NAMESPACE_META_KEY]: 'shop' } }
+    const service = NodeService.of({ Kind: 'connect-proxy', ...pod, Proxy: ConnectProxyConfig.of({ DestinationServiceName }) })
     lines = []
     collector.collect(message, { node: 'n1', service, rights, token: '' })
     return lines
   }
-  return { state, clock, metrics, collect }
+  return { state, clock, metrics, collect, egress }
 }
 
 test("a proxy reports only its own service's RBAC denials, of callers in the mesh", async (context) => {
@@ -140,6 +146,47 @@ test("a transparent proxy's connection counts if intentions deny the service at 
     }
   })
   assert.deepEqual([call('10.96.0.1'), call('10.96.0.2')], ['', 'api → lax@dc1: 1 of 0'], "a registration's mode wins")
+})
+
+test('egress is recorded in audit mode and when it is blocked, and is never a denial', async (context) => {
+  const { state, collect, egress } = await setUp(context)
+  const number = (id: number, value: number) => new BinaryWriter().tag(id, WireType.Varint).uint32(value).finish()
+  const to = (address: string, port: number, ...more: readonly Uint8Array[]) =>
+    field(1, field(1, field(3, field(1, field(2, address), number(3, port))), ...more))
+  const tagged = (value: string) => field(22, field(1, EGRESS_TAG), field(2, value))
+  const [audited, periodic, named] = [tagged('audit'), number(33, 2), (name: string) => field(4, field(3, name))]
+  const setMode = (Egress: string) =>
+    state.write((tx) => tx.putNamespacePolicy(NamespacePolicy.of({ Namespace: 'shop', Egress })))
+  const recorded = (isBlocked: boolean) =>
+    egress
+      .read([0, 1], () => true)
+      .records.filter(({ IsBlocked }) => IsBlocked === isBlocked)
+      .map((each) => `${each.Namespace} ${each.Service} ${each.ServerName || each.Address}:${each.Port} ${each.Connections}`)
+      .sort()
+  await state.write((tx) => {
+    tx.putNamespacePolicy(NamespacePolicy.of({ Namespace: 'kube-system', NameServers: ['10.96.0.10'] }))
+    tx.putVirtualAddress(ServiceVirtualIp.of({ Service: 'db', Address: '240.0.0.1' }))
+    tx.putKubernetesService(KubernetesService.of({ ID: 'db', Service: 'db', ClusterIPs: ['10.96.0.1'] }))
+  })
+  collect(tcp(to('192.0.2.9', 80, audited), to('192.0.2.9', 80)))
+
+  await setMode('audit')
+  const denials = collect(
+    tcp(
+      ...['192.0.2.1', '192.0.2.2'].map((address) => to(address, 443, audited, named('API.example.com'))),
+      ...[to('192.0.2.3', 443, audited, named('<b>')), to('192.0.2.3', 443, audited, periodic), to('192.0.2.4', 80)],
+      ...['10.96.0.10', '10.1.0.1', '10.96.0.1', '240.0.0.1'].map((address) => to(address, 53, audited)),
+    ),
+  )
+  assert.deepEqual([denials, recorded(true)], [[], []])
+  assert.deepEqual(recorded(false), ['shop api 192.0.2.3:443 1', 'shop api api.example.com:443 2'])
+
+  await setMode('enforce')
+  const passed = to('192.0.2.4', 80, field(15, PASSTHROUGH_CLUSTER))
+  const closed = [to('192.0.2.5', 443, named('evil.example.org')), to('10.96.0.1', 80), to('10.96.0.10', 53)]
+  assert.deepEqual(collect(tcp(passed, ...closed)), ['api → db@dc1: 1 of 0'])
+  collect(http(to('192.0.2.6', 80, tagged('blocked'))))
+  assert.deepEqual(recorded(true), ['shop api 192.0.2.6:80 1', 'shop api evil.example.org:443 1'])
 })
 
 test('malformed and oversized messages are rejected', async (context) => {

@@ -1,5 +1,6 @@
 /**
- * Counts the denied calls (denial-logs.ts) and the plaintext connections (plaintext.ts) that Envoys log to this server.
+ * Counts the denied calls (denial-logs.ts), the plaintext connections (plaintext.ts) and the egress that Envoys log to
+ * this server.
  *
  * The Envoy's xDS stream may be on another server, so everything about the proxy is read from the catalog.
  */
@@ -7,15 +8,22 @@
 import { type Clock, type Defaults, foldCase, type Metrics } from '#base'
 import { trustDomainForClusterId } from '#ca'
 import { type NodeService, TrafficSample } from '#codec'
-import { checkEnforcedIntention, DeniedDestinationResolver, listGatewayLinks, readSidecarPolicy } from '#endpoints'
+import {
+  checkEnforcedIntention,
+  DeniedDestinationResolver,
+  listGatewayLinks,
+  readEgressMode,
+  readSidecarPolicy,
+} from '#endpoints'
 import { clusterOfInstance } from '#mesh'
 import { authorizeAdditionalProxies, type PodDialers, readIssuerPolicy, withAdditionalProxies } from '#proxy-watch'
 import type { ReadTx, State } from '#state'
-import type { OutsideCallers, TrafficSink } from '#traffic'
+import type { EgressCalls, OutsideCallers, TrafficSink } from '#traffic'
 import { type ReportingProxy, serviceOfProxy } from '../traffic/report-streams.ts'
+import { egressSamplesOf } from './egress-samples.ts'
 import { FilteredConnections } from './filtered-connections.ts'
 import { deniedCallFromLogEntry, type InboundDenialContext } from './inbound-denials.ts'
-import { type AccessLogEntry, decodeAccessLogEntries } from './log-entries.ts'
+import { type AccessLogEntry, decodeAccessLogEntries, isOutboundConnection } from './log-entries.ts'
 import { PlaintextCallerResolver } from './plaintext-callers.ts'
 
 /**
@@ -28,7 +36,10 @@ export const MAX_DENIAL_LOG_BYTES_PER_SECOND = { perService: 2 << 20, total: 8 <
 /** The dependencies of a `DenialCollector`. */
 export interface DenialCollectorDependencies {
   readonly state: State
-  readonly sink: Pick<TrafficSink, 'reportDenials'> & { readonly outsideCallers?: OutsideCallers }
+  readonly sink: Pick<TrafficSink, 'reportDenials'> & {
+    readonly outsideCallers?: OutsideCallers
+    readonly egress?: EgressCalls
+  }
   /** Whether a call that no intention covers is allowed. */
   readonly defaultAllow: boolean
   readonly defaults?: Defaults
@@ -81,6 +92,8 @@ export class DenialCollector {
       metrics.count('hanse.traffic.denial_logs_dropped')
       if (state.read((tx) => readSidecarPolicy(tx, proxy.service)).value?.Audit)
         sink.outsideCallers?.reportDropped(serviceOfProxy(proxy.service))
+      if (state.read((tx) => readEgressMode(tx, proxy.service)).value !== '')
+        sink.egress?.reportDropped(serviceOfProxy(proxy.service))
       return
     }
     const entries = decodeAccessLogEntries(message)
@@ -92,9 +105,12 @@ export class DenialCollector {
       entries.filter(({ plaintext }) => !plaintext),
       (entry) => JSON.stringify(entry),
     )
+    const groups = [...alike.values()]
+    for (const each of state.read((tx) => egressSamplesOf(tx, proxy.service, groups, this.#addresses)).value)
+      sink.egress?.report(each)
     const counted = state.read((tx) => {
       const facts = this.#factsOf(tx, proxy)
-      return [...alike.values()].flatMap((same) => this.#sampleOf(same[0]!, same.length, proxy, facts) ?? [])
+      return groups.flatMap((same) => this.#sampleOf(same[0]!, same.length, proxy, facts) ?? [])
     }).value
     for (const [service, own] of Map.groupBy(counted, ({ service }) => service)) {
       sink.reportDenials(
@@ -135,15 +151,14 @@ export class DenialCollector {
   }
 
   #sampleOf(entry: AccessLogEntry, Denied: number, { service: proxy }: ReportingProxy, facts: InboundDenialContext) {
+    if (entry.egress) return undefined
     const call = deniedCallFromLogEntry(entry, facts)
     if (call) {
       const counts = { Denied, Requests: entry.isHttp ? Denied : 0 }
       const peer = { Peer: call.caller, PeerDatacenter: call.callerDatacenter, IsInbound: true }
       return { service: call.service, sample: TrafficSample.of({ ...peer, ...counts }) }
     }
-    // An entry without TLS details is outbound, because only the outbound listener logs such connections.
-    const isOutbound = !entry.isHttp && entry.localUri === '' && entry.tlsFailure === ''
-    if (!isOutbound || proxy.Kind !== 'connect-proxy') return undefined
+    if (!isOutboundConnection(entry) || proxy.Kind !== 'connect-proxy') return undefined
     const service = proxy.Proxy.DestinationServiceName
     const owner = this.#addresses.deniedOwner(
       service,

@@ -5,6 +5,7 @@
  * Source: Envoy's als.proto (StreamAccessLogsMessage) and data/accesslog/v3/accesslog.proto.
  */
 import { BinaryReader, WireType } from '@bufbuild/protobuf/wire'
+import { PASSTHROUGH_CLUSTER } from '../resources/values.ts'
 
 /** Maximum entries in one message. Envoy sends a message once it has buffered 16 kB, which is about 100 entries. */
 export const MAX_LOG_ENTRIES_PER_MESSAGE = 1_000
@@ -17,6 +18,8 @@ export const PLAINTEXT_NAME = 'plaintext'
 export const EGRESS_TAG = 'egress'
 /** The values `TcpPeriodic` and `DownstreamPeriodic` of AccessLogType. */
 const PERIODIC_TYPES = [2, 5]
+/** The value `TcpEnd` of AccessLogType. */
+const TCP_END_TYPE = 3
 const CONNECTION_REFUSED = /connection.refused/i
 
 /** An inbound connection without mTLS. */
@@ -46,7 +49,17 @@ export interface AccessLogEntry {
   /** Whether the destination answered the proxy's SYN with a reset. */
   readonly isConnectRefused?: true
   readonly plaintext?: PlaintextConnection
+  /** The unverified TLS server name that the client sent. */
+  readonly serverName: string
+  /** Whether the proxy dialed the original destination. */
+  readonly isPassthrough: boolean
+  /** Set if the entry has EGRESS_TAG. `isNew` is false if the connection was logged before. */
+  readonly egress?: { readonly isBlocked: boolean; readonly isNew: boolean }
 }
+
+/** Only the outbound listener logs connections without a certificate or a failed handshake. */
+export const isOutboundConnection = ({ isHttp, localUri, tlsFailure }: AccessLogEntry): boolean =>
+  !isHttp && localUri === '' && tlsFailure === ''
 
 /** Calls `visit` for each length-delimited field of a message. */
 function eachField(message: Uint8Array | undefined, visit: (number: number, bytes: Uint8Array) => void): void {
@@ -96,17 +109,22 @@ function readEntry(bytes: Uint8Array, isHttp: boolean): AccessLogEntry {
     25: termination,
     28: tlsFailure,
   } = fieldsOf(commonProperties)
-  const { 4: localCertificate, 5: peerCertificate } = fieldsOf(tls)
+  const { 3: serverName, 4: localCertificate, 5: peerCertificate } = fieldsOf(tls)
   const { 1: peerSan, 3: peerIssuer } = fieldsOf(peerCertificate)
   const destination = text(fieldsOf(fieldsOf(localAddress)[1])[2])
   const port = numberOf(3, fieldsOf(localAddress)[1])
-  const isRefused = text(fieldsOf(tag)[1]) === PLAINTEXT_NAME
+  const { 1: tagName, 2: tagValue } = fieldsOf(tag)
+  const type = numberOf(33, commonProperties)
+  const isNew = !PERIODIC_TYPES.includes(type)
+  const isBlocked = text(tagValue) === 'blocked'
+  const egress = text(tagName) === EGRESS_TAG && { isBlocked, isNew: isNew && (isBlocked || type !== TCP_END_TYPE) }
+  const isRefused = text(tagName) === PLAINTEXT_NAME
   const plaintext = !tls &&
     (isRefused || text(isHttp ? route : cluster) === PLAINTEXT_NAME) && {
       source: text(fieldsOf(fieldsOf(remoteAddress)[1])[2]),
       port,
       isRefused,
-      isNew: !PERIODIC_TYPES.includes(numberOf(33, commonProperties)),
+      isNew,
     }
   return {
     isHttp,
@@ -117,6 +135,9 @@ function readEntry(bytes: Uint8Array, isHttp: boolean): AccessLogEntry {
     tlsFailure: text(tlsFailure),
     destination,
     destinationPort: port,
+    serverName: text(serverName),
+    isPassthrough: text(cluster) === PASSTHROUGH_CLUSTER,
+    ...(egress && { egress }),
     ...(CONNECTION_REFUSED.test(text(upstreamFailure)) && { isConnectRefused: true }),
     ...(plaintext && { plaintext }),
   }
