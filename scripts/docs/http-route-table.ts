@@ -441,7 +441,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'service:read',
     ],
     'GET /v1/internal/traffic': [
-      'Returns the observed traffic in all datacenters, per service and per caller-callee pair. Accepts `?window=`, `?end=`, `?service=`, `?namespace=`, `?datacenter=`, `?pods` and `?group=datacenter`.',
+      'Returns the observed traffic in all datacenters, per service and per caller-callee pair. `Egress` lists the calls that left the mesh or were blocked. Accepts `?window=`, `?end=`, `?service=`, `?namespace=`, `?datacenter=`, `?pods` and `?group=datacenter`.',
       'service:read',
     ],
     'GET /v1/internal/traffic/series': [

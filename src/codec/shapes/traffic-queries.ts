@@ -4,7 +4,7 @@
  */
 import { bool, list, string, struct, uint } from '../schema/schema.ts'
 import { OutsideCaller } from './namespace-policy.ts'
-import { TrafficEdgeCounters } from './traffic.ts'
+import { EgressCall, TrafficEdgeCounters } from './traffic.ts'
 
 /**
  * The filter fields of a traffic query. A source or destination service matches if it satisfies every non-empty field.
@@ -18,6 +18,9 @@ const instances = {
   /** False at a limit, and in the result of a server before 0.3. */
   HasAllInstances: bool,
 }
+
+/** The calls that left the mesh, if the request has `WantsEgress`. */
+const egress = { Egress: list(EgressCall), IsEgressTruncated: bool }
 
 /** A client's query for the traffic in a time window. An `EndMs` of 0 means that the window ends now. */
 export const TrafficQueryRequest = struct('TrafficRequest', {
@@ -46,6 +49,8 @@ export const TrafficSubqueryRequest = struct('TrafficPartRequest', {
   WantsReachedLimits: bool,
   /** Unset by servers of earlier releases, whose limit on a reply has no room for these records. */
   WantsOutsideCallers: bool,
+  /** Unset by servers of earlier releases, for the same reason. */
+  WantsEgress: bool,
 })
 export type TrafficSubqueryRequest = ReturnType<typeof TrafficSubqueryRequest.of>
 
@@ -73,6 +78,7 @@ export const ServerTrafficResult = struct('ServerTrafficPart', {
   ReachedLimits: list(ReachedLimit),
   Tallies: list(TrafficEdgeCounters),
   OutsideCallers: list(OutsideCaller),
+  ...egress,
   IsTruncated: bool,
 })
 export type ServerTrafficResult = ReturnType<typeof ServerTrafficResult.of>
@@ -101,5 +107,6 @@ export const DatacenterTrafficResult = struct('DatacenterTrafficPart', {
   IsAnonymous: bool,
   Tallies: list(TrafficEdgeCounters),
   OutsideCallers: list(OutsideCaller),
+  ...egress,
 })
 export type DatacenterTrafficResult = ReturnType<typeof DatacenterTrafficResult.of>

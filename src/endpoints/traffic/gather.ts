@@ -8,12 +8,14 @@
 import { errorMessageOf, isUnknownRpcMethod } from '#base'
 import {
   type DatacenterTrafficResult,
+  type EgressCall,
   type OutsideCaller,
   TrafficCoverage,
   type TrafficEdgeCounters,
   TrafficSubqueryRequest,
 } from '#codec'
 import {
+  isValidEgressCall,
   isValidOutsideCaller,
   isValidTrafficPeer,
   MAX_CONNECTION_RECORDS_PER_RESPONSE,
@@ -56,6 +58,7 @@ interface Contribution {
   readonly tallies: readonly TrafficEdgeCounters[]
   readonly instances?: readonly TrafficEdgeCounters[]
   readonly outside?: readonly OutsideCaller[]
+  readonly egress?: readonly EgressCall[]
   readonly firstSinceMs?: number
 }
 
@@ -66,6 +69,7 @@ export interface MergedTraffic {
   readonly tallies: readonly TrafficEdgeCounters[]
   readonly instances: readonly TrafficEdgeCounters[]
   readonly outside: readonly OutsideCaller[]
+  readonly egress: readonly EgressCall[]
   readonly view: TrafficEdgeFilter
   /** The time at which each responding datacenter started collecting traffic data. */
   readonly firstSinceMs: ReadonlyMap<string, number | undefined>
@@ -91,6 +95,7 @@ export async function queryTrafficInAllDatacenters(
     InDatacenter,
     BoundsMs: bounds,
     WantsOutsideCallers: bounds.length === 2,
+    WantsEgress: bounds.length === 2,
     WantsInstances,
     MaxTallies,
   })
@@ -116,6 +121,9 @@ export async function queryTrafficInAllDatacenters(
     coverage,
     instances,
     outside: view.outsideCallers(contributions.flatMap((each) => each.outside ?? [])),
+    egress: contributions
+      .flatMap((each) => each.egress ?? [])
+      .filter(({ Service, Datacenter }) => view.showsEgress(Service, Datacenter)),
     tallies: view.apply(contributions.flatMap(({ tallies }) => tallies)),
     view,
     firstSinceMs,
@@ -147,7 +155,7 @@ async function queryDatacenter(
   // Skip Consul datacenters, whose servers would log an error for each call to this unknown RPC method.
   if (requireTrafficQueryState(context).runsConsul(datacenter))
     return failedContribution(datacenter, 'unsupported', 'its servers run Consul')
-  const records = (args.WantsInstances ? 2 : 1) * args.MaxTallies + MAX_CONNECTION_RECORDS_PER_RESPONSE + 1
+  const records = (args.WantsInstances ? 2 : 1) * args.MaxTallies + 2 * MAX_CONNECTION_RECORDS_PER_RESPONSE + 1
   const replyLimits = { records, values: records * MAX_VALUES_PER_RECORD + MAX_NON_REPORTING_SERVICES }
   const to = { datacenter, timeoutMs: RPC_TIMEOUT_MS, repeatable: true, replyLimits }
   try {
@@ -184,6 +192,7 @@ function validatedContribution(
     Proxies: part.Proxies,
     SilentServices: silent.slice(0, MAX_NON_REPORTING_SERVICES),
     IsTruncated: part.IsTruncated,
+    IsEgressTruncated: part.IsEgressTruncated,
     IsFiltered: part.IsFiltered,
     LacksInstances: WantsInstances && !part.HasAllInstances && status !== 'disabled',
     IsLocal: datacenter === here,
@@ -195,7 +204,10 @@ function validatedContribution(
   const outside = (part.OutsideCallers ?? [])
     .filter((each) => each.Datacenter === datacenter && isValidOutsideCaller(each))
     .slice(0, MAX_CONNECTION_RECORDS_PER_RESPONSE)
-  return { coverage, tallies, outside, instances, firstSinceMs: part.FirstSinceMs }
+  const egress = (part.Egress ?? [])
+    .filter((each) => each.Datacenter === datacenter && isValidEgressCall(each))
+    .slice(0, MAX_CONNECTION_RECORDS_PER_RESPONSE)
+  return { coverage, tallies, outside, egress, instances, firstSinceMs: part.FirstSinceMs }
 }
 
 /**

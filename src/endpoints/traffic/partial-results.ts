@@ -17,9 +17,11 @@ import {
   TrafficSubqueryRequest,
 } from '#codec'
 import {
+  limitConnectionRecords,
   MAX_CONNECTION_RECORDS_PER_RESPONSE,
   MAX_SERIES_STEPS,
   mergeEdgeCounters,
+  mergeEgressCalls,
   mergeOutsideCallers,
   mergeReachedLimits,
 } from '#traffic'
@@ -98,6 +100,10 @@ async function readLocalTraffic(context: CallContext, args: TrafficSubqueryReque
       args.BoundsMs ?? [],
       (service) => args.WantsOutsideCallers && view.canRead(service) && view.matches(service, context.datacenter),
     )
+    const egress = traffic.egress.read(
+      args.BoundsMs ?? [],
+      (service) => args.WantsEgress && view.showsEgress(service, context.datacenter),
+    )
     const reporting = state.read((tx) => countReportingProxiesByService(tx, traffic.reporters())).value
     return ServerTrafficResult.of({
       SinceMs: sinceMs,
@@ -106,6 +112,8 @@ async function readLocalTraffic(context: CallContext, args: TrafficSubqueryReque
       Reporting: reporting.filter(({ Service }) => view.canRead(Service)),
       Tallies: view.apply(tallies),
       OutsideCallers: view.outsideCallers(outside.records),
+      Egress: egress.records,
+      IsEgressTruncated: egress.isTruncated,
       IsTruncated: isTruncated || outside.isTruncated,
     })
   })
@@ -178,6 +186,7 @@ export function collectDatacenterTraffic(
       const { proxies, silent } = state.read((tx) => computeTrafficReportCoverage(tx, reporting, canRead)).value
       const tallies = mergeEdgeCounters(parts.flatMap(({ Tallies }) => Tallies ?? []))
       const outside = mergeOutsideCallers(parts.flatMap(({ OutsideCallers }) => OutsideCallers ?? []))
+      const egress = mergeEgressCalls(parts.flatMap(({ Egress }) => Egress ?? []))
       const isTooLarge =
         outside.length > MAX_CONNECTION_RECORDS_PER_RESPONSE ||
         tallies.length > args.MaxTallies ||
@@ -190,7 +199,10 @@ export function collectDatacenterTraffic(
         SinceMs: Math.max(0, ...parts.map(({ SinceMs }) => SinceMs)),
         FirstSinceMs: parts.length === 0 ? 0 : Math.min(...parts.map(({ SinceMs }) => SinceMs)),
         Proxies: proxies,
-        OutsideCallers: outside.slice(0, MAX_CONNECTION_RECORDS_PER_RESPONSE),
+        OutsideCallers: limitConnectionRecords(outside),
+        Egress: limitConnectionRecords(egress),
+        IsEgressTruncated:
+          egress.length > MAX_CONNECTION_RECORDS_PER_RESPONSE || parts.some(({ IsEgressTruncated }) => IsEgressTruncated),
         Instances: instances.slice(0, args.MaxTallies),
         HasAllInstances: instances.length <= args.MaxTallies && parts.every(({ HasAllInstances }) => HasAllInstances),
         SilentServices: silent.slice(0, MAX_NON_REPORTING_SERVICES),

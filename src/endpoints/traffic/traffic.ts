@@ -46,7 +46,7 @@ export const summary = defineCallOperation({
   run: (context, args) =>
     shared(requireTrafficQueryState(context).summaries, context, args, async () => {
       const [StartMs, EndMs] = alignQueryWindow(...periodOf(context, args))
-      const { coverage, tallies, instances, outside, view, firstSinceMs } = await queryTrafficInAllDatacenters(
+      const { coverage, tallies, instances, outside, egress, view, firstSinceMs } = await queryTrafficInAllDatacenters(
         context,
         args,
         [StartMs, EndMs],
@@ -76,6 +76,7 @@ export const summary = defineCallOperation({
         Services: services,
         Edges: edges,
         OutsideCallers: IsGroupedByDatacenter || outside.length === 0 ? null : outside,
+        Egress: IsGroupedByDatacenter || egress.length === 0 ? null : egress,
         Instances,
       })
     }),

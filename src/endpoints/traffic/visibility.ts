@@ -94,6 +94,11 @@ export class TrafficEdgeFilter {
       }))
   }
 
+  /** Whether a caller's egress is shown. It has no destination service, so the token must be able to read the caller. */
+  showsEgress(service: string, datacenter: string): boolean {
+    return this.canRead(service) && this.matches(service, datacenter)
+  }
+
   /** Whether an instance's counters are shown. As in the catalog, the token must be able to read its node too. */
   showsInstance({ Source, Destination, DestinationDatacenter }: EdgeServicePair): boolean {
     if (!this.canRead(Destination) || !this.matches(Destination, DestinationDatacenter)) return false
