@@ -2,7 +2,7 @@
  * Renders observed traffic as tables, with notes about gaps in the data.
  */
 import { splitQualifiedName } from '#base'
-import type { TrafficCoverage, TrafficEdge, TrafficStats, TrafficSummary } from '#codec'
+import type { EgressCall, TrafficCoverage, TrafficEdge, TrafficStats, TrafficSummary } from '#codec'
 import { formatColumns } from '../columns.ts'
 import { humanDuration } from '../human-duration.ts'
 import type { TcpPort } from './tcp-ports.ts'
@@ -102,7 +102,7 @@ export const formatPartialTrafficCoverage = ({ Datacenter, SinceMs }: PartialTra
   `${Datacenter}: calls before ${formatTimestamp(SinceMs)} may be missing, because a server only started collecting traffic data at that time`
 
 /** The tables of `hanse traffic`. */
-export type TrafficView = 'services' | 'edges' | 'pods' | 'outside'
+export type TrafficView = 'services' | 'edges' | 'pods' | 'outside' | 'egress'
 
 /** What `formatTrafficSummary` shows. */
 export interface TrafficTextOptions {
@@ -127,6 +127,7 @@ const OUTSIDE_TITLES = [
   'First seen',
   'Last seen',
 ]
+const EGRESS_TITLES = ['Caller', 'Datacenter', 'Destination', 'Port', 'Connections', 'Result', 'First seen', 'Last seen']
 const ORIGINS: Readonly<Record<string, string>> = { joining: '(no sidecar yet)', mesh: '(hidden)' }
 
 const serviceCells = (service: string, datacenter: string): string[] => [
@@ -138,6 +139,31 @@ const statusesText = ({ Statuses }: TrafficStats): string =>
   Object.entries(Statuses ?? {})
     .map(([status, count]) => `${status}:${count}`)
     .join(',') || EMPTY_CELL
+
+const egressCells = (row: EgressCall): string[] => [
+  ...serviceCells(row.Service, row.Datacenter),
+  row.ServerName || row.Address || '(others)',
+  ...[row.Port, row.Connections].map(String),
+  row.IsBlocked ? 'blocked' : 'passed',
+  ...[row.FirstMs, row.LastMs].map(formatTimestamp),
+]
+
+/** Sorting by name keeps each row in its place under -watch. */
+const sorted = (rows: readonly string[][]) => rows.toSorted((a, b) => (a.join('\0') < b.join('\0') ? -1 : 1))
+
+/** Returns the start of the table of `-egress`, which is shown below the mesh's own calls. */
+function egressSection({ Egress }: TrafficSummary): string[] {
+  const rows = sorted((Egress ?? []).map(egressCells))
+  if (rows.length === 0) return []
+  const more = rows.length > MAX_NAMES_SHOWN ? `\nand ${rows.length - MAX_NAMES_SHOWN} more; use -egress to see all` : ''
+  return [`Calls that leave the mesh\n\n${formatColumns([EGRESS_TITLES, ...rows.slice(0, MAX_NAMES_SHOWN)])}${more}`]
+}
+
+/** Names the datacenters that dropped records of egress. */
+export const describeEgressGaps = ({ Datacenters }: TrafficSummary): string[] =>
+  (Datacenters ?? [])
+    .filter(({ IsEgressTruncated }) => IsEgressTruncated)
+    .map(({ Datacenter }) => `${Datacenter}: a limit was reached, so some calls that leave the mesh are missing`)
 
 function rowsOf(summary: TrafficSummary, { view, showsCodes }: TrafficTextOptions): string[][] {
   const cells = (figures: TrafficStats) => [...figureCells(figures), ...(showsCodes ? [statusesText(figures)] : [])]
@@ -161,6 +187,8 @@ function rowsOf(summary: TrafficSummary, { view, showsCodes }: TrafficTextOption
         // A denied call never reaches the pod, so 0 would mislead.
         ...cells(row.Figures).with(FIGURE_TITLES.indexOf('Denied'), EMPTY_CELL),
       ])
+    case 'egress':
+      return (summary.Egress ?? []).map(egressCells)
     case 'outside':
       return (summary.OutsideCallers ?? []).map((row) => [
         ...serviceCells(row.Service, row.Datacenter),
@@ -176,6 +204,8 @@ function rowsOf(summary: TrafficSummary, { view, showsCodes }: TrafficTextOption
 
 function emptyText({ Edges }: TrafficSummary, view: TrafficView, period: string): string {
   if (view === 'outside') return `No sidecar reported a caller without mTLS from ${period}.`
+  if (view === 'egress')
+    return `No sidecar reported a call that leaves the mesh from ${period}. Sidecars report them if their namespace has the label hanse/egress.`
   if (view === 'pods') return `No Envoy sidecar passed a call to its application from ${period}.`
   // An empty services table does not always mean that there is no traffic: the selected services may make calls but
   // receive none.
@@ -223,17 +253,19 @@ function omissions({ Edges, OutsideCallers, Datacenters }: TrafficSummary, tcpPo
 /** Renders one table, and the notes below it. */
 export function formatTrafficSummary(summary: TrafficSummary, options: TrafficTextOptions): string {
   const { view, showsCodes, tcpPorts } = options
-  const titles =
-    view === 'outside' ? OUTSIDE_TITLES : [...NAME_TITLES[view], ...FIGURE_TITLES, ...(showsCodes ? ['Codes'] : [])]
-  // Sorting by name keeps each row in its place under -watch.
-  const rows = rowsOf(summary, options).sort((a, b) => (a.join('\0') < b.join('\0') ? -1 : 1))
+  const hasFigures = view !== 'outside' && view !== 'egress'
+  const titles = hasFigures
+    ? [...NAME_TITLES[view], ...FIGURE_TITLES, ...(showsCodes ? ['Codes'] : [])]
+    : { outside: OUTSIDE_TITLES, egress: EGRESS_TITLES }[view]
+  const rows = sorted(rowsOf(summary, options))
   const period = formatTimeRange(summary.StartMs, summary.EndMs)
   const table =
     rows.length === 0 ? emptyText(summary, view, period) : `Calls from ${period}\n\n${formatColumns([titles, ...rows])}`
   const notes = [
-    ...(view === 'outside' ? [] : omissions(summary, tcpPorts)),
+    ...(hasFigures ? omissions(summary, tcpPorts) : []),
+    ...(view === 'outside' ? [] : describeEgressGaps(summary)),
     ...describeTrafficDataGaps(summary),
     ...findPartialTrafficCoverage([summary]).map(formatPartialTrafficCoverage),
   ]
-  return notes.length === 0 ? table : `${table}\n\n${notes.join('\n')}`
+  return [table, ...(hasFigures ? egressSection(summary) : []), notes.join('\n')].filter(Boolean).join('\n\n')
 }

@@ -80,6 +80,20 @@ test('pods, status codes and outside callers have their own tables, and TCP port
   assert.equal(JSON.parse(await output('-format=json')).TcpPorts[0].Fix, 'name it')
 })
 
+test('the first calls that leave the mesh follow the table, and -egress shows all', async () => {
+  const web = { Service: 'shop_web', Datacenter: 'dc1', Address: '192.0.2.1', Connections: 2 }
+  const scan = Array.from({ length: 21 }, (_, at) => ({ ...web, Service: 'test_scan', Port: at + 1, IsBlocked: true }))
+  const Egress = [...scan, { ...web, ServerName: 'api.example.com', Port: 443 }]
+  const Datacenters = [{ Datacenter: 'dc1', Status: 'ok', IsEgressTruncated: true }]
+  const answers = { [ROUTE]: { body: { ...SUMMARY, Datacenters, Egress } } }
+  const output = async (...flags: string[]) => (await runCommand(['traffic', ...flags], { answers })).stdout
+  const first = await output()
+  assert.match(first, /\n\nCalls that leave the mesh\n\nCaller .*\nshop\/web +dc1 +api\.example\.com +443 +2 +passed /)
+  assert.match(first, /\nand 2 more; use -egress to see all\n\ndc1: a limit was reached, so some calls that leave/)
+  assert.equal((await output('-egress')).match(/ 192\.0\.2\.1 .* blocked /g)?.length, 21)
+  assert.equal(JSON.parse(await output('-format=json')).Egress.length, 22)
+})
+
 test('filters become parameters, and -datacenter does not forward the request', async () => {
   for (const [flags, query] of [
     ['-service=shop/api -datacenter=dc2', 'window=1m&service=shop_api&datacenter=dc2'],

@@ -59,7 +59,7 @@ function queryOf(flags: Flags): Readonly<Record<string, string>> {
 
 /** @throws ARGUMENTS */
 function viewOf(flags: Flags): TrafficView {
-  const [view = 'services', other] = (['edges', 'pods', 'outside'] as const).filter((name) => flags.bool(name))
+  const [view = 'services', other] = (['edges', 'pods', 'outside', 'egress'] as const).filter((name) => flags.bool(name))
   if (other !== undefined) throw cliError('ARGUMENTS', { message: `-${view} cannot be combined with -${other}` })
   return view
 }
@@ -122,12 +122,17 @@ export const command: Command = {
   name: 'traffic',
   help: `Shows the calls that each service received in all datacenters: requests per second, success rate, latency percentiles, denied
 calls, open and failed connections, and bytes per second. Lines below the table list the datacenters and services whose calls
-are missing, and say why a port is treated as TCP. A token sees only the services that it may read.`,
+are missing, and say why a port is treated as TCP. A second table shows the first calls that leave the mesh, from namespaces
+that audit or enforce egress. A token sees only the services that it may read.`,
   flags: {
     ...TRAFFIC_SOURCE_FLAGS,
     edges: { kind: 'bool', help: 'Show one row for each pair of caller and callee' },
     pods: { kind: 'bool', help: 'Show one row for each pod or other instance, with the calls that it received' },
     outside: { kind: 'bool', help: 'Show the callers without mTLS that sidecars admitted or refused' },
+    egress: {
+      kind: 'bool',
+      help: 'Show only the calls that leave the mesh, and all of them: caller, TLS server name or address, port, and whether they were blocked',
+    },
     codes: { kind: 'bool', help: 'Add a column with the number of responses for each HTTP status and gRPC failure' },
     service: {
       kind: 'string',
