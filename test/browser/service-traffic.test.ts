@@ -184,6 +184,29 @@ test('a service lists its pods and its callers from outside the mesh, and explai
   await own.close()
 })
 
+test('the traffic page lists the calls that leave the mesh, as text', async () => {
+  const own = await federation.open('/ui/dc1/services')
+  // Only Envoy produces these rows.
+  await own.route(/\/v1\/internal\/traffic\?/, async (route) => {
+    const summary = (await (await route.fetch()).json()) as TrafficSummary
+    const web = { Service: 'shop_web', Datacenter: 'dc1', Address: '192.0.2.1', Connections: 3, LastMs: summary.EndMs }
+    const Egress = [
+      { ...web, Port: 5432 },
+      { ...web, Port: 443, ServerName: '<b>example.com', IsBlocked: true },
+    ]
+    await route.fulfill({ json: { ...summary, Egress } })
+  })
+  await follow(own, '/ui/dc1/traffic')
+  const passed = own.getByRole('row', { name: /^shop\/ ?web dc1 192\.0\.2\.1 5432 passed 3 / })
+  await passed.waitFor()
+  await assertUsable(own, 'egress')
+  await follow(own, '/ui/dc1/traffic?only=denied')
+  await passed.waitFor({ state: 'detached' })
+  await own.getByRole('row', { name: /<b>example\.com 443 blocked 3 / }).waitFor()
+  await own.unrouteAll({ behavior: 'ignoreErrors' })
+  await own.close()
+})
+
 test('the topology shows a call as allowed while audit mode admits it', async () => {
   await put('/v1/internal/namespace-policies', { Namespace: 'shop', Audit: true })
   await federation.client.expect('PUT', '/v1/connect/intentions/exact', {

@@ -70,6 +70,20 @@ export interface OutsideCaller {
   readonly LastMs: number
 }
 
+/** The connections from one service to one destination outside the mesh. */
+export interface EgressCall {
+  readonly Service: string
+  readonly Datacenter: string
+  readonly Namespace: string
+  readonly ServerName: string
+  /** Empty for the sum of the destinations beyond the limit. */
+  readonly Address: string
+  readonly Port: number
+  readonly IsBlocked: boolean
+  readonly Connections: number
+  readonly LastMs: number
+}
+
 /**
  * The traffic collection status of one datacenter, which shows whether any calls from that datacenter may be missing.
  */
@@ -85,6 +99,7 @@ export interface TrafficCoverage {
   /** Whether ACLs may hide some of this datacenter's services from the token. */
   readonly IsFiltered: boolean
   readonly LacksInstances?: boolean
+  readonly IsEgressTruncated?: boolean
 }
 
 /** The traffic of the federation in one period. */
@@ -96,6 +111,7 @@ export interface TrafficSummary {
   readonly Edges: readonly TrafficEdge[] | null
   readonly Instances?: readonly InstanceTraffic[]
   readonly OutsideCallers?: readonly OutsideCaller[]
+  readonly Egress?: readonly EgressCall[]
 }
 
 /** One interval of a traffic time series. */

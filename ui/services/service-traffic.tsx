@@ -16,6 +16,7 @@ import {
   type ServiceRef,
   type TrafficPeer,
 } from './observed-calls.ts'
+import { EgressCalls } from './egress-calls.tsx'
 import { OutsideCallers } from './outside-callers.tsx'
 import { ServiceName } from './service-name.tsx'
 import { TcpPorts } from './tcp-ports.tsx'
@@ -72,7 +73,7 @@ function Figures({ service, period, series, summary }: FiguresProps) {
   return (
     <>
       <MissingTrafficBanner datacenters={coverage} />
-      {callers.length + callees.length === 0 && !summary.Instances && !summary.OutsideCallers && (
+      {callers.length + callees.length === 0 && !summary.Instances && !summary.OutsideCallers && !summary.Egress && (
         <Notice title={`No calls in the ${period}`}>
           <p>Sidecars and gateways report the calls that go through the mesh, every few seconds.</p>
         </Notice>
@@ -98,6 +99,7 @@ function Figures({ service, period, series, summary }: FiguresProps) {
           <PeerTable heading="Callee" peers={callees} {...table} />
         </section>
       )}
+      <EgressCalls calls={summary.Egress ?? []} datacenters={coverage} />
       <NonReportingServicesNotice datacenters={filterNonReportingServices(coverage, [service, ...callers])} />
     </>
   )

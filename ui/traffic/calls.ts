@@ -4,7 +4,7 @@
  */
 import { DEFAULT_NAMESPACE, type NamespaceLookup, serviceLabel } from '../intentions/namespaces.ts'
 import { trafficHealth } from '../parts/traffic-figures.ts'
-import type { OutsideCaller, TrafficEdge, TrafficStats } from '../server/traffic.ts'
+import type { TrafficEdge, TrafficStats } from '../server/traffic.ts'
 
 /** The label shown in place of callers that the ACL token cannot read. */
 export const HIDDEN_CALLERS_LABEL = 'hidden callers'
@@ -128,17 +128,27 @@ export function filterCalls(calls: readonly ServicePairTraffic[], filter: CallFi
   )
 }
 
-/** Applies the page's filters to the callers from outside the mesh, which have no errors, denials or datacenter. */
-export function filterOutsideCallers(
-  callers: readonly OutsideCaller[],
+/** A call from or to an address outside the mesh. */
+interface OutsideCall {
+  readonly Service: string
+  readonly Datacenter: string
+  readonly Address: string
+  readonly ServerName?: string
+  readonly IsBlocked?: boolean
+}
+
+/** Applies the page's filters to calls from or to the outside, which have no errors and cross no datacenters. */
+export function filterOutsideCalls<T extends OutsideCall>(
+  calls: readonly T[],
   filter: CallFilter,
   namespaceOf: NamespaceLookup,
-): readonly OutsideCaller[] {
-  if (filter.only !== 'all' || filter.source + filter.destination !== '') return []
+): readonly T[] {
+  if (filter.source + filter.destination !== '') return []
   const text = filter.text.toLowerCase().replace('/', '_')
-  return callers.filter(
-    ({ Service, Datacenter, Address }) =>
-      `${Service} ${Address}`.toLowerCase().includes(text) &&
+  return calls.filter(
+    ({ Service, Datacenter, Address, ServerName = '', IsBlocked }) =>
+      (filter.only === 'all' || (filter.only === 'denied' && IsBlocked)) &&
+      `${Service} ${Address} ${ServerName}`.toLowerCase().includes(text) &&
       ['', `${Datacenter}/${Service}`].includes(filter.focus) &&
       ['', Datacenter].includes(filter.datacenter) &&
       ['', namespaceOf(Service) ?? DEFAULT_NAMESPACE].includes(filter.namespace),

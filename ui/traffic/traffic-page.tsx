@@ -11,6 +11,7 @@ import { TrafficText } from '../parts/traffic-cells.tsx'
 import { MissingTrafficBanner, NonReportingServicesNotice } from '../parts/traffic-coverage.tsx'
 import { TRAFFIC_WINDOW_FILTER } from '../parts/traffic-figures.ts'
 import { type TrafficStats, type TrafficSummary, useTraffic } from '../server/traffic.ts'
+import { EgressCalls } from '../services/egress-calls.tsx'
 import { OutsideCallers } from '../services/outside-callers.tsx'
 import { CallDetailsDialog } from './call-dialog.tsx'
 import { CALL_SORT_OPTIONS, CallTable } from './call-table.tsx'
@@ -18,7 +19,7 @@ import {
   type CallFilter,
   edgesToServicePairTraffic,
   filterCalls,
-  filterOutsideCallers,
+  filterOutsideCalls,
   type ServicePairTraffic,
 } from './calls.ts'
 import { buildTrafficGraph, type TrafficGraphData } from './graph.ts'
@@ -40,10 +41,11 @@ export function TrafficPage({ datacenter }: { readonly datacenter: string }) {
   const live = useTraffic({ window: selectedFilterValue(TRAFFIC_WINDOW_FILTER) })
   const edges = live.value?.Edges
   const outside = live.value?.OutsideCallers ?? []
+  const egress = live.value?.Egress ?? []
   const namespaceOf = useNamespaces(
     [
       ...(edges ?? []).flatMap(({ Source, Destination }) => [Source, Destination]),
-      ...outside.map(({ Service }) => Service),
+      ...[...outside, ...egress].map(({ Service }) => Service),
     ],
     { infersUnlisted: true },
   )
@@ -66,7 +68,8 @@ export function TrafficPage({ datacenter }: { readonly datacenter: string }) {
       >
         {(summary) => <Calls {...{ datacenters, summary, calls, filter }} onOpen={setOpened} />}
       </QueryResultView>
-      <OutsideCallers callers={filterOutsideCallers(outside, filter, namespaceOf)} />
+      <OutsideCallers callers={filterOutsideCalls(outside, filter, namespaceOf)} />
+      <EgressCalls calls={filterOutsideCalls(egress, filter, namespaceOf)} datacenters={live.value?.Datacenters ?? []} />
       {calls.length > 0 && live.value !== undefined && <LateStart summary={live.value} />}
       <NonReportingServicesNotice datacenters={live.value?.Datacenters ?? null} />
       {opened !== undefined && (
