@@ -4,7 +4,7 @@
  */
 
 export { fetchNewestBackup } from './backup/fetch-backup.ts'
-export { readClusterIntentions } from './cluster/cluster-intentions.ts'
+export { readClusterIntentions, readTerminatingGateways } from './cluster/cluster-intentions.ts'
 export { ClusterTools } from './cluster/cluster-tools.ts'
 export { waitForController } from './cluster/controller-progress.ts'
 export type { Finding } from './cluster/finding.ts'

@@ -72,6 +72,7 @@ export {
   type PortException,
   portExceptionFor,
 } from './definitions/port-exceptions.ts'
+export { destinationResourceFor, gatewayResourceFor } from './definitions/suggested-destinations.ts'
 export {
   type ClusterIntentions,
   datacenterManagingEntry,

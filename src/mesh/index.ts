@@ -151,6 +151,14 @@ export {
   type SuggestedIntentionsEntry,
   suggestIntentions,
 } from './intentions/suggest.ts'
+export {
+  type EgressDecision,
+  type EgressSuggestion,
+  type NamedHost,
+  suggestEgress,
+  withGatewayLinks,
+  withSuggestedSources,
+} from './intentions/suggest-egress.ts'
 export { type NamespaceSuggestion, suggestForNamespace } from './intentions/suggest-namespace.ts'
 export { type ExplainedCalls, explainDeniedCalls } from './intentions/suggest-overrides.ts'
 export {

@@ -4,18 +4,23 @@
 import { errorMessageOf, foldCase, HanseError } from '#base'
 import { type ApiResource, effectiveEntriesResource, isOwnEntry, lacksLocalEntries, nonNullList } from '#client'
 import {
+  CheckServiceNode,
   type ConfigEntryKind,
   type ConfigEntryOfKind,
   type EffectiveEntry,
   KubernetesRoute,
   KubernetesService,
+  list,
+  map,
   NamespacePolicy,
+  ServiceDefaults,
   ServiceIntentions,
   ServiceResolver,
   ServiceRouter,
   ServiceSplitter,
   string,
   struct,
+  TerminatingGateway,
   TrafficSummary,
 } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
@@ -49,6 +54,15 @@ export const IntentionSuggestCommandInputs = struct('SuggestInputs', {
       OwnIntentions: nonNullList(ServiceIntentions),
     }),
   ),
+  /** The local datacenter's configuration for calls that leave the mesh. */
+  Egress: struct('EgressInputs', {
+    Defaults: nonNullList(ServiceDefaults),
+    Gateways: nonNullList(TerminatingGateway),
+    RegisteredGateways: nonNullList(string),
+    ServiceNames: nonNullList(string),
+    /** Why these inputs are incomplete. It matters only if calls leave the mesh. */
+    Problems: nonNullList(string),
+  }),
   /** Warnings about inputs that could not be read, or were filtered by ACLs. */
   Warnings: nonNullList(string),
 })
@@ -118,6 +132,36 @@ async function fetchOverrides(agent: AgentApi, Datacenter: string) {
     return [{ Datacenter, AuditNamespaces, LocalIntentions, OwnIntentions }]
   } catch {
     return []
+  }
+}
+
+const SERVICE_DEFAULTS = { path: '/v1/config/service-defaults', kind: nonNullList(ServiceDefaults) }
+const TERMINATING_GATEWAYS = { path: '/v1/config/terminating-gateway', kind: nonNullList(TerminatingGateway) }
+const SERVICE_DUMP = { path: '/v1/internal/service-dump', kind: nonNullList(CheckServiceNode) }
+const CATALOG_SERVICES = { path: '/v1/catalog/services', kind: map(list(string)) }
+
+async function fetchEgressInputs(agent: AgentApi): Promise<IntentionSuggestCommandInputs['Egress']> {
+  const doing = 'failed to read the Destinations and terminating gateways'
+  try {
+    const [defaults, own, Gateways, instances, services] = await Promise.all([
+      agent.getFiltered(doing, SERVICE_DEFAULTS),
+      fetchOwnEntries(agent, 'service-defaults'),
+      agent.get(doing, TERMINATING_GATEWAYS),
+      agent.get(doing, SERVICE_DUMP, { kind: 'terminating-gateway' }),
+      agent.get(doing, CATALOG_SERVICES),
+    ])
+    return {
+      Defaults: [...withoutNamesOf(defaults.value, own), ...own],
+      Gateways,
+      RegisteredGateways: [...new Set(instances.flatMap(({ Service }) => Service?.Service ?? []))].sort(),
+      ServiceNames: Object.keys(services ?? {}),
+      Problems: defaults.isFiltered
+        ? ['the token lacks permission to read some service-defaults entries, which the output could overwrite']
+        : [],
+    }
+  } catch (error) {
+    const Problems = [`the command ${errorMessageOf(error)}`]
+    return { Defaults: [], Gateways: [], RegisteredGateways: [], ServiceNames: [], Problems }
   }
 }
 
@@ -199,6 +243,7 @@ export async function fetchIntentionSuggestInputs(
     Routes,
     Services,
     Overrides,
+    Egress: await fetchEgressInputs(agent),
     Warnings: Warnings.sort(),
   }
 }

@@ -62,7 +62,7 @@ export function intentionSuggestionWarnings(
   const gaps = describeTrafficDataGaps(current)
   const savedGaps = saved.flatMap(describeTrafficDataGaps).filter((gap) => !gaps.includes(gap))
   const warnings = [
-    ...(edges.length === 0 && !summaries.some(({ OutsideCallers }) => OutsideCallers?.length)
+    ...(edges.length === 0 && !summaries.some(({ OutsideCallers, Egress }) => OutsideCallers?.length || Egress?.length)
       ? ['no calls were observed']
       : []),
     ...gaps,
@@ -111,7 +111,7 @@ const callCells = ({ caller, destination }: ServiceCall) => [
   displayServiceName(destination),
 ]
 
-function section(title: string, titles: readonly string[], rows: readonly (readonly string[])[]): string[] {
+export function section(title: string, titles: readonly string[], rows: readonly (readonly string[])[]): string[] {
   const lines = [...new Set(formatColumns([titles, ...rows]).split('\n'))]
   return rows.length === 0 ? [] : [[title, ...lines.map((line) => `  ${line}`)].join('\n')]
 }
@@ -211,6 +211,11 @@ function namespaceSections({ policy, auditedIn, suggestion }: NamespaceReport): 
       ]),
     ),
     steps.length > 0 ? `To deny all other calls once the resources are synced, ${steps.join(', and ')}.` : withoutAudit,
+    ...(policy.Egress === 'audit'
+      ? [
+          `To block all other egress once the resources are synced, run "kubectl label --overwrite namespace ${policy.Namespace} hanse/egress=enforce".`,
+        ]
+      : []),
   ]
 }
 
@@ -241,7 +246,7 @@ export function formatSuggestionReport(
   ]
   const ends = ['Source', 'Destination']
   const withDatacenter = (call: ServiceCall) => [...callCells(call), call.datacenter]
-  const needsNothing = changes.length + audited.length + unknown.length === 0
+  const needsNothing = changes.length + audited.length + unknown.length === 0 && !summaries.some(({ Egress }) => Egress?.length)
   return [
     [
       `Observed ${periods.join(', and ')}. Calls at other times may be missing.`,

@@ -2,7 +2,7 @@
  * `hanse intention suggest`: prints the intentions that the observed traffic needs under default-deny.
  */
 import { escapeControlCharacters, foldCase, isNamespaceName } from '#base'
-import { encodeGoJson, Intention, NamespacePolicy, ServiceIntentions, SourceIntention } from '#codec'
+import { encodeGoJson, Intention, KubernetesService, NamespacePolicy, ServiceDefaults, ServiceIntentions, SourceIntention, TerminatingGateway } from '#codec'
 import type { ClusterTools } from '#k8s-commands'
 import type {
   IntentionSuggestion,
@@ -21,6 +21,8 @@ import {
   withLocalAgentApi,
 } from '../traffic/source.ts'
 import { findPartialTrafficCoverage } from '../traffic/text.ts'
+import { describeImpossibleEgress, destinationComments, type EgressPlan, egressSections, planEgress } from './suggest-egress.ts'
+import { namedHostsFromFlags } from './suggest-hosts.ts'
 import {
   fetchIntentionSuggestInputs,
   IntentionSuggestCommandInputs,
@@ -39,7 +41,7 @@ import {
 const JSON_INDENT = '    '
 const STATUS_INCOMPLETE = 2
 
-type Suggestion = IntentionSuggestion & Partial<NamespaceSuggestion>
+type Suggestion = IntentionSuggestion & Partial<NamespaceSuggestion> & { readonly egress: EgressPlan }
 
 interface Output {
   readonly text: string
@@ -49,13 +51,24 @@ interface Output {
 const localDatacenter = ({ Traffic }: IntentionSuggestCommandInputs): string =>
   Traffic.Datacenters?.find(({ IsLocal }) => IsLocal)?.Datacenter ?? ''
 
+const STORED_FIELDS = /^(?:Hash|CreateIndex|ModifyIndex)$/
+const without = (value: unknown, keys: RegExp) =>
+  Object.fromEntries(Object.entries(value ?? {}).filter(([key]) => !keys.test(key)))
+
+/** Returns the entries that must be written before the intentions, which make sidecars route to the gateway. */
+async function egressEntriesJson({ destinations, gateway, links }: EgressPlan): Promise<readonly unknown[]> {
+  const { withGatewayLinks } = await import('#mesh')
+  return [
+    ...destinations.map((each) => ServiceDefaults.toJson(each)),
+    ...(gateway ? [TerminatingGateway.toJson(withGatewayLinks(gateway, links))] : []),
+  ].map((json) => without(json, STORED_FIELDS))
+}
+
 /** Returns an entry in the input format of `hanse config write`, without the fields that the servers fill in. */
 function entryJson({ entry: { Name, Sources, JWT, Meta } }: SuggestedIntentionsEntry): unknown {
   const json = ServiceIntentions.toJson(ServiceIntentions.of({ Name, Sources, JWT, Meta }))
-  const without = (value: unknown, keys: RegExp) =>
-    Object.fromEntries(Object.entries(value ?? {}).filter(([key]) => !keys.test(key)))
   return {
-    ...without(json, /^(?:Hash|CreateIndex|ModifyIndex)$/),
+    ...without(json, STORED_FIELDS),
     Sources: (Sources ?? []).flatMap((each) =>
       each ? [without(SourceIntention.toJson(each), /^(?:Legacy.*|Precedence|Type)$/)] : [],
     ),
@@ -103,11 +116,11 @@ function ownEntryWarnings({ entries }: Suggestion, inputs: IntentionSuggestComma
 }
 
 async function asEntries(
-  { entries, exceptions = [] }: Suggestion,
+  { entries, exceptions = [], egress }: Suggestion,
   inputs: IntentionSuggestCommandInputs,
 ): Promise<Output> {
   const { datacenterManagingEntry } = await import('#kubernetes')
-  const lines: string[] = []
+  const lines = (await egressEntriesJson(egress)).map((each) => JSON.stringify(each))
   const warnings =
     exceptions.length > 0 ? ['the output omits port exceptions, which are not config entries. Use -format=yaml'] : []
   for (const each of entries) {
@@ -123,22 +136,36 @@ async function asEntries(
 }
 
 async function asResources(
-  { entries, exceptions = [] }: Suggestion,
+  { entries, exceptions = [], egress }: Suggestion,
   inputs: IntentionSuggestCommandInputs,
   { flags }: CommandContext,
   cluster: ClusterTools | undefined,
 ): Promise<Output> {
-  const { readClusterIntentions } = await import('#k8s-commands')
-  const { portExceptionFor, renderResourcesAsYaml, suggestIntentionResources } = await import('#kubernetes')
+  const { readClusterIntentions, readTerminatingGateways } = await import('#k8s-commands')
+  const { destinationNamespaceOf } = await import('#mesh')
+  const { destinationResourceFor, gatewayResourceFor, portExceptionFor, renderResourcesAsYaml, suggestIntentionResources } = await import('#kubernetes')
   const written = inputs.OwnIntentions.map(({ Written }) => Written)
-  const { resources, warnings } = suggestIntentionResources(entries, {
+  const { destinations, gateway, links } = egress
+  // These records put a new Destination's intentions into its namespace, even if that has no Service.
+  const declared = destinations.map((each) => KubernetesService.of({ Namespace: destinationNamespaceOf(each), Service: each.Name }))
+  const target = {
     datacenter: localDatacenter(inputs),
     releaseNamespace: releaseNamespaceFromFlags(flags),
-    services: inputs.Services,
+    services: [...inputs.Services, ...declared],
     entries: [...withoutNamesOf(inputs.Intentions, written), ...written],
     known: cluster && (await readClusterIntentions(flags.string('release'), cluster)),
-  })
-  return { text: renderResourcesAsYaml([...resources, ...exceptions.map(portExceptionFor)]).trimEnd(), warnings }
+  }
+  const { resources, warnings } = suggestIntentionResources(entries, target)
+  const objects = gateway && cluster ? await readTerminatingGateways(cluster) : []
+  const comments = (lines: readonly string[]) => lines.map((line) => `# ${line}\n`).join('')
+  // The intentions come last, because they make sidecars route to the gateway.
+  const documents = [
+    ...destinations.map((each) => comments(destinationComments(each, egress)) + renderResourcesAsYaml([destinationResourceFor(each)])),
+    renderResourcesAsYaml(gateway ? [gatewayResourceFor(gateway, links, objects, target)] : []),
+    renderResourcesAsYaml([...resources, ...exceptions.map(portExceptionFor)]),
+  ]
+  const text = comments(describeImpossibleEgress(egress.decisions)) + documents.filter(Boolean).join('---\n')
+  return { text: text.trimEnd(), warnings }
 }
 
 const callJson = ({ caller, destination, datacenter }: ServiceCall) => ({
@@ -168,7 +195,11 @@ export const command: Command = {
   help: `Prints the intentions needed to keep the observed calls working after you switch to default-deny and delete any allow-all (*
 to *) intention. Existing intentions are kept, and none are suggested for denied calls. Standard error gets a report: the observed
 period, the reason for each suggestion, the intentions that no call used, and warnings about calls that could not be
-observed. The command changes nothing.`,
+observed. The command changes nothing.
+
+For the calls that leave the mesh from namespaces that audit or enforce egress, including blocked calls, it also prints
+ServiceDefaults with a Destination, the TerminatingGateway with its existing and new links, and intentions for the observed
+callers. Apply them in that order. They are omitted if no terminating gateway is registered.`,
   exits: { [STATUS_INCOMPLETE]: 'the output may not cover all calls; see the warnings' },
   flags: {
     ...TRAFFIC_SOURCE_FLAGS,
@@ -183,6 +214,11 @@ observed. The command changes nothing.`,
       value: 'file',
       help: 'Also consider the saved output of `hanse traffic -format=json`. Repeat the flag for several files',
     },
+    host: {
+      kind: 'list',
+      value: 'name',
+      help: 'Declare egress under this name. `db.example.com` replaces the addresses that it resolves to here, and `db.example.com=10.0.0.5,10.0.0.6` the listed ones, except on port 443. `*.example.com` replaces the TLS server names under it. Repeat the flag for up to 100 names',
+    },
     'observed-only': {
       kind: 'bool',
       help: 'Omit intentions that are only inferred from routers, splitters, resolvers and Gateway API routes',
@@ -190,7 +226,7 @@ observed. The command changes nothing.`,
     format: {
       kind: 'string',
       value: 'yaml, entries or json',
-      help: 'Output format: yaml (ServiceIntentions resources, the default), entries (one config entry per line) or json (the whole report)',
+      help: 'Output format: yaml (Kubernetes resources, the default), entries (one config entry per line) or json (the whole report)',
     },
     'dump-inputs': {
       kind: 'bool',
@@ -206,13 +242,14 @@ observed. The command changes nothing.`,
       throw cliError('FLAG_VALUE', { flag: 'namespace', value: namespace, wanted: 'the name of one namespace' })
     const saved = flags.list('include').flatMap(readSavedTrafficSummaries)
     const cluster = await kubectlFromContextFlag(context)
+    const hosts = await namedHostsFromFlags(context)
 
     const suggest = async (inputs: IntentionSuggestCommandInputs) => {
       if (flags.bool('dump-inputs')) {
         print(encodeGoJson(IntentionSuggestCommandInputs.toJson(inputs)))
         return 0
       }
-      const { explainDeniedCalls, suggestForNamespace, suggestIntentions } = await import('#mesh')
+      const { explainDeniedCalls, suggestForNamespace, suggestIntentions, withSuggestedSources } = await import('#mesh')
       const summaries = [inputs.Traffic, ...saved] as const
       const own = inputs.OwnIntentions.map(({ Applied }) => Applied)
       const routing = [...inputs.Routers, ...inputs.Splitters, ...inputs.Resolvers]
@@ -234,10 +271,13 @@ observed. The command changes nothing.`,
         namespace === '' ? undefined : { policy, auditedIn, suggestion: suggestForNamespace(observed, policy, callers) }
       const unexplained = scoped?.suggestion ?? suggestIntentions(observed)
       const ofFederation = { ...observed, entries: [...inputs.Intentions, ...routing] }
+      const datacenter = localDatacenter(inputs)
+      const egress = await planEgress({ inputs, summaries, mesh: observed, datacenter, namespace, hosts, format })
       const suggestion = {
         ...unexplained,
+        egress,
         ...explainDeniedCalls(ofFederation, unexplained.denied, inputs.Overrides),
-        entries: unexplained.entries.map((each) => onOwnEntry(each, inputs)),
+        entries: withSuggestedSources(unexplained.entries, egress.sources, observed).map((each) => onOwnEntry(each, inputs)),
       }
       const warnings = [
         ...intentionSuggestionWarnings(summaries, suggestion),
@@ -262,16 +302,24 @@ observed. The command changes nothing.`,
             Port,
             Address,
           })),
-          Warnings: warnings,
+          ...(egress.decisions.length > 0 && {
+            EgressEntries: await egressEntriesJson(egress),
+            Egress: egress.decisions.map(({ call, address, destination, outcome }) => ({
+              ...{ Source: call.Service, Address: address, Port: call.Port, IsBlocked: call.IsBlocked },
+              ...{ Destination: destination, Outcome: outcome },
+            })),
+          }),
+          Warnings: [...warnings, ...egress.warnings],
         }
         print(encodeGoJson(report, { indent: JSON_INDENT }))
       } else {
         const output = await (format === 'yaml' ? asResources : asEntries)(suggestion, inputs, context, cluster)
         warnings.push(...output.warnings)
         if (output.text !== '') print(output.text)
-        warn(escapeControlCharacters(formatSuggestionReport(suggestion, summaries, warnings, scoped)))
+        const report = [formatSuggestionReport(suggestion, summaries, warnings, scoped), ...egressSections(egress, hosts)]
+        warn(escapeControlCharacters(report.join('\n\n')))
       }
-      return warnings.length === 0 ? 0 : STATUS_INCOMPLETE
+      return warnings.length + egress.warnings.length === 0 ? 0 : STATUS_INCOMPLETE
     }
 
     if (cluster === undefined)

@@ -1,5 +1,5 @@
 /**
- * Reads the ServiceIntentions resources of a cluster, for `hanse intention suggest`.
+ * Reads the ServiceIntentions and TerminatingGateway resources of a cluster, for `hanse intention suggest`.
  */
 import {
   type ClusterIntentions,
@@ -25,3 +25,7 @@ export async function readClusterIntentions(
   ])
   return { naming: serviceNamingFromSettings(settings), objects }
 }
+
+/** Returns all TerminatingGateway resources. @throws TOOL_FAILED, TOOL_MISSING */
+export const readTerminatingGateways = (tools: ClusterTools): Promise<readonly CustomResourceObject[]> =>
+  listObjects<CustomResourceObject>(tools, `terminatinggateways.${CONSUL_API_GROUP}`, ...ALL_NAMESPACES_ARGS)

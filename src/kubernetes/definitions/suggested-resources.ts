@@ -53,19 +53,19 @@ export interface SuggestedIntentionResources {
 }
 
 const KIND = CUSTOM_RESOURCE_KINDS.find(isServiceIntentionsKind)!
-const MIGRATE_ANNOTATION = `${CONSUL_API_GROUP}/migrate-entry`
+export const MIGRATE_ANNOTATION = `${CONSUL_API_GROUP}/migrate-entry`
 const LAST_APPLIED_ANNOTATION = 'kubectl.kubernetes.io/last-applied-configuration'
 /** Source fields that the servers fill in. */
 const COMPUTED = /^(?:Legacy.*|Precedence|Type)$/
 
 /** Returns the datacenter whose cluster has the entry's resource, or undefined if no resource manages the entry. */
-export const datacenterManagingEntry = (entry: ServiceIntentions | undefined, local: string): string | undefined =>
+export const datacenterManagingEntry = (entry: Pick<ServiceIntentions, 'Meta'> | undefined, local: string): string | undefined =>
   entry?.Meta?.[EXTERNAL_SOURCE_META_KEY] === EXTERNAL_SOURCE_KUBERNETES
     ? datacenterOfOwner(entry.Meta[SOURCE_DATACENTER_META_KEY] ?? local)
     : undefined
 
 /** Converts the keys of an entry's JSON to the CRD's camelCase. Intentions have no maps, so every key is a field. */
-function inSpecCase(value: unknown): unknown {
+export function inSpecCase(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(inSpecCase)
   if (!isSpecObject(value)) return value
   const fields = Object.entries(value).filter(([key, inside]) => !COMPUTED.test(key) && inside !== null)
@@ -103,7 +103,7 @@ const rulesOf = (entry: ServiceIntentions | undefined): string =>
     .sort()
     .join()
 
-class ResourceWriter {
+export class ResourceWriter {
   readonly warnings: string[] = []
   readonly #cluster: TargetCluster
   readonly #isQualified: boolean
@@ -188,7 +188,7 @@ class ResourceWriter {
       : undefined
   }
 
-  #reference(qualified: string): { readonly name: string; readonly namespace: string } {
+  reference(qualified: string): { readonly name: string; readonly namespace: string } {
     if (qualified === '*') return { name: '*', namespace: '*' }
     if (!this.#isQualified) return { name: qualified, namespace: DEFAULT_NAMESPACE }
     const namespace = parseNamespaceWildcard(qualified)
@@ -210,7 +210,7 @@ class ResourceWriter {
    * @param implied - the default namespace for a source that omits `namespace`
    */
   #sourceOf(source: SourceIntention, implied: string): SpecObject {
-    const { name, namespace } = this.#reference(source.Name)
+    const { name, namespace } = this.reference(source.Name)
     const json = inSpecCase(SourceIntention.toJson(source))
     const isImplied = namespace === implied || (name === '*' && source.Peer !== '')
     const { name: _, ...rest } = isSpecObject(json) ? json : {}
@@ -218,7 +218,7 @@ class ResourceWriter {
   }
 
   #specOf({ Name, Sources, JWT }: ServiceIntentions, own: string): SpecObject {
-    const { name, namespace } = this.#reference(Name)
+    const { name, namespace } = this.reference(Name)
     const isImplied = namespace === own || (!this.#isQualified && own !== this.#cluster.releaseNamespace)
     return {
       destination: { name, ...(isImplied ? {} : { namespace }) },
@@ -233,7 +233,7 @@ class ResourceWriter {
    */
   #newPlace(destination: string): { readonly name: string; readonly namespace: string } {
     const { services, releaseNamespace, known } = this.#cluster
-    const reference = this.#reference(destination)
+    const reference = this.reference(destination)
     const beside = services.find(({ Service, Namespace }) =>
       this.#isQualified ? Namespace === reference.namespace : foldCase(Service) === foldCase(destination),
     )
@@ -251,16 +251,13 @@ class ResourceWriter {
     return { name, namespace }
   }
 
-  /**
-   * Applies the suggested changes to an existing resource and preserves everything else. Labels and annotations are
-   * copied too, because `kubectl apply` would remove any that are omitted.
-   */
+  /** Applies the suggested changes to an existing resource and preserves everything else. */
   #amended(
     object: CustomResourceObject,
     { before, changes }: SuggestedIntentionsEntry,
     naming: ServiceNaming,
   ): CustomResourceObject[] {
-    const { metadata, spec = {} } = object
+    const { spec = {} } = object
     const resource = { kind: KIND, object }
     const { rejection, entries } = buildDesiredConfigEntries(resource, this.#cluster.datacenter, naming)
     if (rejection !== undefined) {
@@ -290,18 +287,23 @@ class ResourceWriter {
       const index = keys.indexOf(keyOf(source.Name, source.Datacenter, ''))
       sources[index < 0 ? sources.length : index] = this.#sourceOf(source, implied)
     }
-    const { [LAST_APPLIED_ANNOTATION]: _, ...annotations } = metadata.annotations ?? {}
-    const kept = {
-      ...(metadata.labels ? { labels: metadata.labels } : {}),
-      ...(Object.keys(annotations).length > 0 ? { annotations } : {}),
-    }
-    return [resourceOf({ name: metadata.name, namespace: namespaceOf(object), ...kept }, { ...spec, sources })]
+    return [resourceOf(keptMetadata(object), { ...spec, sources })]
   }
 }
 
-const resourceOf = (metadata: CustomResourceObject['metadata'], spec: SpecObject): CustomResourceObject => ({
-  apiVersion: `${KIND.group}/${KIND.version}`,
-  kind: KIND.kind,
+/** Copies a resource's labels and annotations too, because `kubectl apply` would remove any that are omitted. */
+export function keptMetadata({ metadata }: CustomResourceObject): CustomResourceObject['metadata'] {
+  const { [LAST_APPLIED_ANNOTATION]: _, ...annotations } = metadata.annotations ?? {}
+  return {
+    ...{ name: metadata.name, namespace: namespaceOf({ metadata }) },
+    ...(metadata.labels ? { labels: metadata.labels } : {}),
+    ...(Object.keys(annotations).length > 0 ? { annotations } : {}),
+  }
+}
+
+export const resourceOf = (metadata: CustomResourceObject['metadata'], spec: SpecObject, kind = KIND): CustomResourceObject => ({
+  apiVersion: `${kind.group}/${kind.version}`,
+  kind: kind.kind,
   metadata,
   spec,
 })

@@ -145,7 +145,7 @@ const distinct = (calls: readonly ServiceCall[]): ServiceCall[] =>
   [...Map.groupBy(calls, callKey)].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(([, same]) => same.slice(0, 1))
 
 /** Evaluates calls against the stored intentions and each datacenter's default policy. */
-class Policy {
+export class Policy {
   readonly entries: ReadonlyMap<string, ServiceIntentions>
   readonly #intentions: ReadonlyMap<string, readonly Intention[]>
   readonly #datacenters: readonly TrafficCoverage[]
@@ -308,7 +308,7 @@ function createRoutesOnlyCheck(calls: readonly ServiceCall[], entries: readonly 
     policy.matching(call).every((each) => policy.isReplaced(each) || each.Action === 'deny')
 }
 
-function changedEntry(name: string, policy: Policy, all: readonly SuggestedIntentionSource[]) {
+export function changedEntry(name: string, policy: Policy, all: readonly SuggestedIntentionSource[]) {
   const before = policy.entries.get(foldCase(name))
   const replaces = ({ source }: SuggestedIntentionSource, other: SourceIntention) =>
     isSameIntentionSource(other, { name: source.Name, datacenter: source.Datacenter })

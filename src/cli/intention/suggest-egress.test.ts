@@ -1,0 +1,111 @@
+/**
+ * `hanse intention suggest` for calls that leave the mesh, against a real server. The printed resources become entries as
+ * they would in the controller, and are written in their order.
+ */
+import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
+import { test } from 'node:test'
+import { parseAllDocuments } from 'yaml'
+import { NAMING_MODES } from '#base'
+import { configEntryToJson, EgressCall, encodeGoJson } from '#codec'
+import { eventually } from '../../../test/support/eventually.ts'
+import { testServers } from '../../../test/support/servers.ts'
+import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../../kubernetes/definitions/custom-resources.ts'
+import { buildDesiredConfigEntries } from '../../kubernetes/definitions/desired-entries.ts'
+import { runCommand } from '../test-run.ts'
+
+const NAMING = { ...NAMING_MODES.qualified, releaseNamespace: 'consul', reservedNames: ['terminating-gateway'] }
+const HOSTS = '-host=*.example.com -host=db1.example.net=10.0.0.5'
+
+test('the suggested resources allow the observed egress, and only for its callers', async (context) => {
+  const servers = await testServers(context, { bootstrap_expect: 1, default_intention_policy: 'deny' })
+  const { agent } = await servers.start('s1')
+  const hanse = (line: string, input = '') =>
+    runCommand(line.split(' '), {
+      env: { CONSUL_HTTP_ADDR: agent.ports.http[0] },
+      stdin: Readable.from([Buffer.from(input)]),
+    })
+  const write = async (entry: object | string) => {
+    const { status, both } = await hanse('config write -', typeof entry === 'string' ? entry : JSON.stringify(entry))
+    assert.equal(status, 0, both)
+  }
+  const register = async (Service: object) => {
+    const body = JSON.stringify({ Node: 'n1', Address: '10.0.0.1', Service })
+    assert.ok((await fetch(`http://${agent.ports.http[0]}/v1/catalog/register`, { method: 'PUT', body })).ok)
+  }
+  const report = async (Service: string, ...calls: Partial<EgressCall>[]) => {
+    const count = async () => JSON.parse((await hanse('traffic -format=json -window=1h')).stdout).Egress?.length ?? 0
+    const wanted = (await count()) + calls.length
+    const own = { Service, Namespace: Service.split('_')[0] ?? '', Address: '192.0.2.1', Port: 443, Connections: 1 }
+    for (const call of calls) agent.core.traffic?.egress.report(EgressCall.of({ ...own, ...call }))
+    await eventually('the calls are shown', async () => (await count()) === wanted)
+  }
+  const legacy = { Name: 'legacy', CAFile: '/ca.pem', SNI: 'legacy.example.org', DisableAutoHostRewrite: true }
+  await eventually('the server has a leader', async () => (await hanse('intention create -deny shop_bad legacy')).status === 0)
+  await write({ Kind: 'service-defaults', Name: 'legacy', Destination: { Addresses: ['10.0.0.7'], Port: 25 } })
+  await write({ Kind: 'terminating-gateway', Name: 'terminating-gateway', Services: [legacy, { Name: '*' }] })
+  await register({ Service: 'shop_ip-10-0-0-6-5432' })
+  const [smtp, postgres] = [{ Address: '10.0.0.7', Port: 25 }, (Address: string) => ({ Address, Port: 5432 })]
+  await report('shop_web', { ServerName: 'a.example.com' }, { ServerName: 'b.example.com', IsBlocked: true }, smtp)
+  await report('shop_job', postgres('10.0.0.5'), postgres('10.0.0.6'))
+  await report('shop_bad', smtp)
+
+  const early = await hanse('intention suggest')
+  assert.deepEqual([early.status, early.stdout], [2, ''])
+  assert.match(early.stderr, /^WARNING: .* because no terminating gateway is registered in dc1/m)
+
+  await register({ Service: 'terminating-gateway', Kind: 'terminating-gateway', Port: 8443 })
+  await report('hr_portal', { ServerName: 'a.example.com' }, { Address: '127.0.0.2', Port: 80 })
+  const grouped = await hanse(`intention suggest -namespace=shop ${HOSTS}`)
+  assert.equal(grouped.status, 0, grouped.both)
+  assert.deepEqual(
+    parseAllDocuments(grouped.stdout).flatMap((each) => each.toJS().spec.destination?.addresses ?? []),
+    ['db1.example.net', '10.0.0.6', '*.example.com'],
+  )
+  assert.match(grouped.stdout, /^# The calls had no TLS server name.*-host NAME=10\.0\.0\.6/m)
+  assert.match(grouped.stderr, /^ +shop\/bad +10\.0\.0\.7:25 +passed +denied by an intention/m)
+
+  const { stdout, status } = await hanse('intention suggest')
+  assert.equal(status, 2)
+  assert.match(stdout, /^# hr\/portal calls 127\.0\.0\.2:80, .*exclude-outbound-cidrs: 127\.0\.0\.2\/32\n/)
+  const objects: CustomResourceObject[] = parseAllDocuments(stdout).map((each) => each.toJS())
+  assert.deepEqual(
+    objects.slice(0, 7).map(({ kind, metadata }) => `${kind} ${metadata.namespace}/${metadata.name}`.replace(/-\w{8}$/, '-hash')),
+    [
+      'ServiceDefaults hr/a-example-com-443',
+      'ServiceDefaults shop/ip-10-0-0-5-5432',
+      'ServiceDefaults shop/ip-10-0-0-6-5432-hash',
+      'ServiceDefaults shop/a-example-com-443',
+      'ServiceDefaults shop/b-example-com-443',
+      'TerminatingGateway consul/terminating-gateway',
+      'ServiceIntentions hr/a-example-com-443',
+    ],
+  )
+
+  const asEntries = (await hanse('intention suggest -format=entries')).stdout.trim().split('\n')
+  for (const line of asEntries) await write(line)
+  const linksOf = async () => JSON.parse((await hanse('config read -kind=terminating-gateway -name=terminating-gateway')).stdout).Services
+  const links = await linksOf()
+  assert.deepEqual([links.length, links[0]], [7, legacy])
+  assert.equal((await hanse('intention suggest -namespace=shop')).stdout, '')
+
+  for (const object of objects) {
+    const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === object.kind)!
+    const { entries, rejection } = buildDesiredConfigEntries({ kind, object }, 'dc1', NAMING)
+    assert.equal(rejection, undefined)
+    await write(encodeGoJson(configEntryToJson(entries[0]!.entry!)))
+  }
+  assert.deepEqual([objects.length, await linksOf()], [asEntries.length, links])
+  const allowed = ['shop_web shop_b-example-com-443', 'shop_web legacy', 'shop_job shop_ip-10-0-0-5-5432']
+  const denied = ['shop_bad legacy', 'shop_job shop_a-example-com-443', 'hr_portal shop_a-example-com-443']
+  for (const call of [...allowed, ...denied])
+    assert.equal((await hanse(`intention check ${call}`)).stdout, allowed.includes(call) ? 'Allowed\n' : 'Denied\n', call)
+})
+
+test('an invalid -host fails before any request', async () => {
+  for (const value of ['10.0.0.5', 'db=x', '*.example.com=10.0.0.5', '*', 'a.*.com']) {
+    const { status, stderr, asked } = await runCommand(['intention', 'suggest', `-host=${value}`], { answers: {} })
+    assert.deepEqual([status, asked], [1, []])
+    assert.match(stderr, /is not of the form db\.example\.com/)
+  }
+})

@@ -1,0 +1,136 @@
+/**
+ * The part of `hanse intention suggest` for calls that leave the mesh: which calls count, what can be printed for them,
+ * and their report.
+ */
+import { isIP } from 'node:net'
+import { foldCase, formatHostPort } from '#base'
+import { type ServiceDefaults, TerminatingGateway, type TrafficSummary } from '#codec'
+import type { EgressDecision, EgressSuggestion, IntentionSuggestionInputs, NamedHost } from '#mesh'
+import { describeEgressGaps, displayServiceName } from '../traffic/text.ts'
+import type { IntentionSuggestCommandInputs } from './suggest-inputs.ts'
+import { section } from './suggest-report.ts'
+
+/** The suggestion for egress. Its resources are empty if applying them could fail calls. */
+export interface EgressPlan extends EgressSuggestion {
+  /** The gateway that gets `links`, as it is stored. */
+  readonly gateway: TerminatingGateway | undefined
+  readonly warnings: readonly string[]
+}
+
+interface EgressOptions {
+  readonly inputs: IntentionSuggestCommandInputs
+  readonly summaries: readonly TrafficSummary[]
+  readonly mesh: IntentionSuggestionInputs
+  readonly datacenter: string
+  readonly namespace: string
+  readonly hosts: readonly NamedHost[]
+  readonly format: string
+}
+
+const EXCLUSION_ANNOTATION = 'consul.hashicorp.com/transparent-proxy-exclude-outbound-cidrs'
+
+const targetText = ({ address, call }: EgressDecision) => formatHostPort(address, call.Port)
+
+/** Says why the output cannot link new Destinations to a gateway, if it cannot. */
+async function findLinkProblem(
+  gateway: TerminatingGateway | undefined,
+  links: readonly string[],
+  { datacenter, format }: EgressOptions,
+): Promise<string | undefined> {
+  if (!gateway)
+    return `no terminating gateway is registered in ${datacenter}, or the token cannot read it. Set the Helm value terminatingGateways.enabled=true, and run this command again`
+  const { datacenterManagingEntry } = await import('#kubernetes')
+  const owner = datacenterManagingEntry(gateway, datacenter)
+  if (owner !== undefined && owner !== datacenter)
+    return `the TerminatingGateway ${gateway.Name} is in the cluster of ${owner}. Link ${links.map(displayServiceName).join(', ')} there, and run this command again`
+  return owner !== undefined && format === 'entries'
+    ? `a TerminatingGateway resource manages ${gateway.Name}. Use -format=yaml`
+    : undefined
+}
+
+/** Explains the calls that no Destination can allow. */
+export const describeImpossibleEgress = (decisions: readonly EgressDecision[]): string[] => [
+  ...new Set(
+    decisions.flatMap((decision) => {
+      const { Service, Address } = decision.call
+      const start = `${displayServiceName(Service)} calls ${targetText(decision)}`
+      if (decision.outcome === 'too-long') return `${start}, which is too long for a Destination. Pass a wildcard with -host`
+      if (decision.outcome !== 'guarded') return []
+      return `${start}, which a namespace's Destination cannot reach. If it needs to, give its pods the annotation ${EXCLUSION_ANNOTATION}: ${Address}/${isIP(Address) === 6 ? 128 : 32}`
+    }),
+  ),
+]
+
+export async function planEgress(options: EgressOptions): Promise<EgressPlan> {
+  const { inputs, summaries, mesh, datacenter, namespace, hosts, format } = options
+  const [{ suggestEgress }, { isValidEgressCall }] = await Promise.all([import('#mesh'), import('#traffic')])
+  const { Defaults, Gateways, RegisteredGateways, ServiceNames, Problems } = inputs.Egress
+  const warnings = summaries.flatMap(describeEgressGaps)
+  const calls = summaries
+    .flatMap(({ Egress }) => Egress ?? [])
+    .filter((call) => isValidEgressCall(call) && ['', call.Namespace].includes(namespace))
+    .filter(({ Service, Datacenter, Namespace, Address, Port }) => {
+      const caller = displayServiceName(Service)
+      // What another datacenter reports must not open a destination here.
+      if (Datacenter !== datacenter) warnings.push(`calls also leave the mesh in ${Datacenter}: run this command there too`)
+      else if (Address === '') warnings.push(`${caller} called more destinations on port ${Port} than are recorded`)
+      else if (Namespace === '' && format === 'yaml')
+        warnings.push(`the output omits the egress of ${caller}, which runs outside Kubernetes. Use -format=entries`)
+      else return true
+      return false
+    })
+  const gateways = RegisteredGateways.map(
+    (Name) => Gateways.find((each) => foldCase(each.Name) === foldCase(Name)) ?? TerminatingGateway.of({ Name }),
+  )
+  const takenNames = [...ServiceNames, ...inputs.Services.map(({ Service }) => Service)]
+  const suggestion = suggestEgress({ calls, hosts, defaults: Defaults, gateways, takenNames }, mesh)
+  const { decisions, links, sources } = suggestion
+  const gateway = links.length === 0 ? undefined : (gateways.find(({ CreateIndex }) => CreateIndex > 0) ?? gateways[0])
+  const problem =
+    links.length + sources.length === 0
+      ? undefined
+      : (Problems[0] ?? (links.length > 0 ? await findLinkProblem(gateway, links, options) : undefined))
+  warnings.push(...describeImpossibleEgress(decisions))
+  if (problem === undefined) return { ...suggestion, gateway, warnings: [...new Set(warnings)] }
+  warnings.push(`the output omits the resources for calls that leave the mesh, because ${problem}`)
+  return { decisions, destinations: [], links: [], sources: [], gateway: undefined, warnings: [...new Set(warnings)] }
+}
+
+/** Returns what a reviewer should know about a new Destination. */
+export function destinationComments({ Name, Destination }: ServiceDefaults, { decisions }: EgressPlan): string[] {
+  const own = decisions.filter(({ destination }) => destination === Name)
+  const [address = ''] = Destination?.Addresses ?? []
+  const advice =
+    Destination?.Port === 443 ? '' : ` A host name survives DNS changes: pass -host NAME, or -host NAME=${address}.`
+  return [
+    ...(own.some(({ call }) => call.IsBlocked) ? ['Calls to this destination were blocked. Check that it is wanted.'] : []),
+    ...(isIP(address) === 0 ? [] : [`The calls had no TLS server name, so only their address is known.${advice}`]),
+  ]
+}
+
+const NEEDS: Readonly<Record<EgressDecision['outcome'], string>> = {
+  new: 'a new Destination:',
+  existing: 'an intention or a link for',
+  allowed: 'nothing: allowed by',
+  denied: 'denied by an intention, so no suggestion',
+  guarded: 'a pod annotation',
+  'too-long': 'a wildcard',
+}
+
+/** Returns the report's sections about egress. */
+export function egressSections({ decisions, warnings }: EgressPlan, hosts: readonly NamedHost[]): string[] {
+  const rows = decisions.map((each) => [
+    displayServiceName(each.call.Service),
+    targetText(each),
+    each.call.IsBlocked ? 'blocked' : 'passed',
+    each.outcome === 'denied' ? NEEDS.denied : `${NEEDS[each.outcome]} ${displayServiceName(each.destination)}`.trim(),
+  ])
+  const unused = hosts.filter(({ name }) => !decisions.some(({ address }) => address === name))
+  return [
+    ...section('Calls that leave the mesh:', ['Source', 'Destination', 'Result', 'Needs'], rows),
+    unused.map(({ name }) => `-host ${name} matches no observed call.`).join('\n'),
+    [...warnings, ...(warnings.length > 0 ? ['enforcing egress now can break calls'] : [])]
+      .map((text) => `WARNING: ${text}`)
+      .join('\n'),
+  ].filter(Boolean)
+}

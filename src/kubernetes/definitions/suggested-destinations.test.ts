@@ -1,0 +1,43 @@
+/**
+ * Tests the suggested resources for egress with flat names, and for a gateway whose resource is known.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { EgressCall, TerminatingGateway } from '#codec'
+import { suggestEgress, withGatewayLinks } from '#mesh'
+import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from './custom-resources.ts'
+import { buildDesiredConfigEntries } from './desired-entries.ts'
+import { FLAT_SERVICE_NAMING } from './naming.ts'
+import { destinationResourceFor, gatewayResourceFor } from './suggested-destinations.ts'
+
+const CLUSTER = { datacenter: 'dc1', releaseNamespace: 'consul', services: [], entries: [], known: undefined }
+const GATEWAY = withGatewayLinks(TerminatingGateway.of({ Name: 'exit' }), ['*', 'legacy'])
+
+function entryOf(object: CustomResourceObject) {
+  const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === object.kind)!
+  const { entries, rejection } = buildDesiredConfigEntries({ kind, object }, 'dc1', FLAT_SERVICE_NAMING)
+  assert.equal(rejection, undefined)
+  return entries[0]!
+}
+
+test('with flat names, each namespace gets its own Destination under a distinct name', () => {
+  const calls = ['shop', 'hr'].map((Namespace) =>
+    EgressCall.of({ Service: `${Namespace}web`, Namespace, ServerName: 'example.com', Address: '192.0.2.1', Port: 443 }),
+  )
+  const { destinations, links } = suggestEgress(
+    { calls, hosts: [], defaults: [], gateways: [GATEWAY], takenNames: [] },
+    { edges: [], datacenters: [], entries: [], routes: [], observedOnly: false },
+  )
+  assert.deepEqual(links, ['hr-example-com-443', 'shop-example-com-443'])
+  assert.deepEqual(destinations.map((each) => entryOf(destinationResourceFor(each)).name), links)
+  const { entry } = entryOf(gatewayResourceFor(GATEWAY, links, [], CLUSTER))
+  assert.deepEqual((entry as TerminatingGateway).Services, withGatewayLinks(GATEWAY, links).Services)
+})
+
+test("a gateway's resource keeps its labels, and the links that its entry does not have yet", () => {
+  const metadata = { name: 'exit', namespace: 'consul', labels: { team: 'platform' } }
+  const services = [{ name: 'pending', sni: 'example.org' }, { name: 'first', namespace: 'default' }]
+  const amended = gatewayResourceFor(GATEWAY, ['first', 'second'], [{ metadata, spec: { services } }], CLUSTER)
+  assert.deepEqual(amended.metadata, metadata)
+  assert.deepEqual(amended.spec, { services: [...services, { name: 'second', namespace: 'default' }] })
+})

@@ -1,0 +1,195 @@
+/**
+ * Computes the Destinations, gateway links and intentions that allow the observed calls that leave the mesh.
+ */
+import { createHash } from 'node:crypto'
+import {
+  canonicalHost,
+  createCidrMatcher,
+  DEFAULT_NAMESPACE,
+  foldCase,
+  intentionNamespace,
+  isWildcardName,
+  qualifiedName,
+} from '#base'
+import { DestinationConfig, type EgressCall, ServiceDefaults, SourceIntention, TerminatingGateway } from '#codec'
+import {
+  DESTINATION_NAMESPACE_META_KEY,
+  type DestinationForm,
+  destinationFormOf,
+  destinationNamespaceOf,
+  HTTPS_PORT,
+  isGuardedAddress,
+} from '../destinations.ts'
+import { findSniProblem, PLACEHOLDER_TRUST_DOMAIN } from '../entries/envoy/values.ts'
+import { externalDestinationSni, isL7Protocol } from '../names.ts'
+import {
+  changedEntry,
+  type IntentionSuggestionInputs,
+  Policy,
+  type ServiceCall,
+  type SuggestedIntentionSource,
+  type SuggestedIntentionsEntry,
+} from './suggest.ts'
+
+/** A host name and its addresses, or a wildcard, under which the user wants calls to be declared. */
+export interface NamedHost {
+  readonly name: string
+  readonly addresses: readonly string[]
+}
+
+/** The arguments of `suggestEgress()`. */
+export interface EgressSuggestionInputs {
+  /** Valid records of one datacenter, each with an address. */
+  readonly calls: readonly EgressCall[]
+  readonly hosts: readonly NamedHost[]
+  readonly defaults: readonly ServiceDefaults[]
+  /** The entries of the registered terminating gateways. One that is not stored has `CreateIndex` 0. */
+  readonly gateways: readonly TerminatingGateway[]
+  /** Service names that a new Destination must not have. */
+  readonly takenNames: readonly string[]
+}
+
+/** What an observed call needs. */
+export interface EgressDecision {
+  readonly call: EgressCall
+  /** The call's server name or address, or the `NamedHost` that replaces it. */
+  readonly address: string
+  /** The Destination's service; empty if there can be none. */
+  readonly destination: string
+  /**
+   * `new` and `existing` say which kind of Destination is to allow the call. `allowed` needs nothing, `denied` has a
+   * deny intention, `guarded` has a guarded address, and `too-long` has a name that does not fit into the gateway's SNI.
+   */
+  readonly outcome: 'new' | 'existing' | 'allowed' | 'denied' | 'guarded' | 'too-long'
+}
+
+/** The result of `suggestEgress()`. */
+export interface EgressSuggestion {
+  readonly decisions: readonly EgressDecision[]
+  readonly destinations: readonly ServiceDefaults[]
+  /** The Destinations that no registered gateway links yet. */
+  readonly links: readonly string[]
+  readonly sources: readonly SuggestedIntentionSource[]
+}
+
+const MAX_NAME_CHARACTERS = 40
+const FORMS_BY_PRECISION: readonly DestinationForm[] = ['host', 'ip', 'wildcard', 'cidr']
+
+const isUnderWildcard = (wildcard: string, name: string) => wildcard.startsWith('*.') && name.endsWith(wildcard.slice(1))
+
+function addressOf({ ServerName, Address, Port }: EgressCall, hosts: readonly NamedHost[]): string {
+  if (ServerName !== '') return hosts.find(({ name }) => isUnderWildcard(name, ServerName))?.name ?? ServerName
+  // On this port a host name matches only the server name, which the call lacks.
+  if (Port === HTTPS_PORT) return Address
+  return hosts.find(({ addresses }) => addresses.includes(Address))?.name ?? Address
+}
+
+/** Lists the addresses of the stored Destinations by port, with the most precise first. */
+function indexDestinations(defaults: readonly ServiceDefaults[]) {
+  const all = defaults.flatMap((entry) =>
+    (entry.Destination?.Addresses ?? []).map((written) => {
+      const [form, text] = [destinationFormOf(written), canonicalHost(written)]
+      const contains = form === 'cidr' ? createCidrMatcher([written]) : (ip: string) => ip === text
+      const covers = ({ Namespace, ServerName, Address }: EgressCall, address: string) =>
+        ['', Namespace].includes(destinationNamespaceOf(entry)) &&
+        !(ServerName !== '' && isL7Protocol(entry.Protocol)) &&
+        ([address, ServerName].includes(text) || isUnderWildcard(text, ServerName) || contains?.(Address))
+      return { entry, covers, rank: FORMS_BY_PRECISION.indexOf(form) }
+    }),
+  )
+  return Map.groupBy(
+    all.sort((a, b) => a.rank - b.rank),
+    ({ entry }) => entry.Destination?.Port,
+  )
+}
+
+/** Derives a service name from a Destination, so that every run suggests the same one. */
+function nameFor({ Service, Namespace, Port }: EgressCall, address: string, taken: ReadonlySet<string>): string {
+  const isFlat = ![intentionNamespace(Service), ''].includes(Namespace)
+  const prefix = `${isFlat ? `${Namespace}-` : ''}${destinationFormOf(address) === 'ip' ? 'ip-' : ''}`
+  const plain = `${prefix}${address.replace('*', 'any')}`.replace(/[^a-z0-9]+/g, '-').replace(/^-/, '')
+  const withSuffix = (suffix: string) =>
+    qualifiedName(isFlat ? DEFAULT_NAMESPACE : Namespace, `${plain.slice(0, MAX_NAME_CHARACTERS)}-${suffix}`)
+  let name = withSuffix(String(Port))
+  for (let round = 0; taken.has(name); round++) {
+    const hash = createHash('sha256').update(`${Namespace} ${address} ${round}`).digest('hex')
+    name = withSuffix(`${Port}-${hash.slice(0, 8)}`)
+  }
+  return name
+}
+
+const newDestination = (Name: string, { Namespace, Port }: EgressCall, address: string) =>
+  ServiceDefaults.of({
+    Name,
+    Protocol: 'tcp',
+    Destination: DestinationConfig.of({ Addresses: [address], Port }),
+    Meta: Namespace === '' ? null : { [DESTINATION_NAMESPACE_META_KEY]: Namespace },
+  })
+
+const callTo = ({ Service, Datacenter }: EgressCall, destination: string): ServiceCall => ({
+  ...{ caller: { name: Service, datacenter: Datacenter }, datacenter: Datacenter },
+  ...{ destination, observed: destination, reason: 'observed' },
+})
+
+/** Compares the observed egress with the stored Destinations and intentions. A deny that names either end is kept. */
+export function suggestEgress(inputs: EgressSuggestionInputs, mesh: IntentionSuggestionInputs): EgressSuggestion {
+  const policy = new Policy(mesh)
+  const stored = indexDestinations(inputs.defaults)
+  const named = [...inputs.defaults, ...mesh.entries].flatMap((each) => ('Name' in each ? each.Name : []))
+  const taken = new Set([...inputs.takenNames, ...named].map(foldCase))
+  const linked = new Set(inputs.gateways.flatMap(({ Services }) => (Services ?? []).map(({ Name }) => foldCase(Name))))
+  const destinations = new Map<string, ServiceDefaults>()
+  const links = new Set<string>()
+  const sources: SuggestedIntentionSource[] = []
+
+  const decide = (call: EgressCall, address: string): Pick<EgressDecision, 'destination' | 'outcome'> => {
+    const covering = (stored.get(call.Port) ?? []).filter(({ covers }) => covers(call, address))
+    const existing = (covering.find(({ entry }) => policy.now(callTo(call, entry.Name)).allowed) ?? covering[0])?.entry
+    if (!existing && isGuardedAddress(call.Address)) return { destination: '', outcome: 'guarded' }
+    const key = `${call.Namespace} ${address} ${call.Port}`
+    const entry = existing ?? destinations.get(key) ?? newDestination(nameFor(call, address, taken), call, address)
+    const destination = entry.Name
+    const sni = externalDestinationSni(PLACEHOLDER_TRUST_DOMAIN, destination, call.Datacenter, address)
+    if (!existing && findSniProblem(sni.replace('*', 'any'))) return { destination: '', outcome: 'too-long' }
+    const { allowed, intention } = policy.now(callTo(call, destination))
+    if (!allowed && intention && ![intention.SourceName, intention.DestinationName].every(isWildcardName))
+      return { destination: existing?.Name ?? '', outcome: 'denied' }
+    const isLinked = linked.has(foldCase(destination))
+    if (!isLinked) links.add(destination)
+    if (!existing) {
+      destinations.set(key, entry)
+      taken.add(destination)
+    } else if (allowed) return { destination, outcome: isLinked ? 'allowed' : 'existing' }
+    const source = SourceIntention.of({ Name: call.Service, Action: 'allow', Type: 'consul' })
+    sources.push({ source, call: callTo(call, destination) })
+    return { destination, outcome: existing ? 'existing' : 'new' }
+  }
+
+  const orderOf = (call: EgressCall) => [call.Namespace, call.ServerName || call.Address, call.Port, call.Service].join()
+  const decisions = inputs.calls
+    .toSorted((a, b) => (orderOf(a) < orderOf(b) ? -1 : 1))
+    .map((call) => {
+      const address = addressOf(call, inputs.hosts)
+      return { call, address, ...decide(call, address) }
+    })
+  return { decisions, destinations: [...destinations.values()], links: [...links], sources }
+}
+
+/** Returns a gateway's entry with further links. */
+export const withGatewayLinks = (gateway: TerminatingGateway, links: readonly string[]): TerminatingGateway => {
+  const added = TerminatingGateway.fromJson({ Services: links.map((Name) => ({ Name })) }, '', { unknownKeys: 'refuse' })
+  return { ...gateway, Services: [...(gateway.Services ?? []), ...(added.Services ?? [])] }
+}
+
+/** Adds sources to suggested entries. A Destination that is in use can have suggestions from the mesh's traffic too. */
+export function withSuggestedSources(
+  entries: readonly SuggestedIntentionsEntry[],
+  sources: readonly SuggestedIntentionSource[],
+  mesh: IntentionSuggestionInputs,
+): readonly SuggestedIntentionsEntry[] {
+  const policy = new Policy(mesh)
+  const all = [...entries.flatMap(({ changes }) => changes), ...sources]
+  return [...Map.groupBy(all, ({ call }) => foldCase(call.destination)).values()].map((changes) =>
+    changedEntry(changes[0]!.call.destination, policy, changes),
+  )
+}
