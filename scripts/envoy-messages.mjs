@@ -43,6 +43,10 @@ const NEWER_FIELDS = {
     'message HeaderMutation {',
     'message RemoveOnMatch { type.matcher.v3.StringMatcher key_matcher = 1; } RemoveOnMatch remove_on_match = 3;',
   ],
+  'envoy/extensions/common/dynamic_forward_proxy/v3/dns_cache.proto': [
+    'message DnsCacheConfig {',
+    'message Addresses { repeated envoy.config.core.v3.CidrRange ranges = 1; } Addresses resolved_address_filter = 16;',
+  ],
   'envoy/extensions/http/original_ip_detection/xff/v3/xff.proto': [
     'message XffConfig {',
     'message Cidrs { repeated envoy.config.core.v3.CidrRange cidrs = 1; } Cidrs xff_trusted_cidrs = 2; google.protobuf.BoolValue skip_xff_append = 3;',

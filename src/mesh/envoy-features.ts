@@ -20,6 +20,8 @@ export interface EnvoyBuild {
   readonly stableListeners?: boolean
   /** Whether Envoy has the filters that hold health checks, and a bootstrap after 0.3.0, whose lanes must not change. */
   readonly longPolls?: boolean
+  /** Whether the bootstrap asks for an outbound listener that can get a TLS inspector. */
+  readonly serverNames?: boolean
   /** The lowest version of Linux that Envoy may be running on, such as `6.8`. Unset for other and unknown systems. */
   readonly linux?: string
   /** Whether Envoy's pod or host has no IPv4 address. */
@@ -60,6 +62,12 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
     retainsChains: stableListeners,
     /** Pod IPs can move to ECDS tables, which needs CEL in format strings, and retained chains for open connections. */
     addressTables: stableListeners && since(1, 36),
+    /** Egress control reports TLS server names. Otherwise it reports only addresses. */
+    readsServerNames: stableListeners && build.serverNames === true,
+    /** A terminating gateway can connect to the IP that an application dialed. */
+    dialsCallersAddress: stableListeners && since(1, 36),
+    /** A terminating gateway can refuse the addresses to which a host name resolves. */
+    filtersResolvedAddresses: stableListeners && since(1, 40),
     /** Listeners and routes get their hop's timeouts, keepalives and other settings for clients. */
     clientSettings: stableListeners,
     /** The clusters behind inbound TCP ports get their hop's settings, as all other clusters do. */
@@ -114,8 +122,8 @@ export type EnvoyFeatures = ReturnType<typeof resolveEnvoyFeatures>
 export interface EnvoyProfile {
   /** Such as `1.40` or `1.36-earlier-bootstrap`. */
   readonly name: string
-  /** It leaves out the facts of the host, which combine with every profile. */
-  readonly build: Required<Omit<EnvoyBuild, 'linux' | 'ipv6Only' | 'podRules'>>
+  /** It leaves out the facts of the host and of the generation, which combine with every profile. */
+  readonly build: Required<Omit<EnvoyBuild, 'linux' | 'ipv6Only' | 'podRules' | 'serverNames'>>
 }
 
 /** Each supported version with the current bootstrap, newest first, and then each with the bootstrap of 0.2. */

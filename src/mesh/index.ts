@@ -300,6 +300,7 @@ export {
 } from './proxy-config/build-upstream.ts'
 export { isServiceImportUpstream, SERVICE_IMPORT_CONNECT_ATTEMPTS } from './proxy-config/cluster-set.ts'
 export { telemetryCollectorQuery, telemetryCollectorSocketPath } from './proxy-config/collector.ts'
+export type { ResolvedHosts } from './proxy-config/destination-targets.ts'
 export type * from './proxy-config/edge-gateway-types.ts'
 export { allInstancesTarget, type EndpointSources, instancesToEndpoints } from './proxy-config/endpoints.ts'
 export { destinationServiceId, exposedPathsAndChecks, exposesChecks } from './proxy-config/exposed.ts'

@@ -61,7 +61,7 @@ export function externalDestinationSni(
   datacenter: string,
   address: string,
 ): string {
-  return `destination.${address.replaceAll(/[.:]/g, '-')}.${serviceSni(trustDomain, { service, datacenter, subset: '' })}`
+  return `destination.${address.replace('*', 'any').replaceAll(/[.:/]/g, '-')}.${serviceSni(trustDomain, { service, datacenter, subset: '' })}`
 }
 
 /** Prefix of the IDs of prepared query upstreams. */

@@ -20,6 +20,8 @@ export const FAST_STATS_TAGS_CONFIG_KEY = 'envoy_fast_stats_tags'
 export const SHORT_STATS_CONFIG_KEY = 'envoy_short_stats'
 /** `Proxy.Config` key that lets Envoy's xDS stream and traffic reports share a connection. */
 export const SHARED_CONNECTION_CONFIG_KEY = 'envoy_shared_server_connection'
+/** `Proxy.Config` key that lets egress control read TLS server names. */
+export const SERVER_NAMES_CONFIG_KEY = 'envoy_reads_server_names'
 /** `Proxy.Config` key for whether `x-forwarded-client-cert` includes the caller's certificates. */
 export const XFCC_CERTIFICATES_CONFIG_KEY = 'xfcc_certificates'
 /** `Proxy.Config` key that, when false, disables traffic reports in Envoy's bootstrap configuration. */

@@ -7,8 +7,8 @@
  */
 import { hash } from 'node:crypto'
 import { countRecomputation, errorMessageOf, foldCase, matchingIntentionPatterns } from '#base'
-import { isClientOnlyService, readCallerRule } from '#endpoints'
-import { parseUpstreamId, plaintextBackendServices } from '#mesh'
+import { configEntrySourceForReads, isClientOnlyService, linkedGatewayNames, readCallerRule } from '#endpoints'
+import { destinationNamespaceOf, parseUpstreamId, plaintextBackendServices } from '#mesh'
 import type { ReadTx } from '#state'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
 import { SharedWatches, type WatchRef } from './shared-watches.ts'
@@ -21,6 +21,12 @@ export interface CallableService {
   readonly name: string
   /** Set if the service has Gateway API routes. The lists say how these can differ between callers. */
   readonly routes?: { readonly consumerNamespaces: readonly string[]; readonly plaintextBackends: readonly string[] }
+  /** Set for an external destination that only some of its allowed callers use. */
+  readonly destination?: {
+    /** The only namespace whose pods use it; empty for all. */
+    readonly namespace: string
+    readonly isLinked: boolean
+  }
 }
 
 /** The services that some callers may call. Immutable. */
@@ -28,7 +34,7 @@ export interface CallableServices extends WatchHandle {
   /** A hash of `services`. */
   readonly id: string
   readonly services: readonly CallableService[]
-  /** The services whose routes differ between callers. */
+  /** The services that differ between callers. */
   readonly callerSpecific: readonly CallableService[]
 }
 
@@ -176,7 +182,10 @@ export class CallIndex implements WatchHandle {
     const decisions = new Map<string, boolean>()
     if (!tx.virtualAddresses.ofService(name).some(({ Service }) => serviceOf(Service) === name)) return undefined
     try {
-      const service = reuseIfEqual(destination.access?.service, readCallableService(tx, name))
+      const service = reuseIfEqual(destination.access?.service, {
+        ...readCallableService(tx, name),
+        ...readDestination(tx, name),
+      })
       if (defaults?.skipsClientOnlyPods)
         destination.isClientOnly = isClientOnlyService(tx, name) ?? destination.isClientOnly
       if (destination.isClientOnly) return { service, decisions }
@@ -213,7 +222,7 @@ function listCallable(entries: readonly SourceEntry[]): CallableServices {
   const decided = new Map(entries.toReversed().flatMap(({ decisions }) => [...decisions]))
   const services = [...decided.keys()].filter((service) => decided.get(service)).sort(byName)
   const callerSpecific = services.filter(
-    ({ routes }) => routes?.consumerNamespaces.length || routes?.plaintextBackends.length,
+    ({ routes, destination }) => destination || routes?.consumerNamespaces.length || routes?.plaintextBackends.length,
   )
   return { id: idOf(services), services, callerSpecific, end: ignore }
 }
@@ -224,4 +233,14 @@ function readCallableService(tx: ReadTx, name: string): CallableService {
   const namespaces = routes.flatMap(({ Services }) => Services ?? []).flatMap((each) => each.CallerNamespace || [])
   const backends = routes.flatMap(plaintextBackendServices)
   return { name, routes: { consumerNamespaces: [...new Set(namespaces)], plaintextBackends: [...new Set(backends)] } }
+}
+
+function readDestination(tx: ReadTx, name: string): Pick<CallableService, 'destination'> {
+  const entry = configEntrySourceForReads(tx).get('service-defaults', name)
+  if (!entry?.Destination) return {}
+  const [namespace, isLinked] = [
+    destinationNamespaceOf(entry),
+    linkedGatewayNames(tx, 'terminating-gateway', name).size > 0,
+  ]
+  return namespace === '' && isLinked ? {} : { destination: { namespace, isLinked } }
 }

@@ -1,7 +1,7 @@
 /**
  * Decides whether a proxy may call a route's backend that has no sidecar to enforce intentions.
  */
-import { checkEnforcedIntention } from '#endpoints'
+import { checkEnforcedIntention, readEgressMode } from '#endpoints'
 import type { UpstreamContext } from '#mesh'
 import type { ReadTx } from '#state'
 
@@ -18,6 +18,7 @@ export const plaintextCallPredicate =
       const { allowed, intention } = checkEnforcedIntention(tx, { source, destination, datacenter, defaultAllow })
       return allowed && !intention?.JWT
     }
-    const isMeshOnly = tx.federationEntries.get('mesh', 'mesh')?.TransparentProxy.MeshDestinationsOnly
+    // A namespace's label applies only to its sidecars.
+    const isMeshOnly = readEgressMode(tx, parent === undefined ? { ...proxy, Meta: null } : proxy) === 'enforce'
     return !isMeshOnly && (parent === undefined || isAllowed(parent)) && isAllowed(backend)
   }

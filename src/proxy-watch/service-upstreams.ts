@@ -18,6 +18,7 @@ import {
   type UpstreamContext,
   type UpstreamQuery,
 } from '#mesh'
+import { ResolvedHostsWatch } from './resolved-hosts.ts'
 import { ServiceRoutesWatch } from './service-routes-watch.ts'
 import type { Builder, Shareable } from './shared-build.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
@@ -37,6 +38,8 @@ export interface ServiceUpstreamsArgs {
   readonly service: string
   readonly settings: OutboundSettings
   readonly consumer: RouteConsumer | undefined
+  /** The namespace to which the service's Destination is confined, if it is. */
+  readonly confinedTo: string
 }
 
 /** The implicit upstreams of one service. */
@@ -45,6 +48,8 @@ export interface ServiceUpstreams extends Pick<TransparentProxyInputs, 'routes' 
   readonly structure: object
   readonly warnings: readonly string[]
 }
+
+const isExternal = ({ called }: ImplicitUpstreamRoute) => called.Destination !== null
 
 /** The watches for one service. */
 export class ServiceUpstreamsWatch implements Builder<ServiceUpstreams> {
@@ -55,12 +60,17 @@ export class ServiceUpstreamsWatch implements Builder<ServiceUpstreams> {
   readonly #structure = new Memo<object>()
   readonly #upstreams: UpstreamWatch
   readonly #gatewayRoutes: ServiceRoutesWatch
+  readonly #confinedTo: string
+  /** Created on first use, because few services have a Destination. */
+  #hosts: { readonly watch: ResolvedHostsWatch; readonly routes: Memo<readonly ImplicitUpstreamRoute[]> } | undefined
+  #isEnded = false
   #queriesById: ReadonlyMap<string, UpstreamQuery> = new Map()
 
-  constructor(factory: WatchFactory, { service, settings, consumer }: ServiceUpstreamsArgs) {
+  constructor(factory: WatchFactory, { service, settings, consumer, confinedTo }: ServiceUpstreamsArgs) {
     const { datacenter, defaults } = factory.here
     const isVisible = ({ Service }: { readonly Service: string }) => factory.allows.serviceRead(Service)
     this.#factory = factory
+    this.#confinedTo = confinedTo
     this.#context = outboundContext(settings, consumer?.namespace ?? '')
     this.#upstreams = new UpstreamWatch(factory)
     this.#gatewayRoutes = new ServiceRoutesWatch(factory, consumer?.plaintextBackends ?? [])
@@ -88,9 +98,14 @@ export class ServiceUpstreamsWatch implements Builder<ServiceUpstreams> {
       this.#upstreams.build(queries, clusterOfInstance(this.#context.proxy)),
       this.#gatewayRoutes.get(this.#context, queries),
     ])
-    const plain = { routes, upstreams }
+    const external = (this.#hosts || routes.some(isExternal)) && (await this.#withHosts(routes, upstreams))
+    const plain = { routes: external ? external.routes : routes, upstreams }
     const routed = routingOf ? applyRoutesToImplicitUpstreams(plain, routingOf, this.#context.datacenter) : plain
-    const warnings = [...this.#upstreams.warnings, ...this.#gatewayRoutes.warnings]
+    const warnings = [
+      ...this.#upstreams.warnings,
+      ...this.#gatewayRoutes.warnings,
+      ...(external ? external.warnings : []),
+    ]
     const needsToken = this.#upstreams.needsToken || this.#gatewayRoutes.needsToken
     const structure = this.#structure.get(
       [...transparentProxyRulesCacheKey(routed), ...warnings, needsToken],
@@ -100,7 +115,19 @@ export class ServiceUpstreamsWatch implements Builder<ServiceUpstreams> {
   }
 
   end(): void {
-    for (const part of [this.#routes, this.#upstreams, this.#gatewayRoutes]) part.end()
+    this.#isEnded = true
+    for (const part of [this.#routes, this.#upstreams, this.#gatewayRoutes, this.#hosts?.watch]) part?.end()
+  }
+
+  /** Adds the addresses of the Destination's host names to the routes. */
+  async #withHosts(routes: readonly ImplicitUpstreamRoute[], upstreams: ServiceUpstreams['upstreams']) {
+    if (this.#isEnded) return undefined
+    this.#hosts ??= { watch: new ResolvedHostsWatch(this.#factory), routes: new Memo() }
+    const at = routes.findIndex(isExternal)
+    const protocol = upstreams[at]?.upstream.Protocol ?? ''
+    const { hosts, warnings } = await this.#hosts.watch.get(routes[at]?.called.Destination, protocol, this.#confinedTo)
+    const withHosts = () => routes.map((route) => (isExternal(route) ? { ...route, resolvedHosts: hosts } : route))
+    return { routes: this.#hosts.routes.get([routes, hosts], withHosts), warnings }
   }
 
   /** An unchanged query stays the same object, and so does its upstream. */

@@ -27,6 +27,7 @@ import { configEntrySourceForReads, health, listGatewayLinks } from '#endpoints'
 import {
   buildLinkedService,
   buildTerminatingGatewayConfig,
+  destinationNamespaceOf,
   type LinkedServiceConfig,
   matchIntentions,
   resolveServiceConfig,
@@ -35,6 +36,7 @@ import {
 } from '#mesh'
 import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
 import { LeafCertWatch } from './leaf-watch.ts'
+import { ResolvedHostsWatch } from './resolved-hosts.ts'
 import { RetainedSubsets } from './retained-subsets.ts'
 import { jwtProviderNames } from './shared-sidecar-inputs.ts'
 import { filterInstancesBySubset } from './subset-instances.ts'
@@ -47,6 +49,7 @@ const KIND = 'terminating-gateway'
 interface LinkedServiceSettings {
   readonly protocol: string
   readonly destination: ServiceDefaults['Destination']
+  readonly confinedTo: string
   readonly resolver: ServiceResolver | undefined
   readonly intentions: readonly Intention[]
   readonly jwtProviders: readonly JwtProvider[]
@@ -64,6 +67,7 @@ export class TerminatingGatewayWatch {
   readonly #settings = new WatchMap<StateWatch<LinkedServiceSettings>>()
   readonly #instances = new WatchMap<QueryWatch<IndexedCheckServiceNodes>>()
   readonly #subsets = new WatchMap<RetainedSubsets>()
+  readonly #hosts = new WatchMap<ResolvedHostsWatch>()
   readonly #services = new WatchMap<Memo<LinkedServiceConfig>>()
 
   constructor(factory: WatchFactory) {
@@ -94,7 +98,7 @@ export class TerminatingGatewayWatch {
     const authorized = links.filter(({ Service }) => allows.serviceWrite(Service.Name))
     const unauthorized = links.filter((link) => !authorized.includes(link))
     const names = authorized.map(({ Service }) => Service.Name)
-    for (const parts of [this.#settings, this.#instances, this.#subsets, this.#services, this.#leafs])
+    for (const parts of [this.#settings, this.#instances, this.#subsets, this.#hosts, this.#services, this.#leafs])
       parts.keepOnly(names)
     const services = await Promise.all(authorized.map((link) => this.#serviceOf(link, trustDomain, names)))
     return buildTerminatingGatewayConfig({
@@ -109,12 +113,12 @@ export class TerminatingGatewayWatch {
 
   /** Stops all watches. */
   end(): void {
-    const named = [this.#settings, this.#instances, this.#subsets, this.#services, this.#leafs]
+    const named = [this.#settings, this.#instances, this.#subsets, this.#hosts, this.#services, this.#leafs]
     for (const part of [this.#caRoots, this.#defaults, this.#links, this.#mesh, ...named]) part.end()
   }
 
   async #serviceOf(link: GatewayService, trustDomain: string, linked: readonly string[]): Promise<LinkedServiceConfig> {
-    const { datacenter, defaultAllow } = this.#factory.here
+    const { datacenter, defaultAllow, defaults } = this.#factory.here
     const { Name } = link.Service
     const settings = this.#settings
       .of(Name, () => this.#factory.urgent().stateWatch())
@@ -123,13 +127,15 @@ export class TerminatingGatewayWatch {
       .of(Name, () => new RetainedSubsets(this.#factory))
       .get(settings.resolver, (subset) => linked.some((other) => foldCase(other) === foldCase(`${subset}.${Name}`)))
     const args = ServiceSpecificRequest.of({ Datacenter: datacenter, ServiceName: Name })
-    const [leaf, { Nodes }] = await Promise.all([
+    const { destination, protocol, confinedTo } = settings
+    const [leaf, { Nodes }, { hosts: resolved }] = await Promise.all([
       this.#leafs.get(Name),
       this.#instances.of(Name, () => this.#factory.read(health.serviceNodes, args)).get(),
+      this.#hosts.of(Name, () => new ResolvedHostsWatch(this.#factory)).get(destination, protocol, confinedTo),
     ])
     return this.#services
       .of(Name, () => new Memo())
-      .get([link, trustDomain, settings, subsets, leaf, Nodes], () => {
+      .get([link, trustDomain, settings, subsets, leaf, Nodes, resolved], () => {
         // A request without a subset gets the resolver's default subset.
         const wanted = [['', subsets[settings.resolver?.DefaultSubset ?? '']] as const, ...Object.entries(subsets)]
         const instances = wanted.map(([subset, part]) => ({
@@ -137,7 +143,11 @@ export class TerminatingGatewayWatch {
           onlyPassing: part?.OnlyPassing ?? false,
           nodes: part ? filterInstancesBySubset(Nodes ?? [], part.Filter) : (Nodes ?? []),
         }))
-        return buildLinkedService({ ...settings, datacenter, trustDomain, link, leaf, defaultAllow, instances })
+        return buildLinkedService({
+          ...{ ...settings, datacenter, trustDomain, link, leaf, defaultAllow, instances, resolved },
+          isConfined: confinedTo !== '',
+          verifiesTls: defaults?.verifiesOriginatedTls,
+        })
       })
   }
 }
@@ -148,6 +158,7 @@ function readSettings(tx: ReadTx, name: string): LinkedServiceSettings {
   return {
     protocol: serviceProtocol(source, name),
     destination: source.get('service-defaults', name)?.Destination ?? null,
+    confinedTo: destinationNamespaceOf(source.get('service-defaults', name)),
     resolver: source.get('service-resolver', name),
     intentions,
     jwtProviders: jwtProviderNames(intentions).flatMap((each) => source.get('jwt-provider', each) ?? []),

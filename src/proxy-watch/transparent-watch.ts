@@ -5,10 +5,10 @@
  * namespace count only where these change the result, so that sidecars of different services can share a set.
  */
 import { foldCase } from '#base'
-import { readOwnServiceCalls } from '#endpoints'
+import { readEgressMode, readNameServers, readOwnServiceCalls } from '#endpoints'
 import { outboundSettingsOf, sidecarPodNamespace, transparentCallerOf, type UpstreamContext } from '#mesh'
 import type { ReadTx } from '#state'
-import { type CallableServices, type CallIndex, useCallIndex } from './call-index.ts'
+import { type CallableService, type CallableServices, type CallIndex, useCallIndex } from './call-index.ts'
 import type { ProxyWatchServer } from './dependencies.ts'
 import { plaintextCallPredicate } from './plaintext-calls.ts'
 import { detectsPodDialers, type PodDialers, podDialersOf } from './pod-dialers.ts'
@@ -102,8 +102,8 @@ function readSetSpec(
   { defaultAllow, defaults }: ProxyWatchServer,
 ): SetSpec {
   const { proxy, datacenter } = context
-  const meshOnly = tx.federationEntries.get('mesh', 'mesh')?.TransparentProxy.MeshDestinationsOnly ?? false
-  const caller = transparentCallerOf(context, meshOnly)
+  const egress = readEgressMode(tx, proxy)
+  const caller = transparentCallerOf(context, egress, egress === 'enforce' ? readNameServers(tx, proxy) : [])
   const dialsPeers = caller.isPod && defaults?.meshAddresses === true
   const own = readOwnServiceCalls(tx, { source: caller.service, datacenter, defaultAllow }, dialsPeers)
   const folded = foldCase(caller.service)
@@ -111,7 +111,11 @@ function readSetSpec(
     (own.isExcluded || own.isDialedDirectly || caller.bypassesOwnService) &&
     callable.services.some(({ name }) => name === folded)
   const namespace = sidecarPodNamespace(proxy)
-  const consumers = callable.callerSpecific.map(({ name, routes }) => {
+  // Audit mode must fail no call, whichever of a Destination's resources is applied first.
+  const isUsed = ({ destination: each }: CallableService) =>
+    !each || ([namespace, ''].includes(each.namespace) && (each.isLinked || egress !== 'audit'))
+  const specific = callable.callerSpecific.filter(isUsed)
+  const consumers = specific.map(({ name, routes }) => {
     const consumer = {
       namespace: routes?.consumerNamespaces.includes(namespace) ? namespace : '',
       plaintextBackends:
@@ -127,5 +131,7 @@ function readSetSpec(
     consumers,
   }
   const key = `upstream set ${contentKey([callable.id, options])}`
-  return { builder: UpstreamSetWatch, key, args: { ...options, services: callable.services } }
+  const services =
+    specific.length < callable.callerSpecific.length ? callable.services.filter(isUsed) : callable.services
+  return { builder: UpstreamSetWatch, key, args: { ...options, services } }
 }

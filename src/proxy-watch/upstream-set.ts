@@ -92,14 +92,15 @@ export class UpstreamSetWatch implements Builder<UpstreamSet> {
     const consumers = new Map(args.consumers)
     const { general, named } = splitOutboundSettings(args.settings)
     const [generalKey, completeKey] = [contentKey(general), contentKey(args.settings)]
-    this.#members = args.services.map(({ name: service, routes }) => {
+    this.#members = args.services.map(({ name: service, routes, destination }) => {
       // Routes can lead to any service for which the caller has settings.
       const isGeneral = !routes && !named.has(service)
-      const consumer = consumers.get(service)
+      const consumer = routes && consumers.get(service)
+      const confinedTo = destination?.namespace ?? ''
       return new SharedBuildRef(factory, {
         builder: ServiceUpstreamsWatch,
-        key: JSON.stringify(['service', service, isGeneral ? generalKey : completeKey, consumer]),
-        args: { service, settings: isGeneral ? general : args.settings, consumer },
+        key: JSON.stringify(['service', service, isGeneral ? generalKey : completeKey, consumer, confinedTo]),
+        args: { service, settings: isGeneral ? general : args.settings, consumer, confinedTo },
       })
     })
     this.#index = useCallIndex(factory)

@@ -47,7 +47,7 @@ const setting = (object_key: string, inline_string: string) =>
  */
 export function renderAddressTables(config: OutboundConfig, rules: TransparentProxyRules): readonly ExtensionConfig[] {
   if (!config.Transparent.HasTables) return []
-  const byPort = inspectingClustersByPort(externalDestinationFilterChains(config))
+  const byPort = inspectingClustersByPort(externalDestinationFilterChains(config), rules)
   const byTable = Map.groupBy(entriesOf(config, rules), ([, { address }]) => tableNameOf(address))
   return TABLE_NAMES.map((name) => {
     const entries = byTable.get(name) ?? []

@@ -10,6 +10,7 @@ import { renderAddressTables } from './address-tables.ts'
 import { findResourceReferences } from './delta/references.ts'
 import type { Nack } from './delta/types.ts'
 import { withDenialLogs } from './denials/denial-logs.ts'
+import { withEgressLogs } from './egress-logs.ts'
 import { withOutboundExtensions } from './extensions/apply.ts'
 import { withIssuerChecks } from './issuer-checks.ts'
 import { withCustomUpstreamClusters, withCustomUpstreamListeners } from './resources/escape-hatches.ts'
@@ -232,7 +233,7 @@ const LISTENER_STAGES: readonly Stage<ListenerConfig, ListenerContext & RenderCo
   when(({ isFallback }) => !isFallback, [withHybridKeyExchange]),
   withMeshGatewayListener,
   when(({ omitsRevocation }) => !omitsRevocation, [withUpstreamDrain, withRouteRbac]),
-  when(({ envoy }) => envoy.retainsChains, [withConstantListenerFields]),
+  when(({ envoy }) => envoy.retainsChains, [withConstantListenerFields, withEgressLogs]),
   withHopSettings,
 ]
 

@@ -10,7 +10,7 @@ import { REFUSED_PLAINTEXT_LOG, serverAccessLog } from './denials/denial-logs.ts
 import { PLAINTEXT_NAME } from './denials/log-entries.ts'
 import { buildCluster, type ClusterOptions } from './resources/cluster.ts'
 import {
-  hasSourceIn,
+  hasAddressIn,
   inputOf,
   isAnyOf,
   type Predicate,
@@ -116,7 +116,7 @@ const portTree = (ports: readonly number[]) =>
  */
 function fromPods(addresses: readonly string[], conditions: readonly Predicate[], chain: 'mesh' | 'refused') {
   if (addresses.length === 0) return []
-  const predicate = [...conditions, hasSourceIn(addresses.map(hostRange), STAT_PREFIX)]
+  const predicate = [...conditions, hasAddressIn('SourceIP', addresses.map(hostRange), STAT_PREFIX)]
   return [{ predicate: { and_matcher: { predicate } }, on_match: selectFilterChainAction(chainName(chain)) }]
 }
 

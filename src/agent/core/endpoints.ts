@@ -12,7 +12,12 @@ import {
 } from '#endpoints'
 import { datacentersWithoutServers, type Federation, serversWithout } from '#federation'
 import type { Gossip } from '#gossip'
-import { SHARED_CONNECTION_CONFIG_KEY, SHORT_STATS_CONFIG_KEY, TRAFFIC_REPORTS_CONFIG_KEY } from '#mesh'
+import {
+  SERVER_NAMES_CONFIG_KEY,
+  SHARED_CONNECTION_CONFIG_KEY,
+  SHORT_STATS_CONFIG_KEY,
+  TRAFFIC_REPORTS_CONFIG_KEY,
+} from '#mesh'
 import type { State } from '#state'
 import type { TrafficStore } from '#traffic'
 import type { AgentTokens } from '../agent-tokens.ts'
@@ -70,6 +75,7 @@ export function createServerRpcEndpoints(
     bootstrapDefaults: {
       ...(!config.collectsTraffic && { [TRAFFIC_REPORTS_CONFIG_KEY]: false }),
       ...(config.defaults.sharedServerConnection && { [SHARED_CONNECTION_CONFIG_KEY]: true }),
+      ...(config.defaults.readsServerNames && { [SERVER_NAMES_CONFIG_KEY]: true }),
       ...(config.defaults.shortEnvoyStats && { [SHORT_STATS_CONFIG_KEY]: true }),
     },
     state,

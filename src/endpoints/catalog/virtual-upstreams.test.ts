@@ -122,7 +122,7 @@ test('a service is its own upstream if an intention allows it, or by default if 
 test('each upstream includes the settings of its service', async () => {
   await datacenter({}, async (dc1) => {
     await dc1.state.write((tx) => {
-      const Destination = { Addresses: ['db.example.com'], Port: 5432 }
+      const Destination = { Addresses: ['db.example.com'], Port: 5432, TargetPort: 0 }
       tx.putConfigEntry(ServiceDefaults.of({ Name: 'DB', Destination, MeshGateway: { Mode: 'remote' } }))
     })
     const args = ServiceSpecificRequest.of({ ServiceName: 'web' })

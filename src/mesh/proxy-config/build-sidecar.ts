@@ -88,7 +88,7 @@ export type InboundServiceInputs = Pick<
  * @throws HanseError RULESET_INCOMPLETE if the registration is not a sidecar
  */
 export function buildSidecarConfig(inputs: SidecarInputs): SidecarConfig {
-  const caller = transparentCallerOf(inputs, inputs.mesh?.TransparentProxy.MeshDestinationsOnly ?? false)
+  const caller = transparentCallerOf(inputs, inputs.mesh?.TransparentProxy.MeshDestinationsOnly ? 'enforce' : '')
   const own = buildOwnSidecarConfig({ ...inputs, isTransparent: inputs.transparent !== undefined })
   const rules = inputs.transparent && buildTransparentProxyRules(caller, inputs.transparent)
   const routes = podFactsIn(own.Config).isMigrating ? inputs.transparent?.routes : undefined

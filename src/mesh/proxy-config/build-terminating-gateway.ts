@@ -17,12 +17,14 @@ import type {
   ServiceDefaults,
   ServiceResolver,
 } from '#codec'
+import { SYSTEM_CA_FILE } from '../destinations.ts'
 import { deepFreeze } from '../entries/deep-freeze.ts'
-import { externalDestinationSni, serviceSni } from '../names.ts'
+import { isL7Protocol, serviceSni } from '../names.ts'
 import { mergeOpaqueConfigs, msgpackToJsonObject } from '../opaque-config.ts'
 import { meshTlsSettings, resolveAccessLogSettings, unsupportedExtensions } from './build-sidecar.ts'
+import { destinationTargetsOf, isGuardedTarget, type ResolvedHosts } from './destination-targets.ts'
 import type { LinkedServiceConfig, LinkedServiceTarget, TerminatingGatewayConfig } from './edge-gateway-types.ts'
-import { instancesToEndpoints, isAddressAcceptedByEnvoy } from './endpoints.ts'
+import { instancesToEndpoints } from './endpoints.ts'
 import { gatewayBindAddresses } from './gateway-binds.ts'
 import { inboundHttpSettings } from './inbound-http.ts'
 import { buildIntentionRules } from './intention-rules.ts'
@@ -42,14 +44,23 @@ export interface LinkedServiceInputs {
   readonly defaultAllow: boolean
   /** The external addresses from the service's service-defaults, if any. */
   readonly destination: ServiceDefaults['Destination']
+  /** Whether the destination is a tenant's. */
+  readonly isConfined?: boolean
+  readonly resolved?: ResolvedHosts
+  /** The option `verifiesOriginatedTls`. */
+  readonly verifiesTls?: boolean | undefined
   readonly resolver: ServiceResolver | undefined
   /** The instances of the service as a whole (empty subset name) and of each subset. */
   readonly instances: readonly { subset: string; onlyPassing: boolean; nodes: readonly CheckServiceNode[] }[]
 }
 
+/** The bundle in Envoy's images, and on Debian, Ubuntu and Alpine. */
+const SYSTEM_CA_BUNDLE = '/etc/ssl/certs/ca-certificates.crt'
+
 /** Builds the frozen config for one linked service. */
 export function buildLinkedService(inputs: LinkedServiceInputs): LinkedServiceConfig {
-  const { link, trustDomain, intentions, destination, resolver } = inputs
+  const { link, trustDomain, intentions, destination, resolver, verifiesTls } = inputs
+  const usesSystemCas = link.CAFile === SYSTEM_CA_FILE || (verifiesTls && link.CAFile === '' && link.SNI !== '')
   return deepFreeze({
     Name: link.Service.Name,
     Leaf: inputs.leaf,
@@ -58,10 +69,11 @@ export function buildLinkedService(inputs: LinkedServiceInputs): LinkedServiceCo
     Rules: buildIntentionRules(trustDomain, intentions),
     JwtProviders: inputs.jwtProviders,
     Targets: destination ? addresses(inputs, destination) : instances(inputs),
-    CAFile: link.CAFile,
+    CAFile: usesSystemCas ? SYSTEM_CA_BUNDLE : link.CAFile,
     CertFile: link.CertFile,
     KeyFile: link.KeyFile,
     SNI: link.SNI,
+    ...((verifiesTls || usesSystemCas) && { VerifiesHost: true }),
     // Downstream services address an external destination by its real host names, so the Host header must be preserved.
     RewritesHost: link.AutoHostRewrite && !destination,
     RequestTimeoutMs: Number(resolver?.RequestTimeout ?? 0) / NS_PER_MS,
@@ -77,15 +89,20 @@ const instances = ({ datacenter, trustDomain, link, instances: all }: LinkedServ
     Endpoints: instancesToEndpoints(nodes, 'plain', onlyPassing),
   }))
 
-const addresses = (
-  { datacenter, trustDomain, link }: LinkedServiceInputs,
-  { Addresses, Port }: NonNullable<ServiceDefaults['Destination']>,
-): LinkedServiceTarget[] =>
-  [...new Set(Addresses)].filter(isAddressAcceptedByEnvoy).map((Address) => ({
-    SNI: externalDestinationSni(trustDomain, link.Service.Name, datacenter, Address),
-    IsAddress: true,
-    Endpoints: [{ Address, Port, Healthy: true, Weight: 1 }],
-  }))
+function addresses(
+  { link, protocol, isConfined = false, resolved, ...place }: LinkedServiceInputs,
+  destination: NonNullable<ServiceDefaults['Destination']>,
+): LinkedServiceTarget[] {
+  const Port = destination.TargetPort || destination.Port
+  return destinationTargetsOf({ ...place, service: link.Service.Name, destination, resolved }).flatMap((target) => {
+    const { SNI, written: Address, form, Ranges } = target
+    if ((isConfined && isGuardedTarget(target)) || (Ranges && isL7Protocol(protocol))) return []
+    if (!Ranges && (form === 'ip' || (form === 'host' && !isConfined)))
+      return { SNI, IsAddress: true, Endpoints: [{ Address, Port, Healthy: true, Weight: 1 }] }
+    const Exit = { Address, Port, ...(Ranges && { Ranges }), IsGuarded: isConfined || form !== 'host' }
+    return { SNI, IsAddress: true, Endpoints: [], Exit }
+  })
+}
 
 /** Inputs to a terminating gateway's proxy config. */
 export interface TerminatingGatewayInputs {

@@ -148,6 +148,8 @@ export interface LinkedServiceConfig {
   readonly KeyFile: string
   /** The name expected in the service's certificate. */
   readonly SNI: string
+  /** Whether the certificate must name the target's host if `SNI` is empty, and Envoy offers curl's TLS parameters. */
+  readonly VerifiesHost?: true
   /** Whether the Host header is rewritten to the host name of the endpoint. */
   readonly RewritesHost: boolean
   /**
@@ -166,5 +168,18 @@ export interface LinkedServiceTarget {
    * Whether the target is a destination address from a config entry, rather than a set of instances from the catalog.
    */
   readonly IsAddress: boolean
+  /** Empty if the target has an exit. */
   readonly Endpoints: readonly ResolvedEndpoint[]
+  readonly Exit?: TargetExit
+}
+
+/** The addresses of a target that the gateway must check for each connection. */
+export interface TargetExit {
+  /** A CIDR, a host name or a wildcard. */
+  readonly Address: string
+  readonly Port: number
+  /** Set if the caller names an IP, which must be in one of these CIDRs or IPs. */
+  readonly Ranges?: readonly string[]
+  /** Whether an IP in `Ranges` is refused if it is in GUARDED_NETWORKS. Without `Ranges`, it always is. */
+  readonly IsGuarded: boolean
 }

@@ -8,6 +8,7 @@ import { canonicalHost, type Defaults } from '#base'
 import { type ClusterSetService, ImplicitUpstream, type KubernetesService, type KubernetesServicePort } from '#codec'
 import { joinServiceAndPodHostName, joinServiceAndPortName, upstreamId } from '../names.ts'
 import { resolveServiceImportPort, serviceImportUpstreamIdSuffix } from './cluster-set.ts'
+import type { ResolvedHosts } from './destination-targets.ts'
 import { isAddressAcceptedByEnvoy } from './endpoints.ts'
 import type { AddressPort } from './types.ts'
 import { type ServicePortSettings, servicePortSettings, type UpstreamQuery } from './upstreams.ts'
@@ -18,6 +19,8 @@ type PortSelection = Pick<UpstreamQuery, 'port' | 'servicePort' | 'clusterSet'>
 /** One implicit upstream, and the traffic that it receives. */
 export interface ImplicitUpstreamRoute extends PortSelection {
   readonly called: ImplicitUpstream
+  /** For an external destination. */
+  readonly resolvedHosts?: ResolvedHosts
   /** The upstream ID. Routes with the same ID have the same upstream. */
   readonly id: string
   /** Whether this is the catch-all route of the service's virtual IPs, used for ports without a route of their own. */

@@ -3,7 +3,7 @@
  * See docs/decisions/0027-mesh-addresses.md.
  */
 import { hash } from 'node:crypto'
-import { ObjectIdentityMemo, WeakValueMap } from '#base'
+import { createCidrMatcher, ObjectIdentityMemo, WeakValueMap } from '#base'
 import { ANY_NODE } from './implicit-routes.ts'
 import type { AddressPort, DirectlyDialedPods, TransparentProxyRules } from './types.ts'
 
@@ -42,8 +42,15 @@ function contestedIn(rules: TransparentProxyRules): (pod: AddressPort) => boolea
   const isListed = (address: string, port: number) =>
     ofServices.get(address)?.some(({ Port }) => Port === port) === true
   const nodes = new Set(NodeAddresses)
+  const byPort = Map.groupBy(Destinations, ({ Port }) => Port)
+  const inRanges = new Map(
+    Array.from(byPort, ([port, same]) => [port, createCidrMatcher(same.flatMap(({ Ranges = [] }) => Ranges))]),
+  )
   return ({ Address, Port }) =>
-    addresses.has(Address) || isListed(Address, Port) || (nodes.has(Address) && isListed(ANY_NODE, Port))
+    addresses.has(Address) ||
+    isListed(Address, Port) ||
+    (nodes.has(Address) && isListed(ANY_NODE, Port)) ||
+    inRanges.get(Port)?.(Address) === true
 }
 
 function withoutTableEntries(rules: TransparentProxyRules): TransparentProxyRules {

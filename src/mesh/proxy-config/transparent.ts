@@ -13,11 +13,13 @@ import type { ImplicitUpstream, KubernetesService } from '#codec'
 import { clusterOfInstance } from '../cluster-names.ts'
 import { deepFreeze } from '../entries/deep-freeze.ts'
 import { findSniProblem } from '../entries/envoy/values.ts'
-import { externalDestinationSni, sniForEndpointSelector } from '../names.ts'
+import { isL7Protocol, sniForEndpointSelector } from '../names.ts'
+import type { EgressMode } from '../namespace-policy.ts'
 import { podFactsOf } from '../pod-facts.ts'
 import { POD_UID_META_KEY } from '../pod-registration.ts'
 import { isReservedForVirtualIps } from '../virtual-ipv6.ts'
 import type { UpstreamWithClusters } from './build-upstream.ts'
+import { destinationTargetsOf } from './destination-targets.ts'
 import { isAddressAcceptedByEnvoy } from './endpoints.ts'
 import { clusterIpsOf, type ImplicitUpstreamRoute } from './implicit-routes.ts'
 import type { CallerAddresses } from './mesh-addresses.ts'
@@ -84,13 +86,16 @@ export interface TransparentCaller extends Pick<UpstreamContext, 'datacenter' | 
   readonly isPod: boolean
   readonly cluster: string
   readonly port: number
-  readonly meshOnly: boolean
+  readonly egress: EgressMode
+  /** Empty unless `egress` is `enforce`. */
+  readonly nameServers: readonly string[]
 }
 
 /** Describes a sidecar for buildTransparentProxyRules(). */
 export function transparentCallerOf(
   { datacenter, trustDomain, proxy, defaults }: UpstreamContext,
-  meshOnly: boolean,
+  egress: EgressMode,
+  nameServers: readonly string[] = [],
 ): TransparentCaller {
   const { DestinationServiceName: service, TransparentProxy: own } = proxy.Proxy
   return {
@@ -101,7 +106,8 @@ export function transparentCallerOf(
     isPod: proxy.Meta?.[POD_UID_META_KEY] !== undefined,
     cluster: clusterOfInstance(proxy),
     port: own.OutboundListenerPort || defaults.TransparentProxy.OutboundListenerPort || OUTBOUND_PORT_DEFAULT,
-    meshOnly,
+    egress,
+    nameServers,
   }
 }
 
@@ -125,10 +131,13 @@ export function buildTransparentProxyRules(
   const all = pairsOf(inputs)
   const pairs = all.filter(({ called }) => !isBypassed(caller, called))
   const Destinations = destinationsOf(caller, pairs)
+  const [MeshOnly, hasExemptions] = [caller.egress === 'enforce', caller.nameServers.length > 0]
   return deepFreeze({
     Port: caller.port,
-    MeshOnly: caller.meshOnly,
-    ...(caller.isPod && inputs.addresses && !caller.meshOnly && { PassesOwnIP: true }),
+    MeshOnly,
+    ...(caller.egress === 'audit' && { Audits: true }),
+    ...(hasExemptions && { NameServers: caller.nameServers }),
+    ...(caller.isPod && inputs.addresses && (!MeshOnly || hasExemptions) && { PassesOwnIP: true }),
     // A pod's sidecar routes by destination port from the start, because enabling that later would drain the pod's
     // connections.
     RoutesPorts:
@@ -367,35 +376,40 @@ function hostPortLimiter(
   }
 }
 
-function destinationsOf(
-  { datacenter, trustDomain }: TransparentCaller,
-  pairs: readonly Pair[],
-): TransparentProxyDestination[] {
+function destinationsOf(caller: TransparentCaller, pairs: readonly Pair[]): TransparentProxyDestination[] {
   const found = new Map<string, TransparentProxyDestination>()
   const assigned = new Set(
     pairs.filter(isInMesh).flatMap((pair) => [...assignedTo(pair), ...clusterIpsOfService(pair)]),
   )
-  for (const { called, built } of oldestFirst(pairs)) {
-    const { Service, Datacenter, Destination } = called
+  /** The ports that gateways would dial for each resolved address and port. */
+  const targetPorts = new Map<string, Set<number>>()
+  for (const { route, called, built } of oldestFirst(pairs)) {
+    const { Service: service, Datacenter, Destination: destination } = called
     const target = built.clusters[0]?.Targets[0]
-    if (Destination === null || Datacenter !== datacenter || !target) continue
+    if (destination === null || Datacenter !== caller.datacenter || !target) continue
     const resolver = Object.values(built.upstream.Chain.Nodes ?? {}).find(
       (node) => node?.Resolver?.Target === target.TargetID,
     )?.Resolver
     const RequestTimeoutMs = Number(resolver?.RequestTimeout ?? 0) / NS_PER_MS
+    const [{ Port, TargetPort }, { Protocol }] = [destination, built.upstream]
     const names = new Set<string>()
-    for (const written of (Destination.Addresses ?? []).filter(isAddressAcceptedByEnvoy)) {
+    const targets = destinationTargetsOf({ ...caller, service, destination, resolved: route.resolvedHosts })
+    for (const { written, form, SNI, Ranges } of targets) {
       const Address = canonicalHost(written)
-      const key = `${Address} ${Destination.Port}`
-      // The terminating gateway derives the SNI from the address as written in the config entry, not from the address's
-      // canonical form.
-      const SNI = externalDestinationSni(trustDomain, Service, Datacenter, written)
+      const key = `${Address} ${Port} ${Ranges !== undefined}`
       if (findSniProblem(SNI) || names.has(SNI.toLowerCase())) continue
       names.add(SNI.toLowerCase())
-      if (assigned.has(Address) || isReservedForVirtualIps(Address)) continue
-      const destination = { Address, Port: Destination.Port, Protocol: built.upstream.Protocol, RequestTimeoutMs }
-      if (!found.has(key)) found.set(key, { ...destination, Target: { ...target, Name: SNI, SNI } })
+      if (assigned.has(Address) || isReservedForVirtualIps(Address) || found.has(key)) continue
+      if (Ranges && isL7Protocol(Protocol)) continue
+      for (const each of form === 'host' ? (Ranges ?? []) : [])
+        targetPorts.set(`${each} ${Port}`, new Set(targetPorts.get(`${each} ${Port}`)).add(TargetPort || Port))
+      const Target = { ...target, Name: SNI, SNI }
+      found.set(key, { Address, ...(Ranges && { Ranges }), Port, Protocol, RequestTimeoutMs, Target })
     }
   }
-  return [...found.values()]
+  // Nothing in such a connection says which of the two servers the application means.
+  return [...found.values()].map((each) => {
+    const Ranges = each.Ranges?.filter((address) => (targetPorts.get(`${address} ${each.Port}`)?.size ?? 0) < 2)
+    return Ranges ? { ...each, Ranges } : each
+  })
 }

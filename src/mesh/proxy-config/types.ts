@@ -314,6 +314,10 @@ export interface TransparentProxyRules {
    * destination.
    */
   readonly MeshOnly: boolean
+  /** Set if the sidecar reports the connections that it passes through. */
+  readonly Audits?: true
+  /** With `MeshOnly`, the addresses whose port 53 passes through nevertheless. */
+  readonly NameServers?: readonly string[]
   /** Set if the rules may list the pod's own IP. Connections to that IP pass through nevertheless. */
   readonly PassesOwnIP?: true
   /**
@@ -379,8 +383,10 @@ export interface DirectlyDialedPods {
 
 /** An external address that is reached through terminating gateways. */
 export interface TransparentProxyDestination {
-  /** An IP address or a host name. */
+  /** An IP address, a CIDR, a host name or a wildcard. */
   readonly Address: string
+  /** Set if these CIDRs or IPs select the destination, instead of `Address`. */
+  readonly Ranges?: readonly string[]
   readonly Port: number
   readonly Protocol: string
   /** The request timeout from the service's service-resolver entry: 0 for the default, negative for no timeout. */

@@ -7,6 +7,7 @@ import type { HostPort } from '#base'
 import type { AccessLogsConfig } from '#codec'
 import {
   FAST_STATS_TAGS_CONFIG_KEY,
+  SERVER_NAMES_CONFIG_KEY,
   SHARED_CONNECTION_CONFIG_KEY,
   SHORT_STATS_CONFIG_KEY,
   TRAFFIC_REPORTS_CONFIG_KEY,
@@ -21,6 +22,7 @@ import {
   IPV6_ONLY_METADATA_KEY,
   LINUX_METADATA_KEY,
   LONG_POLLS_METADATA_KEY,
+  SERVER_NAMES_METADATA_KEY,
   STABLE_LISTENERS_METADATA_KEY,
 } from '../resources/render-context.ts'
 import { exactSans, hostSans } from '../resources/tls/tls.ts'
@@ -171,6 +173,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
         partition: 'default',
         [STABLE_LISTENERS_METADATA_KEY]: 'true',
         [LONG_POLLS_METADATA_KEY]: 'true',
+        ...(settings.flag(SERVER_NAMES_CONFIG_KEY) && { [SERVER_NAMES_METADATA_KEY]: 'true' }),
         ...(options.linux && { [LINUX_METADATA_KEY]: options.linux }),
         ...(options.ipv6Only && { [IPV6_ONLY_METADATA_KEY]: 'true' }),
         ...(addresses && { [HOST_ADDRESSES_METADATA_KEY]: addresses }),

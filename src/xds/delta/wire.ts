@@ -17,6 +17,7 @@ import {
   LINUX_METADATA_KEY,
   LONG_POLLS_METADATA_KEY,
   POD_RULES_METADATA_KEY,
+  SERVER_NAMES_METADATA_KEY,
   STABLE_LISTENERS_METADATA_KEY,
 } from '../resources/render-context.ts'
 import { HELD_CHECK_EXTENSIONS } from '../revocation/lanes/held-checks.ts'
@@ -205,6 +206,7 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
   let addresses = ''
   let stableListeners = false
   let longPolls = false
+  let serverNames = false
   readFields(bytes, {
     1: (reader) => (id = nodeText(reader, 'the node ID')),
     3: (reader) => {
@@ -216,6 +218,7 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
       addresses = structText(metadata, HOST_ADDRESSES_METADATA_KEY)
       stableListeners = structText(metadata, STABLE_LISTENERS_METADATA_KEY) === 'true'
       longPolls = structText(metadata, LONG_POLLS_METADATA_KEY) === 'true'
+      serverNames = structText(metadata, SERVER_NAMES_METADATA_KEY) === 'true'
       reports = structText(metadata, TRAFFIC_REPORTS_METADATA_KEY) === 'true'
     },
     8: (reader) =>
@@ -247,6 +250,7 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
     ...(addresses ? { hostAddresses: addresses.split(',') } : {}),
     ...(stableListeners ? { stableListeners } : {}),
     ...(longPolls ? { longPolls } : {}),
+    ...(serverNames ? { serverNames } : {}),
   }
 }
 

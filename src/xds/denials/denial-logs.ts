@@ -40,24 +40,22 @@ const common_config = {
 } as const
 
 /** Builds a log of connections or requests that Envoy sends to its server. All such logs of a kind share one stream. */
-export const serverAccessLog = (kind: 'Tcp' | 'Http', filter?: LogFilter): AccessLog => ({
-  name: 'hanse_denials',
-  ...(filter && { filter }),
-  typed_config: packAny(
-    kind === 'Tcp'
-      ? 'envoy.extensions.access_loggers.grpc.v3.TcpGrpcAccessLogConfig'
-      : 'envoy.extensions.access_loggers.grpc.v3.HttpGrpcAccessLogConfig',
-    { common_config },
-  ),
-})
+export function serverAccessLog(kind: 'Tcp' | 'Http', filter?: LogFilter, tags?: Record<string, string>): AccessLog {
+  const custom_tags = tags && Object.entries(tags).map(([tag, value]) => ({ tag, literal: { value } }))
+  return {
+    name: 'hanse_denials',
+    ...(filter && { filter }),
+    typed_config: packAny(
+      kind === 'Tcp'
+        ? 'envoy.extensions.access_loggers.grpc.v3.TcpGrpcAccessLogConfig'
+        : 'envoy.extensions.access_loggers.grpc.v3.HttpGrpcAccessLogConfig',
+      { common_config: custom_tags ? { ...common_config, custom_tags } : common_config },
+    ),
+  }
+}
 
 /** Logs a refused plaintext connection. It has neither TLS nor a cluster, so only a tag can identify its entry. */
-export const REFUSED_PLAINTEXT_LOG: AccessLog = {
-  name: 'hanse_denials',
-  typed_config: packAny('envoy.extensions.access_loggers.grpc.v3.TcpGrpcAccessLogConfig', {
-    common_config: { ...common_config, custom_tags: [{ tag: PLAINTEXT_NAME, literal: { value: 'refused' } }] },
-  }),
-}
+export const REFUSED_PLAINTEXT_LOG = serverAccessLog('Tcp', undefined, { [PLAINTEXT_NAME]: 'refused' })
 
 const connectionLog = (filter?: LogFilter) => serverAccessLog('Tcp', filter)
 

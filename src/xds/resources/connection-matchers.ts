@@ -33,13 +33,14 @@ export const matches = (input: Input, value_match: StringMatcher, name?: string)
 export const isAnyOf = (input: Input, values: readonly (string | number)[]): Predicate =>
   matches(input, { safe_regex: { google_re2: {}, regex: values.map((each) => escapeRegex(String(each))).join('|') } })
 
-/** Matches a connection whose source is in one of the ranges. Envoy rejects an empty list. */
-export const hasSourceIn = (
+/** Matches a connection whose source or destination is in one of the ranges. Envoy rejects an empty list. */
+export const hasAddressIn = (
+  input: 'SourceIP' | 'DestinationIP',
   cidr_ranges: readonly Message<'envoy.config.core.v3.CidrRange'>[],
   stat_prefix: string,
 ): Predicate => ({
   single_predicate: {
-    input: inputOf('SourceIP'),
+    input: inputOf(input),
     custom_match: {
       name: 'envoy.matching.matchers.ip',
       typed_config: packAny('envoy.extensions.matching.input_matchers.ip.v3.Ip', { cidr_ranges, stat_prefix }),

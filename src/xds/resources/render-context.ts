@@ -11,6 +11,8 @@ import type { StageMemo } from './stage-memo.ts'
 
 /** The node metadata key with which a bootstrap sets `EnvoyBuild.stableListeners`. */
 export const STABLE_LISTENERS_METADATA_KEY = 'hanse_stable_listeners'
+/** The node metadata key with which a bootstrap sets `EnvoyBuild.serverNames`. */
+export const SERVER_NAMES_METADATA_KEY = 'hanse_server_names'
 /** The node metadata key with which a bootstrap sets `EnvoyBuild.longPolls`. */
 export const LONG_POLLS_METADATA_KEY = 'hanse_long_polls'
 /** The node metadata key with which a bootstrap sets `EnvoyBuild.linux`. */

@@ -27,6 +27,12 @@ export function buildEnvoyAddress(place: {
 /** Returns the CIDR range that contains only this IP address. */
 export const hostRange = (ip: string) => ({ address_prefix: ip, prefix_len: isIPv6(ip) ? 128 : 32 })
 
+/** Converts a CIDR or an IP address. */
+export function cidrRange(network: string) {
+  const [ip = '', bits] = network.split('/')
+  return { ...hostRange(ip), ...(bits !== undefined && { prefix_len: Number(bits) }) }
+}
+
 /** The cap on durations, needed because Envoy rejects durations of about 292 years and more. */
 const MAX_DURATION_MS = 9e12
 
@@ -74,6 +80,9 @@ export const filterStateSetter = (object_key: string, ...formats: readonly strin
     })),
   }),
 })
+
+/** The filter state that overrides a cluster's SNI. */
+export const SERVER_NAME_KEY = 'envoy.network.upstream_server_name'
 
 /** The filter state from which an ORIGINAL_DST cluster takes its address. */
 export const ORIGINAL_DST_KEY = 'envoy.network.transport_socket.original_dst_address'

@@ -90,7 +90,13 @@ const onlyRoutes = (filter: Filter): boolean =>
 function filterEssence(filter: Filter, matters: (filter: Filter) => boolean, scope: ChangeScope): object {
   const manager = connectionManagerOf(filter)
   if (!manager && configTypeOf(filter.typed_config) !== TCP_PROXY) return filter
-  const ignored = { access_log: null, tracing: null, max_request_headers_kb: null, stat_prefix: null }
+  const ignored = {
+    access_log: null,
+    access_log_options: null,
+    tracing: null,
+    max_request_headers_kb: null,
+    stat_prefix: null,
+  }
   const table = scope.inheritsRoutes && manager?.rds && { rds: true }
   const http2_protocol_options = { ...manager?.http2_protocol_options, connection_keepalive: null }
   return {

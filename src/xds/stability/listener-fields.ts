@@ -4,7 +4,6 @@
  */
 
 import { type ProxyConfig, primaryService, type SidecarConfig } from '#mesh'
-import { packAny } from '../messages.ts'
 import { LISTENER_LOG_NAME } from '../resources/access-logs.ts'
 import { anyPortOf, selectFilterChainAction } from '../resources/connection-matchers.ts'
 import { tcpProxyFilter } from '../resources/http-manager.ts'
@@ -16,7 +15,7 @@ import { outboundListenerName } from '../resources/outbound/transparent.ts'
 import type { OutboundConfig } from '../resources/sidecar-parts.ts'
 import { ORIGINAL_DST_FILTER, TLS_INSPECTOR } from '../resources/values.ts'
 import { supportsMatcher, withCatchAllChain, withNamedChains } from './chain-selection.ts'
-import { configTypeOf, discoveredFilter } from './filter-discovery.ts'
+import { configTypeOf, discoveredFilter, NO_LISTENER_FILTER } from './filter-discovery.ts'
 import { splitOffNamedDestinations } from './named-destinations.ts'
 
 type Parts = Pick<ProxyResources, 'listeners'> & Partial<ProxyResources>
@@ -41,7 +40,9 @@ function withConstantFilters(config: ProxyConfig | OutboundConfig, listener: Lis
   const { name, listener_filters: filters = [], filter_chains: chains = [] } = listener
   if (config.Kind === 'connect-proxy') {
     if (!('Services' in config))
-      return name === outboundListenerName(config) ? splitOffNamedDestinations(listener) : { listeners: [listener] }
+      return name === outboundListenerName(config)
+        ? splitOffNamedDestinations(listener, config.Transparent)
+        : { listeners: [listener] }
     const isPublic = name === primaryService(config).Public.Name && listener.address?.socket_address
     return isPublic && !hasCustomListener(config) ? publicListener(config, listener) : { listeners: [listener] }
   }
@@ -51,13 +52,6 @@ function withConstantFilters(config: ProxyConfig | OutboundConfig, listener: Lis
   return { listeners: [lacksInspector ? { ...listener, listener_filters: [...filters, TLS_INSPECTOR] } : listener] }
 }
 
-/** Envoy has no listener filter that does nothing. A disabled rate limit comes closest. */
-const NO_FILTER = packAny('envoy.extensions.filters.listener.local_ratelimit.v3.LocalRateLimit', {
-  stat_prefix: 'unused',
-  token_bucket: { max_tokens: 1, fill_interval: '3600s' },
-  runtime_enabled: { default_value: false, runtime_key: 'hanse.unused' },
-})
-
 /**
  * The TLS inspector runs on connections to the listener's own port. That includes redirected connections, unless
  * permissive mode turns on the original destination filter by ECDS.
@@ -65,8 +59,12 @@ const NO_FILTER = packAny('envoy.extensions.filters.listener.local_ratelimit.v3.
 function publicListener(config: SidecarConfig, listener: Listener): Parts {
   const originalDst = ORIGINAL_DST_FILTER.typed_config!
   const isPermissive = listener.listener_filters?.some(({ name }) => name === ORIGINAL_DST_FILTER.name) ?? false
-  const types = [originalDst, NO_FILTER].map(configTypeOf)
-  const { filter, resource } = discoveredFilter('permissive_mtls', isPermissive ? originalDst : NO_FILTER, types)
+  const types = [originalDst, NO_LISTENER_FILTER].map(configTypeOf)
+  const { filter, resource } = discoveredFilter(
+    'permissive_mtls',
+    isPermissive ? originalDst : NO_LISTENER_FILTER,
+    types,
+  )
   const ownPort = anyPortOf([listener.address?.socket_address?.port_value ?? 0])
   const selection = listener.filter_chain_matcher
     ? isPermissive && strictServicesByPort(config, listener)

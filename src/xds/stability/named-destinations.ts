@@ -6,6 +6,7 @@
  */
 
 import { hash } from 'node:crypto'
+import { HTTPS_PORT, type TransparentProxyRules } from '#mesh'
 import { celLogFilter } from '../denials/denial-logs.ts'
 import { type AnyMessage, packAny } from '../messages.ts'
 import { buildCluster, inlineEndpoints } from '../resources/cluster.ts'
@@ -23,6 +24,20 @@ import type { ChainMatcher } from './chain-selection.ts'
 const TLS_AND_HTTP = 'named_destinations'
 /** The listener for ports without an HTTP destination. The HTTP inspector would stall text that has no newline. */
 const TLS_ONLY = 'named_destinations_tls'
+
+/** The listener for ports on which a server may speak first. It passes a silent client on, instead of closing it. */
+const TLS_OR_SILENT = 'named_destinations_any'
+const SHORT_WAIT = { listener_filters_timeout: '1s', continue_on_listener_filters_timeout: true }
+const INSPECTING = [TLS_AND_HTTP, TLS_ONLY, TLS_OR_SILENT]
+
+type Rules = Pick<TransparentProxyRules, 'Destinations' | 'Audits'>
+
+/** Returns the listener for a port. @param chains - those of the port that are selected by name */
+function listenerFor({ Destinations, Audits }: Rules, port: number, chains: readonly FilterChain[]): string {
+  if (chains.some(isHttpChain)) return TLS_AND_HTTP
+  const isAnyProtocol = Audits || Destinations.some((each) => each.Port === port && each.Ranges)
+  return isAnyProtocol && port !== HTTPS_PORT ? TLS_OR_SILENT : TLS_ONLY
+}
 
 /** The PROXY protocol carries a connection's original addresses to an inspecting listener. */
 const READ_ADDRESSES = {
@@ -62,7 +77,7 @@ export const withOwnSockets = (config: CallerConfig, resources: ProxyResources):
     isInspectingListener(each) ? { ...each, address: socketOf(config, each.name ?? '') } : each,
   ),
   clusters: resources.clusters.map((each) =>
-    each.name === TLS_AND_HTTP || each.name === TLS_ONLY
+    each.name !== undefined && INSPECTING.includes(each.name)
       ? { ...each, load_assignment: inlineEndpoints(each.name, [{ address: socketOf(config, each.name) }]) }
       : each,
   ),
@@ -72,17 +87,24 @@ export const withOwnSockets = (config: CallerConfig, resources: ProxyResources):
  * Splits the inspecting listeners off the outbound listener. They exist even without destinations, because passthrough
  * connections on the port of a removed destination may still use them.
  */
-export function splitOffNamedDestinations(outbound: Listener): { listeners: Listener[]; clusters: Cluster[] } {
+export function splitOffNamedDestinations(
+  outbound: Listener,
+  rules: Rules,
+): { listeners: Listener[]; clusters: Cluster[] } {
   const { filter_chains: chains = [], filter_chain_matcher: matcher = {}, default_filter_chain, access_log } = outbound
   const named = chains.filter(isSelectedByName)
   // The matcher by port follows all matchers by address (destination-matcher.ts). Address tables take its place,
   // because pods may use the same ports.
   const { on_no_match: tables, ...byPort } = named.length === 0 ? {} : byPortOf(matcher)
   const others = chains.filter((chain) => !isSelectedByName(chain))
-  // Both have the TLS chains, so that nothing drains when their port gains or loses an HTTP destination.
+  const chainsByPort = Map.groupBy(named, ({ name = '' }) => name.split(':').at(-1)!)
+  const targets = new Map(Array.from(chainsByPort, ([port, own]) => [port, listenerFor(rules, Number(port), own)]))
+  // All have the TLS chains, so that nothing drains when their port gains or loses an HTTP destination.
+  const tls = { inspectors: [TLS_INSPECTOR], own: named.filter((chain) => !isHttpChain(chain)) }
   const inspecting = [
     { name: TLS_AND_HTTP, inspectors: [TLS_INSPECTOR, HTTP_INSPECTOR], own: named },
-    { name: TLS_ONLY, inspectors: [TLS_INSPECTOR], own: named.filter((chain) => !isHttpChain(chain)) },
+    { name: TLS_ONLY, ...tls },
+    ...([...targets.values()].includes(TLS_OR_SILENT) ? [{ name: TLS_OR_SILENT, ...tls }] : []),
   ]
   const forwarding = inspecting.map(({ name }) => ({
     name,
@@ -94,7 +116,7 @@ export function splitOffNamedDestinations(outbound: Listener): { listeners: List
       listener_filters: [ORIGINAL_DST_FILTER],
       filter_chains: [...(tables ? others.map(withoutForwardedLogs) : others), ...forwarding],
       filter_chain_matcher:
-        named.length === 0 ? matcher : withByPort(matcher, tables?.matcher ?? forwarded(byPort, named)),
+        named.length === 0 ? matcher : withByPort(matcher, tables?.matcher ?? forwarded(byPort, targets)),
     },
   ]
   const clusters: Cluster[] = []
@@ -108,6 +130,7 @@ export function splitOffNamedDestinations(outbound: Listener): { listeners: List
       enable_reuse_port: false,
       traffic_direction: 'OUTBOUND',
       listener_filters: [READ_ADDRESSES, ...inspectors],
+      ...(name === TLS_OR_SILENT && SHORT_WAIT),
       filter_chains: own,
       filter_chain_matcher: byPort,
       ...(default_filter_chain && { default_filter_chain }),
@@ -129,23 +152,19 @@ const withByPort = (matcher: ChainMatcher, instead: ChainMatcher): ChainMatcher 
     ? instead
     : { ...matcher, on_no_match: { matcher: withByPort(matcher.on_no_match.matcher, instead) } }
 
-const listenerFor = (chains: readonly FilterChain[]) => (chains.some(isHttpChain) ? TLS_AND_HTTP : TLS_ONLY)
-
-function forwarded({ matcher_tree: tree }: ChainMatcher, named: readonly FilterChain[]): ChainMatcher {
-  const byPort = Map.groupBy(named, ({ name = '' }) => name.split(':').at(-1))
-  const actionOf = (port: string) => selectFilterChainAction(listenerFor(byPort.get(port) ?? []))
-  const map = Object.fromEntries(Object.keys(tree?.exact_match_map?.map ?? {}).map((port) => [port, actionOf(port)]))
+function forwarded({ matcher_tree: tree }: ChainMatcher, targets: ReadonlyMap<string, string>): ChainMatcher {
+  const map = Object.fromEntries(Array.from(targets, ([port, name]) => [port, selectFilterChainAction(name)]))
   return { matcher_tree: { ...tree, exact_match_map: { map } } }
 }
 
 /** Returns the clusters to which an address table forwards. @param external - the chains of all destinations */
-export function inspectingClustersByPort(external: readonly FilterChain[]): ReadonlyMap<number, string> {
+export function inspectingClustersByPort(external: readonly FilterChain[], rules: Rules): ReadonlyMap<number, string> {
   const named = external.filter(({ filter_chain_match: match }) => !match?.prefix_ranges?.length)
   const byPort = Map.groupBy(named, ({ filter_chain_match: match }) => match?.destination_port ?? 0)
-  return new Map([...byPort].map(([port, chains]) => [port, listenerFor(chains)]))
+  return new Map([...byPort].map(([port, chains]) => [port, listenerFor(rules, port, chains)]))
 }
 
-const NOT_FORWARDED = celLogFilter(`!(${hasSelected(TLS_AND_HTTP, TLS_ONLY)})`)
+const NOT_FORWARDED = celLogFilter(`!(${hasSelected(...INSPECTING)})`)
 
 /** An inspecting listener logs the connections that a table's chain forwards to it. */
 function withoutForwardedLogs(chain: FilterChain): FilterChain {

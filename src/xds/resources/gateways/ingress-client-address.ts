@@ -6,7 +6,7 @@
  */
 import type { IngressConfig, TrustedProxies } from '#mesh'
 import { packAny } from '../../messages.ts'
-import { hasSourceIn, type OnMatch, selectFilterChainAction } from '../connection-matchers.ts'
+import { hasAddressIn, type OnMatch, selectFilterChainAction } from '../connection-matchers.ts'
 import type { FilterChain, Listener, RouteConfiguration } from '../kinds.ts'
 import {
   type HttpConnectionManagerConfig,
@@ -84,7 +84,7 @@ function withTrustedProxies(listener: Listener, trusted: TrustedProxies): Listen
     ...listener,
     filter_chain_matcher: {
       matcher_list: {
-        matchers: [{ predicate: hasSourceIn(cidrs, 'trusted_proxies'), on_match: select(TRUSTED_PREFIX) }],
+        matchers: [{ predicate: hasAddressIn('SourceIP', cidrs, 'trusted_proxies'), on_match: select(TRUSTED_PREFIX) }],
       },
       on_no_match: select(''),
     },

@@ -21,7 +21,7 @@ import { jwksClusters } from '../authorization/json-web-tokens.ts'
 import { buildCluster, inlineEndpoints } from '../cluster.ts'
 import { CLOSE_CONNECTION_FILTER, singleClusterRoutes, tcpProxyFilter } from '../http-manager.ts'
 import { inboundConnectionManager } from '../inbound/inbound-http.ts'
-import type { Cluster, Filter, FilterChain, ProxyResources, RouteConfiguration } from '../kinds.ts'
+import type { Cluster, Filter, FilterChain, Listener, ProxyResources, RouteConfiguration } from '../kinds.ts'
 import { loadBalancingConfig } from '../outbound/clusters.ts'
 import {
   clusterDiscoverySettings,
@@ -35,7 +35,15 @@ import { renderForwarding } from '../routes/routes.ts'
 import { downstreamMtlsSocket, meshTlsSecrets } from '../tls/tls.ts'
 import { buildEnvoyAddress } from '../values.ts'
 import { sniListener } from './mesh-gateway.ts'
-import { tlsOriginationSecrets, tlsOriginationSocket } from './terminating-gateway-tls.ts'
+import {
+  connectionChoiceFilter,
+  exitClusterFields,
+  exitResources,
+  findExitProblem,
+  isChosenByCaller,
+  requestChoiceFilter,
+} from './terminating-gateway-exits.ts'
+import { takesNameFromCaller, tlsOriginationSecrets, tlsOriginationSocket } from './terminating-gateway-tls.ts'
 
 /** Returns all resources of a terminating gateway. */
 export function terminatingGatewayResources(
@@ -43,8 +51,20 @@ export function terminatingGatewayResources(
   context: RenderContext,
 ): ProxyResources {
   const targets = proxyConfig.Services.flatMap((service) =>
-    service.Targets.map((target) => ({ service, target })),
+    service.Targets.flatMap((target) => {
+      const problem = findExitProblem(target, context.envoy)
+      if (problem)
+        context.onProblem({
+          kind: 'listeners',
+          names: [],
+          reason: `not supported: service "${service.Name}": ${problem}`,
+        })
+      return problem ? [] : { service, target }
+    }),
   ).sort((a, b) => (a.target.SNI < b.target.SNI ? -1 : 1))
+  const exits = targets.flatMap(({ service, target: { SNI, Exit } }) =>
+    Exit ? exitResources(SNI, Exit, proxyConfig.ConnectTimeoutMs || service.ConnectTimeoutMs, context.envoy) : [],
+  )
   const leafs = Object.fromEntries(proxyConfig.Services.map(({ Name, Leaf }) => [Name, Leaf]))
   const chains = targets.map(({ service, target }) => chainOf(proxyConfig, service, target))
   // Deduplicate the JWKS clusters, because several services may use the same JWT provider.
@@ -54,12 +74,22 @@ export function terminatingGatewayResources(
       ...meshTlsSecrets(leafs, proxyConfig.Roots),
       ...proxyConfig.Services.flatMap((each) => tlsOriginationSecrets(each, context)),
     ],
-    clusters: [...targets.map(({ service, target }) => clusterOf(proxyConfig, service, target)), ...keys.values()],
+    clusters: [
+      ...targets.map(({ service, target }) => clusterOf(proxyConfig, service, target)),
+      ...exits.map(({ cluster }) => cluster),
+      ...keys.values(),
+    ],
     endpoints: targets.flatMap(({ target }) => (target.IsAddress ? [] : edsResourcesOf(target.SNI, target.Endpoints))),
-    listeners: proxyConfig.Binds.map((bind) => ({
-      ...sniListener(bind, [...chains, CLOSE_CHAIN]),
-      traffic_direction: 'INBOUND',
-    })),
+    listeners: [
+      // First, so that an exit exists when its target gets a connection.
+      ...exits.map(({ listener }) => listener),
+      ...proxyConfig.Binds.map(
+        (bind): Listener => ({
+          ...sniListener(bind, [...chains, CLOSE_CHAIN]),
+          traffic_direction: 'INBOUND',
+        }),
+      ),
+    ],
     routes: targets.flatMap(({ service, target }) =>
       isL7Protocol(service.Protocol) ? [routesTo(target.SNI, service)] : [],
     ),
@@ -72,15 +102,16 @@ const CLOSE_CHAIN: FilterChain = { filters: [CLOSE_CONNECTION_FILTER] }
 function chainOf(
   proxyConfig: TerminatingGatewayConfig,
   service: LinkedServiceConfig,
-  { SNI }: LinkedServiceTarget,
+  target: LinkedServiceTarget,
 ): FilterChain {
+  const hasPrefix = isChosenByCaller(target.Exit) && !isL7Protocol(service.Protocol)
   const { TLS, TrustDomain } = proxyConfig
   const callers = isL7Protocol(service.Protocol)
     ? anyServiceSanMatchers(TrustDomain)
     : callerSanMatchers(service, TrustDomain)
   return {
-    filter_chain_match: { server_names: [SNI.toLowerCase()] },
-    filters: filtersOf(proxyConfig, service, SNI),
+    filter_chain_match: { server_names: [`${hasPrefix ? '*.' : ''}${target.SNI.toLowerCase()}`] },
+    filters: filtersOf(proxyConfig, service, target),
     transport_socket: downstreamMtlsSocket(service.Name, [], TLS.Incoming, callers),
   }
 }
@@ -88,12 +119,18 @@ function chainOf(
 function filtersOf(
   { Datacenter, HTTP }: TerminatingGatewayConfig,
   service: LinkedServiceConfig,
-  cluster: string,
+  target: LinkedServiceTarget,
 ): Filter[] {
+  const { SNI: cluster, Exit } = target
+  const [chosen, namesServer] = [isChosenByCaller(Exit) ? [Exit] : [], takesNameFromCaller(service, target)]
   const { Name, Protocol: protocol } = service
   const statPrefix = `upstream.${Name}.default.default.${Datacenter}`
   if (!isL7Protocol(protocol))
-    return [networkRbacFilter(service), tcpProxyFilter('externalService', statPrefix, { cluster })]
+    return [
+      networkRbacFilter(service),
+      ...chosen.map((exit) => connectionChoiceFilter(exit, namesServer)),
+      tcpProxyFilter('externalService', statPrefix, { cluster }),
+    ]
   return [
     inboundConnectionManager('externalService', {
       statPrefix,
@@ -102,6 +139,7 @@ function filtersOf(
       mesh: HTTP,
       access: service,
       forwardsCaller: true,
+      filters: chosen.map((exit) => requestChoiceFilter(exit, namesServer)),
     }),
   ]
 }
@@ -127,19 +165,24 @@ function clusterOf(
   service: LinkedServiceConfig,
   target: LinkedServiceTarget,
 ): Cluster {
-  const { SNI: name, IsAddress, Endpoints } = target
+  const { SNI: name, IsAddress, Endpoints, Exit } = target
+  const tls = service.CAFile === '' ? undefined : tlsOriginationSocket(service, target)
   const dnsType = dnsDiscoveryType(proxyConfig.Config, 'LOGICAL_DNS')
+  const connectTimeoutMs = proxyConfig.ConnectTimeoutMs || service.ConnectTimeoutMs
+  const { Protocol: protocol } = service
+  if (Exit)
+    return buildCluster('externalService', { name, connectTimeoutMs, ...exitClusterFields(name, tls), protocol })
   return buildCluster('externalService', {
     name,
     discovery: IsAddress ? atAddress(target, dnsType) : clusterDiscoverySettings(name, Endpoints, dnsType),
-    connectTimeoutMs: proxyConfig.ConnectTimeoutMs || service.ConnectTimeoutMs,
+    connectTimeoutMs,
     ...loadBalancingConfig(service.LoadBalancer),
     // A TCP cluster gets no outlier detection, because the outlier detection settings would change with the endpoints.
     // Envoy replaces a cluster whenever its settings change, and tcp-close.ts cannot close the connections of a
     // replaced cluster when a deny intention is added.
     outlier_detection: isL7Protocol(service.Protocol) ? instanceOutlierDetection(Endpoints) : {},
-    ...(service.CAFile === '' ? {} : { transport_socket: tlsOriginationSocket(service) }),
-    protocol: service.Protocol,
+    ...(tls && { transport_socket: tls }),
+    protocol,
   })
 }
 

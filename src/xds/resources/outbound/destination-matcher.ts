@@ -1,6 +1,6 @@
 /**
  * The `filter_chain_matcher` of the transparent proxy listener: selects a filter chain by the original destination's
- * address, then its port, then the SNI or protocol of an external destination.
+ * address, then its port, then the range, SNI or protocol of an external destination.
  *
  * Envoy drains a filter chain whenever the chain changes, including its `filter_chain_match`. With a matcher the
  * addresses are outside the chains, so they can change without closing a connection.
@@ -9,7 +9,7 @@ import { isIP } from 'node:net'
 import { WeakValueMap } from '#base'
 import { type AddressPort, ANY_NODE } from '#mesh'
 import {
-  DEFAULT_CHAIN,
+  hasAddressIn,
   type Input,
   inputOf,
   isAnyOf,
@@ -19,6 +19,7 @@ import {
   selectFilterChainAction,
 } from '../connection-matchers.ts'
 import type { Filter, FilterChain, Listener } from '../kinds.ts'
+import { cidrRange } from '../values.ts'
 
 /** A filter chain, and the original destinations that select it. */
 export interface FilterChainWithAddresses {
@@ -30,6 +31,12 @@ export interface FilterChainWithAddresses {
   readonly addressPorts: readonly AddressPort[]
 }
 
+/** A filter chain that CIDRs or IPs select on one port, unless another chain lists the address. */
+export interface FilterChainWithRanges extends Pick<FilterChainWithAddresses, 'name' | 'filters'> {
+  readonly ranges: readonly string[]
+  readonly port: number
+}
+
 export type FilterChainsWithMatcher = Pick<Listener, 'filter_chains' | 'filter_chain_matcher'>
 
 /**
@@ -39,12 +46,14 @@ export type FilterChainsWithMatcher = Pick<Listener, 'filter_chains' | 'filter_c
  * @param external - the chains of external destinations, whose `filter_chain_match` is moved into the matcher
  * @param nodes - the addresses that ANY_NODE stands for
  * @param tables - selects the chain for all other destinations
+ * @param ranged - the first that matches wins
  */
 export function buildOriginalDstChainMatcher(
   inMesh: readonly FilterChainWithAddresses[],
   external: readonly FilterChain[],
   nodes: readonly string[] = [],
   tables?: OnMatch,
+  ranged: readonly FilterChainWithRanges[] = [],
 ): FilterChainsWithMatcher {
   const outside = external.map(({ filter_chain_match: match = {}, filters = [] }) => {
     const { destination_port: Port = 0, prefix_ranges: ranges = [], server_names: [serverName = ''] = [] } = match
@@ -54,8 +63,8 @@ export function buildOriginalDstChainMatcher(
   })
   const byName = outside.filter(({ addressPorts }) => addressPorts.length === 0)
   const byAddress = [...inMesh, ...outside].filter((each) => each.addresses.length + each.addressPorts.length > 0)
-  const filter_chains = [...byAddress, ...byName].map(({ name, filters }) => ({ name, filters }))
-  const otherwise = exactMatch('DestinationPort', actionsByName(byName), tables)
+  const filter_chains = [...byAddress, ...ranged, ...byName].map(({ name, filters }) => ({ name, filters }))
+  const otherwise = rangeMatch(ranged, exactMatch('DestinationPort', actionsByName(byName), tables))
   const actions = actionsByAddress(byAddress)
   const atNodes = nodePortMatch(nodes, actions.get(ANY_NODE), otherwise)
   actions.delete(ANY_NODE)
@@ -74,16 +83,20 @@ const TO_OWN_IP: Predicate = {
   },
 }
 
-/** Passes a pod's connections to its own IP through. The matcher does not name that IP, so all pods can share it. */
-export function passingOwnIp(routing: FilterChainsWithMatcher, namesDefaultChain: boolean): FilterChainsWithMatcher {
+/**
+ * Passes a pod's connections to its own IP through. The matcher does not name that IP, so all pods can share it.
+ *
+ * @param chain - the chain that passes them; undefined for a `default_filter_chain` that will not get a name
+ */
+export function passingOwnIp(routing: FilterChainsWithMatcher, chain: string | undefined): FilterChainsWithMatcher {
   const { filter_chain_matcher: matcher } = routing
   if (!matcher) return routing
-  if (!namesDefaultChain) {
+  if (chain === undefined) {
     // Envoy uses `default_filter_chain` only if nothing matches. An unknown name closes the connection.
     const others = { predicate: { not_matcher: TO_OWN_IP }, on_match: { matcher } }
     return { ...routing, filter_chain_matcher: { matcher_list: { matchers: [others] } } }
   }
-  const matchers = [{ predicate: TO_OWN_IP, on_match: select(DEFAULT_CHAIN) }]
+  const matchers = [{ predicate: TO_OWN_IP, on_match: select(chain) }]
   return { ...routing, filter_chain_matcher: { matcher_list: { matchers }, on_no_match: { matcher } } }
 }
 
@@ -91,6 +104,20 @@ export function passingOwnIp(routing: FilterChainsWithMatcher, namesDefaultChain
 export function isSelectedByName({ name = '' }: FilterChain): boolean {
   const host = /^destination~(.*):\d+$/.exec(name)?.[1]
   return host !== undefined && isIP(host) === 0
+}
+
+function rangeMatch(chains: readonly FilterChainWithRanges[], otherwise: OnMatch | undefined): OnMatch | undefined {
+  const matchers = chains
+    .filter(({ ranges }) => ranges.length > 0)
+    .map(({ name, ranges, port }) => {
+      const predicate = [
+        matches('DestinationPort', { exact: String(port) }),
+        hasAddressIn('DestinationIP', ranges.map(cidrRange), 'destination'),
+      ]
+      return { predicate: { and_matcher: { predicate } }, on_match: select(name) }
+    })
+  if (matchers.length === 0) return otherwise
+  return { matcher: { matcher_list: { matchers }, ...(otherwise && { on_no_match: otherwise }) } }
 }
 
 function nodePortMatch(
@@ -145,13 +172,19 @@ interface NamedChain {
 function actionsByName(chains: readonly NamedChain[]): ReadonlyMap<string, OnMatch> {
   return new Map(
     [...Map.groupBy(chains, ({ match }) => String(match.destination_port))].map(([port, same]) => {
-      const matchers = same.map((chain) => ({ predicate: predicateOf(chain), on_match: select(chain.name) }))
+      const matchers = same
+        .toSorted((a, b) => rankOf(b) - rankOf(a))
+        .map((chain) => ({ predicate: predicateOf(chain), on_match: select(chain.name) }))
       return [port, { matcher: { matcher_list: { matchers } } }]
     }),
   )
 }
 
+/** Exact names keep their order, and precede the longest wildcard. */
+const rankOf = ({ serverName }: NamedChain) => (serverName.startsWith('*') ? serverName.length : 256)
+
 function predicateOf({ serverName, match }: NamedChain): Predicate {
+  if (serverName.startsWith('*')) return matches('ServerName', { suffix: serverName.slice(1), ignore_case: true })
   if (serverName !== '') return matches('ServerName', { exact: serverName, ignore_case: true })
   // Envoy presents the detected protocols as one string of quoted names.
   const protocols = (match.application_protocols ?? []).map((name) =>

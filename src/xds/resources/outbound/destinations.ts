@@ -1,6 +1,6 @@
 /**
  * Transparent proxy resources for external destinations behind terminating gateways. The outbound listener matches an
- * IP destination by address, and a host name by SNI or Host header.
+ * IP or a range by address, and a host name or wildcard by SNI or Host header.
  */
 import { isIP } from 'node:net'
 import { DEFAULT_RETRY, datacenterSni, isL7Protocol, resolveTimeout, type TransparentProxyDestination } from '#mesh'
@@ -8,11 +8,20 @@ import { type Message, packAny } from '../../messages.ts'
 import { buildCluster } from '../cluster.ts'
 import { anyPortOf } from '../connection-matchers.ts'
 import { httpConnectionManager, tcpProxyFilter } from '../http-manager.ts'
-import type { Cluster, FilterChain, LoadAssignment, RouteConfiguration } from '../kinds.ts'
+import type { Cluster, Filter, FilterChain, LoadAssignment, RouteConfiguration } from '../kinds.ts'
 import { renderForwarding } from '../routes/routes.ts'
 import type { ClusterSettings, OutboundConfig, UpstreamSet } from '../sidecar-parts.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
-import { hostRange, NO_TIMEOUTS, PANIC_MODE_DISABLED, PASSTHROUGH_CLUSTER, TLS_INSPECTOR } from '../values.ts'
+import {
+  filterStateSetter,
+  hostRange,
+  NO_TIMEOUTS,
+  PANIC_MODE_DISABLED,
+  PASSTHROUGH_CLUSTER,
+  SERVER_NAME_KEY,
+  TLS_INSPECTOR,
+} from '../values.ts'
+import type { FilterChainWithRanges } from './destination-matcher.ts'
 import { clusterDiscoverySettings, edsResourcesOf } from './discovery.ts'
 import { gatewayOutlierDetection } from './outlier-detection.ts'
 
@@ -23,10 +32,45 @@ type ListenerFilter = Message<'envoy.config.listener.v3.ListenerFilter'>
 const PLAIN_REQUESTS = { transport_protocol: 'raw_buffer', application_protocols: ['http/1.0', 'http/1.1', 'h2c'] }
 
 const isHttp = ({ Protocol }: TransparentProxyDestination) => isL7Protocol(Protocol)
-const isNamed = ({ Address }: TransparentProxyDestination) => isIP(Address) === 0
+const isNamed = ({ Address, Ranges }: TransparentProxyDestination) => isIP(Address) === 0 && !Ranges
 const portsOf = (destinations: readonly TransparentProxyDestination[]) => [
   ...new Set(destinations.map(({ Port }) => Port)),
 ]
+
+/** A gateway needs a moment to serve a new Destination, during which the call used to pass through. */
+const PATIENT = { max_connect_attempts: 12, backoff_options: { base_interval: '0.1s', max_interval: '2s' } }
+
+/** The gateway reads the IP or host that the application dialed from the front of the SNI. */
+function connectionFilters({ Transparent }: OutboundConfig, destination: TransparentProxyDestination): Filter[] {
+  const { Address, Ranges, Target } = destination
+  const dialed = Ranges
+    ? '%DOWNSTREAM_LOCAL_ADDRESS_WITHOUT_PORT%'
+    : Address.startsWith('*') && '%REQUESTED_SERVER_NAME%'
+  const sni = `${dialed}.${Target.SNI.replaceAll('%', '%%')}`
+  return [
+    ...(dialed ? [filterStateSetter(SERVER_NAME_KEY, sni)] : []),
+    tcpProxyFilter('externalDestination', `upstream.${Target.Name}`, {
+      cluster: Target.Name,
+      ...(Transparent.Audits && PATIENT),
+    }),
+  ]
+}
+
+/** Returns the chains of CIDRs and of host names' addresses, in the order of their precedence. They need a matcher. */
+export function externalRangeChains(proxyConfig: OutboundConfig): FilterChainWithRanges[] {
+  const bitsOf = ({ Address }: TransparentProxyDestination) => Number(Address.split('/')[1] ?? 129)
+  return proxyConfig.Transparent.Destinations.filter(({ Ranges }) => Ranges)
+    .sort((a, b) => bitsOf(b) - bitsOf(a))
+    .map((each) => ({
+      name: `ranges~${each.Address}:${each.Port}`,
+      filters: connectionFilters(proxyConfig, each),
+      ranges: each.Ranges ?? [],
+      port: each.Port,
+    }))
+}
+
+/** Whether a chain has the plaintext requests of a port that has HTTP destinations. */
+export const isExternalRequestChain = ({ name = '' }: FilterChain): boolean => name.startsWith('destination~:')
 
 /**
  * Returns one filter chain per L4 destination, and one per port for all HTTP destinations, which are distinguished by
@@ -34,12 +78,12 @@ const portsOf = (destinations: readonly TransparentProxyDestination[]) => [
  */
 export function externalDestinationFilterChains(proxyConfig: OutboundConfig): FilterChain[] {
   const { Destinations } = proxyConfig.Transparent
-  const byConnection = Destinations.filter((each) => !isHttp(each)).map((each): FilterChain => {
-    const { Address, Port, Target } = each
+  const byConnection = Destinations.filter((each) => !isHttp(each) && !each.Ranges).map((each): FilterChain => {
+    const { Address, Port } = each
     const where = isNamed(each) ? { server_names: [Address] } : { prefix_ranges: [hostRange(Address)] }
     return {
       filter_chain_match: { destination_port: Port, ...where },
-      filters: [tcpProxyFilter('externalDestination', `upstream.${Target.Name}`, { cluster: Target.Name })],
+      filters: connectionFilters(proxyConfig, each),
     }
   })
   const byRequest = portsOf(Destinations.filter(isHttp)).map((port): FilterChain => {

@@ -14,6 +14,7 @@ import {
   withVirtualIpv6,
 } from '#mesh'
 import { buildCluster } from '../cluster.ts'
+import { DEFAULT_CHAIN } from '../connection-matchers.ts'
 import { isDualStack } from '../dual-stack.ts'
 import { HOPS } from '../hops.ts'
 import { CLOSE_CONNECTION_FILTER, tcpProxyFilter } from '../http-manager.ts'
@@ -36,6 +37,7 @@ import {
 import {
   externalDestinationClusters,
   externalDestinationFilterChains,
+  externalRangeChains,
   inspectorListenerFilters,
 } from './destinations.ts'
 import { routeConfigName, upstreamNetworkFilter, upstreamStatPrefix } from './outbound.ts'
@@ -46,6 +48,10 @@ const ADDRESS = '127.0.0.1'
 
 /** The filter chain that closes connections to services that intentions deny. */
 export const DENIED_CHAIN = 'denied'
+
+/** The chain and cluster for what passes through although only mesh destinations are allowed. */
+const EXEMPT = 'exempt'
+const DNS_PORT = 53
 
 /** Starts the name of each cluster for pod IPs. */
 export const PODS_CLUSTER_PREFIX = 'pods_'
@@ -100,7 +106,7 @@ function chainsByAddress(proxyConfig: OutboundConfig): FilterChain[] {
 
 /** Returns named filter chains, and the matcher that selects among them. */
 function routingByMatcher(proxyConfig: OutboundConfig, retainsChains: boolean): FilterChainsWithMatcher {
-  const { Upstreams, Pods, ClusterIPs, RefusedPorts, Denied = [], NodeAddresses } = proxyConfig.Transparent
+  const { Upstreams, Pods, ClusterIPs, RefusedPorts, Denied = [], NodeAddresses, NameServers } = proxyConfig.Transparent
   const pods = Pods.flatMap((each): FilterChainWithAddresses[] => {
     const cluster = podsClusterName(proxyConfig, each)
     const statPrefix = `upstream.${each.Service}.default.default.${proxyConfig.Datacenter}`
@@ -128,15 +134,23 @@ function routingByMatcher(proxyConfig: OutboundConfig, retainsChains: boolean): 
     addresses: Denied.flatMap(({ Address, Port }) => (Port === 0 ? Address : [])),
     addressPorts: Denied.filter(({ Port }) => Port !== 0),
   }
-  const inMesh = [...Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)), ...pods, refused, denied]
+  const exempt = {
+    name: EXEMPT,
+    filters: [tcpProxyFilter('passthrough', EXEMPT, { cluster: EXEMPT })],
+    addresses: [],
+    addressPorts: (NameServers ?? []).map((Address) => ({ Address, Port: DNS_PORT })),
+  }
+  const inMesh = [...Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)), ...pods, refused, denied, exempt]
   const chains = isDualStack(proxyConfig) ? inMesh.map(withIpv6VirtualIps) : inMesh
   const external = externalDestinationFilterChains(proxyConfig)
-  const listed = buildOriginalDstChainMatcher(chains, external, NodeAddresses, tableMatcher(proxyConfig.Transparent))
+  const [tables, ranged] = [tableMatcher(proxyConfig.Transparent), externalRangeChains(proxyConfig)]
+  const listed = buildOriginalDstChainMatcher(chains, external, NodeAddresses, tables, ranged)
   const routing = {
     ...listed,
     filter_chains: [...(listed.filter_chains ?? []), ...tableChains(proxyConfig.Transparent)],
   }
-  return proxyConfig.Transparent.PassesOwnIP ? passingOwnIp(routing, retainsChains) : routing
+  if (!proxyConfig.Transparent.PassesOwnIP) return routing
+  return passingOwnIp(routing, NameServers ? EXEMPT : retainsChains ? DEFAULT_CHAIN : undefined)
 }
 
 const withIpv6VirtualIps = (chain: FilterChainWithAddresses): FilterChainWithAddresses => ({
@@ -185,11 +199,12 @@ function upstreamChains(
 
 /** Returns the clusters that only redirected connections use, except those for pod IPs. */
 export function transparentProxyClusters(proxyConfig: ClusterSettings & UpstreamSet): Cluster[] {
-  const { Port, MeshOnly, Upstreams } = proxyConfig.Transparent
+  const { Port, MeshOnly, Upstreams, NameServers } = proxyConfig.Transparent
   if (Port === 0) return []
   const direct = Upstreams.filter(({ InstanceAddresses }) => InstanceAddresses.length > 0)
   return [
     ...(MeshOnly ? [] : [buildCluster('passthrough', { name: PASSTHROUGH_CLUSTER, ...ORIGINAL_DST })]),
+    ...(NameServers ? [buildCluster('passthrough', { name: EXEMPT, ...ORIGINAL_DST })] : []),
     ...direct.map(({ Upstream: { Name } }) => instancesCluster(proxyConfig, Name)),
     ...externalDestinationClusters(proxyConfig),
   ]
