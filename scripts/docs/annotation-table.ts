@@ -192,6 +192,10 @@ export const NON_POD_ANNOTATIONS: PlacedAnnotations = {
     'Namespace (label)',
     'With `"true"`, the namespace is in [audit mode](../guides/adopt.md#audit-mode-and-port-exceptions). Requires `connectInject.allowAuditMode`.',
   ],
+  'hanse/egress': [
+    'Namespace (label)',
+    "With `audit`, the namespace's sidecars report the connections that leave the mesh. With `enforce`, they block them, as `meshDestinationsOnly` does for all namespaces; the label cannot weaken that setting. Any other value counts as `audit`, and `hanse k8s status` warns of it.",
+  ],
   'service-name': [
     'ServiceAccount (annotation)',
     "The service that the account logs in as, instead of the account's own name.",

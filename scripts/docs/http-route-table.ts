@@ -559,11 +559,11 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'mesh:write and intention:write',
     ],
     'GET /v1/internal/namespace-policies': [
-      'Lists the namespaces that are in audit mode or have port exceptions.',
+      "Lists the namespaces that are in audit mode, or have an egress mode or port exceptions. The record of `kube-system` has the cluster's name servers.",
       'mesh:read',
       'index',
     ],
-    'PUT /v1/internal/namespace-policies': ["Replaces one namespace's audit mode and port exceptions.", 'mesh:write'],
+    'PUT /v1/internal/namespace-policies': ["Replaces one namespace's audit mode, egress mode and port exceptions.", 'mesh:write'],
     'PUT /v1/internal/service-virtual-ip': ['Assigns manual virtual IPs to a service.', 'mesh:write'],
     'GET /v1/internal/troubleshoot/call': [
       "Diagnoses a call from `?source=` to `?destination=`, optionally on the Service's `?port=` and from the Kubernetes `?cluster=` (`hanse troubleshoot call`).",

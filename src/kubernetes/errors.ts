@@ -32,6 +32,12 @@ export const kubernetesError = errorTable({
     message: ({ problem, fix }: { problem: string; fix: string }) => `${problem}: ${fix}`,
     hint: () => 'see docs/guides/identities.md',
   },
+  EGRESS_LABEL_UNSUPPORTED: {
+    status: 501,
+    message: ({ namespace, label }: { namespace: string; label: string }) =>
+      `The label ${label} of namespace "${namespace}" has no effect, because a server runs a release before 0.5.0`,
+    hint: () => 'upgrade the servers, or remove the label',
+  },
   CLUSTER_REFUSED: {
     status: 409,
     message: ({ cluster, reason }: ClusterProblem) => `Cannot attach cluster "${cluster}": ${reason}`,

@@ -18,7 +18,7 @@ export {
   type Service,
   VALIDATING_WEBHOOKS,
 } from './api/resources.ts'
-export { isAudited } from './audit/policy-plan.ts'
+export { egressModeOf, findEgressLabelProblem, isAudited } from './audit/policy-plan.ts'
 export { createReleaseReviewer, GUARDED_REQUESTS } from './controller/admission/release-review.ts'
 export { runController } from './controller/controller.ts'
 export { FINALIZER, hasFinalizer } from './controller/entries/entry-claims.ts'

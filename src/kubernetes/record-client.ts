@@ -37,7 +37,12 @@ export const RECORD_APIS = {
     newerFields: ['Grants', 'Source', 'Plaintext'],
   },
   multiClusterServices: { path: '/v1/internal/multi-cluster-services', kind: MultiClusterServices, since: '0.2.0' },
-  namespacePolicies: { path: '/v1/internal/namespace-policies', kind: nonNullList(NamespacePolicy), since: '0.3.0' },
+  namespacePolicies: {
+    path: '/v1/internal/namespace-policies',
+    kind: nonNullList(NamespacePolicy),
+    since: '0.3.0',
+    newerFields: ['Egress', 'NameServers'],
+  },
   localIntentions: { path: '/v1/internal/local-intentions', kind: nonNullList(any), since: '0.3.0' },
 } as const
 
@@ -53,10 +58,11 @@ export async function readRecords<T>(client: HttpClient, api: RecordApi<T>): Pro
 
 /**
  * Writes records, without the newer fields that the server rejects. The first resync after its upgrade adds them.
- * @param body - JSON; newer fields are omitted from the records in its lists, such as `PutRoutes`
+ * @param body - JSON; newer fields are omitted from it, and from the records in its lists, such as `PutRoutes`
+ * @param onOmitted - called for each omitted field
  * @throws the servers' errors
  */
-export async function writeRecords<T>(client: HttpClient, api: RecordApi<T>, body: unknown): Promise<void> {
+export async function writeRecords<T>(client: HttpClient, api: RecordApi<T>, body: unknown, onOmitted?: (field: string) => void): Promise<void> {
   try {
     await client.expect('PUT', api.path, { body })
   } catch (error) {
@@ -65,7 +71,8 @@ export async function writeRecords<T>(client: HttpClient, api: RecordApi<T>, bod
     const field = newerFields.find((each) => error.message.includes(`unknown field "${each}"`))
     if (field === undefined) throw error
     const remaining = newerFields.filter((each) => each !== field)
-    await writeRecords(client, { ...api, newerFields: remaining }, withoutField(body, field))
+    onOmitted?.(field)
+    await writeRecords(client, { ...api, newerFields: remaining }, withoutField(body, field), onOmitted)
   }
 }
 
@@ -74,6 +81,8 @@ const isObject = (json: unknown): json is object => typeof json === 'object' && 
 function withoutField(body: object, field: string): object {
   const strip = (item: unknown) => (isObject(item) ? { ...item, [field]: undefined } : item)
   return Object.fromEntries(
-    Object.entries(body).map(([name, value]) => [name, Array.isArray(value) ? value.map(strip) : value]),
+    Object.entries(body)
+      .filter(([name]) => name !== field)
+      .map(([name, value]) => [name, Array.isArray(value) ? value.map(strip) : value]),
   )
 }

@@ -246,8 +246,11 @@ export {
   upstreamId,
 } from './names.ts'
 export {
+  EGRESS_LABEL,
   type EgressMode,
   findNamespacePolicyProblem,
+  isEmptyNamespacePolicy,
+  isNameServerAddress,
   NAME_SERVERS_NAMESPACE,
   NAMESPACE_POLICY_LIMITS,
   withAuditMode,

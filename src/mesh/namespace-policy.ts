@@ -9,7 +9,16 @@ import { intentionPrecedence } from './entries/intentions.ts'
 import { isSameIntentionSource } from './intentions/view.ts'
 
 /** `namespaces` applies to a datacenter, and the others to one namespace. */
-export const NAMESPACE_POLICY_LIMITS = { namespaces: 10_000, exceptions: 256, joiningPods: 1_000, nameLength: 253 }
+export const NAMESPACE_POLICY_LIMITS = {
+  namespaces: 10_000,
+  exceptions: 256,
+  joiningPods: 1_000,
+  nameLength: 253,
+  nameServers: 8,
+}
+
+/** The namespace label that selects an EgressMode. */
+export const EGRESS_LABEL = 'hanse/egress'
 
 /** Whether a sidecar passes connections that leave the mesh through (empty), reports them too, or blocks them. */
 export type EgressMode = '' | 'audit' | 'enforce'
@@ -17,17 +26,32 @@ export type EgressMode = '' | 'audit' | 'enforce'
 /** The namespace whose policy lists the cluster's name servers. */
 export const NAME_SERVERS_NAMESPACE = 'kube-system'
 
+/** Whether a policy may list an address as a name server. Envoy rejects an IPv6 zone. */
+export const isNameServerAddress = (address: string): boolean => isIP(address) !== 0 && !address.includes('%')
+
+/** Whether a policy has no effect, and so is not stored. */
+export const isEmptyNamespacePolicy = ({ Audit, Exceptions, Egress, NameServers }: NamespacePolicy): boolean =>
+  !Audit && !Exceptions?.length && Egress === '' && !NameServers?.length
+
 /** Describes why a policy cannot be stored, if it cannot. */
 export function findNamespacePolicyProblem({
   Namespace,
   Exceptions,
   JoiningPods,
+  Egress,
+  NameServers,
 }: NamespacePolicy): string | undefined {
-  const { exceptions, joiningPods, nameLength } = NAMESPACE_POLICY_LIMITS
+  const { exceptions, joiningPods, nameLength, nameServers } = NAMESPACE_POLICY_LIMITS
   if (!isNamespaceName(Namespace) || Namespace !== Namespace.toLowerCase())
     return 'Namespace is not the name of a namespace'
   if ((Exceptions?.length ?? 0) > exceptions) return `the namespace would have more than ${exceptions} excepted ports`
   if ((JoiningPods?.length ?? 0) > joiningPods) return `JoiningPods has more than ${joiningPods} items`
+  if (!['', 'audit', 'enforce'].includes(Egress)) return 'Egress is neither "audit" nor "enforce"'
+  if (NameServers?.length) {
+    if (Namespace !== NAME_SERVERS_NAMESPACE) return `only the policy of ${NAME_SERVERS_NAMESPACE} has NameServers`
+    if (NameServers.length > nameServers) return `NameServers has more than ${nameServers} items`
+    if (!NameServers.every(isNameServerAddress)) return 'a name server is not an IP address'
+  }
   for (const { Service, Port } of Exceptions ?? []) {
     if (Service === '' || Service.length > nameLength || intentionNamespace(Service) !== Namespace)
       return `an exception names no service of namespace "${Namespace}"`

@@ -2,14 +2,14 @@
  * RPC operations for namespace policies. A write needs `mesh:write`, so that no service's token can turn on audit mode.
  */
 import { bool, DCSpecificRequest, IndexedNamespacePolicies, NamespacePolicyRequest } from '#codec'
-import { findNamespacePolicyProblem, NAMESPACE_POLICY_LIMITS } from '#mesh'
+import { findNamespacePolicyProblem, isEmptyNamespacePolicy, NAMESPACE_POLICY_LIMITS } from '#mesh'
 import { endpointError } from '../errors.ts'
 import { defineReadOperation, defineWriteOperation } from '../operation.ts'
 import { requireClusterName } from './cluster-records.ts'
 
 const invalid = (problem: string) => endpointError('NAMESPACE_POLICY_INVALID', { problem })
 
-/** Lists the namespaces of a datacenter that are in audit mode or have port exceptions. */
+/** Lists a datacenter's policies. A namespace may have one only for its egress mode, so readers must check `Audit`. */
 export const listNamespacePolicies = defineReadOperation({
   name: 'Hanse.NamespacePolicyList',
   args: DCSpecificRequest,
@@ -32,7 +32,7 @@ export const applyNamespacePolicy = defineWriteOperation({
     if (problem !== undefined) throw invalid(problem)
     const { namespaces: limit } = NAMESPACE_POLICY_LIMITS
     await state.write((tx) => {
-      if (!policy.Audit && !policy.Exceptions?.length) return tx.deleteNamespacePolicy(policy.Namespace, policy.Cluster)
+      if (isEmptyNamespacePolicy(policy)) return tx.deleteNamespacePolicy(policy.Namespace, policy.Cluster)
       if (tx.namespacePolicies.get(policy.Namespace, policy.Cluster) || tx.namespacePolicies.all().length < limit)
         return tx.putNamespacePolicy(policy)
       metrics.count('hanse.catalog.limit_reached', 1, { limit: 'namespace_policies' })

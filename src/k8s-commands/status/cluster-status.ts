@@ -31,6 +31,7 @@ import { checkSocketBalancer } from '../platforms/socket-balancer.ts'
 import { checkRestore } from '../restore/restore-objects.ts'
 import { checkApiGatewayStatus } from './api-gateway-status.ts'
 import { checkAuditMode } from './audit-status.ts'
+import { checkEgressLabels } from './egress-status.ts'
 import { checkDnsProxy, describeExternalServers } from './external-status.ts'
 import { kubernetesHintOf } from './federation-hints.ts'
 import { checkGatewayServices } from './gateway-status.ts'
@@ -108,7 +109,7 @@ export async function checkClusterStatus(
   parts.push(checkFailedCreates(settings, tools, options.pods))
   if (settings.customResources) parts.push(configEntryFindings(tools), checkRestore(settings, tools))
   if (settings.injection.enabled) parts.push(dnsFindings(settings, tools), checkAuditMode(settings, tools))
-  if (settings.injection.enabled) parts.push(checkSocketBalancer(tools))
+  if (settings.injection.enabled) parts.push(checkEgressLabels(settings, tools), checkSocketBalancer(tools))
   if (settings.apiGateways.enabled) parts.push(checkApiGatewayStatus(settings, tools))
   if (target) {
     parts.push(checkGatewayServices(target, tools))

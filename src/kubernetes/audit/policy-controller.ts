@@ -1,10 +1,11 @@
 /**
- * Publishes audit labels and PortExceptions to the cluster's servers, and reports each exception's status.
+ * Publishes audit labels, egress labels and PortExceptions to the cluster's servers, and reports each exception's status.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { errorMessageOf, HanseError } from '#base'
 import type { HttpClient } from '#client'
 import { NamespacePolicy } from '#codec'
+import { EGRESS_LABEL } from '#mesh'
 import { OptionalCrdInformer } from '../api/discovered-informer.ts'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeObject } from '../api/kube-api.ts'
@@ -12,10 +13,12 @@ import { NamespaceQuota } from '../api/namespace-quota.ts'
 import { formatKubeTimestamp, NAMESPACES, PODS } from '../api/resources.ts'
 import { namespaceOf } from '../definitions/namespace-rules.ts'
 import { AUDIT_LABEL, PORT_EXCEPTIONS, type PortException } from '../definitions/port-exceptions.ts'
+import { kubernetesError } from '../errors.ts'
 import { INJECTED_METADATA_KEYS } from '../injection/annotations.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { RECORD_APIS, readRecords, writeRecords } from '../record-client.ts'
 import { type MeshPod, trimPod } from '../registration/trimmed-objects.ts'
+import { EgressInformers } from './egress-informers.ts'
 import { isAudited, planNamespacePolicies } from './policy-plan.ts'
 
 /** So that one namespace's resources cannot delay the policies of the others. */
@@ -35,6 +38,7 @@ export class NamespacePolicyController {
   readonly #onChange: () => void
   readonly #namespaces: Informer<KubeObject> | undefined
   readonly #exceptions: OptionalCrdInformer<PortException> | undefined
+  readonly #egress: EgressInformers
   /** The pods without a sidecar, for each namespace in audit mode. */
   readonly #pods = new Map<string, { readonly informer: Informer<MeshPod>; readonly stop: AbortController }>()
 
@@ -46,6 +50,7 @@ export class NamespacePolicyController {
     this.#settings = settings.injection
     this.#dependencies = dependencies
     this.#onChange = onChange
+    this.#egress = new EgressInformers(settings.injection, dependencies, onChange)
     if (settings.injection.allowAuditMode)
       this.#namespaces = new Informer(
         { resource: NAMESPACES, labelSelector: `${AUDIT_LABEL}=true`, onChange },
@@ -61,16 +66,22 @@ export class NamespacePolicyController {
   /** @throws the first failed write, after the other namespaces have been written */
   async reconcile(client: HttpClient): Promise<void> {
     // An informer that has not listed yet would look as if all labels and exceptions had been removed.
-    await Promise.all([this.#namespaces?.ready, this.#exceptions?.ready])
+    await Promise.all([this.#namespaces?.ready, this.#exceptions?.ready, this.#egress.ready])
     const audited = await this.#audited()
     const exceptions = this.#exceptions?.all ?? []
-    const { policies, problems } = planNamespacePolicies(audited, exceptions, this.#settings)
     const stored = await this.#read(client)
+    const egress = this.#egress.inputs(stored !== undefined)
+    const { policies, problems } = planNamespacePolicies(audited, exceptions, egress, this.#settings)
     const failures = new Map<string, unknown>()
-    for (const Namespace of new Set([...stored.keys(), ...policies.keys()])) {
+    let unsupported: HanseError | undefined
+    for (const Namespace of new Set([...(stored?.keys() ?? []), ...policies.keys()])) {
       const body = NamespacePolicy.toJson(policies.get(Namespace) ?? NamespacePolicy.of({ Namespace }))
-      if (isDeepStrictEqual(body, stored.get(Namespace))) continue
-      await writeRecords(client, RECORD_APIS.namespacePolicies, body).catch((error: unknown) =>
+      if (isDeepStrictEqual(body, stored?.get(Namespace))) continue
+      const onOmitted = (field: string) => {
+        if (field === 'Egress')
+          unsupported ??= kubernetesError('EGRESS_LABEL_UNSUPPORTED', { namespace: Namespace, label: EGRESS_LABEL })
+      }
+      await writeRecords(client, RECORD_APIS.namespacePolicies, body, onOmitted).catch((error: unknown) =>
         failures.set(Namespace, error),
       )
     }
@@ -79,16 +90,17 @@ export class NamespacePolicyController {
       return problems.get(object) ?? (failure === undefined ? '' : errorMessageOf(failure))
     })
     if (failures.size > 0) throw failures.values().next().value
+    if (unsupported) throw unsupported
   }
 
-  /** Returns the stored policies as JSON, by namespace. */
-  async #read(client: HttpClient): Promise<ReadonlyMap<string, unknown>> {
+  /** Returns the stored policies as JSON, by namespace; undefined if the servers do not offer them. */
+  async #read(client: HttpClient): Promise<ReadonlyMap<string, unknown> | undefined> {
     const { allowAuditMode, allowPortExceptions } = this.#settings
     const stored = await readRecords(client, RECORD_APIS.namespacePolicies).catch((error: unknown) => {
       // A release that manages its own ACLs and uses neither feature need not grant `mesh:read`.
       if (allowAuditMode || allowPortExceptions || statusOf(error) !== 403) throw error
     })
-    return new Map(stored?.map((each) => [each.Namespace, NamespacePolicy.toJson(each)]))
+    return stored && new Map(stored.map((each) => [each.Namespace, NamespacePolicy.toJson(each)]))
   }
 
   #audited() {
