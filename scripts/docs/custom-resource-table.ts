@@ -95,8 +95,9 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
       'upstreamConfig.overrides': ['UpstreamConfig', "Settings for this service's calls to individual upstreams."],
       'upstreamConfig.defaults': ['UpstreamConfig', "Settings for this service's calls to all upstreams."],
       'destination.addresses':
-        'Host names or IP addresses of an external destination, which callers reach through a terminating gateway. No wildcards. Cannot be combined with `upstreamConfig`.',
-      'destination.port': "The external destination's port.",
+        "Host names, wildcards such as `*.example.com`, IP addresses or CIDRs of an external destination, which callers reach through a terminating gateway. A CIDR requires `protocol: tcp`. With defaults `0.5` and qualified names, a destination outside the release's namespace applies only to the pods of its own namespace. Cannot be combined with `upstreamConfig`.",
+      'destination.port': 'The port that applications dial.',
+      'destination.targetPort': 'The port that the terminating gateway dials, if it differs, as for TLS origination.',
       maxInboundConnections: 'The maximum number of connections that each sidecar accepts.',
       localConnectTimeoutMs: "The sidecar's timeout for connecting to its application, in milliseconds. Default 5000.",
       localRequestTimeoutMs: `The sidecar's timeout for requests to its application, in milliseconds. ${TIMEOUT}`,
@@ -318,10 +319,10 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
     fields: under('services[]', {
       name: 'The external service or destination, or `*` for all.',
       caFile:
-        "A CA file in the gateway's container. If set, the gateway connects to the service over TLS and verifies its certificate.",
+        "A CA file in the gateway's container, or `system` for the operating system's CAs. If set, the gateway connects to the service over TLS and verifies its certificate.",
       certFile: 'A client certificate for mTLS to the service. Requires `caFile` and `keyFile`.',
       keyFile: "The client certificate's private key.",
-      sni: 'The TLS server name to send to the service.',
+      sni: "The TLS server name to send, and to verify in the certificate. With defaults `0.5`, it defaults to the dialed host, and without `caFile` it selects TLS with the system's CAs.",
       disableAutoHostRewrite: "Keeps the request's `Host` header instead of rewriting it to the service's host name.",
     }),
   },

@@ -4,7 +4,7 @@
  * rest of the record.
  */
 import type { ConfigEntry, NodeService } from '#codec'
-import { addressScopeOf, CLUSTER_IP_TAGS, HOST_PORT_TAG_PREFIX, isPodRegistration } from '#mesh'
+import { addressScopeOf, CLUSTER_IP_TAGS, destinationNamespaceOf, HOST_PORT_TAG_PREFIX, isPodRegistration } from '#mesh'
 import type { AclSettingsAndTokens } from './acl-settings.ts'
 import type { AclPermissions, AuthorizationContext } from './permissions.ts'
 
@@ -26,9 +26,11 @@ const virtualAddressesOf = (instance: Instance): readonly string[] => [
 const claimsOf = (instance: Instance = {}): readonly string[] =>
   virtualAddressesOf(instance).map((address) => JSON.stringify([addressScopeOf(instance), address]))
 
+/** The same address is another claim for other callers, or if the gateway dials another port. */
 function destinationsOf(entry: ConfigEntry | undefined): readonly string[] {
-  const destination = entry?.Kind === 'service-defaults' ? entry.Destination : undefined
-  return destination?.Addresses?.map((address) => `${address} ${destination.Port}`) ?? []
+  if (entry?.Kind !== 'service-defaults' || entry.Destination === null) return []
+  const { Addresses, Port, TargetPort } = entry.Destination
+  return (Addresses ?? []).map((address) => JSON.stringify([destinationNamespaceOf(entry), address, Port, TargetPort]))
 }
 
 function authorizeClaims(permissions: AclPermissions, claims: readonly string[], stored: readonly string[]): void {

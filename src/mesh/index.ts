@@ -56,6 +56,7 @@ export {
 } from './entries/check-write.ts'
 export { selectClientAddressMeta, type TrustedProxies } from './entries/client-address.ts'
 export { decodeEntryJson, decodeEntryValue } from './entries/decode.ts'
+export { addressRangeOf, coversAddress } from './entries/destination-ranges.ts'
 export { DRAINING_CHANGES, drainWarning, findDrainWarnings } from './entries/draining-changes.ts'
 export { ConfigEntrySet, type ConfigEntrySource, overlayConfigEntryChange } from './entries/entry-source.ts'
 export { findIntroducedEnvoyProblem, findIntroducedRegistrationProblem } from './entries/envoy/new-problems.ts'

@@ -3,12 +3,14 @@
  * its L7 intentions, and the gateways that expose it. A write that would leave any of them invalid is rejected.
  */
 import { canonicalHost, formatHostPort, HanseError, isWildcardName } from '#base'
-import { type ConfigEntry, type ConfigEntryKind, configEntryName, type ServiceDefaults } from '#codec'
+import { type ConfigEntry, type ConfigEntryKind, configEntryName } from '#codec'
 import { compileServiceChain, declaredL7Ports } from '../chains/port-chains.ts'
+import { destinationNamespaceOf } from '../destinations.ts'
 import { meshError } from '../errors.ts'
 import { isL7Protocol } from '../names.ts'
 import { findProblemIntroducedByWrite } from './consul-validation.ts'
 import { deepFreeze } from './deep-freeze.ts'
+import { addressRangeOf, mayCompete } from './destination-ranges.ts'
 import { type ConfigEntryChange, type ConfigEntrySource, overlayConfigEntryChange } from './entry-source.ts'
 import { findIntroducedEnvoyProblem } from './envoy/new-problems.ts'
 import { normalizeAndHashEntry } from './normalize.ts'
@@ -60,19 +62,26 @@ export function findProblemInUse(all: ConfigEntrySource, entry: ConfigEntry, dat
  * Detects a write that would hijack another service's destination address. Several service-defaults entries may list
  * the same address. If a downstream service may call all of those services, its traffic goes to the service with the
  * oldest entry. An older entry therefore must not add an address that a newer entry already lists.
+ *
+ * Among addresses that only overlap, the most specific one wins whatever its age, so that is no takeover.
  */
 function takeoverProblem(source: ConfigEntrySource, entry: ConfigEntry): string | undefined {
   if (entry.Kind !== 'service-defaults' || entry.Destination === null) return undefined
   const before = source.get(entry.Kind, entry.Name)
   if (before === undefined) return undefined
-  const placesOf = ({ Destination: to }: ServiceDefaults) =>
-    (to?.Addresses ?? []).map((address) => formatHostPort(canonicalHost(address), to?.Port ?? 0))
-  const added = new Set(placesOf(entry))
-  for (const place of placesOf(before)) added.delete(place)
+  const { Addresses, Port } = entry.Destination
+  const staysInScope = ['', destinationNamespaceOf(entry)].includes(destinationNamespaceOf(before))
+  const earlier = staysInScope && before.Destination?.Port === Port ? before.Destination.Addresses : null
+  const added = new Set(Addresses?.map(addressRangeOf))
+  for (const address of earlier ?? []) added.delete(addressRangeOf(address))
   if (added.size === 0) return undefined
-  const newer = source.all(entry.Kind).filter(({ CreateIndex }) => CreateIndex >= before.CreateIndex)
-  const taken = newer.flatMap(placesOf).find((place) => added.has(place))
-  return taken && `Destination.Addresses: ${JSON.stringify(taken)} is the destination of another service`
+  const taken = source
+    .all(entry.Kind)
+    .filter((each) => each.Name !== before.Name && each.CreateIndex >= before.CreateIndex && mayCompete(entry, each))
+    .flatMap(({ Destination }) => Destination?.Addresses ?? [])
+    .find((address) => added.has(addressRangeOf(address)))
+  const place = taken && formatHostPort(canonicalHost(taken), Port)
+  return place && `Destination.Addresses: ${JSON.stringify(place)} is the destination of another service`
 }
 
 /** Validates the deletion of an entry. Deleting an entry that does not exist is allowed. */

@@ -93,7 +93,6 @@ function* destinationProblems(entry: ServiceDefaults | undefined): Generator<str
   if (!entry?.Destination) return
   if (entry.UpstreamConfig !== null) yield 'UpstreamConfig and Destination are mutually exclusive'
   const addresses = entry.Destination.Addresses ?? []
-  if (addresses.some((address) => address.includes('*'))) yield 'Destination: an address cannot contain a wildcard'
   for (const address of findDuplicates(addresses)) yield `Destination: duplicate address ${JSON.stringify(address)}`
 }
 

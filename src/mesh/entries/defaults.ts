@@ -107,9 +107,10 @@ function* fieldProblems(entry: ServiceDefaults): Generator<string> {
     for (const problem of upstreamProblems(defaults)) yield `error in upstream defaults: ${problem}`
   }
   if (entry.Destination !== null) {
-    const { Addresses, Port } = entry.Destination
+    const { Addresses, Port, TargetPort } = entry.Destination
     if ((Addresses ?? []).length === 0) yield 'Destination must have at least one address'
     if (Port < 1 || Port > 65_535) yield `Invalid Port number ${Port}`
+    if (TargetPort < 0 || TargetPort > 65_535) yield `Destination.TargetPort must be from 1 to 65535, not ${TargetPort}`
   }
   if (entry.RateLimits !== null) {
     for (const problem of rateLimitProblems(entry.RateLimits)) yield `invalid RateLimits.InstanceLevel: ${problem}`

@@ -3,8 +3,10 @@
  * a JWT, a local entry has them only if the federation's entry has them too.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { canonicalHost, ObjectIdentityMemo } from '#base'
+import { ObjectIdentityMemo } from '#base'
 import { type EnvoyExtension, ExposeSettings, normalizeKey, type ServiceDefaults, type UpstreamConfig } from '#codec'
+import { DESTINATION_NAMESPACE_META_KEY, destinationNamespaceOf } from '../destinations.ts'
+import { destinationsOverlap } from '../entries/destination-ranges.ts'
 import { parseExtension } from '../extensions/parse-extension.ts'
 import { msgpackToJsonObject } from '../opaque-config.ts'
 
@@ -76,18 +78,18 @@ export function withoutBypasses(local: ServiceDefaults, federation: ServiceDefau
   }
 }
 
-const destinationsOf = ({ Destination }: ServiceDefaults): readonly string[] =>
-  Destination?.Addresses?.map((address) => `${canonicalHost(address)} ${Destination.Port}`) ?? []
+const overlaps = new ObjectIdentityMemo<readonly ServiceDefaults[]>()
 
-const indexes = new ObjectIdentityMemo<ReadonlyMap<string, readonly { readonly entry: ServiceDefaults }[]>>()
+/**
+ * Returns those of `all` whose Destination overlaps with an entry's. A wider address is a bypass too, because a denied
+ * caller's sidecar lacks the more specific one.
+ */
+export const entriesWithOverlappingDestination = (entry: ServiceDefaults, all: readonly ServiceDefaults[]) =>
+  overlaps.get([all, entry], () => all.filter((each) => destinationsOverlap(entry, each)))
 
-/** Returns those of `all` that have one of an entry's external addresses. */
-export function entriesWithSameDestination(entry: ServiceDefaults, all: readonly ServiceDefaults[]) {
-  const index = indexes.get([all], () =>
-    Map.groupBy(
-      all.flatMap((each) => destinationsOf(each).map((address) => ({ address, entry: each }))),
-      ({ address }) => address,
-    ),
-  )
-  return destinationsOf(entry).flatMap((address) => index.get(address)?.map((each) => each.entry) ?? [])
+/** Returns an entry that has another's Destination, confined to a namespace if either of them is. */
+export function withDestinationOf(entry: ServiceDefaults, other: ServiceDefaults | undefined): ServiceDefaults {
+  const namespace = other?.Destination ? destinationNamespaceOf(other) : ''
+  const Meta = namespace === '' ? entry.Meta : { ...entry.Meta, [DESTINATION_NAMESPACE_META_KEY]: namespace }
+  return { ...entry, Meta, Destination: other?.Destination ?? null }
 }

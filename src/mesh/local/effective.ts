@@ -13,10 +13,11 @@ import {
   type ServiceDefaults,
   type ServiceIntentions,
 } from '#codec'
+import { destinationNamespaceOf } from '../destinations.ts'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { bindingIntentions } from '../intentions/forfeited.ts'
 import { mergeLocalIntentions, restrictsCaller } from '../intentions/local.ts'
-import { entriesWithSameDestination, withoutBypasses } from './bypasses.ts'
+import { entriesWithOverlappingDestination, withDestinationOf, withoutBypasses } from './bypasses.ts'
 import { contentDigest } from './origin.ts'
 import { enforcedRecord, LOCAL_KINDS, withPendingPublication } from './records.ts'
 
@@ -70,8 +71,11 @@ function mergeDefaults(
   rival: ServiceDefaults | undefined,
 ): Merged {
   const safe = isRestricted ? withoutBypasses(local, federation) : local
-  const entry = rival ? { ...safe, Destination: federation?.Destination ?? null } : safe
-  const changed = BYPASS_FIELDS.filter((field) => !isDeepStrictEqual(entry[field], local[field]))
+  const entry = rival ? withDestinationOf(safe, federation) : safe
+  const isConfined = destinationNamespaceOf(entry) !== destinationNamespaceOf(local)
+  const changed = BYPASS_FIELDS.filter(
+    (field) => !isDeepStrictEqual(entry[field], local[field]) || (field === 'Destination' && isConfined),
+  )
   // A mode that the entry leaves unset is not overridden.
   const problems = changed
     .filter((field) => local[field] !== '')
@@ -102,9 +106,11 @@ function planMerge(
   const federation = bindingEntry(layers, local.Kind, local.Name)
   const isRestricted = (service: string) => bindingIntentionsFor(layers, service).some(restrictsCallers)
   const isRival = (other: ServiceDefaults) => foldCase(other.Name) !== foldCase(local.Name) && isRestricted(other.Name)
-  const hasOwnDestination = local.Destination && !isDeepStrictEqual(local.Destination, federation?.Destination)
+  const staysInScope = ['', destinationNamespaceOf(local)].includes(destinationNamespaceOf(federation))
+  const hasOwnDestination =
+    local.Destination && !(staysInScope && isDeepStrictEqual(local.Destination, federation?.Destination))
   const rival = hasOwnDestination
-    ? entriesWithSameDestination(local, layers.replicas.all(local.Kind)).find(isRival)
+    ? entriesWithOverlappingDestination(local, layers.replicas.all(local.Kind)).find(isRival)
     : undefined
   const restricted = (hasBypasses(local) || federation?.MutualTLSMode === 'strict') && isRestricted(local.Name)
   return {

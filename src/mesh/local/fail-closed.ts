@@ -18,7 +18,7 @@ import { MAX_ENTRY_LIST_ITEMS, validateEntry } from '../entries/validate.ts'
 import { appliesToProxyKind, targetsOutboundListeners } from '../extensions/parse-extension.ts'
 import { restrictsCaller } from '../intentions/local.ts'
 import { asDeny, intentionCallerKey, intentionSourcesOf } from '../intentions/sources.ts'
-import { disabledExtension, limitedPlaintext } from './bypasses.ts'
+import { disabledExtension, limitedPlaintext, withDestinationOf } from './bypasses.ts'
 import { contentDigest } from './origin.ts'
 
 const PROXY_KINDS = ['connect-proxy', 'api-gateway']
@@ -82,7 +82,10 @@ export function failClosedVersion(rejected: ConfigEntry, accepted: ConfigEntry |
   const missing = [...Map.groupBy(requiredExtensionsOf(rejected), roleOf)].flatMap(([role, all]) =>
     all.slice(guards.get(role)?.length ?? 0),
   )
-  const strict = { ...base, ...limitedPlaintext(base, rejected), Meta: rejected.Meta }
+  const limited = { ...base, ...limitedPlaintext(base, rejected), Meta: rejected.Meta }
+  // A rejected edit without a Destination has no namespace in its Meta, which must not free the Destination that stays.
+  const isService = limited.Kind === 'service-defaults' && base.Kind === 'service-defaults'
+  const strict = isService ? withDestinationOf(limited, base) : limited
   if (missing.length === 0) {
     const isNarrowed = accepted && contentDigest(strict) !== contentDigest(accepted)
     return isNarrowed ? normalizeAndHashEntry(strict) : undefined

@@ -24,6 +24,10 @@ export function firstNewProblem(now: Iterable<string>, before: () => Iterable<st
   return undefined
 }
 
+/** Confining a stored Destination must succeed whatever its addresses, or it would stay in effect for all namespaces. */
+const withScopeOf = (entry: ConfigEntry, before: ConfigEntry): ConfigEntry =>
+  before.Kind === 'service-defaults' ? { ...before, Meta: entry.Meta } : before
+
 /** Returns why Envoy would reject a normalized entry, ignoring problems that the previous version also had. */
 export const findIntroducedEnvoyProblem = (
   entry: ConfigEntry,
@@ -33,7 +37,7 @@ export const findIntroducedEnvoyProblem = (
 ): string | undefined =>
   firstNewProblem(findConfigEntryForEnvoyProblems(entry, datacenter), () => [
     ...tolerated,
-    ...(before ? findConfigEntryForEnvoyProblems(before, datacenter) : []),
+    ...(before ? findConfigEntryForEnvoyProblems(withScopeOf(entry, before), datacenter) : []),
   ])
 
 /** Returns why Envoy would reject a proxy registration, ignoring problems that the previous version also had. */

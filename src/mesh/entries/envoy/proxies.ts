@@ -16,11 +16,11 @@ import {
   type ServiceDefaults,
   type Upstream,
 } from '#codec'
-import { externalDestinationSni } from '../../names.ts'
 import { ESCAPE_HATCH_KEYS, withNormalizedKeys } from '../../opaque-config.ts'
 import { findIntegerRangeProblem, findNoControlCharactersProblem, findPortNumberProblem } from '../field-checks.ts'
 import { findAccessLogFormatProblem } from '../format-string.ts'
 import { findEntrySpellingProblems, findProxySpellingProblems } from '../spellings.ts'
+import { findDestinationProblems } from './destinations.ts'
 import {
   EntryValidationContext,
   findCipherSuitesProblem,
@@ -30,7 +30,6 @@ import {
   itemsWithFieldPaths,
   MAX_ENVOY_DURATION_MS,
   MAX_UINT32,
-  PLACEHOLDER_TRUST_DOMAIN,
   type ValidationProblems,
   yieldFirstFieldProblem,
 } from './values.ts'
@@ -220,16 +219,7 @@ export function* findServiceDefaultsProblems(
   )) {
     yield* check.regex(`${at}.PathRegex`, PathRegex)
   }
-  const seen = new Map<string, string>()
-  for (const [at, address] of itemsWithFieldPaths('Destination.Addresses', entry.Destination?.Addresses)) {
-    const sni = externalDestinationSni(PLACEHOLDER_TRUST_DOMAIN, entry.Name, check.datacenter, address)
-    const keys = [canonicalHost(address), sni.toLowerCase()]
-    const other = keys.map((key) => seen.get(key)).find(Boolean)
-    const collision =
-      other && `${JSON.stringify(address)} has the same address or TLS server name as ${JSON.stringify(other)}`
-    yield* yieldFirstFieldProblem(at, findIpOrHostNameProblem(address), findSniProblem(sni), collision)
-    for (const key of keys) seen.set(key, address)
-  }
+  yield* findDestinationProblems(entry, check)
 }
 
 export function* findMeshEntryProblems({ TLS }: MeshConfigEntry): ValidationProblems {
