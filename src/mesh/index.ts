@@ -147,6 +147,7 @@ export { findLocalIntentionsSizeProblem, mergeLocalIntentions } from './intentio
 export { asDeny, intentionCallerKey, intentionSourcesOf } from './intentions/sources.ts'
 export {
   type IntentionSuggestion,
+  type IntentionSuggestionInputs,
   type ServiceCall,
   type SuggestedIntentionSource,
   type SuggestedIntentionsEntry,

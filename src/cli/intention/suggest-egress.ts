@@ -54,7 +54,7 @@ export const describeImpossibleEgress = (decisions: readonly EgressDecision[]): 
     decisions.flatMap((decision) => {
       const { Service, Address } = decision.call
       const start = `${displayServiceName(Service)} calls ${targetText(decision)}`
-      if (decision.outcome === 'too-long') return `${start}, which is too long for a Destination. Pass a wildcard with -host`
+      if (decision.problem) return `${start}, which cannot be a Destination: ${decision.problem}`
       if (decision.outcome !== 'guarded') return []
       return `${start}, which a namespace's Destination cannot reach. If it needs to, give its pods the annotation ${EXCLUSION_ANNOTATION}: ${Address}/${isIP(Address) === 6 ? 128 : 32}`
     }),
@@ -114,7 +114,7 @@ const NEEDS: Readonly<Record<EgressDecision['outcome'], string>> = {
   allowed: 'nothing: allowed by',
   denied: 'denied by an intention, so no suggestion',
   guarded: 'a pod annotation',
-  'too-long': 'a wildcard',
+  invalid: 'another name, with -host',
 }
 
 /** Returns the report's sections about egress. */

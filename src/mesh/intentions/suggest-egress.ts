@@ -3,8 +3,6 @@
  */
 import { createHash } from 'node:crypto'
 import {
-  canonicalHost,
-  createCidrMatcher,
   DEFAULT_NAMESPACE,
   foldCase,
   intentionNamespace,
@@ -14,14 +12,15 @@ import {
 import { DestinationConfig, type EgressCall, ServiceDefaults, SourceIntention, TerminatingGateway } from '#codec'
 import {
   DESTINATION_NAMESPACE_META_KEY,
-  type DestinationForm,
   destinationFormOf,
   destinationNamespaceOf,
   HTTPS_PORT,
   isGuardedAddress,
 } from '../destinations.ts'
-import { findSniProblem, PLACEHOLDER_TRUST_DOMAIN } from '../entries/envoy/values.ts'
-import { externalDestinationSni, isL7Protocol } from '../names.ts'
+import { addressRangeOf, coversAddress } from '../entries/destination-ranges.ts'
+import { findDestinationProblems } from '../entries/envoy/destinations.ts'
+import { EntryValidationContext } from '../entries/envoy/values.ts'
+import { isL7Protocol } from '../names.ts'
 import {
   changedEntry,
   type IntentionSuggestionInputs,
@@ -58,9 +57,11 @@ export interface EgressDecision {
   readonly destination: string
   /**
    * `new` and `existing` say which kind of Destination is to allow the call. `allowed` needs nothing, `denied` has a
-   * deny intention, `guarded` has a guarded address, and `too-long` has a name that does not fit into the gateway's SNI.
+   * deny intention, `guarded` has a guarded address, and `invalid` has a name that the servers reject.
    */
-  readonly outcome: 'new' | 'existing' | 'allowed' | 'denied' | 'guarded' | 'too-long'
+  readonly outcome: 'new' | 'existing' | 'allowed' | 'denied' | 'guarded' | 'invalid'
+  /** Why the outcome is `invalid`. */
+  readonly problem?: string
 }
 
 /** The result of `suggestEgress()`. */
@@ -73,34 +74,28 @@ export interface EgressSuggestion {
 }
 
 const MAX_NAME_CHARACTERS = 40
-const FORMS_BY_PRECISION: readonly DestinationForm[] = ['host', 'ip', 'wildcard', 'cidr']
-
-const isUnderWildcard = (wildcard: string, name: string) => wildcard.startsWith('*.') && name.endsWith(wildcard.slice(1))
 
 function addressOf({ ServerName, Address, Port }: EgressCall, hosts: readonly NamedHost[]): string {
-  if (ServerName !== '') return hosts.find(({ name }) => isUnderWildcard(name, ServerName))?.name ?? ServerName
+  if (ServerName !== '') return hosts.find(({ name }) => coversAddress(name, ServerName))?.name ?? ServerName
   // On this port a host name matches only the server name, which the call lacks.
   if (Port === HTTPS_PORT) return Address
   return hosts.find(({ addresses }) => addresses.includes(Address))?.name ?? Address
 }
 
-/** Lists the addresses of the stored Destinations by port, with the most precise first. */
-function indexDestinations(defaults: readonly ServiceDefaults[]) {
-  const all = defaults.flatMap((entry) =>
-    (entry.Destination?.Addresses ?? []).map((written) => {
-      const [form, text] = [destinationFormOf(written), canonicalHost(written)]
-      const contains = form === 'cidr' ? createCidrMatcher([written]) : (ip: string) => ip === text
-      const covers = ({ Namespace, ServerName, Address }: EgressCall, address: string) =>
-        ['', Namespace].includes(destinationNamespaceOf(entry)) &&
-        !(ServerName !== '' && isL7Protocol(entry.Protocol)) &&
-        ([address, ServerName].includes(text) || isUnderWildcard(text, ServerName) || contains?.(Address))
-      return { entry, covers, rank: FORMS_BY_PRECISION.indexOf(form) }
-    }),
-  )
-  return Map.groupBy(
-    all.sort((a, b) => a.rank - b.rank),
-    ({ entry }) => entry.Destination?.Port,
-  )
+/** Returns a function that lists the stored Destinations which cover a call, with the most specific first. */
+function createDestinationLookup(defaults: readonly ServiceDefaults[]) {
+  const all = defaults
+    .flatMap((entry) => (entry.Destination?.Addresses ?? []).map((each) => ({ entry, range: addressRangeOf(each) })))
+    .sort((a, b) => b.range.length - a.range.length)
+  const byPort = Map.groupBy(all, ({ entry }) => entry.Destination?.Port)
+  return ({ Namespace, ServerName, Address, Port }: EgressCall, address: string): ServiceDefaults[] => {
+    const own = [address, ServerName, Address].filter(Boolean).map(addressRangeOf)
+    return (byPort.get(Port) ?? [])
+      .filter(({ range }) => own.some((each) => each.startsWith(range)))
+      .map(({ entry }) => entry)
+      .filter((entry) => ['', Namespace].includes(destinationNamespaceOf(entry)))
+      .filter(({ Protocol }) => ServerName === '' || !isL7Protocol(Protocol))
+  }
 }
 
 /** Derives a service name from a Destination, so that every run suggests the same one. */
@@ -134,7 +129,7 @@ const callTo = ({ Service, Datacenter }: EgressCall, destination: string): Servi
 /** Compares the observed egress with the stored Destinations and intentions. A deny that names either end is kept. */
 export function suggestEgress(inputs: EgressSuggestionInputs, mesh: IntentionSuggestionInputs): EgressSuggestion {
   const policy = new Policy(mesh)
-  const stored = indexDestinations(inputs.defaults)
+  const destinationsOf = createDestinationLookup(inputs.defaults)
   const named = [...inputs.defaults, ...mesh.entries].flatMap((each) => ('Name' in each ? each.Name : []))
   const taken = new Set([...inputs.takenNames, ...named].map(foldCase))
   const linked = new Set(inputs.gateways.flatMap(({ Services }) => (Services ?? []).map(({ Name }) => foldCase(Name))))
@@ -142,15 +137,15 @@ export function suggestEgress(inputs: EgressSuggestionInputs, mesh: IntentionSug
   const links = new Set<string>()
   const sources: SuggestedIntentionSource[] = []
 
-  const decide = (call: EgressCall, address: string): Pick<EgressDecision, 'destination' | 'outcome'> => {
-    const covering = (stored.get(call.Port) ?? []).filter(({ covers }) => covers(call, address))
-    const existing = (covering.find(({ entry }) => policy.now(callTo(call, entry.Name)).allowed) ?? covering[0])?.entry
+  const decide = (call: EgressCall, address: string): Omit<EgressDecision, 'call' | 'address'> => {
+    const covering = destinationsOf(call, address)
+    const existing = covering.find(({ Name }) => policy.now(callTo(call, Name)).allowed) ?? covering[0]
     if (!existing && isGuardedAddress(call.Address)) return { destination: '', outcome: 'guarded' }
     const key = `${call.Namespace} ${address} ${call.Port}`
     const entry = existing ?? destinations.get(key) ?? newDestination(nameFor(call, address, taken), call, address)
     const destination = entry.Name
-    const sni = externalDestinationSni(PLACEHOLDER_TRUST_DOMAIN, destination, call.Datacenter, address)
-    if (!existing && findSniProblem(sni.replace('*', 'any'))) return { destination: '', outcome: 'too-long' }
+    const [problem] = existing ? [] : findDestinationProblems(entry, new EntryValidationContext(call.Datacenter))
+    if (problem) return { destination: '', outcome: 'invalid', problem }
     const { allowed, intention } = policy.now(callTo(call, destination))
     if (!allowed && intention && ![intention.SourceName, intention.DestinationName].every(isWildcardName))
       return { destination: existing?.Name ?? '', outcome: 'denied' }

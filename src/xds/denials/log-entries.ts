@@ -18,8 +18,6 @@ export const PLAINTEXT_NAME = 'plaintext'
 export const EGRESS_TAG = 'egress'
 /** The values `TcpPeriodic` and `DownstreamPeriodic` of AccessLogType. */
 const PERIODIC_TYPES = [2, 5]
-/** The value `TcpEnd` of AccessLogType. */
-const TCP_END_TYPE = 3
 const CONNECTION_REFUSED = /connection.refused/i
 
 /** An inbound connection without mTLS. */
@@ -114,17 +112,15 @@ function readEntry(bytes: Uint8Array, isHttp: boolean): AccessLogEntry {
   const destination = text(fieldsOf(fieldsOf(localAddress)[1])[2])
   const port = numberOf(3, fieldsOf(localAddress)[1])
   const { 1: tagName, 2: tagValue } = fieldsOf(tag)
-  const type = numberOf(33, commonProperties)
-  const isNew = !PERIODIC_TYPES.includes(type)
-  const isBlocked = text(tagValue) === 'blocked'
-  const egress = text(tagName) === EGRESS_TAG && { isBlocked, isNew: isNew && (isBlocked || type !== TCP_END_TYPE) }
+  const isNew = () => !PERIODIC_TYPES.includes(numberOf(33, commonProperties))
+  const egress = text(tagName) === EGRESS_TAG && { isBlocked: text(tagValue) === 'blocked', isNew: isNew() }
   const isRefused = text(tagName) === PLAINTEXT_NAME
   const plaintext = !tls &&
     (isRefused || text(isHttp ? route : cluster) === PLAINTEXT_NAME) && {
       source: text(fieldsOf(fieldsOf(remoteAddress)[1])[2]),
       port,
       isRefused,
-      isNew,
+      isNew: isNew(),
     }
   return {
     isHttp,
