@@ -6,7 +6,7 @@
  * and a caller depends on three.
  */
 import { hash } from 'node:crypto'
-import { countRecomputation, errorMessageOf, foldCase, matchingIntentionPatterns } from '#base'
+import { countRecomputation, errorMessageOf, foldCase, matchingIntentionPatterns, SECOND_MS, type Timer } from '#base'
 import { configEntrySourceForReads, isClientOnlyService, linkedGatewayNames, readCallerRule } from '#endpoints'
 import { destinationNamespaceOf, parseUpstreamId, plaintextBackendServices } from '#mesh'
 import type { ReadTx } from '#state'
@@ -25,7 +25,8 @@ export interface CallableService {
   readonly destination?: {
     /** The only namespace whose pods use it; empty for all. */
     readonly namespace: string
-    readonly isLinked: boolean
+    /** Whether a terminating gateway has linked it for long enough to serve it. */
+    readonly isServed: boolean
   }
 }
 
@@ -48,6 +49,8 @@ interface Destination {
   readonly watch: StateWatch<Access | undefined>
   access: Access | undefined
   isClientOnly: boolean
+  /** Set while a terminating gateway links the service's Destination. */
+  link?: { readonly isServed: boolean; readonly timer?: Timer } | undefined
 }
 
 interface SourceEntry {
@@ -56,6 +59,9 @@ interface SourceEntry {
   /** A hash of `decisions`, computed on demand. */
   id: string | undefined
 }
+
+/** A gateway needs a token, a certificate and warm clusters for a new service, and may be on another server. */
+export const NEW_LINK_WAIT_MS = 10 * SECOND_MS
 
 const byName = (a: CallableService, b: CallableService) => (a.name < b.name ? -1 : 1)
 const idOf = (value: unknown): string => hash('sha256', JSON.stringify(value), 'base64')
@@ -74,6 +80,7 @@ export class CallIndex implements WatchHandle {
   readonly #lists = new SharedWatches<CallableServices>()
   readonly #outdated = new Set<string>()
   readonly #unsubscribe: () => void
+  #isStarted = false
 
   constructor(here: ProxyWatchServer, dependencies: ProxyWatchDependencies) {
     this.#here = here
@@ -88,6 +95,7 @@ export class CallIndex implements WatchHandle {
     })
     addAll()
     this.#refresh()
+    this.#isStarted = true
   }
 
   /** Calls `onChange` when the services that `caller` may call have changed. */
@@ -124,7 +132,10 @@ export class CallIndex implements WatchHandle {
   end(): void {
     this.#unsubscribe()
     this.#outdated.clear()
-    for (const { watch } of this.#destinations.values()) watch.end()
+    for (const { watch, link } of this.#destinations.values()) {
+      watch.end()
+      link?.timer?.cancel()
+    }
   }
 
   #outdate(name: string): void {
@@ -152,6 +163,7 @@ export class CallIndex implements WatchHandle {
     destination.access = after
     if (!after) {
       destination.watch.end()
+      destination.link?.timer?.cancel()
       this.#destinations.delete(name)
     }
     const sources = new Set([...(before?.decisions.keys() ?? []), ...(after?.decisions.keys() ?? [])])
@@ -184,7 +196,7 @@ export class CallIndex implements WatchHandle {
     try {
       const service = reuseIfEqual(destination.access?.service, {
         ...readCallableService(tx, name),
-        ...readDestination(tx, name),
+        ...this.#readExternal(tx, name, destination),
       })
       if (defaults?.skipsClientOnlyPods)
         destination.isClientOnly = isClientOnlyService(tx, name) ?? destination.isClientOnly
@@ -201,6 +213,24 @@ export class CallIndex implements WatchHandle {
       log.warn('failed to read who may call a service', { service: name, error: errorMessageOf(error) })
       return destination.access ?? { service: { name }, decisions: new Map() }
     }
+  }
+
+  #readExternal(tx: ReadTx, name: string, destination: Destination): Pick<CallableService, 'destination'> {
+    const entry = configEntrySourceForReads(tx).get('service-defaults', name)
+    if (entry?.Destination && linkedGatewayNames(tx, 'terminating-gateway', name).size > 0) {
+      const served = () => {
+        destination.link = { isServed: true }
+        destination.watch.end()
+        this.#outdate(name)
+      }
+      const wait = () => ({ isServed: false, timer: this.#dependencies.clock.after(NEW_LINK_WAIT_MS, served) })
+      destination.link ??= this.#isStarted ? wait() : { isServed: true }
+    } else {
+      destination.link?.timer?.cancel()
+      destination.link = undefined
+    }
+    const [namespace, isServed] = [destinationNamespaceOf(entry), destination.link?.isServed ?? false]
+    return !entry?.Destination || (namespace === '' && isServed) ? {} : { destination: { namespace, isServed } }
   }
 
   #entryOf(source: string): SourceEntry {
@@ -233,14 +263,4 @@ function readCallableService(tx: ReadTx, name: string): CallableService {
   const namespaces = routes.flatMap(({ Services }) => Services ?? []).flatMap((each) => each.CallerNamespace || [])
   const backends = routes.flatMap(plaintextBackendServices)
   return { name, routes: { consumerNamespaces: [...new Set(namespaces)], plaintextBackends: [...new Set(backends)] } }
-}
-
-function readDestination(tx: ReadTx, name: string): Pick<CallableService, 'destination'> {
-  const entry = configEntrySourceForReads(tx).get('service-defaults', name)
-  if (!entry?.Destination) return {}
-  const [namespace, isLinked] = [
-    destinationNamespaceOf(entry),
-    linkedGatewayNames(tx, 'terminating-gateway', name).size > 0,
-  ]
-  return namespace === '' && isLinked ? {} : { destination: { namespace, isLinked } }
 }

@@ -113,7 +113,7 @@ function readSetSpec(
   const namespace = sidecarPodNamespace(proxy)
   // Audit mode must fail no call, whichever of a Destination's resources is applied first.
   const isUsed = ({ destination: each }: CallableService) =>
-    !each || ([namespace, ''].includes(each.namespace) && (each.isLinked || egress !== 'audit'))
+    !each || ([namespace, ''].includes(each.namespace) && (each.isServed || egress !== 'audit'))
   const specific = callable.callerSpecific.filter(isUsed)
   const consumers = specific.map(({ name, routes }) => {
     const consumer = {

@@ -30,7 +30,7 @@ const TLS_OR_SILENT = 'named_destinations_any'
 const SHORT_WAIT = { listener_filters_timeout: '1s', continue_on_listener_filters_timeout: true }
 const INSPECTING = [TLS_AND_HTTP, TLS_ONLY, TLS_OR_SILENT]
 
-type Rules = Pick<TransparentProxyRules, 'Destinations' | 'Audits'>
+type Rules = Pick<TransparentProxyRules, 'Destinations' | 'Audits' | 'HasTables'>
 
 /** Returns the listener for a port. @param chains - those of the port that are selected by name */
 function listenerFor({ Destinations, Audits }: Rules, port: number, chains: readonly FilterChain[]): string {
@@ -85,7 +85,7 @@ export const withOwnSockets = (config: CallerConfig, resources: ProxyResources):
 
 /**
  * Splits the inspecting listeners off the outbound listener. They exist even without destinations, because passthrough
- * connections on the port of a removed destination may still use them.
+ * connections on the port of a removed destination may still use them, and a table may forward before a new one listens.
  */
 export function splitOffNamedDestinations(
   outbound: Listener,
@@ -104,7 +104,7 @@ export function splitOffNamedDestinations(
   const inspecting = [
     { name: TLS_AND_HTTP, inspectors: [TLS_INSPECTOR, HTTP_INSPECTOR], own: named },
     { name: TLS_ONLY, ...tls },
-    ...([...targets.values()].includes(TLS_OR_SILENT) ? [{ name: TLS_OR_SILENT, ...tls }] : []),
+    ...(rules.HasTables || [...targets.values()].includes(TLS_OR_SILENT) ? [{ name: TLS_OR_SILENT, ...tls }] : []),
   ]
   const forwarding = inspecting.map(({ name }) => ({
     name,

@@ -51,13 +51,14 @@ function chosenState(exit: TargetExit, chosen: string, namesServer: boolean): St
   const value = (object_key: string, inline_string: string, more: StateValue = {}): StateValue => ({
     object_key,
     format_string: { text_format_source: { inline_string } },
+    // Lanes may lie between the filter chain and the target's cluster.
+    shared_with_upstream: 'TRANSITIVE',
     ...more,
   })
-  const shared = { shared_with_upstream: 'ONCE' } as const
   // Envoy uses the last form that is a valid address. Being hashable, a host gets its own connection pool.
   const address = exit.Ranges
-    ? [format, `[${format}]`].map((host) => value(ADDRESS_KEY, `${host}:${exit.Port}`, shared))
-    : [value(HOST_KEY, format, { factory_key: 'envoy.hashable_string', ...shared })]
+    ? [format, `[${format}]`].map((host) => value(ADDRESS_KEY, `${host}:${exit.Port}`))
+    : [value(HOST_KEY, format, { factory_key: 'envoy.hashable_string' })]
   if (!namesServer) return address
   return [
     ...address,

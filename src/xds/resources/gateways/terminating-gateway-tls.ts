@@ -56,8 +56,8 @@ export const takesNameFromCaller = ({ CAFile, SNI }: LinkedServiceConfig, { Exit
 /** Returns the names of which the server must prove one. Envoy would take an empty list for any name. */
 function expectedNames(service: LinkedServiceConfig, target: LinkedServiceTarget): readonly string[] {
   if (service.SNI !== '') return [service.SNI]
-  if (takesNameFromCaller(service, target)) return [NO_HOST]
-  if (!service.VerifiesHost) return []
+  // The filter that tells the exit where to connect also sets that name.
+  if (takesNameFromCaller(service, target) || !service.VerifiesHost) return []
   const hosts = (target.Exit ? [target.Exit] : target.Endpoints).map(({ Address }) => canonicalHost(Address))
   return hosts.length === 0 ? [NO_HOST] : [...new Set(hosts.map((host) => host.replace(/\.$/, '')))].sort()
 }

@@ -37,22 +37,15 @@ const portsOf = (destinations: readonly TransparentProxyDestination[]) => [
   ...new Set(destinations.map(({ Port }) => Port)),
 ]
 
-/** A gateway needs a moment to serve a new Destination, during which the call used to pass through. */
-const PATIENT = { max_connect_attempts: 12, backoff_options: { base_interval: '0.1s', max_interval: '2s' } }
-
 /** The gateway reads the IP or host that the application dialed from the front of the SNI. */
-function connectionFilters({ Transparent }: OutboundConfig, destination: TransparentProxyDestination): Filter[] {
-  const { Address, Ranges, Target } = destination
+function connectionFilters({ Address, Ranges, Target }: TransparentProxyDestination): Filter[] {
   const dialed = Ranges
     ? '%DOWNSTREAM_LOCAL_ADDRESS_WITHOUT_PORT%'
     : Address.startsWith('*') && '%REQUESTED_SERVER_NAME%'
   const sni = `${dialed}.${Target.SNI.replaceAll('%', '%%')}`
   return [
     ...(dialed ? [filterStateSetter(SERVER_NAME_KEY, sni)] : []),
-    tcpProxyFilter('externalDestination', `upstream.${Target.Name}`, {
-      cluster: Target.Name,
-      ...(Transparent.Audits && PATIENT),
-    }),
+    tcpProxyFilter('externalDestination', `upstream.${Target.Name}`, { cluster: Target.Name }),
   ]
 }
 
@@ -63,7 +56,7 @@ export function externalRangeChains(proxyConfig: OutboundConfig): FilterChainWit
     .sort((a, b) => bitsOf(b) - bitsOf(a))
     .map((each) => ({
       name: `ranges~${each.Address}:${each.Port}`,
-      filters: connectionFilters(proxyConfig, each),
+      filters: connectionFilters(each),
       ranges: each.Ranges ?? [],
       port: each.Port,
     }))
@@ -83,7 +76,7 @@ export function externalDestinationFilterChains(proxyConfig: OutboundConfig): Fi
     const where = isNamed(each) ? { server_names: [Address] } : { prefix_ranges: [hostRange(Address)] }
     return {
       filter_chain_match: { destination_port: Port, ...where },
-      filters: connectionFilters(proxyConfig, each),
+      filters: connectionFilters(each),
     }
   })
   const byRequest = portsOf(Destinations.filter(isHttp)).map((port): FilterChain => {

@@ -134,7 +134,9 @@ export function lanePort(
   }
   const podPort = isDirect && preservesCallerIP && portAtPodIP(destination)
   const connector = connectorName(name)
-  const target = podPort ? asCaller(podPort, connector) : { ...connecting, metadata: FEW_STATISTICS }
+  // A destination that leads to an internal listener needs the filter state of the public chain.
+  const passing = transport_socket?.name === INTERNAL_SOCKET.name && { transport_socket: INTERNAL_SOCKET }
+  const target = podPort ? asCaller(podPort, connector) : { ...connecting, ...passing, metadata: FEW_STATISTICS }
   const polling = withRevocationCheck(config, { ...lane, ...INTERNAL_BUFFERS, ...target })
   const template = longPollsLanes ? withHeldCheck(polling) : polling
   const port = { name, service, isL7, cluster, template, backend: digest([template, NAMESPACE_CHECK]) }

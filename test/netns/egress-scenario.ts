@@ -1,0 +1,214 @@
+/**
+ * Takes a namespace from audit mode to enforcement, with each form of Destination. egress.test.ts runs this file.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { after, before, test } from 'node:test'
+import { eventually } from '../support/eventually.ts'
+import {
+  CA_FILE,
+  call,
+  callAll,
+  configured,
+  declare,
+  dial,
+  envoys,
+  firstData,
+  NAME_SERVER,
+  type Namespace,
+  PODS,
+  serveGreeting,
+  serveHttps,
+  setEgress,
+  startEgressWorld,
+  statOf,
+  stopEgressWorld,
+  zone,
+} from './egress-world.ts'
+import { put, startPod, write } from './service-ports-world.ts'
+
+const DECLARED = {
+  'tcp://db1.example.test:3306': 'db1',
+  'tcp://db2.example.test:3306': 'db2',
+  'https://a.api.example.test:443': 'a a.api.example.test',
+  'https://b.eu.api.example.test:443': 'b b.eu.api.example.test',
+  'tcp://10.7.3.9:4222': 'subnet',
+  'tcp://fd00:7::9:4222': 'subnet6',
+}
+const UNDECLARED = {
+  'tcp://db3.example.test:3306': 'db3',
+  // It shares its address with a declared host.
+  'https://other.test:443': 'a other.test',
+  'tcp://10.7.4.9:4222': 'outside the subnet',
+}
+const closed = (calls: object) => Object.fromEntries(Object.keys(calls).map((url) => [url, 'closed']))
+
+const expectCalls = (from: Namespace, expected: Readonly<Record<string, string>>) =>
+  eventually(
+    `the calls of ${from}`,
+    async () => assert.deepEqual(await callAll(from, Object.keys(expected)), expected),
+    {
+      timeoutMs: 20_000,
+    },
+  )
+
+const gatewayConnections = () => statOf(envoys.gateway, String.raw`^cluster\.exit_.*upstream_cx_total$`)
+
+before(async () => {
+  await startEgressWorld()
+  for (const index of [1, 2, 3]) {
+    zone[`db${index}.example.test`] = `10.7.1.${index}`
+    await serveGreeting(`db${index}`, `10.7.1.${index}`, 3306)
+  }
+  Object.assign(zone, {
+    'a.api.example.test': '10.7.2.1',
+    'other.test': '10.7.2.1',
+    'b.eu.api.example.test': '10.7.2.2',
+  })
+  await serveHttps('a', '10.7.2.1', 443, ['a.api.example.test', 'other.test'])
+  await serveHttps('b', '10.7.2.2', 443, ['b.eu.api.example.test'])
+  await serveGreeting('subnet', '10.7.3.9', 4222)
+  await serveGreeting('subnet6', 'fd00:7::9', 4222)
+  await serveGreeting('outside the subnet', '10.7.4.9', 4222)
+})
+after(stopEgressWorld)
+
+test('audit mode closes no connection, and a namespace reaches enforcement without a failed call', async () => {
+  const held = dial('shop', 'db3.example.test', 3306)
+  assert.equal(await firstData(held), 'db3')
+  await setEgress('shop', 'audit')
+  await configured(envoys.shop, /"tag": "egress"/)
+  await expectCalls('shop', { ...DECLARED, ...UNDECLARED })
+  assert.equal(await statOf(envoys.shop, 'total_filter_chains_draining|total_listeners_draining'), 0)
+
+  let isDone = false
+  const load = (async () => {
+    while (!isDone) assert.deepEqual(await callAll('shop', Object.keys(DECLARED)), DECLARED)
+  })()
+  const adoption = (async () => {
+    await declare('db1', { Addresses: ['db1.example.test'], Port: 3306 })
+    await declare('db2', { Addresses: ['db2.example.test'], Port: 3306 })
+    await declare('api', { Addresses: ['*.api.example.test'], Port: 443 })
+    await declare('subnet', { Addresses: ['10.7.3.0/24', 'fd00:7::/64'], Port: 4222 })
+    await eventually('all five targets have connections', async () => {
+      const { body } = await envoys.gateway.admin.expect('GET', '/stats?filter=exit_.*upstream_cx_total')
+      return String(body).match(/: [1-9]/g)?.length === 5
+    })
+    assert.deepEqual(await callAll('shop', Object.keys(UNDECLARED)), UNDECLARED)
+    assert.ok(!held.closed)
+    await setEgress('shop', 'enforce')
+    await expectCalls('shop', closed(UNDECLARED))
+  })().finally(() => (isDone = true))
+  await Promise.all([load, adoption])
+  if (!held.closed) await once(held, 'close')
+})
+
+test("a tenant's Destinations and enforcement leave another namespace alone, although it is allowed", async () => {
+  const before = await gatewayConnections()
+  assert.deepEqual(
+    await callAll(
+      'blog',
+      Object.keys({ ...DECLARED, ...UNDECLARED }).filter((url) => !url.includes('fd00')),
+    ),
+    Object.fromEntries(Object.entries({ ...DECLARED, ...UNDECLARED }).filter(([url]) => !url.includes('fd00'))),
+  )
+  assert.equal(await gatewayConnections(), before)
+  assert.doesNotMatch(String((await envoys.blog.admin.expect('GET', '/config_dump')).body), /shop_db|"tag": "egress"/)
+})
+
+test('a forged server name reaches only the host that it names', async () => {
+  await serveHttps('hidden', '10.7.2.3', 443, ['a.api.example.test', 'none.api.example.test'])
+  assert.equal(await call('shop', 'https://a.api.example.test:443#10.7.2.3'), 'a a.api.example.test')
+  assert.equal(await call('shop', 'https://none.api.example.test:443#10.7.2.3'), 'closed')
+})
+
+test('a changed DNS record moves new connections, and two databases that swap addresses are not confused', async () => {
+  const held = dial('shop', 'db1.example.test', 3306)
+  assert.equal(await firstData(held), 'db1')
+  await serveGreeting('db1 moved', '10.7.1.11', 3306)
+  zone['db1.example.test'] = '10.7.1.11'
+  await expectCalls('shop', { 'tcp://db1.example.test:3306': 'db1 moved' })
+  held.write('still open')
+  assert.equal(await firstData(held), 'still open')
+  Object.assign(zone, { 'db1.example.test': '10.7.1.2', 'db2.example.test': '10.7.1.11' })
+  const swapped = { 'tcp://db1.example.test:3306': 'db2', 'tcp://db2.example.test:3306': 'db1 moved' }
+  assert.deepEqual(await callAll('shop', Object.keys(swapped)), swapped)
+})
+
+test('cluster DNS over TCP, the own IP and mesh pods within a CIDR keep working', async () => {
+  await serveGreeting('dns', NAME_SERVER, 53)
+  await serveGreeting('other dns', '10.53.0.2', 53)
+  await serveGreeting('itself', PODS.shop, 7000)
+  await write('service-intentions', 'queue', { Sources: [{ Name: 'shop_web', Action: 'allow' }] })
+  await startPod({ name: 'queue', address: '10.7.3.50', services: { queue: { '': 4222 } } })
+  await expectCalls('shop', {
+    [`tcp://${NAME_SERVER}:53`]: 'dns',
+    'tcp://10.53.0.2:53': 'closed',
+    'http://10.7.3.50:4222': 'queue queue',
+  })
+  assert.equal(await call('shop', `tcp://${PODS.shop}:7000`), 'itself')
+})
+
+test("no form opens the gateway's loopback or link-local addresses", async () => {
+  for (const address of ['127.0.0.9', '169.254.77.1', '10.7.5.1']) {
+    await serveGreeting('reached', address, 7001)
+    await serveHttps('reached', address, 7443, ['*.guard.test'])
+  }
+  const hosts = { 'loop.guard.test': '127.0.0.9', 'link.guard.test': '169.254.77.1', 'ok.guard.test': '10.7.5.1' }
+  Object.assign(zone, hosts, { 'mapped.guard.test': '::ffff:127.0.0.9' })
+  await declare('names', { Addresses: Object.keys(hosts), Port: 7001 })
+  await declare('wild', { Addresses: ['*.guard.test'], Port: 7443 })
+  await declare('exact', { Addresses: Object.keys(hosts), Port: 443, TargetPort: 7443 })
+  await declare('all', { Addresses: ['0.0.0.0/0'], Port: 7002, TargetPort: 7001 })
+  const reached = 'reached ok.guard.test'
+  await expectCalls('shop', {
+    ...{ 'tcp://ok.guard.test:7001': 'reached', 'tcp://10.7.5.1:7002': 'reached' },
+    ...{ 'https://ok.guard.test:7443': reached, 'https://ok.guard.test:443': reached },
+  })
+  const refused = ['loop', 'link', 'mapped'].flatMap((name) => [
+    `https://${name}.guard.test:7443#10.7.5.1`,
+    `https://${name}.guard.test:443#10.7.5.1`,
+  ])
+  for (const address of ['127.0.0.9', '169.254.77.1']) refused.push(`tcp://${address}:7001`, `tcp://${address}:7002`)
+  assert.deepEqual(new Set(Object.values(await callAll('shop', refused))), new Set(['closed']))
+})
+
+test('TLS origination verifies each host, at the target port, with the parameters of curl', async () => {
+  const names = ['one', 'two', 'wrong', 'old', 'curve'].map((each) => `${each}.tls.test`)
+  const options = [
+    {},
+    { minVersion: 'TLSv1.3' },
+    {},
+    { maxVersion: 'TLSv1.2', ciphers: 'ECDHE-ECDSA-AES128-SHA' },
+    { ecdhCurve: 'P-384' },
+  ] as const
+  for (const [index, name] of names.entries()) {
+    zone[name] = `10.7.6.${index + 1}`
+    await serveHttps(String(index), zone[name], 443, [index === 2 ? 'one.tls.test' : name], options[index])
+  }
+  const link = { CAFile: 'system' }
+  await declare('listed', { Addresses: names, Port: 80, TargetPort: 443 }, { Protocol: 'http', link })
+  await declare('any', { Addresses: ['*.tls.test'], Port: 81, TargetPort: 443 }, { Protocol: 'http', link })
+  await declare('stream', { Addresses: names, Port: 82, TargetPort: 443 }, { link: { CAFile: CA_FILE } })
+  for (const port of [80, 81, 82]) {
+    const failure = port === 82 ? 'closed' : '503'
+    const expected = names.map((name, index) => [`http://${name}:${port}`, index === 2 ? failure : `${index} ${name}`])
+    await expectCalls('shop', Object.fromEntries(expected))
+  }
+  assert.equal(await call('shop', 'http://other.test:81'), '404')
+})
+
+test('a deny closes the open connections to a Destination', async () => {
+  const held = dial('shop', '10.7.3.9', 4222)
+  assert.equal(await firstData(held), 'subnet')
+  await write('service-intentions', 'shop_subnet', { Sources: [{ Name: '*', Action: 'deny' }] })
+  await once(held, 'close')
+  assert.ok((await statOf(envoys.shop, 'total_filter_chains_draining')) > 0, 'the sidecar has not closed it yet')
+})
+
+test('a namespace cannot weaken the mesh-wide switch', async () => {
+  await setEgress('blog', 'audit')
+  await put('/v1/config', { Kind: 'mesh', TransparentProxy: { MeshDestinationsOnly: true } })
+  await expectCalls('blog', { ...closed(UNDECLARED), [`tcp://${NAME_SERVER}:53`]: 'dns' })
+  for (const envoy of Object.values(envoys)) assert.equal(await statOf(envoy, 'update_rejected'), 0)
+})
