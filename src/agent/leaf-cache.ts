@@ -60,6 +60,11 @@ export interface LeafCertResult {
   readonly index: number
 }
 
+/** An ingress gateway's host names, which only a server's own CA signs. */
+interface HostNames {
+  readonly hostNames?: readonly string[]
+}
+
 interface LeafRequest {
   readonly uri: string
   /** The token with which a remote CA is asked. */
@@ -70,7 +75,7 @@ interface LeafRequest {
   client: string
   index: number
   /** The certificate's SANs, other than its SPIFFE ID. */
-  readonly names: Pick<CertificateRequestOptions, 'dnsNames' | 'ipAddresses'>
+  readonly names: Pick<CertificateRequestOptions, 'dnsNames' | 'ipAddresses'> & HostNames
   readonly waiting: Set<() => void>
   /** The reason why no certificate has been issued yet. */
   error: HanseError | undefined
@@ -79,7 +84,7 @@ interface LeafRequest {
 }
 
 /** Blocking query options for a leaf. */
-export interface LeafQueryOptions {
+export interface LeafQueryOptions extends HostNames {
   readonly minIndex: number
   readonly waitMs: number
   readonly signal: AbortSignal
@@ -102,7 +107,7 @@ export interface LeafSource {
   /** Calls back whenever the roots may have changed, until the returned function is called. */
   watchRoots(onChange: () => void): () => void
   sign(
-    request: CertificateRequestOptions,
+    request: CertificateRequestOptions & HostNames,
     caller: { readonly token: string; readonly isFirstOfProxy: boolean },
   ): Promise<IssuedCert>
   /** Returns the lowest index that a new leaf may have. */
@@ -142,7 +147,7 @@ function failureDeadlineMs(error: HanseError, { firstRequestedMs }: LeafRequest,
 export class LeafCache {
   readonly #datacenter: string
   readonly #dependencies: LeafCacheDependencies
-  /** The leaves by key: the SPIFFE ID, followed by a hash of the token if there is one. */
+  /** The leaves by key: the SPIFFE ID, followed by hashes of the token and the host names if there are any. */
   readonly #wanted = new Map<string, LeafRequest>()
   /** The keys of the cached leaves, grouped by the API client whose quota they count against. */
   readonly #slots: FairEvictionSet<string>
@@ -201,7 +206,8 @@ export class LeafCache {
    *   signing errors
    */
   get(service: string, options: LeafQueryOptions): Promise<LeafCertResult> {
-    return this.#get((trustDomain) => buildServiceSpiffeId(trustDomain, this.#datacenter, service), {}, options)
+    const names = options.hostNames ? { hostNames: options.hostNames } : {}
+    return this.#get((trustDomain) => buildServiceSpiffeId(trustDomain, this.#datacenter, service), names, options)
   }
 
   /** Like `get()`, but returns this server's certificate, which has the datacenter's server names as DNS SANs. */
@@ -221,7 +227,9 @@ export class LeafCache {
     this.start()
     const uri = formatSpiffeId(idOf(await this.#trustDomain(deadline, options.signal)))
     const token = isRemote ? (options.token ?? '') : ''
-    const key = token === '' ? uri : `${uri} ${credentialHash(token)}`
+    const hashes = [token, names.hostNames?.join() ?? ''].flatMap((each) => (each === '' ? [] : credentialHash(each)))
+    const key = [uri, ...hashes].join(' ')
+    if (names.hostNames && !this.#wanted.has(key)) this.#forgetEarlierHostNames(uri)
     const wanted = this.#want(key, options.client ?? uri, { uri, token, names })
     for (;;) {
       if (wanted.isObsolete) {
@@ -313,6 +321,13 @@ export class LeafCache {
     oldest.error = tooMany
     this.#forget(key, oldest)
     wakeAll(oldest.waiting)
+  }
+
+  /** Otherwise each change of a gateway's hosts would occupy the cache for a day. */
+  #forgetEarlierHostNames(uri: string): void {
+    for (const [key, wanted] of this.#wanted) {
+      if (wanted.uri === uri && wanted.names.hostNames && wanted.waiting.size === 0) this.#forget(key, wanted)
+    }
   }
 
   #forget(key: string, { client }: LeafRequest): void {

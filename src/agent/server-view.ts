@@ -110,7 +110,9 @@ export function serverLeafSource(
     },
     watchRoots: (onChange) => onEveryChange(state, query, onChange),
     // After a restart, no proxy gets its intentions before it has a leaf. The cache's size bounds these signatures.
-    sign(request, { isFirstOfProxy }) {
+    sign({ hostNames, ...request }, { isFirstOfProxy }) {
+      if (ca && hostNames)
+        return ca.sign({ ...localCertificateRequest(request), hostNames }, { isExempt: isFirstOfProxy })
       if (ca && isFirstOfProxy) return ca.sign(localCertificateRequest(request), { isExempt: true })
       const CSR = createCertificateRequest(request)
       return endpoints.call(connectCa.sign, CASignRequest.of({ CSR, Datacenter: datacenter }), INTERNAL)

@@ -28,7 +28,15 @@ import { issueLeafCertificate, privateKeyToPem, unexpiredCrossSignedCerts } from
 import type { CASettings, PrivateKeySpec, ValidatedCAConfiguration } from './configuration.ts'
 import { caError } from './errors.ts'
 import type { CAHandover } from './handover.ts'
-import { parseSpiffeId, type SpiffeId, serverCertificateSans, trustDomainForClusterId } from './names.ts'
+import { selectHostNames } from './host-names.ts'
+import {
+  isDnsName,
+  MAX_DNS_NAME,
+  parseSpiffeId,
+  type SpiffeId,
+  serverCertificateSans,
+  trustDomainForClusterId,
+} from './names.ts'
 import { newTokenBucket, type TokenBucketState, takeRateLimitToken } from './rate-limit.ts'
 import { parseStagedCAState, type StagedCAState, type StagedSigner, serializeStagedCAState } from './staging.ts'
 
@@ -37,9 +45,7 @@ export const MAX_TRUSTED_ROOTS = 8
 /** Each server reserves serial numbers in the store in blocks, so that signing a leaf rarely needs a write. */
 export const SERIAL_NUMBER_BLOCK_SIZE = 256
 
-/** Maximum length of a DNS name, in characters (RFC 1035 §2.3.4). */
-const MAX_DNS_NAME = 253
-const DNS_LABEL = /^[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?$/
+const MAX_LOGGED_NAMES = 10
 
 /** The primary's view of the federation's members (datacenters), based on the trust reports that they send. */
 export interface DatacenterTrustStatus {
@@ -280,8 +286,11 @@ export function allocateSerialNumber<S extends CommonCAState>(
   return { state: reserved, serial: storedSerial, stored: [persistCAStateEffect(reserved)] }
 }
 
-/** A CSR as PEM, or the result of `localCertificateRequest()`. */
-export type LeafCsr = string | CertificateRequest
+/**
+ * A CSR as PEM, or the result of `localCertificateRequest()`. Only this server can add an ingress gateway's `hostNames`,
+ * so no client gets a DNS SAN for a service.
+ */
+export type LeafCsr = string | (CertificateRequest & { readonly hostNames?: readonly string[] })
 
 /** The identity that a CSR requests. The CSR's signature has been verified. */
 export interface CsrIdentity {
@@ -319,8 +328,7 @@ function checkAgentName(name: string, domain: string): void {
   const lower = name.toLowerCase()
   const labels = lower.split('.')
   const wildcard = labels[0] === '*'
-  const isName = (wildcard ? labels.slice(1) : labels).every((label) => DNS_LABEL.test(label))
-  if (!isName || name.length > MAX_DNS_NAME) {
+  if (lower !== '*' && !isDnsName(lower)) {
     throw caError('CA_CSR_DNS_NAME', { name: name.slice(0, MAX_DNS_NAME), reason: 'it is not a valid DNS name' })
   }
   if (lower.endsWith(`.${domain.toLowerCase()}`) && (wildcard || labels.includes('server'))) {
@@ -374,6 +382,16 @@ export function errorReplyEffect(requestId: number, error: unknown): CAEffect {
   throw error
 }
 
+function withHostNames(request: CertificateRequest, csr: LeafCsr, state: CommonCAState, rootId: string) {
+  const rootPem = state.roots.find(({ ID }) => ID === rootId)?.RootCert
+  if (typeof csr === 'string' || !csr.hostNames || !rootPem) return { request, warnings: [] }
+  const { signed, omitted } = selectHostNames(csr.hostNames, { ...state, rootPem })
+  const names = omitted.slice(0, MAX_LOGGED_NAMES).join(', ')
+  const text = `left ${omitted.length} host names out of the certificate of ${request.uris[0]}: ${names}`
+  const warnings: readonly CAEffect[] = omitted.length === 0 ? [] : [{ kind: 'log', level: 'warn', text }]
+  return { request: { ...request, dnsNames: signed }, warnings }
+}
+
 /** Signs a leaf for this datacenter, or replies with an error. @param isExempt - whether to bypass the rate limit */
 export function signLeaf<S extends CommonCAState>(
   state: S,
@@ -396,8 +414,9 @@ export function signLeaf<S extends CommonCAState>(
     else for (const name of asked.request.dnsNames) checkAgentName(name, state.domain)
     const { state: next, serial, stored } = allocateSerialNumber(limited)
     const ttlMs = state.configuration.settings.leafTtlMs
-    const leaf = issueLeafCertificate(asked.request, { ...asked.id, trustDomain }, authority, serial, nowMs, ttlMs)
-    return { state: next, effects: [...stored, successReplyEffect(requestId, leaf)] }
+    const { request, warnings } = withHostNames(asked.request, csr, state, authority.rootId)
+    const leaf = issueLeafCertificate(request, { ...asked.id, trustDomain }, authority, serial, nowMs, ttlMs)
+    return { state: next, effects: [...stored, ...warnings, successReplyEffect(requestId, leaf)] }
   } catch (error) {
     return { state: limited, effects: [errorReplyEffect(requestId, error)] }
   }

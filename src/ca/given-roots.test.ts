@@ -4,14 +4,16 @@
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
+import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { DAY_MS, systemClock } from '#base'
-import { IndexedCARoots, signerFromPem } from '#codec'
-import { buildCARootsResponse, MAX_TRUSTED_ROOTS } from './authority.ts'
+import { IndexedCARoots, localCertificateRequest, signerFromPem, summarizeCertificate } from '#codec'
+import { buildCARootsResponse, MAX_TRUSTED_ROOTS, signLeaf } from './authority.ts'
 import { buildCARootRecord, privateKeyToPem } from './certificates.ts'
+import { MAX_CERTIFICATE_HOST_NAMES } from './host-names.ts'
 import { nextSecondaryCATickMs } from './secondary.ts'
 import { Authorities, configured, makeKey, type SignedLeaf } from './testing/fixture.ts'
 
@@ -40,7 +42,7 @@ function started(wallMs = systemClock.wallMs()): Authorities {
   return all
 }
 
-function opensslAccepts({ certificate }: SignedLeaf, roots: readonly string[]): boolean {
+function opensslAccepts({ certificate }: Pick<SignedLeaf, 'certificate'>, roots: readonly string[]): boolean {
   const [trusted, chain] = [file('roots.pem', roots.join('')), file('chain.pem', certificate.CertPEM)]
   return ['sslserver', 'sslclient'].every(
     (purpose) =>
@@ -93,6 +95,39 @@ test('a root with constraints that the mesh meets is accepted, and peers with on
     for (const name of ['dc1', 'dc2']) {
       for (const trusted of [[given.RootCert], old]) assert.ok(opensslAccepts(all.leaf(name, 'web'), trusted), name)
     }
+  }
+})
+
+/** Returns the DNS SANs that a gateway gets, after checking that OpenSSL accepts its certificate. */
+function signedHosts(all: Authorities, hostNames: readonly string[]): readonly string[] {
+  const uris = [`spiffe://${all.primary.authority?.trustDomain}/ns/default/dc/dc1/svc/edge`]
+  const request = { ...localCertificateRequest({ key: createPrivateKey(newKey()), uris }), hostNames }
+  const reply = signLeaf(all.primary, 1, request, all.clock.wallMs()).effects.at(-1)
+  assert.ok(reply?.kind === 'reply' && reply.ok && typeof reply.value === 'object')
+  assert.ok(opensslAccepts({ certificate: reply.value }, all.bundle('dc1')))
+  return summarizeCertificate(new X509Certificate(reply.value.CertPEM)).dnsNames
+}
+
+test('a gateway gets no host name of an agent, and only as many as fit in a handshake', () => {
+  const usual = ['*.ingress.consul', '*.ingress.dc1.consul', 'server.example.com', '*.example.com']
+  const ofAgents = ['server.dc2', 'n.server.dc1', '*.server.dc1', '*.dc1', 'client.dc1', 'cli.dc1', 'server.ingress']
+  const others = [...ofAgents.map((name) => `${name}.consul`), 'localhost', '127.0.0.1', '*', 'a/b', 'a.*.b', 'b.']
+  assert.deepEqual(signedHosts(started(), [...others, ...usual]), usual)
+  const many = Array.from({ length: 300 }, (_, at) => `h${at}.example.com`)
+  assert.deepEqual(signedHosts(started(), many), many.slice(0, MAX_CERTIFICATE_HOST_NAMES))
+})
+
+test("a gateway gets only the host names that the root's name constraints permit", () => {
+  const names = ['*.ingress.consul', 'example.com', 'pay.example.com', '*.example.com', 'myexample.com']
+  for (const [nameConstraints, expected] of [
+    ['excluded;DNS:example.com', ['*.ingress.consul', 'myexample.com']],
+    ['excluded;DNS:pay.example.com', ['*.ingress.consul', 'example.com', 'myexample.com']],
+    ['permitted;DNS:.example.com', ['pay.example.com', '*.example.com']],
+    ['permitted;DNS:other.test', []],
+  ] as const) {
+    const all = started()
+    all.configure('dc1', configured(root({ nameConstraints })))
+    assert.deepEqual(signedHosts(all, names), expected, nameConstraints)
   }
 })
 

@@ -129,6 +129,18 @@ export function formatSpiffeId(id: SpiffeId): string {
   return `${base}${partition}/gateway/mesh/${dc}`
 }
 
+/** Maximum length of a DNS name, in characters (RFC 1035 §2.3.4). */
+export const MAX_DNS_NAME = 253
+const DNS_LABEL = /^[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?$/
+
+/** Whether a lower-case name is valid as a DNS SAN. Its first label may be a wildcard. */
+export const isDnsName = (name: string): boolean =>
+  name.length <= MAX_DNS_NAME &&
+  name
+    .replace(/^\*\./, '')
+    .split('.')
+    .every((label) => DNS_LABEL.test(label))
+
 /** The DNS and IP SANs in a server's certificate, for clients that verify the host name. */
 export function serverCertificateSans(
   datacenter: string,

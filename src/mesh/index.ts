@@ -321,6 +321,7 @@ export {
 export * from './proxy-config/inbound-policies.ts'
 export * from './proxy-config/inbound-ports.ts'
 export { planIngressGateway } from './proxy-config/ingress-gateway.ts'
+export { ingressHostNames } from './proxy-config/ingress-host-names.ts'
 export {
   buildIntentionRules,
   MALFORMED_QUALIFIED_NAME_REGEX,

@@ -12,6 +12,8 @@ export interface ProxyWatchServer {
   readonly datacenter: string
   /** The DNS domain in the TLS server names of the Hanse servers. */
   readonly domain: string
+  /** The `alt_domain` of the DNS interface. */
+  readonly altDomain?: string
   /** The default node for a proxy that specifies none. */
   readonly nodeName: string
   /** Whether a connection is allowed if no intention matches. */
@@ -28,7 +30,13 @@ export interface LeafCertSource {
    */
   get(
     service: string,
-    options: { readonly minIndex: number; readonly waitMs: number; readonly signal: AbortSignal },
+    options: {
+      readonly minIndex: number
+      readonly waitMs: number
+      readonly signal: AbortSignal
+      /** DNS SANs for an ingress gateway. Each list has its own certificate. */
+      readonly hostNames?: readonly string[]
+    },
   ): Promise<{ readonly certificate: IssuedCert; readonly index: number }>
 }
 

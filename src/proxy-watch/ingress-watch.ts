@@ -7,6 +7,7 @@
  *   the Kubernetes Services, resolvers and splitters of its backends, defaults, trust domain
  * - upstreams: the queries; see upstream-watch.ts
  * - leaf certificate and roots: this server's certificates and the CA
+ * - an ingress gateway's certificate for clients: the plan's host names
  */
 
 import type { Authorizer } from '#acl'
@@ -20,6 +21,7 @@ import {
   distinctClusters,
   type IngressConfig,
   type IngressPlan,
+  ingressHostNames,
   instanceLocality,
   isConfiguredByKubernetesGateway,
   isMissingBackend,
@@ -37,7 +39,7 @@ import {
 } from '#mesh'
 import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
 import { withoutUnauthorizedPrivateKeys } from './gateway-keys.ts'
-import { LeafCertWatch } from './leaf-watch.ts'
+import { HostLeafWatch, LeafCertWatch } from './leaf-watch.ts'
 import { plaintextCallPredicate } from './plaintext-calls.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
@@ -52,6 +54,8 @@ export class IngressWatch {
   readonly #plan: StateWatch<IngressPlan>
   readonly #upstreams: UpstreamWatch
   readonly #leafs: LeafCertWatch
+  readonly #hostNames = new Memo<readonly string[]>()
+  readonly #hostLeaf: HostLeafWatch
   /** Everything but the clusters, so that a change of endpoints builds no listener or route. */
   readonly #rules = new Memo<IngressConfig>()
   #warnings: readonly string[] = []
@@ -64,6 +68,7 @@ export class IngressWatch {
     this.#plan = factory.stateWatch()
     this.#upstreams = new UpstreamWatch(factory)
     this.#leafs = new LeafCertWatch(factory)
+    this.#hostLeaf = new HostLeafWatch(factory)
   }
 
   /**
@@ -72,7 +77,7 @@ export class IngressWatch {
    * @throws CA_NOT_READY until the CA is initialized
    */
   async build(kind: IngressConfig['Kind'], { node, service: proxy }: ServiceInstance): Promise<IngressConfig> {
-    const { datacenter, defaultAllow } = this.#factory.here
+    const { datacenter, defaultAllow, domain, altDomain } = this.#factory.here
     const { allows, key } = await this.#factory.permissions()
     const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
     const trustDomain = trustDomainForClusterId(caRoots?.ClusterID ?? '')
@@ -89,8 +94,13 @@ export class IngressWatch {
       planOf(tx, kind, context, allows, defaultAllow),
     )
     this.#leafs.keepOnly([proxy.Service])
-    const [leaf, built] = await Promise.all([
+    const domains = altDomain ? [domain, altDomain] : [domain]
+    const hostNames = this.#hostNames.get([plan], () =>
+      kind === 'ingress-gateway' ? ingressHostNames(plan.listeners, datacenter, domains) : [],
+    )
+    const [leaf, hostLeaf, built] = await Promise.all([
       this.#leafs.get(proxy.Service),
+      this.#hostLeaf.get(proxy.Service, hostNames),
       this.#upstreams.build(plan.queries, clusterOfInstance(proxy)),
     ])
     const upstreams = built
@@ -98,8 +108,9 @@ export class IngressWatch {
       .filter((each) => !isMissingBackend(each))
     const roots = (caRoots?.Roots ?? []).map(({ RootCert }) => RootCert)
     const mesh = this.#mesh.get([], (tx) => tx.federationEntries.get('mesh', 'mesh'))
-    const rules = this.#rules.get([plan, caRoots, leaf, mesh, ...upstreams.map(({ upstream }) => upstream)], () =>
-      buildIngressConfig({ ...context, kind, plan, upstreams, leaf, roots, mesh }),
+    const rules = this.#rules.get(
+      [plan, caRoots, leaf, hostLeaf, mesh, ...upstreams.map(({ upstream }) => upstream)],
+      () => buildIngressConfig({ ...context, kind, plan, upstreams, leaf, hostLeaf, roots, mesh }),
     )
     const clusters = distinctClusters({ upstreams })
     const place = instanceLocality(node, proxy)
@@ -114,7 +125,7 @@ export class IngressWatch {
   /** Stops all watches. */
   end(): void {
     const tables = [this.#caRoots, this.#defaults, this.#mesh, this.#plan]
-    for (const part of [...tables, this.#upstreams, this.#leafs]) part.end()
+    for (const part of [...tables, this.#upstreams, this.#leafs, this.#hostLeaf]) part.end()
   }
 }
 

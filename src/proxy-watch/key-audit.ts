@@ -26,6 +26,7 @@ function privateKeysIn(config: ProxyConfig): readonly PrivateKey[] {
       const inline = config.Certificates.filter(({ AreFiles }) => !AreFiles)
       return [
         ['service', config.Service, config.Leaf.PrivateKeyPEM],
+        ['certificate', config.Service, config.HostLeaf?.PrivateKeyPEM ?? ''],
         ...inline.map(({ Name, PrivateKey }): PrivateKey => ['certificate', Name, PrivateKey]),
       ]
     }

@@ -11,12 +11,15 @@ const FIRST_LEAF_WAIT_MS = 10_000
 /** Wait time of the blocking query for a renewed leaf. */
 const NEXT_LEAF_WAIT_MS = 300_000
 
+/** How long a gateway's other changes wait for a certificate with new host names. */
+const HOST_LEAF_WAIT_MS = 2_000
+
 /** The query outlives the proxy that needed it first, so it must not refer to that proxy. */
 const leafQuery =
-  (leafs: LeafCertSource, service: string): BlockingQueryFn<ProxyLeafCertificate> =>
+  (leafs: LeafCertSource, service: string, hostNames?: readonly string[]): BlockingQueryFn<ProxyLeafCertificate> =>
   async (minIndex, signal) => {
     const waitMs = minIndex === 0 ? FIRST_LEAF_WAIT_MS : NEXT_LEAF_WAIT_MS
-    const { certificate, index } = await leafs.get(service, { minIndex, waitMs, signal })
+    const { certificate, index } = await leafs.get(service, { minIndex, waitMs, signal, hostNames })
     const { CertPEM, PrivateKeyPEM, ValidBefore } = certificate
     return { value: { CertPEM, PrivateKeyPEM, ValidBefore }, index }
   }
@@ -58,5 +61,34 @@ export class LeafCertWatch {
   /** Stops all watches. */
   end(): void {
     this.#leafs.end()
+  }
+}
+
+/** Watches the certificate with an ingress gateway's host names. */
+export class HostLeafWatch {
+  readonly #factory: WatchFactory
+  readonly #watch = new WatchMap<QueryWatch<ProxyLeafCertificate>>()
+  #last: ProxyLeafCertificate | undefined
+
+  constructor(factory: WatchFactory) {
+    this.#factory = factory
+  }
+
+  /** Returns the certificate with these names, or the previous one until it is issued. No names need no certificate. */
+  async get(service: string, hostNames: readonly string[]): Promise<ProxyLeafCertificate | undefined> {
+    const key = `host leaf ${JSON.stringify([service, hostNames])}`
+    this.#watch.keepOnly([key])
+    if (hostNames.length === 0) {
+      this.#last = undefined
+      return undefined
+    }
+    const query = leafQuery(this.#factory.dependencies.leafs, service, hostNames)
+    const watch = this.#watch.of(key, () => this.#factory.serverQuery(key, query))
+    this.#last = (await watch.getWithTimeout(HOST_LEAF_WAIT_MS)) ?? this.#last
+    return this.#last
+  }
+
+  end(): void {
+    this.#watch.end()
   }
 }

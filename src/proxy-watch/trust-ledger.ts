@@ -126,6 +126,7 @@ class Session implements TrustLedgerSession {
     if (!this.#entry || !used) return
     const holders = 'Services' in used ? used.Services : [used]
     const leafs = holders.flatMap(({ Leaf }) => Leaf ?? [])
+    if ('HostLeaf' in used && used.HostLeaf) leafs.push(used.HostLeaf)
     this.#ledger.record(this.#entry, { roots: used.Roots, policy: used.IssuerPolicy, leafs, checksIssuers })
   }
 

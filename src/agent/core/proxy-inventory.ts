@@ -212,7 +212,8 @@ const additionalOf = (proxyConfig: ProxyConfig | undefined) =>
 function certificateEndOf(config: ProxyConfig | undefined): string {
   if (!config || config.Kind === 'mesh-gateway') return ''
   if (config.Kind === 'connect-proxy') return config.Services[0]?.Leaf.ValidBefore ?? ''
-  const leafs = 'Services' in config ? config.Services.map(({ Leaf }) => Leaf) : [config.Leaf]
+  const leafs =
+    'Services' in config ? config.Services.map(({ Leaf }) => Leaf) : [config.Leaf, config.HostLeaf ?? config.Leaf]
   return (
     leafs
       .map(({ ValidBefore }) => ValidBefore)

@@ -22,6 +22,7 @@ const KNOWN_EXTENSIONS = [
 
 const PERMITTED_TAG = 0xa0
 const EXCLUDED_TAG = 0xa1
+const DNS_TAG = 0x82
 const URI_TAG = 0x86
 
 /** Returns the items of an extension whose value is a SEQUENCE, or undefined if the extension is absent. */
@@ -36,17 +37,33 @@ export function readPathLenConstraint(certificate: X509Certificate): number {
   return limit ? limit.content.reduce((sum, byte) => sum * 256 + byte, 0) : Number.POSITIVE_INFINITY
 }
 
-/** Returns the first URI that violates the name constraints of a CA certificate. */
-function forbiddenUri(ca: X509Certificate, uris: readonly string[]): string | undefined {
+/** Returns a CA certificate's name constraints for one type of name. */
+function constraintsOf(ca: X509Certificate, nameTag: number) {
   const subtrees = itemsOf(ca, OID.nameConstraints) ?? []
   const hostsIn = (listTag: number) =>
     subtrees
       .filter(({ tag }) => tag === listTag)
       .flatMap(({ content }) => parseDerItems(content))
       .flatMap(({ content }) => parseDerItems(content).slice(0, 1))
-      .filter(({ tag }) => tag === URI_TAG)
+      .filter(({ tag }) => tag === nameTag)
       .map(({ content }) => content.toString('latin1').toLowerCase())
-  const [permitted, excluded] = [hostsIn(PERMITTED_TAG), hostsIn(EXCLUDED_TAG)]
+  return { permitted: hostsIn(PERMITTED_TAG), excluded: hostsIn(EXCLUDED_TAG) }
+}
+
+/** Returns a test for whether a CA's name constraints permit a lower-case DNS name, and all that a wildcard matches. */
+export function dnsNamePredicate(ca: X509Certificate): (name: string) => boolean {
+  const { permitted, excluded } = constraintsOf(ca, DNS_TAG)
+  return (name) => {
+    const contains = (tree: string) =>
+      tree === '' || tree === name || name.endsWith(tree.startsWith('.') ? tree : `.${tree}`)
+    const overlaps = (tree: string) => contains(tree) || tree.replace(/^[^.]+/, '*') === name
+    return !excluded.some(overlaps) && (permitted.length === 0 || permitted.some(contains))
+  }
+}
+
+/** Returns the first URI that violates the name constraints of a CA certificate. */
+function forbiddenUri(ca: X509Certificate, uris: readonly string[]): string | undefined {
+  const { permitted, excluded } = constraintsOf(ca, URI_TAG)
   return uris.find((uri) => {
     const host = URL.parse(uri)?.hostname.toLowerCase() ?? ''
     const matches = (constraint: string) =>

@@ -47,6 +47,7 @@ export interface IngressConfigInputs extends UpstreamContext {
   /** The upstreams built for the plan's queries, except for missing backends. */
   readonly upstreams: readonly UpstreamWithClusters[]
   readonly leaf: ProxyLeafCertificate
+  readonly hostLeaf?: ProxyLeafCertificate | undefined
   readonly roots: readonly string[]
   readonly mesh: MeshConfigEntry | undefined
 }
@@ -65,6 +66,7 @@ export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
     Datacenter: datacenter,
     TrustDomain: trustDomain,
     Leaf: leaf,
+    ...(inputs.hostLeaf && { HostLeaf: inputs.hostLeaf }),
     ...meshTlsSettings(inputs),
     HTTP: inboundHttpSettings(inputs.mesh),
     ClientAddress,

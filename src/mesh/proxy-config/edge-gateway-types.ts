@@ -24,6 +24,11 @@ import type {
 export interface IngressConfig extends CommonMtlsProxyConfig {
   readonly Kind: 'ingress-gateway' | 'api-gateway'
   readonly Leaf: ProxyLeafCertificate
+  /**
+   * The leaf with the gateway's host names, which its listeners serve. Sidecars get `Leaf`, because they repeat a
+   * caller's certificate in a request header, whose size applications limit.
+   */
+  readonly HostLeaf?: ProxyLeafCertificate
   readonly HTTP: InboundHttpSettings
   readonly ClientAddress?: ClientAddressSettings
   /** Envoy extensions, in the order in which they are applied. */

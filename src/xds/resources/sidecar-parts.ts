@@ -68,8 +68,11 @@ export const OWN_IDENTITY = '(self)'
  * Returns the name under which clusters refer to a sidecar's certificate. An identity that can change must be named,
  * because Envoy renews its pooled connections only if the cluster changes.
  */
-export const outboundIdentityOf = (config: CallerConfig): string =>
-  config.Kind === 'connect-proxy' && config.Services[0].PortPolicies ? OWN_IDENTITY : config.Service
+export function outboundIdentityOf(config: CallerConfig): string {
+  if (config.Kind === 'connect-proxy') return config.Services[0].PortPolicies ? OWN_IDENTITY : config.Service
+  // A gateway's listeners keep the service's name for the other certificate, because a new name would drain them.
+  return config.HostLeaf ? `${config.Service}:outbound` : config.Service
+}
 
 /** The extensions that add no cluster, and that do not depend on the service's protocol. */
 const SELF_CONTAINED_EXTENSIONS = ['builtin/lua', 'builtin/property-override']

@@ -23,6 +23,7 @@ import { serviceImportTcpRetries } from '../outbound/cluster-set.ts'
 import { upstreamNetworkFilter, upstreamStatPrefix } from '../outbound/outbound.ts'
 import type { RenderContext } from '../render-context.ts'
 import { CORS_FILTER } from '../routes/route-filters.ts'
+import { outboundIdentityOf } from '../sidecar-parts.ts'
 import { backendTlsResources } from '../tls/backend-tls.ts'
 import { meshTlsSecrets } from '../tls/tls.ts'
 import { buildEnvoyAddress } from '../values.ts'
@@ -40,7 +41,7 @@ export function gatewayRoutesOf(Listeners: IngressConfig['Listeners']) {
 
 /** Returns the resources of an ingress or API gateway, except for its upstream clusters. */
 export function ingressResources(proxyConfig: IngressConfig, context: RenderContext): ProxyResources {
-  const { Listeners, Upstreams } = proxyConfig
+  const { Listeners, Upstreams, Service, Leaf, HostLeaf = Leaf } = proxyConfig
   const upstreams = new Map(Upstreams.map((upstream) => [upstream.ID, upstream]))
   const targets = gatewayRoutesOf(Listeners).flatMap((route) =>
     listBackendsAndMirrors(route).map((target) => ({ ...target, IsGrpc: route.IsGrpc })),
@@ -50,7 +51,7 @@ export function ingressResources(proxyConfig: IngressConfig, context: RenderCont
   const noBackend = hasTcpRoute ? [buildCluster('internal', NO_BACKEND)] : []
   return {
     secrets: [
-      ...meshTlsSecrets({ [proxyConfig.Service]: proxyConfig.Leaf }, proxyConfig.Roots),
+      ...meshTlsSecrets({ [Service]: HostLeaf, [outboundIdentityOf(proxyConfig)]: Leaf }, proxyConfig.Roots),
       ...ingressSecrets(proxyConfig, context),
     ],
     clusters: [...backendTls.clusters, ...noBackend],
