@@ -102,6 +102,8 @@ export function resolveDefaults(generation = '') {
     onlyConfiguredMetrics: since('0.4'),
     /** The HTTP API does not repeat its gauges with the host name, which only Consul's configurations rely on. */
     omitsMetricHostname: !mayBeConsuls,
+    /** The TLS listeners of `api-gateway` entries offer HTTP/2, which gRPC needs. That changes their filter chains. */
+    apiGatewaysOfferHttp2: since('0.5'),
     /** The HTTPS port offers HTTP/2, as Consul's does. That changes the output of `curl -i`. */
     offersHttp2: mayBeConsuls || since('0.4'),
     /** A sidecar connects to an application on loopback from another address, so that callers do not look local. */

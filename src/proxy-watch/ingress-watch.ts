@@ -38,6 +38,7 @@ import {
   withPlaintextEndpoints,
 } from '#mesh'
 import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
+import type { ProxyWatchServer } from './dependencies.ts'
 import { withoutUnauthorizedPrivateKeys } from './gateway-keys.ts'
 import { HostLeafWatch, LeafCertWatch } from './leaf-watch.ts'
 import { plaintextCallPredicate } from './plaintext-calls.ts'
@@ -77,7 +78,7 @@ export class IngressWatch {
    * @throws CA_NOT_READY until the CA is initialized
    */
   async build(kind: IngressConfig['Kind'], { node, service: proxy }: ServiceInstance): Promise<IngressConfig> {
-    const { datacenter, defaultAllow, domain, altDomain } = this.#factory.here
+    const { datacenter, domain, altDomain } = this.#factory.here
     const { allows, key } = await this.#factory.permissions()
     const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
     const trustDomain = trustDomainForClusterId(caRoots?.ClusterID ?? '')
@@ -91,7 +92,7 @@ export class IngressWatch {
     )
     const context = { datacenter, trustDomain, proxy, defaults, node }
     const plan = this.#plan.get([trustDomain, proxy, defaults, node, key], (tx) =>
-      planOf(tx, kind, context, allows, defaultAllow),
+      planOf(tx, kind, context, allows, this.#factory.here),
     )
     this.#leafs.keepOnly([proxy.Service])
     const domains = altDomain ? [domain, altDomain] : [domain]
@@ -134,7 +135,7 @@ function planOf(
   kind: IngressConfig['Kind'],
   context: UpstreamContext & Pick<ServiceInstance, 'node'>,
   allows: Authorizer,
-  defaultAllow: boolean,
+  { defaultAllow, defaults }: ProxyWatchServer,
 ): IngressPlan {
   const { Service: name } = context.proxy
   if (kind === 'api-gateway') {
@@ -144,7 +145,8 @@ function planOf(
     const entries = cluster === '' ? granted : withoutGeneratedEntries(granted, context.datacenter)
     const gateway = tx.kubernetesGateways.get(name, cluster)
     if (!gateway || !isConfiguredByKubernetesGateway(gateway, name, entries, context.datacenter)) {
-      const plan = planApiGateway({ ...context, listeners: readApiGatewayListeners(entries, name) })
+      const listeners = readApiGatewayListeners(entries, name)
+      const plan = planApiGateway({ ...context, listeners, offersHttp2: defaults?.apiGatewaysOfferHttp2 })
       return { ...plan, meta: entries.get(kind, name)?.Meta }
     }
     const routes = tx.kubernetesRoutes.ofGateway(name).filter(({ Cluster }) => Cluster === cluster)
