@@ -124,7 +124,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
   },
   Certificates: {
     'hanse.certificate.expiry': gauge(
-      'Seconds until a certificate, or a CA above it, expires. Client agents report their own. Leaf certificates have no `key_id`.',
+      'Seconds until a certificate, or a CA above it, expires. Client agents report their own. The kind `gateway` is [a certificate that you supply](../guides/ingress.md#watch-the-expiry) to a gateway of this server. It and `leaf` have no `key_id`.',
       'datacenter',
       'kind',
       'name',

@@ -75,7 +75,10 @@ export async function startComponents(
   const reload = () => reloader.reload().finally(localCa.trigger)
 
   // Some components depend on components that were created after them. Inject those dependencies now.
-  core.certificates.connect(() => own.leafs?.certificates() ?? [])
+  core.certificates.connect(
+    () => own.leafs?.certificates() ?? [],
+    () => own.envoys.suppliedCertificates(),
+  )
   core.runway.leafs = own.leafs
   core.proxies.connect({ proxyConfigs: own.proxies, envoys: own.envoys })
 

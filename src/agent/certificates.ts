@@ -1,7 +1,7 @@
 /**
  * Tracks the expiry of the certificates that an agent depends on: its TLS certificates and their CAs, the leaf
- * certificates of local services and, on a server, the mesh roots and intermediates. Expiry is reported in the
- * federation status and as gauges, in seconds from now.
+ * certificates of local services and, on a server, the mesh roots and intermediates and its gateways' certificates.
+ * Expiry is reported in the federation status and as gauges, in seconds from now.
  *
  * `hanse.certificate.expiry` covers every certificate. The gauges that use Consul's metric names cover only the active
  * certificates.
@@ -12,6 +12,8 @@ import {
   CertificateExpiryTracker,
   readCARootsForClients,
   readSigningCertificate,
+  type SuppliedCertificate,
+  SuppliedExpiryTracker,
   type TlsCertificates,
 } from '#ca'
 import type { CARoot } from '#codec'
@@ -53,7 +55,9 @@ export class CertificateMonitor {
   readonly #datacenter: string
   readonly #dependencies: CertificateMonitorDependencies
   readonly #expiries = new CertificateExpiryTracker()
+  readonly #suppliedExpiries = new SuppliedExpiryTracker()
   #leafs: () => readonly string[] = () => []
+  #supplied: () => readonly SuppliedCertificate[] = () => []
   #gauges: readonly Gauge[] = []
   #failed = ''
   #timer: { cancel(): void } | undefined
@@ -67,9 +71,11 @@ export class CertificateMonitor {
    * Sets the callback that lists the leaf certificates of the agent's services. This is a separate step because the
    * leaf cache is created after this monitor.
    * @param leafs - returns the current certificates as PEM
+   * @param supplied - returns the certificates that users have supplied to this server's gateways
    */
-  connect(leafs: () => readonly string[]): void {
+  connect(leafs: () => readonly string[], supplied = this.#supplied): void {
     this.#leafs = leafs
+    this.#supplied = supplied
   }
 
   start(): void {
@@ -90,7 +96,10 @@ export class CertificateMonitor {
     const roots = state?.read(readRootsWithSigningIntermediate).value ?? []
     try {
       const issued = state?.read(readWanCertAndServerCa).value
-      return this.#expiries.list({ roots, ...issued, leafs: this.#leafs(), tls: tls() }, clock.wallMs())
+      return [
+        ...this.#expiries.list({ roots, ...issued, leafs: this.#leafs(), tls: tls() }, clock.wallMs()),
+        ...this.#suppliedExpiries.list(this.#supplied(), clock.wallMs()),
+      ].sort((a, b) => a.notAfterMs - b.notAfterMs)
     } catch (error) {
       const reason = errorMessageOf(error)
       if (reason !== this.#failed) {
@@ -128,9 +137,13 @@ export class CertificateMonitor {
       ...Object.entries(consuls).flatMap(([name, expiry]) =>
         expiry ? [{ name, labels: { datacenter }, remainingMs: expiry.remainingMs }] : [],
       ),
-      ...expiries.map(({ kind, name, keyId, remainingMs }) => ({
+      // An ingress gateway has two leaves with the same labels. The first to expire is set last.
+      ...expiries.toReversed().map(({ kind, name, keyId, remainingMs }) => ({
         name: 'hanse.certificate.expiry',
-        labels: kind === 'leaf' ? { datacenter, kind, name } : { datacenter, kind, name, key_id: keyId },
+        labels:
+          kind === 'leaf' || kind === 'gateway'
+            ? { datacenter, kind, name }
+            : { datacenter, kind, name, key_id: keyId },
         remainingMs,
       })),
     ]

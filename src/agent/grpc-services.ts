@@ -100,6 +100,8 @@ export function startGrpcServices(
         clock,
         domain,
         onGateway,
+        onCertificates: ({ node, service }, notAfterMs) =>
+          proxies.reportCertificates((each) => each.id === service.ID && (each.node || nodeName) === node, notAfterMs),
         podDialers,
       })
       const defaultAllow = isDefaultIntentionAllow(acl)

@@ -31,6 +31,7 @@ export type CertificateKind =
   | 'etcd client'
   | 'etcd CA'
   | 'backup CA'
+  | 'gateway'
 
 /** When one certificate expires, and how urgently the certificate needs renewal. */
 export interface CertificateExpiry {
@@ -85,7 +86,8 @@ const ISSUERS: Readonly<Partial<Record<CertificateKind, readonly CertificateKind
   wan: ['server CA'],
 }
 
-type ReadCertificate = Pick<CertificateExpiry, 'name' | 'serial' | 'keyId' | 'notBeforeMs' | 'notAfterMs'> & {
+type Validity = Pick<CertificateExpiry, 'name' | 'serial' | 'keyId' | 'notBeforeMs' | 'notAfterMs'>
+type ReadCertificate = Validity & {
   readonly subject: string
   readonly signsOnlyLeaves: boolean
 }
@@ -103,9 +105,9 @@ function read(certificate: X509Certificate): ReadCertificate {
   }
 }
 
-function expiryOf(
+export function expiryOf(
   kind: CertificateKind,
-  { name, serial, keyId, notBeforeMs, notAfterMs }: ReadCertificate,
+  { name, serial, keyId, notBeforeMs, notAfterMs }: Validity,
   nowMs: number,
   active: boolean,
   noticeMs = (notAfterMs - notBeforeMs) * EXPIRES_SOON_FRACTION,

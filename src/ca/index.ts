@@ -46,6 +46,7 @@ export {
 export type { PrimaryCAClient } from './primary-client.ts'
 export { isRootCertificate } from './primary-roots.ts'
 export { readCARootsForClients, readSigningCertificate, signerKeyId } from './staging.ts'
+export { type SuppliedCertificate, SuppliedExpiryTracker } from './supplied-expiry.ts'
 export {
   RESTORED_TRUST,
   type RestoredTrust,

@@ -13,6 +13,7 @@ import type {
   DatacenterMap,
   DeregisteredProxy,
   IssuedCert,
+  ProxyCertificate,
   ProxyDisconnection,
   ProxyNack,
   ProxyState,
@@ -190,6 +191,8 @@ export interface ConnectedProxy {
   status(index: number): ConnectedProxyState
   /** Returns when the last certificate that the proxy acknowledged expires; empty if there is none. */
   certificateEnds(): string
+  /** Returns the certificates that users have supplied to a gateway. */
+  certificates?(): readonly ProxyCertificate[]
   /** Returns the upstreams in the last configuration that was pushed to the proxy. */
   upstreams(): readonly ProxyUpstream[]
   /** Returns a service's application ports in the last configuration that Envoy acknowledged. */

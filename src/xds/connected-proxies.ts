@@ -3,9 +3,11 @@
  * change has no effect.
  */
 import type { Clock, Metrics } from '#base'
+import type { SuppliedCertificate } from '#ca'
 import type { ProxyConfig } from '#mesh'
 import type { ConfigProgress } from '#proxy-watch'
 import type { Nack } from './delta/types.ts'
+import { type CertificateReport, listSuppliedCertificates } from './supplied-certificates.ts'
 
 /** An Envoy with an open xDS stream. */
 export interface ConnectedProxy {
@@ -27,7 +29,11 @@ export interface ConnectedProxy {
   readonly refusals: readonly Nack[]
   /** The last config whose listeners, with everything that they need, Envoy has ACKed. */
   readonly acknowledged?: ProxyConfig | undefined
+  /** Lists the certificates that users have supplied to a gateway. */
+  suppliedCertificates(nowMs: number): readonly SuppliedCertificate[]
 }
+
+const NO_NAMES: readonly string[] = []
 
 type Identity = Pick<ConnectedProxy, 'id' | 'node' | 'version' | 'unsupportedReason' | 'progress'>
 
@@ -36,6 +42,8 @@ export interface StreamRegistration {
   /** Counts a NACK, or a resource that could not be generated. */
   countNack(): void
   authorize(): void
+  /** Records the names of the secrets that Envoy reads from users' files. */
+  setFileSecrets(names: readonly string[]): void
   /** Records what Envoy has ACKed of a config: all of it, its certificates, or neither. */
   update(config: ProxyConfig, acked: 'all' | 'trust' | 'nothing', isRefusing: boolean): void
   end(): void
@@ -56,6 +64,8 @@ class Stream implements ConnectedProxy {
   acknowledged: ProxyConfig | undefined
   trusted: ProxyConfig | undefined
   refusingSinceMs: number | undefined
+  fileSecrets = NO_NAMES
+  certificateReport: CertificateReport | undefined
   readonly #nacks: () => readonly Nack[]
 
   constructor(
@@ -75,13 +85,17 @@ class Stream implements ConnectedProxy {
   get refusals(): readonly Nack[] {
     return this.#nacks()
   }
+
+  suppliedCertificates(nowMs: number): readonly SuppliedCertificate[] {
+    return listSuppliedCertificates(this, nowMs)
+  }
 }
 
 /** Tracks all xDS streams of this server. */
 export class ConnectedProxies {
   readonly #clock: Clock
   readonly #metrics: Metrics
-  readonly #all = new Set<ConnectedProxy>()
+  readonly #all = new Set<Stream>()
 
   constructor({ clock, metrics }: { readonly clock: Clock; readonly metrics: Metrics }) {
     this.#clock = clock
@@ -97,6 +111,21 @@ export class ConnectedProxies {
     return [...this.#all]
   }
 
+  /** Lists the certificates that users have supplied to the gateways, once for each instance. */
+  suppliedCertificates(): readonly SuppliedCertificate[] {
+    const nowMs = this.#clock.wallMs()
+    return [...this.#all].flatMap((each) => each.suppliedCertificates(nowMs))
+  }
+
+  /** Records the expiry that a gateway has reported for each of its secrets. */
+  reportCertificates(isSender: (proxy: ConnectedProxy) => boolean, reported: ReadonlyMap<string, number>): void {
+    for (const each of this.#all) {
+      if (each.fileSecrets.length === 0 || !isSender(each)) continue
+      const notAfterMs = new Map(each.fileSecrets.map((name) => [name, reported.get(name) ?? 0]))
+      each.certificateReport = { atMs: this.#clock.wallMs(), notAfterMs }
+    }
+  }
+
   /**
    * Registers a stream until `end()` is called on the returned handle.
    *
@@ -110,6 +139,9 @@ export class ConnectedProxies {
       countNack: () => this.#metrics.count('hanse.xds.refused'),
       authorize: () => {
         connected.isAuthorized = true
+      },
+      setFileSecrets: (names) => {
+        connected.fileSecrets = names
       },
       update: (config, acked, isRefusing) => {
         connected.refusingSinceMs = isRefusing ? (connected.refusingSinceMs ?? this.#clock.wallMs()) : undefined

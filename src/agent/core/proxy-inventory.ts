@@ -78,7 +78,7 @@ export class ProxyInventory implements ProxyDirectory {
       return byKey.get(proxyKey(node, id))?.proxyConfig
     }
     return [
-      ...envoys.list().map((envoy) => ofEnvoy(envoy, envoy.node || this.#nodeName, sentTo, outdatedSinceMs)),
+      ...envoys.list().map((envoy) => ofEnvoy(envoy, envoy.node || this.#nodeName, sentTo, outdatedSinceMs, clock)),
       // Each Envoy also appears among the subscribers.
       ...subscribers.flatMap((each) => (each.isEnvoy ? [] : ofBuiltIn(this.#withRegistration(each), outdatedSinceMs))),
     ]
@@ -124,6 +124,7 @@ function ofEnvoy(
   node: string,
   sentTo: (node: string, id: string) => ProxyConfig | undefined,
   outdatedSinceMs: number | undefined,
+  clock: Clock,
 ): ConnectedProxy {
   const { id, version, sinceMs, isAuthorized, progress } = envoy
   const refusals = envoy.refusingSinceMs === undefined ? [] : envoy.refusals.map(nackOf)
@@ -144,6 +145,12 @@ function ofEnvoy(
       return { state: 'rejecting', sinceMs: envoy.refusingSinceMs ?? sinceMs, reason }
     },
     certificateEnds: () => certificateEndOf(envoy.trusted),
+    certificates: () =>
+      envoy.suppliedCertificates(clock.wallMs()).map(({ name, notAfterMs, unknownReason = '' }) => ({
+        Name: name,
+        NotAfter: notAfterMs === undefined ? '' : new Date(notAfterMs).toISOString().replace('.000', ''),
+        Reason: unknownReason,
+      })),
     upstreams: () => upstreamsOf(sentTo(node, id)),
     acknowledgedPorts: (service) => servedPortsOf(envoy.acknowledged, service),
     additional: () => additionalOf(progress.behindSinceMs === undefined ? config() : (sentTo(node, id) ?? config())),

@@ -54,11 +54,26 @@ function configurationOf({ Refusals, State, Since }: ProxyStatus): string {
   return State === 'behind' ? 'pending' : 'taken'
 }
 
+function firstExpiryOf({ CertificateEnds, Certificates }: ProxyStatus): string {
+  if (Certificates?.some(({ NotAfter }) => NotAfter === '')) return 'unknown'
+  return [CertificateEnds, ...(Certificates ?? []).map(({ NotAfter }) => NotAfter)].filter(Boolean).sort()[0] ?? ''
+}
+
+function certificateTable(proxies: readonly ProxyStatus[]): string {
+  const rows = proxies.flatMap(({ ID, Node, Certificates }) =>
+    (Certificates ?? []).map(({ Name, NotAfter, Reason }) => {
+      const expiry = Date.parse(NotAfter) <= systemClock.wallMs() ? `${NotAfter} (expired)` : NotAfter
+      return [ID, Node, Name, expiry || `unknown: ${Reason}`]
+    }),
+  )
+  return rows.length === 0 ? '' : formatColumns([['Gateway', 'Node', 'Certificate', 'Expires'], ...rows])
+}
+
 function rowOf(proxy: ProxyStatus): readonly string[] {
-  const { Service, ID, Node, DataPlane, Version, Server, Since, Phase, StateSince, CertificateEnds } = proxy
+  const { Service, ID, Node, DataPlane, Version, Server, Since, Phase, StateSince } = proxy
   const state = Phase === '' ? stateOf(proxy) : `${stateOf(proxy)} (${Phase})`
   const cells = [Service, ID, Node, `${DataPlane} ${Version}`.trim(), Server, Since, configurationOf(proxy)]
-  return [...cells, state, StateSince, CertificateEnds].map((cell) => cell || '-')
+  return [...cells, state, StateSince, firstExpiryOf(proxy)].map((cell) => cell || '-')
 }
 
 function explanationsOf(proxy: ProxyStatus): readonly string[] {
@@ -78,6 +93,7 @@ function pretty(found: ProxiesReply): string {
   const blocks = [
     found.Proxies?.length ? '' : 'No proxies are connected to this datacenter’s servers.',
     proxies.length === 0 ? '' : formatColumns([[...HEAD, ...STATE_HEAD], ...proxies.map(rowOf)]),
+    certificateTable(proxies),
     proxies.flatMap(explanationsOf).join('\n'),
     silent.join('\n'),
   ]
@@ -186,7 +202,8 @@ async function waitInCluster(
 export const command: Command = {
   name: 'connect status',
   help: `Lists every proxy of a datacenter, with the server that configures it and its state: current, behind, rejecting, disconnected,
-unsupported or unknown. The reason for each state but "current" appears below the table.
+unsupported or unknown. The reason for each state but "current" appears below the table. A second table lists the certificates
+that you have supplied to gateways, as each instance serves them.
 
 With -wait, first waits until the proxies of all datacenters have acknowledged every change so far. With -context, that includes
 everything that was written to that cluster before, and the pods that should have a sidecar but have none. With -local, waits

@@ -42,6 +42,15 @@ export const PROXY_STATES = ['current', 'behind', 'rejecting', 'disconnected', '
 /** One of PROXY_STATES. */
 export type ProxyState = (typeof PROXY_STATES)[number]
 
+/** A certificate that a user has supplied to a gateway, as the gateway serves it. */
+export const ProxyCertificate = struct('ProxyCertificate', {
+  Name: string,
+  /** In RFC 3339. Empty if the server cannot know, for the `Reason`. */
+  NotAfter: string,
+  Reason: string,
+})
+export type ProxyCertificate = ReturnType<typeof ProxyCertificate.of>
+
 /** The status of a proxy, as seen by the server that it is connected to. */
 export const ProxyStatus = struct('ProxyStatus', {
   ID: string,
@@ -59,6 +68,7 @@ export const ProxyStatus = struct('ProxyStatus', {
   Since: string,
   /** When the proxy's certificate expires, in RFC 3339. Empty if the proxy has no certificate. */
   CertificateEnds: string,
+  Certificates: jsonOmitEmpty(wireOmitEmpty(list(ProxyCertificate))),
   Upstreams: list(ProxyUpstream),
   Refusals: list(ProxyNack),
   /** The service's application ports in the last configuration that Envoy acknowledged. Only in a query by service. */

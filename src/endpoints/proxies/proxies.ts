@@ -182,6 +182,7 @@ function visible(
   const isSeen = registered ? canReadInstance(permissions, Node, Service) : permissions.allows.operatorRead()
   if (!isSeen || !isWanted(Service, args)) return []
   const { state, sinceMs, reason } = proxy.status(0)
+  const certificates = proxy.certificates?.() ?? []
   return [
     ProxyStatus.of({
       ID,
@@ -192,6 +193,7 @@ function visible(
       Version: proxy.version,
       Since: new Date(proxy.sinceMs).toISOString(),
       CertificateEnds: proxy.certificateEnds(),
+      Certificates: certificates.length === 0 ? null : certificates,
       Upstreams: args.OmitUpstreams ? [] : proxy.upstreams(),
       Refusals: proxy.refusals.map((each) => ({ ...each, Reason: each.Reason.slice(0, MAX_REASON_CHARACTERS) })),
       AcknowledgedPorts: (args.Service !== '' && proxy.acknowledgedPorts?.(Service)) || null,

@@ -87,6 +87,11 @@ const ADVICE: Readonly<Partial<Record<CertificateKind, Advice>>> = {
     title: 'Certificate from "auto_encrypt"',
     hint: () => "the certificate should have been renewed automatically: check this agent's log and its agent token",
   },
+  gateway: {
+    title: 'Gateway certificate',
+    hint: () =>
+      'Hanse does not renew it: replace the config entry, Secret or file, and remove expiring CAs from a "CAFile". "hanse connect status" shows what each instance serves',
+  },
   'local CA': {
     title: 'Local CA (setting "ca_file" or "ca_path", or the chain in "cert_file")',
     isConfiguredCa: true,

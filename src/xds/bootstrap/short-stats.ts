@@ -13,6 +13,7 @@ import {
   CLUSTER_STAT_FIELDS,
   INBOUND_LIMIT_STATS,
   PROTOCOL_ERROR_STAT,
+  SUPPLIED_CERTIFICATE_SCOPE,
 } from '../traffic/protocol.ts'
 
 const anyOf = (...patterns: readonly string[]) => `(?:${patterns.join('|')})`
@@ -31,6 +32,7 @@ const SHORT_LIST = anyOf(
       String.raw`ssl\.(?:handshake|fail_verify_(?:san|error))`,
       String.raw`outlier_detection\.ejections_enforced_total`,
     ),
+  String.raw`cluster\..+${SUPPLIED_CERTIFICATE_SCOPE.source}`,
   // The health check filter that answers a `tcpSocket` probe reads these gauges (pod-listeners.ts).
   String.raw`cluster\.exposed_cluster_\d+_tcp\.membership_.+`,
   `${FILTER}downstream_${anyOf('cx_(?:total|active|no_route)', 'rq_(?:total|active|time|.xx)')}`,

@@ -33,6 +33,7 @@ import { DeltaStream } from './delta-stream.ts'
 import { type DeltaXdsDependencies, sharedOf } from './dependencies.ts'
 import type { ResourceEncoder } from './encoder.ts'
 import { buildResourceFallbackPolicy } from './fallback-policy.ts'
+import { FileRereads, REREAD_INTERVAL_MS } from './file-rereads.ts'
 import type { StreamMemoryTracker } from './memory-budget.ts'
 import { LayeredTable } from './resource-table.ts'
 import { ResponsePacer } from './response-pacer.ts'
@@ -86,6 +87,9 @@ export class DeltaSession {
   #warmingTimer: Timer | undefined
   #resend: Timer | undefined
   #resendMs = RESEND_MS.first
+  /** Set for a gateway. */
+  #rereads: FileRereads | undefined
+  #rereadTimer: Timer | undefined
   /** Renders the current proxy config again, for example with fallbacks for NACKed resources. */
   #rerender: (() => void) | undefined
   #changed = Promise.withResolvers<void>()
@@ -134,7 +138,13 @@ export class DeltaSession {
     this.#onListenerReport?.()
     this.#presence.end()
     this.#trust?.end()
-    for (const timer of [this.#revocationTimer, this.#warmingTimer, this.#resend, this.#backgroundRender])
+    for (const timer of [
+      this.#revocationTimer,
+      this.#warmingTimer,
+      this.#resend,
+      this.#backgroundRender,
+      this.#rereadTimer,
+    ])
       timer?.cancel()
   }
 
@@ -254,10 +264,26 @@ export class DeltaSession {
     this.#desired = desired
     this.#laneBudget.update(proxyConfig, this.#revocation.lanes?.missing)
     this.#catchUp()
-    this.#stream.update(this.#withRevocationRoutes(desired, proxyConfig, encoder), substitutes, fallbackPolicy, encoder)
+    const current = proxyConfig.Kind === 'connect-proxy' ? desired : this.#withRereads(desired, encoder)
+    this.#stream.update(this.#withRevocationRoutes(current, proxyConfig, encoder), substitutes, fallbackPolicy, encoder)
     const known = new Set(this.#problems.map((problem) => JSON.stringify(problem)))
     this.#problems = problems
     for (const problem of problems) if (!known.has(JSON.stringify(problem))) this.#warn(problem)
+  }
+
+  #withRereads(desired: EncodedResources, encoder: ResourceEncoder): EncodedResources {
+    this.#rereads ??= new FileRereads()
+    const current = this.#rereads.apply(desired, encoder)
+    const { names } = this.#rereads
+    this.#presence.setFileSecrets(names)
+    if (names.length === 0) return current
+    this.#rereadTimer ??= this.#dependencies.clock.after(REREAD_INTERVAL_MS, () => {
+      this.#rereadTimer = undefined
+      this.#rereads?.next(this.#stream.nacks)
+      this.#rerender?.()
+      this.wake()
+    })
+    return current
   }
 
   #scheduleBackgroundRender(): void {

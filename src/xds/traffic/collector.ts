@@ -59,6 +59,8 @@ export interface TrafficCollectorDependencies {
   readonly domain?: string
   /** Receives the statistics of a mesh gateway, whose connections belong to no single caller. */
   readonly onGateway?: (proxy: ReportingProxy, clusters: readonly ClusterStats[]) => void
+  /** Receives the expiry of a gateway's supplied certificates. */
+  readonly onCertificates?: (proxy: ReportingProxy, notAfterMs: ReadonlyMap<string, number>) => void
 }
 
 /** Delivers the reports of one server's Envoys to its traffic store. */
@@ -91,6 +93,8 @@ export class EnvoyTrafficCollector {
     this.#expiry ??= clock.after(PRUNING.intervalMs, this.#prune)
     const { callees } = report.layout === known?.layout ? this.#refresh(known) : this.#remember(key, report)
     if (overflows.length > 0) this.#reportLimits(proxy, overflows)
+    if (report.certificates && service.Kind !== 'connect-proxy')
+      this.#dependencies.onCertificates?.(proxy, report.certificates)
     if (service.Kind === 'mesh-gateway') {
       onGateway?.(proxy, clusters)
       return

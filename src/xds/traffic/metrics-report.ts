@@ -41,12 +41,15 @@ export interface MetricsReport {
   readonly clusters: readonly ClusterStats[]
   readonly overflows: readonly Overflow[]
   readonly protocolErrors: readonly ProtocolErrors[]
+  /** When each supplied certificate expires, in Unix milliseconds, by SDS secret. Unset if there is none. */
+  readonly certificates?: ReadonlyMap<string, number> | undefined
   readonly layout: ReportLayout
 }
 
 /** Maximum number of quantiles read per cluster. Envoy sends ten. */
 const MAX_QUANTILES = 16
 const MAX_OVERFLOWS = 200
+const MAX_CERTIFICATES = 2_000
 const MAX_UPSTREAMS_WITH_ERRORS = 200
 /** Statistics with other names are skipped. */
 const NAME_BYTES = { min: 16, max: 1_024 }
@@ -265,6 +268,7 @@ function readValues(cursor: Cursor, layout: ReportLayout): MetricsReport {
   const clusters: ClusterStats[] = []
   const overflows: Overflow[] = []
   const protocolErrors: ProtocolErrors[] = []
+  let certificates: Map<string, number> | undefined
   for (let owner = 0; owner < clusterCount; owner++) clusters.push(noStats(owners[owner]!))
   for (let position = 0; cursor.nextFamily(); position++) {
     const statistic = layout.statisticAt(position)
@@ -273,6 +277,11 @@ function readValues(cursor: Cursor, layout: ReportLayout): MetricsReport {
     const owner = layout.ownerAt(position)
     if (kind === 'field' && key === 'latency') {
       readSummary(cursor, clusters[owner]!)
+      continue
+    }
+    if (kind === 'certificate') {
+      certificates ??= new Map()
+      addCertificate(certificates, owners[owner]!, cursor.number())
       continue
     }
     const count = inRange(cursor.number())
@@ -284,7 +293,13 @@ function readValues(cursor: Cursor, layout: ReportLayout): MetricsReport {
     else if (kind === 'protocol-errors' && protocolErrors.length < MAX_UPSTREAMS_WITH_ERRORS)
       protocolErrors.push({ upstream: owners[owner]!, count })
   }
-  return { clusters, overflows, protocolErrors, layout }
+  return { clusters, overflows, protocolErrors, certificates, layout }
+}
+
+/** Each listener and cluster reports a secret by itself, and the first expiry counts. */
+function addCertificate(certificates: Map<string, number>, secret: string, seconds: number): void {
+  if (!(seconds > 0 && seconds <= MAX_VALUE) || certificates.size >= MAX_CERTIFICATES) return
+  certificates.set(secret, Math.min(Math.floor(seconds) * 1_000, certificates.get(secret) ?? Number.POSITIVE_INFINITY))
 }
 
 function addStatus({ statuses }: ClusterStats, Code: number, Count: number): void {

@@ -60,3 +60,8 @@ export const INBOUND_LIMIT_STATS = {
   'connection_limit.inbound_connection_limit.limited_connections': 'MaxInboundConnections',
   'local_ratelimit.http_local_rate_limit.enforced': 'RateLimits',
 } as const
+
+/** The gauge with a certificate's expiry, in `<listener or cluster>.ssl.certificate.<SDS secret>`. */
+export const CERTIFICATE_EXPIRY_STAT = 'expiration_unix_time_seconds'
+/** Matches that scope for a certificate that a user has supplied, and captures the secret's name. */
+export const SUPPLIED_CERTIFICATE_SCOPE = /\.ssl\.certificate\.((?:certificate|authority|client):.+)/

@@ -5,7 +5,14 @@
 import { internString } from '#base'
 import { isCountedStatus, isGrpcStatus, type ProxyLimit } from '#traffic'
 import { LOCAL_APP_CLUSTER } from '../resources/inbound/local-cluster.ts'
-import { CLUSTER_LIMIT_STATS, CLUSTER_STAT_FIELDS, INBOUND_LIMIT_STATS, PROTOCOL_ERROR_STAT } from './protocol.ts'
+import {
+  CERTIFICATE_EXPIRY_STAT,
+  CLUSTER_LIMIT_STATS,
+  CLUSTER_STAT_FIELDS,
+  INBOUND_LIMIT_STATS,
+  PROTOCOL_ERROR_STAT,
+  SUPPLIED_CERTIFICATE_SCOPE,
+} from './protocol.ts'
 
 /** The numeric fields of `ClusterStats`. */
 export type ClusterStatField = (typeof CLUSTER_STAT_FIELDS)[keyof typeof CLUSTER_STAT_FIELDS]
@@ -15,7 +22,7 @@ type Statistic = { readonly name: string } & (
   | { readonly kind: 'field'; readonly key: ClusterStatField }
   | { readonly kind: 'status'; readonly key: number }
   | { readonly kind: 'limit'; readonly key: ProxyLimit }
-  | { readonly kind: 'protocol-errors'; readonly key: '' }
+  | { readonly kind: 'protocol-errors' | 'certificate'; readonly key: '' }
 )
 
 const STATISTICS: readonly Statistic[] = [
@@ -27,6 +34,7 @@ const STATISTICS: readonly Statistic[] = [
     ([name, key]): Statistic => ({ name, kind: 'limit', key }),
   ),
   { name: PROTOCOL_ERROR_STAT, kind: 'protocol-errors', key: '' },
+  { name: CERTIFICATE_EXPIRY_STAT, kind: 'certificate', key: '' },
 ]
 const INDEX_BY_NAME = new Map(STATISTICS.map(({ name }, index) => [name, index]))
 const INDEX_BITS = Math.ceil(Math.log2(STATISTICS.length))
@@ -52,11 +60,12 @@ const LOCAL_GRPC_SCOPE = /^[^.]+\.grpc\.(?!default\.)/
 const LOCAL_SCOPE = new RegExp(`^cluster\\.(${LOCAL_APP_CLUSTER}[^.]*)(\\.grpc\\.|$)`)
 
 /**
- * Returns the cluster or upstream that a statistic belongs to; undefined if its name only ends like a needed one.
+ * Returns the cluster, upstream or secret that a statistic belongs to; undefined if its name only ends like a needed one.
  *
  * @param scope - the statistic's name without its last part
  */
 function findOwner({ kind, key }: Statistic, scope: string, domainSuffix: string): string | undefined {
+  if (kind === 'certificate') return SUPPLIED_CERTIFICATE_SCOPE.exec(scope)?.[1]
   if (kind === 'protocol-errors')
     return scope.startsWith(UPSTREAM_PREFIX) ? scope.slice(UPSTREAM_PREFIX.length) : undefined
   if (!scope.startsWith(CLUSTER_PREFIX)) return undefined

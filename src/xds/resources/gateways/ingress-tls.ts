@@ -3,6 +3,7 @@
  */
 import { basename, dirname } from 'node:path'
 import type { IngressConfig, IngressListenerConfig, IngressTls } from '#mesh'
+import { certificateSecretName } from '../../supplied-certificates.ts'
 import { selectFilterChainAction, sniPredicate } from '../connection-matchers.ts'
 import type { FilterChain, Listener, Secret, TransportSocket } from '../kinds.ts'
 import type { RenderContext } from '../render-context.ts'
@@ -17,9 +18,6 @@ import {
   tlsParameters,
 } from '../tls/tls.ts'
 import { TLS_INSPECTOR } from '../values.ts'
-
-/** The name of the SDS secret with one of the gateway's certificates. */
-export const certificateSecretName = (certificate: string) => `certificate:${certificate}`
 
 /**
  * Returns SDS secrets for the gateway's configured certificates. Envoy reads certificate files itself and reloads them
