@@ -58,8 +58,10 @@ async function play(
   if (!scenario.lacksCa) await dc1.state.write((tx) => tx.putCaRoots(ROOTS))
   const { proxies: proxyConfigs } = proxyWatcherFor(dc1, clock, defaultAllow, defaults)
   const proxies = new ConnectedProxies({ clock, metrics: dc1.metrics })
+  // Otherwise a gateway's secrets would depend on how long the scenario has run.
+  const timing = { clock, rereadIntervalMs: Number.MAX_SAFE_INTEGER }
   const serve: XdsHandler = (call) =>
-    handler({ proxyConfigs, proxies, encoder: () => encoder, defaults, telemetry, clock, log: silentLogger }, call)
+    handler({ proxyConfigs, proxies, encoder: () => encoder, defaults, telemetry, ...timing, log: silentLogger }, call)
 
   const recording: Recording = new Map()
   const record = async (label: string, output: () => unknown) => {

@@ -277,7 +277,8 @@ export class DeltaSession {
     const { names } = this.#rereads
     this.#presence.setFileSecrets(names)
     if (names.length === 0) return current
-    this.#rereadTimer ??= this.#dependencies.clock.after(REREAD_INTERVAL_MS, () => {
+    const { clock, rereadIntervalMs = REREAD_INTERVAL_MS } = this.#dependencies
+    this.#rereadTimer ??= clock.after(rereadIntervalMs, () => {
       this.#rereadTimer = undefined
       this.#rereads?.next(this.#stream.nacks)
       this.#rerender?.()

@@ -24,6 +24,8 @@ export interface DeltaXdsDependencies extends Pick<LaneBudgetDependencies, 'reac
   readonly encoder: () => Promise<ResourceEncoder>
   /** Identifies the program. Without it, every reconnect renders the proxy's own resources. */
   readonly buildId?: string
+  /** Replaces the interval at which a gateway reads its certificate files again. */
+  readonly rereadIntervalMs?: number
   readonly defaults?: Defaults
   readonly telemetry?: TelemetryDefaults
   readonly clock: Clock
