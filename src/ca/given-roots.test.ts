@@ -11,7 +11,7 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { DAY_MS, systemClock } from '#base'
 import { IndexedCARoots, localCertificateRequest, signerFromPem, summarizeCertificate } from '#codec'
-import { buildCARootsResponse, MAX_TRUSTED_ROOTS, signLeaf } from './authority.ts'
+import { buildCARootsResponse, type CommonCAState, MAX_TRUSTED_ROOTS, signLeaf } from './authority.ts'
 import { buildCARootRecord, privateKeyToPem } from './certificates.ts'
 import { MAX_CERTIFICATE_HOST_NAMES } from './host-names.ts'
 import { nextSecondaryCATickMs } from './secondary.ts'
@@ -99,10 +99,11 @@ test('a root with constraints that the mesh meets is accepted, and peers with on
 })
 
 /** Returns the DNS SANs that a gateway gets, after checking that OpenSSL accepts its certificate. */
-function signedHosts(all: Authorities, hostNames: readonly string[]): readonly string[] {
-  const uris = [`spiffe://${all.primary.authority?.trustDomain}/ns/default/dc/dc1/svc/edge`]
+function signedHosts(all: Authorities, hostNames: readonly string[], datacenter = 'dc1'): readonly string[] {
+  const uris = [`spiffe://${all.primary.authority?.trustDomain}/ns/default/dc/${datacenter}/svc/edge`]
   const request = { ...localCertificateRequest({ key: createPrivateKey(newKey()), uris }), hostNames }
-  const reply = signLeaf(all.primary, 1, request, all.clock.wallMs()).effects.at(-1)
+  const ca: CommonCAState = datacenter === 'dc1' ? all.primary : all.secondary(datacenter)
+  const reply = signLeaf(ca, 1, request, all.clock.wallMs()).effects.at(-1)
   assert.ok(reply?.kind === 'reply' && reply.ok && typeof reply.value === 'object')
   assert.ok(opensslAccepts({ certificate: reply.value }, all.bundle('dc1')))
   return summarizeCertificate(new X509Certificate(reply.value.CertPEM)).dnsNames
@@ -127,7 +128,8 @@ test("a gateway gets only the host names that the root's name constraints permit
   ] as const) {
     const all = started()
     all.configure('dc1', configured(root({ nameConstraints })))
-    assert.deepEqual(signedHosts(all, names), expected, nameConstraints)
+    all.deliverRoots('dc2')
+    for (const name of ['dc1', 'dc2']) assert.deepEqual(signedHosts(all, names, name), expected, nameConstraints)
   }
 })
 
