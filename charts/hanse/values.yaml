@@ -380,6 +380,9 @@ meshGateway:
   replicas: 2
   # Proxy implementation: Envoy or BuiltIn.
   proxy: Envoy
+  # Seconds that a stopping gateway waits for open connections, from 55 to 86400. Defaults to 55, or to 40 with BuiltIn or a preStop hook
+  # that only sleeps. (type: integer)
+  drainSeconds: null
   # Accept tunnels from outbound-only datacenters, on the gateways' existing port. Requires Envoy.
   acceptTunnels: false
   # The container "tunnel", which gateway pods have with acceptTunnels or global.federation.outboundOnly.

@@ -159,3 +159,19 @@ for (const kind of KINDS) {
   test(`${kind}: a WebSocket works over TLS`, () =>
     works(async () => callWebSocket(await dials[kind]('chat', ['http/1.1']))).then(ignore))
 }
+
+test("a draining mesh gateway keeps an idle WebSocket, and counts it in the gauge that the chart's hook waits for", async () => {
+  const { admin } = world.envoys.get('mesh-gateway')!
+  const isWaiting = async () => {
+    const { body } = await admin.request('GET', '/stats?usedonly&filter=internal.*upstream_rq_active')
+    return /_active: [1-9]/.test(String(body))
+  }
+  const socket = await dials['mesh gateway']('chat', ['http/1.1'])
+  socket.write(`GET /chat HTTP/1.1\r\nHost: chat.shop.test\r\n${UPGRADE}`)
+  await nextData(socket)
+  for (const query of ['?graceful&skip_exit', '']) await admin.expect('POST', `/drain_listeners${query}`)
+  await assertEchoes(socket)
+  assert.ok(await isWaiting())
+  socket.destroy()
+  await eventually('the hook would end', async () => !(await isWaiting()))
+})

@@ -9,7 +9,7 @@ import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls'
 import { createCertificate, createCertificateAuthority, IndexedCARoots, type PemCertAndKey } from '#codec'
 import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
-import { type EnvoyOptions, startEnvoy } from '../support/envoy.ts'
+import { type Envoy, type EnvoyOptions, startEnvoy } from '../support/envoy.ts'
 import { TestBed } from '../support/federation.ts'
 
 export const LOOPBACK = '127.0.0.1'
@@ -20,6 +20,7 @@ export class GatewayWorld {
   /** Signs the certificates that users supply. */
   readonly ca = createCertificateAuthority({ commonName: 'company', days: 400 })
   readonly #servers: Server[] = []
+  readonly envoys = new Map<string, Envoy>()
   #ports: number[] = []
   datacenter!: Datacenter
 
@@ -89,8 +90,9 @@ export class GatewayWorld {
     return this.put('catalog/register', { Node: 'outside', Address: LOOPBACK, Service: { Service, Port } })
   }
 
-  #envoy(id: string, options: Partial<EnvoyOptions> = {}) {
-    return startEnvoy(this.bed.programs, { folder: this.bed.root, datacenter: this.datacenter, id, ...options })
+  async #envoy(id: string, options: Partial<EnvoyOptions> = {}): Promise<void> {
+    const { bed, datacenter } = this
+    this.envoys.set(id, await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, ...options }))
   }
 }
 

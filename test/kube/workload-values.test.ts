@@ -152,6 +152,28 @@ test('with defaults 0.3, mesh gateways with a host port roll one pod at a time, 
   assert.deepEqual(hooks, ['drain_listeners', '"sleep":', undefined])
 })
 
+test("meshGateway.drainSeconds extends each of the gateway's waits, and the pod's grace period", async () => {
+  const waitsWith = async (meshGateway: object, global: object = {}) => {
+    const spec = JSON.stringify(findOf(await renderAll(RAISED, { meshGateway, global }), 'mesh-gateway')?.spec)
+    const waits = /(?:GracePeriodSeconds":|SECONDS < |drain-timeout=|"seconds":)(\d+)/g
+    return [...spec.matchAll(waits)].map(([, seconds]) => Number(seconds)).sort((a, b) => a - b)
+  }
+  const distroless = { imageEnvoy: 'envoyproxy/envoy:distroless-v1.40.2' }
+  for (const [drainSeconds, long, short] of [
+    [null, 55, 40],
+    [3_600, 3_600, 3_600],
+  ] as const) {
+    assert.deepEqual(await waitsWith({ drainSeconds, acceptTunnels: true }, { federation: { enabled: true } }), [
+      long,
+      long + 3,
+      long + 5,
+    ])
+    assert.deepEqual(await waitsWith({ drainSeconds }, distroless), [short, long + 5])
+    assert.deepEqual(await waitsWith({ drainSeconds, proxy: 'BuiltIn' }), [short - 5, long + 5])
+  }
+  await assert.rejects(waitsWith({ drainSeconds: 10 }), /meshGateway.drainSeconds is 10: it must be from 55/)
+})
+
 test('the Ingress routes to the UI Service with its scheme, and an upgrade adds none without ACLs unasked', async () => {
   const ingress = { enabled: true, hosts: [{ host: 'ui.example.com' }] }
   const backend = { service: { name: 'consul-ui', port: { name: 'https' } } }

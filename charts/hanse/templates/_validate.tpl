@@ -227,6 +227,9 @@ the primary datacenter from server.extraConfig if it is set only there. Every te
 {{- end -}}
 {{- if and (eq $gateway.wanAddress.source "Static") (not $gateway.wanAddress.static) -}}{{- $errors = append $errors "meshGateway.wanAddress.source \"Static\" requires meshGateway.wanAddress.static" -}}{{- end -}}
 {{- if not (has $gateway.wanAddress.source (list "Service" "NodeIP" "NodeName" "Static")) -}}{{- $errors = append $errors (printf "meshGateway.wanAddress.source is %q: it must be Service, NodeIP, NodeName or Static" $gateway.wanAddress.source) -}}{{- end -}}
+{{- with $gateway.drainSeconds -}}
+{{- if or (lt (int .) 55) (gt (int .) 86400) -}}{{- $errors = append $errors (printf "meshGateway.drainSeconds is %d: it must be from 55 to 86400. Callers need that long to leave a stopping gateway" (int .)) -}}{{- end -}}
+{{- end -}}
 {{- $webhookPort := int .Values.controller.webhookPort -}}
 {{- if or (lt $webhookPort 1024) (gt $webhookPort 65535) -}}{{- $errors = append $errors (printf "controller.webhookPort is %d: it must be from 1024 to 65535, because the controller does not run as root" $webhookPort) -}}{{- end -}}
 {{- $serfPort := include "hanse.serfLanPort" . | int -}}

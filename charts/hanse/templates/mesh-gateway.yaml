@@ -11,6 +11,9 @@
 {{- /* A replacement cannot start until the old pod releases the host port, so draining prolongs the outage unless another pod serves. */}}
 {{- $hasPeers := gt (int (and $gateway.autoscaling.enabled $gateway.autoscaling.minReplicas | default $gateway.replicas)) 1 }}
 {{- $drains := or (not $bindsHostPort) (and $hasPeers (not $recreates)) }}
+{{- /* Envoy's hook can see connections, and ends with the last. A sleep or the built-in gateway waits less by default. */}}
+{{- $seconds := $gateway.drainSeconds | default 55 | int }}
+{{- $shortSeconds := $gateway.drainSeconds | default 40 | int }}
 {{ include "hanse.serviceAccount" $workload }}
 {{- if $gateway.service.enabled }}
 ---
@@ -71,7 +74,7 @@ spec:
       serviceAccountName: {{ $name }}-mesh-gateway
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: {{ add $seconds 5 }}
       {{- if $gateway.hostNetwork }}
       hostNetwork: true
       {{- end }}
@@ -112,7 +115,7 @@ spec:
             - -address=[$(POD_IP)]:{{ $gateway.containerPort }}
             - -bind-address=[::]:{{ $gateway.containerPort }}
             - -log-level={{ $global.logLevel }}
-            - -drain-timeout={{ ternary "35s" "2s" $drains }}
+            - -drain-timeout={{ ternary (sub $shortSeconds 5) 2 $drains }}s
           volumeMounts:
             {{- include "hanse.gatewayClientMounts" . | nindent 12 }}
       {{- end }}
@@ -130,7 +133,7 @@ spec:
           lifecycle:
             {{- if eq $gateway.proxy "Envoy" }}
             # A mesh gateway cannot ask callers to reconnect, so it waits until their pooled connections expire, after 30 seconds.
-            {{- include "hanse.gatewayPreStop" (dict "root" . "accepts" 20 "stopsListening" true "ends" 55 "sleeps" 40 "hasAdminSocket" $gateway.hostNetwork "acceptsTunnels" $gateway.acceptTunnels) | nindent 12 }}
+            {{- include "hanse.gatewayPreStop" (dict "root" . "accepts" 20 "stopsListening" true "ends" $seconds "sleeps" $shortSeconds "hasAdminSocket" $gateway.hostNetwork "acceptsTunnels" $gateway.acceptTunnels) | nindent 12 }}
             {{- else }}
             preStop: { exec: { command: [sleep, "5"] } }
             {{- end }}
@@ -142,7 +145,7 @@ spec:
           resources:
             {{- include "hanse.asYaml" (list $gateway.resources $) | nindent 12 }}
         {{- if $tunnelRole }}
-        {{- include "hanse.tunnelContainer" (list . $drains) | nindent 8 }}
+        {{- include "hanse.tunnelContainer" (list . (ternary (add $seconds 3) 2 $drains)) | nindent 8 }}
         {{- end }}
 {{- /*
 Consul's chart has no value for the gateways' budget, so the injector's value stands for it. An installed release does not gain the budget
