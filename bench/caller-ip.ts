@@ -5,7 +5,7 @@
  * The two pods are loaded alternately in short rounds, because machine speed drifts.
  */
 import { NEWEST_DEFAULTS } from '#base'
-import { AS_APPLICATION, type Pod, PodNetwork } from '../test/netns/pod-network.ts'
+import { AS_APPLICATION, envoyCpuUs, PodNetwork } from '../test/netns/pod-network.ts'
 import { ENVOY } from '../test/support/envoy.ts'
 import { eventually } from '../test/support/eventually.ts'
 import { reportDefaults } from '../test/support/server-defaults.ts'
@@ -21,14 +21,6 @@ const LOADS = [
   { what: 'a request on an open TCP connection', protocol: 'tcp', calls: 3_000, flags: '', goal: { ratioAtMost: 1.1 } },
   { what: 'a new TCP connection', protocol: 'tcp', calls: 400, flags: '-H connection:close' },
 ]
-
-async function envoyCpuUs({ machine }: Pod): Promise<number> {
-  const lines = await machine.run('cat /proc/$(cat envoy.pid)/task/*/schedstat')
-  return lines
-    .trim()
-    .split('\n')
-    .reduce((sum, line) => sum + Number.parseInt(line, 10) / 1_000, 0)
-}
 
 async function startService(network: PodNetwork, number: number, protocol: string, preservesCallerIP: boolean) {
   const [name, address, ports] = [`s${number}`, `10.96.0.${number}`, { [PORT]: protocol }]

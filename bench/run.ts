@@ -43,6 +43,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   'sidecar-cost': () => import('./sidecar-cost.ts'),
   'idle-sidecar': () => import('./idle-sidecar.ts'),
   'caller-ip': () => import('./caller-ip.ts'),
+  'egress-audit': () => import('./egress-audit.ts'),
   gateway: () => import('./gateway.ts'),
   'gateway-connections': () => import('./gateway-connections.ts'),
   federation: () => import('./federation.ts'),

@@ -32,6 +32,7 @@ export const OF_THE_HARNESS = kubeTests(
   'login',
   'mesh',
   'coredns',
+  'egress',
   'catalog-sync',
   'platform-values',
   'unchanged',

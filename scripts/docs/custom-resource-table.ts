@@ -290,7 +290,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
     },
   },
   IngressGateway: {
-    purpose: 'Exposes mesh services to outside clients through an [ingress gateway](../guides/ingress-and-egress.md).',
+    purpose: 'Exposes mesh services to outside clients through an [ingress gateway](../guides/ingress.md).',
     named: 'the gateway',
     name: 'ingress-gateway',
     spec: { listeners: [{ port: 8080, protocol: 'http', services: [{ name: 'web', hosts: ['shop.example.com'] }] }] },
@@ -312,7 +312,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
   },
   TerminatingGateway: {
     purpose:
-      'Lets mesh services call external services through a [terminating gateway](../guides/ingress-and-egress.md#call-an-external-service).',
+      'Lets mesh services call external services through a [terminating gateway](../guides/egress.md#declare-a-destination).',
     named: 'the gateway',
     name: 'terminating-gateway',
     spec: { services: [{ name: 'billing', caFile: '/etc/ssl/certs/ca-certificates.crt', sni: 'billing.example.com' }] },

@@ -19,11 +19,13 @@ export const API = `${OUTSIDE}:8500`
 export const AS_APPLICATION = 'setpriv --reuid nobody'
 
 export interface PodOptions {
-  /** The identity in the namespace `team`. Defaults to the pod's name. */
+  /** The identity in the pod's namespace. Defaults to the pod's name. */
   readonly service?: string
   /** The protocol of each port. The lowest is the main port. */
   readonly ports?: Readonly<Record<number, string>>
   readonly cluster?: string
+  /** Defaults to `team`, which has all Services. */
+  readonly namespace?: string
   readonly proxy?: object
   readonly config?: object
   readonly isIPv6First?: boolean
@@ -39,6 +41,15 @@ export interface Pod {
   readonly ip: string
   readonly ipv6: string
   setReady(isReady: boolean): Promise<unknown>
+}
+
+/** The CPU time of a pod's Envoy since its start. */
+export async function envoyCpuUs({ machine }: Pod): Promise<number> {
+  const lines = await machine.run('cat /proc/$(cat envoy.pid)/task/*/schedstat')
+  return lines
+    .trim()
+    .split('\n')
+    .reduce((sum, line) => sum + Number.parseInt(line, 10) / 1_000, 0)
 }
 
 export class PodNetwork {
@@ -83,6 +94,7 @@ export class PodNetwork {
     const {
       service = name,
       cluster = '',
+      namespace = 'team',
       ports = {},
       proxy,
       config,
@@ -94,17 +106,23 @@ export class PodNetwork {
     const machine = await Machine.start(name, [`${ip}/24`, `${ipv6}/64 nodad`], this.#programs)
     const [Address, second] = options.isIPv6First ? [ipv6, ip] : [ip, ipv6]
     const Service = {
-      ...{ Kind: 'connect-proxy', ID: name, Service: `team_${service}-proxy`, Address, Port: SIDECAR_PORTS.public },
+      ...{
+        Kind: 'connect-proxy',
+        ID: name,
+        Service: `${namespace}_${service}-proxy`,
+        Address,
+        Port: SIDECAR_PORTS.public,
+      },
       TaggedAddresses: { dual_stack: { Address: second } },
       Meta: {
-        'k8s-namespace': 'team',
+        'k8s-namespace': namespace,
         'managed-by': POD_MANAGED_BY_META_VALUE,
         'pod-uid': name,
         'pod-name': name,
         ...clusterMeta(cluster),
       },
       Proxy: {
-        ...{ DestinationServiceName: `team_${service}`, Mode: 'transparent', LocalServiceAddress: Address },
+        ...{ DestinationServiceName: `${namespace}_${service}`, Mode: 'transparent', LocalServiceAddress: Address },
         ...{ LocalServicePort: portsOf(ports)[0]?.Port, LocalServicePorts: portsOf(ports), ...proxy },
         Config: {
           additional_proxy_ids: [],
@@ -131,7 +149,7 @@ export class PodNetwork {
     await machine.run('echo 1 >/proc/sys/net/ipv4/conf/all/rp_filter')
     const rules = `-ipv6 -syn-filter -refuse-unavailable ${preservesCallerIP ? `-preserve-caller-ip ${ip},${ipv6}` : ''}`
     await machine.run(
-      `hanse k8s pod-init -pod team/${name} -node node -cluster=${cluster} -namespaced -folder . -termination-log message -http-addr ${API} -grpc-addr ${OUTSIDE}:8502 -proxy-uid 0 ${rules} ${options.flags ?? ''}`,
+      `hanse k8s pod-init -pod ${namespace}/${name} -node node -cluster=${cluster} -namespaced -folder . -termination-log message -http-addr ${API} -grpc-addr ${OUTSIDE}:8502 -proxy-uid 0 ${rules} ${options.flags ?? ''}`,
     )
     await machine.start(
       `echo $BASHPID >envoy.pid; exec setpriv --bounding-set -all ${ENVOY} -c envoy-bootstrap.json --concurrency 1 --disable-hot-restart`,
