@@ -24,11 +24,11 @@ metadata:
     component: api-gateway
 rules:
   - apiGroups: [gateway.networking.k8s.io]
-    resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tcproutes, backendtlspolicies, referencegrants]
+    resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tcproutes, tlsroutes, backendtlspolicies, referencegrants]
     verbs: [list, watch]
   - apiGroups: [gateway.networking.k8s.io]
     resources:
-      [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status, tcproutes/status, backendtlspolicies/status]
+      [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status, tcproutes/status, tlsroutes/status, backendtlspolicies/status]
     verbs: [patch]
   # The controller creates the GatewayClass once its CRD exists. This ClusterRole owns the class.
   - apiGroups: [gateway.networking.k8s.io]

@@ -191,7 +191,7 @@ export const PlaintextBackend = struct('PlaintextBackend', {
 })
 export type PlaintextBackend = ReturnType<typeof PlaintextBackend.of>
 
-/** An accepted HTTPRoute, GRPCRoute or TCPRoute. */
+/** An accepted HTTPRoute, GRPCRoute, TCPRoute or TLSRoute. */
 export const KubernetesRoute = struct('KubernetesRoute', {
   /** `<Kind>/<Namespace>/<Name>` */
   ID: string,
@@ -234,7 +234,10 @@ export const KubernetesListener = struct('KubernetesListener', {
   /** The listener's name, which is unique within the gateway. */
   Name: string,
   Port: int,
-  /** `HTTP`, `HTTPS` or `TCP`. */
+  /**
+   * `HTTP`, `HTTPS` or `TCP`. A TLS listener is `TCP`: it terminates TLS if it has certificates, and otherwise passes it
+   * through. Servers without TLSRoutes therefore accept the record, and find no route for a passthrough listener.
+   */
   Protocol: string,
   Hostname: string,
   /**

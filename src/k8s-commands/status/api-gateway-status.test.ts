@@ -24,7 +24,7 @@ test('missing CRDs are reported in one line, as a warning only if no gateway can
   )
   assert.deepEqual(
     await linesFor({ gatewayclasses: [], gateways: [], httproutes: [], tcproutes: [], backendtlspolicies: [] }),
-    ['ok Gateway API: no CRD is installed for ListenerSet, GRPCRoute, ReferenceGrant'],
+    ['ok Gateway API: no CRD is installed for ListenerSet, GRPCRoute, TLSRoute, ReferenceGrant'],
   )
 })
 
@@ -44,6 +44,7 @@ test("the faults of every kind are reported once, without those of other control
     listenersets: ['a', 'other'].map((name) => ({ metadata, spec: { parentRef: { name } }, status: { listeners } })),
     httproutes: [{ metadata, status: { parents: [entry('PartiallyInvalid', true), entry('PartiallyInvalid', true)] } }],
     grpcroutes: [{ metadata, status: { parents: [entry('Accepted', false, 'example.com/other')] } }],
+    tlsroutes: [{ metadata, status: { parents: [entry('Accepted', false)] } }],
     tcproutes: [{ metadata, status: { parents: [entry('ResolvedRefs', false), entry('Accepted', true)] } }],
     backendtlspolicies: [{ metadata, status: { ancestors: [entry('Accepted', false)] } }],
   })
@@ -52,6 +53,7 @@ test("the faults of every kind are reported once, without those of other control
     'problem ListenerSet shop/a, listener b: Conflicted is true',
     'problem HTTPRoute shop/a: PartiallyInvalid is true',
     'problem TCPRoute shop/a: ResolvedRefs is false',
+    'problem TLSRoute shop/a: Accepted is false',
     'problem BackendTLSPolicy shop/a: Accepted is false',
   ])
 })

@@ -21,8 +21,10 @@ const ALWAYS = [
     ...['RequestPercentageMirror', 'RequestTimeout', 'ResponseHeaderModification', 'Retry', 'SchemeRedirect'],
   ]),
   ...prefixed('GRPCRoute', ['NamedRouteRule']),
+  ...prefixed('TLSRoute', ['ModeMixed', 'ModeTerminate']),
   'ListenerSet',
   'ReferenceGrant',
+  'TCPRoute',
 ]
 
 /**

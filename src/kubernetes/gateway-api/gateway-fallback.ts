@@ -9,6 +9,7 @@ import { intersectHostnames } from '#mesh'
 import {
   findListenerConflict,
   isListenerServed,
+  isPassthroughListener,
   type ListenerPlan,
   listenerTlsVersions,
   validateListenerHostname,
@@ -101,7 +102,10 @@ function restoreListener(old: GatewayListener, edit: Gateway, good: Gateway): Ga
 function clientDemands(listener: GatewayListener, { spec }: Gateway) {
   const { default: usual, perPort } = spec.tls?.frontend ?? {}
   const frontend = perPort?.find(({ port }) => port === listener.port)?.tls ?? usual
-  return [listener.tls && frontend?.validation, listenerTlsVersions(listener)]
+  return [
+    isPassthroughListener(listener) ? undefined : listener.tls && frontend?.validation,
+    listenerTlsVersions(listener),
+  ]
 }
 
 /** Intersects two sets of namespaces. Idempotent, because the result is stored and intersected again. */

@@ -119,6 +119,18 @@ test('an invalid edit of a Gateway can narrow access, but not widen it', () => {
   for (const more of [{}, UNSUPPORTED]) assert.deepEqual(after({}, { gateway: { tls, ...more } }).ports, [80])
 })
 
+test('a passthrough listener does not outlast an edit that asks for client certificates', () => {
+  const passthrough = { ...https('good'), protocol: 'TLS', tls: { mode: 'Passthrough' } }
+  const broken = { ...https('typo'), protocol: 'TLS' }
+  const ports = (more: object) =>
+    after(...[passthrough, broken].map((listener) => ({ gateway: { listeners: [HTTP, listener], ...more } }))).ports
+  assert.deepEqual(ports({}), [80, 443])
+  assert.deepEqual(
+    ports({ tls: { frontend: { default: { validation: { caCertificateRefs: [{ name: 'ca' }] } } } } }),
+    [80],
+  )
+})
+
 test('a listener survives a mistyped Secret and a conflicting newcomer, while the rest of the edit applies', () => {
   const listeners = [
     HTTP,

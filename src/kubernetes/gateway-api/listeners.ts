@@ -42,8 +42,13 @@ const PROTOCOLS: ReadonlyMap<string, { readonly isHttp: boolean; readonly tls: b
 export const isHttpListener = ({ protocol }: GatewayListener): boolean => PROTOCOLS.get(protocol)?.isHttp === true
 const hasTls = ({ protocol }: GatewayListener): boolean => PROTOCOLS.get(protocol)?.tls === true
 
+export const isPassthroughListener = ({ protocol, tls }: GatewayListener): boolean =>
+  protocol === 'TLS' && tls?.mode === 'Passthrough'
+const terminatesTls = (listener: GatewayListener): boolean =>
+  hasTls(listener) && (listener.tls?.mode ?? 'Terminate') === 'Terminate'
+
 export const isSupportedListener = (listener: GatewayListener): boolean =>
-  PROTOCOLS.has(listener.protocol) && (!hasTls(listener) || (listener.tls?.mode ?? 'Terminate') === 'Terminate')
+  PROTOCOLS.has(listener.protocol) && (!hasTls(listener) || terminatesTls(listener) || isPassthroughListener(listener))
 
 /**
  * Returns why a listener's hostname is invalid, if so. The CRDs allow hostnames that DNS does not, such as those with a
@@ -59,16 +64,20 @@ export const listenerTlsVersions = ({ tls }: GatewayListener) => ({
   MaxVersion: tls?.options?.[TLS_MAX_VERSION_OPTION] ?? '',
 })
 
-/** Plans a Gateway's own listeners. The Gateway API rejects all conflicting listeners, instead of picking a winner. */
+/**
+ * Plans a Gateway's own listeners. The Gateway API rejects all conflicting listeners, instead of picking a winner. A
+ * passthrough listener loses alone, because releases that ignored it have served the other listener.
+ */
 export function planListeners(
   gateway: Gateway,
   from: CertificateReferrer,
   objects: CertificateResolverInputs,
 ): readonly ListenerPlan[] {
   const { listeners } = gateway.spec
+  const others = listeners.filter((listener) => !isPassthroughListener(listener))
   return listeners.map((listener) => {
     const plan = planListener(listener, gateway, from, objects)
-    const found = findListenerConflict(listener, listeners)
+    const found = findListenerConflict(listener, isPassthroughListener(listener) ? listeners : others)
     if (found === undefined) return plan
     const message = `listener "${found.other.name}" has the same port ${found.what}`
     const conflict = [
@@ -88,10 +97,14 @@ export function findListenerConflict(listener: GatewayListener, others: readonly
   for (const other of others) {
     if (other === listener || other.port !== listener.port || !isSupportedListener(other)) continue
     const conflict = (reason: string, what: string) => ({ other, reason, what })
-    if (other.protocol !== listener.protocol) return conflict('ProtocolConflict', `and the protocol ${other.protocol}`)
-    if (!isHttpListener(listener))
+    // The SNI distinguishes HTTPS and TLS listeners, whatever their mode.
+    if (other.protocol !== listener.protocol && !(hasTls(listener) && hasTls(other)))
+      return conflict('ProtocolConflict', `and the protocol ${other.protocol}`)
+    if (listener.protocol === 'TCP')
       return conflict('HostnameConflict', 'and TCP connections cannot be routed by hostname')
-    if ((other.hostname ?? '') === (listener.hostname ?? '')) return conflict('HostnameConflict', 'and hostname')
+    if ((other.hostname ?? '') === (listener.hostname ?? ''))
+      return conflict(other.protocol === listener.protocol ? 'HostnameConflict' : 'ProtocolConflict', 'and hostname')
+    if (!isHttpListener(listener) || !isHttpListener(other)) continue
     const [ours, theirs] = [listenerTlsVersions(listener), listenerTlsVersions(other)]
     if (ours.MinVersion !== theirs.MinVersion || ours.MaxVersion !== theirs.MaxVersion) {
       return conflict('ProtocolConflict', 'and different TLS versions')
@@ -110,7 +123,7 @@ export function planListener(
   const { kinds, warnings } = routeKindsOf(listener)
   const problems = [...fieldProblems(listener)]
   const plan = { listener, recordName: listener.name, kinds, problems, warnings, routes: 0 }
-  if (!isSupportedListener(listener) || !hasTls(listener)) {
+  if (!terminatesTls(listener)) {
     return { ...plan, certificates: [], clientCAs: '', allowsInsecureClients: false }
   }
   const resolved = (listener.tls?.certificateRefs ?? []).map((ref) => resolveCertificate(ref, from, objects))
@@ -128,14 +141,17 @@ export function planListener(
 const unresolved = (reason: string, message: string) => createCondition('ResolvedRefs', false, reason, message)
 
 function routeKindsOf(listener: GatewayListener): { kinds: readonly RouteKind[]; warnings: Condition[] } {
-  const possible = isSupportedListener(listener)
-    ? ROUTE_KINDS.filter((kind) => ROUTE_KIND_TRAITS[kind].listenerProtocols.some((each) => each === listener.protocol))
-    : []
+  const isPassthrough = isPassthroughListener(listener)
+  const possible = (isSupportedListener(listener) ? ROUTE_KINDS : []).filter((kind) => {
+    const { listenerProtocols, matchesSni } = ROUTE_KIND_TRAITS[kind]
+    return listenerProtocols.some((each) => each === listener.protocol) && (matchesSni || !isPassthrough)
+  })
   const listed = (listener.allowedRoutes?.kinds ?? []).map(({ group = GATEWAY_API_GROUP, kind }) =>
     group === GATEWAY_API_GROUP ? kind : `${kind}.${group}`,
   )
   const invalid = listed.find((name) => !possible.some((kind) => kind === name))
-  const message = `a listener with the protocol ${listener.protocol} cannot serve a "${invalid}"`
+  const what = isPassthrough ? 'the mode Passthrough' : `the protocol ${listener.protocol}`
+  const message = `a listener with ${what} cannot serve a "${invalid}"`
   return {
     kinds: possible.filter((kind) => listed.length === 0 || listed.includes(kind)),
     warnings: invalid === undefined ? [] : [unresolved('InvalidRouteKinds', message)],
@@ -164,7 +180,9 @@ function* fieldProblems(listener: GatewayListener): Generator<Condition> {
     !hasTls(listener) && tls !== undefined ? [`tls with ${protocol}`] : unsupportedListenerFields(listener).rejected
   if (field !== undefined) yield unsupported('UnsupportedValue', field)
   const { MinVersion, MaxVersion } = listenerTlsVersions(listener)
-  if (MaxVersion.startsWith('TLSv') && MinVersion.startsWith('TLSv') && MaxVersion < MinVersion) {
+  if (isPassthroughListener(listener) && MinVersion + MaxVersion !== '') {
+    yield unsupported('UnsupportedValue', 'a TLS version with the mode Passthrough')
+  } else if (MaxVersion.startsWith('TLSv') && MinVersion.startsWith('TLSv') && MaxVersion < MinVersion) {
     yield unsupported('UnsupportedValue', `the TLS version range from ${MinVersion} to ${MaxVersion}`)
   }
 }
@@ -202,6 +220,7 @@ export function withHostnameOverlapWarning(plan: ListenerPlan, all: readonly Lis
   const overlaps = (other: ListenerPlan) => {
     const { port: otherPort, hostname: name = '' } = other.listener
     if (otherPort !== port || name === hostname || !isListenerServed(other)) return false
+    if (other.listener.protocol !== 'HTTPS') return false
     return intersectHostnames(name, hostname) !== undefined
   }
   if (protocol !== 'HTTPS' || !isListenerServed(plan) || !all.some(overlaps)) return plan

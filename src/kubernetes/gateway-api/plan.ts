@@ -43,11 +43,11 @@ import { isListenerServed, type ListenerPlan, planListeners, withHostnameOverlap
 import { type Condition, compareOldestFirst, createCondition, type Gateway, type ListenerSet } from './objects.ts'
 import type { RouteParent } from './route-parents.ts'
 import {
-  isExpressibleInConfigEntry,
   listenerCertificates,
+  selectConfigEntryListeners,
   selectListenersToServe,
   toConfigEntryListener,
-  toKubernetesListener,
+  toKubernetesListeners,
 } from './served-listeners.ts'
 import { unsupportedGatewayFields, unsupportedListenerFields } from './supported-fields.ts'
 import { type Holdable, listenerSetOf, UnknownKinds } from './unknown-kinds.ts'
@@ -216,9 +216,7 @@ function routeParentsOf({
   listenerSets,
   entry,
 }: GatewayPlan): readonly RouteParent[] {
-  const shadowed = selectListenersToServe(listeners, isExpressibleInConfigEntry).flatMap(({ plan, source }) =>
-    plan === source ? [] : [plan],
-  )
+  const shadowed = selectConfigEntryListeners(listeners).flatMap(({ plan, source }) => (plan === source ? [] : [plan]))
   const parentListeners = (plans: readonly ListenerPlan[], hasEntry: boolean) =>
     plans.map((plan) => ({
       plan,
@@ -322,7 +320,7 @@ function recordOf(
   const { meta } = selectClientAddressMeta(metadata.annotations)
   const record = KubernetesGateway.of({
     ...{ Service, Namespace: metadata.namespace ?? '', Name: metadata.name },
-    Listeners: served.map(toKubernetesListener),
+    Listeners: toKubernetesListeners(served),
     Certificates: [...new Map(certificates.map((each) => [each.Name, each])).values()],
     ClientCertificate: clientCertificate?.Name ?? '',
     Meta: Object.keys(meta).length > 0 ? meta : null,
@@ -343,7 +341,7 @@ function entryOf(
   own: readonly ListenerPlan[],
   objects: GatewayApiPlanInputs,
 ): ConfigEntry {
-  const Listeners = selectListenersToServe(own, isExpressibleInConfigEntry).map(toConfigEntryListener)
+  const Listeners = selectConfigEntryListeners(own).map(toConfigEntryListener)
   const { meta } = selectClientAddressMeta(gateway.metadata.annotations)
   return assertEnvoyAccepts(
     gateway,

@@ -60,10 +60,11 @@ export function enforceRouteSizeLimits(
     [...Map.groupBy(accepted, ({ service }) => service)].map(([Service, own]) => {
       const served = own.flatMap(({ listeners }) => listeners).filter(({ recordName }) => recordName !== undefined)
       const listeners = new Map(served.map(({ recordName = '', plan }) => [recordName, plan]))
-      const Listeners = [...listeners].map(([Name, { listener }]) => ({
+      const Listeners = [...listeners].map(([Name, { listener, clientCAs = '' }]) => ({
         Name,
         Hostname: listener.hostname ?? '',
         Port: listener.port,
+        ClientCAs: clientCAs,
       }))
       const routes = attached.get(Service)?.map(({ record }) => record) ?? []
       const { kept, omitted } = selectRoutesWithinSizeLimit({ Service, Listeners }, routes)

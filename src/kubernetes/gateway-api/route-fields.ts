@@ -54,6 +54,7 @@ const RULES: Readonly<Record<RouteKind, FieldAllowlist>> = {
   },
   GRPCRoute: { ...REQUEST_RULE, matches: { method: allowFields('type', 'service', 'method'), headers: VALUE_MATCH } },
   TCPRoute: { name: true, backendRefs: BACKEND },
+  TLSRoute: { name: true, backendRefs: BACKEND },
 }
 
 /** Returns the unsupported fields that a route sets. Does not check `spec.rules`. */

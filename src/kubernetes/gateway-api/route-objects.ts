@@ -13,6 +13,7 @@ export const ROUTE_API_VERSIONS: Readonly<Record<RouteKind, readonly string[]>> 
   HTTPRoute: ['v1'],
   GRPCRoute: ['v1', 'v1alpha2'],
   TCPRoute: ['v1', 'v1alpha2'],
+  TLSRoute: ['v1', 'v1alpha3', 'v1alpha2'],
 }
 
 /** The API resource of a route kind. */
@@ -104,7 +105,7 @@ export interface RouteParentStatus {
   readonly conditions: readonly Condition[]
 }
 
-/** An HTTPRoute, a GRPCRoute or a TCPRoute. */
+/** An HTTPRoute, a GRPCRoute, a TCPRoute or a TLSRoute. */
 export interface Route extends KubeObject {
   readonly spec: {
     readonly parentRefs?: readonly ParentReference[]

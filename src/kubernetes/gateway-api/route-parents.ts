@@ -19,6 +19,7 @@ export interface ParentListener {
     readonly recordName?: string
     /** The route kinds that the listener accepts. */
     readonly kinds: readonly RouteKind[]
+    readonly clientCAs?: string
     /** The number of attached routes, which planRoutes() counts. */
     routes: number
   }

@@ -292,7 +292,7 @@ function referencesOf(
       if (problem !== undefined && !isKnown) problems.push(problem)
       checkFinalTargets(target)
       checkEndpoints(found)
-      // BackendTLSPolicy does not apply to a TCPRoute: it forwards the client's raw bytes, which may already be TLS.
+      // BackendTLSPolicy does not apply to an L4 route: it forwards the client's raw bytes, which may already be TLS.
       if (service === undefined || gateways.length === 0 || ROUTE_KIND_TRAITS[kind].layer === 'L4') return target
       const TLS = context.policies.use(service, port, gateways)
       return TLS === 'invalid' ? { ...target, InvalidTLS: true } : { ...target, TLS }

@@ -51,7 +51,7 @@ export function translateRoute(kind: RouteKind, route: Route, references: RuleBa
     return { path, ...translateRule(kind, rule, path, fields.rejected, references, problemOf) }
   })
   const served = translated.flatMap(({ rule }) => rule ?? [])
-  // TCP rules have no match conditions, so merge them into one rule that balances over all their backends.
+  // L4 rules have no match conditions, so merge them into one rule that balances over all their backends.
   const Rules =
     ROUTE_KIND_TRAITS[kind].layer === 'L4'
       ? [GatewayRule.of({ Backends: served.flatMap(({ Backends }) => Backends ?? []) })]

@@ -36,7 +36,12 @@ type Entry<K extends string> = { readonly controllerName: string; readonly condi
 /** Marks a route as not accepted if the servers rejected its record. Does nothing if `reason` is undefined. */
 export function applyServerRejection(plan: RoutePlan, reason: string | undefined): RoutePlan {
   if (reason === undefined) return plan
-  return { ...plan, parents: plan.parents.map((each) => markParentNotAccepted(each, 'UnsupportedValue', reason)) }
+  const areServersOld = reason.includes(`Kind "${plan.kind}" is not `)
+  const mark = (parent: RouteParentPlan) =>
+    areServersOld
+      ? markParentNotAccepted(parent, 'Pending', `the servers must be upgraded to serve a ${plan.kind}`)
+      : markParentNotAccepted(parent, 'UnsupportedValue', reason)
+  return { ...plan, parents: plan.parents.map(mark) }
 }
 
 /** The facts that decide whether a gateway ignores KubernetesRoute records and must fall back to config entries. */

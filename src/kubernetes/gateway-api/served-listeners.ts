@@ -8,6 +8,7 @@ import { REASON_TOO_MANY_LISTENERS } from './listener-sets.ts'
 import {
   isHttpListener,
   isListenerServed,
+  isPassthroughListener,
   type ListenerPlan,
   listenerTlsVersions,
   validateListenerHostname,
@@ -27,8 +28,8 @@ export interface ServedListener {
 
 /**
  * Returns the listeners that a gateway serves. An invalid listener is retained as a placeholder without routes if
- * another listener on the same port would otherwise receive its hostname's requests. Those requests then get a 404
- * instead of matching another namespace's routes.
+ * another listener on the same port would otherwise receive its hostname's requests. Those requests then get a 404,
+ * or a closed connection next to a TLS listener, instead of matching another namespace's routes.
  */
 export function selectListenersToServe(
   all: readonly ListenerPlan[],
@@ -44,7 +45,9 @@ export function selectListenersToServe(
     hosts.add(`${hostname}:${port}`)
     const source = served.find(
       ({ listener }) =>
-        listener.port === port && isHttpListener(listener) && hostnamePatternMatches(listener.hostname ?? '', hostname),
+        listener.port === port &&
+        listener.protocol !== 'TCP' &&
+        hostnamePatternMatches(listener.hostname ?? '', hostname),
     )
     return source ? [{ plan, source }] : []
   })
@@ -61,22 +64,45 @@ const claimsHostname = ({ problems, listener, recordName }: ListenerPlan): boole
 export const listenerCertificates = (listeners: readonly ServedListener[]): readonly GatewayCertificate[] =>
   listeners.flatMap(({ source }) => source.certificates)
 
-export const toKubernetesListener = ({ plan, source }: ServedListener): KubernetesListener =>
-  KubernetesListener.of({
-    Name: plan.recordName,
-    Port: plan.listener.port,
-    Protocol: isHttpListener(source.listener) ? source.listener.protocol : 'TCP',
-    Hostname: plan.listener.hostname ?? '',
+/** Passthrough listeners come last, because servers without TLSRoutes serve only the first protocol of a port. */
+export const toKubernetesListeners = (served: readonly ServedListener[]): readonly KubernetesListener[] => {
+  const rank = ({ source, plan }: ServedListener) =>
+    Number(isPassthroughListener(source.listener) || (plan !== source && !isHttpListener(source.listener)))
+  return served.toSorted((a, b) => rank(a) - rank(b)).map(toKubernetesListener)
+}
+
+function toKubernetesListener({ plan, source }: ServedListener): KubernetesListener {
+  const named = { Name: plan.recordName, Port: plan.listener.port, Hostname: plan.listener.hostname ?? '' }
+  const Protocol = isHttpListener(source.listener) ? source.listener.protocol : 'TCP'
+  // The placeholder next to a TLS listener is a passthrough listener without routes.
+  if (plan !== source && Protocol === 'TCP') return KubernetesListener.of({ ...named, Protocol })
+  return KubernetesListener.of({
+    ...named,
+    Protocol,
     // A placeholder listener only returns 404, so it needs just one certificate.
     Certificates: source.certificates.slice(0, plan === source ? undefined : 1).map(({ Name }) => Name),
     ...listenerTlsVersions(source.listener),
     ClientCAs: source.clientCAs,
     AllowsInsecureClients: source.allowsInsecureClients,
   })
+}
 
-/** Whether a config entry can express a listener. Config entries support only mounted certificates, and no mTLS. */
-export const isExpressibleInConfigEntry = (plan: ListenerPlan): boolean =>
-  isListenerServed(plan) && plan.clientCAs === '' && plan.certificates.every(({ AreFiles }) => AreFiles)
+/**
+ * Returns the listeners of a Gateway's config entry. Config entries support only mounted certificates, no mTLS, no
+ * passthrough, and no TLS listener that shares its port.
+ */
+export function selectConfigEntryListeners(own: readonly ListenerPlan[]): readonly ServedListener[] {
+  const candidates = own.filter((plan) => isListenerServed(plan) && !isPassthroughListener(plan.listener))
+  const isExpressible = (plan: ListenerPlan) =>
+    candidates.includes(plan) &&
+    plan.clientCAs === '' &&
+    plan.certificates.every(({ AreFiles }) => AreFiles) &&
+    (isHttpListener(plan.listener) ||
+      candidates.every((other) => other === plan || other.listener.port !== plan.listener.port))
+  return selectListenersToServe(own, isExpressible).filter(
+    ({ plan, source }) => plan === source || isHttpListener(source.listener),
+  )
+}
 
 export function toConfigEntryListener({ plan, source }: ServedListener): object {
   const { name, hostname = '', port } = plan.listener

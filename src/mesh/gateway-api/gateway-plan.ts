@@ -7,7 +7,7 @@ import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import type { BoundListener } from '../proxy-config/api-gateway.ts'
 import { buildVirtualHostUpstream } from '../proxy-config/api-gateway-chain.ts'
 import { backendUpstreamQuery, type IngressPlan } from '../proxy-config/build-ingress.ts'
-import type { IngressListenerConfig, IngressTls } from '../proxy-config/edge-gateway-types.ts'
+import type { IngressListenerConfig, IngressTls, IngressVirtualHost } from '../proxy-config/edge-gateway-types.ts'
 import type { UpstreamContext, UpstreamQuery } from '../proxy-config/upstreams.ts'
 import {
   bindConfigEntryRoutes,
@@ -18,6 +18,7 @@ import {
 import { estimateRouteBytes, MAX_GATEWAY_ROUTE_BYTES, selectRoutesWithinSizeLimit } from './route-budget.ts'
 import { routeTraitsOf } from './route-kinds.ts'
 import { compareRoutesOldestFirst, compileRoutes, type RouteTargetResolver } from './route-table.ts'
+import { assignSniHostnames } from './sni-routes.ts'
 import {
   ANY_HOST,
   type AttachedRoute,
@@ -132,6 +133,14 @@ type Opened = Pick<IngressListenerConfig, 'TLS' | 'Hosts' | 'Servers'>
 
 const hostnameOf = ({ Hostname }: Pick<KubernetesListener, 'Hostname'>): string => Hostname.toLowerCase() || ANY_HOST
 
+const l4Host = (Name: string, destination: Pick<IngressVirtualHost, 'Routes'> | { Upstream: string }) => ({
+  ...{ Name, Domains: [], Upstream: '', RequestHeaders: null, ResponseHeaders: null },
+  ...destination,
+})
+
+/** The settings of a filter chain that does not terminate TLS. */
+const NO_TLS: IngressTls = { Enabled: false, Certificates: [], MinVersion: '', MaxVersion: '', CipherSuites: [] }
+
 class Planner {
   readonly #inputs: KubernetesGatewayInputs
   /** The routes attached to each listener, oldest first, keyed by listener name. */
@@ -163,11 +172,16 @@ class Planner {
     const Address = proxy.Address || wildcardAddress(node.Address)
     const listeners = [...Map.groupBy(gateway.Listeners ?? [], ({ Port }) => Port)].flatMap(([Port, together]) => {
       const first = together[0]!
-      const same = together.filter(({ Protocol }) => Protocol === first.Protocol)
+      const same = together.filter(({ Protocol }) => (Protocol === 'HTTP') === (first.Protocol === 'HTTP'))
       if (same.length < together.length) this.#unsupported.push(`port ${Port} with several protocols`)
-      const Protocol = first.Protocol === 'TCP' ? 'tcp' : 'http'
-      const opened = Protocol === 'tcp' ? this.#tcpPort(first) : this.#httpPort(same)
-      return opened ? [{ ...opened, Name: `${Protocol}:${Address}:${Port}`, Address, Port, Protocol }] : []
+      const { http = [], tcp = [] } = Object.groupBy(same, ({ Protocol }) => (Protocol === 'TCP' ? 'tcp' : 'http'))
+      const served = http.length > 0 ? this.#httpPort(http, tcp.map(hostnameOf)) : undefined
+      const opened = tcp.length > 0 ? this.#l4Port(tcp, http, served) : served
+      if (!opened) return []
+      // Renaming a listener would drain it, so a passthrough port already has the name that an HTTPS listener gives it.
+      const isPassthrough = opened.Servers && !tcp.some((each) => this.#tlsOf([each]).Enabled)
+      const Name = `${http.length > 0 || isPassthrough ? 'http' : 'tcp'}:${Address}:${Port}`
+      return [{ ...opened, Name, Address, Port, Protocol: served ? 'http' : 'tcp' }]
     })
     const rules = [...this.#entryRoutes.values()].flatMap((route) => [...route.rules])
     return {
@@ -180,20 +194,62 @@ class Planner {
     }
   }
 
-  /** Configures a TCP listener. The oldest route gets all connections. A listener without a route is not opened. */
-  #tcpPort(listener: KubernetesListener): Opened | undefined {
-    const TLS = this.#tlsOf([listener])
-    if (TLS.Enabled && TLS.Certificates.length === 0) return undefined
-    const host = { Name: listener.Name, Domains: [], Upstream: '', RequestHeaders: null, ResponseHeaders: null }
-    const record = [...(this.#records.get(listener.Name) ?? [])].find(({ Kind }) => routeTraitsOf(Kind)?.layer === 'L4')
-    if (record) return { TLS, Hosts: [{ ...host, Routes: this.#compile(record).routes }] }
-    const service = this.#configEntryBindings.get(listener.Name)?.tcp.flatMap(({ Services }) => Services ?? [])[0]
-    return service && { TLS, Hosts: [{ ...host, Upstream: this.#query(service.Name) }] }
+  /**
+   * Configures a port with TCP or TLS listeners. The SNI selects the filter chain if they have TLSRoutes or share the port.
+   * @param served - the configuration of the port's HTTPS listeners
+   */
+  #l4Port(
+    listeners: readonly KubernetesListener[],
+    https: readonly KubernetesListener[],
+    served: Opened | undefined,
+  ): Opened | undefined {
+    const isAlone = listeners.length + https.length === 1
+    if (isAlone && this.#l4Routes(listeners[0]!, true).length === 0) return this.#tcpChain(listeners[0]!)
+    const names = new Set([...https, ...listeners].map(hostnameOf))
+    const servers = new Map(served?.Servers?.map((each) => [each.Hostname, each]))
+    const add = (Hostname: string, { TLS, Hosts }: Opened = { TLS: NO_TLS, Hosts: [] }) => {
+      if (!servers.has(Hostname)) servers.set(Hostname, { Hostname, TLS, Hosts, IsL4: true })
+    }
+    let others = served
+    for (const listener of listeners) {
+      const [TLS, hostname] = [this.#tlsOf([listener]), hostnameOf(listener)]
+      if (TLS.Enabled && TLS.Certificates.length === 0) continue
+      for (const [name, route] of assignSniHostnames(hostname, this.#l4Routes(listener, true), names))
+        add(name, { TLS, Hosts: [l4Host(listener.Name, { Routes: this.#compile(route).routes })] })
+      // A passthrough listener takes no TCPRoute.
+      const rest = TLS.Enabled ? this.#tcpChain(listener) : undefined
+      if (rest) add(hostname, rest)
+      // The first listener's TCPRoute keeps its filter chain and its clients without an SNI when others join the port.
+      if (listener === listeners[0] || hostname === ANY_HOST) others ??= rest
+    }
+    // A listener's other connections are closed, so that they do not reach a less specific listener.
+    for (const name of names) add(name)
+    return { ...(others ?? { TLS: NO_TLS, Hosts: [] }), Servers: [...servers.values()] }
   }
 
-  #httpPort(together: readonly KubernetesListener[]): Opened | undefined {
+  /** Returns a listener's TLSRoutes or its TCPRoutes, oldest first. */
+  #l4Routes({ Name }: KubernetesListener, matchesSni: boolean): readonly KubernetesRoute[] {
+    return [...(this.#records.get(Name) ?? [])].filter(({ Kind }) => {
+      const traits = routeTraitsOf(Kind)
+      return traits?.layer === 'L4' && traits.matchesSni === matchesSni
+    })
+  }
+
+  /** Gives all of a listener's connections to its oldest TCPRoute. Undefined for a listener without one. */
+  #tcpChain(listener: KubernetesListener): Opened | undefined {
+    const TLS = this.#tlsOf([listener])
+    if (TLS.Enabled && TLS.Certificates.length === 0) return undefined
+    const [record] = this.#l4Routes(listener, false)
+    if (record) return { TLS, Hosts: [l4Host(listener.Name, { Routes: this.#compile(record).routes })] }
+    const service = this.#configEntryBindings.get(listener.Name)?.tcp.flatMap(({ Services }) => Services ?? [])[0]
+    return service && { TLS, Hosts: [l4Host(listener.Name, { Upstream: this.#query(service.Name) })] }
+  }
+
+  /** @param l4Hostnames - the hostnames of the TLS listeners on the port, whose requests are misdirected */
+  #httpPort(together: readonly KubernetesListener[], l4Hostnames: readonly string[]): Opened | undefined {
     const byHostname = Map.groupBy(together, hostnameOf)
-    const names = new Set(byHostname.keys())
+    const foreign = new Set(l4Hostnames.filter((name) => !byHostname.has(name)))
+    const names = new Set([...byHostname.keys(), ...foreign])
     const servers = [...byHostname].map(([Hostname, same]) => {
       const attached = [...new Set(same.flatMap(({ Name }) => this.#attachedTo(Name)))]
       return { Hostname, TLS: this.#tlsOf(same), Hosts: buildVirtualHosts(Hostname, attached, names, this.#budget) }
@@ -211,12 +267,12 @@ class Planner {
         ? server.Hosts
         : server.Hosts.map((host) => ({ ...host, Routes: [], IsMisdirected: true })),
     )
-    if (names.size === 1) return { TLS, Hosts }
+    if (names.size === 1 && l4Hostnames.length === 0) return { TLS, Hosts }
     const Servers = servers.map((server) => ({
       ...server,
       Hosts: [...server.Hosts, ...buildHttp421VirtualHosts(server.Hostname, names)],
     }))
-    return { TLS, Hosts, Servers }
+    return { TLS, Hosts: [...Hosts, ...buildHttp421VirtualHosts(ANY_HOST, foreign)], Servers }
   }
 
   /** Merges TLS settings: the certificates come from all listeners, and everything else from the first listener. */

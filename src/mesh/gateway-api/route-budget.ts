@@ -6,6 +6,7 @@ import { foldCase, ObjectIdentityMemo } from '#base'
 import type { KubernetesListener, KubernetesRoute } from '#codec'
 import { hostnamePatternMatches } from '../entries/bind-api-gateways.ts'
 import { estimateRouteBytesPerHost } from './envoy-problems.ts'
+import { routeTraitsOf } from './route-kinds.ts'
 import { compareRoutesOldestFirst } from './route-table.ts'
 
 /**
@@ -13,6 +14,12 @@ import { compareRoutesOldestFirst } from './route-table.ts'
  * matches.
  */
 export const MAX_GATEWAY_ROUTE_BYTES = 32 * 1024 * 1024
+
+/**
+ * The cost of each hostname of a TLSRoute: a filter chain, and a pattern that Envoy tries on new connections. It limits a
+ * gateway to fewer than 4,096 such hostnames.
+ */
+const SNI_CHAIN_BYTES = 8 * 1024
 
 const sizes = new ObjectIdentityMemo<number>()
 
@@ -23,20 +30,20 @@ export const estimateRouteBytes = (route: KubernetesRoute): number =>
 /** The fields of a KubernetesGateway that determine how many virtual hosts contain a copy of a route. */
 export interface GatewayHostnames {
   readonly Service: string
-  readonly Listeners: readonly Pick<KubernetesListener, 'Name' | 'Hostname'>[] | null
+  readonly Listeners: readonly Pick<KubernetesListener, 'Name' | 'Hostname' | 'ClientCAs'>[] | null
 }
 
 /** Returns a function that estimates the size of all copies of a route in a gateway. */
 export function createRouteSizeEstimator({ Service, Listeners }: GatewayHostnames): (route: KubernetesRoute) => number {
-  const hostnames = new Map(Listeners?.map(({ Name, Hostname }) => [Name, Hostname]))
-  const copiesOf = ({ Gateways, Hostnames }: KubernetesRoute) =>
-    (Gateways ?? []).reduce((sum, { Gateway, Listener }) => {
-      const own = foldCase(Gateway) === foldCase(Service) ? hostnames.get(Listener) : undefined
-      return own === undefined
-        ? sum
-        : sum + (Hostnames?.filter((name) => hostnamePatternMatches(own, name)).length || 1)
+  const listeners = new Map(Listeners?.map((each) => [each.Name, each]))
+  return (route) =>
+    (route.Gateways ?? []).reduce((sum, { Gateway, Listener }) => {
+      const own = foldCase(Gateway) === foldCase(Service) ? listeners.get(Listener) : undefined
+      if (own === undefined) return sum
+      const copies = route.Hostnames?.filter((name) => hostnamePatternMatches(own.Hostname, name)).length || 1
+      const chainBytes = routeTraitsOf(route.Kind)?.matchesSni ? SNI_CHAIN_BYTES + own.ClientCAs.length : 0
+      return sum + copies * (estimateRouteBytes(route) + chainBytes)
     }, 0)
-  return (route) => copiesOf(route) * estimateRouteBytes(route)
 }
 
 /**

@@ -4,7 +4,7 @@
  */
 
 /** The controller plans the kinds, and lists them in a listener's status, in this order. */
-export const ROUTE_KINDS = ['HTTPRoute', 'GRPCRoute', 'TCPRoute'] as const
+export const ROUTE_KINDS = ['HTTPRoute', 'GRPCRoute', 'TCPRoute', 'TLSRoute'] as const
 /** A route kind that Hanse supports. */
 export type RouteKind = (typeof ROUTE_KINDS)[number]
 
@@ -13,6 +13,8 @@ interface RouteKindTraits {
   readonly layer: 'L4' | 'L7'
   /** gRPC routes need HTTP/2 to their backends, and replace the other routes of a Service port. */
   readonly isGrpc: boolean
+  /** Whether a connection's SNI selects the route. Only such a route may attach to a passthrough listener. */
+  readonly matchesSni: boolean
   /** The protocols of the Gateway listeners that accept the kind. */
   readonly listenerProtocols: readonly ('HTTP' | 'HTTPS' | 'TCP' | 'TLS')[]
   /** Whether a Service or ServiceImport may be a parent. A Gateway or ListenerSet always may. */
@@ -25,6 +27,7 @@ export const ROUTE_KIND_TRAITS: Readonly<Record<RouteKind, RouteKindTraits>> = {
   HTTPRoute: {
     layer: 'L7',
     isGrpc: false,
+    matchesSni: false,
     listenerProtocols: ['HTTP', 'HTTPS'],
     allowsServiceParents: true,
     entryKind: 'http-route',
@@ -32,6 +35,7 @@ export const ROUTE_KIND_TRAITS: Readonly<Record<RouteKind, RouteKindTraits>> = {
   GRPCRoute: {
     layer: 'L7',
     isGrpc: true,
+    matchesSni: false,
     listenerProtocols: ['HTTP', 'HTTPS'],
     allowsServiceParents: true,
     entryKind: undefined,
@@ -39,9 +43,18 @@ export const ROUTE_KIND_TRAITS: Readonly<Record<RouteKind, RouteKindTraits>> = {
   TCPRoute: {
     layer: 'L4',
     isGrpc: false,
+    matchesSni: false,
     listenerProtocols: ['TCP', 'TLS'],
     allowsServiceParents: false,
     entryKind: 'tcp-route',
+  },
+  TLSRoute: {
+    layer: 'L4',
+    isGrpc: false,
+    matchesSni: true,
+    listenerProtocols: ['TLS'],
+    allowsServiceParents: false,
+    entryKind: undefined,
   },
 }
 

@@ -35,7 +35,7 @@ export const compareRoutesOldestFirst = (a: KubernetesRoute, b: KubernetesRoute)
 
 /**
  * Compiles Gateway API routes, given in any order, into route table entries sorted by precedence. Does not filter by
- * hostname or parent. Each rule of a TCPRoute becomes a route that matches everything.
+ * hostname or parent. Each rule of an L4 route becomes a route that matches everything.
  *
  * @param options.originatesTls - whether the proxy applies a backend's `TLS` and `InvalidTLS` (true for gateways only)
  */

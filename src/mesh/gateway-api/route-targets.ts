@@ -58,7 +58,7 @@ export const createRouteTargetResolver =
   }
 
 /**
- * Returns the HTTP version to use with a backend. Returns undefined if the mesh sees only opaque TCP: for a TCPRoute,
+ * Returns the HTTP version to use with a backend. Returns undefined if the mesh sees only opaque TCP: for an L4 route,
  * or with TLS to the application.
  */
 function routeProtocolOf({ TLS }: GatewayTarget, routeKind: string): UpstreamQuery['routeProtocol'] {

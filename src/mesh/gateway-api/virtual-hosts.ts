@@ -28,7 +28,7 @@ export interface AttachedRoute {
 }
 
 /** Returns the patterns that match a hostname, most specific first: `a.b.c`, `*.b.c`, `*.c`, `*`. */
-function coveringNames(hostname: string): readonly string[] {
+export function coveringNames(hostname: string): readonly string[] {
   const labels = hostname.split('.')
   const wildcards = labels.slice(1).map((_, index) => `*.${labels.slice(index + 1).join('.')}`)
   return [...new Set([hostname, ...wildcards, ANY_HOST])]

@@ -61,12 +61,14 @@ export interface IngressListenerConfig {
 }
 
 /**
- * A Gateway HTTPS listener that shares its port with other listeners and is selected by SNI. If the listener has no
- * certificate, connections to it are closed.
+ * A Gateway HTTPS listener that shares its port with other listeners and is selected by SNI, or a hostname of a TLS
+ * listener. If an HTTPS listener has no certificate, connections to it are closed.
  */
 export interface IngressSniListener extends Pick<IngressListenerConfig, 'TLS' | 'Hosts'> {
   /** The SNI to match. It may start with `*.`, and `*` alone matches any SNI. The most specific hostname wins. */
   readonly Hostname: string
+  /** Set for a TLS listener. Without `TLS.Enabled`, TLS passes through. Without a host, connections are closed. */
+  readonly IsL4?: boolean
 }
 
 /** TLS settings for external clients. */

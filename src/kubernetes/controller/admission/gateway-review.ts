@@ -3,7 +3,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { drainWarning, selectClientAddressMeta } from '#mesh'
-import { listenerTlsVersions } from '../../gateway-api/listeners.ts'
+import { isPassthroughListener, listenerTlsVersions } from '../../gateway-api/listeners.ts'
 import type { Gateway } from '../../gateway-api/objects.ts'
 
 /** Returns each listener's settings that Envoy cannot change without a drain. */
@@ -11,6 +11,7 @@ const listenerKeys = ({ spec: { listeners, tls } }: Gateway): string[] =>
   listeners.map((listener) => {
     const { port, protocol, hostname } = listener
     if (!listener.tls) return JSON.stringify([port, protocol])
+    if (isPassthroughListener(listener)) return JSON.stringify([port, protocol, hostname])
     const clients = tls?.frontend?.perPort?.find((each) => each.port === port)?.tls ?? tls?.frontend?.default
     return JSON.stringify([port, protocol, hostname, listenerTlsVersions(listener), clients?.validation])
   })

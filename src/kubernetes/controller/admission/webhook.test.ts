@@ -102,6 +102,8 @@ test('a deletion or a Gateway update is always allowed, with a warning if it dra
     const other = { gatewayClassName: 'other' }
     assert.equal(await warnings('Gateway', gateway(other), gateway({ ...other, ...change })), '')
   }
+  const inMode = (mode: string) => gateway({ listeners: [{ ...https, protocol: 'TLS', tls: { ...https.tls, mode } }] })
+  assert.match(await warnings('Gateway', inMode('Terminate'), inMode('Passthrough')), /gateway listener/)
   const annotated = { ...gateway(), metadata: { ...metadata, annotations: { 'hanse/proxy-protocol': 'required' } } }
   assert.match(await warnings('Gateway', gateway(), annotated), /client address/)
 })

@@ -16,7 +16,7 @@ import { CHANGES, type Change, startGatewayApiCluster } from './testing/gateway-
 const KINDS = [
   ...['GatewayClass', 'Gateway', 'ListenerSet', 'HTTPRoute', 'GRPCRoute', 'TCPRoute', 'ReferenceGrant'],
   ...['BackendTLSPolicy', 'ServiceImport', 'Namespace', 'Secret', 'ConfigMap'],
-  ...['Deployment', 'ServiceAccount', 'PodDisruptionBudget', 'HorizontalPodAutoscaler'],
+  ...['Deployment', 'ServiceAccount', 'PodDisruptionBudget', 'HorizontalPodAutoscaler', 'TLSRoute'],
 ]
 const SEEDS = Number(process.env['HANSE_SEEDS'] ?? 1)
 
@@ -70,7 +70,7 @@ const HELD: Readonly<Record<string, readonly string[]>> = {
   GatewayClass: GATEWAYS,
   Deployment: GATEWAYS,
   ServiceAccount: GATEWAYS,
-  Gateway: ['grpcroutes/grpc', ...[...TO_SERVICES, ...routes('imported')].sort(), 'tcproutes/tcp'],
+  Gateway: ['grpcroutes/grpc', ...[...TO_SERVICES, ...routes('imported')].sort(), 'tcproutes/tcp', 'tlsroutes/tls'],
   ListenerSet: ['gateways/sets', ...routes('of-set')],
   ReferenceGrant: ['gateways/mutual', 'gateways/secure', ...routes('granted', 'mutual', 'producer')],
   BackendTLSPolicy: ['grpcroutes/grpc', ...TO_SERVICES],

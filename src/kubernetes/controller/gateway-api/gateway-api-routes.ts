@@ -72,7 +72,12 @@ export class GatewayApiRouteReconciler {
     this.#plaintext = new PlaintextBackendTracker(resolveDefaults(settings.defaults), dependencies, onChange)
     const routes = (kind: RouteKind) =>
       informers.discover<Route>(routeResource(kind), { versions: ROUTE_API_VERSIONS[kind] })
-    this.#routes = { HTTPRoute: routes('HTTPRoute'), GRPCRoute: routes('GRPCRoute'), TCPRoute: routes('TCPRoute') }
+    this.#routes = {
+      HTTPRoute: routes('HTTPRoute'),
+      GRPCRoute: routes('GRPCRoute'),
+      TCPRoute: routes('TCPRoute'),
+      TLSRoute: routes('TLSRoute'),
+    }
     this.#grants = informers.discover(REFERENCE_GRANTS, { versions: ['v1', 'v1beta1'] })
     this.#policies = informers.discover(BACKEND_TLS_POLICIES, { versions: ['v1', 'v1alpha3'] })
     this.#imports = settings.multiClusterServices.enabled

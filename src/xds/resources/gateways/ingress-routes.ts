@@ -62,7 +62,7 @@ export function ingressRoutes(listener: IngressListenerConfig, upstreams: Upstre
       ...(ignoresPorts ? { ignore_port_in_host_matching: true } : {}),
     }
   }
-  const served = Servers.filter((server) => server.TLS.Certificates.length > 0)
+  const served = Servers.filter((server) => !server.IsL4 && server.TLS.Certificates.length > 0)
   return [configuration(listener.Hosts), ...served.map(({ Hosts, Hostname }) => configuration(Hosts, Hostname))]
 }
 

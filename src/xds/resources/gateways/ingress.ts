@@ -47,7 +47,10 @@ export function ingressResources(proxyConfig: IngressConfig, context: RenderCont
     listBackendsAndMirrors(route).map((target) => ({ ...target, IsGrpc: route.IsGrpc })),
   )
   const backendTls = backendTlsResources(proxyConfig, targets, upstreams)
-  const hasTcpRoute = Listeners.some(({ Protocol, Hosts }) => !isL7Protocol(Protocol) && Hosts[0]?.Routes)
+  const hasTcpRoute = Listeners.some(
+    ({ Protocol, Hosts, Servers }) =>
+      (!isL7Protocol(Protocol) && Hosts[0]?.Routes) || Servers?.some(({ IsL4 }) => IsL4),
+  )
   const noBackend = hasTcpRoute ? [buildCluster('internal', NO_BACKEND)] : []
   return {
     secrets: [
@@ -76,22 +79,25 @@ function ingressListener(
   listener: IngressListenerConfig,
   upstreams: Upstreams,
 ): Listener | undefined {
-  const { Protocol, TLS, Servers } = listener
+  const { Protocol, Servers } = listener
   const filter = isL7Protocol(Protocol) ? httpFilter(proxyConfig, listener) : tcpFilter(listener, upstreams)
-  if (!filter) return undefined
-  const chain = {
-    filters: [filter],
-    ...(TLS.Enabled ? { transport_socket: ingressTlsSocket(proxyConfig, listener) } : {}),
-  }
-  const named = (Servers ?? []).map(({ Hostname, TLS: own }): [string, FilterChain] => [
-    Hostname,
-    own.Certificates.length === 0
-      ? { filters: [CLOSE_CONNECTION_FILTER] }
-      : {
-          filters: [httpFilter(proxyConfig, listener, Hostname)],
-          transport_socket: ingressTlsSocket(proxyConfig, { Protocol, TLS: own }),
-        },
-  ])
+  if (!filter && !Servers) return undefined
+  const chainOf = (
+    terminal: Filter | undefined,
+    own: Pick<IngressListenerConfig, 'Protocol' | 'TLS'>,
+  ): FilterChain => ({
+    filters: [terminal ?? CLOSE_CONNECTION_FILTER],
+    ...(terminal && own.TLS.Enabled ? { transport_socket: ingressTlsSocket(proxyConfig, own) } : {}),
+  })
+  const chain = chainOf(filter, listener)
+  const named = (Servers ?? []).map(({ Hostname, TLS, Hosts, IsL4 }): [string, FilterChain] => {
+    if (IsL4) {
+      const own = { Protocol: 'tcp', Hosts, TLS }
+      return [Hostname, chainOf(tcpFilter(own, upstreams), own)]
+    }
+    const manager = TLS.Certificates.length > 0 ? httpFilter(proxyConfig, listener, Hostname) : undefined
+    return [Hostname, chainOf(manager, { Protocol, TLS })]
+  })
   return {
     name: listener.Name,
     address: buildEnvoyAddress(listener),
@@ -113,7 +119,10 @@ function httpFilter({ HTTP: mesh }: IngressConfig, listener: IngressListenerConf
 /** A cluster without endpoints, so that Envoy closes an invalid backend's share of the connections. */
 const NO_BACKEND = { name: 'invalid_backend', discovery: { type: 'STATIC' }, connectTimeoutMs: 1_000 } as const
 
-function tcpFilter({ Protocol, Hosts: [host] }: IngressListenerConfig, upstreams: Upstreams): Filter | undefined {
+function tcpFilter(
+  { Protocol, Hosts: [host] }: Pick<IngressListenerConfig, 'Protocol' | 'Hosts'>,
+  upstreams: Upstreams,
+): Filter | undefined {
   if (!host?.Routes) {
     const upstream = upstreams.get(host?.Upstream ?? '')
     return upstream && upstreamNetworkFilter('ingress', { ...upstream, Protocol })

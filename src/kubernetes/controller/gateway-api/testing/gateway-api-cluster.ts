@@ -22,6 +22,7 @@ const ports = [{ port: 80 }]
 const BY_LABEL = { namespaces: { from: 'Selector', selector: { matchLabels: { open: 'yes' } } } }
 const HTTP = { name: 'http', port: 80, protocol: 'HTTP' }
 const TCP = { name: 'tcp', port: 5432, protocol: 'TCP' }
+const PASSTHROUGH = { name: 'passthrough', port: 8443, protocol: 'TLS', tls: { mode: 'Passthrough' } }
 const SELECTIVE = { name: 'selective', port: 82, protocol: 'HTTP', allowedRoutes: BY_LABEL }
 const certificateRefs = [{ name: 'tls', namespace: 'consul' }]
 const HTTPS = { name: 'https', port: 443, protocol: 'HTTPS', tls: { certificateRefs } }
@@ -149,7 +150,7 @@ export async function startGatewayApiCluster(context: TestContext, { allNamespac
     }))
       put(`/api/v1/services/${name}`, { spec: { ports } }, namespace)
     put('/apis/multicluster.x-k8s.io/v1beta1/serviceimports/far', { spec: { type: 'ClusterSetIP', ports } })
-    putGateway('plain', [{ ...HTTP, allowedRoutes: { namespaces: { from: 'All' } } }, TCP, SELECTIVE])
+    putGateway('plain', [{ ...HTTP, allowedRoutes: { namespaces: { from: 'All' } } }, TCP, SELECTIVE, PASSTHROUGH])
     putGateway('sets', [HTTP], { allowedListeners: BY_LABEL })
     putGateway('secure', [HTTPS, HTTP])
     putGateway('mutual', [HTTPS], CLIENT_VALIDATION)
@@ -174,6 +175,7 @@ export async function startGatewayApiCluster(context: TestContext, { allNamespac
     putRoute('of-import', { group: 'multicluster.x-k8s.io', kind: 'ServiceImport', name: 'far' })
     put(`${GROUP}/grpcroutes/grpc`, routeSpec(ON_PLAIN))
     put(`${GROUP}/tcproutes/tcp`, routeSpec({ name: 'plain' }))
+    put(`${GROUP}/tlsroutes/tls`, routeSpec({ name: 'plain' }))
   }
 
   /** Lists each permitted access as a line of text, without the namespaces of qualified names. */
@@ -289,6 +291,7 @@ export const CHANGES: readonly Change[] = [
   deletion('a route', 'httproutes/simple', ['HTTPRoute'], /simple/),
   deletion('a GRPCRoute', 'grpcroutes/grpc', ['GRPCRoute'], /^route grpc/),
   deletion('a TCPRoute', 'tcproutes/tcp', ['TCPRoute'], /^(route |entry team\.)tcp/),
+  deletion('a TLSRoute', 'tlsroutes/tls', ['TLSRoute'], /^route tls/),
   deletion('a Gateway', 'gateways/mutual', ['Gateway'], /mutual\//),
   deletion('a ListenerSet', 'listenersets/more', ['ListenerSet'], /^route.*\/more\//),
   deletion('the grant for a backend', 'referencegrants/services', ['ReferenceGrant'], /ledger/),
@@ -316,7 +319,7 @@ export const CHANGES: readonly Change[] = [
     name: 'narrow allowedRoutes',
     needs: ['Gateway'],
     removes: /encrypted/,
-    apply: (cluster) => cluster.putGateway('plain', [HTTP, TCP, SELECTIVE]),
+    apply: (cluster) => cluster.putGateway('plain', [HTTP, TCP, SELECTIVE, PASSTHROUGH]),
   },
   { name: 'add a route', needs: NEW_ROUTE, adds: /added/, apply: (cluster) => cluster.putRoute('added', ON_PLAIN) },
   {
