@@ -89,11 +89,14 @@ function ingressListener(
     filters: [terminal ?? CLOSE_CONNECTION_FILTER],
     ...(terminal && own.TLS.Enabled ? { transport_socket: ingressTlsSocket(proxyConfig, own) } : {}),
   })
-  const chain = chainOf(filter, listener)
+  const chain = {
+    ...chainOf(filter, listener),
+    ...(!isL7Protocol(Protocol) && denialMetadata(listener.Hosts, upstreams, 'every')),
+  }
   const named = (Servers ?? []).map(({ Hostname, TLS, Hosts, IsL4 }): [string, FilterChain] => {
     if (IsL4) {
       const own = { Protocol: 'tcp', Hosts, TLS }
-      return [Hostname, chainOf(tcpFilter(own, upstreams), own)]
+      return [Hostname, { ...chainOf(tcpFilter(own, upstreams), own), ...denialMetadata(Hosts, upstreams, 'some') }]
     }
     const manager = TLS.Certificates.length > 0 ? httpFilter(proxyConfig, listener, Hostname) : undefined
     return [Hostname, chainOf(manager, { Protocol, TLS })]
@@ -104,6 +107,24 @@ function ingressListener(
     ...(Servers ? sniFilterChainMatching(new Map(named), chain) : { filter_chains: [chain] }),
     traffic_direction: 'OUTBOUND',
   }
+}
+
+/**
+ * Marks the filter chain of an L4 route whose backends are denied, so that Envoy drains it: a backend without a sidecar
+ * closes no connection itself.
+ *
+ * @param quantifier - `every` for the chains that earlier releases rendered, so that an upgrade drains no allowed backend
+ */
+function denialMetadata(
+  [host]: readonly IngressVirtualHost[],
+  upstreams: Upstreams,
+  quantifier: 'some' | 'every',
+): Pick<FilterChain, 'metadata'> {
+  const backends = (host ? tableRoutesOf(host) : []).flatMap(({ Backends }) => Backends)
+  const called = backends.flatMap(({ Upstream }) => upstreams.get(Upstream) ?? [])
+  const denied_backends = called.filter(({ IsDenied }) => IsDenied).map(({ Name }) => Name)
+  const isDenied = denied_backends.length > 0 && (quantifier === 'some' || denied_backends.length === called.length)
+  return isDenied ? { metadata: { filter_metadata: { hanse: { denied_backends } } } } : {}
 }
 
 function httpFilter({ HTTP: mesh }: IngressConfig, listener: IngressListenerConfig, server?: string): Filter {
