@@ -128,9 +128,10 @@ export const SUITES: readonly Suite[] = [
       'HTTPRouteMatching',
       'HTTPRoutePartiallyInvalidViaInvalidReferenceGrant',
       'HTTPRouteRewritePath',
+      'TLSRouteMixedTerminationSameNamespace',
     ],
     args: (tests, usableAddress) => [
-      ...gatewayApiArgs('GATEWAY-HTTP,GATEWAY-GRPC', tests),
+      ...gatewayApiArgs('GATEWAY-HTTP,GATEWAY-GRPC,GATEWAY-TLS,GATEWAY-TCP', tests),
       usableAddress === undefined ? '-skip-tests=GatewayStaticAddresses' : `-usable-address=${usableAddress}`,
       '-unusable-address=192.0.2.1',
     ],
