@@ -330,6 +330,9 @@ test('a Gateway and an HTTPRoute expose a service', async (t) => {
   })
   write('api-shift.yaml', /^ {2}name: api-shift$/m)
   clusters.sh('kubectl apply --context dc1 --dry-run=server --filename api-shift.yaml')
+  // The CRDs of these tests predate the version v1 of TLSRoute.
+  write('vault.yaml', /^kind: TLSRoute$/m, (text) => text.replace('k8s.io/v1', 'k8s.io/v1alpha2'))
+  clusters.sh('kubectl apply --context dc1 --dry-run=server --filename vault.yaml')
   await assertFrontendCallsApi()
   clusters.sh('kubectl delete --context dc2 --filename api.yaml --grace-period 1')
   clusters.sh('kubectl delete --context dc1 --filename frontend.yaml --grace-period 1')

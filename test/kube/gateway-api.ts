@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import type { Clusters } from './clusters.ts'
 
 const MODULE = fileURLToPath(new URL('./gateway-api/', import.meta.url))
-const KINDS = ['gatewayclasses', 'gateways', 'httproutes', 'tcproutes', 'referencegrants']
+const KINDS = ['gatewayclasses', 'gateways', 'httproutes', 'tcproutes', 'tlsroutes', 'referencegrants']
 
 /** Installs the CRDs in a cluster. */
 export function installGatewayApi(clusters: Clusters, context: string): void {
