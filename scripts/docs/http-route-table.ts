@@ -563,7 +563,10 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'mesh:read',
       'index',
     ],
-    'PUT /v1/internal/namespace-policies': ["Replaces one namespace's audit mode, egress mode and port exceptions.", 'mesh:write'],
+    'PUT /v1/internal/namespace-policies': [
+      "Replaces one namespace's audit mode, egress mode and port exceptions.",
+      'mesh:write',
+    ],
     'PUT /v1/internal/service-virtual-ip': ['Assigns manual virtual IPs to a service.', 'mesh:write'],
     'GET /v1/internal/troubleshoot/call': [
       "Diagnoses a call from `?source=` to `?destination=`, optionally on the Service's `?port=` and from the Kubernetes `?cluster=` (`hanse troubleshoot call`).",

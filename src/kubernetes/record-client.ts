@@ -62,7 +62,12 @@ export async function readRecords<T>(client: HttpClient, api: RecordApi<T>): Pro
  * @param onOmitted - called for each omitted field
  * @throws the servers' errors
  */
-export async function writeRecords<T>(client: HttpClient, api: RecordApi<T>, body: unknown, onOmitted?: (field: string) => void): Promise<void> {
+export async function writeRecords<T>(
+  client: HttpClient,
+  api: RecordApi<T>,
+  body: unknown,
+  onOmitted?: (field: string) => void,
+): Promise<void> {
   try {
     await client.expect('PUT', api.path, { body })
   } catch (error) {

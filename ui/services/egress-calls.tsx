@@ -21,23 +21,25 @@ export function EgressCalls({ calls, datacenters }: EgressCallsProps) {
   )
   const truncated = datacenters.filter(({ IsEgressTruncated }) => IsEgressTruncated).map(({ Datacenter }) => Datacenter)
   if (calls.length + truncated.length === 0) return null
-  const rows = calls.map(({ Service, Datacenter, Namespace, ServerName, Address, Port, IsBlocked, Connections, LastMs }) => (
-    <tr key={[Datacenter, Service, Namespace, ServerName || Address, Port, IsBlocked].join()}>
-      <th scope="row">
-        <a href={pageUrl(Datacenter, 'services', Service, 'traffic')}>
-          <ServiceName name={Service} namespace={namespaceOf(Service)} />
-        </a>{' '}
-        <bdi class="badge">{Datacenter}</bdi>
-      </th>
-      <td>
-        <bdi>{ServerName || Address || 'other destinations'}</bdi>
-      </td>
-      <td>{Port}</td>
-      <td>{IsBlocked ? <strong>blocked</strong> : 'passed'}</td>
-      <td>{formatCompactNumber(Connections)}</td>
-      <td>{new Date(LastMs).toLocaleTimeString()}</td>
-    </tr>
-  ))
+  const rows = calls.map(
+    ({ Service, Datacenter, Namespace, ServerName, Address, Port, IsBlocked, Connections, LastMs }) => (
+      <tr key={[Datacenter, Service, Namespace, ServerName || Address, Port, IsBlocked].join()}>
+        <th scope="row">
+          <a href={pageUrl(Datacenter, 'services', Service, 'traffic')}>
+            <ServiceName name={Service} namespace={namespaceOf(Service)} />
+          </a>{' '}
+          <bdi class="badge">{Datacenter}</bdi>
+        </th>
+        <td>
+          <bdi>{ServerName || Address || 'other destinations'}</bdi>
+        </td>
+        <td>{Port}</td>
+        <td>{IsBlocked ? <strong>blocked</strong> : 'passed'}</td>
+        <td>{formatCompactNumber(Connections)}</td>
+        <td>{new Date(LastMs).toLocaleTimeString()}</td>
+      </tr>
+    ),
+  )
   return (
     <section aria-labelledby="egress-heading">
       <h2 id="egress-heading">Calls that leave the mesh</h2>

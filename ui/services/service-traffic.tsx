@@ -9,6 +9,7 @@ import { MissingTrafficBanner, NonReportingServicesNotice } from '../parts/traff
 import { hasOnlyConnections, TRAFFIC_WINDOW_FILTER } from '../parts/traffic-figures.ts'
 import { withQueryParams } from '../server/request.ts'
 import { type TrafficSeries, type TrafficSummary, useTraffic, useTrafficSeries } from '../server/traffic.ts'
+import { EgressCalls } from './egress-calls.tsx'
 import { FiguresTable } from './figures-table.tsx'
 import {
   filterNonReportingServices,
@@ -16,7 +17,6 @@ import {
   type ServiceRef,
   type TrafficPeer,
 } from './observed-calls.ts'
-import { EgressCalls } from './egress-calls.tsx'
 import { OutsideCallers } from './outside-callers.tsx'
 import { ServiceName } from './service-name.tsx'
 import { TcpPorts } from './tcp-ports.tsx'

@@ -69,7 +69,10 @@ export function TrafficPage({ datacenter }: { readonly datacenter: string }) {
         {(summary) => <Calls {...{ datacenters, summary, calls, filter }} onOpen={setOpened} />}
       </QueryResultView>
       <OutsideCallers callers={filterOutsideCalls(outside, filter, namespaceOf)} />
-      <EgressCalls calls={filterOutsideCalls(egress, filter, namespaceOf)} datacenters={live.value?.Datacenters ?? []} />
+      <EgressCalls
+        calls={filterOutsideCalls(egress, filter, namespaceOf)}
+        datacenters={live.value?.Datacenters ?? []}
+      />
       {calls.length > 0 && live.value !== undefined && <LateStart summary={live.value} />}
       <NonReportingServicesNotice datacenters={live.value?.Datacenters ?? null} />
       {opened !== undefined && (

@@ -8,10 +8,12 @@ import { test } from 'node:test'
 import { parseAllDocuments } from 'yaml'
 import { NAMING_MODES } from '#base'
 import { configEntryToJson, EgressCall, encodeGoJson } from '#codec'
+import { DESTINATION_NAMESPACE_META_KEY } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../../kubernetes/definitions/custom-resources.ts'
 import { buildDesiredConfigEntries } from '../../kubernetes/definitions/desired-entries.ts'
+import { namespaceOf } from '../../kubernetes/definitions/namespace-rules.ts'
 import { runCommand } from '../test-run.ts'
 
 const NAMING = { ...NAMING_MODES.qualified, releaseNamespace: 'consul', reservedNames: ['terminating-gateway'] }
@@ -41,7 +43,10 @@ test('the suggested resources allow the observed egress, and only for its caller
     await eventually('the calls are shown', async () => (await count()) === wanted)
   }
   const legacy = { Name: 'legacy', CAFile: '/ca.pem', SNI: 'legacy.example.org', DisableAutoHostRewrite: true }
-  await eventually('the server has a leader', async () => (await hanse('intention create -deny shop_bad legacy')).status === 0)
+  await eventually(
+    'the server has a leader',
+    async () => (await hanse('intention create -deny shop_bad legacy')).status === 0,
+  )
   await write({ Kind: 'service-defaults', Name: 'legacy', Destination: { Addresses: ['10.0.0.7'], Port: 25 } })
   await write({ Kind: 'terminating-gateway', Name: 'terminating-gateway', Services: [legacy, { Name: '*' }] })
   await register({ Service: 'shop_ip-10-0-0-6-5432' })
@@ -70,7 +75,9 @@ test('the suggested resources allow the observed egress, and only for its caller
   assert.match(stdout, /^# hr\/portal calls 127\.0\.0\.2:80, .*exclude-outbound-cidrs: 127\.0\.0\.2\/32\n/)
   const objects: CustomResourceObject[] = parseAllDocuments(stdout).map((each) => each.toJS())
   assert.deepEqual(
-    objects.slice(0, 7).map(({ kind, metadata }) => `${kind} ${metadata.namespace}/${metadata.name}`.replace(/-\w{8}$/, '-hash')),
+    objects
+      .slice(0, 7)
+      .map(({ kind, metadata }) => `${kind} ${metadata.namespace}/${metadata.name}`.replace(/-\w{8}$/, '-hash')),
     [
       'ServiceDefaults hr/a-example-com-443',
       'ServiceDefaults shop/ip-10-0-0-5-5432',
@@ -84,7 +91,8 @@ test('the suggested resources allow the observed egress, and only for its caller
 
   const asEntries = (await hanse('intention suggest -format=entries')).stdout.trim().split('\n')
   for (const line of asEntries) await write(line)
-  const linksOf = async () => JSON.parse((await hanse('config read -kind=terminating-gateway -name=terminating-gateway')).stdout).Services
+  const linksOf = async () =>
+    JSON.parse((await hanse('config read -kind=terminating-gateway -name=terminating-gateway')).stdout).Services
   const links = await linksOf()
   assert.deepEqual([links.length, links[0]], [7, legacy])
   assert.equal((await hanse('intention suggest -namespace=shop')).stdout, '')
@@ -93,13 +101,19 @@ test('the suggested resources allow the observed egress, and only for its caller
     const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === object.kind)!
     const { entries, rejection } = buildDesiredConfigEntries({ kind, object }, 'dc1', NAMING)
     assert.equal(rejection, undefined)
-    await write(encodeGoJson(configEntryToJson(entries[0]!.entry!)))
+    const entry = entries[0]!.entry!
+    const confined = entry.Kind === 'service-defaults' && { [DESTINATION_NAMESPACE_META_KEY]: namespaceOf(object) }
+    await write(encodeGoJson(configEntryToJson({ ...entry, Meta: { ...entry.Meta, ...confined } })))
   }
   assert.deepEqual([objects.length, await linksOf()], [asEntries.length, links])
   const allowed = ['shop_web shop_b-example-com-443', 'shop_web legacy', 'shop_job shop_ip-10-0-0-5-5432']
   const denied = ['shop_bad legacy', 'shop_job shop_a-example-com-443', 'hr_portal shop_a-example-com-443']
   for (const call of [...allowed, ...denied])
-    assert.equal((await hanse(`intention check ${call}`)).stdout, allowed.includes(call) ? 'Allowed\n' : 'Denied\n', call)
+    assert.equal(
+      (await hanse(`intention check ${call}`)).stdout,
+      allowed.includes(call) ? 'Allowed\n' : 'Denied\n',
+      call,
+    )
 })
 
 test('an invalid -host fails before any request', async () => {

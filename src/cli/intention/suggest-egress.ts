@@ -72,7 +72,8 @@ export async function planEgress(options: EgressOptions): Promise<EgressPlan> {
     .filter(({ Service, Datacenter, Namespace, Address, Port }) => {
       const caller = displayServiceName(Service)
       // What another datacenter reports must not open a destination here.
-      if (Datacenter !== datacenter) warnings.push(`calls also leave the mesh in ${Datacenter}: run this command there too`)
+      if (Datacenter !== datacenter)
+        warnings.push(`calls also leave the mesh in ${Datacenter}: run this command there too`)
       else if (Address === '') warnings.push(`${caller} called more destinations on port ${Port} than are recorded`)
       else if (Namespace === '' && format === 'yaml')
         warnings.push(`the output omits the egress of ${caller}, which runs outside Kubernetes. Use -format=entries`)
@@ -103,7 +104,9 @@ export function destinationComments({ Name, Destination }: ServiceDefaults, { de
   const advice =
     Destination?.Port === 443 ? '' : ` A host name survives DNS changes: pass -host NAME, or -host NAME=${address}.`
   return [
-    ...(own.some(({ call }) => call.IsBlocked) ? ['Calls to this destination were blocked. Check that it is wanted.'] : []),
+    ...(own.some(({ call }) => call.IsBlocked)
+      ? ['Calls to this destination were blocked. Check that it is wanted.']
+      : []),
     ...(isIP(address) === 0 ? [] : [`The calls had no TLS server name, so only their address is known.${advice}`]),
   ]
 }

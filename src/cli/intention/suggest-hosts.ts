@@ -13,7 +13,8 @@ const MAX_HOSTS = 100
 /** @throws ARGUMENTS, FLAG_VALUE */
 export async function namedHostsFromFlags({ flags, signal }: CommandContext): Promise<readonly NamedHost[]> {
   const values = flags.list('host')
-  if (values.length > MAX_HOSTS) throw cliError('ARGUMENTS', { message: `-host can be given at most ${MAX_HOSTS} times` })
+  if (values.length > MAX_HOSTS)
+    throw cliError('ARGUMENTS', { message: `-host can be given at most ${MAX_HOSTS} times` })
   const { toEgressServerName } = await import('#traffic')
   const hostOf = async (value: string): Promise<NamedHost> => {
     const invalid = (wanted: string) => cliError('FLAG_VALUE', { flag: 'host', value, wanted })

@@ -246,7 +246,8 @@ export function formatSuggestionReport(
   ]
   const ends = ['Source', 'Destination']
   const withDatacenter = (call: ServiceCall) => [...callCells(call), call.datacenter]
-  const needsNothing = changes.length + audited.length + unknown.length === 0 && !summaries.some(({ Egress }) => Egress?.length)
+  const needsNothing =
+    changes.length + audited.length + unknown.length === 0 && !summaries.some(({ Egress }) => Egress?.length)
   return [
     [
       `Observed ${periods.join(', and ')}. Calls at other times may be missing.`,

@@ -2,7 +2,16 @@
  * `hanse intention suggest`: prints the intentions that the observed traffic needs under default-deny.
  */
 import { escapeControlCharacters, foldCase, isNamespaceName } from '#base'
-import { encodeGoJson, Intention, KubernetesService, NamespacePolicy, ServiceDefaults, ServiceIntentions, SourceIntention, TerminatingGateway } from '#codec'
+import {
+  encodeGoJson,
+  Intention,
+  KubernetesService,
+  NamespacePolicy,
+  ServiceDefaults,
+  ServiceIntentions,
+  SourceIntention,
+  TerminatingGateway,
+} from '#codec'
 import type { ClusterTools } from '#k8s-commands'
 import type {
   IntentionSuggestion,
@@ -21,7 +30,13 @@ import {
   withLocalAgentApi,
 } from '../traffic/source.ts'
 import { findPartialTrafficCoverage } from '../traffic/text.ts'
-import { describeImpossibleEgress, destinationComments, type EgressPlan, egressSections, planEgress } from './suggest-egress.ts'
+import {
+  describeImpossibleEgress,
+  destinationComments,
+  type EgressPlan,
+  egressSections,
+  planEgress,
+} from './suggest-egress.ts'
 import { namedHostsFromFlags } from './suggest-hosts.ts'
 import {
   fetchIntentionSuggestInputs,
@@ -143,11 +158,19 @@ async function asResources(
 ): Promise<Output> {
   const { readClusterIntentions, readTerminatingGateways } = await import('#k8s-commands')
   const { destinationNamespaceOf } = await import('#mesh')
-  const { destinationResourceFor, gatewayResourceFor, portExceptionFor, renderResourcesAsYaml, suggestIntentionResources } = await import('#kubernetes')
+  const {
+    destinationResourceFor,
+    gatewayResourceFor,
+    portExceptionFor,
+    renderResourcesAsYaml,
+    suggestIntentionResources,
+  } = await import('#kubernetes')
   const written = inputs.OwnIntentions.map(({ Written }) => Written)
   const { destinations, gateway, links } = egress
   // These records put a new Destination's intentions into its namespace, even if that has no Service.
-  const declared = destinations.map((each) => KubernetesService.of({ Namespace: destinationNamespaceOf(each), Service: each.Name }))
+  const declared = destinations.map((each) =>
+    KubernetesService.of({ Namespace: destinationNamespaceOf(each), Service: each.Name }),
+  )
   const target = {
     datacenter: localDatacenter(inputs),
     releaseNamespace: releaseNamespaceFromFlags(flags),
@@ -160,7 +183,9 @@ async function asResources(
   const comments = (lines: readonly string[]) => lines.map((line) => `# ${line}\n`).join('')
   // The intentions come last, because they make sidecars route to the gateway.
   const documents = [
-    ...destinations.map((each) => comments(destinationComments(each, egress)) + renderResourcesAsYaml([destinationResourceFor(each)])),
+    ...destinations.map(
+      (each) => comments(destinationComments(each, egress)) + renderResourcesAsYaml([destinationResourceFor(each)]),
+    ),
     renderResourcesAsYaml(gateway ? [gatewayResourceFor(gateway, links, objects, target)] : []),
     renderResourcesAsYaml([...resources, ...exceptions.map(portExceptionFor)]),
   ]
@@ -277,7 +302,9 @@ callers. Apply them in that order. They are omitted if no terminating gateway is
         ...unexplained,
         egress,
         ...explainDeniedCalls(ofFederation, unexplained.denied, inputs.Overrides),
-        entries: withSuggestedSources(unexplained.entries, egress.sources, observed).map((each) => onOwnEntry(each, inputs)),
+        entries: withSuggestedSources(unexplained.entries, egress.sources, observed).map((each) =>
+          onOwnEntry(each, inputs),
+        ),
       }
       const warnings = [
         ...intentionSuggestionWarnings(summaries, suggestion),
@@ -316,7 +343,10 @@ callers. Apply them in that order. They are omitted if no terminating gateway is
         const output = await (format === 'yaml' ? asResources : asEntries)(suggestion, inputs, context, cluster)
         warnings.push(...output.warnings)
         if (output.text !== '') print(output.text)
-        const report = [formatSuggestionReport(suggestion, summaries, warnings, scoped), ...egressSections(egress, hosts)]
+        const report = [
+          formatSuggestionReport(suggestion, summaries, warnings, scoped),
+          ...egressSections(egress, hosts),
+        ]
         warn(escapeControlCharacters(report.join('\n\n')))
       }
       return warnings.length + egress.warnings.length === 0 ? 0 : STATUS_INCOMPLETE

@@ -127,7 +127,16 @@ const OUTSIDE_TITLES = [
   'First seen',
   'Last seen',
 ]
-const EGRESS_TITLES = ['Caller', 'Datacenter', 'Destination', 'Port', 'Connections', 'Result', 'First seen', 'Last seen']
+const EGRESS_TITLES = [
+  'Caller',
+  'Datacenter',
+  'Destination',
+  'Port',
+  'Connections',
+  'Result',
+  'First seen',
+  'Last seen',
+]
 const ORIGINS: Readonly<Record<string, string>> = { joining: '(no sidecar yet)', mesh: '(hidden)' }
 
 const serviceCells = (service: string, datacenter: string): string[] => [
@@ -155,7 +164,8 @@ const sorted = (rows: readonly string[][]) => rows.toSorted((a, b) => (a.join('\
 function egressSection({ Egress }: TrafficSummary): string[] {
   const rows = sorted((Egress ?? []).map(egressCells))
   if (rows.length === 0) return []
-  const more = rows.length > MAX_NAMES_SHOWN ? `\nand ${rows.length - MAX_NAMES_SHOWN} more; use -egress to see all` : ''
+  const more =
+    rows.length > MAX_NAMES_SHOWN ? `\nand ${rows.length - MAX_NAMES_SHOWN} more; use -egress to see all` : ''
   return [`Calls that leave the mesh\n\n${formatColumns([EGRESS_TITLES, ...rows.slice(0, MAX_NAMES_SHOWN)])}${more}`]
 }
 

@@ -59,7 +59,9 @@ function queryOf(flags: Flags): Readonly<Record<string, string>> {
 
 /** @throws ARGUMENTS */
 function viewOf(flags: Flags): TrafficView {
-  const [view = 'services', other] = (['edges', 'pods', 'outside', 'egress'] as const).filter((name) => flags.bool(name))
+  const [view = 'services', other] = (['edges', 'pods', 'outside', 'egress'] as const).filter((name) =>
+    flags.bool(name),
+  )
   if (other !== undefined) throw cliError('ARGUMENTS', { message: `-${view} cannot be combined with -${other}` })
   return view
 }

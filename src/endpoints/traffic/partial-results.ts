@@ -202,7 +202,8 @@ export function collectDatacenterTraffic(
         OutsideCallers: limitConnectionRecords(outside),
         Egress: limitConnectionRecords(egress),
         IsEgressTruncated:
-          egress.length > MAX_CONNECTION_RECORDS_PER_RESPONSE || parts.some(({ IsEgressTruncated }) => IsEgressTruncated),
+          egress.length > MAX_CONNECTION_RECORDS_PER_RESPONSE ||
+          parts.some(({ IsEgressTruncated }) => IsEgressTruncated),
         Instances: instances.slice(0, args.MaxTallies),
         HasAllInstances: instances.length <= args.MaxTallies && parts.every(({ HasAllInstances }) => HasAllInstances),
         SilentServices: silent.slice(0, MAX_NON_REPORTING_SERVICES),

@@ -135,12 +135,19 @@ test('egress comes from all datacenters, for the callers that the token may read
   const mesh = await world(context, ['dc1', 'dc2'], ACLS)
   for (const [datacenter, { egress }] of mesh.stores) {
     await mesh.grant(datacenter, 'service_prefix "shop_" { policy = "read" }')
-    for (const Service of ['shop_web', 'hr_portal']) egress.report(EgressCall.of({ Service, Address: '192.0.2.1', Port: 443 }))
+    for (const Service of ['shop_web', 'hr_portal'])
+      egress.report(EgressCall.of({ Service, Address: '192.0.2.1', Port: 443 }))
     egress.reportDropped(datacenter === 'dc1' ? 'hr_portal' : 'shop_web')
   }
   const { Egress, Datacenters } = await mesh.summary({ Token: TOKEN })
-  assert.deepEqual(Egress?.map(({ Service, Datacenter }) => `${Service}@${Datacenter}`), ['shop_web@dc1', 'shop_web@dc2'])
-  assert.deepEqual(Datacenters?.map(({ IsEgressTruncated }) => IsEgressTruncated), [false, true])
+  assert.deepEqual(
+    Egress?.map(({ Service, Datacenter }) => `${Service}@${Datacenter}`),
+    ['shop_web@dc1', 'shop_web@dc2'],
+  )
+  assert.deepEqual(
+    Datacenters?.map(({ IsEgressTruncated }) => IsEgressTruncated),
+    [false, true],
+  )
   assert.equal((await mesh.summary({ Token: TOKEN, Namespace: 'hr' })).Egress, null)
   const ofEarlierRelease = TrafficSubqueryRequest.of({ Token: TOKEN, BoundsMs: [0, mesh.clock.wallMs() + 1] })
   assert.ok(!(await mesh.all.of('dc1').endpoints.call(queryDatacenterTraffic, ofEarlierRelease)).Egress?.length)

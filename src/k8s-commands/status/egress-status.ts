@@ -9,10 +9,15 @@ import type { Finding } from '../cluster/finding.ts'
 import { listObjectsIfAllowed } from '../cluster/mesh-pods.ts'
 
 /** Lists the namespaces of each egress mode, and warns of the labels that do not do what they say. */
-export async function checkEgressLabels({ injection }: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
+export async function checkEgressLabels(
+  { injection }: ControllerSettings,
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
   const namespaces = await listObjectsIfAllowed<KubeObject>(tools, 'namespaces', '--selector', EGRESS_LABEL)
   const modes = ['audit', 'enforce'].flatMap((mode): Finding[] => {
-    const names = namespaces.filter((each) => egressModeOf(each, injection) === mode).map(({ metadata }) => metadata.name)
+    const names = namespaces
+      .filter((each) => egressModeOf(each, injection) === mode)
+      .map(({ metadata }) => metadata.name)
     return names.length === 0 ? [] : [{ level: 'ok', what: `egress label ${mode}`, text: names.join(', ') }]
   })
   const invalid = namespaces.flatMap((each): Finding[] => {

@@ -34,7 +34,12 @@ export class EgressInformers {
       dependencies,
     )
     this.#dns = new Informer<DnsService>(
-      { resource: SERVICES, namespace: NAME_SERVERS_NAMESPACE, fieldSelector: `metadata.name=${DNS_SERVICE}`, onChange },
+      {
+        resource: SERVICES,
+        namespace: NAME_SERVERS_NAMESPACE,
+        fieldSelector: `metadata.name=${DNS_SERVICE}`,
+        onChange,
+      },
       dependencies,
     )
   }

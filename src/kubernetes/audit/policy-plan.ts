@@ -3,7 +3,14 @@
  */
 import { canonicalHost, qualifiedName } from '#base'
 import { type ExceptedPort, type JoiningPod, NamespacePolicy } from '#codec'
-import { EGRESS_LABEL, type EgressMode, findNamespacePolicyProblem, isNameServerAddress, NAME_SERVERS_NAMESPACE, NAMESPACE_POLICY_LIMITS } from '#mesh'
+import {
+  EGRESS_LABEL,
+  type EgressMode,
+  findNamespacePolicyProblem,
+  isNameServerAddress,
+  NAME_SERVERS_NAMESPACE,
+  NAMESPACE_POLICY_LIMITS,
+} from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
 import { namespaceOf } from '../definitions/namespace-rules.ts'
 import { AUDIT_LABEL, type PortException } from '../definitions/port-exceptions.ts'

@@ -458,7 +458,12 @@ class Leader {
       await policies.reconcile(this.#tasks.servers.as('local'))
     }
     // A refused policy leaves the former one open, and a removed label has no object to report that.
-    const task = this.#tasks.startPublisher('audit mode, egress labels and port exceptions', CATALOG_RESYNC_MS, run, () => false)
+    const task = this.#tasks.startPublisher(
+      'audit mode, egress labels and port exceptions',
+      CATALOG_RESYNC_MS,
+      run,
+      () => false,
+    )
   }
 
   #startPodTasks(informers: RegistrationInformers): void {

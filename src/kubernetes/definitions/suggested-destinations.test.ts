@@ -22,21 +22,33 @@ function entryOf(object: CustomResourceObject) {
 
 test('with flat names, each namespace gets its own Destination under a distinct name', () => {
   const calls = ['shop', 'hr'].map((Namespace) =>
-    EgressCall.of({ Service: `${Namespace}web`, Namespace, ServerName: 'example.com', Address: '192.0.2.1', Port: 443 }),
+    EgressCall.of({
+      Service: `${Namespace}web`,
+      Namespace,
+      ServerName: 'example.com',
+      Address: '192.0.2.1',
+      Port: 443,
+    }),
   )
   const { destinations, links } = suggestEgress(
     { calls, hosts: [], defaults: [], gateways: [GATEWAY], takenNames: [] },
     { edges: [], datacenters: [], entries: [], routes: [], observedOnly: false },
   )
   assert.deepEqual(links, ['hr-example-com-443', 'shop-example-com-443'])
-  assert.deepEqual(destinations.map((each) => entryOf(destinationResourceFor(each)).name), links)
+  assert.deepEqual(
+    destinations.map((each) => entryOf(destinationResourceFor(each)).name),
+    links,
+  )
   const { entry } = entryOf(gatewayResourceFor(GATEWAY, links, [], CLUSTER))
   assert.deepEqual((entry as TerminatingGateway).Services, withGatewayLinks(GATEWAY, links).Services)
 })
 
 test("a gateway's resource keeps its labels, and the links that its entry does not have yet", () => {
   const metadata = { name: 'exit', namespace: 'consul', labels: { team: 'platform' } }
-  const services = [{ name: 'pending', sni: 'example.org' }, { name: 'first', namespace: 'default' }]
+  const services = [
+    { name: 'pending', sni: 'example.org' },
+    { name: 'first', namespace: 'default' },
+  ]
   const amended = gatewayResourceFor(GATEWAY, ['first', 'second'], [{ metadata, spec: { services } }], CLUSTER)
   assert.deepEqual(amended.metadata, metadata)
   assert.deepEqual(amended.spec, { services: [...services, { name: 'second', namespace: 'default' }] })

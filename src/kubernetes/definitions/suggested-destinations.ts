@@ -25,7 +25,10 @@ const servicesOf = (spec: unknown): readonly SpecObject[] =>
 export const destinationResourceFor = (entry: ServiceDefaults): CustomResourceObject =>
   resourceOf(
     { name: splitQualifiedName(entry.Name).name, namespace: destinationNamespaceOf(entry) },
-    { protocol: entry.Protocol, destination: { addresses: entry.Destination?.Addresses, port: entry.Destination?.Port } },
+    {
+      protocol: entry.Protocol,
+      destination: { addresses: entry.Destination?.Addresses, port: entry.Destination?.Port },
+    },
     kindOf('service-defaults'),
   )
 
@@ -53,7 +56,9 @@ export function gatewayResourceFor(
   if (object) {
     const own = servicesOf(object.spec)
     // The resource is ahead of its entry until the controller has synced it.
-    const missing = added.filter((link) => !own.some((each) => ['name', 'namespace'].every((key) => each[key] === link[key as keyof typeof link])))
+    const missing = added.filter(
+      (link) => !own.some((each) => ['name', 'namespace'].every((key) => each[key] === link[key as keyof typeof link])),
+    )
     return resourceOf(keptMetadata(object), { ...object.spec, services: [...own, ...missing] }, kind)
   }
   const needsAdoption = gateway.CreateIndex > 0 && datacenterManagingEntry(gateway, cluster.datacenter) === undefined

@@ -59,7 +59,10 @@ const LAST_APPLIED_ANNOTATION = 'kubectl.kubernetes.io/last-applied-configuratio
 const COMPUTED = /^(?:Legacy.*|Precedence|Type)$/
 
 /** Returns the datacenter whose cluster has the entry's resource, or undefined if no resource manages the entry. */
-export const datacenterManagingEntry = (entry: Pick<ServiceIntentions, 'Meta'> | undefined, local: string): string | undefined =>
+export const datacenterManagingEntry = (
+  entry: Pick<ServiceIntentions, 'Meta'> | undefined,
+  local: string,
+): string | undefined =>
   entry?.Meta?.[EXTERNAL_SOURCE_META_KEY] === EXTERNAL_SOURCE_KUBERNETES
     ? datacenterOfOwner(entry.Meta[SOURCE_DATACENTER_META_KEY] ?? local)
     : undefined
@@ -301,7 +304,11 @@ export function keptMetadata({ metadata }: CustomResourceObject): CustomResource
   }
 }
 
-export const resourceOf = (metadata: CustomResourceObject['metadata'], spec: SpecObject, kind = KIND): CustomResourceObject => ({
+export const resourceOf = (
+  metadata: CustomResourceObject['metadata'],
+  spec: SpecObject,
+  kind = KIND,
+): CustomResourceObject => ({
   apiVersion: `${kind.group}/${kind.version}`,
   kind: kind.kind,
   metadata,

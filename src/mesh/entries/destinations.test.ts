@@ -23,19 +23,29 @@ function external(key: string, addresses: string, more: object = {}): ServiceDef
 
 /** @param stored - oldest first */
 const write = (entry: ConfigEntry, ...stored: readonly ConfigEntry[]) =>
-  validateConfigEntryWrite(new ConfigEntrySet(stored.map((each, at) => ({ ...each, CreateIndex: at + 1 }))), entry, 'dc1')
+  validateConfigEntryWrite(
+    new ConfigEntrySet(stored.map((each, at) => ({ ...each, CreateIndex: at + 1 }))),
+    entry,
+    'dc1',
+  )
 
 test('a Destination may be a wildcard or a CIDR, in a form that the gateway can serve', () => {
   write(external('shop/a', '*.example.com example.com 10.0.0.0/8 0.0.0.0/0 fd00::/8 ::/0 192.0.2.1/32'))
   write(external('a', '127.0.0.1 localhost'))
   for (const [entry, problem] of [
-    ...['*', '*.com', 'a*.example.com', '*.*.example.com', '*.example.com.'].map((each) => [external('a', each), /not a valid wildcard/] as const),
+    ...['*', '*.com', 'a*.example.com', '*.*.example.com', '*.example.com.'].map(
+      (each) => [external('a', each), /not a valid wildcard/] as const,
+    ),
     [external('a', '10.1.2.3/12'), /the network "10.0.0.0\/12"/],
     [external('a', 'FD00:0::/64'), /the network "fd00::\/64"/],
     [external('a', '10.0.0.0/33'), /neither an IP address nor a host name/],
     [external('a', '10.0.0.0/8', { Protocol: '' }), /requires Protocol "tcp"/],
-    ...['127.1.0.0/16', 'fe80::/64', '::ffff:10.0.0.0/104'].map((each) => [external('a', each), /cannot be reached/] as const),
-    ...['127.0.0.2', '::1', '::ffff:127.0.0.1', 'a.LOCALHOST.'].map((each) => [external('shop/a', each), /Destination of a namespace/] as const),
+    ...['127.1.0.0/16', 'fe80::/64', '::ffff:10.0.0.0/104'].map(
+      (each) => [external('a', each), /cannot be reached/] as const,
+    ),
+    ...['127.0.0.2', '::1', '::ffff:127.0.0.1', 'a.LOCALHOST.'].map(
+      (each) => [external('shop/a', each), /Destination of a namespace/] as const,
+    ),
     [external('a', '*.example.com any.example.com'), /same address or TLS server name/],
     [external('a', '', { Destination: { Addresses: ['a.test'], Port: 80, TargetPort: 65_536 } }), /TargetPort/],
     [external('a', Array.from({ length: 4_097 }, (_, at) => `h${at}.test`).join(' ')), /4096 items/],
@@ -61,9 +71,20 @@ test('Destinations overlap if one address covers another', () => {
     const [one = '', other = ''] = pair.split(' ')
     return destinationsOverlap(external('a', one), external('b', other))
   }
-  for (const pair of ['*.a.test x.y.A.test', '*.x.a.test *.a.test', '10.0.0.0/9 10.127.0.1', '::ffff:10.0.0.1 10.0.0.0/8'])
+  for (const pair of [
+    '*.a.test x.y.A.test',
+    '*.x.a.test *.a.test',
+    '10.0.0.0/9 10.127.0.1',
+    '::ffff:10.0.0.1 10.0.0.0/8',
+  ])
     assert.ok(overlap(pair), pair)
-  for (const pair of ['*.a.test a.test', '*.a.test x.aa.test', 'a.test x.a.test', '10.0.0.0/9 10.128.0.1', '::/0 10.0.0.1'])
+  for (const pair of [
+    '*.a.test a.test',
+    '*.a.test x.aa.test',
+    'a.test x.a.test',
+    '10.0.0.0/9 10.128.0.1',
+    '::/0 10.0.0.1',
+  ])
     assert.ok(!overlap(pair), pair)
 })
 

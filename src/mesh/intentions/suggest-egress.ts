@@ -2,13 +2,7 @@
  * Computes the Destinations, gateway links and intentions that allow the observed calls that leave the mesh.
  */
 import { createHash } from 'node:crypto'
-import {
-  DEFAULT_NAMESPACE,
-  foldCase,
-  intentionNamespace,
-  isWildcardName,
-  qualifiedName,
-} from '#base'
+import { DEFAULT_NAMESPACE, foldCase, intentionNamespace, isWildcardName, qualifiedName } from '#base'
 import { DestinationConfig, type EgressCall, ServiceDefaults, SourceIntention, TerminatingGateway } from '#codec'
 import {
   DESTINATION_NAMESPACE_META_KEY,
@@ -160,7 +154,8 @@ export function suggestEgress(inputs: EgressSuggestionInputs, mesh: IntentionSug
     return { destination, outcome: existing ? 'existing' : 'new' }
   }
 
-  const orderOf = (call: EgressCall) => [call.Namespace, call.ServerName || call.Address, call.Port, call.Service].join()
+  const orderOf = (call: EgressCall) =>
+    [call.Namespace, call.ServerName || call.Address, call.Port, call.Service].join()
   const decisions = inputs.calls
     .toSorted((a, b) => (orderOf(a) < orderOf(b) ? -1 : 1))
     .map((call) => {
@@ -172,7 +167,9 @@ export function suggestEgress(inputs: EgressSuggestionInputs, mesh: IntentionSug
 
 /** Returns a gateway's entry with further links. */
 export const withGatewayLinks = (gateway: TerminatingGateway, links: readonly string[]): TerminatingGateway => {
-  const added = TerminatingGateway.fromJson({ Services: links.map((Name) => ({ Name })) }, '', { unknownKeys: 'refuse' })
+  const added = TerminatingGateway.fromJson({ Services: links.map((Name) => ({ Name })) }, '', {
+    unknownKeys: 'refuse',
+  })
   return { ...gateway, Services: [...(gateway.Services ?? []), ...(added.Services ?? [])] }
 }
 

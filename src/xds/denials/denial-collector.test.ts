@@ -73,7 +73,11 @@ async function setUp(context: TestContext) {
   const rights = await endpoints.permissionsOf('')
   const collect = (message: Uint8Array, DestinationServiceName = 'api') => {
     const pod = { Address: '10.1.0.1', Meta: { [POD_NAMESPACE_META_KEY]: 'shop' } }
-    const service = NodeService.of({ Kind: 'connect-proxy', ...pod, Proxy: ConnectProxyConfig.of({ DestinationServiceName }) })
+    const service = NodeService.of({
+      Kind: 'connect-proxy',
+      ...pod,
+      Proxy: ConnectProxyConfig.of({ DestinationServiceName }),
+    })
     lines = []
     collector.collect(message, { node: 'n1', service, rights, token: '' })
     return lines
@@ -161,7 +165,10 @@ test('egress is recorded in audit mode and when it is blocked, and is never a de
     egress
       .read([0, 1], () => true)
       .records.filter(({ IsBlocked }) => IsBlocked === isBlocked)
-      .map((each) => `${each.Namespace} ${each.Service} ${each.ServerName || each.Address}:${each.Port} ${each.Connections}`)
+      .map(
+        (each) =>
+          `${each.Namespace} ${each.Service} ${each.ServerName || each.Address}:${each.Port} ${each.Connections}`,
+      )
       .sort()
   await state.write((tx) => {
     tx.putNamespacePolicy(NamespacePolicy.of({ Namespace: 'kube-system', NameServers: ['10.96.0.10'] }))

@@ -32,7 +32,16 @@ async function setUp(context: TestContext) {
   })
   const clock = new ManualClock()
   const filtered = new FilteredConnections(state, clock, new PlaintextCallerResolver(state, clock))
-  const empty = { isHttp: false, localUri: '', peerUri: '', peerIssuer: '', details: '', tlsFailure: '' }
+  const empty = {
+    isHttp: false,
+    localUri: '',
+    peerUri: '',
+    peerIssuer: '',
+    details: '',
+    tlsFailure: '',
+    serverName: '',
+    isPassthrough: false,
+  }
   const isRecorded = (caller: NodeService, destinationPort: number) =>
     filtered.sampleOf(caller, { ...empty, destination: DB.Address, destinationPort, isConnectRefused: true }) !==
     undefined

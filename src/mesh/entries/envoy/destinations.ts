@@ -40,7 +40,9 @@ function findAddressProblem(address: string, entry: ServiceDefaults): string | u
   const quoted = JSON.stringify(address)
   if (address.includes('*')) {
     const isValid = /^\*(?:\.[^.]+){2,}$/.test(address) && !findHostNameProblem(address, { wildcard: true })
-    return isValid ? undefined : `${quoted} is not a valid wildcard: write "*." and at least two labels, as in "*.example.com"`
+    return isValid
+      ? undefined
+      : `${quoted} is not a valid wildcard: write "*." and at least two labels, as in "*.example.com"`
   }
   if (destinationFormOf(address) === 'cidr') return findCidrProblem(address, entry.Protocol)
   const isGuarded = () => isGuardedAddress(address) || /(?:^|\.)localhost\.?$/i.test(address)
