@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NAMING_MODES, type NamingMode } from '#base'
 import { type ConfigEntry, configEntryName, configEntryToJson } from '#codec'
+import { destinationNamespaceOf } from '#mesh'
 import { admitCustomResource } from '../controller/admission/resource-review.ts'
 import { CUSTOM_RESOURCE_KINDS } from './custom-resources.ts'
 import { buildDesiredConfigEntries } from './desired-entries.ts'
@@ -175,4 +176,24 @@ test('findRequiredMigrationEdits() lists what changes its meaning with qualified
   assert.equal(edits.length, expected.length)
   for (const [at, { level, object, text }] of edits.entries())
     assert.match(`${level} ${object}: ${text}`, expected[at] ?? /^$/)
+})
+
+test("a tenant's Destination is confined to its namespace under its qualified name", () => {
+  const confining = (mode?: NamingMode) => ({ ...naming(mode), confinesDestinations: true })
+  const external = (key: string, address = 'db.example.com') =>
+    resource('ServiceDefaults', key, { destination: { addresses: [address], port: 5432 } })
+  const scopes = (of: CustomResource, rules: ServiceNaming = confining()) =>
+    buildDesiredConfigEntries(of, 'dc1', rules).entries.map(({ name, entry }) => `${name}:${destinationNamespaceOf(entry)}`)
+  assert.deepEqual(scopes(external('shop/db')), ['shop_db:shop'])
+  assert.deepEqual(scopes(external('default/db')), ['db:default'])
+  assert.deepEqual(scopes(external('mesh/db')), ['mesh_db:'])
+  assert.deepEqual(scopes(resource('ServiceDefaults', 'shop/api', { protocol: 'http' })), ['shop_api:'])
+  assert.deepEqual(scopes(external('shop/db'), naming()), ['shop_db:'])
+  assert.deepEqual(scopes(external('shop/db'), confining('flat')), ['db:'])
+  assert.deepEqual(scopes(external('shop/db'), confining('prepare')), ['db:', 'shop_db:shop'])
+
+  const [edit] = findRequiredMigrationEdits({ resources: [external('shop/db')], podNamespaces: new Map() }, confining())
+  assert.match(edit?.text ?? '', /only to the pods of namespace "shop"/)
+  const { kind, object } = external('shop/db', '127.0.0.1')
+  assert.match(admitCustomResource(kind.kind, object, undefined, 'dc1', confining()).rejection ?? '', /loopback/)
 })

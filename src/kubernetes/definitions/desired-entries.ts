@@ -6,10 +6,11 @@
 
 import { errorMessageOf, foldCase } from '#base'
 import type { ConfigEntry } from '#codec'
-import { DEFAULT_NAMESPACE, isL7Protocol, MIGRATION_ALIAS_DESCRIPTION, SOURCE_RESOURCE_META_KEY } from '#mesh'
+import { DEFAULT_NAMESPACE, DESTINATION_NAMESPACE_META_KEY, isL7Protocol, MIGRATION_ALIAS_DESCRIPTION, SOURCE_RESOURCE_META_KEY } from '#mesh'
 import { configEntryNameForResource, resourceToConfigEntry } from './custom-resources.ts'
 import {
   type CustomResource,
+  confinementOf,
   defaultReferenceNamespace,
   isServiceIntentionsKind,
   namespaceOf,
@@ -60,7 +61,7 @@ export function buildDesiredConfigEntries(
   naming: ServiceNaming,
 ): DesiredConfigEntries {
   const { kind, object } = resource
-  const formOf = (nameOf: () => string, specOf: () => SpecObject): Form => {
+  const formOf = (nameOf: () => string, specOf: () => SpecObject, confinement = ''): Form => {
     let name: string | undefined
     try {
       name = nameOf()
@@ -69,7 +70,13 @@ export function buildDesiredConfigEntries(
       }
       if (!naming.hasQualifiedNames) return { name, entry: resourceToConfigEntry(kind, object, datacenter) }
       const entry = resourceToConfigEntry(kind, renamedObject(resource, name, specOf()), datacenter, name)
-      return { name, entry: { ...entry, Meta: { ...entry.Meta, [SOURCE_RESOURCE_META_KEY]: resourceKey(resource) } } }
+      const isConfined = confinement !== '' && entry.Kind === 'service-defaults' && entry.Destination !== null
+      const Meta = {
+        ...entry.Meta,
+        [SOURCE_RESOURCE_META_KEY]: resourceKey(resource),
+        ...(isConfined && { [DESTINATION_NAMESPACE_META_KEY]: confinement }),
+      }
+      return { name, entry: { ...entry, Meta } }
     } catch (error) {
       return { ...(name === undefined ? {} : { name }), problem: errorMessageOf(error) }
     }
@@ -79,7 +86,9 @@ export function buildDesiredConfigEntries(
       () => configEntryNameForResource(kind, object),
       () => migrationSpec(resource, naming, 'flat'),
     )
-  const qualifiedForm = (specOf: () => SpecObject) => formOf(() => qualifiedEntryName(resource, naming), specOf)
+  // A flat name belongs to no namespace, and its callers must keep their Destination during a migration.
+  const qualifiedForm = (specOf: () => SpecObject) =>
+    formOf(() => qualifiedEntryName(resource, naming), specOf, confinementOf(resource, naming))
   if (!naming.hasQualifiedNames) return onlyForm(flatForm(), [])
   const warnings = referenceWarnings(resource, naming)
   if (!naming.hasFlatNames)

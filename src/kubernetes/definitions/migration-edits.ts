@@ -9,6 +9,7 @@ import type { Gateway } from '../gateway-api/objects.ts'
 import type { Route } from '../gateway-api/route-objects.ts'
 import {
   type CustomResource,
+  confinementOf,
   defaultReferenceNamespace,
   isMeshWideKind,
   isServiceIntentionsKind,
@@ -33,7 +34,7 @@ export interface NameMigrationInputs {
 export interface NameMigrationEdit {
   /** The object, such as `ServiceIntentions shop/api`. */
   readonly object: string
-  /** Only a `warning` if a service's namespace is unknown, because the object may then need no edit. */
+  /** Only a `warning` if the namespace of a service or of its callers is unknown, because the object may then need no edit. */
   readonly level: 'problem' | 'warning'
   /** What changes, and the fix. */
   readonly text: string
@@ -95,6 +96,11 @@ function resourceFindings(resource: CustomResource, locate: Locate, naming: Serv
   const places = isMeshWideKind(kind) || subject.namespace !== '' ? [] : locate(subject.name)
   if (places.length > 0 && !places.includes(implied)) {
     return problem(`service "${subject.name}" is in namespace ${listed(places)}: apply the resource there`)
+  }
+  const confinement = object.spec?.['destination'] ? confinementOf(resource, naming) : ''
+  if (confinement !== '') {
+    const text = `spec.destination will apply only to the pods of namespace "${confinement}": if others call it, apply a copy in their namespace or in "${naming.releaseNamespace}"`
+    return [{ level: 'warning', text }]
   }
   const wildcard = isServiceIntentionsKind(kind) && subject.name === '*' ? [subject] : []
   return [...wildcard, ...references].flatMap((reference) => referenceFindings(reference, implied, locate))

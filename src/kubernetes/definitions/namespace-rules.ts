@@ -30,6 +30,12 @@ export const isServiceIntentionsKind = ({ entryKind }: CustomResourceKind): bool
 export const namespaceOf = ({ metadata }: Pick<CustomResourceObject, 'metadata'>): string =>
   metadata.namespace || DEFAULT_NAMESPACE
 
+/** Returns the only namespace whose pods use a resource's Destination under its qualified name; empty if there is none. */
+export function confinementOf({ kind, object }: CustomResource, naming: ServiceNaming): string {
+  const isTenant = naming.confinesDestinations && namespaceOf(object) !== naming.releaseNamespace
+  return isTenant && kind.entryKind === 'service-defaults' ? namespaceOf(object) : ''
+}
+
 const violation = (problem: string, fix: string) => kubernetesError('NAMESPACE_RULE', { problem, fix })
 
 /** The service that a resource configures, with its name and namespace exactly as written in the resource. */

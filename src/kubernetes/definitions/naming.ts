@@ -2,7 +2,7 @@
  * How the controller names the services that Kubernetes objects refer to: flat, qualified with their namespace, or both
  * during a migration. No I/O.
  */
-import { foldCase, NAMING_MODES, type NamingOptions, resolveNaming } from '#base'
+import { foldCase, NAMING_MODES, type NamingOptions, resolveForeignDefaults, resolveNaming } from '#base'
 import { qualifiedName } from '#mesh'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { SYSTEM_SERVICE_NAMES } from '../registration/pod-authorization.ts'
@@ -12,6 +12,8 @@ export interface ServiceNaming extends NamingOptions {
   readonly releaseNamespace: string
   /** The case-folded names of the servers and of the chart's gateways, which are never qualified. */
   readonly reservedNames: readonly string[]
+  /** Whether the Destinations of other namespaces than the release's apply only there. It needs qualified names. */
+  readonly confinesDestinations?: boolean
 }
 
 export const FLAT_SERVICE_NAMING: ServiceNaming = { ...NAMING_MODES.flat, releaseNamespace: '', reservedNames: [] }
@@ -22,9 +24,11 @@ export function serviceNamingFromSettings({
   namespace,
   meshGateway,
   gateways,
+  defaults,
 }: ControllerSettings): ServiceNaming {
   const names = [...SYSTEM_SERVICE_NAMES, meshGateway.service, ...gateways.map(({ name }) => name)]
-  return { ...resolveNaming(injection), releaseNamespace: namespace, reservedNames: names.map(foldCase) }
+  const { confinesDestinations } = resolveForeignDefaults(defaults)
+  return { ...resolveNaming(injection), releaseNamespace: namespace, reservedNames: names.map(foldCase), confinesDestinations }
 }
 
 export const isReservedServiceName = (name: string, { reservedNames }: ServiceNaming): boolean =>
