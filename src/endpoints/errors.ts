@@ -57,6 +57,13 @@ export const endpointError = errorTable({
     hint: () =>
       'upgrade these servers, or write one intention per service instead of using the wildcard. If the servers of a datacenter have not been discovered yet, wait and try again. Remove a permanently failed server with "hanse force-leave"',
   },
+  DESTINATION_UNSUPPORTED: {
+    status: 409,
+    message: ({ what, members }: { what: string; members: readonly string[] }) =>
+      `Cannot write ${what}, because these members do not support wildcards, CIDRs and TargetPort in a Destination: ${someOf(members)}`,
+    hint: () =>
+      'upgrade or migrate these members, or list host names and IP addresses. If the servers of a datacenter have not been discovered yet, wait and try again',
+  },
   FIELD_UNKNOWN_TO_CONSUL: {
     status: 409,
     message: ({ what, members }: { what: string; members: readonly string[] }) =>

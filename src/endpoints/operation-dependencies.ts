@@ -217,8 +217,8 @@ export interface ProxyDirectory {
   readonly expectsAllProxies: boolean
 }
 
-/** The intention features that Consul and earlier Hanse versions lack. */
-export type IntentionFeature = 'callerDatacenters' | 'namespaceWildcards' | 'localEntries'
+/** The features of intentions and other config entries that Consul and earlier Hanse versions lack. */
+export type IntentionFeature = 'callerDatacenters' | 'namespaceWildcards' | 'localEntries' | 'destinationExtensions'
 
 /** The servers and datacenters that lack, or may lack, support for an intention feature. */
 export interface IntentionFeatureSupport {

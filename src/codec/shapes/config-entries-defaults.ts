@@ -125,6 +125,22 @@ export const DestinationConfig = lenientStruct('DestinationConfig', {
   /** Hanse extension: the port that the terminating gateway dials, if it differs from the one that applications dial. */
   TargetPort: wireOmitEmpty(omitEmpty(lenientInt)),
 })
+type Destination = ReturnType<typeof DestinationConfig.of>
+
+const isAddressRange = (address: string): boolean => /[*/]/.test(address)
+
+/** Lists the parts of a Destination that Consul and releases before 0.5.0 lack: wildcards, CIDRs and `TargetPort`. */
+export const destinationExtensionsOf = (destination: Destination | null | undefined): readonly string[] => [
+  ...(destination?.Addresses ?? []).filter(isAddressRange).map((each) => `the address ${JSON.stringify(each)}`),
+  ...(destination?.TargetPort ? ['TargetPort'] : []),
+]
+
+/** Keeps the addresses despite a `TargetPort`, or calls that expect TLS origination would leave the pod in plaintext. */
+function withoutExtensions(destination: Destination): Destination | null {
+  const Addresses = (destination.Addresses ?? []).filter((each) => !isAddressRange(each))
+  return Addresses.length === 0 ? null : { ...destination, Addresses, TargetPort: 0 }
+}
+
 const RouteRateLimits = lenientStruct('InstanceLevelRouteRateLimits', {
   PathExact: omitEmpty(text),
   PathPrefix: omitEmpty(text),
@@ -161,6 +177,14 @@ const serviceDefaults = lenientStruct('ServiceConfigEntry', {
   ...commonConfigEntryFields,
 })
 const serviceDefaultsBytes = withFieldDowngrades(serviceDefaults, {
+  // A Consul secondary rejects a wildcard or a CIDR, which would stop its replication.
+  field: 'Destination',
+  fullField: 'DestinationWithExtensions',
+  downgrade: (value) =>
+    value.Destination && destinationExtensionsOf(value.Destination).length > 0
+      ? { ...value, Destination: withoutExtensions(value.Destination) }
+      : undefined,
+}, {
   // Send `RateLimits` under another name, because a Consul secondary datacenter does not replicate an entry in which
   // `RateLimits` is set.
   field: 'RateLimits',

@@ -53,7 +53,7 @@ export const CONSUL_ENTRY_HISTORY: Readonly<Record<ConfigEntryKind, KindHistory>
       ],
       '1.15.0': ['UpstreamConfig.Overrides.Peer'],
       '1.16.0': ['MutualTLSMode', ...under(HEALTH_CHECKS, 'MaxEjectionPercent', 'BaseEjectionTime')],
-      [NEVER]: ['RateLimits'],
+      [NEVER]: ['RateLimits', 'Destination.TargetPort'],
     },
   },
   'proxy-defaults': {

@@ -23,6 +23,21 @@ import { describeAddedNamespaceWildcard } from './namespace-wildcards.ts'
 const describe = ({ node, datacenter, isHanse, build }: FederatedServer): string =>
   `"${node}" in "${datacenter}" (${isHanse ? 'an earlier release' : `Consul ${build}`})`
 
+/** Names the servers that lack a feature, or may. */
+export const describeLacking = ({ unaware, unheard }: IntentionFeatureSupport): readonly string[] => [
+  ...unaware.map(describe),
+  ...unheard.map((datacenter) => `the servers of "${datacenter}" (not seen yet)`),
+]
+
+/**
+ * Lists the datacenters that must support a feature. It skips a former primary that was declared lost: its servers may
+ * never be seen again, which would block writes forever.
+ */
+export const replicatingDatacenters = (tx: ReadTx): readonly string[] =>
+  tx.federationStates
+    .all()
+    .flatMap(({ Datacenter }) => (findActiveFederationMember(tx.federationTrust(), Datacenter)?.Lost ? [] : [Datacenter]))
+
 /**
  * Throws if a write uses an intention feature that some server does not support. `callers` describes a newly added
  * source with a datacenter, and `intention` a newly added namespace wildcard. Each is undefined if the write adds none.
@@ -31,10 +46,7 @@ function rejectIfUnsupported(
   { callers, intention }: { readonly callers: string | undefined; readonly intention: string | undefined },
   support: (feature: IntentionFeature) => IntentionFeatureSupport,
 ): void {
-  const lacking = (feature: IntentionFeature) => {
-    const { unaware, unheard } = support(feature)
-    return [...unaware.map(describe), ...unheard.map((datacenter) => `the servers of "${datacenter}" (not seen yet)`)]
-  }
+  const lacking = (feature: IntentionFeature) => describeLacking(support(feature))
   if (callers !== undefined) {
     const servers = lacking('callerDatacenters')
     if (servers.length > 0) throw endpointError('CALLER_DATACENTER_UNKNOWN', { callers, servers })
@@ -75,16 +87,8 @@ export function requireEnforceableIntentions(
   if (entry.Kind !== 'service-intentions' || callerDatacenters === undefined) return
   const known = sourcesWithDatacenter(before?.Kind === 'service-intentions' ? before : undefined)
   const added = [...sourcesWithDatacenter(entry)].find(([key]) => !known.has(key))
-  // Skip a former primary that was declared lost. Its servers may never be seen again, which would block these writes
-  // forever, and its Hanse release is known to support both features.
-  const datacenters = () =>
-    tx.federationStates
-      .all()
-      .flatMap(({ Datacenter }) =>
-        findActiveFederationMember(tx.federationTrust(), Datacenter)?.Lost ? [] : [Datacenter],
-      )
   rejectIfUnsupported({ callers: added?.[1], intention: describeAddedNamespaceWildcard(entry, before) }, (feature) =>
-    callerDatacenters(datacenters(), feature),
+    callerDatacenters(replicatingDatacenters(tx), feature),
   )
 }
 

@@ -41,6 +41,7 @@ import { requireEnforceableIntentions, requirePrimarySupportsIntention } from '.
 import { canReadConfigEntry, requireConfigEntryRead, requireConfigEntryWrite } from './config-entry-acl.ts'
 import { forOlderConsul, forReplicatingServer } from './consul-readers.ts'
 import { requireMembersKnowRestrictions, requirePrimaryKnowsEntry } from './consul-writes.ts'
+import { requireMembersServeDestination, requirePrimaryServesDestination } from './destination-support.ts'
 import { configEntrySourceForReads, configEntrySourceForWrites } from './entry-source.ts'
 import { validateResolverSubsets } from './subset-checks.ts'
 import { hasCurrentDefaults, keepHashIfUnchanged, resolveDefaults } from './unchanged-defaults.ts'
@@ -95,7 +96,9 @@ export const apply = defineWriteOperation({
   },
   checkSent({ Entry, Op }, datacenter, ports) {
     requirePrimarySupportsIntention(ports, datacenter, Entry)
-    if (Entry !== null && !Op.startsWith('delete')) requirePrimaryKnowsEntry(ports, datacenter, Entry)
+    if (Entry === null || Op.startsWith('delete')) return
+    requirePrimaryKnowsEntry(ports, datacenter, Entry)
+    requirePrimaryServesDestination(ports, datacenter, Entry)
   },
   async run(context, args) {
     const given = entryOf(args)
@@ -122,6 +125,7 @@ async function upsert(
     validateResolverSubsets(tx, old, stored)
     requireEnforceableIntentions(ports, tx, old, stored)
     requireMembersKnowRestrictions(ports, old, stored)
+    requireMembersServeDestination(ports, tx, old, stored)
     tx.putConfigEntry(keepHashIfUnchanged(old, stored))
     bindApiGateways(tx, entry.Kind)
     return true

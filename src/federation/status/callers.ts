@@ -1,9 +1,9 @@
 /**
- * Reports members that cannot enforce stored restrictions: datacenter-scoped sources, namespace wildcards, and the
- * fields of newer Consul versions.
+ * Reports members that cannot enforce stored restrictions: datacenter-scoped sources, namespace wildcards, Hanse's forms of
+ * Destinations, and the fields of newer Consul versions.
  */
 import { CONSUL_VERSION, isNamespaceWildcard } from '#base'
-import { compareVersions, configEntryName, findFieldsUnknownTo } from '#codec'
+import { compareVersions, configEntryName, destinationExtensionsOf, findFieldsUnknownTo } from '#codec'
 import type { ConsulMember } from '#endpoints'
 import type { State } from '#state'
 import type { ServerMember } from '../wan/servers.ts'
@@ -36,6 +36,21 @@ export function findNamespaceWildcardProblems(
       Code: 'NAMESPACE_WILDCARDS_DENIED',
       Message: `Some intentions, such as those of "${called.Name}", have a namespace wildcard. These servers do not support such wildcards, so they ignore wildcard allow intentions and apply wildcard deny intentions to all namespaces: ${listed(unaware)}`,
       Hint: 'upgrade these servers, or replace the wildcard with one intention per service',
+    },
+  ]
+}
+
+/** Reports a problem if a Destination has a form that the `unaware` servers do not support. */
+export function findDestinationProblems(state: Pick<State, 'read'>, unaware: Servers): readonly FederationProblem[] {
+  if (unaware.length === 0) return []
+  const entries = state.read((tx) => tx.federationEntries.ofKind('service-defaults')).value
+  const entry = entries.find(({ Destination }) => destinationExtensionsOf(Destination).length > 0)
+  if (entry === undefined) return []
+  return [
+    {
+      Code: 'DESTINATIONS_IGNORED',
+      Message: `Some Destinations, such as "${entry.Name}", have a wildcard, a CIDR or a TargetPort. These servers ignore those: ${listed(unaware)}`,
+      Hint: 'upgrade or migrate these servers, or list host names and IP addresses',
     },
   ]
 }
