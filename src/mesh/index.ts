@@ -58,6 +58,7 @@ export { selectClientAddressMeta, type TrustedProxies } from './entries/client-a
 export { decodeEntryJson, decodeEntryValue } from './entries/decode.ts'
 export { addressRangeOf, coversAddress } from './entries/destination-ranges.ts'
 export { DRAINING_CHANGES, drainWarning, findDrainWarnings } from './entries/draining-changes.ts'
+export * from './entries/egress-warnings.ts'
 export { ConfigEntrySet, type ConfigEntrySource, overlayConfigEntryChange } from './entries/entry-source.ts'
 export { findIntroducedEnvoyProblem, findIntroducedRegistrationProblem } from './entries/envoy/new-problems.ts'
 export { findIneffectiveSettings } from './entries/envoy/proxies.ts'

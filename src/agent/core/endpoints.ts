@@ -71,6 +71,8 @@ export function createServerRpcEndpoints(
     responses: {
       NumericJWKSTimeout: config.defaults.consulResponses,
       RejectsCARoots: config.defaults.consulResponses && !config.connect.enabled,
+      ResolvesDestinations: config.defaults.resolvesDestinations,
+      VerifiesOriginatedTLS: config.defaults.verifiesOriginatedTls,
     },
     bootstrapDefaults: {
       ...(!config.collectsTraffic && { [TRAFFIC_REPORTS_CONFIG_KEY]: false }),

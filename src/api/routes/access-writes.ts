@@ -17,6 +17,8 @@ const MAX_REPORTED_CHARACTERS = 100
 const MAX_CHECKED_VALUES = 65_536
 const UNKNOWN = { header: 'X-Hanse-Ignored-Fields', message: 'ignored unknown fields in an ACL write' }
 const REPEATED = { header: 'X-Hanse-Repeated-Keys', message: 'ignored values of repeated keys in a write' }
+const DOUBTFUL = { header: 'X-Hanse-Warnings', message: 'a written config entry may not work as intended' }
+const MAX_WARNING_CHARACTERS = 400
 
 /** The parts of a body that have no effect. */
 export interface LostParts {
@@ -32,11 +34,11 @@ export interface LostParts {
  */
 export type CheckBody = (body: Buffer, kind: Kind<unknown>, lost?: LostParts) => Promise<void>
 
-const listed = (paths: readonly string[]): string =>
+const listed = (paths: readonly string[], maxCharacters = MAX_REPORTED_CHARACTERS, separator = ', '): string =>
   paths
     .slice(0, MAX_REPORTED_FIELDS)
-    .map((path) => redactSecrets(path.slice(0, MAX_REPORTED_CHARACTERS)).replace(/[^ -~]/g, '?'))
-    .join(', ')
+    .map((path) => redactSecrets(path.slice(0, maxCharacters)).replace(/[^ -~]/g, '?'))
+    .join(separator)
 
 /** Counts the characters that precede a value. Those in strings count too, because escape hatches are parsed. */
 function hasTooManyValues(json: string): boolean {
@@ -52,19 +54,23 @@ const repeatedKeysIn = (json: string, kind: Kind<unknown>): readonly string[] =>
     : findRepeatedKeys(parseJson(json, { file: 'request body' }), kind)
 
 /**
- * Builds the handler of a write, which must call `check` before it changes anything.
+ * Builds the handler of a write, which must call `check` before it changes anything. It may pass sentences to `warn`,
+ * which are reported like lost parts.
  *
  * @param name - the object's name in errors, such as `Policy`
  */
 export function accessWriteHandler(
   { endpoints, failures }: RouteContext,
   name: string,
-  write: (request: ApiRequest, check: CheckBody) => Promise<ApiResponse>,
+  write: (request: ApiRequest, check: CheckBody, warn: (texts: readonly string[]) => void) => Promise<ApiResponse>,
 ): UncachedHandler {
   const rejection = (problem: string) => apiError('BAD_PARAMETER', { text: `${name} decoding failed: ${problem}` })
   return uncachedHandler(async (request) => {
     const warnings: (typeof UNKNOWN & { readonly fields: string })[] = []
-    const response = await write(request, async (body, kind, lost) => {
+    const warn = (texts: readonly string[]) => {
+      if (texts.length > 0) warnings.push({ ...DOUBTFUL, fields: listed(texts, MAX_WARNING_CHARACTERS, ' | ') })
+    }
+    const check: CheckBody = async (body, kind, lost) => {
       const unknown = lost?.unknown ?? []
       const inBody = repeatedKeysIn(body.toString(), kind)
       // The CLI converts files to JSON, which loses their repetitions, and does not know the generation of defaults.
@@ -79,7 +85,8 @@ export function accessWriteHandler(
       if (repeated.length === 0) return
       if (endpoints.acl.rejectsRepeatedKeys) throw rejection(`a repeated key would lose a value: ${listed(repeated)}`)
       warnings.push({ ...REPEATED, fields: listed(repeated) })
-    })
+    }
+    const response = await write(request, check, warn)
     if (warnings.length === 0) return response
     const [from, accessor] = [request.remoteAddress, endpoints.accessorOf(request.token)]
     for (const { message, fields } of warnings) {

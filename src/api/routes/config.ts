@@ -23,6 +23,7 @@ import { type ReadPlanRequest, type Route, type RouteHandler, uncachedHandler } 
 import { accessWriteHandler } from './access-writes.ts'
 import { parseCasIndex } from './cas-parameter.ts'
 import { kindAndName, missingEntry } from './config-paths.ts'
+import { findWriteWarnings } from './config-warnings.ts'
 import { localEntryRoutes } from './local-entries.ts'
 import { localIntentionsRoute } from './local-intentions.ts'
 import { createReadHandler, type RouteContext } from './read-route.ts'
@@ -41,7 +42,7 @@ export function configEntryRoutes(context: RouteContext): Route[] {
 }
 
 function putHandler(context: RouteContext): RouteHandler {
-  return accessWriteHandler(context, 'Config entry', async (request, check) => {
+  return accessWriteHandler(context, 'Config entry', async (request, check, warn) => {
     const conditional = request.query.has('cas')
     const ModifyIndex = parseCasIndex(request.query)
     const body = await request.body(MAX_JSON_BODY_BYTES)
@@ -56,6 +57,7 @@ function putHandler(context: RouteContext): RouteHandler {
       },
       request,
     )
+    if (written) warn(await findWriteWarnings(context, request, entry))
     return jsonResponse(written, request.pretty)
   })
 }

@@ -26,6 +26,7 @@ import { accessWriteHandler } from './access-writes.ts'
 import { parseCasIndex } from './cas-parameter.ts'
 import { clusterParameter } from './cluster-parameter.ts'
 import { kindAndName, missingEntry } from './config-paths.ts'
+import { findWriteWarnings } from './config-warnings.ts'
 import { type CommonReadArgs, createReadHandler, type RouteContext } from './read-route.ts'
 
 type Change = Partial<LocalEntryRequest>
@@ -55,11 +56,13 @@ export function localEntryRoutes(context: RouteContext): Route[] {
     return jsonResponse(await context.endpoints.call(configEntry.applyLocalEntry, args, request), request.pretty)
   }
   const put = (changeOf: (request: ApiRequest) => Change) =>
-    accessWriteHandler(context, 'Config entry', async (request, check) => {
+    accessWriteHandler(context, 'Config entry', async (request, check, warn) => {
       const body = await request.body(MAX_JSON_BODY_BYTES)
       const Entry = decodeEntryJson(body.toString())
       await check(body, CONFIG_ENTRY_SCHEMAS[Entry.Kind])
-      return await apply(request, { ...changeOf(request), Entry })
+      const response = await apply(request, { ...changeOf(request), Entry })
+      warn(await findWriteWarnings(context, request, Entry))
+      return response
     })
   const remove = (writerOf: (request: ApiRequest) => string) =>
     uncachedHandler((request) =>

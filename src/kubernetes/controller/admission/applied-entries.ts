@@ -22,6 +22,8 @@ export interface AppliedEntries {
   readonly hasOtherDatacenters: boolean
   readonly byName: ReadonlyMap<string, AppliedEntry>
   readonly proxyDefaults: ConfigEntry | undefined
+  /** The entries of the further kind that was requested; empty if they could not be read. */
+  readonly related: readonly ConfigEntry[]
 }
 
 async function readEntry(client: HttpClient, kind: string, name: string, signal: AbortSignal): Promise<AppliedEntry> {
@@ -48,18 +50,21 @@ export async function readAppliedEntries(
   connect: () => HttpClient,
   kind: string,
   names: readonly string[],
+  relatedKind?: string,
 ): Promise<AppliedEntries | undefined> {
   const signal = AbortSignal.timeout(TIMEOUT_MS)
   const read = async (client: HttpClient) => {
-    const [datacenters, entries, inherited] = await Promise.all([
+    const [datacenters, entries, inherited, related] = await Promise.all([
       client.get({ path: '/v1/catalog/datacenters', kind: nonNullList(string) }, { signal }),
       Promise.all(names.map(async (name) => [name, await readEntry(client, kind, name, signal)] as const)),
       kind === 'service-defaults' ? readEntry(client, 'proxy-defaults', 'global', signal) : undefined,
+      relatedKind ? client.get(effectiveEntriesResource(relatedKind), { signal }).catch(() => []) : [],
     ])
     return {
       hasOtherDatacenters: datacenters.length > 1,
       byName: new Map(entries),
       proxyDefaults: inherited?.effective,
+      related: related.map(({ Entry }) => Entry),
     }
   }
   try {

@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { resolveDefaults } from '#base'
 import { eventually } from '../../../../test/support/eventually.ts'
 import { testServers } from '../../../../test/support/servers.ts'
 import { FLAT_SERVICE_NAMING } from '../../definitions/naming.ts'
@@ -24,7 +25,7 @@ test('the warnings about a change compare it with what the servers apply', { tim
     const [before = null, after = null] = [from, to].map((spec) => spec && { metadata: { name: 'api' }, spec })
     const changes = findEntryChanges(kind, { before, after }, 'dc1', FLAT_SERVICE_NAMING)
     const entryKind = (changes[0]?.before ?? changes[0]?.after)?.Kind
-    const applied = entryKind && (await readAppliedEntries(() => client, entryKind, ['api']))
+    const applied = entryKind && (await readAppliedEntries(() => client, entryKind, ['api'], 'terminating-gateway'))
     const place = { datacenter: 'dc1', hasLocalEntries: true, isSecondary: true }
     return changeWarnings(changes, { ...place, applied, ...more }).join('\n')
   }
@@ -49,6 +50,13 @@ test('the warnings about a change compare it with what the servers apply', { tim
     /required Envoy ext.*no grant/,
   )
   assert.doesNotMatch(await warn('ServiceDefaults', guarded, undefined), /no grant|applies in this cluster/)
+
+  await put('dc1', { Kind: 'terminating-gateway', Name: 'out', Services: [{ Name: 'api', CAFile: 'system' }] })
+  const external = { destination: { addresses: ['api.example.com'], port: 80 } }
+  assert.match(
+    await warn('ServiceDefaults', undefined, external, { defaults: resolveDefaults('0.4') }),
+    /needs defaults 0\.5 for protocols other than TLS\n.*sends TLS to port 80 of "api"/,
+  )
 
   const subsets = { v1: { filter: 'Service.Meta.v == "1"' } }
   await put('dc1', { Kind: 'service-resolver', subsets })

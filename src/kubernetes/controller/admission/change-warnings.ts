@@ -1,9 +1,10 @@
 /**
- * The webhook's warnings about what a change of a custom resource does to open connections and to other clusters. No I/O.
+ * The webhook's warnings about what a change of a custom resource does to open connections, to calls that leave the mesh,
+ * and to other clusters. No I/O.
  */
 import { foldCase } from '#base'
 import type { ConfigEntry } from '#codec'
-import { copiesOf, findDrainWarnings, LOCAL_KINDS, mergeLocalIntentions } from '#mesh'
+import { copiesOf, type EgressDefaults, findDrainWarnings, findEgressWarnings, LOCAL_KINDS, mergeLocalIntentions } from '#mesh'
 import { ownerNameOf } from '../../definitions/entry-owners.ts'
 import { guardsOf, hasPartIn, isManagedByThisCluster, ownerOfEntry } from '../entries/entry-copies.ts'
 import type { LocalPlace } from '../entries/local-stores.ts'
@@ -13,6 +14,7 @@ import type { AppliedEntries } from './applied-entries.ts'
 export interface ReviewContext extends LocalPlace {
   readonly hasLocalEntries?: boolean
   readonly isSecondary?: boolean
+  readonly defaults?: EgressDefaults
   /** Undefined if the servers did not respond. The warnings then rest on the manifests alone. */
   readonly applied?: AppliedEntries | undefined
 }
@@ -70,6 +72,7 @@ export function findChangeWarnings(change: EntryChange, context: ReviewContext):
     isBound && after?.Kind === federation.Kind ? mergeLocalIntentions(after, [federation], false) : undefined
   const next = merged?.entry ?? after ?? (keeper ? federation : undefined)
   const warnings = known?.isHidden ? [] : findDrainWarnings(old, next, proxyDefaults)
+  if (after && context.defaults) warnings.push(...findEgressWarnings(after, context.applied?.related ?? [], context.defaults))
   if (isLocal && keeper && !after && !known?.isHidden)
     warnings.push(`The federation's ${kind} "${name}", ${keeper}, applies in this cluster once the resource is deleted`)
   if (!hasOtherDatacenters && !context.isSecondary) return warnings

@@ -11,6 +11,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { createServer, type Server } from 'node:https'
 import { errorMessageOf, type Logger } from '#base'
 import type { PemCertAndKey } from '#codec'
+import { egressCounterpartOf } from '#mesh'
 import { listenOn, RateLimitedLog } from '#net'
 import type { CustomResourceObject } from '../../definitions/custom-resources.ts'
 import { FLAT_SERVICE_NAMING, type ServiceNaming } from '../../definitions/naming.ts'
@@ -66,7 +67,7 @@ export type WorkloadAdmissionHandler = (workload: Workload, namespace: string) =
 interface WebhookOptions extends Omit<ReviewContext, 'applied'> {
   readonly port: number
   /** Never rejects, and never waits long. */
-  readonly readApplied?: (kind: string, names: readonly string[]) => Promise<AppliedEntries | undefined>
+  readonly readApplied?: (kind: string, names: readonly string[], relatedKind?: string) => Promise<AppliedEntries | undefined>
   /** How mesh services are named. Defaults to flat names, which have no namespace. */
   readonly naming?: ServiceNaming
   /** The GatewayClass whose Gateways get drain warnings. */
@@ -185,7 +186,8 @@ export class AdmissionWebhook {
     const changes = findEntryChanges(kind.kind, { before: oldObject, after }, datacenter, naming)
     const entryKind = (changes[0]?.after ?? changes[0]?.before)?.Kind
     const names = changes.map(({ name }) => name)
-    const applied = entryKind && (await readApplied?.(entryKind, names))
+    const [relatedKind] = changes.flatMap((each) => (each.after && egressCounterpartOf(each.after)) ?? [])
+    const applied = entryKind && (await readApplied?.(entryKind, names, relatedKind))
     return allowed([...changeWarnings(changes, { ...this.#options, applied }), ...warnings])
   }
 }
