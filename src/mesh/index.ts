@@ -25,7 +25,7 @@ export { isFullRegexMatch, resolveTextMatch, type TextMatch } from './calls/text
 export { compileDiscoveryChain } from './chains/compile.ts'
 export { serviceProtocol } from './chains/context.ts'
 export { compileServiceChain, L7_KINDS } from './chains/port-chains.ts'
-export { resolveServiceConfig } from './chains/service-config.ts'
+export { defaultProxyMode, resolveServiceConfig } from './chains/service-config.ts'
 export * from './cluster-names.ts'
 export {
   advertisedAddress,

@@ -65,13 +65,12 @@ export class ProxyDisconnections {
     const admission = this.#admitted.get(proxyKey(node, id))
     if (!admission) return
     admission.exitedMs = this.#sources.clock.wallMs()
-    this.record(node, id, reason, { wasSent: true, behindSinceMs: this.sinceMs(node, id) })
+    this.#recordConfigured(node, id, reason)
   }
 
   /** Records that a proxy with an earlier config waits to start. It still serves its connections, even if it is unready. */
   waiting(node: string, id: string): void {
-    const progress = { wasSent: true, behindSinceMs: this.sinceMs(node, id) }
-    this.record(node, id, 'it has reconnected, and waits for its configuration', progress)
+    this.#recordConfigured(node, id, 'it has reconnected, and waits for its configuration')
   }
 
   /** Returns since when a disconnected proxy has been without updates. A proxy that reconnects in vain keeps this time. */
@@ -108,6 +107,10 @@ export class ProxyDisconnections {
     }
     const keys = new Set(connected.map(({ node, id }) => proxyKey(node, id)))
     for (const key of this.#admitted.keys()) if (!keys.has(key) && !this.#entries.has(key)) this.#admitted.delete(key)
+  }
+
+  #recordConfigured(node: string, id: string, reason: string): void {
+    this.record(node, id, reason, { wasSent: true, behindSinceMs: this.sinceMs(node, id) })
   }
 
   #isRegistered(node: string, id: string): boolean {

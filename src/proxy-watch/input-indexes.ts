@@ -5,6 +5,7 @@
 import { foldCase, matchingIntentionPatterns } from '#base'
 import type { NodeService } from '#codec'
 import { configEntrySourceForReads, readSidecarIntentions } from '#endpoints'
+import { defaultProxyMode } from '#mesh'
 import type { ReadTx } from '#state'
 import type { AuthorizedProxy } from './additional-proxies.ts'
 import { useCallIndex } from './call-index.ts'
@@ -138,14 +139,9 @@ const callableBy = (factory: WatchFactory, caller: string): Compute =>
     return shared(factory, `list ${id}`, all)(keep, outdate)
   })
 
-function readMode(tx: ReadTx, service: string): string | undefined {
-  const entries = configEntrySourceForReads(tx)
-  return entries.get('service-defaults', service)?.Mode || entries.get('proxy-defaults', 'global')?.Mode
-}
-
 function upstreamsOf(factory: WatchFactory, { Proxy: proxy }: NodeService): Compute[] {
   const { Mode, DestinationServiceName: name } = proxy
-  const isTransparent = queried(factory, (tx) => Number((Mode || readMode(tx, name)) === 'transparent'))
+  const isTransparent = queried(factory, (tx) => Number((Mode || defaultProxyMode(configEntrySourceForReads(tx), name)) === 'transparent'))
   const implicit: Compute = (...watching) => isTransparent(...watching) && callableBy(factory, name)(...watching)
   return [implicit, ...(proxy.Upstreams ?? []).map(({ DestinationName }) => upstream(factory, DestinationName))]
 }

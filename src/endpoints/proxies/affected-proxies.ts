@@ -4,7 +4,7 @@
 
 import { foldCase, intentionPatternCovers } from '#base'
 import type { AcknowledgementsRequest, NodeService } from '#codec'
-import { podFactsOf } from '#mesh'
+import { defaultProxyMode, podFactsOf } from '#mesh'
 import type { ReadTx } from '#state'
 import { logicalServiceName } from '../catalog/service-topology.ts'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
@@ -67,14 +67,8 @@ export function affectedBy(
 ): (proxy: Pick<RegisteredProxyState, 'service' | 'server'>) => boolean {
   const name = foldCase(Name)
   const isOwn = (service: NodeService) => foldCase(logicalServiceName(service)) === name
-  const [defaults] = configEntrySourceForReads(tx).all('proxy-defaults')
-  const modes = new Map(
-    configEntrySourceForReads(tx)
-      .all('service-defaults')
-      .map((each) => [foldCase(each.Name), each.Mode]),
-  )
   const isTransparent = ({ Proxy: { Mode, DestinationServiceName } }: NodeService) =>
-    (Mode || modes.get(foldCase(DestinationServiceName)) || defaults?.Mode) === 'transparent'
+    (Mode || defaultProxyMode(configEntrySourceForReads(tx), DestinationServiceName)) === 'transparent'
   const isDestination = enforcesFor(tx, Name)
   if (Kind === 'service-intentions') {
     return ({ service, server }) => {

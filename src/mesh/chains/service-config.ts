@@ -32,6 +32,10 @@ export interface ServiceConfigQuery {
   readonly upstreams: readonly PeeredServiceName[]
 }
 
+/** Returns the mode of a service's sidecars, unless their registration has one. */
+export const defaultProxyMode = (source: ConfigEntrySource, service: string): string =>
+  source.get('service-defaults', service)?.Mode || source.get('proxy-defaults', 'global')?.Mode || ''
+
 /** Merges the config entries. The calling code fills in the response's query metadata. */
 export function resolveServiceConfig(source: ConfigEntrySource, question: ServiceConfigQuery): ServiceConfigResponse {
   const everyone = source.get('proxy-defaults', 'global')
@@ -42,7 +46,7 @@ export function resolveServiceConfig(source: ConfigEntrySource, question: Servic
     ProxyConfig: Object.keys(proxyConfig).length === 0 ? null : proxyConfig,
     Meta: own?.Meta ?? null,
     MeshGateway: { Mode: own?.MeshGateway.Mode || everyone?.MeshGateway.Mode || '' },
-    Mode: own?.Mode || everyone?.Mode || '',
+    Mode: defaultProxyMode(source, question.service),
     MutualTLSMode: own?.MutualTLSMode || everyone?.MutualTLSMode || '',
     EnvoyExtensions: extensions.length === 0 ? null : extensions,
     ...merged(everyone, own),
