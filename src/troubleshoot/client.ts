@@ -5,6 +5,7 @@
 import { HanseError, isUnknownRpcMethod } from '#base'
 import type { FederationStatus } from '#client'
 import {
+  type ConfigEntry,
   ConfigEntryQuery,
   EffectiveEntry,
   LocalEntryQuery,
@@ -17,10 +18,12 @@ import {
   type CallOptions,
   configEntry,
   type Endpoints,
+  egressDefaultsOf,
   isDefaultIntentionAllow,
   type ReadOperation,
   type ReadOperationArgs,
 } from '#endpoints'
+import type { EgressDefaults } from '#mesh'
 import { netError } from '#net'
 import { type FetchResult, fetchedValueOr } from './facts.ts'
 
@@ -36,6 +39,8 @@ export interface TroubleshootSources {
 export class TroubleshootClient {
   readonly datacenter: string
   readonly allowsWithoutIntention: boolean
+  /** The options of this datacenter's servers. */
+  readonly egressDefaults: EgressDefaults
   readonly #endpoints: Endpoints
   readonly #caller: CallOptions
   readonly #others: TroubleshootSources
@@ -48,6 +53,7 @@ export class TroubleshootClient {
   private constructor(endpoints: Endpoints, caller: CallOptions, others: TroubleshootSources, isNobody: boolean) {
     this.datacenter = endpoints.datacenter
     this.allowsWithoutIntention = isDefaultIntentionAllow(endpoints.acl)
+    this.egressDefaults = egressDefaultsOf(endpoints)
     this.#endpoints = endpoints
     this.#caller = caller
     this.#others = others
@@ -103,6 +109,12 @@ export class TroubleshootClient {
       null,
     )
     return Entry ? EffectiveEntry.of({ Entry, Origin: 'federation' }) : undefined
+  }
+
+  /** Lists the entries of a kind that a datacenter applies. */
+  entries(Kind: string, Datacenter: string): Promise<FetchResult<readonly ConfigEntry[]>> {
+    const query = LocalEntryQuery.of({ Kind, Datacenter })
+    return this.read(configEntry.listEffectiveEntries, query, ({ Entries }) => (Entries ?? []).map(({ Entry }) => Entry))
   }
 
   proxies(args: ProxiesRequest): Promise<FetchResult<ProxiesReply>> {

@@ -17,6 +17,7 @@ import { diagnoseSidecars, doubtAboutSidecars } from './diagnose-sidecar.ts'
 import { diagnoseMeshGateways, diagnoseTargetHealth, healthyInstancesOf } from './diagnose-target.ts'
 import { diagnoseTraffic } from './diagnose-traffic.ts'
 import { type DialedAddress, dialedAddressesOf } from './dialed-addresses.ts'
+import { diagnoseDestination, diagnoseOutsideAddress, diagnoseTerminatingGateways, problemsWith } from './egress/diagnose-egress.ts'
 import { type CallFacts, type ClusterFacts, type FetchResult, fetchedValueOr, type TargetFacts } from './facts.ts'
 import {
   brokenHop,
@@ -56,6 +57,10 @@ export interface CallDiagnosis {
 /** Diagnoses a call from its facts. */
 export function diagnoseCall(facts: CallFacts): CallDiagnosis {
   const { source: Source, destination: Destination, datacenter: Datacenter } = facts.question
+  if (facts.outside) {
+    const Hops = callerHops(facts, false)
+    return { Source, Destination, Datacenter, Hops, ...concludeCall(Source, Destination, Hops), Protocol: 'tcp', Targets: [], Dialed: [] }
+  }
   const traffic = diagnoseTraffic(facts)
   const endpoints = preferHealthyNodes(fetchedValueOr(facts.caller.meshEndpoints, []))
   // The caller's sidecar chooses the way and the instances, so an outdated one may still have both.
@@ -67,7 +72,7 @@ export function diagnoseCall(facts: CallFacts): CallDiagnosis {
   const ofWay = [...routingHops(facts), ...ofClusters]
   const isWayOnly = (hop: HopDiagnosis) => hop.Name !== 'intention' && hop.Evidence === 'inferred'
   const found = distinct([
-    ...callerHops(facts, traffic.State === 'works').map((hop) => (hop.Name === 'upstream' ? doubted(hop, doubt) : hop)),
+    ...callerHops(facts, traffic.State === 'works').map((hop) => (hop.Name === 'upstream' || hop.Name === 'destination' ? doubted(hop, doubt) : hop)),
     ...caHops(facts),
     ...ofWay.map((hop) => (isWayOnly(hop) ? doubted(hop, doubt) : hop)),
   ])
@@ -104,14 +109,21 @@ const concernsCaller =
 const concernsDestination = (resource: string) => /^public_listener|^local_app/.test(resource)
 
 function callerHops(facts: CallFacts, isServing: boolean): readonly HopDiagnosis[] {
-  const { caller, nowMs } = facts
+  const { caller, nowMs, external, outside } = facts
   const registered = diagnoseRegistration(caller)
   if (!hasNoBlockingHop(registered)) return registered
   const callerEndpoints = preferHealthyNodes(fetchedValueOr(caller.meshEndpoints, []))
   const needs = { nowMs, concerns: concernsCaller(facts), isServing }
   const sidecars = callerEndpoints.flatMap(sidecarRegistrationOf)
-  const upstream = sidecars.length === 0 ? [] : [upstreamHop(facts, sidecars)]
-  return [...registered, ...diagnoseSidecars(caller, callerEndpoints, needs), ...upstream]
+  const proxies = fetchedValueOr(caller.proxies, undefined)?.Proxies ?? []
+  // diagnoseSidecars() would say that these do not affect the call.
+  const reasons = proxies.flatMap((proxy) => (external ? problemsWith(external, proxy) : [])).map(({ Reason }) => Reason)
+  const states = diagnoseSidecars(caller, callerEndpoints, needs).filter(
+    ({ State, Text }) => State !== 'warning' || !reasons.some((reason) => Text.includes(reason)),
+  )
+  if (outside) return [...registered, ...states, diagnoseOutsideAddress(facts, outside)]
+  if (external) return [...registered, ...states, ...diagnoseDestination(facts, external, sidecars)]
+  return [...registered, ...states, ...(sidecars.length === 0 ? [] : [upstreamHop(facts, sidecars)])]
 }
 
 function upstreamHop({ question }: CallFacts, sidecars: readonly NodeService[]): HopDiagnosis {
@@ -246,6 +258,8 @@ function targetHops(facts: CallFacts, end: TargetFacts): readonly HopDiagnosis[]
   const doubt = doubtAboutSidecars(end.service, healthyInstancesOf(end), concernsDestination)
   const allowed = doubted(diagnoseIntention(facts, end), doubt)
   const gateways = diagnoseMeshGateways(facts, end)
+  if (facts.external && end.target.Datacenter === facts.question.datacenter)
+    return [allowed, ...diagnoseTerminatingGateways(facts.external, end)]
   const registered = diagnoseRegistration(end.service)
   if (!hasNoBlockingHop(registered)) return [allowed, ...gateways, ...registered]
   const health = diagnoseTargetHealth(end)

@@ -26,7 +26,10 @@ export function dialedAddressesOf({
   question,
   upstreamDatacenter,
   ports,
+  external,
 }: CallFacts): readonly DialedAddress[] {
+  // A Destination has no virtual IP.
+  if (external) return []
   return fetchedValueOr(caller.meshEndpoints, []).flatMap(({ Node, Service }): DialedAddress[] => {
     if (Service?.Kind !== 'connect-proxy' || Service.Meta?.[POD_UID_META_KEY] !== undefined) return []
     const node = { Node: Node?.Node ?? '', NodeAddress: Node?.Address ?? '' }

@@ -15,6 +15,7 @@ import type {
   TrafficSummary,
 } from '#codec'
 import type { MatchableRequest, TunnelTopology } from '#mesh'
+import type { DestinationFacts, OutsideAddress } from './egress/egress-facts.ts'
 import type { PortRoutes, RouteMatchResult } from './routes/route-facts.ts'
 
 /** A query's result, or its error. */
@@ -121,6 +122,10 @@ export interface CallFacts {
   /** Whether a call is allowed if no intention matches. */
   readonly allowsWithoutIntention: boolean
   readonly caller: ServiceFacts
+  /** Set if the call goes to a Destination, through a terminating gateway. */
+  readonly external: DestinationFacts | undefined
+  /** Set if the call goes to an address that no Destination routes. */
+  readonly outside: OutsideAddress | undefined
   /** The ID of the source service's upstream, such as `api?dc=dc2`. */
   readonly upstreamId: string
   /** The datacenter that the upstream names, before any redirect or failover. */

@@ -18,6 +18,7 @@ import { callerCluster, pickSidecar, withinCluster } from './caller-cluster.ts'
 import { fetchUpstreamChain } from './chain/gather-chain.ts'
 import type { TroubleshootClient } from './client.ts'
 import { TRAFFIC_PERIODS } from './diagnose-traffic.ts'
+import { fetchEgressFacts } from './egress/gather-egress.ts'
 import {
   type CallDiagnosisQuery,
   type CallFacts,
@@ -41,11 +42,17 @@ const CATCH_UP = { totalMs: 2_000, intervalMs: 250 }
  * value.
  */
 export async function gatherCallFacts(
-  question: CallDiagnosisQuery,
+  asked: CallDiagnosisQuery,
   client: TroubleshootClient,
   clock: Clock,
 ): Promise<CallFacts> {
-  const { source, datacenter } = question
+  const { source, datacenter } = asked
+  const { external, outside } = await fetchEgressFacts(client, asked, {
+    instances: (name) => instancesOf(client, name, { Datacenter: datacenter }),
+    meshEndpoints: (name) => instancesOf(client, name, { Datacenter: datacenter, Connect: true }),
+    mayCall: (Service) => allows(client, asked, { Service, Datacenter: datacenter }, true),
+  })
+  const question = external ? { ...asked, destination: external.entry.Name, port: 0 } : asked
   const [callers, authority, gateways, status, received, ...observed] = await Promise.all([
     serviceFacts(client, source, datacenter, clock),
     caRootsOf(client, datacenter),
@@ -105,6 +112,8 @@ export async function gatherCallFacts(
   return {
     ...known,
     ...upstream,
+    external,
+    outside,
     routedPorts,
     unreadableRoutes,
     routed,

@@ -8,6 +8,7 @@ export type HopName =
   | 'registration'
   | 'sidecar'
   | 'upstream'
+  | 'destination'
   | 'certificate'
   | 'chain'
   | 'intention'

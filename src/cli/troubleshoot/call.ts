@@ -66,7 +66,7 @@ export const command: Command = {
   help: `Traces a call through the mesh, using the state of the servers in both datacenters. Checks registrations, the state of both
 sidecars, certificates, config entries, intentions, mesh gateways, healthy instances and the recent calls. The first line of output states
 whether the call works or why it fails, followed by a suggested fix. Each step is marked as observed or inferred, and is reported as unknown
-if the token lacks permission to check it.`,
+if the token lacks permission to check it. DESTINATION is a service, or the HOST:PORT of an address outside the mesh.`,
   args: [2, 2],
   flagsAnywhere: true,
   exits: { 1: 'the call fails', 2: 'the result is uncertain, or some steps could not be checked' },

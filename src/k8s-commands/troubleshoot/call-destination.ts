@@ -63,6 +63,8 @@ export interface CallDestination {
   readonly hops: readonly CallHop[]
   /** The Service's DNS name and port; undefined if no Service was found. */
   readonly dialed?: string
+  /** Whether `services` has an address outside the cluster, whose Destination the servers find. */
+  readonly isOutside?: boolean
   /** The dialed port, if it is not the main port. */
   readonly furtherPort?: number
   /** The dialed port, if it is not the main port and carries plain TCP. */
@@ -94,6 +96,23 @@ export function inferDestinationFromHostName(
   return { namespace, services: [naming.callsUseFlatNames ? name : meshServiceName(namespace, name, naming)], hops: [] }
 }
 
+/**
+ * Returns the destination of an IP address, or of a host name that belongs to neither the cluster nor the mesh.
+ *
+ * @param hasNamespace - whether a namespace is known to exist
+ */
+export async function findOutsideDestination(
+  { text, port, readings }: DialedAddress,
+  { settings, model }: Pick<CallDestinationContext, 'settings' | 'model'>,
+  hasNamespace: (name: string) => Promise<boolean>,
+): Promise<CallDestination | undefined> {
+  const { namespace = '', name = text } = readings.at(-1) ?? {}
+  const isOwnName = !/[.:]/.test(text) || /\/|\.svc(?:\.|$)/.test(text) || text.endsWith(`.${settings.domain}`)
+  if (isOwnName || readings.some((each) => model.services.has(`${each.namespace}/${each.name}`))) return undefined
+  if (name !== text && (await hasNamespace(namespace))) return undefined
+  return { namespace, services: [/^\d+$/.test(port) ? `${text}:${port}` : text], hops: [], isOutside: true }
+}
+
 /** Resolves a dialed address to mesh services, using the cluster's Kubernetes Services. */
 export function resolveCallDestination(address: DialedAddress, context: CallDestinationContext): CallDestination {
   for (const reading of address.readings) {
@@ -123,7 +142,7 @@ function throughService(
     const isInMesh = plans.some(({ instances }) => instances.some((each) => byName.services.includes(each.name)))
     if (isInMesh && members.length === 0) return byName
     const why = isServiceIgnored(service) ? 'the mesh ignores it' : 'none of its ready pods has a sidecar'
-    const Hint = 'the call bypasses mTLS and intentions, or is blocked if the Mesh resource sets meshDestinationsOnly'
+    const Hint = 'the call bypasses mTLS and intentions, or is blocked if the Mesh resource sets meshDestinationsOnly, or the caller\'s namespace has the label hanse/egress=enforce'
     return ends(hop('unknown', `the Service ${key} is outside the mesh: ${why}`, Hint))
   }
   const { callsUseFlatNames } = serviceNamingFromSettings(settings)

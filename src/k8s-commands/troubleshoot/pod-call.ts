@@ -44,6 +44,7 @@ import { diagnoseMissingSidecar, RESTART_HINT } from '../status/uninjected-pods.
 import { type CallHop, withKubernetesHints } from './call-advice.ts'
 import {
   type CallDestination,
+  findOutsideDestination,
   inferDestinationFromHostName,
   parseDialedAddress,
   resolveCallDestination,
@@ -126,8 +127,12 @@ export async function troubleshootPodCall(call: PodToServiceCall, tools: Cluster
   const byName = inferDestinationFromHostName(address, settings)
   const isRemote = call.datacenter !== undefined && call.datacenter !== settings.datacenter
   const upstream = upstreams.find(({ kind, name }) => kind === 'service' && byName.services.includes(name))
+  const hasNamespace = async (each: string) => (await readNamespace(each, tools)) !== undefined
   const destination =
-    isRemote || !transparentProxy || upstream ? byName : resolveCallDestination(address, { settings, model, plans })
+    isRemote || !transparentProxy || upstream
+      ? byName
+      : ((await findOutsideDestination(address, { settings, model }, hasNamespace)) ??
+        resolveCallDestination(address, { settings, model, plans }))
   const flags = [
     ...(hasExternalServers(settings) ? ['-cluster', settings.cluster] : []),
     ...(call.datacenter === undefined ? [] : ['-datacenter', call.datacenter]),
@@ -172,6 +177,8 @@ export async function troubleshootPodCall(call: PodToServiceCall, tools: Cluster
   const live =
     Protocol === ''
       ? [unprobedHop('the servers run an earlier release', 'upgrade the servers')]
+      : destination.isOutside || best.Hops.some(({ Name }) => Name === 'destination')
+      ? [unprobedHop('it leaves the mesh', 'make the call from the application')]
       : await probeFromPod(pod, probe, settings, tools)
   const isMeshName = dialed.includes(`.${settings.domain}:`)
   const hinted = live.map((hop) =>
@@ -216,9 +223,13 @@ function onPort(hop: CallHop, service: string, { tcpPort, appProtocol }: CallDes
   return { ...hop, State: 'broken', Text, Hint: '', Command: '' }
 }
 
+async function readNamespace(name: string, tools: ClusterTools): Promise<KubeObject | undefined> {
+  const found = await listObjectsIfAllowed<KubeObject>(tools, 'namespaces', '--field-selector', `metadata.name=${name}`)
+  return found.find(({ metadata }) => metadata.name === name)
+}
+
 async function missingSidecar(pod: MeshPod, settings: ControllerSettings, tools: ClusterTools): Promise<PodDiagnosis> {
-  const selector = ['--field-selector', `metadata.name=${pod.metadata.namespace}`]
-  const [namespace] = await listObjectsIfAllowed<KubeObject>(tools, 'namespaces', ...selector)
+  const namespace = await readNamespace(pod.metadata.namespace ?? '', tools)
   const [finding] = diagnoseMissingSidecar(pod, namespace?.metadata.labels ?? {}, settings)
   const hint = 'give the pod the annotation consul.hashicorp.com/connect-inject: "true", and recreate it'
   return finding ?? { text: 'the pod has no sidecar, so it is not in the mesh', hint }

@@ -1,0 +1,30 @@
+/**
+ * The facts about a call that leaves the mesh.
+ */
+import type { ConfigEntry, ProxiesReply, ServiceDefaults } from '#codec'
+import type { EgressDefaults } from '#mesh'
+
+/** A Destination, and what its calls depend on. */
+export interface DestinationFacts {
+  /** If the user named an address, the entry has only the address that matches it. */
+  readonly entry: ServiceDefaults
+  /** The port that the user named, or 0. */
+  readonly dialedPort: number
+  /** The mode of the caller's sidecars, unless their registration has one. */
+  readonly callerMode: string
+  readonly defaults: EgressDefaults
+  /** The visible `terminating-gateway` entries. */
+  readonly gatewayEntries: readonly ConfigEntry[]
+  /** Whether further entries may exist. */
+  readonly isPartial: boolean
+  /** The connected proxies of the gateways that link the Destination. */
+  readonly gatewayProxies: NonNullable<ProxiesReply['Proxies']>
+}
+
+/** An address that no Destination routes for the caller. */
+export interface OutsideAddress {
+  /** The setting that blocks such connections; empty if none does, and undefined if that could not be read. */
+  readonly blockedBy: string | undefined
+  /** Why the sidecar may have a route for the address nevertheless; empty if nothing suggests that. */
+  readonly doubt: string
+}
