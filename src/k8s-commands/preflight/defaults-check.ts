@@ -64,7 +64,7 @@ const SERVER_EFFECTS: readonly (readonly [keyof Defaults, string])[] = [
   ['confinesDestinations', "with qualified names, a Destination outside the release's namespace applies only to its own namespace's pods, and cannot reach loopback or link-local addresses"],
   ['verifiesOriginatedTls', "terminating gateways verify the host of a service that has caFile without sni, and use TLS for one that has only sni"],
   ['passesClusterDns', "meshDestinationsOnly no longer blocks DNS over TCP to cluster DNS, or a pod's connections to its own IP"],
-  ['readsServerNames', "the outbound listeners of transparent proxies change once, which drains their connections"],
+  ['readsServerNames', "in recreated pods, egress control reports the TLS server names of audited and blocked connections"],
   ['untimedRequests', 'Envoy sidecars have no default request timeout, instead of 15 seconds'],
   [
     'meshAddresses',

@@ -91,9 +91,8 @@ export function diagnoseTerminatingGateways(external: DestinationFacts, end: Tar
     const [problem] = problemsWith(external, proxy)
     if (problem) {
       // The gateway may still serve the other addresses.
-      const addresses = entry.Destination?.Addresses ?? []
-      const isSome = addresses.length > 1 && addresses.some((each) => mentions(problem.Reason, each))
-      return observed((isSome ? unknownHop : brokenHop)('gateway', `${who} reports: ${problem.Reason}`))
+      const isAll = !external.hasSeveralAddresses || entry.Destination?.Addresses?.every((each) => mentions(problem.Reason, each))
+      return observed((isAll ? brokenHop : unknownHop)('gateway', `${who} reports: ${problem.Reason}`))
     }
     return observed(workingHop('gateway', `${who} is healthy, and links ${Name}`))
   })

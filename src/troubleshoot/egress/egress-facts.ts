@@ -8,6 +8,8 @@ import type { EgressDefaults } from '#mesh'
 export interface DestinationFacts {
   /** If the user named an address, the entry has only the address that matches it. */
   readonly entry: ServiceDefaults
+  /** Whether the stored entry has several addresses. */
+  readonly hasSeveralAddresses: boolean
   /** The port that the user named, or 0. */
   readonly dialedPort: number
   /** The mode of the caller's sidecars, unless their registration has one. */

@@ -65,31 +65,22 @@ export async function fetchEgressFacts(
     return ['', sidecarPodNamespace(sidecar)].includes(destinationNamespaceOf(each)) ? each : []
   })
   const matches = matchesOf(address.host, usable).slice(0, MAX_QUERIED)
-  const allowed = await Promise.all(matches.map(({ Name }) => queries.mayCall(Name)))
+  const allowed = await Promise.all(matches.map(({ entry: { Name } }) => queries.mayCall(Name)))
   // A sidecar lacks the Destinations that it may not call, so those explain only a blocked connection.
   const match = matches.find((_, at) => fetchedValueOr(allowed[at]!, true)) ?? (blockedBy ? matches[0] : undefined)
-  if (match) return { external: await destinationFacts(client, question, match, address.port) }
+  if (match) return { external: await destinationFacts(client, question, match.entry, address.port, match.address) }
   // It may as well be the misspelled name of a service.
   if (!blockedBy && address.port === 0 && isIP(address.host) === 0) return {}
   const isComplete = 'value' in listed && !listed.isPartial
   return { outside: { blockedBy, doubt: isComplete ? doubtAbout(address.host, usable) : 'this token may not see all Destinations' } }
 }
 
-/** Returns the Destinations that cover a host, in the order of a sidecar's preference, each with only that address. */
-function matchesOf(host: string, entries: readonly ServiceDefaults[]): readonly ServiceDefaults[] {
-  return entries
-    .flatMap((entry) => {
-      const { Destination } = entry
-      return (Destination?.Addresses ?? [])
-        .filter((address) => coversAddress(address, host))
-        .map((address) => ({
-          length: addressRangeOf(address).length,
-          entry: { ...entry, Destination: Destination && { ...Destination, Addresses: [address] } },
-        }))
-    })
-    .sort((a, b) => b.length - a.length || a.entry.CreateIndex - b.entry.CreateIndex)
-    .map(({ entry }) => entry)
-}
+/** Returns the Destinations' addresses that cover a host, in the order of a sidecar's preference. */
+const matchesOf = (host: string, entries: readonly ServiceDefaults[]) =>
+  entries
+    .flatMap((entry) => (entry.Destination?.Addresses ?? []).map((address) => ({ entry, address })))
+    .filter(({ address }) => coversAddress(address, host))
+    .sort((a, b) => addressRangeOf(b.address).length - addressRangeOf(a.address).length || a.entry.CreateIndex - b.entry.CreateIndex)
 
 /** The diagnosis resolves no name. */
 function doubtAbout(host: string, entries: readonly ServiceDefaults[]): string {
@@ -124,7 +115,9 @@ async function destinationFacts(
   { source, datacenter: Datacenter }: CallDiagnosisQuery,
   entry: ServiceDefaults,
   dialedPort: number,
+  matched?: string,
 ): Promise<DestinationFacts> {
+  const { Destination } = entry
   const [gateways, ...ofCaller] = await Promise.all([
     client.entries('terminating-gateway', Datacenter),
     client.entry('service-defaults', source, Datacenter),
@@ -137,7 +130,8 @@ async function destinationFacts(
       .map(({ gateway }) => client.proxies(ProxiesRequest.of({ Datacenter, Service: gateway, OmitUpstreams: true }))),
   )
   return {
-    entry,
+    entry: Destination && matched ? { ...entry, Destination: { ...Destination, Addresses: [matched] } } : entry,
+    hasSeveralAddresses: (Destination?.Addresses?.length ?? 0) > 1,
     dialedPort,
     callerMode: defaultProxyMode(new ConfigEntrySet(ofCaller.flatMap((each) => each?.Entry ?? [])), source),
     defaults: client.egressDefaults,
