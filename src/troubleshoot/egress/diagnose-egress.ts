@@ -26,12 +26,14 @@ function mentions(text: string, word: string): boolean {
 
 /** Returns the problems of a proxy that concern a Destination. A server reports what it cannot configure like a NACK. */
 export function problemsWith({ entry }: Pick<DestinationFacts, 'entry'>, { Refusals }: ProxyStatus): readonly ProxyNack[] {
-  const words = [`"${entry.Name}"`, ...(entry.Destination?.Addresses ?? [])]
-  return (Refusals ?? []).filter(
-    ({ Names, Reason }) =>
-      words.some((word) => mentions(Reason, word)) ||
-      Names?.some((name) => foldCase(name).includes(`.${foldCase(entry.Name)}.default.`)),
-  )
+  const own = foldCase(entry.Name)
+  return (Refusals ?? []).filter(({ Names, Reason }) => {
+    // Two namespaces may have the same address, so a named service decides.
+    const service = /\bservice "([^"]+)"/.exec(Reason)?.[1]
+    if (service !== undefined) return foldCase(service) === own
+    const hasAddress = entry.Destination?.Addresses?.some((each) => mentions(Reason, each))
+    return hasAddress || Names?.some((name) => foldCase(name).includes(`.${own}.default.`))
+  })
 }
 
 /** Checks that the caller's sidecars route the Destination's addresses. */
