@@ -98,7 +98,11 @@ export class AgentApi {
   async #expect(method: string, path: string, options: RequestOptions): Promise<ClientResponse> {
     const query = { ...options.query, ...(options.body !== undefined && this.#writeParams) }
     const response = await this.#client.expect(method, path, { ...options, query, signal: this.#signal })
-    const { 'x-hanse-ignored-fields': ignored, 'x-hanse-repeated-keys': repeated, 'x-hanse-warnings': warnings } = response.headers
+    const {
+      'x-hanse-ignored-fields': ignored,
+      'x-hanse-repeated-keys': repeated,
+      'x-hanse-warnings': warnings,
+    } = response.headers
     if (ignored) this.#warn?.(`WARNING: the agent ignored these unknown fields: ${ignored}`)
     if (warnings) for (const each of String(warnings).split(' | ')) this.#warn?.(`Warning: ${each}`)
     if (repeated && !this.#writeParams) this.#warnOfRepeatedKeys(String(repeated))

@@ -413,4 +413,10 @@ export { backendTlsClusterName, resolveTableRoute, resolveUpstreamRoutes } from 
 export * from './synced-instances.ts'
 export { isHealthyGateway, TunnelTopology } from './tunnel-topology.ts'
 export * from './tunnels.ts'
-export { IPV4_VIRTUAL_IPS, isReservedForVirtualIps, serviceImportIps, virtualIpsIn, withVirtualIpv6 } from './virtual-ipv6.ts'
+export {
+  IPV4_VIRTUAL_IPS,
+  isReservedForVirtualIps,
+  serviceImportIps,
+  virtualIpsIn,
+  withVirtualIpv6,
+} from './virtual-ipv6.ts'

@@ -141,7 +141,9 @@ const callableBy = (factory: WatchFactory, caller: string): Compute =>
 
 function upstreamsOf(factory: WatchFactory, { Proxy: proxy }: NodeService): Compute[] {
   const { Mode, DestinationServiceName: name } = proxy
-  const isTransparent = queried(factory, (tx) => Number((Mode || defaultProxyMode(configEntrySourceForReads(tx), name)) === 'transparent'))
+  const isTransparent = queried(factory, (tx) =>
+    Number((Mode || defaultProxyMode(configEntrySourceForReads(tx), name)) === 'transparent'),
+  )
   const implicit: Compute = (...watching) => isTransparent(...watching) && callableBy(factory, name)(...watching)
   return [implicit, ...(proxy.Upstreams ?? []).map(({ DestinationName }) => upstream(factory, DestinationName))]
 }

@@ -114,7 +114,9 @@ export class TroubleshootClient {
   /** Lists the entries of a kind that a datacenter applies. */
   entries(Kind: string, Datacenter: string): Promise<FetchResult<readonly ConfigEntry[]>> {
     const query = LocalEntryQuery.of({ Kind, Datacenter })
-    return this.read(configEntry.listEffectiveEntries, query, ({ Entries }) => (Entries ?? []).map(({ Entry }) => Entry))
+    return this.read(configEntry.listEffectiveEntries, query, ({ Entries }) =>
+      (Entries ?? []).map(({ Entry }) => Entry),
+    )
   }
 
   proxies(args: ProxiesRequest): Promise<FetchResult<ProxiesReply>> {

@@ -17,7 +17,12 @@ import { diagnoseSidecars, doubtAboutSidecars } from './diagnose-sidecar.ts'
 import { diagnoseMeshGateways, diagnoseTargetHealth, healthyInstancesOf } from './diagnose-target.ts'
 import { diagnoseTraffic } from './diagnose-traffic.ts'
 import { type DialedAddress, dialedAddressesOf } from './dialed-addresses.ts'
-import { diagnoseDestination, diagnoseOutsideAddress, diagnoseTerminatingGateways, problemsWith } from './egress/diagnose-egress.ts'
+import {
+  diagnoseDestination,
+  diagnoseOutsideAddress,
+  diagnoseTerminatingGateways,
+  problemsWith,
+} from './egress/diagnose-egress.ts'
 import { type CallFacts, type ClusterFacts, type FetchResult, fetchedValueOr, type TargetFacts } from './facts.ts'
 import {
   brokenHop,
@@ -59,7 +64,16 @@ export function diagnoseCall(facts: CallFacts): CallDiagnosis {
   const { source: Source, destination: Destination, datacenter: Datacenter } = facts.question
   if (facts.outside) {
     const Hops = callerHops(facts, false)
-    return { Source, Destination, Datacenter, Hops, ...concludeCall(Source, Destination, Hops), Protocol: 'tcp', Targets: [], Dialed: [] }
+    return {
+      Source,
+      Destination,
+      Datacenter,
+      Hops,
+      ...concludeCall(Source, Destination, Hops),
+      Protocol: 'tcp',
+      Targets: [],
+      Dialed: [],
+    }
   }
   const traffic = diagnoseTraffic(facts)
   const endpoints = preferHealthyNodes(fetchedValueOr(facts.caller.meshEndpoints, []))
@@ -72,7 +86,9 @@ export function diagnoseCall(facts: CallFacts): CallDiagnosis {
   const ofWay = [...routingHops(facts), ...ofClusters]
   const isWayOnly = (hop: HopDiagnosis) => hop.Name !== 'intention' && hop.Evidence === 'inferred'
   const found = distinct([
-    ...callerHops(facts, traffic.State === 'works').map((hop) => (hop.Name === 'upstream' || hop.Name === 'destination' ? doubted(hop, doubt) : hop)),
+    ...callerHops(facts, traffic.State === 'works').map((hop) =>
+      hop.Name === 'upstream' || hop.Name === 'destination' ? doubted(hop, doubt) : hop,
+    ),
     ...caHops(facts),
     ...ofWay.map((hop) => (isWayOnly(hop) ? doubted(hop, doubt) : hop)),
   ])
@@ -117,7 +133,9 @@ function callerHops(facts: CallFacts, isServing: boolean): readonly HopDiagnosis
   const sidecars = callerEndpoints.flatMap(sidecarRegistrationOf)
   const proxies = fetchedValueOr(caller.proxies, undefined)?.Proxies ?? []
   // diagnoseSidecars() would say that these do not affect the call.
-  const reasons = proxies.flatMap((proxy) => (external ? problemsWith(external, proxy) : [])).map(({ Reason }) => Reason)
+  const reasons = proxies
+    .flatMap((proxy) => (external ? problemsWith(external, proxy) : []))
+    .map(({ Reason }) => Reason)
   const states = diagnoseSidecars(caller, callerEndpoints, needs).filter(
     ({ State, Text }) => State !== 'warning' || !reasons.some((reason) => Text.includes(reason)),
   )

@@ -554,6 +554,8 @@ spec:
                         type: string
                     port:
                       type: integer
+                    targetPort:
+                      type: integer
                 maxInboundConnections:
                   type: integer
                 localConnectTimeoutMs:

@@ -171,7 +171,12 @@ function createEndpoints(context: ClientContext): ForwardingEndpoints {
     agentToken: () => agentTokenOf(tokens),
     settingsFile: join(dataDir, SERVER_SETTINGS_FILE),
     maxValueBytes: config.limits.kvMaxValueBytes,
-    responses: { NumericJWKSTimeout: config.defaults.consulResponses, RejectsCARoots: false, ResolvesDestinations: false, VerifiesOriginatedTLS: false },
+    responses: {
+      NumericJWKSTimeout: config.defaults.consulResponses,
+      RejectsCARoots: false,
+      ResolvesDestinations: false,
+      VerifiesOriginatedTLS: false,
+    },
     waits: {
       defaultMs: config.defaultQueryTimeMs,
       maxMs: config.maxQueryTimeMs,

@@ -9,16 +9,22 @@ import type { ApiRequest } from '../http/request.ts'
 import type { RouteContext } from './read-route.ts'
 
 /** It reads the other entries with the request's token, so a warning reveals no entry that the token may not read. */
-export async function findWriteWarnings({ endpoints }: RouteContext, request: ApiRequest, entry: ConfigEntry): Promise<readonly string[]> {
+export async function findWriteWarnings(
+  { endpoints }: RouteContext,
+  request: ApiRequest,
+  entry: ConfigEntry,
+): Promise<readonly string[]> {
   const Kind = egressCounterpartOf(entry)
   if (Kind === undefined) return []
-  const query = LocalEntryQuery.of({ Kind, Datacenter: request.datacenter, AllowStale: true })
-  const listed = await endpoints.call(configEntry.listEffectiveEntries, query, request).catch((error: unknown) => {
+  try {
+    const query = LocalEntryQuery.of({ Kind, Datacenter: request.datacenter, AllowStale: true })
+    const { Entries } = await endpoints.call(configEntry.listEffectiveEntries, query, request)
+    // A client agent that has just started learns its servers' settings when it first resolves a token.
+    if (endpoints.isClientAgent) await endpoints.permissionsOf('', request.remoteAddress)
+    return findEgressWarnings(entry, Entries?.map(({ Entry }) => Entry) ?? [], egressDefaultsOf(endpoints))
+  } catch (error) {
     // The write has succeeded, and must not look failed.
     if (!(error instanceof HanseError)) throw error
-    return undefined
-  })
-  // A client agent that has just started learns its servers' settings when it first resolves a token.
-  if (endpoints.isClientAgent) await endpoints.permissionsOf('', request.remoteAddress).catch(() => undefined)
-  return findEgressWarnings(entry, listed?.Entries?.map(({ Entry }) => Entry) ?? [], egressDefaultsOf(endpoints))
+    return []
+  }
 }

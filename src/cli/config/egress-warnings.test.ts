@@ -17,12 +17,23 @@ async function serverWith(context: TestContext, settings: Record<string, unknown
     writeFileSync(join(folder, 'entry.json'), JSON.stringify(entry))
     const { status, both, stderr } = await terminalOf(server)(`config write ${flags} ${join(folder, 'entry.json')}`)
     assert.equal(status, 0, both)
-    return stderr.split('\n').filter((line) => /^Warning: (?!.*drain)/.test(line)).join('\n')
+    return stderr
+      .split('\n')
+      .filter((line) => /^Warning: (?!.*drain)/.test(line))
+      .join('\n')
   }
   return {
     log: server.log,
     external: (Protocol: string, addresses: string, Port: number, TargetPort = 0, flags = '') =>
-      write({ Kind: 'service-defaults', Name: 'api', Protocol, Destination: { Addresses: addresses.split(' '), Port, TargetPort } }, flags),
+      write(
+        {
+          Kind: 'service-defaults',
+          Name: 'api',
+          Protocol,
+          Destination: { Addresses: addresses.split(' '), Port, TargetPort },
+        },
+        flags,
+      ),
     link: (tls: object) => write({ Kind: 'terminating-gateway', Name: 'out', Services: [{ Name: 'api', ...tls }] }),
   }
 }

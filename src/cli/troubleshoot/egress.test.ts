@@ -10,16 +10,28 @@ import { terminalOf } from './testing/mesh-fixture.ts'
 test('the diagnosis names what a call to a Destination or an outside address lacks', async (context) => {
   const server = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
   const put = (path: string, body: object) => server.client.expect('PUT', `/v1/${path}`, { body })
-  const register = (Service: object, more = {}) => put('catalog/register', { Node: 'n1', Address: '10.0.0.1', Service, ...more })
+  const register = (Service: object, more = {}) =>
+    put('catalog/register', { Node: 'n1', Address: '10.0.0.1', Service, ...more })
   const declare = (address: string, more = {}) =>
-    put('config', { Kind: 'service-defaults', Name: 'db', Protocol: 'tcp', Destination: { Addresses: [address], Port: 5432 }, ...more })
+    put('config', {
+      Kind: 'service-defaults',
+      Name: 'db',
+      Protocol: 'tcp',
+      Destination: { Addresses: [address], Port: 5432 },
+      ...more,
+    })
   const says = async (destination: string, wanted: RegExp) => {
     const { stdout, both } = await terminalOf(server)(`troubleshoot call web ${destination}`)
     assert.match(stdout, wanted, both)
     assert.doesNotMatch(stdout, /^web can call/)
   }
   await register({ Service: 'web', Port: 80 })
-  await register({ Kind: 'connect-proxy', Service: 'web-proxy', Port: 21_000, Proxy: { DestinationServiceName: 'web' } })
+  await register({
+    Kind: 'connect-proxy',
+    Service: 'web-proxy',
+    Port: 21_000,
+    Proxy: { DestinationServiceName: 'web' },
+  })
   await declare('db.example.com')
   await says('db', /✗ db is a Destination, which needs transparent proxy/)
   await put('config', { Kind: 'proxy-defaults', Name: 'global', Mode: 'transparent' })

@@ -5,9 +5,13 @@ import { bool, int, list, map, string, struct } from '../schema/schema.ts'
 import { ACLPolicy } from './acl.ts'
 
 /** Where the HTTP API's responses depend on the servers' configuration. */
-export const ResponseOptions = struct('ResponseOptions', { NumericJWKSTimeout: bool, RejectsCARoots: bool,
+export const ResponseOptions = struct('ResponseOptions', {
+  NumericJWKSTimeout: bool,
+  RejectsCARoots: bool,
   /** The options of the generation on which warnings about Destinations and terminating gateways depend. */
-  ResolvesDestinations: bool, VerifiesOriginatedTLS: bool })
+  ResolvesDestinations: bool,
+  VerifiesOriginatedTLS: bool,
+})
 export type ResponseOptions = ReturnType<typeof ResponseOptions.of>
 
 /** The settings of a server that its client agents must share. */

@@ -176,21 +176,25 @@ const serviceDefaults = lenientStruct('ServiceConfigEntry', {
   EnvoyExtensions: omitEmpty(list(EnvoyExtension)),
   ...commonConfigEntryFields,
 })
-const serviceDefaultsBytes = withFieldDowngrades(serviceDefaults, {
-  // A Consul secondary rejects a wildcard or a CIDR, which would stop its replication.
-  field: 'Destination',
-  fullField: 'DestinationWithExtensions',
-  downgrade: (value) =>
-    value.Destination && destinationExtensionsOf(value.Destination).length > 0
-      ? { ...value, Destination: withoutExtensions(value.Destination) }
-      : undefined,
-}, {
-  // Send `RateLimits` under another name, because a Consul secondary datacenter does not replicate an entry in which
-  // `RateLimits` is set.
-  field: 'RateLimits',
-  fullField: 'RateLimitsOfInstances',
-  downgrade: (value) => (value.RateLimits === null ? undefined : { ...value, RateLimits: null }),
-})
+const serviceDefaultsBytes = withFieldDowngrades(
+  serviceDefaults,
+  {
+    // A Consul secondary rejects a wildcard or a CIDR, which would stop its replication.
+    field: 'Destination',
+    fullField: 'DestinationWithExtensions',
+    downgrade: (value) =>
+      value.Destination && destinationExtensionsOf(value.Destination).length > 0
+        ? { ...value, Destination: withoutExtensions(value.Destination) }
+        : undefined,
+  },
+  {
+    // Send `RateLimits` under another name, because a Consul secondary datacenter does not replicate an entry in which
+    // `RateLimits` is set.
+    field: 'RateLimits',
+    fullField: 'RateLimitsOfInstances',
+    downgrade: (value) => (value.RateLimits === null ? undefined : { ...value, RateLimits: null }),
+  },
+)
 /** The `service-defaults` entry: a service's protocol, and settings for its proxies and its downstreams. */
 export const ServiceDefaults: typeof serviceDefaults = {
   ...serviceDefaults,

@@ -36,7 +36,9 @@ export const describeLacking = ({ unaware, unheard }: IntentionFeatureSupport): 
 export const replicatingDatacenters = (tx: ReadTx): readonly string[] =>
   tx.federationStates
     .all()
-    .flatMap(({ Datacenter }) => (findActiveFederationMember(tx.federationTrust(), Datacenter)?.Lost ? [] : [Datacenter]))
+    .flatMap(({ Datacenter }) =>
+      findActiveFederationMember(tx.federationTrust(), Datacenter)?.Lost ? [] : [Datacenter],
+    )
 
 /**
  * Throws if a write uses an intention feature that some server does not support. `callers` describes a newly added

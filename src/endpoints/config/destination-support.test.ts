@@ -8,7 +8,11 @@ import { configEntry } from '../index.ts'
 import { type Datacenter, federation } from '../testing/fixture.ts'
 
 const external = (addresses: string, TargetPort = 0) =>
-  ServiceDefaults.of({ Name: 'api', Protocol: 'tcp', Destination: { Addresses: addresses.split(' '), Port: 80, TargetPort } })
+  ServiceDefaults.of({
+    Name: 'api',
+    Protocol: 'tcp',
+    Destination: { Addresses: addresses.split(' '), Port: 80, TargetPort },
+  })
 
 test('a new form is rejected while a server lacks it, and an entry that has one can be changed', async (context) => {
   const all = await federation(['dc1', 'dc2'])

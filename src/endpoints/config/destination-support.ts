@@ -37,7 +37,11 @@ export function requireMembersServeDestination(
 }
 
 /** Checks a write before it is forwarded to a primary that might store only a part. @throws HanseError DESTINATION_UNSUPPORTED */
-export function requirePrimaryServesDestination(ports: OperationDependencies, primary: string, entry: ConfigEntry): void {
+export function requirePrimaryServesDestination(
+  ports: OperationDependencies,
+  primary: string,
+  entry: ConfigEntry,
+): void {
   const [extension] = extensionsOf(entry)
   if (extension === undefined) return
   const { unaware, unheard } = supportOf(ports, [primary])

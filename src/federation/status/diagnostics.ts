@@ -17,7 +17,12 @@ import type { ConsulMembers } from '../wan/consul-members.ts'
 import { authenticatesDatacenters, type DirectServers } from '../wan/direct-servers.ts'
 import type { WanRouter } from '../wan/router.ts'
 import { parseServerMember, serversWithout } from '../wan/servers.ts'
-import { findDatacenterIntentionProblems, findDestinationProblems, findNamespaceWildcardProblems, findOlderConsulProblems } from './callers.ts'
+import {
+  findDatacenterIntentionProblems,
+  findDestinationProblems,
+  findNamespaceWildcardProblems,
+  findOlderConsulProblems,
+} from './callers.ts'
 import { findCertificateExpiryProblems, toCertificateStatus } from './certificates.ts'
 import { readExpectedDatacenters } from './expected-datacenters.ts'
 import { FederationGauges } from './gauges.ts'
@@ -204,7 +209,10 @@ export class FederationDiagnostics {
           this.#dependencies.state,
           serversWithout(wan?.members() ?? [], 'namespaceWildcards'),
         ),
-        ...findDestinationProblems(this.#dependencies.state, serversWithout(wan?.members() ?? [], 'destinationExtensions')),
+        ...findDestinationProblems(
+          this.#dependencies.state,
+          serversWithout(wan?.members() ?? [], 'destinationExtensions'),
+        ),
         ...findOlderConsulProblems(this.#dependencies.state, this.#dependencies.consulMembers.list()),
         ...findAmbiguousSettingProblems(this.#dependencies.state),
         ...findCertificateExpiryProblems(certificates, this.#options),

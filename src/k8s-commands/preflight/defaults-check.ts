@@ -60,11 +60,26 @@ const SERVER_EFFECTS: readonly (readonly [keyof Defaults, string])[] = [
     "Envoy's TCP proxy statistics count calls to pod IPs and passthrough together, as tcp.addresses; restart pods injected by 0.2.0 or earlier first",
   ],
   ['expiresGatewayClients', "Envoy mesh gateways close servers' connections once, and then after five idle minutes"],
-  ['resolvesDestinations', "connections without TLS to a TCP Destination's host name go through the terminating gateway, and need an intention"],
-  ['confinesDestinations', "with qualified names, a Destination outside the release's namespace applies only to its own namespace's pods, and cannot reach loopback or link-local addresses"],
-  ['verifiesOriginatedTls', "terminating gateways verify the host of a service that has caFile without sni, and use TLS for one that has only sni"],
-  ['passesClusterDns', "meshDestinationsOnly no longer blocks DNS over TCP to cluster DNS, or a pod's connections to its own IP"],
-  ['readsServerNames', "in recreated pods, egress control reports the TLS server names of audited and blocked connections"],
+  [
+    'resolvesDestinations',
+    "connections without TLS to a TCP Destination's host name go through the terminating gateway, and need an intention",
+  ],
+  [
+    'confinesDestinations',
+    "with qualified names, a Destination outside the release's namespace applies only to its own namespace's pods, and cannot reach loopback or link-local addresses",
+  ],
+  [
+    'verifiesOriginatedTls',
+    'terminating gateways verify the host of a service that has caFile without sni, and use TLS for one that has only sni',
+  ],
+  [
+    'passesClusterDns',
+    "meshDestinationsOnly no longer blocks DNS over TCP to cluster DNS, or a pod's connections to its own IP",
+  ],
+  [
+    'readsServerNames',
+    'in recreated pods, egress control reports the TLS server names of audited and blocked connections',
+  ],
   ['untimedRequests', 'Envoy sidecars have no default request timeout, instead of 15 seconds'],
   [
     'meshAddresses',

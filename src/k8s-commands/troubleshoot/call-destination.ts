@@ -108,7 +108,7 @@ export async function findOutsideDestination(
 ): Promise<CallDestination | undefined> {
   const { namespace = '', name = text } = readings.at(-1) ?? {}
   const isOwnName = !/[.:]/.test(text) || /\/|\.svc(?:\.|$)/.test(text) || text.endsWith(`.${settings.domain}`)
-  if (isOwnName || readings.some((each) => model.services.has(`${each.namespace}/${each.name}`))) return undefined
+  if (isOwnName || readings.some((each) => model.services.get(`${each.namespace}/${each.name}`))) return undefined
   if (name !== text && (await hasNamespace(namespace))) return undefined
   return { namespace, services: [/^\d+$/.test(port) ? `${text}:${port}` : text], hops: [], isOutside: true }
 }
@@ -142,7 +142,8 @@ function throughService(
     const isInMesh = plans.some(({ instances }) => instances.some((each) => byName.services.includes(each.name)))
     if (isInMesh && members.length === 0) return byName
     const why = isServiceIgnored(service) ? 'the mesh ignores it' : 'none of its ready pods has a sidecar'
-    const Hint = 'the call bypasses mTLS and intentions, or is blocked if the Mesh resource sets meshDestinationsOnly, or the caller\'s namespace has the label hanse/egress=enforce'
+    const Hint =
+      "the call bypasses mTLS and intentions, or is blocked if the Mesh resource sets meshDestinationsOnly, or the caller's namespace has the label hanse/egress=enforce"
     return ends(hop('unknown', `the Service ${key} is outside the mesh: ${why}`, Hint))
   }
   const { callsUseFlatNames } = serviceNamingFromSettings(settings)

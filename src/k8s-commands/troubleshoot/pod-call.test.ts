@@ -53,7 +53,10 @@ test('a call is followed through the pod, the Service and the mesh, with advice 
   assert.match(await trace('redis-1.redis-headless'), /^broken .* has no pod "redis-1"/)
   assert.match(await trace('outside'), /^unknown the Service a\/outside is outside the mesh/)
 
-  assert.match(await trace('api.example.com:443'), /^unknown no Destination that a_redis may call has api.example.com:443/m)
+  assert.match(
+    await trace('api.example.com:443'),
+    /^unknown no Destination that a_redis may call has api.example.com:443/m,
+  )
   await client.expect('PUT', '/v1/internal/namespace-policies', { body: { Namespace: 'a', Egress: 'enforce' } })
   for (const outside of ['example.com', 'x.y.example.com:443', '192.0.2.1:443'])
     assert.match(await trace(outside), /^broken the label hanse\/egress=enforce of namespace "a" blocks/m)

@@ -178,8 +178,8 @@ export async function troubleshootPodCall(call: PodToServiceCall, tools: Cluster
     Protocol === ''
       ? [unprobedHop('the servers run an earlier release', 'upgrade the servers')]
       : destination.isOutside || best.Hops.some(({ Name }) => Name === 'destination')
-      ? [unprobedHop('it leaves the mesh', 'make the call from the application')]
-      : await probeFromPod(pod, probe, settings, tools)
+        ? [unprobedHop('it leaves the mesh', 'make the call from the application')]
+        : await probeFromPod(pod, probe, settings, tools)
   const isMeshName = dialed.includes(`.${settings.domain}:`)
   const hinted = live.map((hop) =>
     isMeshName && hop.Name === 'dns' && hop.State === 'broken' ? { ...hop, Hint: meshNameHint(settings) } : hop,

@@ -99,6 +99,7 @@ export class NamespacePolicyController {
     const stored = await readRecords(client, RECORD_APIS.namespacePolicies).catch((error: unknown) => {
       // A release that manages its own ACLs and uses neither feature need not grant `mesh:read`.
       if (allowAuditMode || allowPortExceptions || statusOf(error) !== 403) throw error
+      return undefined
     })
     return stored && new Map(stored.map((each) => [each.Namespace, NamespacePolicy.toJson(each)]))
   }

@@ -183,7 +183,9 @@ test("a tenant's Destination is confined to its namespace under its qualified na
   const external = (key: string, address = 'db.example.com') =>
     resource('ServiceDefaults', key, { destination: { addresses: [address], port: 5432 } })
   const scopes = (of: CustomResource, rules: ServiceNaming = confining()) =>
-    buildDesiredConfigEntries(of, 'dc1', rules).entries.map(({ name, entry }) => `${name}:${destinationNamespaceOf(entry)}`)
+    buildDesiredConfigEntries(of, 'dc1', rules).entries.map(
+      ({ name, entry }) => `${name}:${destinationNamespaceOf(entry)}`,
+    )
   assert.deepEqual(scopes(external('shop/db')), ['shop_db:shop'])
   assert.deepEqual(scopes(external('default/db')), ['db:default'])
   assert.deepEqual(scopes(external('mesh/db')), ['mesh_db:'])

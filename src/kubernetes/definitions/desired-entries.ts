@@ -6,7 +6,13 @@
 
 import { errorMessageOf, foldCase } from '#base'
 import type { ConfigEntry } from '#codec'
-import { DEFAULT_NAMESPACE, DESTINATION_NAMESPACE_META_KEY, isL7Protocol, MIGRATION_ALIAS_DESCRIPTION, SOURCE_RESOURCE_META_KEY } from '#mesh'
+import {
+  DEFAULT_NAMESPACE,
+  DESTINATION_NAMESPACE_META_KEY,
+  isL7Protocol,
+  MIGRATION_ALIAS_DESCRIPTION,
+  SOURCE_RESOURCE_META_KEY,
+} from '#mesh'
 import { configEntryNameForResource, resourceToConfigEntry } from './custom-resources.ts'
 import {
   type CustomResource,

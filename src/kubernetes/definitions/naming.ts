@@ -28,7 +28,12 @@ export function serviceNamingFromSettings({
 }: ControllerSettings): ServiceNaming {
   const names = [...SYSTEM_SERVICE_NAMES, meshGateway.service, ...gateways.map(({ name }) => name)]
   const { confinesDestinations } = resolveForeignDefaults(defaults)
-  return { ...resolveNaming(injection), releaseNamespace: namespace, reservedNames: names.map(foldCase), confinesDestinations }
+  return {
+    ...resolveNaming(injection),
+    releaseNamespace: namespace,
+    reservedNames: names.map(foldCase),
+    confinesDestinations,
+  }
 }
 
 export const isReservedServiceName = (name: string, { reservedNames }: ServiceNaming): boolean =>

@@ -24,7 +24,9 @@ export function egressCounterpartOf(entry: ConfigEntry): ConfigEntryKind | undef
 export const linksToDestination = (name: string, entries: readonly ConfigEntry[]) =>
   entries.flatMap((each) =>
     each.Kind === 'terminating-gateway'
-      ? (each.Services ?? []).flatMap((link) => (foldCase(link.Name) === foldCase(name) ? { gateway: each.Name, link } : []))
+      ? (each.Services ?? []).flatMap((link) =>
+          foldCase(link.Name) === foldCase(name) ? { gateway: each.Name, link } : [],
+        )
       : [],
   )
 
@@ -33,7 +35,8 @@ export function findMatchWarnings({ Destination, Protocol }: ServiceDefaults, de
   if (!Destination || Destination.Port === HTTPS_PORT || isL7Protocol(foldCase(Protocol))) return []
   const first = (form: string) => Destination.Addresses?.find((each) => destinationFormOf(each) === form)
   const [host, wildcard] = [defaults.resolvesDestinations ? undefined : first('host'), first('wildcard')]
-  const matched = (address: string) => `Sidecars match "${address}" on TCP port ${Destination.Port} only by its TLS server name`
+  const matched = (address: string) =>
+    `Sidecars match "${address}" on TCP port ${Destination.Port} only by its TLS server name`
   return [
     ...(host ? [`${matched(host)}: it needs defaults 0.5 for protocols other than TLS`] : []),
     ...(wildcard ? [`${matched(wildcard)}: a wildcard needs TLS from the first byte, unlike PostgreSQL or MySQL`] : []),
@@ -41,7 +44,11 @@ export function findMatchWarnings({ Destination, Protocol }: ServiceDefaults, de
 }
 
 /** Says where a gateway's TLS settings do not fit a Destination. */
-export function findOriginationWarnings({ Destination }: ServiceDefaults, link: Link, defaults: EgressDefaults): string[] {
+export function findOriginationWarnings(
+  { Destination }: ServiceDefaults,
+  link: Link,
+  defaults: EgressDefaults,
+): string[] {
   const { Name, CAFile, SNI } = link
   if (!Destination || (CAFile === '' && !(SNI !== '' && defaults.verifiesOriginatedTls))) return []
   const forms = (Destination.Addresses ?? []).map(destinationFormOf)
@@ -61,20 +68,33 @@ export function findOriginationWarnings({ Destination }: ServiceDefaults, link: 
 export function findVerificationWarnings({ Name, CAFile, SNI }: Link, defaults: EgressDefaults): string[] {
   if (defaults.verifiesOriginatedTls || (CAFile === '') === (SNI === '')) return []
   return SNI === ''
-    ? [`"${Name}" has CAFile without SNI, so the terminating gateway accepts a certificate for any host: set SNI, or use defaults 0.5`]
+    ? [
+        `"${Name}" has CAFile without SNI, so the terminating gateway accepts a certificate for any host: set SNI, or use defaults 0.5`,
+      ]
     : [`"${Name}" has SNI without CAFile, so the terminating gateway sends plaintext: set CAFile, or use defaults 0.5`]
 }
 
 /** Returns the warnings for a written entry. @param others - the entries of the kind that egressCounterpartOf() names */
-export function findEgressWarnings(entry: ConfigEntry, others: readonly ConfigEntry[], defaults: EgressDefaults): string[] {
+export function findEgressWarnings(
+  entry: ConfigEntry,
+  others: readonly ConfigEntry[],
+  defaults: EgressDefaults,
+): string[] {
   if (entry.Kind === 'service-defaults') {
-    const ofLinks = linksToDestination(entry.Name, others).flatMap(({ link }) => findOriginationWarnings(entry, link, defaults))
+    const ofLinks = linksToDestination(entry.Name, others).flatMap(({ link }) =>
+      findOriginationWarnings(entry, link, defaults),
+    )
     return [...new Set([...findMatchWarnings(entry, defaults), ...ofLinks])]
   }
   if (entry.Kind !== 'terminating-gateway') return []
-  const byName = new Map(others.flatMap((each) => (each.Kind === 'service-defaults' ? [[foldCase(each.Name), each] as const] : [])))
+  const byName = new Map(
+    others.flatMap((each) => (each.Kind === 'service-defaults' ? [[foldCase(each.Name), each] as const] : [])),
+  )
   return (entry.Services ?? []).flatMap((link) => {
     const linked = byName.get(foldCase(link.Name))
-    return [...findVerificationWarnings(link, defaults), ...(linked ? findOriginationWarnings(linked, link, defaults) : [])]
+    return [
+      ...findVerificationWarnings(link, defaults),
+      ...(linked ? findOriginationWarnings(linked, link, defaults) : []),
+    ]
   })
 }

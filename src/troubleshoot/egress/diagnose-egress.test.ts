@@ -13,6 +13,14 @@ test('a problem concerns a Destination if it has its name or one of its addresse
     problemsWith({ entry }, ProxyStatus.of({ Refusals: [ProxyNack.of({ Reason })] })).length > 0
   for (const reason of ['cannot resolve DB.test: timeout', 'the wildcard "*.example.com"', 'service "db": no token'])
     assert.ok(concerns(reason), reason)
-  for (const reason of ['my-db.test', 'db.test.org', 'dbxtest', 'a.example.com', '10.0.0.12', 'service "db2": "db.test"', 'the db'])
+  for (const reason of [
+    'my-db.test',
+    'db.test.org',
+    'dbxtest',
+    'a.example.com',
+    '10.0.0.12',
+    'service "db2": "db.test"',
+    'the db',
+  ])
     assert.ok(!concerns(reason), reason)
 })

@@ -25,7 +25,10 @@ function mentions(text: string, word: string): boolean {
 }
 
 /** Returns the problems of a proxy that concern a Destination. A server reports what it cannot configure like a NACK. */
-export function problemsWith({ entry }: Pick<DestinationFacts, 'entry'>, { Refusals }: ProxyStatus): readonly ProxyNack[] {
+export function problemsWith(
+  { entry }: Pick<DestinationFacts, 'entry'>,
+  { Refusals }: ProxyStatus,
+): readonly ProxyNack[] {
   const own = foldCase(entry.Name)
   return (Refusals ?? []).filter(({ Names, Reason }) => {
     // Two namespaces may have the same address, so a named service decides.
@@ -46,19 +49,24 @@ export function diagnoseDestination(
   const { Name, Destination } = entry
   if (sidecars.some(({ Proxy: { Mode } }) => (Mode || callerMode) !== 'transparent')) {
     const text = `${Name} is a Destination, which needs transparent proxy, but a sidecar of ${source} is not in that mode`
-    const Hint = 'enable transparent proxy, or register the external service in the catalog and use an explicit upstream'
+    const Hint =
+      'enable transparent proxy, or register the external service in the catalog and use an explicit upstream'
     return [brokenHop('destination', text, { Hint })]
   }
   const namespace = destinationNamespaceOf(entry)
   if (namespace !== '' && sidecars.some((each) => sidecarPodNamespace(each) !== namespace)) {
     const text = `the Destination ${Name} applies only to the pods of namespace "${namespace}", and ${source} runs elsewhere`
-    return [brokenHop('destination', text, { Hint: "declare the addresses in the caller's namespace, or in the release's" })]
+    return [
+      brokenHop('destination', text, { Hint: "declare the addresses in the caller's namespace, or in the release's" }),
+    ]
   }
   if (dialedPort !== 0 && dialedPort !== Destination?.Port)
     return [brokenHop('destination', `the Destination ${Name} has port ${Destination?.Port}, not ${dialedPort}`)]
   // Only the application knows its protocol, and which of the addresses it dials.
   const reported = (fetchedValueOr(caller.proxies, undefined)?.Proxies ?? []).flatMap((proxy) =>
-    problemsWith(external, proxy).map(({ Reason }) => observed(unknownHop('destination', `the sidecar of ${source} reports: ${Reason}`))),
+    problemsWith(external, proxy).map(({ Reason }) =>
+      observed(unknownHop('destination', `the sidecar of ${source} reports: ${Reason}`)),
+    ),
   )
   const doubts = [...reported, ...findMatchWarnings(entry, defaults).map((text) => unknownHop('destination', text))]
   const [first, ...more] = Destination?.Addresses ?? []
@@ -89,11 +97,15 @@ export function diagnoseTerminatingGateways(external: DestinationFacts, end: Tar
   const states = healthy.map(({ Node, Service }) => {
     const who = `the terminating gateway "${Service?.Service}"`
     const proxy = gatewayProxies.find((each) => each.ID === Service?.ID && each.Node === Node?.Node)
-    if (!proxy) return unknownHop('gateway', `no server is known to configure ${who} on node ${Node?.Node}`, { Command: 'hanse connect status' })
+    if (!proxy)
+      return unknownHop('gateway', `no server is known to configure ${who} on node ${Node?.Node}`, {
+        Command: 'hanse connect status',
+      })
     const [problem] = problemsWith(external, proxy)
     if (problem) {
       // The gateway may still serve the other addresses.
-      const isAll = !external.hasSeveralAddresses || entry.Destination?.Addresses?.every((each) => mentions(problem.Reason, each))
+      const isAll =
+        !external.hasSeveralAddresses || entry.Destination?.Addresses?.every((each) => mentions(problem.Reason, each))
       return observed((isAll ? brokenHop : unknownHop)('gateway', `${who} reports: ${problem.Reason}`))
     }
     return observed(workingHop('gateway', `${who} is healthy, and links ${Name}`))
@@ -111,8 +123,13 @@ export function diagnoseTerminatingGateways(external: DestinationFacts, end: Tar
 export function diagnoseOutsideAddress({ question }: CallFacts, { blockedBy, doubt }: OutsideAddress): HopDiagnosis {
   const { source, destination, port } = question
   const none = `no Destination that ${source} may call has ${destination}${port === 0 ? '' : ` on port ${port}`}`
-  const Hint = 'declare the address as a Destination, link that to a terminating gateway, and allow the call with an intention'
-  if (blockedBy) return doubted(brokenHop('destination', `${blockedBy} blocks connections that leave the mesh, and ${none}`, { Hint }), doubt)
+  const Hint =
+    'declare the address as a Destination, link that to a terminating gateway, and allow the call with an intention'
+  if (blockedBy)
+    return doubted(
+      brokenHop('destination', `${blockedBy} blocks connections that leave the mesh, and ${none}`, { Hint }),
+      doubt,
+    )
   const effect =
     blockedBy === undefined
       ? "this token may not read whether the caller's namespace blocks connections that leave the mesh"

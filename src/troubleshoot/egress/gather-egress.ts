@@ -3,7 +3,13 @@
  */
 import { isIP } from 'node:net'
 import { isPrivateIp, parseHostPort } from '#base'
-import { type CheckServiceNode, DCSpecificRequest, type NodeService, ProxiesRequest, type ServiceDefaults } from '#codec'
+import {
+  type CheckServiceNode,
+  DCSpecificRequest,
+  type NodeService,
+  ProxiesRequest,
+  type ServiceDefaults,
+} from '#codec'
 import { catalog } from '#endpoints'
 import {
   addressRangeOf,
@@ -53,7 +59,8 @@ export async function fetchEgressFacts(
   const isRegistered = fetchedValueOr(instances, []).length > 0
   const isExplicit = sidecar !== undefined && findUpstream(sidecar, question) !== undefined
   // An explicit upstream reaches a service's instances, even if the service has a Destination too.
-  if (named) return isRegistered && isExplicit ? {} : { external: await destinationFacts(client, question, named, port) }
+  if (named)
+    return isRegistered && isExplicit ? {} : { external: await destinationFacts(client, question, named, port) }
   if (!address || !sidecar || isRegistered || isExplicit) return {}
 
   const [listed, blockedBy] = await Promise.all([
@@ -61,7 +68,8 @@ export async function fetchEgressFacts(
     fetchBlockingSetting(client, datacenter, sidecar),
   ])
   const usable = fetchedValueOr(listed, []).flatMap((each) => {
-    if (each.Kind !== 'service-defaults' || !each.Destination || ![0, each.Destination.Port].includes(address.port)) return []
+    if (each.Kind !== 'service-defaults' || !each.Destination || ![0, each.Destination.Port].includes(address.port))
+      return []
     return ['', sidecarPodNamespace(sidecar)].includes(destinationNamespaceOf(each)) ? each : []
   })
   const matches = matchesOf(address.host, usable).slice(0, MAX_QUERIED)
@@ -72,7 +80,12 @@ export async function fetchEgressFacts(
   // It may as well be the misspelled name of a service.
   if (!blockedBy && address.port === 0 && isIP(address.host) === 0) return {}
   const isComplete = 'value' in listed && !listed.isPartial
-  return { outside: { blockedBy, doubt: isComplete ? doubtAbout(address.host, usable) : 'this token may not see all Destinations' } }
+  return {
+    outside: {
+      blockedBy,
+      doubt: isComplete ? doubtAbout(address.host, usable) : 'this token may not see all Destinations',
+    },
+  }
 }
 
 /** Returns the Destinations' addresses that cover a host, in the order of a sidecar's preference. */
@@ -80,7 +93,11 @@ const matchesOf = (host: string, entries: readonly ServiceDefaults[]) =>
   entries
     .flatMap((entry) => (entry.Destination?.Addresses ?? []).map((address) => ({ entry, address })))
     .filter(({ address }) => coversAddress(address, host))
-    .sort((a, b) => addressRangeOf(b.address).length - addressRangeOf(a.address).length || a.entry.CreateIndex - b.entry.CreateIndex)
+    .sort(
+      (a, b) =>
+        addressRangeOf(b.address).length - addressRangeOf(a.address).length ||
+        a.entry.CreateIndex - b.entry.CreateIndex,
+    )
 
 /** The diagnosis resolves no name. */
 function doubtAbout(host: string, entries: readonly ServiceDefaults[]): string {
@@ -96,15 +113,22 @@ function doubtAbout(host: string, entries: readonly ServiceDefaults[]): string {
 }
 
 /** Names the setting that makes readEgressMode() enforce. */
-async function fetchBlockingSetting(client: TroubleshootClient, Datacenter: string, sidecar: NodeService): Promise<string | undefined> {
+async function fetchBlockingSetting(
+  client: TroubleshootClient,
+  Datacenter: string,
+  sidecar: NodeService,
+): Promise<string | undefined> {
   const mesh = await client.entries('mesh', Datacenter)
   if (!('value' in mesh)) return undefined
   if (mesh.value.some((each) => each.Kind === 'mesh' && each.TransparentProxy.MeshDestinationsOnly))
     return 'the mesh-wide setting TransparentProxy.MeshDestinationsOnly'
   const namespace = sidecarPodNamespace(sidecar)
   if (namespace === '') return ''
-  const policy = await client.read(catalog.listNamespacePolicies, DCSpecificRequest.of({ Datacenter }), ({ Policies }) =>
-    Policies?.find(({ Namespace, Cluster }) => Namespace === namespace && Cluster === clusterOfInstance(sidecar)),
+  const policy = await client.read(
+    catalog.listNamespacePolicies,
+    DCSpecificRequest.of({ Datacenter }),
+    ({ Policies }) =>
+      Policies?.find(({ Namespace, Cluster }) => Namespace === namespace && Cluster === clusterOfInstance(sidecar)),
   )
   if (!('value' in policy)) return undefined
   return policy.value?.Egress === 'enforce' ? `the label ${EGRESS_LABEL}=enforce of namespace "${namespace}"` : ''

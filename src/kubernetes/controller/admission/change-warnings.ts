@@ -4,7 +4,14 @@
  */
 import { foldCase } from '#base'
 import type { ConfigEntry } from '#codec'
-import { copiesOf, type EgressDefaults, findDrainWarnings, findEgressWarnings, LOCAL_KINDS, mergeLocalIntentions } from '#mesh'
+import {
+  copiesOf,
+  type EgressDefaults,
+  findDrainWarnings,
+  findEgressWarnings,
+  LOCAL_KINDS,
+  mergeLocalIntentions,
+} from '#mesh'
 import { ownerNameOf } from '../../definitions/entry-owners.ts'
 import { guardsOf, hasPartIn, isManagedByThisCluster, ownerOfEntry } from '../entries/entry-copies.ts'
 import type { LocalPlace } from '../entries/local-stores.ts'
@@ -72,7 +79,8 @@ export function findChangeWarnings(change: EntryChange, context: ReviewContext):
     isBound && after?.Kind === federation.Kind ? mergeLocalIntentions(after, [federation], false) : undefined
   const next = merged?.entry ?? after ?? (keeper ? federation : undefined)
   const warnings = known?.isHidden ? [] : findDrainWarnings(old, next, proxyDefaults)
-  if (after && context.defaults) warnings.push(...findEgressWarnings(after, context.applied?.related ?? [], context.defaults))
+  if (after && context.defaults)
+    warnings.push(...findEgressWarnings(after, context.applied?.related ?? [], context.defaults))
   if (isLocal && keeper && !after && !known?.isHidden)
     warnings.push(`The federation's ${kind} "${name}", ${keeper}, applies in this cluster once the resource is deleted`)
   if (!hasOtherDatacenters && !context.isSecondary) return warnings

@@ -67,7 +67,11 @@ export type WorkloadAdmissionHandler = (workload: Workload, namespace: string) =
 interface WebhookOptions extends Omit<ReviewContext, 'applied'> {
   readonly port: number
   /** Never rejects, and never waits long. */
-  readonly readApplied?: (kind: string, names: readonly string[], relatedKind?: string) => Promise<AppliedEntries | undefined>
+  readonly readApplied?: (
+    kind: string,
+    names: readonly string[],
+    relatedKind?: string,
+  ) => Promise<AppliedEntries | undefined>
   /** How mesh services are named. Defaults to flat names, which have no namespace. */
   readonly naming?: ServiceNaming
   /** The GatewayClass whose Gateways get drain warnings. */
