@@ -20,7 +20,7 @@ const NAME =
   /(?:\b(count|gauge|sample|samplesOf)\()?['`]((?:consul|hanse)\.(?:[\w.-]|\$\{[^}]+\})+)['`](?:,[^{};']*?, \{([^{}]*)\},?\s*\))?/g
 /** Matches strings that only look like metric names: Envoy's stats tags, the CRDs' API group, filters and metadata. */
 const NOT_METRICS =
-  /^consul\.(?:(?:source|destination|upstream|hashicorp)\.|TYPE$)|^hanse\.(?:request_readings|traffic_reports|unused|instance|lane_caller|caller_ip)$/
+  /^consul\.(?:(?:source|destination|upstream|hashicorp)\.|TYPE$)|^hanse\.(?:request_readings|traffic_reports|unused|instance|lane_caller|caller_ip|destination_host)$/
 const TYPES: Readonly<Record<string, MetricType>> = {
   count: 'counter',
   gauge: 'gauge',

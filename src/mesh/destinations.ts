@@ -7,6 +7,7 @@ import { createCidrMatcher, isCidr } from '#base'
 import type { ServiceDefaults } from '#codec'
 import { isL7Protocol } from './names.ts'
 
+/** A wildcard is `*.` and a domain. */
 export type DestinationForm = 'ip' | 'cidr' | 'host' | 'wildcard'
 
 /** Returns the form of one of `Destination.Addresses`. Invalid text counts as a host name. */

@@ -36,7 +36,7 @@ export function destinationTargetsOf(inputs: DestinationInputs): DestinationTarg
   return [...new Set(destination.Addresses)].filter(isAddressAcceptedByEnvoy).flatMap((written) => {
     const target = { written, form: destinationFormOf(written), SNI: sniOf(written) }
     // A replicated entry was not validated here, and a wildcard becomes part of a CEL expression.
-    if (target.form === 'wildcard') return findHostNameProblem(written, { wildcard: true }) ? [] : [target]
+    if (target.form === 'wildcard') return findHostNameProblem(written, { wildcard: true }) || !/^\*\.[^.]+\../.test(written) ? [] : [target]
     if (target.form === 'cidr') return written.includes('%') ? [] : [{ ...target, Ranges: [written] }]
     if (!Object.hasOwn(resolved, written)) return written.includes('*') || written.includes('/') ? [] : [target]
     return [target, { ...target, SNI: sniOf(`${written}/ip`), Ranges: resolved[written]! }]

@@ -207,7 +207,7 @@ ClusterLoadAssignment pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
   - lb_endpoints: [{endpoint.address.socket_address: {address: 10.1.9.1, port_value: 8443}, health_status: HEALTHY, load_balancing_weight: 1}]
 ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul: absent
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 5fb39f455397~plain.91db1d5a9f0006921d263084.562507ca81a5, bytes: a9ce52c0dc78}
+  xds: {version: 8d185a939da0~plain.6e96e1b161a83c9091a25ebe.2b9828c150fa, bytes: ab3446f670ef}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - {same: upstream~shop_api?protocol=http}
@@ -245,6 +245,7 @@ Listener outbound_listener:127.0.0.1:15001:
   - {same: addresses~9}
   - {same: named_destinations}
   - {same: named_destinations_tls}
+  - {same: named_destinations_any}
   - {same: (default)}
   filter_chain_matcher:
     matcher_list.matchers:

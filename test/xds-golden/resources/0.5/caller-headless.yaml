@@ -7,7 +7,7 @@ Cluster pods_20000~shop_api.default.dc1.internal.ID.consul: absent
 ClusterLoadAssignment AnyHTTP~shop_api.default.dc1.internal.ID.consul: absent
 ClusterLoadAssignment pod_api-0~shop_api.default.dc1.internal.ID.consul: absent
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: edf9c1838072~plain.1a63bf3f09478761591fb73a.d8a6baa75b65, bytes: ff43d88e16af}
+  xds: {version: f166fad34063~plain.5b33361fef3a747267cd2e24.f8c1a3920154, bytes: fdec1e58f2fe}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - {same: upstream~shop_db}
@@ -38,6 +38,7 @@ Listener outbound_listener:127.0.0.1:15001:
   - {same: addresses~9}
   - {same: named_destinations}
   - {same: named_destinations_tls}
+  - {same: named_destinations_any}
   - {same: (default)}
   filter_chain_matcher:
     matcher_list.matchers:

@@ -288,6 +288,41 @@ Listener named_destinations:
   stat_prefix: named_destinations
   enable_reuse_port: false
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
+Listener named_destinations_any:
+  xds: {version: 8ea27d389e94~plain.901c76d723eef36ba19731e0.e2eb4081757e, bytes: caf564ee0c6a}
+  address.pipe.path: "@hanse-destinations-fd41fe84b49dffbf"
+  filter_chains:
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: upstream.original-destination
+        cluster: original-destination
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config: {expression: response.size <= 7, "@type": ExpressionFilter}
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: (default)
+  listener_filters:
+  - {name: envoy.filters.listener.proxy_protocol, typed_config.@type: ProxyProtocol}
+  - {name: envoy.filters.listener.tls_inspector, typed_config.@type: TlsInspector}
+  listener_filters_timeout: 1s
+  traffic_direction: OUTBOUND
+  continue_on_listener_filters_timeout: true
+  access_log:
+  - name: hanse_denials
+    filter.response_flag_filter.flags: [NR]
+    typed_config:
+      common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+      "@type": TcpGrpcAccessLogConfig
+  stat_prefix: named_destinations_any
+  enable_reuse_port: false
+  filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener named_destinations_tls:
   xds: {version: 8a274f8736b4~plain.cb2d9c6fcc716eaa3a695b3f.305953b46104, bytes: 435f763a3e64}
   address.pipe.path: "@hanse-destinations-5123d3a50414e90c"
@@ -322,7 +357,7 @@ Listener named_destinations_tls:
   enable_reuse_port: false
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 9d29f04ae264~plain.50c474cee29b6ab1cc335bdf.aede8e8fff27, bytes: e16f00eb3f08}
+  xds: {version: fa86bb6f6189~plain.496d3eef1d39c5dfdd99979f.6bc9eeaeecbe, bytes: ad0c9e35ddb9}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
   filter_chains:
   - filters:
@@ -623,6 +658,10 @@ Listener outbound_listener:127.0.0.1:15001:
     - name: envoy.filters.network.tcp_proxy
       typed_config: {stat_prefix: named_destinations_tls, cluster: named_destinations_tls, idle_timeout: 0s, "@type": TcpProxy}
     name: named_destinations_tls
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config: {stat_prefix: named_destinations_any, cluster: named_destinations_any, idle_timeout: 0s, "@type": TcpProxy}
+    name: named_destinations_any
   - filters:
     - name: envoy.filters.network.tcp_proxy
       typed_config:

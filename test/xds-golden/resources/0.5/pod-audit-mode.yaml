@@ -180,7 +180,7 @@ Listener lanes:tcp:local_app_shop_db_5432_tcp:
       on_match.action: {name: lane:2:*/*:shop_db:5432, typed_config: {value: lane:2:*/*:shop_db:5432, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: a09a9bdf89b9~plain.fb92a6279566c0f8eff2117b.f53683a6c346, bytes: fd04e6535eb4}
+  xds: {version: 7eea26ead85d~plain.f0d918cc317496845f1ce74c.49c26af24250, bytes: f84644ea5d6a}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - filters:
@@ -214,6 +214,7 @@ Listener outbound_listener:127.0.0.1:15001:
   - {same: addresses~9}
   - {same: named_destinations}
   - {same: named_destinations_tls}
+  - {same: named_destinations_any}
   - {same: (default)}
   filter_chain_matcher:
     matcher_list.matchers:

@@ -217,6 +217,30 @@ Listener named_destinations:
     name: (default)#v2
   - {same: (default)}
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
+Listener named_destinations_any:
+  xds: {version: 26fa93db9de0~switching.5e3d3d421bca3c88f4298cf8.b0fc37ed2fe6, bytes: f96cf5e7f572}
+  same: address listener_filters listener_filters_timeout traffic_direction continue_on_listener_filters_timeout access_log stat_prefix enable_reuse_port
+  filter_chains:
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: upstream.original-destination
+        cluster: original-destination
+        access_log:
+        - name: Consul Listener Filter Log
+          typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config: {expression: response.size <= 7, "@type": ExpressionFilter}
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: (default)#v2
+  - {same: (default)}
+  filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener named_destinations_tls:
   xds: {version: 9b5d329d3eb7~switching.6b26855d93bf1782364d32e0.f25cd1c1d74f, bytes: 11b718e52cdd}
   same: address listener_filters traffic_direction access_log stat_prefix enable_reuse_port
@@ -242,7 +266,7 @@ Listener named_destinations_tls:
   - {same: (default)}
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: af287246bed8~retaining.44b2cfc61920cf5714633a74.9ed13de31209, bytes: 1367acf3a375}
+  xds: {version: d3c377c3d6cf~retaining.d54603ea1aae544db0285a04.25938799872b, bytes: 66d863a14af0}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - filters:
@@ -547,6 +571,7 @@ Listener outbound_listener:127.0.0.1:15001:
     name: addresses~9#v2
   - {same: named_destinations}
   - {same: named_destinations_tls}
+  - {same: named_destinations_any}
   - filters:
     - name: envoy.filters.network.tcp_proxy
       typed_config:

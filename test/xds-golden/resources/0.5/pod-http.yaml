@@ -419,6 +419,41 @@ Listener named_destinations:
   stat_prefix: named_destinations
   enable_reuse_port: false
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
+Listener named_destinations_any:
+  xds: {version: f8a5ac21692e~plain.4ece8631ac03abee5b1390e7.30e5cd9ec029, bytes: c82481227be0}
+  address.pipe.path: "@hanse-destinations-2e2249025420b56f"
+  filter_chains:
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: upstream.original-destination
+        cluster: original-destination
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config: {expression: response.size <= 7, "@type": ExpressionFilter}
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: (default)
+  listener_filters:
+  - {name: envoy.filters.listener.proxy_protocol, typed_config.@type: ProxyProtocol}
+  - {name: envoy.filters.listener.tls_inspector, typed_config.@type: TlsInspector}
+  listener_filters_timeout: 1s
+  traffic_direction: OUTBOUND
+  continue_on_listener_filters_timeout: true
+  access_log:
+  - name: hanse_denials
+    filter.response_flag_filter.flags: [NR]
+    typed_config:
+      common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+      "@type": TcpGrpcAccessLogConfig
+  stat_prefix: named_destinations_any
+  enable_reuse_port: false
+  filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener named_destinations_tls:
   xds: {version: 4e4758f07712~plain.598ac4dd993983b9fdc01d74.7096aee0fc75, bytes: 5cf305685a50}
   address.pipe.path: "@hanse-destinations-ea922e1b2fecf19e"
@@ -498,7 +533,7 @@ Listener open_connections:
     name: (other)
   metadata.filter_metadata.hanse.cluster: held_checks
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 89d7b5541fbc~plain.628df6c63c25ded7c40f7878.57710f630afa, bytes: 8cee881768be}
+  xds: {version: 14c635b0bc9e~plain.3add4b7a87f7170b78aedd5e.6423478b7734, bytes: 282a9d37d600}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
   filter_chains:
   - filters:
@@ -762,6 +797,10 @@ Listener outbound_listener:127.0.0.1:15001:
     - name: envoy.filters.network.tcp_proxy
       typed_config: {stat_prefix: named_destinations_tls, cluster: named_destinations_tls, idle_timeout: 0s, "@type": TcpProxy}
     name: named_destinations_tls
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config: {stat_prefix: named_destinations_any, cluster: named_destinations_any, idle_timeout: 0s, "@type": TcpProxy}
+    name: named_destinations_any
   - filters:
     - name: envoy.filters.network.tcp_proxy
       typed_config:

@@ -172,7 +172,7 @@ Listener lanes:tcp:local_app_shop_primary_5432_tcp:
       on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 28b4efdd513b~plain.628df6c63c25ded7c40f7878.57710f630afa, bytes: bfda8266a191}
+  xds: {version: c70110940983~plain.3add4b7a87f7170b78aedd5e.6423478b7734, bytes: c8914c3ad619}
   same: address filter_chains listener_filters traffic_direction access_log
   filter_chain_matcher:
     matcher_list.matchers:

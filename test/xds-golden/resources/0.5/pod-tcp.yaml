@@ -303,6 +303,41 @@ Listener named_destinations:
   stat_prefix: named_destinations
   enable_reuse_port: false
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
+Listener named_destinations_any:
+  xds: {version: c41eec77b54b~plain.a5b35960c096045e0a0b94e7.2bd3e1054227, bytes: 8b511b9a6921}
+  address.pipe.path: "@hanse-destinations-79f9553472cc1eaa"
+  filter_chains:
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: upstream.original-destination
+        cluster: original-destination
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config: {expression: response.size <= 7, "@type": ExpressionFilter}
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: (default)
+  listener_filters:
+  - {name: envoy.filters.listener.proxy_protocol, typed_config.@type: ProxyProtocol}
+  - {name: envoy.filters.listener.tls_inspector, typed_config.@type: TlsInspector}
+  listener_filters_timeout: 1s
+  traffic_direction: OUTBOUND
+  continue_on_listener_filters_timeout: true
+  access_log:
+  - name: hanse_denials
+    filter.response_flag_filter.flags: [NR]
+    typed_config:
+      common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+      "@type": TcpGrpcAccessLogConfig
+  stat_prefix: named_destinations_any
+  enable_reuse_port: false
+  filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener named_destinations_tls:
   xds: {version: d0884723ae4b~plain.76a74de884d46856bff8e69a.54e519b8559a, bytes: 6bcb43cea4f5}
   address.pipe.path: "@hanse-destinations-5f95332a9d0b0179"
@@ -382,7 +417,7 @@ Listener open_connections:
     name: (other)
   metadata.filter_metadata.hanse.cluster: held_checks
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: bdcd3de6a38c~plain.628df6c63c25ded7c40f7878.57710f630afa, bytes: 3e8134bb12bd}
+  xds: {version: 719f28c2e982~plain.3add4b7a87f7170b78aedd5e.6423478b7734, bytes: 6da8201a52d4}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
   filter_chains:
   - filters:
@@ -646,6 +681,10 @@ Listener outbound_listener:127.0.0.1:15001:
     - name: envoy.filters.network.tcp_proxy
       typed_config: {stat_prefix: named_destinations_tls, cluster: named_destinations_tls, idle_timeout: 0s, "@type": TcpProxy}
     name: named_destinations_tls
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config: {stat_prefix: named_destinations_any, cluster: named_destinations_any, idle_timeout: 0s, "@type": TcpProxy}
+    name: named_destinations_any
   - filters:
     - name: envoy.filters.network.tcp_proxy
       typed_config:
