@@ -8,15 +8,18 @@ import { test } from 'node:test'
 import { parseAllDocuments } from 'yaml'
 import { NAMING_MODES } from '#base'
 import { configEntryToJson, EgressCall, encodeGoJson } from '#codec'
-import { DESTINATION_NAMESPACE_META_KEY } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../../kubernetes/definitions/custom-resources.ts'
 import { buildDesiredConfigEntries } from '../../kubernetes/definitions/desired-entries.ts'
-import { namespaceOf } from '../../kubernetes/definitions/namespace-rules.ts'
 import { runCommand } from '../test-run.ts'
 
-const NAMING = { ...NAMING_MODES.qualified, releaseNamespace: 'consul', reservedNames: ['terminating-gateway'] }
+const NAMING = {
+  ...NAMING_MODES.qualified,
+  releaseNamespace: 'consul',
+  reservedNames: ['terminating-gateway'],
+  confinesDestinations: true,
+}
 const HOSTS = '-host=*.example.com -host=db1.example.net=10.0.0.5'
 
 test('the suggested resources allow the observed egress, and only for its callers', async (context) => {
@@ -101,9 +104,7 @@ test('the suggested resources allow the observed egress, and only for its caller
     const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === object.kind)!
     const { entries, rejection } = buildDesiredConfigEntries({ kind, object }, 'dc1', NAMING)
     assert.equal(rejection, undefined)
-    const entry = entries[0]!.entry!
-    const confined = entry.Kind === 'service-defaults' && { [DESTINATION_NAMESPACE_META_KEY]: namespaceOf(object) }
-    await write(encodeGoJson(configEntryToJson({ ...entry, Meta: { ...entry.Meta, ...confined } })))
+    await write(encodeGoJson(configEntryToJson(entries[0]!.entry!)))
   }
   assert.deepEqual([objects.length, await linksOf()], [asEntries.length, links])
   const allowed = ['shop_web shop_b-example-com-443', 'shop_web legacy', 'shop_job shop_ip-10-0-0-5-5432']

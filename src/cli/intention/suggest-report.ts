@@ -213,7 +213,7 @@ function namespaceSections({ policy, auditedIn, suggestion }: NamespaceReport): 
     steps.length > 0 ? `To deny all other calls once the resources are synced, ${steps.join(', and ')}.` : withoutAudit,
     ...(policy.Egress === 'audit'
       ? [
-          `To block all other egress once the resources are synced, run "kubectl label --overwrite namespace ${policy.Namespace} hanse/egress=enforce".`,
+          `Sidecars start to use a new Destination after a delay. To block all other egress once "hanse traffic -egress" counts no new connections, run "kubectl label --overwrite namespace ${policy.Namespace} hanse/egress=enforce".`,
         ]
       : []),
   ]
