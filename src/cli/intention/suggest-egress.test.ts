@@ -8,10 +8,10 @@ import { test } from 'node:test'
 import { parseAllDocuments } from 'yaml'
 import { NAMING_MODES } from '#base'
 import { configEntryToJson, EgressCall, encodeGoJson } from '#codec'
+import type { CustomResourceObject } from '#kubernetes'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
-import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../../kubernetes/definitions/custom-resources.ts'
-import { buildDesiredConfigEntries } from '../../kubernetes/definitions/desired-entries.ts'
+import { entryOfResource } from '../../kubernetes/testing/definitions-fixture.ts'
 import { runCommand } from '../test-run.ts'
 
 const NAMING = {
@@ -100,12 +100,7 @@ test('the suggested resources allow the observed egress, and only for its caller
   assert.deepEqual([links.length, links[0]], [7, legacy])
   assert.equal((await hanse('intention suggest -namespace=shop')).stdout, '')
 
-  for (const object of objects) {
-    const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === object.kind)!
-    const { entries, rejection } = buildDesiredConfigEntries({ kind, object }, 'dc1', NAMING)
-    assert.equal(rejection, undefined)
-    await write(encodeGoJson(configEntryToJson(entries[0]!.entry!)))
-  }
+  for (const object of objects) await write(encodeGoJson(configEntryToJson(entryOfResource(object, NAMING))))
   assert.deepEqual([objects.length, await linksOf()], [asEntries.length, links])
   const allowed = ['shop_web shop_b-example-com-443', 'shop_web legacy', 'shop_job shop_ip-10-0-0-5-5432']
   const denied = ['shop_bad legacy', 'shop_job shop_a-example-com-443', 'hr_portal shop_a-example-com-443']

@@ -3,22 +3,14 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { EgressCall, TerminatingGateway } from '#codec'
+import { configEntryName, EgressCall, TerminatingGateway } from '#codec'
 import { suggestEgress, withGatewayLinks } from '#mesh'
-import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from './custom-resources.ts'
-import { buildDesiredConfigEntries } from './desired-entries.ts'
+import { entryOfResource } from '../testing/definitions-fixture.ts'
 import { FLAT_SERVICE_NAMING } from './naming.ts'
 import { destinationResourceFor, gatewayResourceFor } from './suggested-destinations.ts'
 
 const CLUSTER = { datacenter: 'dc1', releaseNamespace: 'consul', services: [], entries: [], known: undefined }
 const GATEWAY = withGatewayLinks(TerminatingGateway.of({ Name: 'exit' }), ['*', 'legacy'])
-
-function entryOf(object: CustomResourceObject) {
-  const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === object.kind)!
-  const { entries, rejection } = buildDesiredConfigEntries({ kind, object }, 'dc1', FLAT_SERVICE_NAMING)
-  assert.equal(rejection, undefined)
-  return entries[0]!
-}
 
 test('with flat names, each namespace gets its own Destination under a distinct name', () => {
   const calls = ['shop', 'hr'].map((Namespace) =>
@@ -36,10 +28,10 @@ test('with flat names, each namespace gets its own Destination under a distinct 
   )
   assert.deepEqual(links, ['hr-example-com-443', 'shop-example-com-443'])
   assert.deepEqual(
-    destinations.map((each) => entryOf(destinationResourceFor(each)).name),
+    destinations.map((each) => configEntryName(entryOfResource(destinationResourceFor(each), FLAT_SERVICE_NAMING))),
     links,
   )
-  const { entry } = entryOf(gatewayResourceFor(GATEWAY, links, [], CLUSTER))
+  const entry = entryOfResource(gatewayResourceFor(GATEWAY, links, [], CLUSTER), FLAT_SERVICE_NAMING)
   assert.deepEqual((entry as TerminatingGateway).Services, withGatewayLinks(GATEWAY, links).Services)
 })
 

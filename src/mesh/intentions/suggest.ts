@@ -35,6 +35,7 @@ import {
   isSameIntentionSource,
 } from './view.ts'
 
+/** The observed traffic, and the configuration with which it is compared. */
 export interface IntentionSuggestionInputs {
   /** The same edge may appear once for each observed period. */
   readonly edges: readonly TrafficEdge[]
