@@ -39,7 +39,7 @@ export { ALL_CLUSTERS, recordsWrittenBy } from './catalog/cluster-records.ts'
 export { ControllerTracker } from './catalog/controller-tracker.ts'
 export * as coordinate from './catalog/coordinate.ts'
 export { DeniedDestinationResolver } from './catalog/denied-addresses.ts'
-export { linkedGatewayNames, listGatewayLinks, listMeshCapableInstances } from './catalog/gateway-links.ts'
+export { listGatewayLinks, listMeshCapableInstances } from './catalog/gateway-links.ts'
 export * as health from './catalog/health.ts'
 export {
   findKubernetesServiceForVirtualIps,

@@ -33,7 +33,7 @@ export const destinationNamespaceOf = (entry: Pick<ServiceDefaults, 'Meta'> | un
 
 /** The networks that lead to a gateway's own host, or to a cloud's metadata service. */
 export const GUARDED_NETWORKS: readonly string[] = [
-  ...['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '100.100.100.200/32'],
+  ...['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '100.100.100.200/32', '168.63.129.16/32', '192.0.0.192/32'],
   ...['::/127', '::ffff:0:0/96', 'fe80::/10', 'fd00:ec2::/32', 'fd20:ce::254/128'],
 ]
 

@@ -7,8 +7,8 @@
  */
 import { hash } from 'node:crypto'
 import { countRecomputation, errorMessageOf, foldCase, matchingIntentionPatterns, SECOND_MS, type Timer } from '#base'
-import { configEntrySourceForReads, isClientOnlyService, linkedGatewayNames, readCallerRule } from '#endpoints'
-import { destinationNamespaceOf, parseUpstreamId, plaintextBackendServices } from '#mesh'
+import { configEntrySourceForReads, isClientOnlyService, readCallerRule } from '#endpoints'
+import { destinationNamespaceOf, linksToDestination, parseUpstreamId, plaintextBackendServices } from '#mesh'
 import type { ReadTx } from '#state'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
 import { SharedWatches, type WatchRef } from './shared-watches.ts'
@@ -21,12 +21,13 @@ export interface CallableService {
   readonly name: string
   /** Set if the service has Gateway API routes. The lists say how these can differ between callers. */
   readonly routes?: { readonly consumerNamespaces: readonly string[]; readonly plaintextBackends: readonly string[] }
-  /** Set for an external destination that only some of its allowed callers use. */
+  /** Set for an external destination. */
   readonly destination?: {
     /** The only namespace whose pods use it; empty for all. */
     readonly namespace: string
     /** Whether a terminating gateway has linked it for long enough to serve it. */
     readonly isServed: boolean
+    readonly originatesTls: boolean
   }
 }
 
@@ -217,7 +218,9 @@ export class CallIndex implements WatchHandle {
 
   #readExternal(tx: ReadTx, name: string, destination: Destination): Pick<CallableService, 'destination'> {
     const entry = configEntrySourceForReads(tx).get('service-defaults', name)
-    if (entry?.Destination && linkedGatewayNames(tx, 'terminating-gateway', name).size > 0) {
+    const gateways = entry?.Destination ? configEntrySourceForReads(tx).all('terminating-gateway') : []
+    const links = linksToDestination(name, gateways)
+    if (links.length > 0) {
       const served = () => {
         destination.link = { isServed: true }
         destination.watch.end()
@@ -230,7 +233,8 @@ export class CallIndex implements WatchHandle {
       destination.link = undefined
     }
     const [namespace, isServed] = [destinationNamespaceOf(entry), destination.link?.isServed ?? false]
-    return !entry?.Destination || (namespace === '' && isServed) ? {} : { destination: { namespace, isServed } }
+    const originatesTls = links.some(({ link }) => link.CAFile !== '' || link.SNI !== '')
+    return entry?.Destination ? { destination: { namespace, isServed, originatesTls } } : {}
   }
 
   #entryOf(source: string): SourceEntry {

@@ -5,18 +5,19 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { ManualClock, MINUTE_MS } from '#base'
-import { pollHost, RESOLVED_HOST_LIMITS } from './resolved-hosts.ts'
+import { ActiveNames, pollHost, RESOLVED_HOST_LIMITS } from './resolved-hosts.ts'
 
 test('an address stays for ten minutes after its last answer, and for as long as DNS fails', async () => {
   const clock = new ManualClock()
   let answer: readonly string[] | Error = ['192.0.2.1']
-  const poll = pollHost(clock, async () => {
+  const [names, { signal }] = [new ActiveNames(), new AbortController()]
+  const poll = pollHost({ clock }, names, 'shop', async () => {
     if (answer instanceof Error) throw answer
     return { addresses: answer, ttlMs: 5_000 }
   })
   const next = async (afterMs: number, now: typeof answer) => {
     answer = now
-    const result = poll(0, new AbortController().signal)
+    const result = poll(0, signal)
     await setImmediate()
     clock.advance(afterMs)
     return (await result).value
@@ -29,6 +30,20 @@ test('an address stays for ten minutes after its last answer, and for as long as
   })
   assert.deepEqual(await next(5_000, ['192.0.2.2']), { addresses: ['192.0.2.2'], problem: '' })
   assert.deepEqual(await next(11 * MINUTE_MS, []), { addresses: [], problem: 'the name has no address' })
+  assert.deepEqual((await next(5_000, ['192.0.2.3'])).addresses, ['192.0.2.3'])
+  names.admit('blog', signal)!.addresses = ['192.0.2.3']
+  assert.deepEqual((await next(5_000, ['192.0.2.4'])).addresses, ['192.0.2.3', '192.0.2.4'])
+  names.admit('shop', signal)!.addresses = ['192.0.2.3']
+  assert.deepEqual((await next(5_000, ['192.0.2.4'])).addresses, ['192.0.2.4'], 'it has moved to another name')
   const many = Array.from({ length: 200 }, (_, at) => `198.51.100.${at}`)
   assert.equal((await next(5_000, many)).addresses.length, RESOLVED_HOST_LIMITS.addresses)
+})
+
+test("tenants' names have limits, which leave room for the release's own", () => {
+  const [names, stop] = [new ActiveNames(), new AbortController()]
+  const admitted = (namespace: string) =>
+    Array.from({ length: 300 }, () => names.admit(namespace, AbortSignal.any([stop.signal]))).filter(Boolean).length
+  assert.deepEqual([...'abcdefghi', ''].map(admitted), [...Array(8).fill(256), 0, 256])
+  stop.abort()
+  assert.ok(names.admit('i', new AbortController().signal))
 })

@@ -12,22 +12,25 @@ import type { ProxyWatchDependencies } from './dependencies.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { type BlockingQueryFn, type QueryWatch, reuseIfEqual, type WatchHandle, WatchMap } from './watches.ts'
 
-export const RESOLVED_HOST_LIMITS = { total: 2_048, perNamespace: 256, addresses: 64 }
+/** `perNamespace` also applies to the unconfined Destinations together, which do not count towards `ofTenants`. */
+export const RESOLVED_HOST_LIMITS = { ofTenants: 2_048, perNamespace: 256, addresses: 64 }
 /** A query follows the record's TTL within these bounds. */
 const REFRESH_MS = { min: SECOND_MS, max: 5 * SECOND_MS }
 /** How long an address counts after its last answer. Applications cache answers, and some names rotate through a pool. */
 const RETENTION_MS = 10 * MINUTE_MS
 /** Short, because a deny waits for the same build. */
-const INITIAL_WAIT_MS = SECOND_MS
+const INITIAL_WAIT_MS = 2 * SECOND_MS
+const OTHER_FAMILY_WAIT_MS = 500
 
 /** One answer. It is empty if the name does not exist. */
-export interface HostAnswer {
+interface HostAnswer {
   readonly addresses: readonly string[]
   readonly ttlMs: number
 }
 
 interface Resolution {
   readonly addresses: readonly string[]
+  /** Why the last query gave no address. */
   readonly problem: string
 }
 
@@ -40,11 +43,17 @@ async function readHostsFile(host: string): Promise<readonly string[]> {
 }
 
 /** Not getaddrinfo(): a tenant's slow name would occupy Node's few resolver threads. @throws the resolver's error */
-async function lookUpHost(host: string): Promise<HostAnswer> {
+async function lookUpHost(host: string, clock: Clock): Promise<HostAnswer> {
   const listed = await readHostsFile(host)
   if (listed.length > 0) return { addresses: listed, ttlMs: REFRESH_MS.max }
   const dns = new Resolver({ timeout: 2 * SECOND_MS, tries: 2 })
-  const results = await Promise.allSettled([dns.resolve4(host, { ttl: true }), dns.resolve6(host, { ttl: true })])
+  const queries = [dns.resolve4(host, { ttl: true }), dns.resolve6(host, { ttl: true })]
+  // Some name servers drop the queries of one family.
+  Promise.any(queries).then(
+    () => clock.after(OTHER_FAMILY_WAIT_MS, () => dns.cancel()),
+    () => undefined,
+  )
+  const results = await Promise.allSettled(queries)
   const records = results.flatMap((each) => (each.status === 'fulfilled' ? each.value : []))
   for (const each of records.length === 0 ? results : []) {
     const code = each.status === 'rejected' ? errorCodeOf(each.reason) : NODATA
@@ -56,28 +65,71 @@ async function lookUpHost(host: string): Promise<HostAnswer> {
   }
 }
 
+/** A name that a server resolves, and its latest answer. */
+interface ActiveName {
+  addresses: readonly string[]
+}
+
+/** The names that one server resolves, by the namespace to which their Destinations are confined. */
+export class ActiveNames {
+  readonly #byNamespace = new Map<string, Set<ActiveName>>()
+  #ofTenants = 0
+
+  /** Counts a name until `signal` aborts. Returns undefined at a limit. */
+  admit(namespace: string, signal: AbortSignal): ActiveName | undefined {
+    const [own, cost] = [this.#byNamespace.get(namespace) ?? new Set<ActiveName>(), Number(namespace !== '')]
+    const { perNamespace, ofTenants } = RESOLVED_HOST_LIMITS
+    if (own.size >= perNamespace || this.#ofTenants + cost > ofTenants) return undefined
+    const name: ActiveName = { addresses: [] }
+    this.#byNamespace.set(namespace, own.add(name))
+    this.#ofTenants += cost
+    signal.addEventListener('abort', () => {
+      this.#ofTenants -= cost
+      if (own.delete(name) && own.size === 0) this.#byNamespace.delete(namespace)
+    })
+    return name
+  }
+
+  /** Whether an address is in the latest answer for one of a namespace's names. */
+  isCurrent(namespace: string, address: string): boolean {
+    return [...(this.#byNamespace.get(namespace) ?? [])].some(({ addresses }) => addresses.includes(address))
+  }
+}
+
 /** Returns a blocking query for the recent addresses of a name. While DNS fails, the last ones stay. */
-export function pollHost(clock: Clock, lookUp: () => Promise<HostAnswer>): BlockingQueryFn<Resolution> {
+export function pollHost(
+  { clock, metrics }: Pick<ProxyWatchDependencies, 'clock' | 'metrics'>,
+  names: ActiveNames,
+  namespace: string,
+  lookUp: () => Promise<HostAnswer>,
+): BlockingQueryFn<Resolution> {
   /** The most recently seen address is last. */
   const seenMs = new Map<string, number>()
+  let name: ActiveName | undefined
   let [value, index, pauseMs]: [Resolution | undefined, number, number] = [undefined, 0, 0]
-  const resolve = async (): Promise<string> => {
+  const resolve = async (own: ActiveName): Promise<string> => {
     const { addresses, ttlMs } = await lookUp()
     pauseMs = Math.max(ttlMs, REFRESH_MS.min)
-    for (const address of addresses.map(canonicalHost).sort().slice(0, RESOLVED_HOST_LIMITS.addresses)) {
+    own.addresses = addresses.map(canonicalHost).sort().slice(0, RESOLVED_HOST_LIMITS.addresses)
+    for (const address of own.addresses) {
       seenMs.delete(address)
       seenMs.set(address, clock.nowMs())
     }
-    for (const [address, atMs] of seenMs)
-      if (seenMs.size > RESOLVED_HOST_LIMITS.addresses || clock.nowMs() - atMs > RETENTION_MS) seenMs.delete(address)
+    for (const [address, atMs] of seenMs) {
+      const hasMoved = !own.addresses.includes(address) && names.isCurrent(namespace, address)
+      if (hasMoved || seenMs.size > RESOLVED_HOST_LIMITS.addresses || clock.nowMs() - atMs > RETENTION_MS)
+        seenMs.delete(address)
+    }
     return addresses.length > 0 ? '' : 'the name has no address'
   }
   return async (_, signal) => {
     for (;;) {
       if (value) await sleep(clock, pauseMs, signal)
       signal.throwIfAborted()
-      pauseMs = REFRESH_MS.min
-      const problem = await resolve().catch((error: Error) => error.message)
+      name ??= names.admit(namespace, signal)
+      pauseMs = name ? REFRESH_MS.min : MINUTE_MS
+      if (!name) metrics?.count('hanse.catalog.limit_reached', 1, { limit: 'resolved_hosts' })
+      const problem = name ? await resolve(name).catch((error: Error) => error.message) : 'too many host names'
       const next = reuseIfEqual(value, { addresses: [...seenMs.keys()].sort(), problem })
       if (next === value) continue
       value = next
@@ -86,33 +138,7 @@ export function pollHost(clock: Clock, lookUp: () => Promise<HostAnswer>): Block
   }
 }
 
-/** The namespace of each name that a server resolves, by query. */
-const budgets = new WeakMap<ProxyWatchDependencies, Map<object, string>>()
-
-/** A name beyond the limit asks for a place again with each poll. */
-function limitedQuery(dependencies: ProxyWatchDependencies, namespace: string, host: string) {
-  const { clock, metrics } = dependencies
-  const budget = budgets.get(dependencies) ?? new Map<object, string>()
-  budgets.set(dependencies, budget)
-  let ended: AbortSignal
-  const poll = pollHost(clock, async () => {
-    if (!budget.has(poll)) {
-      const own = namespace === '' ? 0 : [...budget.values()].filter((each) => each === namespace).length
-      if (budget.size >= RESOLVED_HOST_LIMITS.total || own >= RESOLVED_HOST_LIMITS.perNamespace) {
-        metrics?.count('hanse.catalog.limit_reached', 1, { limit: 'resolved_hosts' })
-        throw new Error('the server has reached its limit of host names')
-      }
-      budget.set(poll, namespace)
-      ended.addEventListener('abort', () => budget.delete(poll), { once: true })
-    }
-    return lookUpHost(host)
-  })
-  const query: BlockingQueryFn<Resolution> = (index, signal) => {
-    ended = signal
-    return poll(index, signal)
-  }
-  return query
-}
+const namesOfServers = new WeakMap<ProxyWatchDependencies, ActiveNames>()
 
 /** The watches for the host names of one Destination. */
 export class ResolvedHostsWatch implements WatchHandle {
@@ -125,38 +151,44 @@ export class ResolvedHostsWatch implements WatchHandle {
   }
 
   /**
-   * Returns the same object while it is unchanged.
+   * Returns the same object while it is unchanged. A name that still has addresses causes no warning, because proxies
+   * with warnings count as rejecting.
    *
    * @param namespace - to which the Destination is confined; empty if it is not
    */
   async get(destination: ServiceDefaults['Destination'] | undefined, protocol: string, namespace: string) {
-    const { here, dependencies } = this.#factory
-    const all = (here.defaults?.resolvesDestinations && destination?.Addresses) || []
-    const hosts = all.filter((each) => isResolvedDestination(each, destination?.Port ?? 0, protocol))
+    const all = (this.#factory.here.defaults?.resolvesDestinations && destination?.Addresses) || []
+    const resolved = all.filter((each) => isResolvedDestination(each, destination?.Port ?? 0, protocol))
+    const hosts = resolved.slice(0, RESOLVED_HOST_LIMITS.perNamespace)
     const keyOf = (host: string) => `host ${namespace} ${host}`
     this.#queries.keepOnly(hosts.map(keyOf))
     const results = await Promise.all(
       hosts.map(async (host) => {
-        const query = () => limitedQuery(dependencies, namespace, host.toLowerCase().replace(/\.$/, ''))
-        const watch = this.#queries.of(keyOf(host), () => this.#factory.serverQuery(keyOf(host), query()))
-        return {
-          host,
-          ...((await watch.getWithTimeout(INITIAL_WAIT_MS)) ?? { addresses: [], problem: 'no answer yet' }),
-        }
+        const watch = this.#queries.of(keyOf(host), () => this.#watch(keyOf(host), namespace, host))
+        return { host, addresses: [], problem: '', ...(await watch.getWithTimeout(INITIAL_WAIT_MS)) }
       }),
     )
     this.#last = reuseIfEqual(this.#last, {
       hosts: Object.fromEntries(results.map(({ host, addresses }) => [host, addresses])),
-      warnings: results.flatMap(({ host, problem }) =>
-        problem
-          ? `recognizing the Destination "${host}" by its addresses: the server cannot resolve it: ${problem}`
-          : [],
-      ),
+      warnings: results
+        .filter(({ addresses, problem }) => problem && addresses.length === 0)
+        .map(
+          ({ host, problem }) =>
+            `recognizing the Destination "${host}" by address: the server cannot resolve it: ${problem}`,
+        ),
     })
     return this.#last
   }
 
   end(): void {
     this.#queries.end()
+  }
+
+  #watch(key: string, namespace: string, host: string): QueryWatch<Resolution> {
+    const { dependencies } = this.#factory
+    const names = namesOfServers.get(dependencies) ?? new ActiveNames()
+    namesOfServers.set(dependencies, names)
+    const lookUp = () => lookUpHost(host.toLowerCase().replace(/\.$/, ''), dependencies.clock)
+    return this.#factory.serverQuery(key, pollHost(dependencies, names, namespace, lookUp))
   }
 }

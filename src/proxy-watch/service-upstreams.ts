@@ -38,8 +38,8 @@ export interface ServiceUpstreamsArgs {
   readonly service: string
   readonly settings: OutboundSettings
   readonly consumer: RouteConsumer | undefined
-  /** The namespace to which the service's Destination is confined, if it is. */
-  readonly confinedTo: string
+  /** For a Destination: the namespace to which it is confined, if any, and whether its gateway originates TLS. */
+  readonly external: { readonly namespace: string; readonly originatesTls: boolean } | undefined
 }
 
 /** The implicit upstreams of one service. */
@@ -60,17 +60,17 @@ export class ServiceUpstreamsWatch implements Builder<ServiceUpstreams> {
   readonly #structure = new Memo<object>()
   readonly #upstreams: UpstreamWatch
   readonly #gatewayRoutes: ServiceRoutesWatch
-  readonly #confinedTo: string
+  readonly #external: ServiceUpstreamsArgs['external']
   /** Created on first use, because few services have a Destination. */
   #hosts: { readonly watch: ResolvedHostsWatch; readonly routes: Memo<readonly ImplicitUpstreamRoute[]> } | undefined
   #isEnded = false
   #queriesById: ReadonlyMap<string, UpstreamQuery> = new Map()
 
-  constructor(factory: WatchFactory, { service, settings, consumer, confinedTo }: ServiceUpstreamsArgs) {
+  constructor(factory: WatchFactory, { service, settings, consumer, external }: ServiceUpstreamsArgs) {
     const { datacenter, defaults } = factory.here
     const isVisible = ({ Service }: { readonly Service: string }) => factory.allows.serviceRead(Service)
     this.#factory = factory
-    this.#confinedTo = confinedTo
+    this.#external = external
     this.#context = outboundContext(settings, consumer?.namespace ?? '')
     this.#upstreams = new UpstreamWatch(factory)
     this.#gatewayRoutes = new ServiceRoutesWatch(factory, consumer?.plaintextBackends ?? [])
@@ -125,8 +125,10 @@ export class ServiceUpstreamsWatch implements Builder<ServiceUpstreams> {
     this.#hosts ??= { watch: new ResolvedHostsWatch(this.#factory), routes: new Memo() }
     const at = routes.findIndex(isExternal)
     const protocol = upstreams[at]?.upstream.Protocol ?? ''
-    const { hosts, warnings } = await this.#hosts.watch.get(routes[at]?.called.Destination, protocol, this.#confinedTo)
-    const withHosts = () => routes.map((route) => (isExternal(route) ? { ...route, resolvedHosts: hosts } : route))
+    const { namespace = '', originatesTls = false } = this.#external ?? {}
+    const { hosts, warnings } = await this.#hosts.watch.get(routes[at]?.called.Destination, protocol, namespace)
+    const withHosts = () =>
+      routes.map((route) => (isExternal(route) ? { ...route, resolvedHosts: hosts, originatesTls } : route))
     return { routes: this.#hosts.routes.get([routes, hosts], withHosts), warnings }
   }
 

@@ -96,11 +96,11 @@ export class UpstreamSetWatch implements Builder<UpstreamSet> {
       // Routes can lead to any service for which the caller has settings.
       const isGeneral = !routes && !named.has(service)
       const consumer = routes && consumers.get(service)
-      const confinedTo = destination?.namespace ?? ''
+      const external = destination && { namespace: destination.namespace, originatesTls: destination.originatesTls }
       return new SharedBuildRef(factory, {
         builder: ServiceUpstreamsWatch,
-        key: JSON.stringify(['service', service, isGeneral ? generalKey : completeKey, consumer, confinedTo]),
-        args: { service, settings: isGeneral ? general : args.settings, consumer, confinedTo },
+        key: JSON.stringify(['service', service, isGeneral ? generalKey : completeKey, consumer, external]),
+        args: { service, settings: isGeneral ? general : args.settings, consumer, external },
       })
     })
     this.#index = useCallIndex(factory)

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { after, before, test } from 'node:test'
+import { TrafficSummary } from '#codec'
 import { eventually } from '../support/eventually.ts'
 import {
   CA_FILE,
@@ -25,7 +26,7 @@ import {
   stopEgressWorld,
   zone,
 } from './egress-world.ts'
-import { put, startPod, write } from './service-ports-world.ts'
+import { put, startPod, world, write } from './service-ports-world.ts'
 
 const DECLARED = {
   'tcp://db1.example.test:3306': 'db1',
@@ -51,6 +52,20 @@ const expectCalls = (from: Namespace, expected: Readonly<Record<string, string>>
       timeoutMs: 20_000,
     },
   )
+
+/** Waits until the traffic report has these calls, and checks that all of its calls come from `shop`. */
+const reported = (...wanted: readonly string[]) =>
+  eventually(`the report has ${wanted}`, async () => {
+    const { Egress } = await world.dc1.client.get({ path: '/v1/internal/traffic?window=5m', kind: TrafficSummary })
+    const rows = Egress?.map(
+      (each) => `${each.ServerName || each.Address} ${each.Port} ${each.IsBlocked ? 'blocked' : 'passed'}`,
+    )
+    assert.deepEqual(
+      wanted.filter((each) => !rows?.includes(each)),
+      [],
+    )
+    assert.ok(Egress?.every(({ Service }) => Service === 'shop_web'))
+  })
 
 const gatewayConnections = () => statOf(envoys.gateway, String.raw`^cluster\.exit_.*upstream_cx_total$`)
 
@@ -80,6 +95,12 @@ test('audit mode closes no connection, and a namespace reaches enforcement witho
   await configured(envoys.shop, /"tag": "egress"/)
   await expectCalls('shop', { ...DECLARED, ...UNDECLARED })
   assert.equal(await statOf(envoys.shop, 'total_filter_chains_draining|total_listeners_draining'), 0)
+  await reported(
+    '10.7.1.1 3306 passed',
+    'a.api.example.test 443 passed',
+    'other.test 443 passed',
+    'fd00:7::9 4222 passed',
+  )
 
   let isDone = false
   const load = (async () => {
@@ -101,17 +122,14 @@ test('audit mode closes no connection, and a namespace reaches enforcement witho
   })().finally(() => (isDone = true))
   await Promise.all([load, adoption])
   if (!held.closed) await once(held, 'close')
+  await reported('10.7.1.3 3306 blocked', 'other.test 443 blocked', '10.7.4.9 4222 blocked')
 })
 
 test("a tenant's Destinations and enforcement leave another namespace alone, although it is allowed", async () => {
   const before = await gatewayConnections()
-  assert.deepEqual(
-    await callAll(
-      'blog',
-      Object.keys({ ...DECLARED, ...UNDECLARED }).filter((url) => !url.includes('fd00')),
-    ),
-    Object.fromEntries(Object.entries({ ...DECLARED, ...UNDECLARED }).filter(([url]) => !url.includes('fd00'))),
-  )
+  // Only `shop` has an IPv6 address.
+  const { 'tcp://fd00:7::9:4222': _, ...all } = { ...DECLARED, ...UNDECLARED }
+  assert.deepEqual(await callAll('blog', Object.keys(all)), all)
   assert.equal(await gatewayConnections(), before)
   assert.doesNotMatch(String((await envoys.blog.admin.expect('GET', '/config_dump')).body), /shop_db|"tag": "egress"/)
 })
@@ -196,6 +214,20 @@ test('TLS origination verifies each host, at the target port, with the parameter
     await expectCalls('shop', Object.fromEntries(expected))
   }
   assert.equal(await call('shop', 'http://other.test:81'), '404')
+  await reported('10.7.2.1 81 blocked')
+})
+
+test('TLS origination sends no connection to another host on the same address', async () => {
+  Object.assign(zone, {
+    'left.shared.test': '10.7.7.1',
+    'right.shared.test': '10.7.7.1',
+    'own.shared.test': '10.7.7.2',
+  })
+  for (const address of ['10.7.7.1', '10.7.7.2']) await serveHttps('shared', address, 83, ['*.shared.test'])
+  const Addresses = ['left', 'right', 'own'].map((each) => `${each}.shared.test`)
+  await declare('shared', { Addresses, Port: 83 }, { link: { CAFile: CA_FILE } })
+  await expectCalls('shop', { 'http://own.shared.test:83': 'shared own.shared.test' })
+  assert.equal(await call('shop', 'http://right.shared.test:83'), 'closed')
 })
 
 test('a deny closes the open connections to a Destination', async () => {

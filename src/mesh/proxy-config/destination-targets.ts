@@ -2,6 +2,7 @@
  * Lists the ways in which a sidecar hands the connections of a Destination to a terminating gateway. Both proxies use
  * this list, so they agree on each SNI.
  */
+import { hash } from 'node:crypto'
 import { canonicalHost } from '#base'
 import type { ServiceDefaults } from '#codec'
 import { type DestinationForm, destinationFormOf, isGuardedAddress } from '../destinations.ts'
@@ -36,10 +37,12 @@ export function destinationTargetsOf(inputs: DestinationInputs): DestinationTarg
   return [...new Set(destination.Addresses)].filter(isAddressAcceptedByEnvoy).flatMap((written) => {
     const target = { written, form: destinationFormOf(written), SNI: sniOf(written) }
     // A replicated entry was not validated here, and a wildcard becomes part of a CEL expression.
-    if (target.form === 'wildcard') return findHostNameProblem(written, { wildcard: true }) || !/^\*\.[^.]+\../.test(written) ? [] : [target]
+    if (target.form === 'wildcard')
+      return findHostNameProblem(written, { wildcard: true }) || !/^\*\.[^.]+\../.test(written) ? [] : [target]
     if (target.form === 'cidr') return written.includes('%') ? [] : [{ ...target, Ranges: [written] }]
     if (!Object.hasOwn(resolved, written)) return written.includes('*') || written.includes('/') ? [] : [target]
-    return [target, { ...target, SNI: sniOf(`${written}/ip`), Ranges: resolved[written]! }]
+    // Short, to leave room for the IP.
+    return [target, { ...target, SNI: sniOf(`ip-${hash('sha256', written).slice(0, 12)}`), Ranges: resolved[written]! }]
   })
 }
 

@@ -21,6 +21,7 @@ export interface ImplicitUpstreamRoute extends PortSelection {
   readonly called: ImplicitUpstream
   /** For an external destination. */
   readonly resolvedHosts?: ResolvedHosts
+  readonly originatesTls?: boolean
   /** The upstream ID. Routes with the same ID have the same upstream. */
   readonly id: string
   /** Whether this is the catch-all route of the service's virtual IPs, used for ports without a route of their own. */

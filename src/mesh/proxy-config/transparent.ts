@@ -381,8 +381,8 @@ function destinationsOf(caller: TransparentCaller, pairs: readonly Pair[]): Tran
   const assigned = new Set(
     pairs.filter(isInMesh).flatMap((pair) => [...assignedTo(pair), ...clusterIpsOfService(pair)]),
   )
-  /** The ports that gateways would dial for each resolved address and port. */
-  const targetPorts = new Map<string, Set<number>>()
+  /** The different things that gateways would do with a connection to each resolved address and port. */
+  const treatments = new Map<string, Set<string>>()
   for (const { route, called, built } of oldestFirst(pairs)) {
     const { Service: service, Datacenter, Destination: destination } = called
     const target = built.clusters[0]?.Targets[0]
@@ -401,15 +401,16 @@ function destinationsOf(caller: TransparentCaller, pairs: readonly Pair[]): Tran
       names.add(SNI.toLowerCase())
       if (assigned.has(Address) || isReservedForVirtualIps(Address) || found.has(key)) continue
       if (Ranges && isL7Protocol(Protocol)) continue
+      const treatment = `${TargetPort || Port} ${route.originatesTls ? SNI : ''}`
       for (const each of form === 'host' ? (Ranges ?? []) : [])
-        targetPorts.set(`${each} ${Port}`, new Set(targetPorts.get(`${each} ${Port}`)).add(TargetPort || Port))
+        treatments.set(`${each} ${Port}`, new Set(treatments.get(`${each} ${Port}`)).add(treatment))
       const Target = { ...target, Name: SNI, SNI }
       found.set(key, { Address, ...(Ranges && { Ranges }), Port, Protocol, RequestTimeoutMs, Target })
     }
   }
   // Nothing in such a connection says which of the two servers the application means.
   return [...found.values()].map((each) => {
-    const Ranges = each.Ranges?.filter((address) => (targetPorts.get(`${address} ${each.Port}`)?.size ?? 0) < 2)
+    const Ranges = each.Ranges?.filter((address) => (treatments.get(`${address} ${each.Port}`)?.size ?? 0) < 2)
     return Ranges ? { ...each, Ranges } : each
   })
 }

@@ -112,9 +112,17 @@ interface Exit {
 }
 
 /** Returns the listener and the cluster of a target's exit. */
-export function exitResources(sni: string, exit: TargetExit, connectTimeoutMs: number, envoy: EnvoyFeatures): Exit {
+export function exitResources(
+  service: string,
+  sni: string,
+  exit: TargetExit,
+  connectTimeoutMs: number,
+  envoy: EnvoyFeatures,
+): Exit {
   const name = exitName(sni)
-  const { listener, cluster } = exit.Ranges ? byAddress(name, exit, exit.Ranges) : byName(name, exit, envoy)
+  const { listener, cluster } = exit.Ranges
+    ? byAddress(name, exit, exit.Ranges)
+    : byName(name, exitName(service), exit, envoy)
   return {
     listener: { name, internal_listener: {}, ...INTERNAL_BUFFERS, ...listener },
     cluster: buildCluster('externalService', { name, connectTimeoutMs, lb_policy: 'CLUSTER_PROVIDED', ...cluster }),
@@ -141,10 +149,11 @@ function byAddress(name: string, { IsGuarded }: TargetExit, ranges: readonly str
   }
 }
 
-function byName(name: string, exit: TargetExit, { ipv6Lookups }: EnvoyFeatures): Exit {
+/** @param cache - one for each service, because Envoy never frees a cache, and its hosts have a common limit */
+function byName(name: string, cache: string, exit: TargetExit, { ipv6Lookups }: EnvoyFeatures): Exit {
   // Envoy rejects a change to a cache's settings, so they must depend on nothing but the Envoy.
   const dns_cache_config = {
-    name,
+    name: cache,
     dns_lookup_family: ipv6Lookups ? 'AUTO' : 'V4_PREFERRED',
     dns_min_refresh_rate: '5s',
     dns_failure_refresh_rate: { base_interval: '1s', max_interval: '10s' },

@@ -63,7 +63,9 @@ export function terminatingGatewayResources(
     }),
   ).sort((a, b) => (a.target.SNI < b.target.SNI ? -1 : 1))
   const exits = targets.flatMap(({ service, target: { SNI, Exit } }) =>
-    Exit ? exitResources(SNI, Exit, proxyConfig.ConnectTimeoutMs || service.ConnectTimeoutMs, context.envoy) : [],
+    Exit
+      ? exitResources(service.Name, SNI, Exit, proxyConfig.ConnectTimeoutMs || service.ConnectTimeoutMs, context.envoy)
+      : [],
   )
   const leafs = Object.fromEntries(proxyConfig.Services.map(({ Name, Leaf }) => [Name, Leaf]))
   const chains = targets.map(({ service, target }) => chainOf(proxyConfig, service, target))

@@ -34,6 +34,8 @@ export interface FilterChainWithAddresses {
 /** A filter chain that CIDRs or IPs select on one port, unless another chain lists the address. */
 export interface FilterChainWithRanges extends Pick<FilterChainWithAddresses, 'name' | 'filters'> {
   readonly ranges: readonly string[]
+  /** The networks within `ranges` that do not select it. */
+  readonly except: readonly string[]
   readonly port: number
 }
 
@@ -109,10 +111,13 @@ export function isSelectedByName({ name = '' }: FilterChain): boolean {
 function rangeMatch(chains: readonly FilterChainWithRanges[], otherwise: OnMatch | undefined): OnMatch | undefined {
   const matchers = chains
     .filter(({ ranges }) => ranges.length > 0)
-    .map(({ name, ranges, port }) => {
+    .map(({ name, ranges, except, port }) => {
+      const isIn = (networks: readonly string[]) =>
+        hasAddressIn('DestinationIP', networks.map(cidrRange), 'destination')
       const predicate = [
         matches('DestinationPort', { exact: String(port) }),
-        hasAddressIn('DestinationIP', ranges.map(cidrRange), 'destination'),
+        isIn(ranges),
+        ...(except.length > 0 ? [{ not_matcher: isIn(except) }] : []),
       ]
       return { predicate: { and_matcher: { predicate } }, on_match: select(name) }
     })

@@ -3,7 +3,14 @@
  * IP or a range by address, and a host name or wildcard by SNI or Host header.
  */
 import { isIP } from 'node:net'
-import { DEFAULT_RETRY, datacenterSni, isL7Protocol, resolveTimeout, type TransparentProxyDestination } from '#mesh'
+import {
+  DEFAULT_RETRY,
+  datacenterSni,
+  GUARDED_NETWORKS,
+  isL7Protocol,
+  resolveTimeout,
+  type TransparentProxyDestination,
+} from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
 import { buildCluster } from '../cluster.ts'
 import { anyPortOf } from '../connection-matchers.ts'
@@ -58,6 +65,8 @@ export function externalRangeChains(proxyConfig: OutboundConfig): FilterChainWit
       name: `ranges~${each.Address}:${each.Port}`,
       filters: connectionFilters(each),
       ranges: each.Ranges ?? [],
+      // The gateway would refuse them, and so cut the pod off from its cloud's credentials.
+      except: each.Address.includes('/') ? GUARDED_NETWORKS : [],
       port: each.Port,
     }))
 }
