@@ -23,13 +23,14 @@ test('a server advertises every feature, and ft_da only with the settings for it
     Object.entries(buildServerGossipTags({ ...OPTIONS, authenticatesDatacenters }))
       .flatMap(([tag, value]) => (tag.startsWith('ft_') ? `${tag}=${value}` : []))
       .join()
-  const always = 'ft_fs=1,ft_si=1,ft_cd=1,ft_nw=1,ft_tr=1,ft_ir=1,ft_sr=1,ft_tn=1,ft_le=1,ft_ps=1,ft_de=1'
+  const always = 'ft_fs=1,ft_si=1,ft_cd=1,ft_nw=1,ft_tr=1,ft_ir=1,ft_sr=1,ft_tn=1,ft_le=1,ft_ps=1'
   assert.equal(advertised(false), always)
   assert.equal(advertised(true), `${always},ft_da=1`)
 })
 
-test('no two features share a tag', () => {
-  const tags = Object.values(PEER_FEATURES).map(({ tag }) => tag)
+test('only features of one release share a tag', () => {
+  const releases = new Map(Object.values(PEER_FEATURES).map(({ tag, since }) => [`${tag} ${since}`, tag]))
+  const tags = [...releases.values()]
   assert.deepEqual(tags, [...new Set(tags)])
 })
 

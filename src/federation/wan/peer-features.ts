@@ -38,8 +38,8 @@ export const PEER_FEATURES = {
   localEntries: { tag: 'ft_le', since: '0.5.0' },
   /** Accepts the federation states that other secondaries push. */
   pushedStates: { tag: 'ft_ps', since: '0.5.0' },
-  /** Serves Destinations with wildcards, CIDRs and a target port. */
-  destinationExtensions: { tag: 'ft_de', since: '0.5.0' },
+  /** Serves Destinations with wildcards, CIDRs and a target port. It shares a tag of its release, because all tags have 512 bytes. */
+  destinationExtensions: { tag: 'ft_le', since: '0.5.0' },
   /** Has `federation.outbound_only`. */
   outboundOnly: { tag: OUTBOUND_ONLY_TAG, since: '0.4.0', needsSettings: true },
 } as const satisfies Record<string, FeatureDefinition>
