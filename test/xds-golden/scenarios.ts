@@ -1,6 +1,7 @@
 /**
  * The scenarios that have golden files: the set-ups that users run, each as small as it can be.
  */
+import { resolveDefaults } from '#base'
 import { MIGRATION_ALIAS_DESCRIPTION } from '#mesh'
 import { ENVOY_VERSIONS } from '#xds'
 import { NAMESPACE, type Workload } from '../../src/kubernetes/registration/testing/workloads-fixture.ts'
@@ -247,8 +248,20 @@ function machines(): Story[] {
 
 export type GoldenScenario = Scenario & Pick<Story, 'about' | 'base'>
 
+/** Adds the node metadata that a server's defaults put into a current bootstrap. */
+const startedUnder = (defaults: string, envoy: Story['envoy']): Story['envoy'] =>
+  resolveDefaults(defaults).readsServerNames && envoy.metadata['hanse_stable_listeners']
+    ? { ...envoy, metadata: { ...envoy.metadata, hanse_server_names: 'true' } }
+    : envoy
+
 /** Returns the scenarios for an installation with this generation of defaults. */
 export const goldenScenarios = (defaults: string): GoldenScenario[] =>
   [tcpCallees, httpCallees, callers, nameMigration, gateways, machines]
     .flatMap((stories) => stories(defaults))
-    .map(({ envoy, ...story }) => ({ ...story, defaults, defaultAllow: false, envoys: [envoy], bootstraps: [] }))
+    .map(({ envoy, ...story }) => ({
+      ...story,
+      defaults,
+      defaultAllow: false,
+      envoys: [startedUnder(defaults, envoy)],
+      bootstraps: [],
+    }))

@@ -207,8 +207,8 @@ ClusterLoadAssignment pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
   - lb_endpoints: [{endpoint.address.socket_address: {address: 10.1.9.1, port_value: 8443}, health_status: HEALTHY, load_balancing_weight: 1}]
 ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul: absent
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 8d185a939da0~plain.6e96e1b161a83c9091a25ebe.2b9828c150fa, bytes: ab3446f670ef}
-  same: address listener_filters traffic_direction access_log
+  xds: {version: c9253ff80b94~plain.d5c354cb305465c107d33703.5221e80de2ad, bytes: e042c3a6fa9b}
+  same: address listener_filters listener_filters_timeout traffic_direction continue_on_listener_filters_timeout access_log
   filter_chains:
   - {same: upstream~shop_api?protocol=http}
   - {same: upstream~shop_api?host=api-0}

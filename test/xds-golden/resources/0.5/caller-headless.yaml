@@ -7,8 +7,8 @@ Cluster pods_20000~shop_api.default.dc1.internal.ID.consul: absent
 ClusterLoadAssignment AnyHTTP~shop_api.default.dc1.internal.ID.consul: absent
 ClusterLoadAssignment pod_api-0~shop_api.default.dc1.internal.ID.consul: absent
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: f166fad34063~plain.5b33361fef3a747267cd2e24.f8c1a3920154, bytes: fdec1e58f2fe}
-  same: address listener_filters traffic_direction access_log
+  xds: {version: 233a15f8482e~plain.262b68f8e72492be5d724dfa.1b0e082953a9, bytes: 8aacf1dcdf05}
+  same: address listener_filters listener_filters_timeout traffic_direction continue_on_listener_filters_timeout access_log
   filter_chains:
   - {same: upstream~shop_db}
   - {same: upstream~shop_db?host=db-0}

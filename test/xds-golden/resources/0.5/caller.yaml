@@ -357,7 +357,7 @@ Listener named_destinations_tls:
   enable_reuse_port: false
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: fa86bb6f6189~plain.496d3eef1d39c5dfdd99979f.6bc9eeaeecbe, bytes: ad0c9e35ddb9}
+  xds: {version: 309381b33d82~plain.e9fbdb0849e6263a9e082726.b056d451c65d, bytes: 7d8e4ed7f75a}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
   filter_chains:
   - filters:
@@ -678,8 +678,29 @@ Listener outbound_listener:127.0.0.1:15001:
         idle_timeout: 0s
         "@type": TcpProxy
     name: (default)
-  listener_filters: [{name: envoy.filters.listener.original_dst, typed_config.@type: OriginalDst}]
+  listener_filters:
+  - {name: envoy.filters.listener.original_dst, typed_config.@type: OriginalDst}
+  - name: server_names
+    filter_disabled.not_match.or_match.rules:
+    - {destination_port_range: {start: 443, end: 444}}
+    - {destination_port_range: {start: 465, end: 466}}
+    - {destination_port_range: {start: 636, end: 637}}
+    - {destination_port_range: {start: 853, end: 854}}
+    - {destination_port_range: {start: 993, end: 994}}
+    - {destination_port_range: {start: 995, end: 996}}
+    - {destination_port_range: {start: 5671, end: 5672}}
+    - {destination_port_range: {start: 6380, end: 6381}}
+    - {destination_port_range: {start: 6443, end: 6444}}
+    - {destination_port_range: {start: 8443, end: 8444}}
+    - {destination_port_range: {start: 8883, end: 8884}}
+    - {destination_port_range: {start: 9093, end: 9094}}
+    - {destination_port_range: {start: 9094, end: 9095}}
+    - {destination_port_range: {start: 9243, end: 9244}}
+    - {destination_port_range: {start: 27017, end: 27018}}
+    config_discovery: {config_source: {ads: {}, resource_api_version: V3}, type_urls: [TlsInspector, LocalRateLimit]}
+  listener_filters_timeout: 1s
   traffic_direction: OUTBOUND
+  continue_on_listener_filters_timeout: true
   access_log:
   - name: hanse_denials
     filter.response_flag_filter.flags: [NR]
@@ -873,3 +894,10 @@ TypedExtensionConfig addresses~7: {xds: {version: 715538ea0d22, bytes: 8a62b7177
 TypedExtensionConfig addresses~8: {xds: {version: d0f89356ab11, bytes: "226091523808"}, typed_config.@type: Config}
 TypedExtensionConfig addresses~9: {xds: {version: 39771504c726, bytes: c8ddefb5cf33}, typed_config.@type: Config}
 TypedExtensionConfig permissive_mtls: {xds: {version: 1092f6531ef3, bytes: 07f4c77cb38b}, typed_config.@type: OriginalDst}
+TypedExtensionConfig server_names:
+  xds: {version: 0669a16f1a88, bytes: 5f25d73a9fa3}
+  typed_config:
+    stat_prefix: unused
+    token_bucket: {max_tokens: 1, fill_interval: 3600s}
+    runtime_enabled: {default_value: false, runtime_key: hanse.unused}
+    "@type": LocalRateLimit

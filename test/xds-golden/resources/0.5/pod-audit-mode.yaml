@@ -180,8 +180,8 @@ Listener lanes:tcp:local_app_shop_db_5432_tcp:
       on_match.action: {name: lane:2:*/*:shop_db:5432, typed_config: {value: lane:2:*/*:shop_db:5432, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 7eea26ead85d~plain.f0d918cc317496845f1ce74c.49c26af24250, bytes: f84644ea5d6a}
-  same: address listener_filters traffic_direction access_log
+  xds: {version: 8708c351b758~plain.c5965e0752aaf253a3275795.4e5f01962b48, bytes: 6f329ec44c20}
+  same: address listener_filters listener_filters_timeout traffic_direction continue_on_listener_filters_timeout access_log
   filter_chains:
   - filters:
     - name: envoy.filters.network.tcp_proxy

@@ -266,8 +266,8 @@ Listener named_destinations_tls:
   - {same: (default)}
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: d3c377c3d6cf~retaining.d54603ea1aae544db0285a04.25938799872b, bytes: 66d863a14af0}
-  same: address listener_filters traffic_direction access_log
+  xds: {version: e5d9c3f10b97~retaining.a3cfd38668fbd4f56e0a1f47.220c2c3d6662, bytes: 69303de71d1d}
+  same: address listener_filters listener_filters_timeout traffic_direction continue_on_listener_filters_timeout access_log
   filter_chains:
   - filters:
     - name: envoy.filters.network.tcp_proxy

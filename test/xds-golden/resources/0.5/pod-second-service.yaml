@@ -172,8 +172,8 @@ Listener lanes:tcp:local_app_shop_primary_5432_tcp:
       on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: c70110940983~plain.3add4b7a87f7170b78aedd5e.6423478b7734, bytes: c8914c3ad619}
-  same: address filter_chains listener_filters traffic_direction access_log
+  xds: {version: 6a1245f4654d~plain.86ab0f7e1dfee829244ea70e.f2acbe7c81da, bytes: 0f07a950e74a}
+  same: address filter_chains listener_filters listener_filters_timeout traffic_direction continue_on_listener_filters_timeout access_log
   filter_chain_matcher:
     matcher_list.matchers:
     - predicate.and_matcher.predicate:
