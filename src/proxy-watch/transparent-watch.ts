@@ -5,7 +5,7 @@
  * namespace count only where these change the result, so that sidecars of different services can share a set.
  */
 import { foldCase } from '#base'
-import { readEgressMode, readNameServers, readOwnServiceCalls } from '#endpoints'
+import { isMeshOnly, readEgressMode, readNameServers, readOwnServiceCalls } from '#endpoints'
 import { outboundSettingsOf, sidecarPodNamespace, transparentCallerOf, type UpstreamContext } from '#mesh'
 import type { ReadTx } from '#state'
 import { type CallableService, type CallableServices, type CallIndex, useCallIndex } from './call-index.ts'
@@ -103,7 +103,9 @@ function readSetSpec(
 ): SetSpec {
   const { proxy, datacenter } = context
   const egress = readEgressMode(tx, proxy)
-  const caller = transparentCallerOf(context, egress, egress === 'enforce' ? readNameServers(tx, proxy) : [])
+  // Any namespace's label publishes the name servers, which must not change the mesh-wide switch of older defaults.
+  const passesDns = egress === 'enforce' && (defaults?.passesClusterDns || !isMeshOnly(tx))
+  const caller = transparentCallerOf(context, egress, passesDns ? readNameServers(tx, proxy) : [])
   const dialsPeers = caller.isPod && defaults?.meshAddresses === true
   const own = readOwnServiceCalls(tx, { source: caller.service, datacenter, defaultAllow }, dialsPeers)
   const folded = foldCase(caller.service)

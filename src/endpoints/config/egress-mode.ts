@@ -5,9 +5,13 @@ import type { NodeService } from '#codec'
 import { clusterOfInstance, type EgressMode, NAME_SERVERS_NAMESPACE, sidecarPodNamespace } from '#mesh'
 import type { ReadTx } from '#state'
 
+/** Whether the mesh-wide switch is on. */
+export const isMeshOnly = (tx: ReadTx): boolean =>
+  tx.federationEntries.get('mesh', 'mesh')?.TransparentProxy.MeshDestinationsOnly ?? false
+
 /** Unlike audit mode for intentions, this applies to flat names too, because it opens nothing. */
 export function readEgressMode(tx: ReadTx, proxy: NodeService): EgressMode {
-  if (tx.federationEntries.get('mesh', 'mesh')?.TransparentProxy.MeshDestinationsOnly) return 'enforce'
+  if (isMeshOnly(tx)) return 'enforce'
   const mode = tx.namespacePolicies.get(sidecarPodNamespace(proxy), clusterOfInstance(proxy))?.Egress ?? ''
   return mode === '' || mode === 'audit' ? mode : 'enforce'
 }
