@@ -69,22 +69,30 @@ export class HostLeafWatch {
   readonly #factory: WatchFactory
   readonly #watch = new WatchMap<QueryWatch<ProxyLeafCertificate>>()
   #last: ProxyLeafCertificate | undefined
+  #isFirst = true
 
   constructor(factory: WatchFactory) {
     this.#factory = factory
   }
 
-  /** Returns the certificate with these names, or the previous one until it is issued. No names need no certificate. */
+  /**
+   * Returns the certificate with these names, or the previous one until it is issued. No names need no certificate.
+   *
+   * @throws CA_NOT_READY until the CA is initialized
+   */
   async get(service: string, hostNames: readonly string[]): Promise<ProxyLeafCertificate | undefined> {
     const key = `host leaf ${JSON.stringify([service, hostNames])}`
     this.#watch.keepOnly([key])
     if (hostNames.length === 0) {
       this.#last = undefined
+      this.#isFirst = false
       return undefined
     }
     const query = leafQuery(this.#factory.dependencies.leafs, service, hostNames)
     const watch = this.#watch.of(key, () => this.#factory.serverQuery(key, query))
-    this.#last = (await watch.getWithTimeout(HOST_LEAF_WAIT_MS)) ?? this.#last
+    // After a server's restart, Envoy has a previous certificate that this watch lacks, and must not lose its names.
+    this.#last = this.#isFirst ? await watch.get() : ((await watch.getWithTimeout(HOST_LEAF_WAIT_MS)) ?? this.#last)
+    this.#isFirst = false
     return this.#last
   }
 
