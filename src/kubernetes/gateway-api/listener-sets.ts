@@ -8,7 +8,13 @@ import { GATEWAY_API_LIMITS } from '#mesh'
 import type { CertificateResolverInputs } from './certificates.ts'
 import { restoreListenerSet } from './gateway-fallback.ts'
 import { decodeAttachedSource, type SourceLookup } from './last-good.ts'
-import { findListenerConflict, isListenerServed, type ListenerPlan, planListener } from './listeners.ts'
+import {
+  findListenerConflict,
+  findPortTakeover,
+  isListenerServed,
+  type ListenerPlan,
+  planListener,
+} from './listeners.ts'
 import {
   type Condition,
   compareOldestFirst,
@@ -184,13 +190,14 @@ function planListenerSet(
   const [field] = unsupportedListenerSetFields(listenerSet).rejected
   if (field !== undefined) return rejectedListenerSetPlan(listenerSet, 'Invalid', `${field} is not supported`)
   const from = { kind: 'ListenerSet', namespace, mountsSecrets: objects.allNamespaces !== true } as const
+  const earlier = [...claimed]
   const listeners = listenerSet.spec.listeners.map((listener): ListenerPlan => {
     const plan = {
       ...planListener(listener, gateway, from, objects),
       recordName: `${namespace}/${name}/${listener.name}`,
     }
     const rejected = (...problems: Condition[]) => ({ ...plan, problems: [...problems, ...plan.problems] })
-    const conflict = findListenerConflict(listener, claimed)
+    const conflict = findListenerConflict(listener, claimed) ?? findPortTakeover(listener, earlier)
     if (conflict !== undefined) {
       // The other listener may belong to another tenant, so the message does not name it.
       const message = `a listener with higher precedence has the same port ${conflict.what}`

@@ -113,6 +113,22 @@ export function findListenerConflict(listener: GatewayListener, others: readonly
   return undefined
 }
 
+/**
+ * Finds the conflict of a ListenerSet's listener that would take a port's clients without a matching SNI, or would
+ * rename and so drain the port's Envoy listener. Both depend on which types of listener share the port.
+ *
+ * @param earlier - the listeners of the Gateway and of older ListenerSets
+ */
+export function findPortTakeover(listener: GatewayListener, earlier: readonly GatewayListener[]) {
+  const others = earlier.filter((other) => other.port === listener.port && isSupportedListener(other))
+  if (others.length === 0 || !hasTls(listener) || !isSupportedListener(listener)) return undefined
+  const conflict = (what: string) => ({ reason: 'ProtocolConflict', what })
+  if (others.every(isPassthroughListener))
+    return terminatesTls(listener) && !isHttpListener(listener) ? conflict('and the mode Passthrough') : undefined
+  if (isHttpListener(listener)) return others.some(isHttpListener) ? undefined : conflict('and the protocol TLS')
+  return listener.hostname ? undefined : conflict('and serves the clients without a matching SNI')
+}
+
 /** Plans one listener, without checking for conflicts with other listeners. */
 export function planListener(
   listener: GatewayListener,

@@ -30,16 +30,24 @@ const route = (hostnames: readonly string[], namespace = 'shop', backend: object
   },
 })
 
-function planned(listeners: readonly GatewayListener[], more: Partial<RoutePlanInputs> = {}) {
+function planned(
+  listeners: readonly GatewayListener[],
+  more: Partial<RoutePlanInputs> = {},
+  ofSet: readonly GatewayListener[] = [],
+) {
   const gateway: Gateway = {
     metadata: { name: 'edge', namespace: 'consul' },
-    spec: { gatewayClassName: 'consul', listeners },
+    spec: { gatewayClassName: 'consul', listeners, allowedListeners: { namespaces: { from: 'All' } } },
+  }
+  const set = {
+    metadata: { name: 'set', namespace: 'consul' },
+    spec: { parentRef: { name: 'edge' }, listeners: ofSet },
   }
   const inputs = {
     ...{ datacenter: 'dc1', namespace: 'consul', gateways: [gateway], grants: [], labelsOf: () => ({}) },
     ...{ secretOf: secretsWith('consul/cert'), rejectionReason: () => undefined },
   }
-  const { gateways, parents } = planGateways(inputs)
+  const { gateways, parents } = planGateways({ ...inputs, listenerSets: ofSet.length > 0 ? [set] : [] })
   const { routes } = planRoutes(parents, { ...inputs, routes: {}, isMeshService: () => true, ...more })
   const plan = gateways[0] ?? assert.fail()
   return {
@@ -92,6 +100,23 @@ test('a passthrough listener loses a conflict alone, and cannot restrict TLS ver
     [[listener('pass', 'TLS', { mode: 'Passthrough', options })], ['UnsupportedValue']],
   ]
   for (const [listeners, problems] of cases) assert.deepEqual(planned(listeners).problems, problems)
+})
+
+test("a ListenerSet cannot take a port's clients without a matching SNI, or rename its Envoy listener", () => {
+  const cases: readonly (readonly [readonly GatewayListener[], readonly GatewayListener[], string])[] = [
+    [[terminating('a.test')], [https('b.test')], 'ProtocolConflict'],
+    [[terminating('a.test')], [terminating()], 'ProtocolConflict'],
+    [[https('a.test')], [passthrough()], 'ProtocolConflict'],
+    [[passthrough('a.test')], [terminating('b.test')], 'ProtocolConflict'],
+    [[terminating('a.test')], [terminating('b.test'), passthrough('c.test')], ''],
+    [[https('a.test'), terminating('b.test')], [https(), terminating('c.test'), passthrough('d.test')], ''],
+    [[passthrough('a.test')], [https('b.test'), passthrough()], ''],
+    [[{ ...https(), port: 8443 }], [terminating('a.test'), https('b.test')], ''],
+  ]
+  for (const [own, ofSet, reason] of cases) {
+    const found = planned(own, {}, ofSet).plan.listenerSets[0]?.listeners.map(({ problems }) => problems[0]?.reason)
+    assert.equal(found?.join(''), reason, JSON.stringify([own, ofSet]))
+  }
 })
 
 test("the hostname of a listener without its Secret does not go to a wildcard listener's routes", () => {
