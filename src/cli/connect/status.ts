@@ -54,11 +54,6 @@ function configurationOf({ Refusals, State, Since }: ProxyStatus): string {
   return State === 'behind' ? 'pending' : 'taken'
 }
 
-function firstExpiryOf({ CertificateEnds, Certificates }: ProxyStatus): string {
-  if (Certificates?.some(({ NotAfter }) => NotAfter === '')) return 'unknown'
-  return [CertificateEnds, ...(Certificates ?? []).map(({ NotAfter }) => NotAfter)].filter(Boolean).sort()[0] ?? ''
-}
-
 function certificateTable(proxies: readonly ProxyStatus[]): string {
   const rows = proxies.flatMap(({ ID, Node, Certificates }) =>
     (Certificates ?? []).map(({ Name, NotAfter, Reason }) => {
@@ -73,7 +68,7 @@ function rowOf(proxy: ProxyStatus): readonly string[] {
   const { Service, ID, Node, DataPlane, Version, Server, Since, Phase, StateSince } = proxy
   const state = Phase === '' ? stateOf(proxy) : `${stateOf(proxy)} (${Phase})`
   const cells = [Service, ID, Node, `${DataPlane} ${Version}`.trim(), Server, Since, configurationOf(proxy)]
-  return [...cells, state, StateSince, firstExpiryOf(proxy)].map((cell) => cell || '-')
+  return [...cells, state, StateSince, proxy.CertificateEnds].map((cell) => cell || '-')
 }
 
 function explanationsOf(proxy: ProxyStatus): readonly string[] {
