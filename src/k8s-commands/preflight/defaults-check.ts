@@ -61,6 +61,10 @@ const SERVER_EFFECTS: readonly (readonly [keyof Defaults, string])[] = [
   ],
   ['expiresGatewayClients', "Envoy mesh gateways close servers' connections once, and then after five idle minutes"],
   [
+    'rereadsCertificateFiles',
+    'gateways read certificate and CA files again every 30 seconds, so the files must stay readable',
+  ],
+  [
     'resolvesDestinations',
     "connections without TLS to a TCP Destination's host name go through the terminating gateway, and need an intention",
   ],

@@ -276,8 +276,8 @@ export class DeltaSession {
     const current = this.#rereads.apply(desired, encoder)
     const { names } = this.#rereads
     this.#presence.setFileSecrets(names)
-    if (names.length === 0) return current
-    const { clock, rereadIntervalMs = REREAD_INTERVAL_MS } = this.#dependencies
+    const { clock, defaults, rereadIntervalMs = REREAD_INTERVAL_MS } = this.#dependencies
+    if (names.length === 0 || !defaults?.rereadsCertificateFiles) return current
     this.#rereadTimer ??= clock.after(rereadIntervalMs, () => {
       this.#rereadTimer = undefined
       this.#rereads?.next(this.#stream.nacks)

@@ -4,6 +4,9 @@
  * Envoy's own watch notices only a rename: not a symlink that is created again, a file that is overwritten, or a change
  * on a network file system. But Envoy reads the files whenever their secret changes, so the stream alternates between
  * two spellings of the paths. That replaces the TLS context, and closes no connection.
+ *
+ * Envoy forgets a changed secret before it reads the files. If they are unusable, running TLS contexts keep their
+ * certificate, but new ones get none. Older defaults therefore do not poll.
  */
 import { basename, dirname } from 'node:path'
 import { RESOURCE_KINDS, type Secret } from '../resources/kinds.ts'
