@@ -33,7 +33,7 @@ import { DeltaStream } from './delta-stream.ts'
 import { type DeltaXdsDependencies, sharedOf } from './dependencies.ts'
 import type { ResourceEncoder } from './encoder.ts'
 import { buildResourceFallbackPolicy } from './fallback-policy.ts'
-import { FileRereads, REREAD_INTERVAL_MS } from './file-rereads.ts'
+import { configuredCertificatePaths, FileRereads, REREAD_INTERVAL_MS } from './file-rereads.ts'
 import type { StreamMemoryTracker } from './memory-budget.ts'
 import { LayeredTable } from './resource-table.ts'
 import { ResponsePacer } from './response-pacer.ts'
@@ -280,7 +280,7 @@ export class DeltaSession {
     if (names.length === 0 || !defaults?.rereadsCertificateFiles) return current
     this.#rereadTimer ??= clock.after(rereadIntervalMs, () => {
       this.#rereadTimer = undefined
-      this.#rereads?.next(this.#stream.nacks)
+      if (this.#config) this.#rereads?.next(this.#stream.nacks, configuredCertificatePaths(this.#config))
       this.#rerender?.()
       this.wake()
     })

@@ -9,7 +9,9 @@
  * certificate, but new ones get none. Older defaults therefore do not poll.
  */
 import { basename, dirname } from 'node:path'
+import type { ProxyConfig } from '#mesh'
 import { RESOURCE_KINDS, type Secret } from '../resources/kinds.ts'
+import { withoutKubeletLink } from '../resources/tls/certificate-files.ts'
 import type { ResourceEncoder } from './encoder.ts'
 import { LayeredTable } from './resource-table.ts'
 import type { EncodedResources, Nack } from './types.ts'
@@ -20,8 +22,13 @@ export const REREAD_INTERVAL_MS = 30_000
 /** The operating system replaces these by a rename. They are slow to parse, and often keep expired CAs. */
 const SYSTEM_BUNDLE =
   /^\/etc\/(?:ssl|pki)\/(?:.+\/)?(?:ca-certificates\.crt|ca-bundle\.crt|tls-ca-bundle\.pem|cert\.pem)$/
-/** The kubelet always renames, so a listener with such files can keep its TLS sessions. */
-const KUBELET_FILE = /\/\.\.data\/[^/]+$/
+
+/** Returns the paths of a gateway's certificates and CAs as they are configured, which a secret may spell differently. */
+export function configuredCertificatePaths(config: ProxyConfig): readonly string[] {
+  if (config.Kind === 'terminating-gateway')
+    return config.Services.flatMap(({ CAFile, CertFile }) => [CAFile, CertFile])
+  return 'Certificates' in config ? config.Certificates.flatMap((each) => (each.AreFiles ? each.Certificate : [])) : []
+}
 
 const pathOf = ({ tls_certificate, validation_context }: Secret): string =>
   (tls_certificate?.certificate_chain ?? validation_context?.trusted_ca)?.filename ?? ''
@@ -61,9 +68,13 @@ export class FileRereads {
    * Switches the spellings. A rejected secret keeps its own: the stream retries it anyway, and the other spelling is the
    * version that Envoy has accepted, which would clear the NACK without a read.
    */
-  next(nacks: readonly Nack[]): void {
+  next(nacks: readonly Nack[], configuredPaths: readonly string[]): void {
+    // The kubelet always renames, so a listener with its files can keep its TLS sessions.
+    const mounted = new Set(configuredPaths.filter((path) => withoutKubeletLink(path) !== path).map(withoutKubeletLink))
     const rejected = new Set(nacks.flatMap(({ kind, names }) => (kind === 'secrets' ? names : [])))
-    const polled = this.#secrets.filter((secret) => !KUBELET_FILE.test(pathOf(secret))).map(({ name = '' }) => name)
+    const polled = this.#secrets
+      .filter((secret) => !mounted.has(withoutKubeletLink(pathOf(secret))))
+      .map(({ name = '' }) => name)
     this.#respelled = new Set(polled.filter((name) => this.#respelled.has(name) === rejected.has(name)))
   }
 }

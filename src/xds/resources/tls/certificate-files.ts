@@ -12,6 +12,9 @@ import type { RenderContext } from '../render-context.ts'
 export const isFileBackedSecret = ({ tls_certificate, validation_context }: Secret): boolean =>
   Boolean(tls_certificate?.private_key?.filename || validation_context?.trusted_ca?.filename)
 
+/** Returns the top-level path of a file that is named through the `..data` symlink of a kubelet's volume. */
+export const withoutKubeletLink = (path: string): string => path.replace(/\/\.\.data(\/[^/]+)$/, '$1')
+
 /** Returns the builders of a secret's file references and directory watch for one Envoy. */
 export function secretFileFields({ envoy, isFallback }: Pick<RenderContext, 'envoy' | 'isFallback'>) {
   // Without `watched_directory`, Envoy watches each file's parent directory, but only after reading the files.
@@ -21,7 +24,7 @@ export function secretFileFields({ envoy, isFallback }: Pick<RenderContext, 'env
     file(configured: string) {
       // Without `..data`, the parent directory is the volume root. The kubelet updates a volume by replacing the
       // `..data` symlink, and never changes the directory that the symlink points to.
-      const path = isWatchSafe ? configured : configured.replace(/\/\.\.data(\/[^/]+)$/, '$1')
+      const path = isWatchSafe ? configured : withoutKubeletLink(configured)
       return { filename: isFallback ? `${dirname(path)}/./${basename(path)}` : path }
     },
   }
