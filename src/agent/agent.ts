@@ -77,7 +77,10 @@ export async function startComponents(
   // Some components depend on components that were created after them. Inject those dependencies now.
   core.certificates.connect(
     () => own.leafs?.certificates() ?? [],
-    () => own.envoys.suppliedCertificates(),
+    () =>
+      own.envoys
+        .suppliedCertificates()
+        .map((each) => (config.defaults.strictGatewayExpiry ? each : { ...each, isAdvisory: true })),
   )
   core.runway.leafs = own.leafs
   core.proxies.connect({ proxyConfigs: own.proxies, envoys: own.envoys })

@@ -106,6 +106,8 @@ export function resolveDefaults(generation = '') {
     apiGatewaysOfferHttp2: since('0.5'),
     /** Gateways read their certificate files every 30 seconds. If that fails, new filter chains have no certificate. */
     rereadsCertificateFiles: since('0.5'),
+    /** An expiring certificate that an operator has supplied to a gateway is a problem, instead of a warning. */
+    strictGatewayExpiry: since('0.5'),
     /** The HTTPS port offers HTTP/2, as Consul's does. That changes the output of `curl -i`. */
     offersHttp2: mayBeConsuls || since('0.4'),
     /** A sidecar connects to an application on loopback from another address, so that callers do not look local. */

@@ -52,6 +52,8 @@ export interface CertificateExpiry {
   readonly state: 'ok' | 'soon' | 'expired'
   /** Whether the certificate is in use. A replaced root and its intermediates are not. */
   readonly active: boolean
+  /** Whether its expiry is only a warning, and not a problem of the datacenter. */
+  readonly isAdvisory?: boolean
   /** The key ID of the CA with which the certificate expires, if it does. */
   readonly endsWith?: string
 }

@@ -14,6 +14,8 @@ export interface SuppliedCertificate {
   /** Set unless `unknownReason` is. */
   readonly notAfterMs?: number
   readonly unknownReason?: string
+  /** Whether its expiry is never a problem of the datacenter. */
+  readonly isAdvisory?: boolean
 }
 
 /** A gateway that reconnects or restarts does not make its certificates count as new. */
@@ -31,12 +33,15 @@ export class SuppliedExpiryTracker {
   list(certificates: readonly SuppliedCertificate[], nowMs: number): readonly CertificateExpiry[] {
     for (const [key, { lastMs }] of this.#seen) if (nowMs - lastMs > REMEMBER_MS) this.#seen.delete(key)
     const found = new Map<string, CertificateExpiry>()
-    for (const { gateway, name: own, notAfterMs, ...known } of certificates) {
+    for (const { gateway, name: own, notAfterMs, isAdvisory = false, ...known } of certificates) {
       if (notAfterMs === undefined) continue
       const name = `${gateway}/${own}`
       const { notBeforeMs = Math.min(notAfterMs, this.#firstSeenMs(`${notAfterMs} ${name}`, nowMs)) } = known
       if (notAfterMs < (found.get(name)?.notAfterMs ?? Number.POSITIVE_INFINITY))
-        found.set(name, expiryOf('gateway', { name, serial: '', keyId: '', notBeforeMs, notAfterMs }, nowMs, true))
+        found.set(name, {
+          ...expiryOf('gateway', { name, serial: '', keyId: '', notBeforeMs, notAfterMs }, nowMs, true),
+          isAdvisory,
+        })
     }
     return [...found.values()]
   }

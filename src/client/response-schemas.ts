@@ -152,6 +152,8 @@ export const CertificateStatus = struct('Certificate', {
   RemainingSeconds: int,
   State: string,
   Active: bool,
+  /** Describes an expiry that is not among the problems. */
+  Warning: jsonOmitEmpty(string),
 })
 export type CertificateStatus = ReturnType<typeof CertificateStatus.of>
 

@@ -11,6 +11,8 @@ import type { Nack } from './delta/types.ts'
 /** Longer than two flush intervals of a minute. */
 const REPORT_VALID_MS = 2.5 * MINUTE_MS
 const SECRET_PREFIX = 'certificate:'
+const CA_FILE_PREFIX = 'authority:'
+const INLINE_ENTRY_PREFIX = 'inline-certificate/'
 
 /** The name of the SDS secret with one of an ingress or API gateway's certificates. */
 export const certificateSecretName = (certificate: string) => SECRET_PREFIX + certificate
@@ -53,7 +55,8 @@ export function listSuppliedCertificates(envoy: GatewayObservations, nowMs: numb
   if (!config || config.Kind === 'connect-proxy' || config.Kind === 'mesh-gateway') return []
   // Envoy may update the statistic before it rejects a certificate, and go on serving the previous one.
   const rejected = new Set(envoy.refusals.flatMap(({ kind, names }) => (kind === 'secrets' ? names : [])))
-  const describe = (secret: string, facts: Facts): SuppliedCertificate => ({
+  const describe = (secret: string, facts: Facts, isAdvisory: boolean): SuppliedCertificate => ({
+    isAdvisory,
     gateway: config.Service,
     name: secret.startsWith(SECRET_PREFIX) ? secret.slice(SECRET_PREFIX.length) : secret,
     ...(rejected.has(secret) ? { unknownReason: 'Envoy has rejected it, and may serve an earlier one' } : facts),
@@ -66,7 +69,11 @@ export function listSuppliedCertificates(envoy: GatewayObservations, nowMs: numb
   }
   const inline = 'Certificates' in config ? config.Certificates.filter(({ AreFiles }) => !AreFiles) : []
   return [
-    ...inline.map((each) => describe(certificateSecretName(each.Name), readInline(each))),
-    ...fileSecrets.map((secret) => describe(secret, readFile(secret))),
+    // The release's own Secrets are mounted, so any other Secret may be a tenant's, who must not fail the status.
+    ...inline.map((each) =>
+      describe(certificateSecretName(each.Name), readInline(each), !each.Name.startsWith(INLINE_ENTRY_PREFIX)),
+    ),
+    // The CA that expires in a bundle may be unused.
+    ...fileSecrets.map((secret) => describe(secret, readFile(secret), secret.startsWith(CA_FILE_PREFIX))),
   ]
 }

@@ -76,6 +76,7 @@ const SERVER: CertificateStatus = {
   RemainingSeconds: 29.5 * 86_400,
   State: 'ok',
   Active: true,
+  Warning: '',
 }
 const status = (Datacenters: readonly DatacenterStatus[], more: Partial<FederationStatus> = {}) =>
   toStatusReply({
@@ -227,6 +228,12 @@ test('reached limits are listed without failing the command', async () => {
   const limit = { Service: 'web', Limit: 'RateLimits', Upstream: '', Count: 1, LastAt: '', Message: 'M', Hint: 'H' }
   const ran = await ask({ ...status([DC1]), ReachedLimits: [limit] })
   assert.match(ran.stdout, /\nLimits reached:\n {2}M\n {4}hint: H\n/)
+  assert.equal(ran.status, 0)
+})
+
+test("a certificate's warning is listed without failing the command", async () => {
+  const ran = await ask(status([DC1], { Certificates: [{ ...SERVER, Warning: 'W' }] }))
+  assert.match(ran.stdout, /\nWarnings:\n {2}W\n/)
   assert.equal(ran.status, 0)
 })
 

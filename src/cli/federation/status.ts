@@ -171,6 +171,11 @@ function problems(found: readonly NamedProblem[]): string {
   return ['Problems:', ...texts, ...omittedConsequences(found.length - causes.length)].join('\n')
 }
 
+function certificateWarnings({ Certificates }: FederationStatus): string {
+  const lines = Certificates.flatMap(({ Warning }) => (Warning ? `  ${Warning}` : []))
+  return lines.length === 0 ? '' : ['Warnings:', ...lines].join('\n')
+}
+
 function reachedLimits({ ReachedLimits }: FederationStatus): string {
   if (ReachedLimits.length === 0) return ''
   return ['Limits reached:', ...ReachedLimits.map(({ Message, Hint }) => `  ${Message}\n    hint: ${Hint}`)].join('\n')
@@ -210,6 +215,7 @@ As seen by ${status.Node} in ${status.Datacenter}`
     formatPromotionReadiness(status.Promotion),
     rpcErrors(status),
     reachedLimits(status),
+    certificateWarnings(status),
     problems(problemsOf(status)),
   ]
   return blocks.filter((block) => block !== '').join('\n\n')

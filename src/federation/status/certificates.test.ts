@@ -35,7 +35,15 @@ test('toCertificateStatus() reports RFC 3339 times and the remaining seconds, ne
     RemainingSeconds: -86_400,
     State: 'expired',
     Active: true,
+    Warning: '',
   })
+})
+
+test('an advisory certificate is a warning and not a problem', () => {
+  const gateway = (days: number) => certificate(days, { kind: 'gateway', name: 'edge/shop/tls', isAdvisory: true })
+  assert.deepEqual(findCertificateExpiryProblems([gateway(-1)], CONTEXT), [])
+  assert.match(toCertificateStatus(gateway(-1)).Warning, /^Gateway certificate "edge\/shop\/tls" expired 2026/)
+  assert.equal(toCertificateStatus(gateway(20)).Warning, '')
 })
 
 test('findCertificateExpiryProblems() is empty while no certificate expires soon', () => {

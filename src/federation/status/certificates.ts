@@ -12,6 +12,9 @@ const MAX_NAMES = 3
 
 const stamp = (wallMs: number): string => new Date(wallMs).toISOString()
 
+const describeEnd = ({ name, notAfterMs, state }: CertificateExpiry): string =>
+  `"${name}" ${state === 'expired' ? 'expired' : 'expires'} ${stamp(notAfterMs)}`
+
 /** Converts a certificate's expiry to the status format. */
 export function toCertificateStatus(expiry: CertificateExpiry): CertificateStatus {
   return {
@@ -23,6 +26,7 @@ export function toCertificateStatus(expiry: CertificateExpiry): CertificateStatu
     RemainingSeconds: Math.floor(expiry.remainingMs / 1000),
     State: expiry.state,
     Active: expiry.active,
+    Warning: expiry.isAdvisory && expiry.state !== 'ok' ? `Gateway certificate ${describeEnd(expiry)}` : '',
   }
 }
 
@@ -90,7 +94,7 @@ const ADVICE: Readonly<Partial<Record<CertificateKind, Advice>>> = {
   gateway: {
     title: 'Gateway certificate',
     hint: () =>
-      'Hanse does not renew it: replace the config entry, Secret or file, and remove expiring CAs from a "CAFile". "hanse connect status" shows what each instance serves',
+      'Hanse does not renew it: replace the config entry, Secret or file. "hanse connect status" shows what each instance serves',
   },
   'local CA': {
     title: 'Local CA (setting "ca_file" or "ca_path", or the chain in "cert_file")',
@@ -129,19 +133,14 @@ export function findCertificateExpiryProblems(
   context: DiagnosisContext,
 ): readonly FederationProblem[] {
   const groups = Map.groupBy(
-    expiries.filter(({ state, active }) => active && state !== 'ok'),
+    expiries.filter(({ state, active, isAdvisory }) => active && !isAdvisory && state !== 'ok'),
     ({ kind, keyId, endsWith }) => `${kind} ${endsWith} ${ADVICE[kind]?.isConfiguredCa ? keyId : ''}`,
   )
   return [...groups.values()].flatMap((all) => {
     const [first] = all
     const advice = first && ADVICE[first.kind]
     if (!advice) return []
-    const ends = all
-      .slice(0, MAX_NAMES)
-      .map(
-        ({ name, notAfterMs, state }) =>
-          `"${name}" ${state === 'expired' ? 'expired' : 'expires'} ${stamp(notAfterMs)}`,
-      )
+    const ends = all.slice(0, MAX_NAMES).map(describeEnd)
     const more = all.length > ends.length ? `, and ${all.length - ends.length} more` : ''
     const isExpired = first.state === 'expired'
     const caCode = isExpired ? 'CA_EXPIRED' : 'CA_ENDS'

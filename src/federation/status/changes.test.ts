@@ -29,7 +29,7 @@ function datacenter(Name: string, Since: string, LastError = '', gateways: reado
 }
 
 const certificate = (Kind: CertificateStatus['Kind'], Name: string, NotAfter: string): CertificateStatus => ({
-  ...{ Kind, Name, NotAfter, KeyID: 'aa', NotBefore: '', RemainingSeconds: 1, State: 'ok', Active: true },
+  ...{ Kind, Name, NotAfter, KeyID: 'aa', NotBefore: '', RemainingSeconds: 1, State: 'ok', Active: true, Warning: '' },
 })
 
 const view = (

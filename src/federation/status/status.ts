@@ -93,6 +93,8 @@ export interface CertificateStatus {
   readonly State: 'ok' | 'soon' | 'expired'
   /** Whether the certificate is in use. False for a root that a CA rotation has replaced. */
   readonly Active: boolean
+  /** Describes an expiry that is not among the problems; otherwise empty. */
+  readonly Warning: string
 }
 
 /** Traffic to and from another datacenter through the local mesh gateways. Rates are in bytes per second. */

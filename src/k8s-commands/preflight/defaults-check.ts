@@ -65,6 +65,10 @@ const SERVER_EFFECTS: readonly (readonly [keyof Defaults, string])[] = [
     'gateways read certificate and CA files again every 30 seconds, so the files must stay readable',
   ],
   [
+    'strictGatewayExpiry',
+    'an expired or expiring gateway certificate fails "hanse federation status" and "hanse k8s status", unless it is a CA file or a tenant\'s Secret',
+  ],
+  [
     'resolvesDestinations',
     "connections without TLS to a TCP Destination's host name go through the terminating gateway, and need an intention",
   ],

@@ -284,6 +284,9 @@ async function federationFindings(
     ...(status.Unknown.includes('Problems') ? [JUST_STARTED] : []),
     ...(Runway ? [runwayFinding(Runway)] : []),
     ...ReachedLimits.map((each): Finding => ({ ...found('limits', each), level: 'warning' })),
+    ...status.Certificates.filter(({ Warning }) => Warning !== '').map(
+      ({ Warning }): Finding => ({ level: 'warning', what: 'certificates', text: Warning }),
+    ),
     ...Datacenters.flatMap(({ Name, Local, State, Since, Tunnel, Unknown, Problems: own }): readonly Finding[] => {
       const what = `datacenter ${Name}`
       const role = Tunnel?.Role === 'outbound' ? `, outbound-only (hubs: ${Tunnel.Hubs.join(', ') || 'none'})` : ''
