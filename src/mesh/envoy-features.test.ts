@@ -11,7 +11,12 @@ const optionsOf = (build: EnvoyBuild) =>
 test('each option begins with its Envoy version', () => {
   const at = (version: string) => optionsOf({ version, tls: 'BoringSSL', stableListeners: true })
   const added = (before: string, version: string) => at(version).filter((name) => !at(before).includes(name))
-  assert.deepEqual(added('1.35.9', '1.36.0'), ['isSupported', 'addressTables', 'dialsCallersAddress', 'acceptsInstanceSni'])
+  assert.deepEqual(added('1.35.9', '1.36.0'), [
+    'isSupported',
+    'addressTables',
+    'dialsCallersAddress',
+    'acceptsInstanceSni',
+  ])
   assert.deepEqual(added('1.36.1', '1.36.2'), ['hybridKeyExchange'])
   assert.deepEqual(added('1.36.9', '1.37.0'), ['handshakeFilters', 'gracefulReconnect'])
   assert.deepEqual(added('1.37.9', '1.38.0'), ['lanes', 'selectsInstances'])
