@@ -10,7 +10,7 @@ import { meshError } from '../errors.ts'
 import { isL7Protocol } from '../names.ts'
 import { findProblemIntroducedByWrite } from './consul-validation.ts'
 import { deepFreeze } from './deep-freeze.ts'
-import { addressRangeOf, mayCompete } from './destination-ranges.ts'
+import { addressRangeOf, mayCompete, sortedRangesOf } from './destination-ranges.ts'
 import { type ConfigEntryChange, type ConfigEntrySource, overlayConfigEntryChange } from './entry-source.ts'
 import { findIntroducedEnvoyProblem } from './envoy/new-problems.ts'
 import { normalizeAndHashEntry } from './normalize.ts'
@@ -78,8 +78,8 @@ function takeoverProblem(source: ConfigEntrySource, entry: ConfigEntry): string 
   const taken = source
     .all(entry.Kind)
     .filter((each) => each.Name !== before.Name && each.CreateIndex >= before.CreateIndex && mayCompete(entry, each))
-    .flatMap(({ Destination }) => Destination?.Addresses ?? [])
-    .find((address) => added.has(addressRangeOf(address)))
+    .find((each) => sortedRangesOf(each).some((range) => added.has(range)))
+    ?.Destination?.Addresses?.find((address) => added.has(addressRangeOf(address)))
   const place = taken && formatHostPort(canonicalHost(taken), Port)
   return place && `Destination.Addresses: ${JSON.stringify(place)} is the destination of another service`
 }

@@ -23,8 +23,10 @@ export const coversAddress = (covering: string, address: string): boolean =>
   addressRangeOf(address).startsWith(addressRangeOf(covering))
 
 const ranges = new ObjectIdentityMemo<readonly string[]>()
-const rangesOf = (entry: ServiceDefaults): readonly string[] =>
-  ranges.get([entry], () => (entry.Destination?.Addresses ?? []).map(addressRangeOf))
+
+/** Returns the ranges of an entry's addresses, sorted, so that each directly precedes those that it covers. */
+export const sortedRangesOf = (entry: ServiceDefaults): readonly string[] =>
+  ranges.get([entry], () => (entry.Destination?.Addresses ?? []).map(addressRangeOf).sort())
 
 /** Whether two Destinations have the same port, and some sidecar may use both. */
 export function mayCompete(one: ServiceDefaults, other: ServiceDefaults): boolean {
@@ -33,6 +35,17 @@ export function mayCompete(one: ServiceDefaults, other: ServiceDefaults): boolea
   return a === '' || b === '' || a === b
 }
 
-/** Whether some connection matches both Destinations. */
-export const destinationsOverlap = (one: ServiceDefaults, other: ServiceDefaults): boolean =>
-  mayCompete(one, other) && rangesOf(one).some((a) => rangesOf(other).some((b) => a.startsWith(b) || b.startsWith(a)))
+/** Whether some connection matches both Destinations. It takes linear time, because a tenant chooses the lists. */
+export function destinationsOverlap(one: ServiceDefaults, other: ServiceDefaults): boolean {
+  if (!mayCompete(one, other)) return false
+  const [left, right] = [sortedRangesOf(one), sortedRangesOf(other)]
+  for (let i = 0, j = 0; i < left.length && j < right.length; ) {
+    const a = left[i]!
+    const b = right[j]!
+    if (a.startsWith(b) || b.startsWith(a)) return true
+    // The smaller range does not cover the other list's next one, so it covers none after that either.
+    if (a < b) i++
+    else j++
+  }
+  return false
+}

@@ -88,6 +88,19 @@ test('Destinations overlap if one address covers another', () => {
     assert.ok(!overlap(pair), pair)
 })
 
+test('the overlap of long address lists is found without comparing every pair', () => {
+  const hosts = (zone: string) => Array.from({ length: 4_095 }, (_, at) => `h${at}.${zone}.test`).join(' ')
+  const one = external('a', `${hosts('a')} *.x.b.test`)
+  const others = Array.from({ length: 10 }, () => external('b', hosts('b')))
+  const before = process.cpuUsage()
+  assert.ok(!others.some((other) => destinationsOverlap(one, other)))
+  assert.ok(process.cpuUsage(before).user < 2_000_000)
+  for (const address of ['y.x.b.test', '*.a.test', 'h999.a.test']) {
+    const other = external('b', `${hosts('b')} ${address}`)
+    assert.ok(destinationsOverlap(one, other) && destinationsOverlap(other, one), address)
+  }
+})
+
 test("a local Destination cannot cover one that the federation's intentions restrict", () => {
   const deny = decodeEntryValue({ Kind: 'service-intentions', Name: 'db', Sources: [{ Name: 'web', Action: 'deny' }] })
   const applied = (Entry: ServiceDefaults, ...federation: readonly ConfigEntry[]) => {

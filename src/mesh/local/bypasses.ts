@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { ObjectIdentityMemo } from '#base'
 import { type EnvoyExtension, ExposeSettings, normalizeKey, type ServiceDefaults, type UpstreamConfig } from '#codec'
 import { DESTINATION_NAMESPACE_META_KEY, destinationNamespaceOf } from '../destinations.ts'
-import { destinationsOverlap } from '../entries/destination-ranges.ts'
+import { destinationsOverlap, mayCompete } from '../entries/destination-ranges.ts'
 import { parseExtension } from '../extensions/parse-extension.ts'
 import { msgpackToJsonObject } from '../opaque-config.ts'
 
@@ -78,14 +78,21 @@ export function withoutBypasses(local: ServiceDefaults, federation: ServiceDefau
   }
 }
 
-const overlaps = new ObjectIdentityMemo<readonly ServiceDefaults[]>()
+const competitors = new ObjectIdentityMemo<readonly ServiceDefaults[]>()
+const overlaps = new ObjectIdentityMemo<boolean>()
 
 /**
- * Returns those of `all` whose Destination overlaps with an entry's. A wider address is a bypass too, because a denied
+ * Returns the first rival in `all` whose Destination overlaps with an entry's. A wider address is a bypass too, because a denied
  * caller's sidecar lacks the more specific one.
  */
-export const entriesWithOverlappingDestination = (entry: ServiceDefaults, all: readonly ServiceDefaults[]) =>
-  overlaps.get([all, entry], () => all.filter((each) => destinationsOverlap(entry, each)))
+export const findOverlappingRival = (
+  entry: ServiceDefaults,
+  all: readonly ServiceDefaults[],
+  isRival: (other: ServiceDefaults) => boolean,
+): ServiceDefaults | undefined =>
+  competitors
+    .get([all, entry], () => all.filter((each) => mayCompete(entry, each)))
+    .find((each) => isRival(each) && overlaps.get([entry, each], () => destinationsOverlap(entry, each)))
 
 /** Returns an entry that has another's Destination, confined to a namespace if either of them is. */
 export function withDestinationOf(entry: ServiceDefaults, other: ServiceDefaults | undefined): ServiceDefaults {

@@ -17,7 +17,7 @@ import { destinationNamespaceOf } from '../destinations.ts'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { bindingIntentions } from '../intentions/forfeited.ts'
 import { mergeLocalIntentions, restrictsCaller } from '../intentions/local.ts'
-import { entriesWithOverlappingDestination, withDestinationOf, withoutBypasses } from './bypasses.ts'
+import { findOverlappingRival, withDestinationOf, withoutBypasses } from './bypasses.ts'
 import { contentDigest } from './origin.ts'
 import { enforcedRecord, LOCAL_KINDS, withPendingPublication } from './records.ts'
 
@@ -109,9 +109,7 @@ function planMerge(
   const staysInScope = ['', destinationNamespaceOf(local)].includes(destinationNamespaceOf(federation))
   const hasOwnDestination =
     local.Destination && !(staysInScope && isDeepStrictEqual(local.Destination, federation?.Destination))
-  const rival = hasOwnDestination
-    ? entriesWithOverlappingDestination(local, layers.replicas.all(local.Kind)).find(isRival)
-    : undefined
+  const rival = hasOwnDestination ? findOverlappingRival(local, layers.replicas.all(local.Kind), isRival) : undefined
   const restricted = (hasBypasses(local) || federation?.MutualTLSMode === 'strict') && isRestricted(local.Name)
   return {
     inputs: [federation, rival, restricted ? local : undefined],
