@@ -3,8 +3,11 @@
  * they would in the controller, and are written in their order.
  */
 import assert from 'node:assert/strict'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { Readable } from 'node:stream'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { parseAllDocuments } from 'yaml'
 import { NAMING_MODES } from '#base'
 import { configEntryToJson, EgressCall, encodeGoJson } from '#codec'
@@ -73,7 +76,7 @@ test('the suggested resources allow the observed egress, and only for its caller
   assert.match(grouped.stdout, /^# The calls had no TLS server name.*-host NAME=10\.0\.0\.6/m)
   assert.match(grouped.stderr, /^ +shop\/bad +10\.0\.0\.7:25 +passed +denied by an intention/m)
 
-  const { stdout, status } = await hanse('intention suggest')
+  const { stdout, status } = await hanse('intention suggest -blocked')
   assert.equal(status, 2)
   assert.match(stdout, /^# hr\/portal calls 127\.0\.0\.2:80, .*exclude-outbound-cidrs: 127\.0\.0\.2\/32\n/)
   const objects: CustomResourceObject[] = parseAllDocuments(stdout).map((each) => each.toJS())
@@ -92,7 +95,7 @@ test('the suggested resources allow the observed egress, and only for its caller
     ],
   )
 
-  const asEntries = (await hanse('intention suggest -format=entries')).stdout.trim().split('\n')
+  const asEntries = (await hanse('intention suggest -blocked -format=entries')).stdout.trim().split('\n')
   for (const line of asEntries) await write(line)
   const linksOf = async () =>
     JSON.parse((await hanse('config read -kind=terminating-gateway -name=terminating-gateway')).stdout).Services
@@ -110,6 +113,64 @@ test('the suggested resources allow the observed egress, and only for its caller
       allowed.includes(call) ? 'Allowed\n' : 'Denied\n',
       call,
     )
+})
+
+/** Runs the command on saved traffic, against a server that has a terminating gateway. */
+async function suggestFor(context: TestContext) {
+  const servers = await testServers(context, { bootstrap_expect: 1, default_intention_policy: 'deny' })
+  const { agent } = await servers.start('s1')
+  const address = agent.ports.http[0]
+  const put = async (path: string, body: object) =>
+    (await fetch(`http://${address}/v1/${path}`, { method: 'PUT', body: JSON.stringify(body) })).ok
+  const Service = { Service: 'terminating-gateway', Kind: 'terminating-gateway', Port: 8443 }
+  await eventually('the server has a leader', () =>
+    put('catalog/register', { Node: 'n', Address: '10.0.0.1', Service }),
+  )
+  const folder = await mkdtemp(join(tmpdir(), 'hanse-suggest-'))
+  context.after(() => rm(folder, { recursive: true }))
+  const own = { Service: 'shop_web', Namespace: 'shop', Datacenter: 'dc1', Address: '192.0.2.1', Port: 443 }
+  const suggest = async (flags: string[], calls: Partial<EgressCall>[], IsEgressTruncated = false) => {
+    const file = join(folder, 'traffic.json')
+    const Datacenters = [{ Datacenter: 'dc1', Status: 'ok', IsEgressTruncated }]
+    await writeFile(file, JSON.stringify({ EndMs: 1, Datacenters, Egress: calls.map((each) => ({ ...own, ...each })) }))
+    return runCommand(['intention', 'suggest', `-include=${file}`, ...flags], { env: { CONSUL_HTTP_ADDR: address } })
+  }
+  return { put, suggest }
+}
+
+test('blocked calls cause no suggestion and no warning without -blocked', async (context) => {
+  const { suggest } = await suggestFor(context)
+  const calls = [{}, { Address: '' }, { Address: '127.0.0.2' }, { Datacenter: 'dc2' }].map((each) => ({
+    ...each,
+    IsBlocked: true,
+  }))
+  const [none, plain] = [await suggest([], []), await suggest([], calls, true)]
+  assert.deepEqual([plain.status, plain.stdout], [none.status, ''])
+  assert.deepEqual(plain.stderr.match(/^WARNING.*/gm), none.stderr.match(/^WARNING.*/gm))
+  const mixed = await suggest([], [...calls, { ServerName: 'a.example.com' }])
+  assert.deepEqual([mixed.status, mixed.stdout.includes('192.0.2.1')], [0, false], mixed.both)
+  assert.match(plain.stderr, /blocked from leaving the mesh: 4\. .* -blocked/)
+  const { stdout, stderr } = await suggest(['-blocked'], calls, true)
+  assert.match(stdout, /name: ip-192-0-2-1-443/)
+  assert.match(stderr, /^WARNING: dc1: a limit was reached/m)
+})
+
+test('lost records cause a warning only for a namespace that can have lost some', async (context) => {
+  const { put, suggest } = await suggestFor(context)
+  // `hanse k8s status` reads this field, and takes null for unknown.
+  assert.deepEqual(JSON.parse((await suggest(['-dump-inputs'], [])).stdout).Egress.Policies, [])
+  assert.ok(await put('internal/namespace-policies', { Namespace: 'hr', Egress: 'audit' }))
+  assert.ok(await put('internal/namespace-policies', { Namespace: 'bank', Egress: 'enforce' }))
+  for (const [flags, warns] of Object.entries({
+    '-namespace=other': false,
+    '-namespace=other -blocked': false,
+    '-namespace=bank': false,
+    '-namespace=bank -blocked': true,
+    '-namespace=hr': true,
+    '-namespace=shop': true,
+  }))
+    assert.equal(/a limit was reached/.test((await suggest(flags.split(' '), [{}], true)).stderr), warns, flags)
+  assert.match((await suggest([], [], true)).stderr, /a limit was reached/)
 })
 
 test('an invalid -host fails before any request', async () => {

@@ -25,6 +25,7 @@ interface EgressOptions {
   readonly namespace: string
   readonly hosts: readonly NamedHost[]
   readonly format: string
+  readonly allowsBlocked: boolean
 }
 
 const EXCLUSION_ANNOTATION = 'consul.hashicorp.com/transparent-proxy-exclude-outbound-cidrs'
@@ -61,25 +62,48 @@ export const describeImpossibleEgress = (decisions: readonly EgressDecision[]): 
   ),
 ]
 
+type Summaries = readonly [TrafficSummary, ...TrafficSummary[]]
+
+/** Unless they are asked for, removes and counts the blocked calls: the operator may have blocked them on purpose. */
+export function selectEgressCalls(
+  summaries: Summaries,
+  namespace: string,
+  allowsBlocked: boolean,
+): { readonly summaries: Summaries; readonly blockedCount: number } {
+  if (allowsBlocked) return { summaries, blockedCount: 0 }
+  const passed = (each: TrafficSummary) => ({ ...each, Egress: each.Egress?.filter((call) => !call.IsBlocked) ?? null })
+  const blocked = summaries
+    .flatMap(({ Egress }) => Egress ?? [])
+    .filter(({ IsBlocked, Namespace }) => IsBlocked && ['', Namespace].includes(namespace))
+  const [current, ...saved] = summaries
+  return { summaries: [passed(current), ...saved.map(passed)], blockedCount: blocked.length }
+}
+
 export async function planEgress(options: EgressOptions): Promise<EgressPlan> {
-  const { inputs, summaries, mesh, datacenter, namespace, hosts, format } = options
+  const { inputs, summaries, mesh, datacenter, namespace, hosts, format, allowsBlocked } = options
   const [{ suggestEgress }, { isValidEgressCall }] = await Promise.all([import('#mesh'), import('#traffic')])
-  const { Defaults, Gateways, RegisteredGateways, ServiceNames, Problems } = inputs.Egress
-  const warnings = summaries.flatMap(describeEgressGaps)
-  const calls = summaries
+  const { Defaults, Gateways, RegisteredGateways, ServiceNames, Policies, Problems } = inputs.Egress
+  const wanted = summaries
     .flatMap(({ Egress }) => Egress ?? [])
     .filter((call) => isValidEgressCall(call) && ['', call.Namespace].includes(namespace))
-    .filter(({ Service, Datacenter, Namespace, Address, Port }) => {
-      const caller = displayServiceName(Service)
-      // What another datacenter reports must not open a destination here.
-      if (Datacenter !== datacenter)
-        warnings.push(`calls also leave the mesh in ${Datacenter}: run this command there too`)
-      else if (Address === '') warnings.push(`${caller} called more destinations on port ${Port} than are recorded`)
-      else if (Namespace === '' && format === 'yaml')
-        warnings.push(`the output omits the egress of ${caller}, which runs outside Kubernetes. Use -format=entries`)
-      else return true
-      return false
-    })
+  // A datacenter does not say whose records it has dropped, and most namespaces cannot have had any that count here.
+  const mayLackRecords =
+    wanted.length > 0 ||
+    (Policies ?? []).some(
+      ({ Namespace, Egress }) => ['', Namespace].includes(namespace) && (allowsBlocked || Egress === 'audit'),
+    )
+  const warnings = mayLackRecords ? summaries.flatMap(describeEgressGaps) : []
+  const calls = wanted.filter(({ Service, Datacenter, Namespace, Address, Port }) => {
+    const caller = displayServiceName(Service)
+    // What another datacenter reports must not open a destination here.
+    if (Datacenter !== datacenter)
+      warnings.push(`calls also leave the mesh in ${Datacenter}: run this command there too`)
+    else if (Address === '') warnings.push(`${caller} called more destinations on port ${Port} than are recorded`)
+    else if (Namespace === '' && format === 'yaml')
+      warnings.push(`the output omits the egress of ${caller}, which runs outside Kubernetes. Use -format=entries`)
+    else return true
+    return false
+  })
   const gateways = RegisteredGateways.map(
     (Name) => Gateways.find((each) => foldCase(each.Name) === foldCase(Name)) ?? TerminatingGateway.of({ Name }),
   )
@@ -121,7 +145,11 @@ const NEEDS: Readonly<Record<EgressDecision['outcome'], string>> = {
 }
 
 /** Returns the report's sections about egress. */
-export function egressSections({ decisions, warnings }: EgressPlan, hosts: readonly NamedHost[]): string[] {
+export function egressSections(
+  { decisions, warnings }: EgressPlan,
+  hosts: readonly NamedHost[],
+  blockedCount: number,
+): string[] {
   const rows = decisions.map((each) => [
     displayServiceName(each.call.Service),
     targetText(each),
@@ -131,6 +159,9 @@ export function egressSections({ decisions, warnings }: EgressPlan, hosts: reado
   const unused = hosts.filter(({ name }) => !decisions.some(({ address }) => address === name))
   return [
     ...section('Calls that leave the mesh:', ['Source', 'Destination', 'Result', 'Needs'], rows),
+    blockedCount === 0
+      ? ''
+      : `Calls that were blocked from leaving the mesh: ${blockedCount}. See "hanse traffic -egress"; to allow them, pass -blocked.`,
     unused.map(({ name }) => `-host ${name} matches no observed call.`).join('\n'),
     [...warnings, ...(warnings.length > 0 ? ['enforcing egress now can break calls'] : [])]
       .map((text) => `WARNING: ${text}`)

@@ -60,6 +60,8 @@ export const IntentionSuggestCommandInputs = struct('SuggestInputs', {
     Gateways: nonNullList(TerminatingGateway),
     RegisteredGateways: nonNullList(string),
     ServiceNames: nonNullList(string),
+    /** The policies with an egress mode, of all clusters. Null if they are unreadable, or the release has none. */
+    Policies: list(NamespacePolicy),
     /** Why these inputs are incomplete. It matters only if calls leave the mesh. */
     Problems: nonNullList(string),
   }),
@@ -142,6 +144,10 @@ const CATALOG_SERVICES = { path: '/v1/catalog/services', kind: map(list(string))
 
 async function fetchEgressInputs(agent: AgentApi): Promise<IntentionSuggestCommandInputs['Egress']> {
   const doing = 'failed to read the Destinations and terminating gateways'
+  const Policies = await agent.get(doing, NAMESPACE_POLICIES, ALL_CLUSTERS).then(
+    (all) => all.filter(({ Egress }) => Egress !== ''),
+    () => null,
+  )
   try {
     const [defaults, own, Gateways, instances, services] = await Promise.all([
       agent.getFiltered(doing, SERVICE_DEFAULTS),
@@ -155,13 +161,14 @@ async function fetchEgressInputs(agent: AgentApi): Promise<IntentionSuggestComma
       Gateways,
       RegisteredGateways: [...new Set(instances.flatMap(({ Service }) => Service?.Service ?? []))].sort(),
       ServiceNames: Object.keys(services ?? {}),
+      Policies,
       Problems: defaults.isFiltered
         ? ['the token lacks permission to read some service-defaults entries, which the output could overwrite']
         : [],
     }
   } catch (error) {
     const Problems = [`the command ${errorMessageOf(error)}`]
-    return { Defaults: [], Gateways: [], RegisteredGateways: [], ServiceNames: [], Problems }
+    return { Defaults: [], Gateways: [], RegisteredGateways: [], ServiceNames: [], Policies, Problems }
   }
 }
 

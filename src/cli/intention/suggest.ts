@@ -36,6 +36,7 @@ import {
   type EgressPlan,
   egressSections,
   planEgress,
+  selectEgressCalls,
 } from './suggest-egress.ts'
 import { namedHostsFromFlags } from './suggest-hosts.ts'
 import {
@@ -222,9 +223,9 @@ to *) intention. Existing intentions are kept, and none are suggested for denied
 period, the reason for each suggestion, the intentions that no call used, and warnings about calls that could not be
 observed. The command changes nothing.
 
-For the calls that leave the mesh from namespaces that audit or enforce egress, including blocked calls, it also prints
-ServiceDefaults with a Destination, the TerminatingGateway with its existing and new links, and intentions for the observed
-callers. Apply them in that order. They are omitted if no terminating gateway is registered.`,
+For the calls that leave the mesh from namespaces that audit egress, it also prints ServiceDefaults with a Destination, the
+TerminatingGateway with its existing and new links, and intentions for the observed callers. Apply them in that order. They are
+omitted if no terminating gateway is registered. Calls that egress control blocked are only counted, unless you pass -blocked.`,
   exits: { [STATUS_INCOMPLETE]: 'the output may not cover all calls; see the warnings' },
   flags: {
     ...TRAFFIC_SOURCE_FLAGS,
@@ -243,6 +244,10 @@ callers. Apply them in that order. They are omitted if no terminating gateway is
       kind: 'list',
       value: 'name',
       help: 'Declare egress under this name. `db.example.com` replaces the addresses that it resolves to here, and `db.example.com=10.0.0.5,10.0.0.6` the listed ones, except on port 443. `*.example.com` replaces the TLS server names under it. Repeat the flag for up to 100 names',
+    },
+    blocked: {
+      kind: 'bool',
+      help: 'Also allow the calls that `hanse/egress=enforce` or `meshDestinationsOnly` blocked from leaving the mesh',
     },
     'observed-only': {
       kind: 'bool',
@@ -265,6 +270,7 @@ callers. Apply them in that order. They are omitted if no terminating gateway is
     const namespace = (flags.string('namespace') ?? '').toLowerCase()
     if (flags.has('namespace') && !isNamespaceName(namespace))
       throw cliError('FLAG_VALUE', { flag: 'namespace', value: namespace, wanted: 'the name of one namespace' })
+    const allowsBlocked = flags.bool('blocked')
     const saved = flags.list('include').flatMap(readSavedTrafficSummaries)
     const cluster = await kubectlFromContextFlag(context)
     const hosts = await namedHostsFromFlags(context)
@@ -275,7 +281,7 @@ callers. Apply them in that order. They are omitted if no terminating gateway is
         return 0
       }
       const { explainDeniedCalls, suggestForNamespace, suggestIntentions, withSuggestedSources } = await import('#mesh')
-      const summaries = [inputs.Traffic, ...saved] as const
+      const { summaries, blockedCount } = selectEgressCalls([inputs.Traffic, ...saved], namespace, allowsBlocked)
       const own = inputs.OwnIntentions.map(({ Applied }) => Applied)
       const routing = [...inputs.Routers, ...inputs.Splitters, ...inputs.Resolvers]
       const observed = {
@@ -297,7 +303,16 @@ callers. Apply them in that order. They are omitted if no terminating gateway is
       const unexplained = scoped?.suggestion ?? suggestIntentions(observed)
       const ofFederation = { ...observed, entries: [...inputs.Intentions, ...routing] }
       const datacenter = localDatacenter(inputs)
-      const egress = await planEgress({ inputs, summaries, mesh: observed, datacenter, namespace, hosts, format })
+      const egress = await planEgress({
+        inputs,
+        summaries,
+        mesh: observed,
+        datacenter,
+        namespace,
+        hosts,
+        format,
+        allowsBlocked,
+      })
       const suggestion = {
         ...unexplained,
         egress,
@@ -345,7 +360,7 @@ callers. Apply them in that order. They are omitted if no terminating gateway is
         if (output.text !== '') print(output.text)
         const report = [
           formatSuggestionReport(suggestion, summaries, warnings, scoped),
-          ...egressSections(egress, hosts),
+          ...egressSections(egress, hosts, blockedCount),
         ]
         warn(escapeControlCharacters(report.join('\n\n')))
       }

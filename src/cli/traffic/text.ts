@@ -163,7 +163,6 @@ const sorted = (rows: readonly string[][]) => rows.toSorted((a, b) => (a.join('\
 /** Returns the start of the table of `-egress`, which is shown below the mesh's own calls. */
 function egressSection({ Egress }: TrafficSummary): string[] {
   const rows = sorted((Egress ?? []).map(egressCells))
-  if (rows.length === 0) return []
   const more =
     rows.length > MAX_NAMES_SHOWN ? `\nand ${rows.length - MAX_NAMES_SHOWN} more; use -egress to see all` : ''
   return [`Calls that leave the mesh\n\n${formatColumns([EGRESS_TITLES, ...rows.slice(0, MAX_NAMES_SHOWN)])}${more}`]
@@ -271,11 +270,13 @@ export function formatTrafficSummary(summary: TrafficSummary, options: TrafficTe
   const period = formatTimeRange(summary.StartMs, summary.EndMs)
   const table =
     rows.length === 0 ? emptyText(summary, view, period) : `Calls from ${period}\n\n${formatColumns([titles, ...rows])}`
+  // `MeshDestinationsOnly` blocks calls without any label, and must not change the output that its users' scripts read.
+  const appendsEgress = hasFigures && (summary.Egress ?? []).some(({ IsBlocked }) => !IsBlocked)
   const notes = [
     ...(hasFigures ? omissions(summary, tcpPorts) : []),
-    ...(view === 'outside' ? [] : describeEgressGaps(summary)),
+    ...(appendsEgress || view === 'egress' ? describeEgressGaps(summary) : []),
     ...describeTrafficDataGaps(summary),
     ...findPartialTrafficCoverage([summary]).map(formatPartialTrafficCoverage),
   ]
-  return [table, ...(hasFigures ? egressSection(summary) : []), notes.join('\n')].filter(Boolean).join('\n\n')
+  return [table, ...(appendsEgress ? egressSection(summary) : []), notes.join('\n')].filter(Boolean).join('\n\n')
 }

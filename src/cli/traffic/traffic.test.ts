@@ -94,6 +94,14 @@ test('the first calls that leave the mesh follow the table, and -egress shows al
   assert.equal(JSON.parse(await output('-format=json')).Egress.length, 22)
 })
 
+test('blocked calls alone add nothing to the table, because meshDestinationsOnly needs no label', async () => {
+  const Egress = [{ Service: 'shop_web', Datacenter: 'dc1', Address: '192.0.2.1', Port: 443, IsBlocked: true }]
+  const Datacenters = [{ Datacenter: 'dc1', Status: 'ok', IsEgressTruncated: true }]
+  const answers = { [ROUTE]: { body: { ...SUMMARY, Datacenters, Egress } } }
+  assert.doesNotMatch((await runCommand(['traffic'], { answers })).stdout, /leave the mesh/)
+  assert.match((await runCommand(['traffic', '-egress'], { answers })).stdout, / blocked .*a limit was reached/s)
+})
+
 test('filters become parameters, and -datacenter does not forward the request', async () => {
   for (const [flags, query] of [
     ['-service=shop/api -datacenter=dc2', 'window=1m&service=shop_api&datacenter=dc2'],

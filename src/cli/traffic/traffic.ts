@@ -124,8 +124,8 @@ export const command: Command = {
   name: 'traffic',
   help: `Shows the calls that each service received in all datacenters: requests per second, success rate, latency percentiles, denied
 calls, open and failed connections, and bytes per second. Lines below the table list the datacenters and services whose calls
-are missing, and say why a port is treated as TCP. A second table shows the first calls that leave the mesh, from namespaces
-that audit or enforce egress. A token sees only the services that it may read.`,
+are missing, and say why a port is treated as TCP. If a namespace that audits egress has called out of the mesh, a second table
+shows the first calls that leave it. A token sees only the services that it may read.`,
   flags: {
     ...TRAFFIC_SOURCE_FLAGS,
     edges: { kind: 'bool', help: 'Show one row for each pair of caller and callee' },
