@@ -73,7 +73,7 @@ test('the suggested resources allow the observed egress, and only for its caller
     parseAllDocuments(grouped.stdout).flatMap((each) => each.toJS().spec.destination?.addresses ?? []),
     ['db1.example.net', '10.0.0.6', '*.example.com'],
   )
-  assert.match(grouped.stdout, /^# The calls had no TLS server name.*-host NAME=10\.0\.0\.6/m)
+  assert.match(grouped.stdout, /^# The calls had no full TLS server name.*-host NAME=10\.0\.0\.6/m)
   assert.match(grouped.stderr, /^ +shop\/bad +10\.0\.0\.7:25 +passed +denied by an intention/m)
 
   const { stdout, status } = await hanse('intention suggest -blocked')
@@ -171,6 +171,18 @@ test('lost records cause a warning only for a namespace that can have lost some'
   }))
     assert.equal(/a limit was reached/.test((await suggest(flags.split(' '), [{}], true)).stderr), warns, flags)
   assert.match((await suggest([], [], true)).stderr, /a limit was reached/)
+})
+
+test("a server name that needs the pod's search domains is replaced by its address", async (context) => {
+  const { suggest } = await suggestFor(context)
+  const names = ['mongo', 'mongo.shop.svc', 'example.shop']
+  const calls = names.map((ServerName, at) => ({ ServerName, Address: `10.0.0.${at + 1}`, Port: 27_017 }))
+  const addresses = async (...flags: string[]) =>
+    parseAllDocuments((await suggest(flags, calls)).stdout).flatMap(
+      (each) => each.toJS().spec.destination?.addresses ?? [],
+    )
+  assert.deepEqual(await addresses(), ['example.shop', '10.0.0.1', '10.0.0.2'])
+  assert.deepEqual(await addresses('-host=db.example.net=10.0.0.1,10.0.0.2'), ['example.shop', 'db.example.net'])
 })
 
 test('an invalid -host fails before any request', async () => {

@@ -131,7 +131,7 @@ export function destinationComments({ Name, Destination }: ServiceDefaults, { de
     ...(own.some(({ call }) => call.IsBlocked)
       ? ['Calls to this destination were blocked. Check that it is wanted.']
       : []),
-    ...(isIP(address) === 0 ? [] : [`The calls had no TLS server name, so only their address is known.${advice}`]),
+    ...(isIP(address) === 0 ? [] : [`The calls had no full TLS server name, so only their address is known.${advice}`]),
   ]
 }
 

@@ -69,9 +69,13 @@ export interface EgressSuggestion {
 
 const MAX_NAME_CHARACTERS = 40
 
+/** Whether a name resolves only through the pod's search domains. A gateway has others, and the servers use none. */
+const isRelativeName = (name: string): boolean => !name.includes('.') || name.endsWith('.svc')
+
 function addressOf({ ServerName, Address, Port }: EgressCall, hosts: readonly NamedHost[]): string {
-  if (ServerName !== '') return hosts.find(({ name }) => coversAddress(name, ServerName))?.name ?? ServerName
-  // On this port a host name matches only the server name, which the call lacks.
+  if (ServerName !== '' && !isRelativeName(ServerName))
+    return hosts.find(({ name }) => coversAddress(name, ServerName))?.name ?? ServerName
+  // On this port a host name matches only the server name, which the call lacks or which is another one.
   if (Port === HTTPS_PORT) return Address
   return hosts.find(({ addresses }) => addresses.includes(Address))?.name ?? Address
 }
