@@ -109,7 +109,7 @@ export async function checkClusterStatus(
   parts.push(checkFailedCreates(settings, tools, options.pods))
   if (settings.customResources) parts.push(configEntryFindings(tools), checkRestore(settings, tools))
   if (settings.injection.enabled) parts.push(dnsFindings(settings, tools), checkAuditMode(settings, tools))
-  if (settings.injection.enabled) parts.push(checkEgressLabels(settings, tools), checkSocketBalancer(tools))
+  if (settings.injection.enabled) parts.push(checkEgressLabels(settings, target, tools), checkSocketBalancer(tools))
   if (settings.apiGateways.enabled) parts.push(checkApiGatewayStatus(settings, tools))
   if (target) {
     parts.push(checkGatewayServices(target, tools))
