@@ -54,6 +54,13 @@ test('the suggested resources allow the observed egress, and only for its caller
     async () => (await hanse('intention create -deny shop_bad legacy')).status === 0,
   )
   await write({ Kind: 'service-defaults', Name: 'legacy', Destination: { Addresses: ['10.0.0.7'], Port: 25 } })
+  // It covers the guarded address below, but cannot reach it.
+  await write({
+    Kind: 'service-defaults',
+    Name: 'web',
+    Protocol: 'tcp',
+    Destination: { Addresses: ['0.0.0.0/0'], Port: 80 },
+  })
   await write({ Kind: 'terminating-gateway', Name: 'terminating-gateway', Services: [legacy, { Name: '*' }] })
   await register({ Service: 'shop_ip-10-0-0-6-5432' })
   const [smtp, postgres] = [{ Address: '10.0.0.7', Port: 25 }, (Address: string) => ({ Address, Port: 5432 })]
@@ -163,7 +170,8 @@ test('lost records cause a warning only for a namespace that can have lost some'
   assert.ok(await put('internal/namespace-policies', { Namespace: 'bank', Egress: 'enforce' }))
   for (const [flags, warns] of Object.entries({
     '-namespace=other': false,
-    '-namespace=other -blocked': false,
+    // The mesh-wide switch can block its calls.
+    '-namespace=other -blocked': true,
     '-namespace=bank': false,
     '-namespace=bank -blocked': true,
     '-namespace=hr': true,

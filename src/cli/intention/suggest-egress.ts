@@ -89,9 +89,9 @@ export async function planEgress(options: EgressOptions): Promise<EgressPlan> {
   // A datacenter does not say whose records it has dropped, and most namespaces cannot have had any that count here.
   const mayLackRecords =
     wanted.length > 0 ||
-    (Policies ?? []).some(
-      ({ Namespace, Egress }) => ['', Namespace].includes(namespace) && (allowsBlocked || Egress === 'audit'),
-    )
+    allowsBlocked ||
+    Policies === null ||
+    Policies.some(({ Namespace, Egress }) => ['', Namespace].includes(namespace) && Egress === 'audit')
   const warnings = mayLackRecords ? summaries.flatMap(describeEgressGaps) : []
   const calls = wanted.filter(({ Service, Datacenter, Namespace, Address, Port }) => {
     const caller = displayServiceName(Service)

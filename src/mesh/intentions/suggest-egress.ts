@@ -2,7 +2,7 @@
  * Computes the Destinations, gateway links and intentions that allow the observed calls that leave the mesh.
  */
 import { createHash } from 'node:crypto'
-import { DEFAULT_NAMESPACE, foldCase, intentionNamespace, isWildcardName, qualifiedName } from '#base'
+import { canonicalHost, DEFAULT_NAMESPACE, foldCase, intentionNamespace, isWildcardName, qualifiedName } from '#base'
 import { DestinationConfig, type EgressCall, ServiceDefaults, SourceIntention, TerminatingGateway } from '#codec'
 import {
   DESTINATION_NAMESPACE_META_KEY,
@@ -136,7 +136,12 @@ export function suggestEgress(inputs: EgressSuggestionInputs, mesh: IntentionSug
   const sources: SuggestedIntentionSource[] = []
 
   const decide = (call: EgressCall, address: string): Omit<EgressDecision, 'call' | 'address'> => {
-    const covering = destinationsOf(call, address)
+    // Only an unconfined Destination that lists the address itself can lead to a guarded one.
+    const mayReach = (entry: ServiceDefaults) =>
+      !isGuardedAddress(call.Address) ||
+      (destinationNamespaceOf(entry) === '' &&
+        entry.Destination?.Addresses?.some((each) => canonicalHost(each) === address))
+    const covering = destinationsOf(call, address).filter(mayReach)
     const existing = covering.find(({ Name }) => policy.now(callTo(call, Name)).allowed) ?? covering[0]
     if (!existing && isGuardedAddress(call.Address)) return { destination: '', outcome: 'guarded' }
     const key = `${call.Namespace} ${address} ${call.Port}`
