@@ -120,9 +120,7 @@ export function exitResources(
   envoy: EnvoyFeatures,
 ): Exit {
   const name = exitName(sni)
-  const { listener, cluster } = exit.Ranges
-    ? byAddress(name, exit, exit.Ranges)
-    : byName(name, exitName(service), exit, envoy)
+  const { listener, cluster } = exit.Ranges ? byAddress(name, exit, exit.Ranges) : byName(name, service, exit, envoy)
   return {
     listener: { name, internal_listener: {}, ...INTERNAL_BUFFERS, ...listener },
     cluster: buildCluster('externalService', { name, connectTimeoutMs, lb_policy: 'CLUSTER_PROVIDED', ...cluster }),
@@ -149,17 +147,18 @@ function byAddress(name: string, { IsGuarded }: TargetExit, ranges: readonly str
   }
 }
 
-/** @param cache - one for each service, because Envoy never frees a cache, and its hosts have a common limit */
-function byName(name: string, cache: string, exit: TargetExit, { ipv6Lookups }: EnvoyFeatures): Exit {
-  // Envoy rejects a change to a cache's settings, so they must depend on nothing but the Envoy.
-  const dns_cache_config = {
-    name: cache,
+/** A service has one DNS cache and one cluster: Envoy never frees a cache, and adds its hosts to all of its clusters. */
+function byName(name: string, service: string, exit: TargetExit, { ipv6Lookups }: EnvoyFeatures): Exit {
+  const settings = {
     dns_lookup_family: ipv6Lookups ? 'AUTO' : 'V4_PREFERRED',
     dns_min_refresh_rate: '5s',
     dns_failure_refresh_rate: { base_interval: '1s', max_interval: '10s' },
     max_hosts: 4_096,
     resolved_address_filter: { ranges: GUARDED_NETWORKS.map(cidrRange) },
   } as const
+  // Envoy rejects a change to the settings of a cache.
+  const shared = exitName(JSON.stringify([service, settings]))
+  const dns_cache_config = { name: shared, ...settings }
   const host = isWildcard(exit) ? `%FILTER_STATE(${HOST_KEY}:PLAIN)%` : exit.Address
   const filters = [
     filterStateSetter('envoy.upstream.dynamic_host', host),
@@ -171,11 +170,11 @@ function byName(name: string, cache: string, exit: TargetExit, { ipv6Lookups }: 
         port_value: exit.Port,
       }),
     },
-    tcpProxyFilter('internal', 'exit', { cluster: name }),
+    tcpProxyFilter('internal', 'exit', { cluster: shared }),
   ]
   const typed_config = packAny('envoy.extensions.clusters.dynamic_forward_proxy.v3.ClusterConfig', { dns_cache_config })
   return {
     listener: { filter_chains: [{ name, filters }] },
-    cluster: { cluster_type: { name: 'envoy.clusters.dynamic_forward_proxy', typed_config } },
+    cluster: { name: shared, cluster_type: { name: 'envoy.clusters.dynamic_forward_proxy', typed_config } },
   }
 }

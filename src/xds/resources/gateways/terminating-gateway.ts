@@ -21,7 +21,15 @@ import { jwksClusters } from '../authorization/json-web-tokens.ts'
 import { buildCluster, inlineEndpoints } from '../cluster.ts'
 import { CLOSE_CONNECTION_FILTER, singleClusterRoutes, tcpProxyFilter } from '../http-manager.ts'
 import { inboundConnectionManager } from '../inbound/inbound-http.ts'
-import type { Cluster, Filter, FilterChain, Listener, ProxyResources, RouteConfiguration } from '../kinds.ts'
+import {
+  type Cluster,
+  distinctByName,
+  type Filter,
+  type FilterChain,
+  type Listener,
+  type ProxyResources,
+  type RouteConfiguration,
+} from '../kinds.ts'
 import { loadBalancingConfig } from '../outbound/clusters.ts'
 import {
   clusterDiscoverySettings,
@@ -78,7 +86,7 @@ export function terminatingGatewayResources(
     ],
     clusters: [
       ...targets.map(({ service, target }) => clusterOf(proxyConfig, service, target)),
-      ...exits.map(({ cluster }) => cluster),
+      ...distinctByName(exits.map(({ cluster }) => cluster)),
       ...keys.values(),
     ],
     endpoints: targets.flatMap(({ target }) => (target.IsAddress ? [] : edsResourcesOf(target.SNI, target.Endpoints))),
