@@ -65,34 +65,26 @@ async function lookUpHost(host: string, clock: Clock): Promise<HostAnswer> {
   }
 }
 
-/** A name that a server resolves, and its latest answer. */
-interface ActiveName {
-  addresses: readonly string[]
-}
-
-/** The names that one server resolves, by the namespace to which their Destinations are confined. */
+/** Counts the names that one server resolves, by the namespace to which their Destinations are confined. */
 export class ActiveNames {
-  readonly #byNamespace = new Map<string, Set<ActiveName>>()
+  readonly #byNamespace = new Map<string, number>()
   #ofTenants = 0
 
-  /** Counts a name until `signal` aborts. Returns undefined at a limit. */
-  admit(namespace: string, signal: AbortSignal): ActiveName | undefined {
-    const [own, cost] = [this.#byNamespace.get(namespace) ?? new Set<ActiveName>(), Number(namespace !== '')]
+  /** Counts a name until `signal` aborts. Returns false at a limit. */
+  admit(namespace: string, signal: AbortSignal): boolean {
     const { perNamespace, ofTenants } = RESOLVED_HOST_LIMITS
-    if (own.size >= perNamespace || this.#ofTenants + cost > ofTenants) return undefined
-    const name: ActiveName = { addresses: [] }
-    this.#byNamespace.set(namespace, own.add(name))
-    this.#ofTenants += cost
-    signal.addEventListener('abort', () => {
-      this.#ofTenants -= cost
-      if (own.delete(name) && own.size === 0) this.#byNamespace.delete(namespace)
-    })
-    return name
+    if (this.#byNamespace.get(namespace) === perNamespace || (namespace !== '' && this.#ofTenants === ofTenants))
+      return false
+    this.#add(namespace, 1)
+    signal.addEventListener('abort', () => this.#add(namespace, -1))
+    return true
   }
 
-  /** Whether an address is in the latest answer for one of a namespace's names. */
-  isCurrent(namespace: string, address: string): boolean {
-    return [...(this.#byNamespace.get(namespace) ?? [])].some(({ addresses }) => addresses.includes(address))
+  #add(namespace: string, amount: number): void {
+    const count = (this.#byNamespace.get(namespace) ?? 0) + amount
+    if (count > 0) this.#byNamespace.set(namespace, count)
+    else this.#byNamespace.delete(namespace)
+    if (namespace !== '') this.#ofTenants += amount
   }
 }
 
@@ -105,31 +97,27 @@ export function pollHost(
 ): BlockingQueryFn<Resolution> {
   /** The most recently seen address is last. */
   const seenMs = new Map<string, number>()
-  let name: ActiveName | undefined
+  let isAdmitted = false
   let [value, index, pauseMs]: [Resolution | undefined, number, number] = [undefined, 0, 0]
-  const resolve = async (own: ActiveName): Promise<string> => {
+  const resolve = async (): Promise<string> => {
     const { addresses, ttlMs } = await lookUp()
     pauseMs = Math.max(ttlMs, REFRESH_MS.min)
-    own.addresses = addresses.map(canonicalHost).sort().slice(0, RESOLVED_HOST_LIMITS.addresses)
-    for (const address of own.addresses) {
+    for (const address of addresses.map(canonicalHost).sort().slice(0, RESOLVED_HOST_LIMITS.addresses)) {
       seenMs.delete(address)
       seenMs.set(address, clock.nowMs())
     }
-    for (const [address, atMs] of seenMs) {
-      const hasMoved = !own.addresses.includes(address) && names.isCurrent(namespace, address)
-      if (hasMoved || seenMs.size > RESOLVED_HOST_LIMITS.addresses || clock.nowMs() - atMs > RETENTION_MS)
-        seenMs.delete(address)
-    }
+    for (const [address, atMs] of seenMs)
+      if (seenMs.size > RESOLVED_HOST_LIMITS.addresses || clock.nowMs() - atMs > RETENTION_MS) seenMs.delete(address)
     return addresses.length > 0 ? '' : 'the name has no address'
   }
   return async (_, signal) => {
     for (;;) {
       if (value) await sleep(clock, pauseMs, signal)
       signal.throwIfAborted()
-      name ??= names.admit(namespace, signal)
-      pauseMs = name ? REFRESH_MS.min : MINUTE_MS
-      if (!name) metrics?.count('hanse.catalog.limit_reached', 1, { limit: 'resolved_hosts' })
-      const problem = name ? await resolve(name).catch((error: Error) => error.message) : 'too many host names'
+      isAdmitted ||= names.admit(namespace, signal)
+      pauseMs = isAdmitted ? REFRESH_MS.min : MINUTE_MS
+      if (!isAdmitted) metrics?.count('hanse.catalog.limit_reached', 1, { limit: 'resolved_hosts' })
+      const problem = isAdmitted ? await resolve().catch((error: Error) => error.message) : 'too many host names'
       const next = reuseIfEqual(value, { addresses: [...seenMs.keys()].sort(), problem })
       if (next === value) continue
       value = next

@@ -227,6 +227,7 @@ test('TLS origination sends no connection to another host on the same address', 
   const Addresses = ['left', 'right', 'own'].map((each) => `${each}.shared.test`)
   await declare('shared', { Addresses, Port: 83 }, { link: { CAFile: CA_FILE } })
   await expectCalls('shop', { 'http://own.shared.test:83': 'shared own.shared.test' })
+  assert.equal(await call('shop', 'http://left.shared.test:83'), 'closed')
   assert.equal(await call('shop', 'http://right.shared.test:83'), 'closed')
 })
 

@@ -130,7 +130,8 @@ export function buildTransparentProxyRules(
 ): TransparentProxyRules {
   const all = pairsOf(inputs)
   const pairs = all.filter(({ called }) => !isBypassed(caller, called))
-  const Destinations = destinationsOf(caller, pairs)
+  const { Destinations, ambiguous } = destinationsOf(caller, pairs)
+  const inMesh = meshRules(caller, inputs, all.filter(isInMesh), Destinations)
   const [MeshOnly, hasExemptions] = [caller.egress === 'enforce', caller.nameServers.length > 0]
   return deepFreeze({
     Port: caller.port,
@@ -144,7 +145,8 @@ export function buildTransparentProxyRules(
       caller.isPod ||
       Boolean(inputs.addresses?.denied.length || inputs.addresses?.pods.size) ||
       pairs.some(({ route, called }) => route.clusterSet || called.Kubernetes?.length),
-    ...meshRules(caller, inputs, all.filter(isInMesh), Destinations),
+    ...inMesh,
+    RefusedPorts: [...inMesh.RefusedPorts, ...ambiguous],
     ...(inputs.addresses?.nodes && { NodeAddresses: inputs.addresses.nodes }),
     Destinations,
   })
@@ -376,7 +378,7 @@ function hostPortLimiter(
   }
 }
 
-function destinationsOf(caller: TransparentCaller, pairs: readonly Pair[]): TransparentProxyDestination[] {
+function destinationsOf(caller: TransparentCaller, pairs: readonly Pair[]) {
   const found = new Map<string, TransparentProxyDestination>()
   const assigned = new Set(
     pairs.filter(isInMesh).flatMap((pair) => [...assignedTo(pair), ...clusterIpsOfService(pair)]),
@@ -408,9 +410,10 @@ function destinationsOf(caller: TransparentCaller, pairs: readonly Pair[]): Tran
       found.set(key, { Address, ...(Ranges && { Ranges }), Port, Protocol, RequestTimeoutMs, Target })
     }
   }
-  // Nothing in such a connection says which of the two servers the application means.
-  return [...found.values()].map((each) => {
-    const Ranges = each.Ranges?.filter((address) => (treatments.get(`${address} ${each.Port}`)?.size ?? 0) < 2)
-    return Ranges ? { ...each, Ranges } : each
+  // Nothing in such a connection says which server the application means, and passing it through would skip TLS.
+  const ambiguous = [...treatments].flatMap(([key, { size }]): AddressPort[] => {
+    const [Address = '', port] = key.split(' ')
+    return size > 1 && !assigned.has(Address) ? [{ Address, Port: Number(port) }] : []
   })
+  return { Destinations: [...found.values()], ambiguous }
 }

@@ -329,8 +329,8 @@ export interface TransparentProxyRules {
   /** Known ClusterIPs and ServiceImport IPs. A connection to one of these is refused if it matches no upstream. */
   readonly ClusterIPs: readonly string[]
   /**
-   * Kubernetes Service ports that have no usable upstream. Connections to them are refused instead of falling back to
-   * the main port.
+   * Kubernetes Service ports that have no usable upstream, and addresses that two Destinations' hosts share. Connections
+   * to them are refused, instead of falling back to the main port or to one of those hosts.
    */
   readonly RefusedPorts: readonly AddressPort[]
   readonly Pods: readonly DirectlyDialedPods[]
