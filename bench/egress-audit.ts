@@ -15,8 +15,8 @@ import { reportDefaults } from '../test/support/server-defaults.ts'
 import { median } from './child.ts'
 import { type BenchResult, benchResult } from './result.ts'
 
-const ROUNDS = 21
-const CALLS = 200
+const ROUNDS = 60
+const CALLS = 100
 const HOST = 'api.example.test'
 const SERVER = `https.createServer({ cert: fs.readFileSync("cert.pem"), key: fs.readFileSync("key.pem") }, (_, r) => r.end()).listen(443)`
 
@@ -40,7 +40,8 @@ async function measure(network: PodNetwork): Promise<readonly BenchResult[]> {
   ].map((pod) => ({ pod, usedUs: [] as number[] }))
   for (const { pod } of pods) await eventually('a call succeeds', () => curl(pod, ''))
   for (let round = 0; round < ROUNDS; round++) {
-    for (const { pod, usedUs } of pods) {
+    // The server decodes a round's logs during the next one, so no pod may always follow the audited one.
+    for (const { pod, usedUs } of round % 2 === 0 ? pods : [pods[0]!, pods[2]!, pods[1]!]) {
       const beforeUs = await envoyCpuUs(pod)
       await curl(pod, `[1-${CALLS}]`)
       usedUs.push(((await envoyCpuUs(pod)) - beforeUs) / CALLS)
