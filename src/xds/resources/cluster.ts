@@ -91,3 +91,17 @@ export const upstreamTlsSocket = (context: Message<typeof TLS_CONTEXT>): Transpo
   name: 'tls',
   typed_config: packAny(TLS_CONTEXT, context),
 })
+
+/** The transport socket without TLS. */
+export const PLAINTEXT_SOCKET: TransportSocket = {
+  name: 'envoy.transport_sockets.raw_buffer',
+  typed_config: packAny('envoy.extensions.transport_sockets.raw_buffer.v3.RawBuffer', {}),
+}
+
+/** Wraps a socket, so that a connection's shared filter state reaches an internal listener. */
+export const internalUpstreamSocket = (transport_socket = PLAINTEXT_SOCKET): TransportSocket => ({
+  name: 'envoy.transport_sockets.internal_upstream',
+  typed_config: packAny('envoy.extensions.transport_sockets.internal_upstream.v3.InternalUpstreamTransport', {
+    transport_socket,
+  }),
+})

@@ -7,7 +7,8 @@
  * endpoints are unhealthy, so the cluster is in panic mode and uses them all.
  */
 import { hash } from 'node:crypto'
-import { type Message, packAny } from '../messages.ts'
+import type { Message } from '../messages.ts'
+import { PLAINTEXT_SOCKET } from '../resources/cluster.ts'
 import { httpConnectionManager } from '../resources/http-manager.ts'
 import { servedInboundPorts } from '../resources/inbound/inbound-groups.ts'
 import type { Cluster, HttpFilter, Listener, LoadAssignment, RouteConfiguration } from '../resources/kinds.ts'
@@ -89,12 +90,6 @@ export const healthCheckListener = (config: EnforcingConfig, filters: readonly H
 const pathOf = (service: string) => `/${encodeURIComponent(service)}`
 /** Selects a plaintext transport socket for health checks on a cluster that uses TLS. */
 const PLAIN = { plain: true }
-
-/** The transport socket without TLS. */
-export const PLAINTEXT_SOCKET = {
-  name: 'envoy.transport_sockets.raw_buffer',
-  typed_config: packAny('envoy.extensions.transport_sockets.raw_buffer.v3.RawBuffer', {}),
-}
 
 /** Builds the health check of a service or a lane. */
 export const revocationHealthCheck = (subject: string): Message<'envoy.config.core.v3.HealthCheck'> => ({

@@ -9,7 +9,7 @@ import { hash } from 'node:crypto'
 import { HTTPS_PORT, type TransparentProxyRules } from '#mesh'
 import { celLogFilter } from '../denials/denial-logs.ts'
 import { type AnyMessage, packAny } from '../messages.ts'
-import { buildCluster, inlineEndpoints } from '../resources/cluster.ts'
+import { buildCluster, inlineEndpoints, PLAINTEXT_SOCKET } from '../resources/cluster.ts'
 import { selectFilterChainAction } from '../resources/connection-matchers.ts'
 import { tcpProxyFilter } from '../resources/http-manager.ts'
 import type { Cluster, FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
@@ -48,10 +48,7 @@ const WRITE_ADDRESSES = {
   name: 'envoy.transport_sockets.upstream_proxy_protocol',
   typed_config: packAny('envoy.extensions.transport_sockets.proxy_protocol.v3.ProxyProtocolUpstreamTransport', {
     config: { version: 'V2' },
-    transport_socket: {
-      name: 'envoy.transport_sockets.raw_buffer',
-      typed_config: packAny('envoy.extensions.transport_sockets.raw_buffer.v3.RawBuffer', {}),
-    },
+    transport_socket: PLAINTEXT_SOCKET,
   }),
 }
 

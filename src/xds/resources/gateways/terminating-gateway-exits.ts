@@ -9,7 +9,7 @@
 import { hash } from 'node:crypto'
 import { type EnvoyFeatures, GUARDED_NETWORKS, type LinkedServiceTarget, type TargetExit } from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
-import { buildCluster, inlineEndpoints } from '../cluster.ts'
+import { buildCluster, inlineEndpoints, internalUpstreamSocket } from '../cluster.ts'
 import { hasAddressIn, type Predicate, selectFilterChainAction } from '../connection-matchers.ts'
 import { tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Filter, HttpFilter, Listener, TransportSocket } from '../kinds.ts'
@@ -86,23 +86,13 @@ export const requestChoiceFilter = (exit: TargetExit, namesServer: boolean): Htt
 /** Not the SNI itself, or the traffic report would count each connection twice. */
 const exitName = (sni: string) => `exit_${hash('sha256', sni).slice(0, 16)}`
 
-const RAW_SOCKET: TransportSocket = {
-  name: 'envoy.transport_sockets.raw_buffer',
-  typed_config: packAny('envoy.extensions.transport_sockets.raw_buffer.v3.RawBuffer', {}),
-}
-
 /** Returns the fields that lead a target's cluster to its exit. */
-export const exitClusterFields = (sni: string, transport_socket = RAW_SOCKET): Partial<Cluster> => ({
+export const exitClusterFields = (sni: string, socket?: TransportSocket): Partial<Cluster> => ({
   type: 'STATIC',
   load_assignment: inlineEndpoints(sni, [
     { address: { envoy_internal_address: { server_listener_name: exitName(sni) } } },
   ]),
-  transport_socket: {
-    name: 'envoy.transport_sockets.internal_upstream',
-    typed_config: packAny('envoy.extensions.transport_sockets.internal_upstream.v3.InternalUpstreamTransport', {
-      transport_socket,
-    }),
-  },
+  transport_socket: internalUpstreamSocket(socket),
   ...INTERNAL_BUFFERS,
 })
 

@@ -7,13 +7,13 @@
 import type { EnvoyFeatures } from '#mesh'
 import { CALLER_IP_EXIT, callerIpCluster, connectorName, exitMetadata, portAtPodIP } from '../../caller-ip.ts'
 import { packAny } from '../../messages.ts'
-import { buildCluster, inlineEndpoints } from '../../resources/cluster.ts'
+import { buildCluster, inlineEndpoints, internalUpstreamSocket } from '../../resources/cluster.ts'
 import { withServerSettings } from '../../resources/hop-clusters.ts'
 import { httpConnectionManager, tcpProxyFilter } from '../../resources/http-manager.ts'
-import type { Cluster, Filter, Listener, Route, RouteConfiguration, TransportSocket } from '../../resources/kinds.ts'
+import type { Cluster, Filter, Listener, Route, RouteConfiguration } from '../../resources/kinds.ts'
 import { INTERNAL_BUFFERS, NO_TIMEOUTS } from '../../resources/values.ts'
 import type { EnforcingConfig } from '../enforcing-config.ts'
-import { PLAINTEXT_SOCKET, withRevocationCheck } from '../health-checks.ts'
+import { withRevocationCheck } from '../health-checks.ts'
 import { digest } from './grants.ts'
 import { withHeldCheck } from './held-checks.ts'
 
@@ -61,12 +61,7 @@ const FEW_STATISTICS = onlyStatistics('total', 'active', 'connect_fail', 'connec
 const SOURCE_HEADER = 'x-hanse-lane-source'
 
 /** Passes the caller's identity to the internal listener. */
-const INTERNAL_SOCKET: TransportSocket = {
-  name: 'envoy.transport_sockets.internal_upstream',
-  typed_config: packAny('envoy.extensions.transport_sockets.internal_upstream.v3.InternalUpstreamTransport', {
-    transport_socket: PLAINTEXT_SOCKET,
-  }),
-}
+const INTERNAL_SOCKET = internalUpstreamSocket()
 
 /** The settings that need a real socket, and so move to the lanes. */
 const SOCKET_FIELDS = ['upstream_bind_config', 'upstream_connection_options'] as const
