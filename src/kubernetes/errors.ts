@@ -291,9 +291,10 @@ export const kubernetesError = errorTable({
   },
   STEP_TIMEOUT: {
     status: 500,
-    message: ({ what, seconds, reason }: { what: string; seconds: number; reason: string }) =>
+    message: ({ what, seconds, reason }: { what: string; seconds: number; reason: string; advice?: string }) =>
       `Timed out after ${seconds} s waiting for ${what}: ${reason}`,
-    hint: () => 'run "hanse k8s status" to find the cause, then run the same command again to resume',
+    hint: ({ advice }: { what: string; seconds: number; reason: string; advice?: string }) =>
+      advice ?? 'run "hanse k8s status" to find the cause, then run the same command again to resume',
   },
   RELEASE_UNKNOWN: {
     status: 404,

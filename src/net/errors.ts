@@ -299,3 +299,12 @@ export class UnknownMethodError extends Error {
     this.name = 'UnknownMethodError'
   }
 }
+
+/**
+ * Returns the advice for an error message that says that a TCP connection opened, but its TLS handshake hung; otherwise
+ * undefined. It reads the text, because tunnel agents and other servers report their errors only as text.
+ */
+export const stalledHandshakeHint = (message: string): string | undefined =>
+  message.includes('no response to the TLS handshake')
+    ? 'the TCP connection opened and then stalled, as it does if the path drops large packets: lower the MTU, or let firewalls pass the ICMP messages for path MTU discovery'
+    : undefined

@@ -18,7 +18,7 @@ export {
   toTcpDialError,
 } from './dial.ts'
 export { invalidXdsRequest, locateEnvoyNode, MAX_ENVOY_NODE_BYTES } from './envoy-node.ts'
-export { isBusyTimeout, isLocalLimitError, netError, UnknownMethodError } from './errors.ts'
+export { isBusyTimeout, isLocalLimitError, netError, stalledHandshakeHint, UnknownMethodError } from './errors.ts'
 export { FailureLog } from './failure-log.ts'
 export { type GrpcClientCall, GrpcClientConnection, readGrpcResponses } from './grpc-client.ts'
 export { frameGrpcMessage, GRPC_PREFIX_BYTES, readChunk } from './grpc-messages.ts'

@@ -34,6 +34,7 @@ import {
   diagnoseConfigMismatch,
   diagnoseDialFailure,
   diagnoseFailedServers,
+  withOneWayHint,
 } from './problem-texts.ts'
 import { findStaleSidecarProblems } from './sidecars.ts'
 import { findAmbiguousSettingProblems } from './spellings.ts'
@@ -361,11 +362,13 @@ export class FederationDiagnostics {
     return withMemberHint(problem, peer, trust, this.#options)
   }
 
-  #failure(name: string, { lastErrorCode, lastError, lastGateway }: DatacenterReachability): FederationProblem {
+  #failure(name: string, path: DatacenterReachability): FederationProblem {
+    const { lastErrorCode, lastError, lastGateway, lastSuccessMs } = path
+    const { datacenter, primaryDatacenter } = this.#options
     const { locator, reachability, direct } = this.#dependencies
     const isAt = ({ host, port }: MeshGatewayAddress) => formatHostPort(host, port) === lastGateway
     const through = locator.local().some(isAt) && !locator.of(name).some(isAt) && !reachability.gateway(lastGateway)
-    return diagnoseDialFailure(
+    const problem = diagnoseDialFailure(
       lastErrorCode,
       lastError,
       name,
@@ -373,6 +376,10 @@ export class FederationDiagnostics {
       through ? lastGateway : undefined,
       lastGateway,
     )
+    // The primary learns a secondary's gateways only from a connection that the secondary has opened.
+    const isOneWay =
+      datacenter === primaryDatacenter && !direct && lastSuccessMs === undefined && locator.of(name).length > 0
+    return isOneWay ? withOneWayHint(problem, name) : problem
   }
 
   /** Reports a datacenter's failed servers. Uses the LAN pool for local servers and the WAN pool for remote servers. */

@@ -8,7 +8,7 @@ import { isAclNotFound } from '#base'
 import { failureReasonOf } from '#client'
 import type { FollowedPrimary } from '#codec'
 import type { ConfigMismatchEvent } from '#gossip'
-import { netError } from '#net'
+import { netError, stalledHandshakeHint } from '#net'
 import { FOLLOW_PRIMARY_TOKEN_HINT, LOCAL_TOKEN_DELETION_WARNING } from '../errors.ts'
 import { invitationSteps, remedy } from './remedy.ts'
 import type { FederationProblem } from './status.ts'
@@ -275,18 +275,24 @@ export function diagnoseDialFailure(
   const known = netError.codes.find((each) => each === code)
   const own = `datacenter "${context.datacenter}"`
   const other = `datacenter "${datacenter}"`
+  const stalled = stalledHandshakeHint(error)
+  const orElse = (hint: string) => (stalled ? `${stalled}. Otherwise, ${hint}` : hint)
   if (context.isDirect && !CERTIFICATE_FAILURES.has(code)) {
     return {
       Code: 'DATACENTER_SILENT',
       Message: `The servers of ${other} do not respond: ${error}`,
-      Hint: `check that the servers of "${datacenter}" are running, that their server port is reachable from here at their WAN address (advertise_addr_wan), and that both datacenters have the same TLS settings`,
+      Hint: orElse(
+        `check that the servers of "${datacenter}" are running, that their server port is reachable from here at their WAN address (advertise_addr_wan), and that both datacenters have the same TLS settings`,
+      ),
     }
   }
   if (through !== undefined && (known === 'DIAL_CLOSED' || known === 'DIAL_TIMEOUT')) {
+    // The local gateway accepts the connection, so an address that drops all packets stalls the handshake too.
+    const ofMtu = stalled ? '. If it is, the path may drop large packets: check its MTU' : ''
     return {
       Code: 'DATACENTER_SILENT',
       Message: `The mesh gateways and servers of ${other} do not respond through the local mesh gateway at "${through}": ${error}`,
-      Hint: `check that a mesh gateway and a server are running in "${datacenter}", and that the gateway's WAN address is reachable from here`,
+      Hint: `check that a mesh gateway and a server are running in "${datacenter}", and that the gateway's WAN address is reachable from here${ofMtu}`,
     }
   }
   switch (known) {
@@ -322,7 +328,7 @@ export function diagnoseDialFailure(
         Code: 'GATEWAY_UNREACHABLE',
         Address: address,
         Message: `Mesh gateway on the path to ${other}: ${error}`,
-        Hint: gatewayHint(datacenter, context),
+        Hint: orElse(gatewayHint(datacenter, context)),
       }
     case 'DIAL_PROXY':
       return {
@@ -349,9 +355,16 @@ export function diagnoseDialFailure(
       return {
         Code: 'DATACENTER_SILENT',
         Message: `The servers of ${other} do not respond through the mesh gateways: ${error}`,
-        Hint: `check that the servers are running; ${gatewayHint(datacenter, context)}`,
+        Hint: orElse(`check that the servers are running; ${gatewayHint(datacenter, context)}`),
       }
   }
+}
+
+/** Adds the advice for a secondary that has connected to the primary, but that the primary has never reached. */
+export function withOneWayHint(problem: FederationProblem, secondary: string): FederationProblem {
+  if (!['DATACENTER_SILENT', 'GATEWAY_UNREACHABLE', 'GATEWAY_WRONG'].includes(problem.Code)) return problem
+  const Hint = `"${secondary}" has sent its gateways' addresses, but this server has not reached it since it started. If "${secondary}" accepts no inbound connections, make it outbound-only, as "hanse k8s federate -outbound-only" does: see docs/guides/outbound-only.md. If it does, ${problem.Hint}`
+  return { ...problem, Hint }
 }
 
 function gatewayHint(datacenter: string, { datacenter: own, primaryDatacenter }: DiagnosisContext): string {

@@ -1,6 +1,7 @@
 /**
  * The problems of outbound-only datacenters and their hubs. Pure.
  */
+import { stalledHandshakeHint } from '#net'
 import type { DatacenterStatus, FederationProblem, FederationView } from './status.ts'
 import type { TunnelPlan } from './tunnel-plan.ts'
 
@@ -31,7 +32,7 @@ export const diagnoseTunnelDown = ({ member, hub, isAtHub }: TunnelEnds, error: 
   Message: `Outbound-only datacenter "${member}" has no tunnel to hub "${hub}"${error && `: ${error}`}`,
   Hint: isAtHub
     ? `only "${member}" can open it. Check that it is running and online. To see its dial error, run in "${member}": hanse federation status`
-    : `${egressHint(member, hub)}. A proxy or firewall must not intercept TLS. If the hub closes the connection, see ${AGENT_LOG} there`,
+    : `${[stalledHandshakeHint(error) ?? [], egressHint(member, hub)].flat().join('. Otherwise, ')}. A proxy or firewall must not intercept TLS. If the hub closes the connection, see ${AGENT_LOG} there`,
 })
 
 /** Explains that some local gateways lack a tunnel. */

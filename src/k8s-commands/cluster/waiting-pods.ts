@@ -2,7 +2,13 @@
  * Explains why an injected pod does not get past the mesh's init containers.
  */
 import { errorMessageOf, HanseError } from '#base'
-import { INIT_CONTAINER_NAME, type MeshPod, type PodRegistrationPlan, parseEventMessage } from '#kubernetes'
+import {
+  ANNOTATION_PREFIX,
+  INIT_CONTAINER_NAME,
+  type MeshPod,
+  type PodRegistrationPlan,
+  parseEventMessage,
+} from '#kubernetes'
 import type { KubeEvent } from '../status/pod-status.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { listObjectsIfAllowed } from './mesh-pods.ts'
@@ -36,8 +42,7 @@ export function findBlockingInitContainer({ spec, status }: MeshPod) {
  * Whether a pod waits for an injected container, and not for the scheduler or one of the application's init containers.
  */
 export function isBlockedOnMeshContainer(pod: MeshPod): boolean {
-  const name = findBlockingInitContainer(pod)?.name ?? ''
-  return name === INIT_CONTAINER_NAME || name.startsWith('envoy-sidecar')
+  return isMeshContainer(findBlockingInitContainer(pod)?.name ?? '')
 }
 
 /** The Warning Events of pods. @throws TOOL_FAILED, TOOL_MISSING */
@@ -66,6 +71,34 @@ export function explainPodRejection(
   return plan?.instances.length === 0 && plan.warning !== undefined ? errorToPodDiagnosis(plan.warning) : undefined
 }
 
+const isMeshContainer = (name: string): boolean => name === INIT_CONTAINER_NAME || name.startsWith('envoy-sidecar')
+
+/** Reports an injected container that is down because the kernel killed it for lack of memory. */
+export function diagnoseMemoryKill({ spec, status }: MeshPod): PodDiagnosis | undefined {
+  const { name } =
+    [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])].find(
+      ({ name = '', ready, state, lastState }) =>
+        isMeshContainer(name) && !ready && (state?.terminated ?? lastState?.terminated)?.reason === 'OOMKilled',
+    ) ?? {}
+  if (name === undefined) return undefined
+  const container = [...(spec.initContainers ?? []), ...spec.containers].find((each) => each.name === name)
+  const limit = container?.resources?.limits?.memory
+  const text = `container "${name}" ran out of memory (OOMKilled)`
+  if (limit === undefined)
+    return {
+      text: `${text}, and has no memory limit`,
+      hint: "raise its memory request, and check the node's free memory",
+    }
+  const setting =
+    name === INIT_CONTAINER_NAME
+      ? 'connectInject.initContainer.resources'
+      : `connectInject.sidecarProxy.resources, the annotation ${ANNOTATION_PREFIX}sidecar-proxy-memory-limit`
+  return {
+    text: `${text} with a memory limit of ${limit}`,
+    hint: `raise the memory limit in ${setting} or the namespace's LimitRange, and recreate the pod`,
+  }
+}
+
 /**
  * Explains why a pod is stuck in Init, from the container's log, its status, or the pod's Events.
  *
@@ -77,6 +110,8 @@ export async function diagnosePodStuckInInit(
   tools: ClusterTools,
   readsLog = true,
 ): Promise<PodDiagnosis> {
+  const killed = diagnoseMemoryKill(pod)
+  if (killed) return killed
   const { name, namespace = '' } = pod.metadata
   const { name: container = INIT_CONTAINER_NAME, state, lastState } = findBlockingInitContainer(pod) ?? {}
   const logs = ['logs', name, '--namespace', namespace, '--container', container]

@@ -20,6 +20,7 @@ import {
 } from './federate-invitation.ts'
 import { type FederateDependencies, waitForLoadBalancer } from './federate-load-balancer.ts'
 import { mergeOwnData, readPendingMerge } from './federate-merge.ts'
+import { explainOneWayLink } from './federate-one-way.ts'
 import {
   buildInvitationJoinOptions,
   type ClusterToFederate,
@@ -93,12 +94,12 @@ async function joinSecondary(
     : await joinWithSecret(plan, primarySettings, apiUrl, dependencies)
 
   print("6. Verifying that each datacenter can list the other's services")
-  await until(`"${primary.datacenter}" to read "${secondary.datacenter}"`, () =>
-    assertListsServices(primary.tools, primarySettings, secondary.datacenter),
-  )
   await until(`"${secondary.datacenter}" to read "${primary.datacenter}"`, () =>
     assertListsServices(secondary.tools, secondarySettings, primary.datacenter),
   )
+  await until(`"${primary.datacenter}" to read "${secondary.datacenter}"`, () =>
+    assertListsServices(primary.tools, primarySettings, secondary.datacenter),
+  ).catch(explainOneWayLink(plan))
   return secondarySettings
 }
 
@@ -215,7 +216,9 @@ async function joinByInvitation(
     await assertListsServices(primary.tools, settings, datacenter)
     return readPendingMerge(inSecondary)
   }
-  const ownData = await waitFor(`"${datacenter}" to reach the primary`, findOwnData, dependencies)
+  const ownData = await waitFor(`"${datacenter}" to reach the primary`, findOwnData, dependencies).catch(
+    explainOneWayLink(options),
+  )
   const { keepData = '' } = options
   const wallMs = dependencies.clock.wallMs()
   if (ownData)

@@ -42,6 +42,7 @@ export interface Workload {
 
 /** Event prefix for a missing Secret or volume. The kubelet retries the mount with exponential backoff. */
 const MOUNT_FAILURE_PREFIX = 'MountVolume'
+const OUT_OF_MEMORY = 'OOMKilled'
 
 /** The code of a workload's missing or unready pods, by component. */
 const POD_DOWN_CODES: Labels = {
@@ -111,16 +112,20 @@ function podFinding(pod: Pod, events: readonly KubeEvent[]): Finding {
     level: 'problem',
     what,
     text: `${pod.status?.phase ?? 'unknown'}, not ready${why === undefined ? '' : `: ${why}`}`,
-    hint: why?.startsWith(MOUNT_FAILURE_PREFIX)
-      ? `once the Secret or volume exists, the pod starts within two minutes; to start the pod immediately, run: kubectl delete pod ${name} --namespace ${namespace}`
-      : `to find the cause, run kubectl describe pod ${name} --namespace ${namespace}; kubectl logs ${name} --namespace ${namespace}`,
+    hint: why?.includes(OUT_OF_MEMORY)
+      ? "raise the memory limit in the component's `resources` in the Helm values; see docs/operations/production.md#sizing"
+      : why?.startsWith(MOUNT_FAILURE_PREFIX)
+        ? `once the Secret or volume exists, the pod starts within two minutes; to start the pod immediately, run: kubectl delete pod ${name} --namespace ${namespace}`
+        : `to find the cause, run kubectl describe pod ${name} --namespace ${namespace}; kubectl logs ${name} --namespace ${namespace}`,
     ...(since === undefined ? {} : { since }),
   }
 }
 
 /** The container's waiting reason, ignoring normal startup states. */
 function reasonOf({ status }: Pod): string | undefined {
-  for (const { state, lastState } of status?.containerStatuses ?? []) {
+  for (const { name, state, lastState } of status?.containerStatuses ?? []) {
+    const isKilled = (state?.terminated ?? lastState?.terminated)?.reason === OUT_OF_MEMORY
+    if (isKilled && !state?.running) return `container "${name}" ran out of memory (${OUT_OF_MEMORY})`
     const { reason, message } = state?.waiting ?? {}
     if (reason === undefined || reason === 'ContainerCreating' || reason === 'PodInitializing') continue
     const exit = lastState?.terminated?.exitCode

@@ -31,6 +31,7 @@ import {
 import { readReleaseSettings } from '../cluster/releases.ts'
 import { createServerCommandRunner } from '../cluster/server-shell.ts'
 import {
+  diagnoseMemoryKill,
   diagnosePodStuckInInit,
   explainPodRejection,
   isBlockedOnMeshContainer,
@@ -249,7 +250,7 @@ async function obstacleOf(
     const reason = rejection ?? (await diagnosePodStuckInInit(pod, events, tools))
     return { ...reason, text: `the pod is stuck in Init: ${reason.text}` }
   }
-  if (rejection !== undefined || pod.status?.podIP !== undefined) return rejection
+  if (rejection !== undefined || pod.status?.podIP !== undefined) return rejection ?? diagnoseMemoryKill(pod)
   return {
     text: 'the pod has not started',
     hint: `for details, run kubectl describe pod ${name} --namespace ${namespace}`,

@@ -100,23 +100,27 @@ export interface Pod extends KubeObject {
       readonly status: string
       readonly lastTransitionTime?: string
     }[]
-    readonly initContainerStatuses?: readonly {
-      readonly name: string
-      readonly started?: boolean
-      readonly state?: {
-        readonly waiting?: { readonly reason?: string; readonly message?: string }
-        readonly terminated?: { readonly exitCode?: number; readonly message?: string }
-      }
-      readonly lastState?: { readonly terminated?: { readonly exitCode?: number } }
-    }[]
-    readonly containerStatuses?: readonly {
-      readonly state?: {
-        readonly waiting?: { readonly reason?: string; readonly message?: string }
-        readonly running?: { readonly startedAt?: string }
-      }
-      readonly lastState?: { readonly terminated?: { readonly exitCode?: number } }
-    }[]
+    readonly initContainerStatuses?: readonly (ContainerStatus & { readonly name: string })[]
+    readonly containerStatuses?: readonly ContainerStatus[]
   }
+}
+
+interface ContainerTermination {
+  readonly exitCode?: number
+  readonly reason?: string
+  readonly message?: string
+}
+
+interface ContainerStatus {
+  readonly name?: string
+  readonly started?: boolean
+  readonly ready?: boolean
+  readonly state?: {
+    readonly waiting?: { readonly reason?: string; readonly message?: string }
+    readonly running?: { readonly startedAt?: string }
+    readonly terminated?: ContainerTermination
+  }
+  readonly lastState?: { readonly terminated?: ContainerTermination }
 }
 
 /** Whether a pod's Ready condition is true. */

@@ -4,6 +4,7 @@
  * The message of an error that the primary sends to a joining datacenter includes the remedy, because RPC drops hints.
  */
 import { errorTable } from '#base'
+import { stalledHandshakeHint } from '#net'
 
 const inviteAgain = (datacenter: string) => `run in the primary: hanse federation invite -dc ${datacenter}`
 
@@ -43,7 +44,8 @@ export const joinError = errorTable({
     status: 502,
     message: ({ primary, reason }: { primary: string; reason: string }) =>
       `Cannot join the federation: no mesh gateway or server of primary "${primary}" responds: ${reason}`,
-    hint: () =>
+    hint: ({ reason }: { primary: string; reason: string }) =>
+      stalledHandshakeHint(reason) ??
       "check that this datacenter's servers can connect to the WAN address of the primary's mesh gateways or, without gateways, of its servers",
   },
   JOIN_CA_STALLED: {
