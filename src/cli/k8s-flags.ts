@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { systemClock } from '#base'
 import type { ClusterTools, Finding } from '#k8s-commands'
 import type { CommandContext, FlagSpecs } from './command.ts'
+import { firstSubjects, sampleFindings } from './finding-samples.ts'
 import { humanDuration } from './human-duration.ts'
 import { omittedConsequences } from './omitted-consequences.ts'
 
@@ -55,17 +56,25 @@ export function printFindings(
   print: (line: string) => void,
   nowMs = systemClock.wallMs(),
 ): number {
-  const line = ({ level, what, text }: Finding) => `${LEVELS[level]}  ${what}: ${text}`
+  const line = ({ level, what, text }: Finding) => `${LEVELS[level]}  ${firstSubjects(what)}: ${text}`
   const shown = findings.filter(({ causedBy }) => causedBy === undefined)
   const of = (wanted: Finding['level']) => shown.filter(({ level }) => level === wanted)
   for (const finding of of('ok')) print(line(finding))
-  for (const finding of [...of('warning'), ...of('problem')]) {
+  const faults = [...of('warning'), ...of('problem')]
+  const listed = sampleFindings(faults)
+  for (const finding of listed) {
     print(line(finding))
     const sinceMs = Date.parse(finding.since ?? '')
     if (!Number.isNaN(sinceMs))
       print(`         since: ${finding.since}, ${humanDuration((nowMs - sinceMs) / 1000)} ago`)
     if (finding.cause !== undefined) print(`         likely cause: ${finding.cause}`)
     if (finding.hint !== undefined) print(`         hint: ${finding.hint}`)
+  }
+  if (listed.length < faults.length) {
+    const hidden = (level: Finding['level']) => of(level).length - listed.filter((each) => each.level === level).length
+    print(
+      `Not shown: ${hidden('problem')} more problems and ${hidden('warning')} more warnings. -format json lists all.`,
+    )
   }
   for (const note of omittedConsequences(findings.length - shown.length)) print(note)
   return exitStatusOf(findings)

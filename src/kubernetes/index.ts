@@ -148,6 +148,7 @@ export {
 export {
   asAdmitted,
   derivePodIdentity,
+  isIdentityVariable,
   type OwnedPod,
   ROLLOUT_HASH_LABEL,
   recordedIdentityOf,
@@ -165,7 +166,13 @@ export {
   sidecarPortsOf,
   uninjectedPodWarnings,
 } from './injection/pod-warnings.ts'
-export { INIT_CONTAINER_NAME, type InjectablePod, PROBE_KINDS, resolveContainerPort } from './injection/pods.ts'
+export {
+  type Container,
+  INIT_CONTAINER_NAME,
+  type InjectablePod,
+  PROBE_KINDS,
+  resolveContainerPort,
+} from './injection/pods.ts'
 export { amountOf, formatAmount, MIB, parseQuantity, RESOURCE_NAMES, type Resources } from './injection/quantities.ts'
 export {
   allowancesOf,
@@ -194,4 +201,6 @@ export {
   namespacedNameOf,
   type ServicePortSpec,
   type TrimmedKubeService,
+  trimEndpointSlice,
+  trimServiceAccount,
 } from './registration/trimmed-objects.ts'

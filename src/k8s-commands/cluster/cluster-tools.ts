@@ -4,17 +4,18 @@
  * Secrets are passed through stdin and stdout, never through arguments or files.
  */
 import { spawn } from 'node:child_process'
-import { StringDecoder } from 'node:string_decoder'
 import { environment } from '#base'
 import { kubernetesError } from '#kubernetes'
+import { pagedListUrls, readPagedList } from './paged-lists.ts'
 
 /**
  * Timeout for one kubectl or helm command. Long enough for `helm install` to render a chart, and for a slow API server.
  */
 const TIMEOUT_MS = 120_000
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024
-/** Kubernetes supports this many pods in a cluster. */
-const MAX_LISTED_OBJECTS = 150_000
+/** Commands read many things at once, and each kubectl process takes about 50 MiB. */
+const MAX_CONCURRENT_READS = 3
+const READ_VERBS = ['get', 'logs', 'auth']
 
 /** kubectl's error for a kind without a CRD. It prints the second while its discovery cache still has a deleted one. */
 export const KIND_NOT_SERVED = /doesn't have a resource type|could not find the requested resource/
@@ -42,6 +43,8 @@ export class ClusterTools {
   readonly context: string | undefined
   readonly namespace: string
   readonly signal: AbortSignal
+  #reads = 0
+  readonly #waitingReads: (() => void)[] = []
 
   constructor({ context, namespace, signal }: ClusterOptions) {
     this.context = context
@@ -65,7 +68,20 @@ export class ClusterTools {
    * @throws TOOL_FAILED, TOOL_MISSING
    */
   kubectl(args: readonly string[], options?: ToolRunOptions): Promise<string> {
-    return this.#run('kubectl', [...this.flags, ...args], options)
+    const run = () => this.#run('kubectl', [...this.flags, ...args], options)
+    return READ_VERBS.includes(args[0] ?? '') ? this.#inTurn(run) : run()
+  }
+
+  async #inTurn(read: () => Promise<string>): Promise<string> {
+    if (this.#reads < MAX_CONCURRENT_READS) this.#reads++
+    else await new Promise<void>((resolve) => this.#waitingReads.push(resolve))
+    try {
+      return await read()
+    } finally {
+      const next = this.#waitingReads.shift()
+      if (next) next()
+      else this.#reads--
+    }
   }
 
   /**
@@ -87,30 +103,15 @@ export class ClusterTools {
   }
 
   /**
-   * Lists objects that together may exceed the output limit: parses them one at a time, and retains only what `trim` returns.
+   * Lists any number of objects, and retains only what `trim` returns. The objects share their equal parts, so they
+   * must not be changed afterwards.
    * @throws TOOL_FAILED, TOOL_MISSING
    */
   async listTrimmed<T>(args: readonly string[], trim: (object: T) => T): Promise<readonly T[]> {
-    const objects: T[] = []
-    const decoder = new StringDecoder()
-    let rest = ''
-    let reason = ''
-    const onOutput = (chunk: Buffer) => {
-      if (reason) return
-      const lines = (rest + decoder.write(chunk)).split('\n')
-      rest = lines.pop() ?? ''
-      try {
-        for (const line of lines) objects.push(trim(JSON.parse(line)))
-      } catch {
-        // The parser's error would quote the object, which may contain secrets.
-        reason = 'the output is not a list of JSON objects'
-      }
-      if (objects.length > MAX_LISTED_OBJECTS || rest.length > MAX_OUTPUT_BYTES)
-        reason = `the output exceeds the limit of ${MAX_LISTED_OBJECTS} objects, or of ${MAX_OUTPUT_BYTES} bytes for one`
-    }
-    await this.kubectl(['get', ...args, '--output', 'jsonpath={range .items[*]}{@}{"\\n"}{end}'], { onOutput })
-    if (reason) throw kubernetesError('TOOL_FAILED', { program: 'kubectl', command: 'get', reason })
-    return objects
+    const urls = pagedListUrls(args, this.namespace)
+    if (!urls) return ((await this.get<{ readonly items?: readonly T[] }>(args))?.items ?? []).map(trim)
+    const read = (url: string) => this.kubectl(['get', '--raw', url])
+    return (await Promise.all(urls.map((url) => readPagedList(url, read, trim)))).flat()
   }
 
   #run(

@@ -23,7 +23,6 @@ import {
 import { listServerAddresses } from '../status/external-status.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
-import { listObjects } from './mesh-pods.ts'
 
 const what = 'external servers'
 
@@ -44,14 +43,19 @@ async function withServers<T>(
 }
 
 async function readPodNetwork(tools: ClusterTools) {
-  const pods = await listObjects<NetworkPod>(
-    tools,
-    'pods',
-    '--all-namespaces',
-    '--field-selector',
-    UNFINISHED_PODS_SELECTOR,
+  const pods = await tools.listTrimmed<NetworkPod>(
+    ['pods', '--all-namespaces', '--field-selector', UNFINISHED_PODS_SELECTOR],
+    ({ metadata: { name, uid = '' }, spec: { nodeName = '', hostNetwork = false } = {}, status }) => ({
+      metadata: { name, uid },
+      spec: { nodeName, hostNetwork },
+      status: { podIPs: status?.podIPs ?? [] },
+    }),
   )
-  return surveyPodNetwork(await listObjects<NetworkNode>(tools, 'nodes'), pods)
+  const nodes = await tools.listTrimmed<NetworkNode>(['nodes'], ({ metadata: { name }, spec }) => ({
+    metadata: { name },
+    spec: { podCIDRs: spec?.podCIDRs ?? [] },
+  }))
+  return surveyPodNetwork(nodes, pods)
 }
 
 /** Reports what the controller would refuse. */

@@ -7,26 +7,32 @@ import type { ProxyStatus } from '#codec'
 import {
   ANY_LOGIN,
   belongsToOtherRelease,
+  type Container,
   type ControllerSettings,
   DEFAULT_REGISTRATION_SETTINGS,
   DesiredCatalogModel,
-  type EndpointSlice,
   hasExternalServers,
+  INIT_CONTAINER_NAME,
   INJECTED_METADATA_KEYS,
   INJECTED_PODS_SELECTOR,
+  isIdentityVariable,
   type KubeObject,
   type MeshPod,
+  namespacedNameOf,
   planPodRegistration,
   reservedServiceNames,
   type TrimmedKubeService,
+  trimEndpointSlice,
+  trimServiceAccount,
 } from '#kubernetes'
 import { DEFAULT_NAMESPACE, virtualNodeName } from '#mesh'
 import type { ClusterTools } from './cluster-tools.ts'
 
 export const ALL_NAMESPACES_ARGS = ['--all-namespaces'] as const
 
-export const listObjects = async <T>(tools: ClusterTools, ...args: readonly string[]): Promise<readonly T[]> =>
-  (await tools.get<{ readonly items: readonly T[] }>(args))?.items ?? []
+/** Lists objects by the arguments of `kubectl get`. @throws TOOL_FAILED, TOOL_MISSING */
+export const listObjects = <T>(tools: ClusterTools, ...args: readonly string[]): Promise<readonly T[]> =>
+  tools.listTrimmed<T>(args, (object) => object)
 
 /**
  * Like listObjects(), but returns an empty list if RBAC forbids the request. Use it for optional inputs, so that a user
@@ -44,16 +50,45 @@ export function noneIfForbidden(error: unknown): readonly never[] {
   return []
 }
 
-/** Large fields that no command reads. */
-const UNREAD_POD_FIELDS = ['managedFields', 'volumes', 'volumeMounts', 'tolerations', 'imageID', 'containerID']
+/** Copies an object without some fields. Deleting them would make V8 store it as a larger hash table. */
+function without<T extends object>(object: T, fields: readonly string[]): T {
+  const copy: Partial<T> = {}
+  for (const key in object) if (!fields.includes(key)) copy[key] = object[key]
+  // The cast is safe: the callers name only optional fields.
+  return copy as T
+}
 
-function dropUnreadFields(pod: MeshPod): MeshPod {
-  const { metadata, spec, status } = pod
-  const lists = [spec.containers, spec.initContainers, status?.containerStatuses, status?.initContainerStatuses]
-  for (const part of [metadata, spec, ...lists.flatMap((list): readonly object[] => list ?? [])])
-    for (const field of UNREAD_POD_FIELDS) Reflect.deleteProperty(part, field)
-  for (const container of spec.containers) Reflect.deleteProperty(container, 'env')
-  return pod
+/** Fields that are large or differ between replicas, and that no command reads from an injected pod. */
+const UNREAD_FIELDS = [
+  ...['volumes', 'tolerations', 'volumeMounts', 'lifecycle', 'env'],
+  ...['imageID', 'containerID', 'allocatedResources', 'user', 'hostIPs', 'startTime'],
+]
+
+/** Keeps of an injected pod what the commands read. */
+export function trimInjectedPod({ metadata, spec, status }: MeshPod): MeshPod {
+  const trim = <T extends object>(part: T) => without(part, UNREAD_FIELDS)
+  const trimInit = (container: Container): Container =>
+    container.name === INIT_CONTAINER_NAME && container.env
+      ? { ...trim(container), env: container.env.filter(isIdentityVariable) }
+      : trim(container)
+  const { initContainers } = spec
+  const { conditions, containerStatuses, initContainerStatuses } = status ?? {}
+  return {
+    metadata,
+    spec: {
+      ...trim(spec),
+      containers: spec.containers.map(trim),
+      ...(initContainers && { initContainers: initContainers.map(trimInit) }),
+    },
+    ...(status && {
+      status: {
+        ...trim(status),
+        ...(conditions && { conditions: conditions.filter(({ type }) => type === 'Ready') }),
+        ...(containerStatuses && { containerStatuses: containerStatuses.map(trim) }),
+        ...(initContainerStatuses && { initContainerStatuses: initContainerStatuses.map(trim) }),
+      },
+    }),
+  }
 }
 
 /** Whether a pod has neither finished nor begun to terminate. */
@@ -72,7 +107,7 @@ export async function listInjectedPods(
   tools: ClusterTools,
   scope: readonly string[] = ALL_NAMESPACES_ARGS,
 ): Promise<readonly MeshPod[]> {
-  const pods = await tools.listTrimmed(['pods', ...scope, '--selector', INJECTED_PODS_SELECTOR], dropUnreadFields)
+  const pods = await tools.listTrimmed(['pods', ...scope, '--selector', INJECTED_PODS_SELECTOR], trimInjectedPod)
   return pods.filter(
     (pod) => isPodActive(pod) && !belongsToOtherRelease(pod, { ...DEFAULT_REGISTRATION_SETTINGS, name, namespace }),
   )
@@ -91,12 +126,12 @@ export async function loadDesiredCatalogModel(
   scopes: readonly (readonly string[])[] = [ALL_NAMESPACES_ARGS],
 ): Promise<DesiredCatalogModel> {
   const { name, namespace, injection, acls } = settings
-  const read = async <T>(kind: string) =>
-    (await Promise.all(scopes.map((scope) => listObjectsIfAllowed<T>(tools, kind, ...scope)))).flat()
+  const read = async <T>(kind: string, trim: (object: T) => T) =>
+    (await Promise.all(scopes.map((scope) => tools.listTrimmed([kind, ...scope], trim).catch(noneIfForbidden)))).flat()
   const [services, slices, accounts] = await Promise.all([
-    read<TrimmedKubeService>('services'),
-    read<EndpointSlice>('endpointslices'),
-    acls.manage ? read<KubeObject>('serviceaccounts') : [],
+    read<TrimmedKubeService>('services', (service) => service),
+    read('endpointslices', trimEndpointSlice),
+    acls.manage ? read('serviceaccounts', trimServiceAccount) : [],
   ])
   const reservedNames = reservedServiceNames(settings)
   const model = new DesiredCatalogModel(injection, { name, namespace, reservedNames, login: undefined })
@@ -127,28 +162,47 @@ export const listProxiesCommand = (settings: ControllerSettings): string =>
   `hanse connect status -format json${hasExternalServers(settings) ? ' -omit-upstreams' : ''}`
 
 /**
- * Returns a pod's connected proxies, which are the proxies whose IDs start with the pod's name. One pod's name can be a
- * prefix of another's (`web` and `web-2`), so proxies that belong to a pod with such a longer name are excluded.
+ * Returns a function that finds a pod's connected proxies, which are the proxies whose IDs start with the pod's name.
+ * One pod's name can be a prefix of another's (`web` and `web-2`), so proxies that belong to a pod with such a longer
+ * name are excluded.
  */
-export function findPodProxies(
-  { metadata: { name, namespace }, spec }: MeshPod,
+export function indexPodProxies(
   pods: readonly MeshPod[],
   proxies: readonly ProxyStatus[],
   cluster: string,
-): readonly ProxyStatus[] {
-  const node = virtualNodeName(spec.nodeName ?? '', cluster)
-  const onNode = proxies.filter(({ Node }) => Node === node)
-  // If two pods on a node have the same name, the proxy IDs of the pod registered second include its namespace.
-  const qualified = onNode.filter(({ ID }) => ID.startsWith(`${name}.${namespace}.`))
-  if (qualified.length > 0) return qualified
+): (pod: MeshPod) => readonly ProxyStatus[] {
+  const proxiesByNode = Map.groupBy(proxies, ({ Node }) => Node)
+  const podsByNode = Map.groupBy(pods, ({ spec }) => spec.nodeName)
+  const names = new Set(pods.map(namespacedNameOf))
   const isOf = (id: string, pod: string) => id === pod || id.startsWith(`${pod}-`) || id.startsWith(`${pod}.`)
-  const longer = pods.filter((pod) => pod.spec.nodeName === spec.nodeName && pod.metadata.name.startsWith(`${name}-`))
-  return onNode.filter(({ ID, Service }) => {
-    if (ID !== name && !ID.startsWith(`${name}-`)) return false
-    const owner = splitQualifiedName(Service).namespace
-    const isOfNamesake = (pod: MeshPod) => pod.metadata.name === name && pod.metadata.namespace === owner
-    if (owner !== DEFAULT_NAMESPACE && owner !== namespace && pods.some(isOfNamesake)) return false
-    const mayOwn = ({ metadata }: MeshPod) => owner === DEFAULT_NAMESPACE || owner === metadata.namespace
-    return !longer.some((other) => mayOwn(other) && isOf(ID, other.metadata.name))
-  })
+  return ({ metadata: { name, namespace }, spec }) => {
+    const candidates = (proxiesByNode.get(virtualNodeName(spec.nodeName ?? '', cluster)) ?? []).filter(({ ID }) =>
+      ID.startsWith(name),
+    )
+    // If two pods on a node have the same name, the proxy IDs of the pod registered second include its namespace.
+    const qualified = candidates.filter(({ ID }) => ID.startsWith(`${name}.${namespace}.`))
+    if (qualified.length > 0) return qualified
+    const prefix = `${name}-`
+    return candidates.filter(({ ID, Service }) => {
+      if (ID !== name && !ID.startsWith(prefix)) return false
+      const owner = splitQualifiedName(Service).namespace
+      if (owner !== DEFAULT_NAMESPACE && owner !== namespace && names.has(`${owner}/${name}`)) return false
+      return !podsByNode
+        .get(spec.nodeName)
+        ?.some(
+          ({ metadata: other }) =>
+            other.name.startsWith(prefix) &&
+            (owner === DEFAULT_NAMESPACE || owner === other.namespace) &&
+            isOf(ID, other.name),
+        )
+    })
+  }
 }
+
+/** Returns the connected proxies of one of `pods`. */
+export const findPodProxies = (
+  pod: MeshPod,
+  pods: readonly MeshPod[],
+  proxies: readonly ProxyStatus[],
+  cluster: string,
+): readonly ProxyStatus[] => indexPodProxies(pods, proxies, cluster)(pod)

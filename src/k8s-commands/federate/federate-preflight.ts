@@ -35,9 +35,8 @@ export const describeFinding = ({ what, text, hint }: Finding, { name }: Cluster
 
 /** Counts the injected pods in a cluster. */
 async function injectedPodCount(tools: ClusterTools): Promise<number> {
-  const selector = ['--selector', INJECTED_PODS_SELECTOR]
-  const names = await tools.kubectl(['get', 'pods', '--all-namespaces', ...selector, '--output', 'name'])
-  return names.split('\n').filter((line) => line !== '').length
+  const args = ['pods', '--all-namespaces', '--selector', INJECTED_PODS_SELECTOR]
+  return (await tools.listTrimmed<object>(args, () => ({}))).length
 }
 
 /** Lists the features that only one datacenter would have. With a generation, explicit values can cause that. */

@@ -27,7 +27,12 @@ export async function checkBlockedCalls(
   ])
   const policies = Map.groupBy(all, ({ metadata }) => metadata.namespace)
   const callees = [...new Map(members.map((member) => [describeWorkload(member.pod), member])).values()]
-  const labelsOf = (name: string) => ({ ...configured.namespaceOf(name)?.labels, 'kubernetes.io/metadata.name': name })
+  const labels = new Map<string, Readonly<Record<string, string>>>()
+  const labelsOf = (name: string) => {
+    const own = labels.get(name) ?? { ...configured.namespaceOf(name)?.labels, 'kubernetes.io/metadata.name': name }
+    labels.set(name, own)
+    return own
+  }
   const findings = members.flatMap((member) => {
     const calls = callsOf(member)
     const inputs = { policies: policies.get(member.namespace) ?? [], callees, settings, labelsOf }

@@ -51,13 +51,13 @@ export async function readConfigured(reader: ObjectReader, settings: ControllerS
     reader.list<KubeObject>('namespaces', []),
   ])
   const byName = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata]))
+  const defaultsByName = Map.groupBy(ofServices, ({ metadata }) => metadata.name)
   return {
     exceptions,
     proxyDefaults: ofProxies?.spec,
     serviceDefaults: ({ namespace, options }, name) =>
-      ofServices.find(
-        ({ metadata }) => metadata.name === name && (metadata.namespace === namespace || !options.hasQualifiedNames),
-      )?.spec,
+      defaultsByName.get(name)?.find(({ metadata }) => metadata.namespace === namespace || !options.hasQualifiedNames)
+        ?.spec,
     namespaceOf: (name) => byName.get(name),
   }
 }

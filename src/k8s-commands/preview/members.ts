@@ -1,7 +1,7 @@
 /**
  * The pods that the preview examines: those with a sidecar, and those that a dry run has given one. No I/O.
  */
-
+import { hash } from 'node:crypto'
 import {
   type DesiredCatalogModel,
   hasSelector,
@@ -56,6 +56,19 @@ export function describeWorkload(pod: MeshPod): string {
   if (owner.kind === 'Job') return `CronJob ${namespace}/${name}`
   return `${labels?.[ROLLOUT_HASH_LABEL] ? 'Rollout' : 'Deployment'} ${namespace}/${name}`
 }
+
+/** Pods with the same key get the same findings. The address tells apart the pods that the controller cannot plan yet. */
+export function replicaKeyOf(pod: MeshPod): string {
+  const { metadata, spec, status } = pod
+  const ports = spec.containers.map((container) => container.ports)
+  const traits = [describeWorkload(pod), metadata.labels, metadata.annotations, spec.serviceAccountName, ports]
+  return hash('sha256', JSON.stringify([...traits, status?.phase, Boolean(status?.podIP)]), 'base64')
+}
+
+/** Keeps one of each group of equal replicas. */
+export const withoutReplicas = (pods: readonly MeshPod[]): readonly MeshPod[] => [
+  ...new Map(pods.map((pod) => [replicaKeyOf(pod), pod])).values(),
+]
 
 /** Returns the pods that the controller registers. */
 export function membersOf(

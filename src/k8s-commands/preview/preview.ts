@@ -30,7 +30,7 @@ import { readResourcePolicies } from '../admission/pod-dry-run.ts'
 import { templatePod } from '../admission/template-pod.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
-import { isPodActive, listObjects, loadDesiredCatalogModel } from '../cluster/mesh-pods.ts'
+import { isPodActive, listObjects, loadDesiredCatalogModel, trimInjectedPod } from '../cluster/mesh-pods.ts'
 import { readReleaseSettings } from '../cluster/releases.ts'
 import { explainPodRejection } from '../cluster/waiting-pods.ts'
 import { checkSocketBalancer } from '../platforms/socket-balancer.ts'
@@ -38,7 +38,16 @@ import { checkPodAdmission } from './admission-findings.ts'
 import { checkBlockedCalls, isAudited } from './blocked-calls.ts'
 import { changingIdentityFindings } from './changing-identities.ts'
 import { type Configured, readConfigured } from './configured.ts'
-import { describeWorkload, distinctFindings, hasSidecar, type Member, membersOf, type ServedPort } from './members.ts'
+import {
+  describeWorkload,
+  distinctFindings,
+  hasSidecar,
+  type Member,
+  membersOf,
+  replicaKeyOf,
+  type ServedPort,
+  withoutReplicas,
+} from './members.ts'
 import { mayServeHttp, servedPortProtocol } from './port-protocols.ts'
 import { checkQuotaRoom } from './quota-findings.ts'
 import { ObjectReader } from './reader.ts'
@@ -63,7 +72,7 @@ export async function previewNamespace(
   const scope = ['--namespace', namespace]
   const reader = new ObjectReader(tools, scope)
   const [existing, workloads, jobs, accounts, configured, resourcePolicies] = await Promise.all([
-    listObjects<MeshPod>(tools, 'pods', ...scope),
+    tools.listTrimmed<MeshPod>(['pods', ...scope], (pod) => (hasSidecar(pod) ? trimInjectedPod(pod) : pod)),
     reader.list<Workload & KubeObject>('deployments,statefulsets,daemonsets,cronjobs'),
     reader.list<Job & Workload>('jobs.batch'),
     settings.acls.manage ? reader.list<KubeObject>('serviceaccounts') : [],
@@ -74,8 +83,9 @@ export async function previewNamespace(
   ])
   const jobOf = indexJobs(jobs)
   const context = injectionContext(settings, configured)
+  const accountsByName = new Map(accounts.map((account) => [account.metadata.name, account]))
   const contextOf = (pod: MeshPod): InjectionContext => {
-    const account = accounts.find(({ metadata }) => metadata.name === serviceAccountNameOf(pod))
+    const account = accountsByName.get(serviceAccountNameOf(pod))
     const accountService = new AnnotationReader(account?.metadata.annotations).text('service-name')
     return { ...context, accountService, job: jobOf(pod), resourcePolicies }
   }
@@ -90,20 +100,27 @@ export async function previewNamespace(
   )
   if (written.length === 0 && changing.length === 0)
     return [{ level: 'warning', what, text: 'has no workloads, or does not exist' }, ...reader.gaps]
-  const admitted = written.map((pod) => dryRun(pod, contextOf(pod)))
+  const distinct = withoutReplicas(written)
+  const admitted = distinct.map((pod) => dryRun(pod, contextOf(pod)))
   const pods = admitted.flatMap(({ pod }) => pod ?? [])
   const model = await loadDesiredCatalogModel(pods, settings, tools, [scope])
   const members = membersOf(pods, model, settings.injection)
-  const isJoining = members.some(({ pod }) => !existing.includes(pod) && running.has(describeWorkload(pod)))
+  const unchanged = new Set(existing)
+  const isJoining = members.some(({ pod }) => !unchanged.has(pod) && running.has(describeWorkload(pod)))
   const byUid = new Map(written.map((pod) => [pod.metadata.uid, pod]))
-  const inMesh = written.filter((_, index) => admitted[index]?.pod)
+  const inMesh = distinct.filter((_, index) => admitted[index]?.pod)
+  const joining = new Set(inMesh.map(replicaKeyOf))
   return distinctFindings([
     ...members.map(identityFinding),
     ...members.flatMap((member) => member.ports.flatMap((port) => protocolFindings(member, port, configured))),
     ...changing,
     ...admitted.flatMap(({ findings }) => findings),
     ...(await checkPodAdmission(inMesh, workloads.flatMap(templatePod), contextOf, tools)),
-    ...checkQuotaRoom(inMesh, resourcePolicies, contextOf),
+    ...checkQuotaRoom(
+      written.filter((pod) => joining.has(replicaKeyOf(pod))),
+      resourcePolicies,
+      contextOf,
+    ),
     ...members.flatMap((member) => reservedPortFindings(member, byUid.get(member.pod.metadata.uid) ?? member.pod)),
     ...pods.flatMap((pod): Finding[] => {
       const rejection = explainPodRejection(pod, model.planOf(pod.metadata.uid ?? ''), [])
@@ -153,7 +170,7 @@ function dryRun(
       spec: { nodeName: 'unscheduled', ...injected.spec },
       status: { podIP: UNASSIGNED_IP, ...pod.status },
     }
-    return { pod: { ...injected, ...placed }, findings: warnings.map(warning) }
+    return { pod: trimInjectedPod({ ...injected, ...placed }), findings: warnings.map(warning) }
   } catch (error) {
     return { findings: [{ level: 'problem', what, text: `its pods would be rejected: ${errorMessageOf(error)}` }] }
   }

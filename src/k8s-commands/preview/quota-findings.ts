@@ -16,7 +16,7 @@ import {
 } from '#kubernetes'
 import { QUOTA_REMEDY } from '../admission/admission-rejections.ts'
 import type { Finding } from '../cluster/finding.ts'
-import { hasSidecar } from './members.ts'
+import { hasSidecar, replicaKeyOf } from './members.ts'
 
 /** @param pods - the pods that injection accepts, as they are now */
 export function checkQuotaRoom(
@@ -27,14 +27,20 @@ export function checkQuotaRoom(
   // A pod without a status stands for a template, which takes no quota.
   const joining = pods.filter((pod) => pod.status !== undefined && !hasSidecar(pod))
   return policies.quotas.flatMap((quota) => {
-    const counted = joining
-      .filter((pod) => appliesTo(pod, quota))
-      .map((pod) => ({ pod, ...inject(pod, contextOf(pod)) }))
+    const replicas = Map.groupBy(
+      joining.filter((pod) => appliesTo(pod, quota)),
+      (pod) => `${replicaKeyOf(pod)} ${JSON.stringify(pod.spec.containers.map(({ resources }) => resources))}`,
+    )
+    const counted = [...replicas.values()].flatMap((pods) =>
+      pods.slice(0, 1).map((pod) => ({ pod, count: pods.length, ...inject(pod, contextOf(pod)) })),
+    )
     const allowances = RESOURCE_NAMES.flatMap((resource) => allowancesOf(quota, resource))
     return allowances.flatMap(({ key, resource, field, hard, used }): Finding[] => {
       const added = counted.reduce(
-        (sum, { pod, injected }) =>
-          sum + chargeOf(injected, policies, resource, field) - chargeOf(pod, NO_RESOURCE_POLICIES, resource, field),
+        (sum, { pod, count, injected }) =>
+          sum +
+          count *
+            (chargeOf(injected, policies, resource, field) - chargeOf(pod, NO_RESOURCE_POLICIES, resource, field)),
         0,
       )
       const left = Math.max(0, hard - used)

@@ -2,7 +2,7 @@
  * Reads the optional inputs of the preview, and reports those that it could not read.
  */
 import { errorMessageOf } from '#base'
-import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import { type ClusterTools, KIND_NOT_SERVED } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
 import { listObjects } from '../cluster/mesh-pods.ts'
 
@@ -34,7 +34,7 @@ export class ObjectReader {
     } catch (error) {
       this.#tools.signal.throwIfAborted()
       const message = errorMessageOf(error)
-      if (!message.includes("doesn't have a resource type"))
+      if (!KIND_NOT_SERVED.test(message))
         this.#unread.add(`${resource} (${/\bforbidden\b/i.test(message) ? 'forbidden' : message})`)
       return []
     }

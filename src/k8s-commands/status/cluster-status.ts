@@ -23,6 +23,7 @@ import { checkFailedCreates } from '../admission/failed-creates.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { hasLeader } from '../cluster/controller-progress.ts'
 import { type Finding, ignoredValueFinding } from '../cluster/finding.ts'
+import { listObjects } from '../cluster/mesh-pods.ts'
 import { listReleaseSettings } from '../cluster/releases.ts'
 import { execInServerPod, findExecTarget, missingTargetReason, type ServerExecTarget } from '../cluster/server-exec.ts'
 import { nameResources, staysLocal, unpublishedConditionOf } from '../cluster/unsynced-resources.ts'
@@ -40,10 +41,6 @@ import { checkMeshPods } from './pod-checks.ts'
 import { checkPodsAndWorkloads, type KubeEvent, type Workload } from './pod-status.ts'
 import { checkReleaseObjects, checkReleaseWithoutSettings, INJECTOR_DIFFERS } from './release-objects.ts'
 import { RESTART_HINT } from './uninjected-pods.ts'
-
-interface List<T> {
-  readonly items: readonly T[]
-}
 
 /**
  * Kubernetes Events older than this are ignored. The controller repeats an Event while its problem persists, so an old
@@ -76,7 +73,7 @@ export async function checkClusterStatus(
   nowMs: number,
   options: { readonly pods: boolean } = { pods: false },
 ): Promise<readonly Finding[]> {
-  const list = async <T>(...args: readonly string[]) => (await tools.get<List<T>>(args))?.items ?? []
+  const list = <T>(...args: readonly string[]) => listObjects<T>(tools, ...args)
   let installed: readonly ControllerSettings[]
   try {
     installed = await listReleaseSettings(tools, 'here')
@@ -211,7 +208,7 @@ async function controllerFindings(
 
 async function configEntryFindings(tools: ClusterTools): Promise<readonly Finding[]> {
   const kinds = CUSTOM_RESOURCE_KINDS.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`).join(',')
-  const objects = (await tools.get<List<CustomResourceObject>>([kinds, '--all-namespaces']))?.items ?? []
+  const objects = await listObjects<CustomResourceObject>(tools, kinds, '--all-namespaces')
   const wrong = objects.flatMap(({ kind = '', metadata, status }): readonly Finding[] => {
     const synced = status?.conditions?.find(
       ({ type, observedGeneration = metadata.generation }) =>

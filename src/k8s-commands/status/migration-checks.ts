@@ -25,6 +25,7 @@ import { DEFAULT_NAMESPACE, ROUTE_KINDS, splitQualifiedName } from '#mesh'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
 import { listGatewayApiObjects } from '../cluster/gateway-api-objects.ts'
+import { listObjects } from '../cluster/mesh-pods.ts'
 import { execInServerPod, type ServerExecTarget } from '../cluster/server-exec.ts'
 
 const WHAT = 'namespace migration'
@@ -33,9 +34,6 @@ const HEADING = 'services:'
 const LIST_SERVICES = `sh -c 'all=$(hanse catalog datacenters) && names=$(for dc in $all; do hanse catalog services -datacenter "$dc" || exit; done) && printf "${HEADING}\\n%s\\n" "$names"'`
 
 type PodWithPhase = KubeObject & { readonly status?: { readonly phase?: string } }
-
-const list = async <T>(tools: ClusterTools, ...args: readonly string[]) =>
-  (await tools.get<{ readonly items: readonly T[] }>([...args, '--all-namespaces']))?.items ?? []
 
 export async function checkQualifiedNameMigration(
   target: ServerExecTarget,
@@ -66,7 +64,9 @@ export async function checkQualifiedNameMigration(
   const output = await execInServerPod(LIST_SERVICES, target, tools, HEADING)
   if (typeof output !== 'string') return [output]
   const kinds = CUSTOM_RESOURCE_KINDS.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`).join(',')
-  const resources = (settings.customResources ? await list<CustomResourceObject>(tools, kinds) : []).flatMap((object) =>
+  const resources = (
+    settings.customResources ? await listObjects<CustomResourceObject>(tools, kinds, '--all-namespaces') : []
+  ).flatMap((object) =>
     CUSTOM_RESOURCE_KINDS.filter(({ kind }) => kind === object.kind).map((kind) => ({ kind, object })),
   )
   const objects = {

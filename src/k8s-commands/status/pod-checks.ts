@@ -20,8 +20,8 @@ import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
 import {
   ALL_NAMESPACES_ARGS,
-  findPodProxies,
   hasQualifiedServiceNames,
+  indexPodProxies,
   isPodActive,
   listInjectedPods,
   listObjects,
@@ -31,6 +31,7 @@ import {
 } from '../cluster/mesh-pods.ts'
 import { execInServerPod, type ServerExecTarget } from '../cluster/server-exec.ts'
 import {
+  diagnoseMemoryKill,
   diagnosePodStuckInInit,
   errorToPodDiagnosis,
   explainPodRejection,
@@ -39,7 +40,7 @@ import {
 } from '../cluster/waiting-pods.ts'
 import { readDnsForwardingTarget } from '../dns/cluster-dns.ts'
 import { checkBlockedCalls } from '../preview/blocked-calls.ts'
-import { membersOf } from '../preview/members.ts'
+import { membersOf, withoutReplicas } from '../preview/members.ts'
 import { ObjectReader } from '../preview/reader.ts'
 import { checkTransparency } from './transparency-checks.ts'
 import { checkUninjectedPods, RESTART_HINT } from './uninjected-pods.ts'
@@ -86,7 +87,8 @@ export async function checkMeshPods(
   const silent = (Silent ?? []).map(
     ({ Node, Reason }): Finding => ({ level: 'problem', what: `server ${Node}`, text: Reason }),
   )
-  const connected = new Map(running.map((pod) => [pod, findPodProxies(pod, running, Proxies ?? [], settings.cluster)]))
+  const proxiesOf = indexPodProxies(running, Proxies ?? [], settings.cluster)
+  const connected = new Map(running.map((pod) => [pod, proxiesOf(pod)]))
   const isConnected = (pod: MeshPod) => (connected.get(pod) ?? []).length > 0
   const registration = await registrationFindings(injected, isConnected, settings, tools, nowMs)
   const explained = new Set(registration.flatMap(({ level, what }) => (level === 'problem' ? [what] : [])))
@@ -95,7 +97,7 @@ export async function checkMeshPods(
     ...uninjected,
     ...registration,
     ...flatPodFindings(
-      running.filter((pod) => injected.includes(pod) && !explained.has(nameOf(pod))),
+      injected.filter((pod) => connected.has(pod) && !explained.has(nameOf(pod))),
       settings,
     ),
     ...running
@@ -149,17 +151,21 @@ async function registrationFindings(
   nowMs: number,
 ): Promise<readonly Finding[]> {
   if (pods.length === 0) return []
-  const [model, events] = await Promise.all([
+  const [model, warnings] = await Promise.all([
     loadDesiredCatalogModel(pods, settings, tools),
     listPodWarningEvents(tools, ALL_NAMESPACES_ARGS),
   ])
+  const eventsByPod = Map.groupBy(warnings, ({ involvedObject }) => involvedObject.uid)
   let logs = 0
   const ofPods = pods.map(async (pod): Promise<readonly Finding[]> => {
     const what = nameOf(pod)
     const plan = model.planOf(pod.metadata.uid ?? '')
+    const events = eventsByPod.get(pod.metadata.uid) ?? []
     // Ignore Events for a connected pod: a controller restart can leave a warning Event behind after the problem is
     // fixed.
     const rejection = explainPodRejection(pod, plan, isConnected(pod) ? [] : events)
+    const killed = diagnoseMemoryKill(pod)
+    if (killed) return [{ level: 'problem', what, ...killed }]
     if (isBlockedOnMeshContainer(pod) && (rejection !== undefined || !isYoung(pod, nowMs))) {
       const reason = rejection ?? (await diagnosePodStuckInInit(pod, events, tools, logs++ < MAX_LOGS))
       const since = pod.metadata.creationTimestamp ?? ''
@@ -169,7 +175,7 @@ async function registrationFindings(
     return plan?.warning === undefined ? [] : [{ level: 'warning', what, ...errorToPodDiagnosis(plan.warning) }]
   })
   const reader = new ObjectReader(tools, ALL_NAMESPACES_ARGS)
-  const blocked = checkBlockedCalls(membersOf(pods, model, settings.injection), settings, reader)
+  const blocked = checkBlockedCalls(membersOf(withoutReplicas(pods), model, settings.injection), settings, reader)
   return [...(await Promise.all([...ofPods, blocked])).flat(), ...serviceFindings(model)]
 }
 

@@ -34,7 +34,7 @@ export async function listPodsWithoutSidecar(
   const namespaces = pods.length === 0 ? [] : await readNamespaces(tools, namespace).catch(onError)
   const labelsOf = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata.labels]))
   const lines = pods.flatMap((pod) => {
-    const labels = labelsOf.get(pod.metadata.namespace) ?? {}
+    const labels = labelsOf.get(pod.metadata.namespace ?? '') ?? {}
     return diagnoseMissingSidecar(pod, labels, settings)
       .filter(({ level }) => level === 'problem' || !isAdmittedWithoutSidecar(pod, labels, settings))
       .map(({ what, text }) => `${what}${pod.metadata.deletionTimestamp ? ' (terminating)' : ''}: ${text}`)

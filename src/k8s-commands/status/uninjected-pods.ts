@@ -11,26 +11,15 @@ import {
   isTrueString,
   isWindowsPod,
   type KubeObject,
+  UNFINISHED_PODS_SELECTOR,
   uninjectedPodWarnings,
 } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
-import { listObjectsIfAllowed } from '../cluster/mesh-pods.ts'
+import { ALL_NAMESPACES_ARGS, listObjectsIfAllowed } from '../cluster/mesh-pods.ts'
 
 export const RESTART_HINT = 'recreate the pod: run kubectl rollout restart on its Deployment'
 const UNPROTECTED = 'intentions do not apply to its inbound or outbound traffic'
-
-/**
- * The pod fields to fetch, since complete pods would exceed the output limit in a large cluster. Tabs and newlines are
- * safe separators, because kubectl prints maps as compact JSON.
- */
-const FIELDS = [
-  ...['metadata.namespace', 'metadata.name', 'metadata.deletionTimestamp', 'spec.hostNetwork'],
-  ...['metadata.labels', 'metadata.annotations'],
-  'spec.os.name',
-  'spec.nodeSelector',
-  'spec.affinity.nodeAffinity',
-]
 
 type Labels = Readonly<Record<string, string>>
 
@@ -46,33 +35,20 @@ export async function checkUninjectedPods(
   const labelsOf = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata.labels]))
   return pods
     .filter(({ metadata }) => !metadata.deletionTimestamp)
-    .flatMap((pod) => diagnoseMissingSidecar(pod, labelsOf.get(pod.metadata.namespace) ?? {}, settings))
+    .flatMap((pod) => diagnoseMissingSidecar(pod, labelsOf.get(pod.metadata.namespace ?? '') ?? {}, settings))
 }
 
 /** Lists the unfinished pods without a sidecar, in one namespace or in all. @throws TOOL_FAILED, TOOL_MISSING */
-export async function listUninjectedPods(tools: ClusterTools, onlyNamespace?: string) {
-  const template = `{range .items[*]}${FIELDS.map((field) => `{.${field}}`).join('{"\\t"}')}{"\\n"}{end}`
-  const scope = onlyNamespace === undefined ? ['--all-namespaces'] : ['--namespace', onlyNamespace]
-  const text = await tools.kubectl([
-    ...['get', 'pods', ...scope, '--selector', `!${INJECTED_METADATA_KEYS.status}`],
-    ...['--field-selector', 'status.phase!=Succeeded,status.phase!=Failed', '--output', `jsonpath=${template}`],
-  ])
-  return text.split('\n').flatMap((line) => {
-    const [namespace = '', name = '', deleted, hostNetwork, labels, annotations, os = '', selector, affinity] =
-      line.split('\t')
-    if (name === '') return []
-    const maps = { labels: JSON.parse(labels || '{}'), annotations: JSON.parse(annotations || '{}') }
-    return {
-      metadata: { namespace, name, ...maps, ...(deleted && { deletionTimestamp: deleted }) },
-      spec: {
-        containers: [],
-        hostNetwork: hostNetwork === 'true',
-        os: { name: os },
-        nodeSelector: JSON.parse(selector || '{}'),
-        affinity: { nodeAffinity: JSON.parse(affinity || '{}') },
-      },
-    }
-  })
+export function listUninjectedPods(tools: ClusterTools, onlyNamespace?: string): Promise<readonly InjectablePod[]> {
+  const scope = onlyNamespace === undefined ? ALL_NAMESPACES_ARGS : ['--namespace', onlyNamespace]
+  const selectors = ['--selector', `!${INJECTED_METADATA_KEYS.status}`, '--field-selector', UNFINISHED_PODS_SELECTOR]
+  return tools.listTrimmed<InjectablePod>(
+    ['pods', ...scope, ...selectors],
+    ({ metadata, spec: { hostNetwork = false, os = {}, nodeSelector = {}, affinity } }) => ({
+      metadata,
+      spec: { containers: [], hostNetwork, os, nodeSelector, affinity: { nodeAffinity: affinity?.nodeAffinity ?? {} } },
+    }),
+  )
 }
 
 /**

@@ -84,10 +84,7 @@ export class FakeCluster extends FakeTools {
     if (selector === '') return list(pods)
     if (selector.startsWith('component=api-gateway')) return list(this.apiGatewayPods)
     if (selector.includes('component')) return list(selector.includes('component=server') ? [SERVER] : [])
-    if (!selector.startsWith('!')) return list(pods.filter(isInjected))
-    const line = ({ metadata: { namespace, name, deletionTimestamp, labels, annotations }, spec }: MeshPod) =>
-      `${[namespace, name, deletionTimestamp, spec.hostNetwork, JSON.stringify(labels), JSON.stringify(annotations)].join('\t')}\n`
-    return pods.flatMap((pod) => (isInjected(pod) ? [] : line(pod))).join('')
+    return list(pods.filter((pod) => isInjected(pod) !== selector.startsWith('!')))
   }
 }
 

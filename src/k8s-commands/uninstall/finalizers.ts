@@ -13,6 +13,7 @@ import {
   VALIDATING_WEBHOOKS,
 } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import { listObjects } from '../cluster/mesh-pods.ts'
 
 /** A patch fails if its resource has changed meanwhile, and is then repeated with a new list. */
 const MAX_ROUNDS = 3
@@ -57,10 +58,7 @@ async function removeFinalizers(access: CustomResourceAccess): Promise<number> {
 export async function removeFinalizersWithKubectl(tools: ClusterTools): Promise<void> {
   const nameOf = ({ plural, group }: KubeResourceType) => `${plural}.${group}`
   await removeFinalizers({
-    list: async (kind) => {
-      const found = tools.get<{ readonly items: readonly KubeObject[] }>([nameOf(kind), '--all-namespaces'])
-      return (await found.catch(() => undefined))?.items ?? []
-    },
+    list: (kind) => listObjects<KubeObject>(tools, nameOf(kind), '--all-namespaces').catch(() => []),
     merge: (kind, { metadata: { name, namespace = 'default' } }, patch) => {
       const flags = ['--namespace', namespace, '--type', 'merge', '--patch', JSON.stringify(patch)]
       return tools.kubectl(['patch', nameOf(kind), name, ...flags])
