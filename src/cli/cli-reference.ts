@@ -14,7 +14,8 @@ const INTRODUCTION = `# Commands
 
 - Write flags as \`-flag value\` or \`-flag=value\`, with one or two dashes, before the arguments. \`--\` stops flag parsing.
   A boolean flag takes no separate value.
-- \`-h\` shows a command's flags, and \`hanse help\` lists all commands. For a mistyped command or flag, Hanse suggests the closest match.
+- \`-h\` shows a command's flags, \`hanse help\` the main commands by task, and \`hanse help -all\` all commands.
+  \`hanse help docs/PAGE\` prints a page of this manual. For a mistyped command or flag, Hanse suggests the closest match.
 - Results go to standard output. Errors, warnings and hints go to standard error.
 
 | exit status | meaning |

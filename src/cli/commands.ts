@@ -184,7 +184,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: () => import('./connect/redirect-traffic.ts'),
   },
   'connect status': {
-    summary: 'Lists connected proxies and any xDS updates that Envoy rejected (NACK)',
+    summary: 'Shows whether each proxy has the current configuration, or waits until it has',
     load: () => import('./connect/status.ts'),
   },
   'connect tunnel': {

@@ -9,8 +9,8 @@ export const cliError = errorTable({
     message: ({ name }: { name: string; nearest: string }) => `Unknown command "${name}"`,
     hint: ({ nearest }: { name: string; nearest: string }) =>
       nearest === ''
-        ? '`hanse help` lists the commands'
-        : `did you mean "${nearest}"? \`hanse help\` lists the commands`,
+        ? '`hanse help -all` lists the commands'
+        : `did you mean "${nearest}"? \`hanse help -all\` lists the commands`,
   },
   FLAG_UNKNOWN: {
     status: 400,

@@ -1,9 +1,33 @@
 /**
- * Renders the help output: the command list, and the usage and flags of a single command.
+ * Renders the help output: the overview, the command list, and the usage and flags of a single command.
  */
 import { formatColumns } from './columns.ts'
 import type { Command } from './command.ts'
 import { COMMANDS } from './commands.ts'
+
+/** The first commands for each task. Must fit in 24 lines of 80 columns. */
+export const OVERVIEW = `Usage: hanse [-version] [-help] <command> [args]
+
+  Try it on this host   up, example
+  Install, Kubernetes   k8s preflight, k8s federate, k8s verify, k8s uninstall
+  Install, machines     agent, validate, tls, takeover
+  Look around           k8s ui, traffic, catalog, members
+  Find a fault          k8s status, k8s check, k8s troubleshoot,
+                        federation status, troubleshoot call, connect status
+  Allow or deny calls   intention create, intention check, intention suggest
+  Route calls           config write, config explain, config diff
+  Add a datacenter      federation invite, federation join, federation members
+  Control access        login, logout, acl, federation rotate
+  Back up and restore   k8s backup, k8s restore, snapshot
+  Store data            kv, lock, watch
+
+Commands that call the API take -context NAME, for a cluster in your kubeconfig.
+
+  hanse help COMMAND    a command's flags, or a group's commands
+  hanse help -all       all commands
+  hanse help diagnose   which command answers which question
+  hanse help docs       the manual
+  hanse help docs/PAGE  a page or section that a message cites`
 
 /**
  * Lists the commands with their summaries.

@@ -11,13 +11,58 @@ import { neverClosingStdin, runCommand } from './test-run.ts'
 
 const names = Object.keys(COMMANDS)
 
-test('hanse without arguments lists the commands with status 127, `help` and -h with 0', async () => {
+test('hanse without arguments prints one screen with status 127, `help` and -h with 0', async () => {
   const bare = await runCommand([])
   assert.equal(bare.status, 127)
-  for (const name of names) assert.ok(bare.stdout.includes(`    ${name} `), name)
+  const lines = bare.stdout.trimEnd().split('\n')
+  assert.ok(lines.length < 24 && lines.every(({ length }) => length <= 80), bare.stdout)
+  const listed = (bare.stdout.split('\n\n')[1] ?? '').split('\n').flatMap((line) => line.slice(24).split(/, ?/))
+  const exists = (word: string) => names.some((name) => `${name} `.startsWith(`${word} `))
+  assert.ok(listed.length > 20)
+  assert.deepEqual(
+    listed.filter((word) => word !== '' && !exists(word)),
+    [],
+  )
   for (const word of ['help', '-h', '--help']) {
     const { status, stdout } = await runCommand([word])
     assert.deepEqual({ status, stdout }, { status: 0, stdout: bare.stdout })
+  }
+})
+
+test('help -all lists every command', async () => {
+  const { status, stdout } = await runCommand(['help', '-all'])
+  assert.equal(status, 0)
+  for (const name of names) assert.ok(stdout.includes(`    ${name} `), name)
+  assert.equal((await runCommand(['--help', '--all'])).stdout, stdout)
+})
+
+test('help diagnose prints the table of the manual, whose commands and flags exist', async () => {
+  const { stdout } = await runCommand(['help', 'diagnose'])
+  assert.match(
+    stdout,
+    /^Why can one service not call another\?\n {2}On Kubernetes: hanse k8s troubleshoot\n {2}On machines: {3}hanse troubleshoot call$/m,
+  )
+  for (const [, name = '', flag] of stdout.matchAll(/^ {2}On \w+: +hanse ([a-z8 ]+?)(?: -(\w+).*)?$/gm)) {
+    const { command } = (await COMMANDS[name]?.load()) ?? {}
+    assert.ok(command && (flag === undefined || flag in command.flags), `${name} -${flag}`)
+  }
+})
+
+test('help prints a cited page or section of the manual, and no other file', async () => {
+  const help = (citation: string) => runCommand(['help', citation])
+  const page = (await help('docs/guides/adopt.md')).stdout
+  const section = (await help('docs/guides/adopt.md#preview-a-namespace.')).stdout
+  assert.match(section, /^#+ Preview a namespace\n/)
+  assert.ok(page.includes(section) && !page.endsWith(section))
+  assert.match((await help('docs')).stdout, /guides\/adopt\.md[\s\S]*These pages are in \/.*docs\n$/)
+  for (const [citation, error] of [
+    ['docs/../package.json', /has no page/],
+    ['docs/guides/adpot.md', /did you mean "docs.guides.adopt.md"/],
+    ['docs/guides/adopt.md#gone', /has no section "gone"/],
+  ] as const) {
+    const { status, stdout, stderr } = await help(citation)
+    assert.deepEqual([status, stdout], [1, ''])
+    assert.match(stderr, error)
   }
 })
 
@@ -100,7 +145,7 @@ test('an unknown command suggests the closest match and exits with status 127', 
     [['acl', 'tokn'], 'did you mean "acl token"?'],
     [['acl', 'token', 'lst'], 'did you mean "acl token list"?'],
     [['catlog'], 'did you mean "catalog"?'],
-    [['kubernetes'], '`hanse help` lists the commands'],
+    [['kubernetes'], '`hanse help -all` lists the commands'],
     [['help', 'membrs'], 'did you mean "members"?'],
   ] as const) {
     const { status, stdout, stderr } = await runCommand(words)

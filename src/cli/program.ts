@@ -8,7 +8,7 @@ import { closestMatch, errorCodeOf, errorMessageOf, escapeControlCharacters, Han
 import { type Command, type CommandIo, checkArgumentCount, parseFlags } from './command.ts'
 import { COMMANDS } from './commands.ts'
 import { cliError } from './errors.ts'
-import { commandHelp, formatCommandList } from './help.ts'
+import { commandHelp, formatCommandList, OVERVIEW } from './help.ts'
 import { OutputClosedError } from './output.ts'
 import { installSignalHandlers, isCausedByAbort } from './signals.ts'
 
@@ -38,7 +38,7 @@ async function dispatch(words: readonly string[], io: CommandIo): Promise<number
   const print = linesTo(io.stdout)
   const first = words[0] ?? ''
   if (words.length === 0) {
-    print(formatCommandList(''))
+    print(OVERVIEW)
     return STATUS_UNKNOWN
   }
   if (first === 'help' || isHelp(first)) return help(words.slice(1), print)
@@ -71,12 +71,15 @@ async function dispatch(words: readonly string[], io: CommandIo): Promise<number
 
 const isHelp = (word: string): boolean => /^--?h(elp)?$/.test(word)
 
-/** Prints the help for a command, a command group or all commands. @throws COMMAND_UNKNOWN */
+/** Prints the help for a command, a command group or all commands, or a part of the manual. @throws COMMAND_UNKNOWN, ARGUMENTS */
 async function help(words: readonly string[], print: (line: string) => void): Promise<number> {
   const asked = words.filter((word) => !word.startsWith('-'))
+  const [topic = ''] = asked
   const found = find(asked)
   if (found) print(commandHelp(await load(found.name)))
-  else if (asked.length === 0) print(formatCommandList(''))
+  else if (topic === '') print(words.some((word) => /^--?all$/.test(word)) ? formatCommandList('') : OVERVIEW)
+  else if (topic === 'diagnose') print((await import('./manual.ts')).formatDiagnosticCommands())
+  else if (/^docs(?:\/|$)/.test(topic)) print((await import('./manual.ts')).readManual(topic))
   else return withoutCommand([...asked, '-h'], print)
   return 0
 }

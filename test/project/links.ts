@@ -2,6 +2,7 @@
  * Link check: every file and heading that the documentation links to within the repository must exist.
  */
 import { posix } from 'node:path'
+import { anchorOf } from '../../src/cli/manual.ts'
 import type { Tree } from './checkout.ts'
 import { lineAt } from './source-text.ts'
 
@@ -52,11 +53,3 @@ function foldersOf(path: string): string[] {
 /** Blanks code blocks, which may contain anything. Offsets and line numbers stay the same. */
 export const withoutBlocks = (text: string): string =>
   text.replaceAll(/^```[\s\S]*?^```$/gm, (block) => block.replaceAll(/[^\n]/g, ' '))
-
-/** Returns the anchor that GitHub generates for a heading. */
-export const anchorOf = (heading: string): string =>
-  heading
-    .toLowerCase()
-    .replaceAll(/[^\p{L}\p{N}\s_-]/gu, '')
-    .trim()
-    .replaceAll(' ', '-')

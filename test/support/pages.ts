@@ -5,7 +5,8 @@
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import { anchorOf, withoutBlocks } from '../project/links.ts'
+import { anchorOf } from '../../src/cli/manual.ts'
+import { withoutBlocks } from '../project/links.ts'
 
 export interface Block {
   readonly line: number
