@@ -36,8 +36,16 @@ FROM --platform=$BUILDPLATFORM node:24-bookworm-slim AS bundle
 WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts
-COPY . .
-RUN node scripts/build.mjs --out /opt/hanse && mkdir /opt/hanse/compiled
+# Only the inputs of the bundle, so that a change to the manual does not rebuild it.
+COPY LICENSE README.md tsconfig.json ./
+COPY bin bin
+COPY systemd systemd
+COPY examples examples
+COPY scripts scripts
+COPY ui ui
+COPY charts charts
+COPY src src
+RUN node scripts/build.mjs --no-manual --out /opt/hanse && mkdir /opt/hanse/compiled
 
 FROM bundle AS build
 ARG BUILDARCH
@@ -63,6 +71,7 @@ COPY --from=build /node/node /usr/local/bin/node
 COPY --from=build /node/LICENSE /usr/local/share/doc/node/LICENSE
 COPY --from=etcd /usr/local/bin/etcd /usr/local/bin/etcd
 COPY --from=build /opt/hanse /opt/hanse
+COPY docs /opt/hanse/docs
 ENV NODE_COMPILE_CACHE=/opt/hanse/compiled
 USER 1000:1000
 ENTRYPOINT ["hanse"]

@@ -6,6 +6,7 @@
  * starting it from source.
  *
  *   npm run build [-- --out DIRECTORY]
+ *   npm run build -- --no-manual   without `docs/`, which the Dockerfile adds in a layer of its own
  *   npm run build -- --tarball     hanse-VERSION-linux-ARCH.tar.gz, which includes Node
  */
 import { hash } from 'node:crypto'
@@ -34,7 +35,7 @@ const ENTRIES = [
  * in memory.
  */
 const UNUSED_PACKAGE = /\/node_modules\/@grpc\/proto-loader\//
-/** Files that are copied into the release unchanged. `docs/` and the tests are not shipped. */
+/** Files that are copied into the release unchanged. */
 const COPIED = ['bin/hanse', 'scripts/node.sh', 'LICENSE', 'README.md']
 const COPIED_FOLDERS = ['charts', 'examples', 'systemd']
 /** Output directory of the bundle. It must be as deep as `src/cli/`, because modules refer to `../../bin/hanse`. */
@@ -77,9 +78,10 @@ const BUILD_ID = {
  * Builds the release, overwriting an earlier build. Processes started from that build keep running.
  *
  * @param {string} [out] - the output directory (default: `dist/`)
+ * @param {{ hasManual?: boolean }} [options]
  * @returns {Promise<string>} the path of the `hanse` command
  */
-export async function buildRelease(out = join(root, 'dist')) {
+export async function buildRelease(out = join(root, 'dist'), { hasManual = true } = {}) {
   const { rolldown } = await import('rolldown')
   const bundle = await rolldown({
     cwd: root,
@@ -117,7 +119,8 @@ export async function buildRelease(out = join(root, 'dist')) {
     mkdirSync(dirname(join(out, file)), { recursive: true })
     copyFileSync(join(root, file), join(out, file))
   }
-  for (const folder of COPIED_FOLDERS) cpSync(join(root, folder), join(out, folder), { recursive: true })
+  for (const folder of [...COPIED_FOLDERS, ...(hasManual ? ['docs'] : [])])
+    cpSync(join(root, folder), join(out, folder), { recursive: true })
   writeFileSync(join(out, 'package.json'), `${JSON.stringify(releasePackage(), undefined, 2)}\n`)
   const packages = bundledPackages([...output.flatMap(({ moduleIds }) => moduleIds), ...ui])
   writeFileSync(join(out, 'LICENSES-OF-PACKAGES.txt'), licenseTexts(packages))
@@ -169,6 +172,8 @@ if (process.argv[1] === import.meta.filename) {
   await ensurePackages()
   const made = process.argv.includes('--tarball')
     ? await buildTarball()
-    : await buildRelease(at === -1 ? undefined : resolve(process.argv[at + 1] ?? ''))
+    : await buildRelease(at === -1 ? undefined : resolve(process.argv[at + 1] ?? ''), {
+        hasManual: !process.argv.includes('--no-manual'),
+      })
   process.stdout.write(`${relative(process.cwd(), made)}\n`)
 }

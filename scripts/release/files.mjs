@@ -6,16 +6,17 @@ import { copyFileSync, createReadStream, readFileSync, writeFileSync } from 'nod
 import { basename, join } from 'node:path'
 import { buildRelease } from '../build.mjs'
 import { writeArchive } from './archive.mjs'
-import { inTemporaryFolder, succeed } from './steps.mjs'
+import { ARCHITECTURES, inTemporaryFolder, succeed } from './steps.mjs'
 
 /** The chart's helper `hanse.image` reads this. A value would survive `helm upgrade --reuse-values`, and keep the old image. */
 const IMAGE_ANNOTATION = 'hanse/image'
 
 /**
- * @param {{ out: string, helm: string, image?: string }} options - `image` becomes the default of every copy of the chart
+ * @param {{ out: string, helm: string, image?: string, architectures?: typeof ARCHITECTURES }} options - `image`
+ *   becomes the default of every copy of the chart
  * @returns {Promise<{ chart: string, files: string[] }>} the paths of the packaged chart, and of all files
  */
-export async function writeFiles({ out, helm, image }) {
+export async function writeFiles({ out, helm, image, architectures = ARCHITECTURES }) {
   return await inTemporaryFolder(async (release) => {
     await buildRelease(release)
     const { name, version } = JSON.parse(readFileSync(join(release, 'package.json'), 'utf8'))
@@ -31,7 +32,7 @@ export async function writeFiles({ out, helm, image }) {
     })
     await succeed('npm', ['pack', release, '--pack-destination', out])
     copyFileSync(join(release, 'sbom.cdx.json'), sbom)
-    const archives = await Promise.all(['x64', 'arm64'].map((arch) => writeArchive(release, arch, out)))
+    const archives = await Promise.all(architectures.map(({ node }) => writeArchive(release, node, out)))
     return { chart, files: [npmPackage, ...archives, chart, sbom] }
   })
 }

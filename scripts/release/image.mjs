@@ -1,24 +1,23 @@
 /**
- * Builds the Dockerfile for amd64 and arm64 with Buildah, and writes or pushes both as one OCI image index.
+ * Builds the Dockerfile for each architecture with Buildah, and writes or pushes the images as one OCI image index.
  */
 import { capture } from '../processes.mjs'
 import { succeed } from './steps.mjs'
 
-const ARCHITECTURES = ['amd64', 'arm64']
 /** Buildah 1.28, which Debian 12 ships, does not define this argument for FROM lines. */
 const BUILD_PLATFORM = ['--build-arg', `BUILDPLATFORM=linux/${process.arch.replace('x64', 'amd64')}`]
 
 /**
- * @param {{ buildah: string, version: string, file: string, image?: string, isPlainHttp?: boolean }} options - `file`
- *   receives an OCI archive; `image` is the name to push
+ * @param {{ buildah: string, version: string, file: string, image?: string, isPlainHttp?: boolean,
+ *   architectures: { image: string }[] }} options - `file` receives an OCI archive; `image` is the name to push
  * @param {(line: string) => void} say
  */
-export async function releaseImage({ buildah, version, file, image, isPlainHttp }, say) {
+export async function releaseImage({ buildah, version, file, image, isPlainHttp, architectures }, say) {
   const index = `localhost/hanse-release:${version}`
   // An earlier run leaves its index behind. On the first run, this fails.
   await capture(buildah, ['manifest', 'rm', index])
   await succeed(buildah, ['manifest', 'create', index])
-  for (const arch of ARCHITECTURES) {
+  for (const { image: arch } of architectures) {
     say(`Building the image for ${arch}`)
     const tag = `${index}-${arch}`
     await succeed(buildah, ['build', '--layers', '--platform', `linux/${arch}`, ...BUILD_PLATFORM, '--tag', tag, '.'])

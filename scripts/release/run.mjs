@@ -10,16 +10,18 @@ import { ensurePackages } from '../packages.mjs'
 import { capture, root } from '../processes.mjs'
 import { writeChecksums, writeFiles } from './files.mjs'
 import { releaseImage } from './image.mjs'
-import { succeed } from './steps.mjs'
+import { ARCHITECTURES, succeed } from './steps.mjs'
 
-const USAGE = `usage: npm run release -- [--out DIRECTORY] [--registry HOST[:PORT][/PATH] [--plain-http]] [--buildah PROGRAM]
+const USAGE = `usage: npm run release -- [--out DIRECTORY] [--arch amd64|arm64] [--registry HOST[:PORT][/PATH] [--plain-http]] [--buildah PROGRAM]
 
   --out         where to write the files (default: release/)
+  --arch        builds the archive and the image for only this architecture (default: both)
   --registry    pushes REGISTRY/hanse:VERSION and oci://REGISTRY/charts/hanse, and makes that image the chart's default
   --plain-http  the registry has no TLS
   --buildah     the Buildah to use (default: the one in PATH)`
 const OPTIONS = {
   out: { type: 'string', default: join(root, 'release') },
+  arch: { type: 'string' },
   registry: { type: 'string' },
   'plain-http': { type: 'boolean', default: false },
   buildah: { type: 'string', default: 'buildah' },
@@ -30,7 +32,9 @@ const REGISTRY = /^(localhost|[a-z0-9-]+(\.[a-z0-9-]+)+|[a-z0-9-]+(?=:))(:\d{1,5
 
 const say = (line) => process.stdout.write(`${line}\n`)
 
-async function release({ out, registry, 'plain-http': isPlainHttp, buildah }) {
+async function release({ out, arch, registry, 'plain-http': isPlainHttp, buildah }) {
+  const architectures = ARCHITECTURES.filter((each) => arch === undefined || arch === each.node || arch === each.image)
+  if (architectures.length === 0) throw new Error('--arch must be amd64 or arm64')
   // The message does not repeat the value, which may contain a password.
   if (registry !== undefined && !REGISTRY.test(registry)) {
     throw new Error(
@@ -51,8 +55,8 @@ async function release({ out, registry, 'plain-http': isPlainHttp, buildah }) {
   for (const file of [join(out, 'SHA256SUMS'), imageFile]) rmSync(file, { force: true })
 
   say('Building the npm package, the archives and the chart')
-  const { chart, files } = await writeFiles({ out, helm: 'helm', image })
-  await releaseImage({ buildah, version, file: imageFile, image, isPlainHttp }, say)
+  const { chart, files } = await writeFiles({ out, helm: 'helm', image, architectures })
+  await releaseImage({ buildah, version, file: imageFile, image, isPlainHttp, architectures }, say)
   // The chart comes last, so that no published chart refers to a missing image.
   if (registry !== undefined) {
     say(`Pushing oci://${registry}/charts/${name}:${version}`)

@@ -1,10 +1,16 @@
 /**
- * What the steps of a release share: programs that must succeed, and temporary directories.
+ * What the steps of a release share: the architectures, programs that must succeed, and temporary directories.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { capture } from '../processes.mjs'
+
+/** Each architecture's name in Node, and in an image's platform. */
+export const ARCHITECTURES = [
+  { node: 'x64', image: 'amd64' },
+  { node: 'arm64', image: 'arm64' },
+]
 
 /** Runs a program in the checkout. @throws with the program's output if it fails */
 export async function succeed(program, args) {

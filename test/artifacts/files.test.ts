@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { HANSE_VERSION } from '#base'
 import { root } from '../project/checkout.ts'
+import { mentionViolations } from '../project/links.ts'
 
 /** The script's exports, declared here because scripts are plain JavaScript without types. */
 interface FilesScript {
@@ -75,6 +76,27 @@ test('hanse example lists and prints the examples, and no other file', () => {
   assert.deepEqual(readdirSync(join(out, 'package/examples')), examples)
   assert.equal(bare(`${hanse} example api`), readFileSync(join(root, 'examples/api.yaml'), 'utf8'))
   assert.match(sh(`! ${hanse} example ../charts/hanse/values 2>&1`), /^Unknown example .*: must be one of api, /)
+})
+
+test('the npm package and the archives contain every page and section that the program and the chart cite', () => {
+  const cited = sh(
+    `grep -rhoE '(^|[^[:alnum:]/._-])docs/[[:alnum:]/_-]+\\.(md|yaml|json)(#[[:alnum:]_-]+)?' package/lib package/charts package/examples`,
+  )
+  const citations = new Set(cited.match(/docs\/.*/g))
+  assert.ok(citations.size > 20)
+  const pages = sh('cd package; find docs -type f').trimEnd().split('\n')
+  const shipped = new Map(pages.map((page) => [page, readFileSync(join(out, 'package', page), 'utf8')]))
+  assert.deepEqual(mentionViolations(new Map([['release', [...citations].join('\n')]]), shipped), [])
+  assert.deepEqual(
+    [...citations].filter((each) => !shipped.has(each.replace(/#.*/, ''))),
+    [],
+  )
+  for (const arch of Object.keys(ELF_MACHINES)) sh(`diff -r package/docs ${arch}/${NAME}/docs`)
+  assert.match(
+    bare(`${hanse} help docs/reference/compatibility.md#generations-of-defaults`),
+    /^#+ Generations of defaults\n/,
+  )
+  assert.match(bare(`${hanse} help diagnose`), /hanse k8s check/)
 })
 
 test('for macOS, npm installs the package with its Node, and the launcher selects that Node', () => {
