@@ -7,7 +7,8 @@ import { readdirSync, readFileSync } from 'node:fs'
 const TICK_US = 1e6 / Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }))
 const BYTES_PER_KB = 1024
 
-function withChildren(pid: number): readonly number[] {
+/** A process and its descendants. */
+export function withChildren(pid: number): readonly number[] {
   const tasks = `/proc/${pid}/task`
   const children = readdirSync(tasks).flatMap((task) =>
     readFileSync(`${tasks}/${task}/children`, 'utf8').trim().split(' ').filter(Boolean).map(Number),

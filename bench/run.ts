@@ -51,6 +51,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   tunnel: () => import('./tunnel.ts'),
   pods: () => import('./pods.ts'),
   'catalog-sync': () => import('./catalog-sync.ts'),
+  'k8s-commands': () => import('./k8s-commands.ts'),
   soak: () => import('./soak.ts'),
   'kube-1': async () => ({ run: (await import('./kube.ts')).runWithOneServer }),
   'kube-3': async () => ({ run: (await import('./kube.ts')).runWithThreeServers }),
@@ -58,7 +59,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   'kube-injection': () => import('./kube-injection.ts'),
 }
 /** Benchmarks that need Kubernetes' programs or clusters, or most of an hour. */
-const ONLY_BY_NAME = ['catalog-sync', 'kube-1', 'kube-3', 'kube-mesh', 'kube-injection', 'soak']
+const ONLY_BY_NAME = ['catalog-sync', 'k8s-commands', 'kube-1', 'kube-3', 'kube-mesh', 'kube-injection', 'soak']
 
 /** Describes the machine and its load average just before the run. */
 function machine(): string {
