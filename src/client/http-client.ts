@@ -7,12 +7,13 @@
 import { V4MAPPED } from 'node:dns'
 import http from 'node:http'
 import { isIP, type LookupFunction } from 'node:net'
-import { pipeline, Readable } from 'node:stream'
-import { errorCodeOf, errorMessageOf, trustSystemCas, withoutBrackets } from '#base'
+import { type Duplex, pipeline, Readable } from 'node:stream'
+import { errorCodeOf, errorMessageOf, HanseError, isAclNotFound, trustSystemCas, withoutBrackets } from '#base'
 import { codecError, parseGoJson } from '#codec'
 import { clientError } from './errors.ts'
 import { OUTDATED_HEADER, OutdatedServers } from './outdated-servers.ts'
 import type { ApiResource } from './resources.ts'
+import type { TokenSource } from './token-source.ts'
 
 /** Maximum response size. */
 export const MAX_RESPONSE_BYTES = 256 * 1024 * 1024
@@ -48,7 +49,11 @@ export interface HttpClientOptions {
   readonly isTlsSocket?: boolean
   /** Resolves the address's host name, in place of DNS. */
   readonly lookup?: LookupFunction
+  /** Opens a connection for plain HTTP, in place of TCP. The address then only names the server in errors. */
+  readonly connect?: () => Promise<Duplex>
   readonly token?: string
+  /** Supplies the token, in place of `token`. A request that fails because its token is gone is repeated with a new one. */
+  readonly tokenSource?: TokenSource
   /** "user:password" for a reverse proxy in front of the agent. */
   readonly basicAuth?: string
   readonly tls?: ClientTls
@@ -182,6 +187,16 @@ export class HttpClient {
           ...(tls?.serverName ? { servername: tls.serverName } : {}),
         })
       : new http.Agent(keepAlive)
+    const { connect: open } = options
+    if (open) {
+      this.#agent.createConnection = (_, done) => {
+        open().then(
+          (connection) => done?.(null, connection),
+          (error: Error) => done?.(error, undefined as never),
+        )
+        return undefined
+      }
+    }
   }
 
   close(): void {
@@ -203,7 +218,26 @@ export class HttpClient {
    * @throws API_UNREACHABLE, API_TIMEOUT, API_TOO_LARGE; the signal's reason if it is aborted
    */
   request(method: string, path: string, options: RequestOptions = {}): Promise<ClientResponse> {
-    return this.#request(method, path, options, method === 'GET')
+    const send = (given: RequestOptions) => this.#request(method, path, given, method === 'GET')
+    return this.#withToken(options, send, ({ status, body }) => status === 403 && isAclNotFound(body.toString('utf8')))
+  }
+
+  #withToken<T>(
+    options: RequestOptions,
+    send: (options: RequestOptions) => Promise<T>,
+    isTokenGone: (response: T) => boolean,
+  ): Promise<T> {
+    const { tokenSource } = this.#options
+    if (tokenSource === undefined || options.token !== undefined) return send(options)
+    return tokenSource.get().then(async (token) => {
+      const response = await send({ ...options, token })
+      if (!isTokenGone(response)) return response
+      tokenSource.discard(token)
+      // A stream cannot be sent twice.
+      if (options.body instanceof Readable) return response
+      const renewed = await tokenSource.get()
+      return renewed === token ? response : send({ ...options, token: renewed })
+    })
   }
 
   /** @param mayRepeat - whether to ask again if the server turns out to be outdated */
@@ -228,9 +262,7 @@ export class HttpClient {
       signal?.removeEventListener('abort', onAbort)
     }
     signal?.addEventListener('abort', onAbort, { once: true })
-    request.on('error', (error) =>
-      fail(clientError('API_UNREACHABLE', { method, url, reason: reasonOf(error) }, error)),
-    )
+    request.on('error', (error) => fail(unreachable(method, url, error)))
     request.on('response', (response) => {
       const isRepeated = this.#noteOutdated(response) && mayRepeat
       const note = response.headers['x-hanse-local-token']
@@ -243,9 +275,7 @@ export class HttpClient {
           fail(clientError('API_TOO_LARGE', { method, url, limitBytes: MAX_RESPONSE_BYTES }))
         else chunks.push(chunk)
       })
-      response.on('error', (error) =>
-        fail(clientError('API_UNREACHABLE', { method, url, reason: reasonOf(error) }, error)),
-      )
+      response.on('error', (error) => fail(unreachable(method, url, error)))
       response.on('end', () => {
         settle()
         if (isRepeated) return resolve(this.#request(method, path, options, false))
@@ -337,14 +367,26 @@ export class HttpClient {
     path: string,
     options: RequestOptions = {},
   ): Promise<{ readonly index: number; readonly body: AsyncIterable<Buffer> }> {
+    const opened = await this.#withToken(
+      options,
+      (given) => this.#openStream(method, path, given),
+      (result) => 'text' in result && result.status === 403 && isAclNotFound(result.text),
+    )
+    if ('body' in opened) return opened
+    throw clientError('API_STATUS', { statusCode: opened.status, body: opened.text, method, path })
+  }
+
+  async #openStream(
+    method: string,
+    path: string,
+    options: RequestOptions,
+  ): Promise<{ index: number; body: AsyncIterable<Buffer> } | { status: number; text: string }> {
     options.signal?.throwIfAborted()
     const request = this.#open(method, path, options)
     const url = this.#urlOf(path)
     const { promise, resolve, reject } = Promise.withResolvers<http.IncomingMessage>()
     request.on('response', resolve)
-    request.on('error', (error) =>
-      reject(clientError('API_UNREACHABLE', { method, url, reason: reasonOf(error) }, error)),
-    )
+    request.on('error', (error) => reject(unreachable(method, url, error)))
     const onAbort = () => request.destroy()
     options.signal?.addEventListener('abort', onAbort, { once: true })
     send(request, options.body)
@@ -354,13 +396,10 @@ export class HttpClient {
     }
     try {
       const response = await promise
-      if (response.statusCode !== 200) {
-        const body = Buffer.concat(await response.toArray())
-          .toString('utf8')
-          .trim()
-        throw clientError('API_STATUS', { statusCode: response.statusCode ?? 0, body, method, path })
-      }
-      return { index: indexOf(response), body: settling(response, settle) }
+      if (response.statusCode === 200) return { index: indexOf(response), body: settling(response, settle) }
+      const text = Buffer.concat(await response.toArray()).toString('utf8')
+      settle()
+      return { status: response.statusCode ?? 0, text: text.trim() }
     } catch (error) {
       settle()
       throw error
@@ -461,6 +500,10 @@ function schemaProblem(error: unknown): string {
   const { path, got, wanted } = error.facts
   return `${path === '' ? 'the body' : path} is ${got}, not ${wanted}`
 }
+
+/** An error of the `connect` option already names its cause and remedy. */
+const unreachable = (method: string, url: string, error: Error): HanseError =>
+  error instanceof HanseError ? error : clientError('API_UNREACHABLE', { method, url, reason: reasonOf(error) }, error)
 
 function reasonOf(error: unknown): string {
   if (errorCodeOf(error) === 'ECONNREFUSED') return 'connection refused'

@@ -22,7 +22,7 @@ export {
   type QueryParams,
   type RequestOptions,
 } from './http-client.ts'
-export { AutoLoginHttpClient, type LoginOptions } from './login-client.ts'
+export { AutoLoginHttpClient, type LoginOptions, logIn, logOut } from './login-client.ts'
 export { OUTDATED_HEADER } from './outdated-servers.ts'
 export { failureReasonOf, type HopCode, type ProblemData, problemDataOf } from './problem-data.ts'
 export * from './resources.ts'
@@ -31,5 +31,6 @@ export { findRootCauses } from './root-causes.ts'
 export { deriveRotationId, ROTATION_STATUS_RESOURCE } from './rotation.ts'
 export { TEST_POD_PORTS, TestCall, TestCallResult, TestCallResults, TestCalls } from './test-calls.ts'
 export { protocolOfL7Hop, resolveProblemData, withHopCode } from './text-adapter.ts'
+export { TokenSource } from './token-source.ts'
 export { type ListedTunnel, listTunnels, withoutEmptyTunnels } from './tunnels.ts'
 export { watchWithRetry } from './watch-with-retry.ts'

@@ -4,11 +4,11 @@
  */
 
 import { readFileSync } from 'node:fs'
-import { isAclNotFound } from '#base'
 import { decodeFileText } from '#codec'
 import { clientError } from './errors.ts'
-import { type ClientResponse, HttpClient, type HttpClientOptions, type RequestOptions } from './http-client.ts'
+import { HttpClient, type HttpClientOptions, type RequestOptions } from './http-client.ts'
 import { ACL_LOGIN_RESOURCE } from './resources.ts'
+import { TokenSource } from './token-source.ts'
 
 /** The auth method to log in with, and the location of its credential. */
 export interface LoginOptions {
@@ -21,65 +21,54 @@ export interface LoginOptions {
   readonly meta?: Readonly<Record<string, string>>
 }
 
+/**
+ * Exchanges a credential for an ACL token.
+ * @throws LOGIN_FAILED with the servers' reason; errors from HttpClient
+ */
+export async function logIn(
+  client: Pick<HttpClient, 'request' | 'decode'>,
+  { method, datacenter, meta = {} }: Omit<LoginOptions, 'bearerTokenFile'>,
+  bearerToken: string,
+  options: Pick<RequestOptions, 'signal' | 'timeoutMs'> = {},
+): Promise<string> {
+  const body = { AuthMethod: method, BearerToken: bearerToken.trim(), Meta: meta }
+  const query = datacenter === undefined ? {} : { dc: datacenter }
+  const response = await client.request('POST', ACL_LOGIN_RESOURCE.path, { ...options, body, query, token: '' })
+  const failed = (reason: string) => clientError('LOGIN_FAILED', { method, reason })
+  if (response.status !== 200) throw failed(response.body.toString('utf8').trim())
+  const { SecretID } = client.decode(ACL_LOGIN_RESOURCE, response, 'POST')
+  if (SecretID === '') throw failed('the response contains no token')
+  return SecretID
+}
+
+/** Deletes a login's token on a best-effort basis, within `timeoutMs`. */
+export async function logOut(client: Pick<HttpClient, 'request'>, token: string, timeoutMs: number): Promise<void> {
+  // Use a new abort signal, because the client's default signal may already be aborted.
+  const options = { token, timeoutMs, signal: AbortSignal.timeout(timeoutMs) }
+  await client.request('POST', '/v1/acl/logout', options).catch(() => undefined)
+}
+
 /** An HttpClient that sends the token from its login, unless a request specifies its own token. */
 export class AutoLoginHttpClient extends HttpClient {
-  readonly #login: LoginOptions
-  #token: Promise<string> | undefined
-
-  constructor(options: HttpClientOptions, login: LoginOptions) {
-    super(options)
-    this.#login = login
+  readonly #token: TokenSource
+  /** Bypasses wrappers of `request`, such as the controller's write fence. */
+  readonly #direct: Pick<HttpClient, 'request' | 'decode'> = {
+    request: (...args) => super.request(...args),
+    decode: (...args) => this.decode(...args),
   }
 
-  /**
-   * Logs in if necessary, then makes the request. @throws LOGIN_FAILED with the servers' reason; errors from HttpClient
-   */
-  override async request(method: string, path: string, options: RequestOptions = {}): Promise<ClientResponse> {
-    if (options.token !== undefined) return super.request(method, path, options)
-    const used = this.#loggedIn()
-    const response = await super.request(method, path, { ...options, token: await used })
-    if (response.status !== 403 || !isAclNotFound(response.body.toString('utf8'))) return response
-    if (this.#token === used) this.#token = undefined
-    return super.request(method, path, { ...options, token: await this.#loggedIn() })
+  constructor(options: HttpClientOptions, login: LoginOptions) {
+    const { bearerTokenFile: file } = login
+    const tokenSource = new TokenSource(async () =>
+      logIn(this.#direct, login, decodeFileText(readFileSync(file), file)),
+    )
+    super({ ...options, tokenSource })
+    this.#token = tokenSource
   }
 
   /** Logs out on a best-effort basis, within `timeoutMs`. */
   async logout(timeoutMs: number): Promise<void> {
-    const used = this.#token
-    this.#token = undefined
-    if (used === undefined) return
-    const token = await used.catch(() => undefined)
-    if (token === undefined) return
-    // Use a new abort signal, because the client's default signal may already be aborted.
-    const options = { token, timeoutMs, signal: AbortSignal.timeout(timeoutMs) }
-    await super.request('POST', '/v1/acl/logout', options).catch(() => undefined)
-  }
-
-  /** Returns the token of the last login, or starts a new login. A failed login is not cached. */
-  #loggedIn(): Promise<string> {
-    if (this.#token === undefined) {
-      const login = this.#logIn()
-      this.#token = login
-      login.catch(() => {
-        if (this.#token === login) this.#token = undefined
-      })
-    }
-    return this.#token
-  }
-
-  async #logIn(): Promise<string> {
-    const { method, bearerTokenFile, datacenter, meta = {} } = this.#login
-    const body = {
-      AuthMethod: method,
-      BearerToken: decodeFileText(readFileSync(bearerTokenFile), bearerTokenFile).trim(),
-      Meta: meta,
-    }
-    const query = datacenter === undefined ? {} : { dc: datacenter }
-    const response = await super.request('POST', ACL_LOGIN_RESOURCE.path, { body, query, token: '' })
-    const failed = (reason: string) => clientError('LOGIN_FAILED', { method, reason })
-    if (response.status !== 200) throw failed(response.body.toString('utf8').trim())
-    const { SecretID } = this.decode(ACL_LOGIN_RESOURCE, response, 'POST')
-    if (SecretID === '') throw failed('the response contains no token')
-    return SecretID
+    const token = await this.#token.take()
+    if (token !== undefined) await logOut(this.#direct, token, timeoutMs)
   }
 }
