@@ -4,6 +4,11 @@
  */
 
 export { fetchNewestBackup } from './backup/fetch-backup.ts'
+export {
+  ClusterConnection,
+  type ClusterConnectionOptions,
+  withClusterConnection,
+} from './cluster/cluster-connection.ts'
 export { readClusterIntentions, readTerminatingGateways } from './cluster/cluster-intentions.ts'
 export { ClusterTools } from './cluster/cluster-tools.ts'
 export { waitForController } from './cluster/controller-progress.ts'

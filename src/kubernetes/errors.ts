@@ -216,6 +216,22 @@ export const kubernetesError = errorTable({
       `Failed to run "${command}" in pod ${pod}: ${reason}`,
     hint: ({ hint }: { command: string; pod: string; reason: string; hint: string }) => hint,
   },
+  TUNNEL_FAILED: {
+    status: 502,
+    message: ({ pod, reason }: { pod: string; reason: string; hint?: string }) =>
+      `Cannot reach the servers through pod ${pod}: ${reason}`,
+    hint: ({ hint = '' }: { pod: string; reason: string; hint?: string }) => hint,
+  },
+  CLUSTER_ACCESS_DENIED: {
+    status: 403,
+    message: ({ cluster, reason }: ClusterProblem) => `Cannot log in to the servers of ${cluster}: ${reason}`,
+    hint: ({ hint }: ClusterProblem) => hint,
+  },
+  MANAGEMENT_TOKEN_MISSING: {
+    status: 404,
+    message: ({ secretName, secretKey }: { secretName: string; secretKey: string }) =>
+      `key "${secretKey}" not found in Secret "${secretName}"`,
+  },
   NAMES_MIGRATING: {
     status: 409,
     message: () =>

@@ -7,6 +7,7 @@ import { spawn } from 'node:child_process'
 import { StringDecoder } from 'node:string_decoder'
 import { environment } from '#base'
 import { kubernetesError } from '#kubernetes'
+import { openPodTunnel, type PodTunnel, type TunnelTarget } from './pod-tunnel.ts'
 
 /**
  * Timeout for one kubectl or helm command. Long enough for `helm install` to render a chart, and for a slow API server.
@@ -111,6 +112,15 @@ export class ClusterTools {
     await this.kubectl(['get', ...args, '--output', 'jsonpath={range .items[*]}{@}{"\\n"}{end}'], { onOutput })
     if (reason) throw kubernetesError('TOOL_FAILED', { program: 'kubectl', command: 'get', reason })
     return objects
+  }
+
+  /**
+   * Starts a kubectl process that carries connections to the servers. The signal does not end it, so that an interrupted
+   * command can still log out.
+   * @throws TUNNEL_FAILED, TOOL_MISSING
+   */
+  openTunnel(target: TunnelTarget): Promise<PodTunnel> {
+    return openPodTunnel(this.flags, target)
   }
 
   #run(

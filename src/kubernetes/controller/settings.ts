@@ -46,6 +46,8 @@ export const ControllerSettings = struct('ControllerSettings', {
   disruptionBudgets: bool,
   /** Whether the controller maintains the ACL token with which the chart's ServiceMonitor scrapes the servers. */
   metricsToken: bool,
+  /** Whether the release has the roles with which people log in (acl/access-roles.ts). */
+  accessRoles: bool,
   logJson: bool,
   namespace: string,
   datacenter: string,

@@ -1,0 +1,101 @@
+/**
+ * The connection behind `-context`: how every command reaches the HTTP API of a release's servers, and with which token.
+ */
+import { SECOND_MS } from '#base'
+import { HttpClient, type HttpClientOptions, logOut, TokenSource } from '#client'
+import type { ControllerSettings } from '#kubernetes'
+import { type ClusterAccess, type ClusterLoginOptions, obtainClusterToken } from './cluster-login.ts'
+import type { ClusterTools } from './cluster-tools.ts'
+import { readReleaseSettings } from './releases.ts'
+import { ServerRoute } from './server-route.ts'
+
+const LOGOUT_TIMEOUT_MS = 3 * SECOND_MS
+/** Earlier tokens of a long command are left to expire. */
+const MAX_LOGOUTS = 4
+
+export interface ClusterConnectionOptions extends ClusterLoginOptions {
+  /** The release's settings, or its name. Neither is needed if the namespace has only one release. */
+  readonly release?: ControllerSettings | string | undefined
+  /** The pod to connect to; by default a ready server. */
+  readonly pod?: string | undefined
+  /** Reaches the servers at this address instead of through a pod. */
+  readonly direct?: Pick<HttpClientOptions, 'address' | 'tls'> | undefined
+}
+
+/**
+ * Does nothing before the first request, and reconnects and logs in again as needed.
+ *
+ * Requests also throw RELEASE_UNKNOWN, SERVERS_NOT_READY, TUNNEL_FAILED, CLUSTER_ACCESS_DENIED, MANAGEMENT_TOKEN_MISSING,
+ * TOOL_FAILED and TOOL_MISSING.
+ */
+export class ClusterConnection {
+  readonly tools: ClusterTools
+  /** For further clients, which share the tunnel and the token. */
+  readonly clientOptions: HttpClientOptions & { readonly tokenSource: TokenSource }
+  readonly client: HttpClient
+  readonly #release: ClusterConnectionOptions['release']
+  readonly #route: ServerRoute
+  #settings: Promise<ControllerSettings> | undefined
+  #access: ClusterAccess = 'anonymous'
+  #loginTokens: readonly string[] = []
+
+  constructor(tools: ClusterTools, options: ClusterConnectionOptions = {}) {
+    this.tools = tools
+    this.#release = options.release
+    this.#route = new ServerRoute(tools, () => this.settings(), options.pod)
+    const tokenSource = new TokenSource(async () => {
+      const { token, access } = await obtainClusterToken(await this.settings(), tools, this.client, options)
+      this.#access = access
+      if (access !== 'anonymous' && access !== 'management-token')
+        this.#loginTokens = [...this.#loginTokens, token].slice(-MAX_LOGOUTS)
+      return token
+    })
+    const transport = options.direct ?? { address: 'http://localhost', connect: () => this.#route.connect() }
+    this.clientOptions = { ...transport, tokenSource }
+    this.client = new HttpClient({ ...this.clientOptions, signal: tools.signal })
+  }
+
+  /** @throws RELEASE_UNKNOWN, TOOL_FAILED, TOOL_MISSING */
+  settings(): Promise<ControllerSettings> {
+    const release = this.#release
+    if (typeof release === 'object') return Promise.resolve(release)
+    this.#settings ??= readReleaseSettings(release, this.tools).catch((error: unknown) => {
+      this.#settings = undefined
+      throw error
+    })
+    return this.#settings
+  }
+
+  /** The pod that carries the requests. */
+  pod(): Promise<string> {
+    return this.#route.pod()
+  }
+
+  /** Logs in if necessary, and returns what the token stands for. */
+  async access(): Promise<ClusterAccess> {
+    await this.clientOptions.tokenSource.get()
+    return this.#access
+  }
+
+  /** Logs out, and ends the tunnel. */
+  async close(): Promise<void> {
+    await Promise.all(this.#loginTokens.map((token) => logOut(this.client, token, LOGOUT_TIMEOUT_MS)))
+    this.#loginTokens = []
+    this.client.close()
+    this.#route.close()
+  }
+}
+
+/** Calls `use` with a connection, and closes it afterwards. */
+export async function withClusterConnection<T>(
+  tools: ClusterTools,
+  options: ClusterConnectionOptions,
+  use: (connection: ClusterConnection) => Promise<T>,
+): Promise<T> {
+  const connection = new ClusterConnection(tools, options)
+  try {
+    return await use(connection)
+  } finally {
+    await connection.close()
+  }
+}

@@ -1,0 +1,123 @@
+/**
+ * Gets a command's ACL token: by logging in with the user's Kubernetes role, or from the Secret with the management token.
+ */
+import { errorMessageOf, SECOND_MS } from '#base'
+import { clientError, type HttpClient, logIn } from '#client'
+import {
+  ACCESS_ROLES,
+  type AccessRole,
+  accessAuthMethod,
+  accessServiceAccount,
+  type ControllerSettings,
+  decodeSecretValue,
+  hasExternalServers,
+  kubernetesError,
+  managementTokenSecretRef,
+  type Secret,
+} from '#kubernetes'
+import type { ClusterTools } from './cluster-tools.ts'
+import { isForbidden } from './mesh-pods.ts'
+
+/** Servers without a leader cannot store a token, but can still report their status to the management token. */
+const LOGIN_TIMEOUT_MS = 15 * SECOND_MS
+/** The shortest lifetime that Kubernetes allows. */
+const CREDENTIAL_LIFETIME = '10m'
+const GUIDE = 'docs/guides/team-access.md'
+
+/** What a command's token stands for. `anonymous`: the chart does not manage ACLs. */
+export type ClusterAccess = AccessRole | 'management-token' | 'anonymous'
+
+export interface ClusterToken {
+  readonly token: string
+  readonly access: ClusterAccess
+}
+
+export interface ClusterLoginOptions {
+  /** By default the strongest role that the user has, and otherwise the management token. */
+  readonly access?: Exclude<ClusterAccess, 'anonymous'> | undefined
+  /** Receives the reason why a user with a role has got the management token instead. */
+  readonly warn?: ((line: string) => void) | undefined
+}
+
+/** Asks the API server, because a denied token request would appear in its audit log. */
+async function holdsRole(role: AccessRole, settings: ControllerSettings, tools: ClusterTools): Promise<boolean> {
+  const resourceAttributes = {
+    namespace: tools.namespace,
+    verb: 'create',
+    resource: 'serviceaccounts',
+    subresource: 'token',
+    name: accessServiceAccount(settings, role),
+  }
+  const review = {
+    apiVersion: 'authorization.k8s.io/v1',
+    kind: 'SelfSubjectAccessReview',
+    spec: { resourceAttributes },
+  }
+  const path = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews'
+  const answer = await tools.kubectl(['create', '--raw', path, '--filename', '-'], { input: JSON.stringify(review) })
+  return JSON.parse(answer).status?.allowed === true
+}
+
+async function strongestRole(settings: ControllerSettings, tools: ClusterTools): Promise<AccessRole | undefined> {
+  const held = await Promise.all(ACCESS_ROLES.map((role) => holdsRole(role, settings, tools)))
+  return ACCESS_ROLES.findLast((_, at) => held[at])
+}
+
+async function logInAs(role: AccessRole, settings: ControllerSettings, tools: ClusterTools, client: HttpClient) {
+  const account = accessServiceAccount(settings, role)
+  const credential = await tools.kubectl(['create', 'token', account, '--duration', CREDENTIAL_LIFETIME])
+  const login = { method: accessAuthMethod(settings), meta: { role } }
+  return { token: await logIn(client, login, credential, { timeoutMs: LOGIN_TIMEOUT_MS }), access: role }
+}
+
+async function readManagementToken(settings: ControllerSettings, tools: ClusterTools): Promise<ClusterToken> {
+  const key = managementTokenSecretRef(settings)
+  const token = decodeSecretValue(await tools.get<Secret>(['secret', key.secretName]), key.secretKey)
+  if (token === undefined) throw kubernetesError('MANAGEMENT_TOKEN_MISSING', key)
+  return { token: token.trim(), access: 'management-token' }
+}
+
+/**
+ * @param client - a client of the release's servers
+ * @throws CLUSTER_ACCESS_DENIED, MANAGEMENT_TOKEN_MISSING, TOOL_FAILED, TOOL_MISSING; errors from HttpClient
+ */
+export async function obtainClusterToken(
+  settings: ControllerSettings,
+  tools: ClusterTools,
+  client: HttpClient,
+  { access, warn }: ClusterLoginOptions,
+): Promise<ClusterToken> {
+  const { acls, accessRoles } = settings
+  const denied = (reason: string, hint = `see ${GUIDE}`) =>
+    kubernetesError('CLUSTER_ACCESS_DENIED', { cluster: tools.name, reason, hint })
+  const noRoles = () => denied('the release has no roles', `set global.acls.accessRoles=true: see ${GUIDE}`)
+  if (access !== undefined && access !== 'management-token') {
+    if (!accessRoles) throw noRoles()
+    if (!(await holdsRole(access, settings, tools))) throw denied(`you do not have the ${access} role`)
+    return logInAs(access, settings, tools, client)
+  }
+  if (!acls.manage && !(hasExternalServers(settings) && acls.bootstrapToken.secretName !== ''))
+    return { token: '', access: 'anonymous' }
+  if (access === 'management-token') return readManagementToken(settings, tools)
+  const role = accessRoles ? await strongestRole(settings, tools) : undefined
+  let failure: unknown
+  if (role !== undefined) {
+    try {
+      return await logInAs(role, settings, tools, client)
+    } catch (error) {
+      const isLoginBroken =
+        clientError.is(error, 'LOGIN_FAILED') ||
+        clientError.is(error, 'API_TIMEOUT') ||
+        kubernetesError.is(error, 'TOOL_FAILED')
+      if (!isLoginBroken) throw error
+      failure = error
+    }
+  }
+  const management = await readManagementToken(settings, tools).catch((error: unknown) => {
+    if (!isForbidden(error)) throw error
+    if (role !== undefined) throw denied(errorMessageOf(failure), `see ${GUIDE}#when-the-login-fails`)
+    throw accessRoles ? denied(`you have none of the roles ${settings.name}-${ACCESS_ROLES.join(', -')}`) : noRoles()
+  })
+  if (role !== undefined) warn?.(`WARNING: using the management token instead of your role: ${errorMessageOf(failure)}`)
+  return management
+}
