@@ -7,6 +7,7 @@ import { spawn } from 'node:child_process'
 import { environment } from '#base'
 import { kubernetesError } from '#kubernetes'
 import { pagedListUrls, readPagedList } from './paged-lists.ts'
+import { openPodTunnel, type PodTunnel, type TunnelTarget } from './pod-tunnel.ts'
 
 /**
  * Timeout for one kubectl or helm command. Long enough for `helm install` to render a chart, and for a slow API server.
@@ -112,6 +113,15 @@ export class ClusterTools {
     if (!urls) return ((await this.get<{ readonly items?: readonly T[] }>(args))?.items ?? []).map(trim)
     const read = (url: string) => this.kubectl(['get', '--raw', url])
     return (await Promise.all(urls.map((url) => readPagedList(url, read, trim)))).flat()
+  }
+
+  /**
+   * Starts a kubectl process that carries connections to the servers. The signal does not end it, so that an interrupted
+   * command can still log out.
+   * @throws TUNNEL_FAILED, TOOL_MISSING
+   */
+  openTunnel(target: TunnelTarget): Promise<PodTunnel> {
+    return openPodTunnel(this.flags, target)
   }
 
   #run(
