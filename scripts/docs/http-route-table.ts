@@ -500,7 +500,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'operator:write and acl:write',
     ],
     'GET /v1/internal/kubernetes-controllers': [
-      'Lists the leases of Kubernetes controllers. `catch-up=MILLISECONDS` asks the controller of `cluster` to reconcile all changes of at least that age, and needs `operator:write`.',
+      'Lists the leases of Kubernetes controllers. `catch-up=MILLISECONDS` asks the controller of `cluster` to reconcile all changes of at least that age, and also needs `operator:write`, or write access to all intentions.',
       'operator:read',
     ],
     'PUT /v1/internal/kubernetes-controllers': ["Acquires, renews or releases a controller's lease.", 'operator:write'],
