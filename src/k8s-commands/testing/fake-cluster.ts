@@ -1,9 +1,17 @@
 /**
- * Test fixture: answers the commands' kubectl and helm calls from objects in memory.
+ * Test fixture: answers the commands' kubectl and helm calls from objects in memory, and leads their tunnels to a server.
  */
+import { once } from 'node:events'
+import { createServer, type IncomingMessage } from 'node:http'
+import { connect } from 'node:net'
+import { duplexPair } from 'node:stream'
+import { text } from 'node:stream/consumers'
+import { errorMessageOf } from '#base'
+import { CONNECTED_PROXIES_RESOURCE } from '#client'
 import { INIT_CONTAINER_NAME, INJECTED_METADATA_KEYS, type KubeObject, type MeshPod } from '#kubernetes'
 import { type PodFields, testPod } from '../../kubernetes/registration/testing/cluster-fixture.ts'
 import { ClusterTools } from '../cluster/cluster-tools.ts'
+import type { PodTunnel, TunnelTarget } from '../cluster/pod-tunnel.ts'
 
 export const SERVER = { metadata: { name: 'server' }, status: { conditions: [{ type: 'Ready', status: 'True' }] } }
 
@@ -13,8 +21,67 @@ export function podIn(phase: string, key: string, fields: PodFields = {}): MeshP
   return { ...pod, status: { ...pod.status, phase, initContainerStatuses: [{ name: INIT_CONTAINER_NAME }] } }
 }
 
+/** A request that has come through a tunnel. */
+export interface FakeRequest {
+  readonly method: string
+  readonly path: string
+  readonly query: Readonly<Record<string, string>>
+  readonly token: string
+  readonly body: string
+}
+
+/** The error with which a fake server responds with this status. */
+export const httpError = (status: number, message: string): Error => Object.assign(new Error(message), { status })
+
 /** The base of fakes whose kubectl() returns every list as one JSON document. */
 export class FakeTools extends ClusterTools {
+  /** The HTTP address of a real server, to which tunnels lead. Without one, `api` answers. */
+  address = ''
+  /** Returns the JSON of a response. An error becomes the status 500, unless it is from httpError(). */
+  api: (request: FakeRequest) => unknown = () => Promise.reject(new Error('no server'))
+  /** The tunnels that were opened. */
+  readonly tunnels: (TunnelTarget & { isOpen: boolean })[] = []
+
+  override async openTunnel(target: TunnelTarget): Promise<PodTunnel> {
+    const tunnel = { ...target, isOpen: true }
+    this.tunnels.push(tunnel)
+    return {
+      get isOpen() {
+        return tunnel.isOpen
+      },
+      connect: () => this.#connect(),
+      close: () => void Object.assign(tunnel, { isOpen: false }),
+    }
+  }
+
+  async #connect() {
+    if (this.address !== '') {
+      const { hostname, port } = new URL(`http://${this.address.replace('http://', '')}`)
+      const socket = connect(Number(port), hostname)
+      await once(socket, 'connect')
+      return socket
+    }
+    const [here, there] = duplexPair()
+    const server = createServer((request, response) => {
+      this.#answer(request).then(
+        (json) => response.end(JSON.stringify(json)),
+        (error) => response.writeHead(error.status ?? 500).end(errorMessageOf(error)),
+      )
+    })
+    server.emit('connection', there)
+    return Object.assign(here, { setKeepAlive() {}, setTimeout() {}, ref() {}, unref() {} })
+  }
+
+  async #answer(request: IncomingMessage): Promise<unknown> {
+    const { pathname: path, searchParams } = new URL(request.url ?? '', 'http://server')
+    const [method, token] = [request.method ?? '', String(request.headers['x-consul-token'] ?? '')]
+    return this.respond({ method, path, query: Object.fromEntries(searchParams), token, body: await text(request) })
+  }
+
+  protected respond(request: FakeRequest): unknown {
+    return this.api(request)
+  }
+
   override async listTrimmed<T>(args: readonly string[], trim: (object: T) => T): Promise<readonly T[]> {
     return ((await this.get<{ readonly items?: readonly T[] }>(args))?.items ?? []).map(trim)
   }
@@ -49,6 +116,11 @@ export class FakeCluster extends FakeTools {
       ...{ name: 'consul', release: 'consul', namespace: 'consul', datacenter: 'dc1', customResources: true },
       ...{ domain: 'consul', injection: { enabled: true, allowNamespaces: ['*'], ...injection } },
     }
+  }
+
+  protected override respond(request: FakeRequest): unknown {
+    if (request.path !== CONNECTED_PROXIES_RESOURCE.path) return this.api(request)
+    return { Proxies: this.proxies.map((proxy) => ({ ...proxy, Node: 'n1-virtual' })) }
   }
 
   override async helm([verb = '']: readonly string[]): Promise<string> {
