@@ -4,7 +4,7 @@
 
 export { type BlockingQuery, type SendQuery, watchApiResource, watchBlockingQuery } from './blocking-query.ts'
 export { type RequestHeaders, withContentLength } from './body-length.ts'
-export { CONTROLLER_RENEWAL_RESOURCE, lacksControllerLeases, readControllers } from './controllers.ts'
+export { CONTROLLER_RENEWAL_RESOURCE, lacksControllerLeases, readControllers, waitForCatchUp } from './controllers.ts'
 export {
   effectiveEntriesResource,
   isOwnEntry,

@@ -44,10 +44,14 @@ export class ClusterConnection {
     this.#release = options.release
     this.#route = new ServerRoute(tools, () => this.settings(), options.pod)
     const tokenSource = new TokenSource(async () => {
+      // kubectl's start overlaps with the login, and does not count against the first request's timeout.
+      const opening = options.direct ? undefined : this.#route.pod()
+      opening?.catch(() => undefined)
       const { token, access } = await obtainClusterToken(await this.settings(), tools, this.client, options)
       this.#access = access
       if (access !== 'anonymous' && access !== 'management-token')
         this.#loginTokens = [...this.#loginTokens, token].slice(-MAX_LOGOUTS)
+      await opening
       return token
     })
     const transport = options.direct ?? { address: 'http://localhost', connect: () => this.#route.connect() }

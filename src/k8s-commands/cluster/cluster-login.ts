@@ -88,8 +88,8 @@ export async function obtainClusterToken(
   { access, warn }: ClusterLoginOptions,
 ): Promise<ClusterToken> {
   const { acls, accessRoles } = settings
-  const denied = (reason: string, hint = `see ${GUIDE}`) =>
-    kubernetesError('CLUSTER_ACCESS_DENIED', { cluster: tools.name, reason, hint })
+  const denied = (reason: string, hint = `see ${GUIDE}`, cause?: unknown) =>
+    kubernetesError('CLUSTER_ACCESS_DENIED', { cluster: tools.name, reason, hint }, cause)
   const noRoles = () => denied('the release has no roles', `set global.acls.accessRoles=true: see ${GUIDE}`)
   if (access !== undefined && access !== 'management-token') {
     if (!accessRoles) throw noRoles()
@@ -115,7 +115,7 @@ export async function obtainClusterToken(
   }
   const management = await readManagementToken(settings, tools).catch((error: unknown) => {
     if (!isForbidden(error)) throw error
-    if (role !== undefined) throw denied(errorMessageOf(failure), `see ${GUIDE}#when-the-login-fails`)
+    if (role !== undefined) throw denied(errorMessageOf(failure), `see ${GUIDE}#when-the-login-fails`, failure)
     throw accessRoles ? denied(`you have none of the roles ${settings.name}-${ACCESS_ROLES.join(', -')}`) : noRoles()
   })
   if (role !== undefined) warn?.(`WARNING: using the management token instead of your role: ${errorMessageOf(failure)}`)

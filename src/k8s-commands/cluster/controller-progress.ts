@@ -2,17 +2,12 @@
  * Asks a cluster's controller to catch up, for `hanse connect status -wait`.
  */
 import { SECOND_MS, systemClock } from '#base'
-import { ControllerWaitResult } from '#codec'
-import {
-  type ControllerSettings,
-  currentTermOf,
-  kubernetesError,
-  LEASE_DURATION_SECONDS,
-  type Lease,
-} from '#kubernetes'
+import { waitForCatchUp } from '#client'
+import type { ControllerWaitResult } from '#codec'
+import { type ControllerSettings, currentTermOf, LEASE_DURATION_SECONDS, type Lease } from '#kubernetes'
+import type { ClusterConnection } from './cluster-connection.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { isForbidden } from './mesh-pods.ts'
-import { runHanseInServerPod } from './server-shell.ts'
 import { failedCheck, forbiddenCheck, type WaitCheck } from './wait-check.ts'
 
 /** Whether a replica holds the controller's Kubernetes Lease. It allows for skewed clocks. */
@@ -31,31 +26,22 @@ interface WaitTimes {
 
 /** Waits until the servers have everything that was written to the cluster before `sinceMs`, on the system's clock. */
 export async function waitForController(
-  tools: ClusterTools,
-  settings: ControllerSettings,
-  times: WaitTimes,
+  connection: ClusterConnection,
+  { sinceMs, timeoutMs }: WaitTimes,
 ): Promise<WaitCheck> {
+  const { client, tools } = connection
+  const settings = await connection.settings()
   try {
-    return await compareWithLease(tools, settings, await askServers(tools, settings, times))
+    const wait = {
+      cluster: settings.cluster,
+      sinceMs,
+      deadlineMs: systemClock.nowMs() + timeoutMs,
+      signal: tools.signal,
+    }
+    return await compareWithLease(tools, settings, await waitForCatchUp(client, wait))
   } catch (error) {
     return failedCheck(`the controller (deployment/${settings.name}-controller)`, error)
   }
-}
-
-function askServers(
-  tools: ClusterTools,
-  { release, cluster }: ControllerSettings,
-  { sinceMs, timeoutMs }: WaitTimes,
-): Promise<ControllerWaitResult> {
-  const [age, timeout] = [Math.floor(systemClock.nowMs() - sinceMs), Math.ceil(timeoutMs)]
-  const flags = [`-cluster=${cluster}`, `-older-than=${age}ms`, `-timeout=${timeout}ms`, '-format=json']
-  return runHanseInServerPod(['operator', 'kubernetes', 'wait', ...flags], release, tools).then(
-    (json) => ControllerWaitResult.fromJson(json, '', { unknownKeys: 'skip' }),
-    (error: unknown) => {
-      if (!kubernetesError.is(error, 'SERVER_COMMAND_FAILED') || !error.facts['isEarlierRelease']) throw error
-      return ControllerWaitResult.of({ IsUnsupported: true })
-    },
-  )
 }
 
 async function compareWithLease(

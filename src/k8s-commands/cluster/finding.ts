@@ -1,7 +1,10 @@
 /**
  * The result type of the checks in `hanse k8s preflight` and `hanse k8s status`.
  */
-import type { ProblemData } from '#client'
+import { errorMessageOf, HanseError } from '#base'
+import { clientError, type ProblemData } from '#client'
+import { kubernetesError } from '#kubernetes'
+import { isForbidden } from './mesh-pods.ts'
 
 /** The result of one check. */
 export interface Finding {
@@ -34,3 +37,20 @@ export const ignoredValueFinding = (text: string): Finding => ({
   text,
   hint: 'correct or remove the value',
 })
+
+/** Whether RBAC or ACLs deny the user a request. A login that fails for a user who has a role is a fault instead. */
+export function isDenied(error: unknown): boolean {
+  if (kubernetesError.is(error, 'CLUSTER_ACCESS_DENIED')) return error.cause === undefined
+  if (!clientError.is(error)) return isForbidden(error)
+  return error.code === 'API_STATUS' && /^(?:rpc error.*: )?Permission denied/.test(String(error.facts['body']))
+}
+
+/** The finding of a check that could not run. What the user may not read is no problem of the cluster. */
+export function failureFinding(what: string, error: unknown): Finding {
+  // The client's own hints are about a local agent.
+  const hint = error instanceof HanseError && !clientError.is(error) && error.hint ? { hint: error.hint } : {}
+  const text = errorMessageOf(error)
+  return isDenied(error)
+    ? { level: 'warning', what, text: `not checked: ${text}`, ...hint }
+    : { level: 'problem', what, text, ...hint }
+}

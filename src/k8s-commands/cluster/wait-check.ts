@@ -1,10 +1,10 @@
 /**
- * The result of one check of `hanse connect status -context -wait`, and what a failure of kubectl means for it.
+ * The result of one check of `hanse connect status -context -wait`, and what a failed request means for it.
  */
-import { errorMessageOf, resolveForeignDefaults } from '#base'
-import { failureReasonOf } from '#client'
+import { errorMessageOf, HanseError, resolveForeignDefaults } from '#base'
+import { clientError, failureReasonOf } from '#client'
 import { type ControllerSettings, kubernetesError } from '#kubernetes'
-import { isForbidden } from './mesh-pods.ts'
+import { isDenied } from './finding.ts'
 
 /** The result of one check. */
 export interface WaitCheck {
@@ -14,14 +14,19 @@ export interface WaitCheck {
   readonly warning?: string
 }
 
+/** Also looks at the causes, because a command adds a prefix to the client's errors. */
+const mayPass = (error: unknown): boolean =>
+  error instanceof HanseError &&
+  !isDenied(error) &&
+  (kubernetesError.is(error, 'SERVERS_NOT_READY', 'TOOL_FAILED', 'TUNNEL_FAILED') ||
+    clientError.is(error, 'API_UNREACHABLE', 'API_TIMEOUT') ||
+    (clientError.is(error, 'API_STATUS', 'LOGIN_FAILED') &&
+      ['no-server', 'no-store'].includes(failureReasonOf(error.message))) ||
+    mayPass(error.cause))
+
 /** Turns a failure that may pass into an obstacle. @throws any other error */
 export function failedCheck(subject: string, error: unknown): WaitCheck {
-  const mayPass =
-    kubernetesError.is(error, 'SERVERS_NOT_READY') ||
-    kubernetesError.is(error, 'TOOL_FAILED') ||
-    (kubernetesError.is(error, 'SERVER_COMMAND_FAILED') &&
-      ['no-server', 'no-store'].includes(failureReasonOf(error.message)))
-  if (!mayPass || isForbidden(error)) throw error
+  if (!mayPass(error)) throw error
   return { obstacles: [`the state of ${subject} is unknown: ${errorMessageOf(error)}`] }
 }
 
