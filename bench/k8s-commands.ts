@@ -58,10 +58,9 @@ const PORT_FORWARD = `const net = require('net'), server = net.createServer((soc
 }).listen(0, '127.0.0.1', () => console.log('Forwarding from 127.0.0.1:' + server.address().port))`
 
 /** Writes the kubeconfig, and a kubectl and a helm that run the real ones for all that the stand-in serves. */
-function writeTools(folder: string, port: number, answers: Readonly<Record<string, object>>): NodeJS.ProcessEnv {
+function writeTools(folder: string, port: number): NodeJS.ProcessEnv {
   const write = (name: string, content: string) => writeFileSync(join(folder, name), content, { mode: 0o700 })
   const real = (name: string) => execFileSync('sh', ['-c', `command -v ${name}`], { encoding: 'utf8' }).trim()
-  for (const [path, answer] of Object.entries(answers)) write(path.split('/').at(-1) ?? '', JSON.stringify(answer))
   write('forward.cjs', PORT_FORWARD)
   write('values', JSON.stringify(VALUES))
   write('manifest', render('--values', join(folder, 'values')))
@@ -78,10 +77,6 @@ function writeTools(folder: string, port: number, answers: Readonly<Record<strin
     `#!/bin/sh
 case "$*" in
   *' port-forward '*) exec "${process.execPath}" "${folder}/forward.cjs" ;;
-  *' exec '*'connect status'*) exec cat "${folder}/proxies" ;;
-  *' exec '*'federation status'*) exec cat "${folder}/federation-status" ;;
-  *' exec '*'troubleshoot call'*) exec cat "${folder}/call" ;;
-  *' exec '*'kubernetes list'*) exec cat "${folder}/kubernetes-clusters" ;;
 esac
 exec "${real('kubectl')}" "$@"`,
   )
@@ -155,10 +150,10 @@ export async function run(): Promise<readonly BenchResult[]> {
   const results: BenchResult[] = []
   let baseline: Awaited<ReturnType<typeof measure>> | undefined
   for (const state of ['connected', 'stuck', 'outside'] as const) {
-    const { port, answers, counts, close } = await startListedCluster(state, [...ofChart, SERVER_POD])
+    const { port, counts, close } = await startListedCluster(state, [...ofChart, SERVER_POD])
     const folder = mkdtempSync(join(tmpdir(), 'hanse-bench-'))
     try {
-      const env = writeTools(folder, port, answers)
+      const env = writeTools(folder, port)
       baseline ??= await measure(['kubectl', 'get', 'pods', '--all-namespaces', '--output', 'name'], env)
       assert.ok(baseline.output.split('\n').length > PODS, baseline.output.slice(0, 2_000))
       for (const [words, pods, expected] of COMMANDS[state]) {

@@ -120,7 +120,7 @@ function isSelected(selector: string | null, valueOf: (key: string) => unknown):
   })
 }
 
-/** Serves until `close()`. `answers` has the responses of the Hanse servers, by path. */
+/** Serves until `close()`. */
 export async function startListedCluster(state: PodState, ofRelease: readonly ListedObject[]) {
   const all = [...ofRelease, ...applicationObjects(state)]
   const json = new Map(all.map((each) => [each, Buffer.from(JSON.stringify(each))]))
@@ -230,5 +230,5 @@ export async function startListedCluster(state: PodState, ofRelease: readonly Li
   const server = createServer((request, response) => void respond(request, response).catch(() => response.destroy()))
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const close = () => server.close().closeAllConnections()
-  return { port: (server.address() as AddressInfo).port, answers, counts, close }
+  return { port: (server.address() as AddressInfo).port, counts, close }
 }

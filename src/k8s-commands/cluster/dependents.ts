@@ -3,8 +3,7 @@
  * uninstalling the release or disabling sidecar injection.
  */
 import { errorMessageOf, resolveDefaults } from '#base'
-import { FederationStatus } from '#client'
-import { AttachedClusters } from '#codec'
+import { FEDERATION_STATUS_RESOURCE, type FederationStatus, KUBERNETES_CLUSTERS_RESOURCE } from '#client'
 import {
   type ControllerSettings,
   hasExternalServers,
@@ -12,10 +11,9 @@ import {
   joinsByInvitation,
   namespacedNameOf,
 } from '#kubernetes'
+import type { ClusterConnection } from './cluster-connection.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { listInjectedPods } from './mesh-pods.ts'
-import { execInServerPod, findExecTarget } from './server-exec.ts'
-import { createServerCommandRunner } from './server-shell.ts'
 
 const MAX_NAMED_PODS = 20
 
@@ -39,11 +37,12 @@ export async function injectedPodsSummary(settings: ControllerSettings, tools: C
  * Describes what an uninstallation would break; empty if nothing depends on the release. A failed lookup is reported
  * and not thrown, because a broken release must remain removable.
  */
-export async function uninstallWarnings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly string[]> {
+export async function uninstallWarnings(connection: ClusterConnection): Promise<readonly string[]> {
+  const settings = await connection.settings()
   const failed = (what: string) => (error: unknown) => [`Failed to check for ${what}: ${errorMessageOf(error)}`]
   const warnings = await Promise.all([
-    podWarnings(settings, tools).catch(failed('pods with a sidecar')),
-    secondaryWarnings(settings, tools).catch(failed('secondary datacenters')),
+    podWarnings(settings, connection.tools).catch(failed('pods with a sidecar')),
+    secondaryWarnings(settings, connection).catch(failed('secondary datacenters')),
   ])
   return warnings.flat()
 }
@@ -58,18 +57,17 @@ async function podWarnings(settings: ControllerSettings, tools: ClusterTools): P
   ]
 }
 
-async function secondaryWarnings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly string[]> {
+async function secondaryWarnings(settings: ControllerSettings, { client }: ClusterConnection): Promise<readonly string[]> {
   // The datacenter outlives a release without servers.
   if (hasExternalServers(settings)) return []
-  const target = await findExecTarget(settings, tools)
-  const unknown = (reason: string) =>
-    settings.meshGateway.enabled && !isInstalledAsSecondary(settings)
-      ? [`Failed to check for secondary datacenters: ${reason}`]
-      : []
-  if (target === undefined) return unknown('no server pod is ready')
-  const answer = await execInServerPod('hanse federation status -format json', target, tools)
-  if (typeof answer !== 'string') return unknown(answer.text)
-  const { Datacenters, PrimaryDatacenter } = FederationStatus.fromJson(JSON.parse(answer), '', { unknownKeys: 'skip' })
+  let status: FederationStatus
+  try {
+    status = await client.get(FEDERATION_STATUS_RESOURCE)
+  } catch (error) {
+    if (settings.meshGateway.enabled && !isInstalledAsSecondary(settings)) throw error
+    return []
+  }
+  const { Datacenters, PrimaryDatacenter } = status
   // Use the primary that the servers report: after a secondary has been promoted, the Helm values are out of date.
   if (![settings.datacenter, ''].includes(PrimaryDatacenter)) {
     const evict = `hanse federation evict ${settings.datacenter}`
@@ -86,14 +84,11 @@ async function secondaryWarnings(settings: ControllerSettings, tools: ClusterToo
 
 /**
  * Returns the names of the clusters that use a release's servers as external servers.
- * @throws SERVERS_NOT_READY, TOOL_FAILED, TOOL_MISSING
+ * @throws errors from ClusterConnection
  */
-export async function listAttachedClusters(
-  settings: ControllerSettings,
-  tools: ClusterTools,
-): Promise<readonly string[]> {
+export async function listAttachedClusters(connection: ClusterConnection): Promise<readonly string[]> {
+  const settings = await connection.settings()
   if (hasExternalServers(settings) || !resolveDefaults(settings.defaults).acceptsClusters) return []
-  const run = await createServerCommandRunner(settings, tools)
-  const json = await run('hanse operator kubernetes list -format json')
-  return (AttachedClusters.fromJson(json, '', { unknownKeys: 'skip' }).Clusters ?? []).map(({ Name }) => Name)
+  const { Clusters } = await connection.client.get(KUBERNETES_CLUSTERS_RESOURCE)
+  return (Clusters ?? []).map(({ Name }) => Name)
 }

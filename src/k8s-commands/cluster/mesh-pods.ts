@@ -3,7 +3,8 @@
  * The CLI and the controller therefore agree on service names, ports and rejected pods.
  */
 import { errorMessageOf, resolveNaming, splitQualifiedName } from '#base'
-import type { ProxyStatus } from '#codec'
+import { CONNECTED_PROXIES_RESOURCE, type HttpClient } from '#client'
+import type { ProxiesReply, ProxyStatus } from '#codec'
 import {
   ANY_LOGIN,
   belongsToOtherRelease,
@@ -11,7 +12,6 @@ import {
   type ControllerSettings,
   DEFAULT_REGISTRATION_SETTINGS,
   DesiredCatalogModel,
-  hasExternalServers,
   INIT_CONTAINER_NAME,
   INJECTED_METADATA_KEYS,
   INJECTED_PODS_SELECTOR,
@@ -157,9 +157,9 @@ export async function loadDesiredCatalogModel(
   return model
 }
 
-/** The command that lists the datacenter's proxies. Only external servers are certain to have the flag, which saves memory. */
-export const listProxiesCommand = (settings: ControllerSettings): string =>
-  `hanse connect status -format json${hasExternalServers(settings) ? ' -omit-upstreams' : ''}`
+/** Lists the datacenter's proxies. Servers before 0.4.0 ignore the parameter, which saves memory. */
+export const listProxies = (client: HttpClient): Promise<ProxiesReply> =>
+  client.get(CONNECTED_PROXIES_RESOURCE, { query: { 'omit-upstreams': true } })
 
 /**
  * Returns a function that finds a pod's connected proxies, which are the proxies whose IDs start with the pod's name.

@@ -2,6 +2,7 @@
  * Chooses the pod through which a command reaches a release's servers, and keeps a tunnel to it.
  */
 import type { Duplex } from 'node:stream'
+import type { HanseError } from '#base'
 import {
   type ControllerSettings,
   hasExternalServers,
@@ -134,18 +135,20 @@ export class ServerRoute {
           { kind: 'port-forward', pod, ...apiPortOf(found, settings) },
           { kind: 'exec', pod, container: SERVER_CONTAINER },
         ]
-    let reason: string | undefined
+    let failure: HanseError | undefined
     for (const target of targets) {
       try {
         return { target, tunnel: await tools.openTunnel(target) }
       } catch (error) {
-        if (!kubernetesError.is(error, 'TUNNEL_FAILED') || !isForbidden(error)) throw error
-        reason ??= String(error.facts['reason'])
+        if (!kubernetesError.is(error, 'TUNNEL_FAILED')) throw error
+        // A way that the user may take explains more than one that is forbidden.
+        if (failure === undefined || (isForbidden(failure) && !isForbidden(error))) failure = error
       }
     }
+    if (!isForbidden(failure)) throw failure
     const hint = hasExternalServers(settings)
       ? 'without the right to exec into the controller, add -http-addr and -ca-file to reach the external servers directly'
       : 'ask for one of the roles in docs/guides/team-access.md'
-    throw kubernetesError('TUNNEL_FAILED', { pod, reason: reason ?? '', hint })
+    throw kubernetesError('TUNNEL_FAILED', { pod, reason: String(failure?.facts['reason']), hint })
   }
 }

@@ -1,76 +1,62 @@
 /**
  * The steps of `hanse k8s federate` that list the federation's member datacenters and invite a secondary.
  */
-import { type ControllerSettings, encodeSecretData, FederationMembersReply } from '#kubernetes'
+import { foldCase } from '#base'
+import { FederationInviteReply } from '#codec'
+import { encodeSecretData, FederationMembersReply } from '#kubernetes'
+import type { ClusterConnection } from '../cluster/cluster-connection.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
-import { execInServerPod } from '../cluster/server-exec.ts'
 
-const INVITATION = /^hanse-invite-\S+$/m
-
-/** An installed release and its cluster. */
-export interface InstalledRelease {
-  readonly settings: ControllerSettings
-  readonly tools: ClusterTools
-}
-
-const quoted = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`
-
-/** Runs `hanse federation` in one of the Helm release's server pods. @throws unless the output matches `expected` */
-async function run(words: readonly string[], expected: RegExp, { settings, tools }: InstalledRelease): Promise<string> {
-  const server = { metadata: { name: `${settings.name}-server-0` } }
-  const output = await execInServerPod(
-    `hanse federation ${words.map(quoted).join(' ')}`,
-    { settings, server },
-    tools,
-    '',
-  )
-  if (typeof output !== 'string') throw new Error(output.text)
-  const [match] = expected.exec(output) ?? []
-  if (match === undefined) throw new Error(output.trim())
-  return match
-}
+const MEMBERS = { path: '/v1/federation/members', kind: FederationMembersReply }
+const INVITATION = { path: '/v1/federation/invitation', kind: FederationInviteReply }
 
 /** Returns the members of the federation, as a release's servers know them. */
-export async function listFederationMembers(release: InstalledRelease): Promise<FederationMembersReply> {
-  const json = JSON.parse(await run(['members', '-format=json'], /^\{[\s\S]*\}/, release))
-  return FederationMembersReply.fromJson(json, '', { unknownKeys: 'skip' })
-}
+export const listFederationMembers = ({ client }: ClusterConnection): Promise<FederationMembersReply> =>
+  client.get(MEMBERS)
+
+const findMember = async (datacenter: string, primary: ClusterConnection) =>
+  (await listFederationMembers(primary)).Members.find(
+    ({ Datacenter, Status }) => Datacenter === datacenter && Status === 'active',
+  )
 
 /** Returns the method by which a datacenter joined the federation, e.g. `invitation`; undefined for a non-member. */
-export async function readJoinMethod(datacenter: string, primary: InstalledRelease): Promise<string | undefined> {
-  const members = (await listFederationMembers(primary)).Members
-  return members.find(({ Datacenter, Status }) => Datacenter === datacenter && Status === 'active')?.JoinedBy
-}
-
-const grantFlags = (datacenter: string, prefixes: readonly string[]) => [
-  `-dc=${datacenter}`,
-  ...prefixes.map((prefix) => `-config-write=${prefix}`),
-]
+export const readJoinMethod = async (datacenter: string, primary: ClusterConnection): Promise<string | undefined> =>
+  (await findMember(datacenter, primary))?.JoinedBy
 
 /** Creates an invitation in the primary, which the datacenter can redeem to join the federation. */
-export const createInvitationInPrimary = (
+export async function createInvitationInPrimary(
   datacenter: string,
   prefixes: readonly string[],
-  primary: InstalledRelease,
+  { client }: ClusterConnection,
   isOutboundOnly = false,
-): Promise<string> =>
-  run(
-    ['invite', ...grantFlags(datacenter, prefixes), ...(isOutboundOnly ? ['-outbound-only'] : [])],
-    INVITATION,
-    primary,
-  )
+): Promise<string> {
+  const body = {
+    Datacenter: datacenter,
+    ...(isOutboundOnly && { OutboundOnly: true }),
+    ...(prefixes.length > 0 && { ConfigWritePrefixes: prefixes }),
+  }
+  const { Invitation, OutboundOnly } = await client.send('PUT', INVITATION, { body })
+  if (isOutboundOnly && !OutboundOnly) throw new Error("-outbound-only needs Hanse 0.4.0 or later on the primary's servers")
+  return Invitation
+}
 
-/** Replaces the service name prefixes for which an already joined datacenter may write config entries. @returns the command's report */
-export const setConfigWritePrefixes = (
+const describePrefixes = (prefixes: readonly string[]): string =>
+  prefixes.includes('') ? 'every service' : `services that begin with ${prefixes.map((each) => `"${each}"`).join(', ')}`
+
+/** Replaces the service name prefixes for which an already joined datacenter may write config entries. @returns a report */
+export async function setConfigWritePrefixes(
   datacenter: string,
   prefixes: readonly string[],
-  primary: InstalledRelease,
-): Promise<string> =>
-  run(
-    ['grant', ...grantFlags(datacenter, prefixes)],
-    /^Datacenter .* may .*(?:\nRevoked .*ServiceExports\.)?/m,
-    primary,
-  )
+  primary: ClusterConnection,
+): Promise<string> {
+  const before = (await findMember(datacenter, primary))?.ConfigWritePrefixes ?? []
+  const body = { Datacenter: datacenter, ConfigWritePrefixes: prefixes }
+  await primary.client.expect('PUT', '/v1/federation/grant', { body })
+  const revoked = before.filter((each) => !prefixes.some((prefix) => foldCase(each).startsWith(foldCase(prefix))))
+  const granted = `Datacenter "${datacenter}" may write the config entries of ${describePrefixes(prefixes)}.`
+  if (revoked.length === 0) return granted
+  return `${granted}\nRevoked the grant for ${describePrefixes(revoked)}, which also covered their ServiceExports.`
+}
 
 /** Stores an invitation in a Secret in the secondary's cluster. The invitation is passed to kubectl on stdin. */
 export async function storeInvitation(

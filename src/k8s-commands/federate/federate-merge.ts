@@ -4,9 +4,18 @@
  */
 import { approveMerge, describeMergePlan, mergePlanDigest } from '#acl'
 import { MergeApproval, MergePlan } from '#codec'
-import { decodeSecretValue, kubernetesError, managementTokenSecretRef, type Secret } from '#kubernetes'
-import { RECOVERY_TOKEN } from '../cluster/server-exec.ts'
-import type { InstalledRelease } from './federate-invitation.ts'
+import { type ControllerSettings, kubernetesError } from '#kubernetes'
+import type { ClusterConnection } from '../cluster/cluster-connection.ts'
+import type { ClusterTools } from '../cluster/cluster-tools.ts'
+
+/** Path of the server's recovery token, which works when all other tokens fail. Only a process in the pod can read it. */
+export const RECOVERY_TOKEN = '/consul/data/recovery.token'
+
+/** An installed release and its cluster. */
+interface InstalledRelease {
+  readonly settings: ControllerSettings
+  readonly tools: ClusterTools
+}
 
 function followPrimary({ settings }: InstalledRelease, ...words: readonly string[]): readonly string[] {
   const exec = ['exec', '--stdin', `${settings.name}-server-0`, '--container', 'consul', '--']
@@ -27,7 +36,8 @@ export async function readPendingMerge(secondary: InstalledRelease): Promise<Mer
 
 /** The two releases, and the digest that `-keep-data` names. */
 export interface MergeOptions {
-  readonly primary: InstalledRelease
+  /** Has the management token. */
+  readonly primary: ClusterConnection
   readonly secondary: InstalledRelease
   readonly keepData: string
   readonly wallMs: number
@@ -46,9 +56,7 @@ export async function mergeOwnData(plan: MergePlan, options: MergeOptions): Prom
     const hint = `review the entries above, and repeat the command with -keep-data ${digest}`
     throw kubernetesError('CLUSTERS_UNFIT', { problems: [`${tools.name}: it has data of its own\n  hint: ${hint}`] })
   }
-  const { secretName, secretKey } = managementTokenSecretRef(primary.settings)
-  const secret = primary.settings.acls.manage ? await primary.tools.get<Secret>(['secret', secretName]) : undefined
-  const approval = approveMerge(decodeSecretValue(secret, secretKey) ?? '', plan, options.wallMs)
+  const approval = approveMerge(await primary.clientOptions.tokenSource.get(), plan, options.wallMs)
   const input = JSON.stringify(MergeApproval.toJson(approval))
   await tools.kubectl(followPrimary(secondary, '-keep', '-approval-file=-', plan.ClusterID), { input })
   print('   The data has been merged')

@@ -5,8 +5,10 @@
  * between the clusters in memory only.
  */
 import { errorMessageOf, HanseError } from '#base'
+import { CATALOG_SERVICES_RESOURCE } from '#client'
 import { parseFederationSecret, renderFederationSecret } from '#federation'
 import { type ControllerSettings, kubernetesError, secretNames } from '#kubernetes'
+import { type ClusterConnection, withClusterConnection } from '../cluster/cluster-connection.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { readHelmValues } from '../cluster/releases.ts'
 import { configureClusterDns } from '../dns/cluster-dns.ts'
@@ -40,6 +42,7 @@ import { hasOwnCaOrGossipKey, invitedSecondaryHelmValues, secondaryHelmValues } 
  * within seconds, so an error that lasts longer is treated as permanent.
  */
 const INVITE_TIMEOUT_SECONDS = 30
+const LIST_TIMEOUT_MS = 20_000
 const NEEDS_INVITE =
   '-config-write requires -invite, because a secondary that joins with the federation secret can already write every config entry'
 /**
@@ -65,7 +68,9 @@ export async function federateClusters(
   print(`1. Installing "${primary.datacenter}" in ${primary.tools.name}: the primary datacenter, which holds the CA`)
   const ofPrimary = plannedPrimaryValues(plan, await readHelmValues(plan.release, primary.tools))
   const primarySettings = await install(primary, plan, ofPrimary, dependencies)
-  const joining = joinSecondary(plan, primarySettings, apiUrl, dependencies)
+  const joining = withClusterConnection(primary.tools, { release: primarySettings, access: 'management-token' }, (inPrimary) =>
+    joinSecondary(plan, inPrimary, apiUrl, dependencies),
+  )
   const secondarySettings = await warnOfRejectedPodsDuring(joining, plan, dependencies)
   print('7. Configuring DNS in both clusters to resolve mesh names such as api.virtual.dc2.consul')
   for (const { tools } of [primary, secondary]) {
@@ -82,7 +87,7 @@ export async function federateClusters(
 /** Steps 2 to 6. @returns the secondary's settings */
 async function joinSecondary(
   plan: FederatePlan,
-  primarySettings: ControllerSettings,
+  inPrimary: ClusterConnection,
   apiUrl: string,
   dependencies: FederateDependencies,
 ): Promise<ControllerSettings> {
@@ -90,15 +95,15 @@ async function joinSecondary(
   const { print } = dependencies
   const until = (what: string, check: () => Promise<void>) => waitFor(what, check, dependencies)
   const secondarySettings = plan.invite
-    ? await joinByInvitation(plan, primarySettings, dependencies)
-    : await joinWithSecret(plan, primarySettings, apiUrl, dependencies)
+    ? await joinByInvitation(plan, inPrimary, dependencies)
+    : await joinWithSecret(plan, inPrimary, apiUrl, dependencies)
 
   print("6. Verifying that each datacenter can list the other's services")
-  await until(`"${secondary.datacenter}" to read "${primary.datacenter}"`, () =>
-    assertListsServices(secondary.tools, secondarySettings, primary.datacenter),
+  await withClusterConnection(secondary.tools, { release: secondarySettings, access: 'management-token' }, (inSecondary) =>
+    until(`"${secondary.datacenter}" to read "${primary.datacenter}"`, () => assertListsServices(inSecondary, primary.datacenter)),
   )
   await until(`"${primary.datacenter}" to read "${secondary.datacenter}"`, () =>
-    assertListsServices(primary.tools, primarySettings, secondary.datacenter),
+    assertListsServices(inPrimary, secondary.datacenter),
   ).catch(explainOneWayLink(plan))
   return secondarySettings
 }
@@ -111,12 +116,13 @@ async function routeThroughGateways({ tools }: ClusterToFederate, dependencies: 
 /** Copies the federation secret and installs the secondary. @returns the secondary's settings */
 async function joinWithSecret(
   options: FederatePlan,
-  primarySettings: ControllerSettings,
+  inPrimary: ClusterConnection,
   apiUrl: string,
   dependencies: FederateDependencies,
 ): Promise<ControllerSettings> {
   const { primary, secondary } = options
   const { print } = dependencies
+  const primarySettings = await inPrimary.settings()
   const secretName = secretNames(primarySettings).federation
   print('2. Waiting for the federation secret, which is created once the mesh gateways have an address')
   await waitForLoadBalancer('primary', primarySettings, primary.tools, dependencies)
@@ -136,7 +142,7 @@ async function joinWithSecret(
     // The primary's and the secondary's CAs differ after a server CA rotation. A secondary that has already joined
     // retains the old CA for TLS within its datacenter, because its running pods trust only the old CA.
     const lookUp = () =>
-      readJoinMethod(secondary.datacenter.toLowerCase(), { settings: primarySettings, tools: primary.tools })
+      readJoinMethod(secondary.datacenter.toLowerCase(), inPrimary)
     if (
       (await waitFor('the list of members', lookUp, dependencies)) &&
       (await hasServerVolumeClaims(options.release, secondary.tools))
@@ -164,17 +170,17 @@ async function joinWithSecret(
 /** Invites the secondary unless it has joined, and installs it. @returns the secondary's settings */
 async function joinByInvitation(
   options: FederatePlan,
-  settings: ControllerSettings,
+  inPrimary: ClusterConnection,
   dependencies: FederateDependencies,
 ): Promise<ControllerSettings> {
   const { primary, secondary, release, configWrite = [] } = options
   const { print } = dependencies
   const datacenter = secondary.datacenter.toLowerCase()
-  const inPrimary = { settings, tools: primary.tools }
+  const settings = await inPrimary.settings()
   print("2. Waiting for the primary's mesh gateways to get an address, which the invitation contains")
   await waitForLoadBalancer('primary', settings, primary.tools, dependencies)
   const hasGateways = () =>
-    assertListsServices(primary.tools, settings, settings.datacenter, settings.meshGateway.service)
+    assertListsServices(inPrimary, settings.datacenter, settings.meshGateway.service)
   await waitFor('the mesh gateways', hasGateways, dependencies)
   if (options.outboundOnly) {
     // The old gateways of an installed primary have no tunnel agent.
@@ -213,7 +219,7 @@ async function joinByInvitation(
   const findOwnData = async () => {
     const found = await readPendingMerge(inSecondary)
     if (found) return found
-    await assertListsServices(primary.tools, settings, datacenter)
+    await assertListsServices(inPrimary, datacenter)
     return readPendingMerge(inSecondary)
   }
   const ownData = await waitFor(`"${datacenter}" to reach the primary`, findOwnData, dependencies).catch(
@@ -241,13 +247,8 @@ async function applyProxyDefaults(tools: ClusterTools): Promise<void> {
   await tools.kubectl(['create', '--filename', '-'], { input: JSON.stringify(manifest) })
 }
 
-async function assertListsServices(
-  tools: ClusterTools,
-  { name }: ControllerSettings,
-  datacenter: string,
-  service = 'consul',
-): Promise<void> {
-  const exec = ['exec', `statefulset/${name}-server`, '--', 'consul', 'catalog', 'services', '-datacenter', datacenter]
-  const services = await tools.kubectl(exec, { timeoutMs: 20_000 })
-  if (!services.split('\n').includes(service)) throw new Error(`the service "${service}" is not listed yet`)
+/** Asks without a token, as DNS does. */
+async function assertListsServices({ client }: ClusterConnection, dc: string, service = 'consul'): Promise<void> {
+  const services = await client.get(CATALOG_SERVICES_RESOURCE, { query: { dc }, token: '', timeoutMs: LIST_TIMEOUT_MS })
+  if (!Object.hasOwn(services, service)) throw new Error(`the service "${service}" is not listed yet`)
 }

@@ -3,7 +3,7 @@
  */
 import { errorMessageOf, foldCase, intentionPatternCovers, intentionWildcardRank, resolveDefaults } from '#base'
 import { nonNullList } from '#client'
-import { ServiceIntentions, type SourceIntention, struct } from '#codec'
+import { ServiceIntentions, type SourceIntention } from '#codec'
 import {
   buildDesiredConfigEntries,
   CONSUL_API_GROUP,
@@ -13,15 +13,13 @@ import {
   serviceNamingFromSettings,
 } from '#kubernetes'
 import { intentionSourcesOf, LOCAL_KINDS } from '#mesh'
+import { withClusterConnection } from '../cluster/cluster-connection.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
 import { ALL_NAMESPACES_ARGS, listObjects } from '../cluster/mesh-pods.ts'
-import { runHanseInServerPod } from '../cluster/server-shell.ts'
 
 const MAX_LISTED = { findings: 50, callers: 10 } as const
-/** The only command of earlier releases that prints all of the federation's intentions as JSON. */
-const DUMP_INTENTIONS = ['intention', 'suggest', '-dump-inputs', '-window=5s']
-const Dump = struct('SuggestInputs', { Intentions: nonNullList(ServiceIntentions) })
+const INTENTIONS = { path: '/v1/config/service-intentions', kind: nonNullList(ServiceIntentions) }
 
 type Warning = Omit<Finding, 'what'>
 
@@ -76,10 +74,8 @@ async function findChanges(settings: ControllerSettings, tools: ClusterTools): P
   )
   if (intentions.length === 0) return starting
   try {
-    const json = await runHanseInServerPod(DUMP_INTENTIONS, settings.release, tools)
-    const stored = new Map(
-      Dump.fromJson(json, '', { unknownKeys: 'skip' }).Intentions.map((each) => [foldCase(each.Name), each]),
-    )
+    const all = await withClusterConnection(tools, { release: settings }, ({ client }) => client.get(INTENTIONS))
+    const stored = new Map(all.map((each) => [foldCase(each.Name), each]))
     const ending = intentions.flatMap(({ label, entry }): readonly Warning[] => {
       const callers = omittedAllows(entry, stored.get(foldCase(entry.Name)))
       if (callers.length === 0) return []

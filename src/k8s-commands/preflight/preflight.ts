@@ -26,6 +26,7 @@ import {
   type Secret,
 } from '#kubernetes'
 import { checkAdmission } from '../admission/admission-preflight.ts'
+import { withClusterConnection } from '../cluster/cluster-connection.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { injectedPodsSummary, RECREATE_PODS_HINT } from '../cluster/dependents.ts'
 import { checkExternalServers } from '../cluster/external-servers.ts'
@@ -396,7 +397,7 @@ async function checkSecondary(
     const gateways = secret.serverConfig.primaryGateways.join(', ')
     if (answer.is === 'untrusted') {
       const isCaLocal = hasFederationManagedServerCA(
-        await listFederationMembers({ settings, tools }).catch(() => undefined),
+        await withClusterConnection(tools, { release: settings, access: 'management-token' }, listFederationMembers).catch(() => undefined),
       )
       const rotated = ok(
         what,

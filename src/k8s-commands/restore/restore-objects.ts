@@ -14,6 +14,7 @@ import {
 } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
+import { isForbidden } from '../cluster/mesh-pods.ts'
 
 /** How a cluster differs from the objects of a backup. */
 export interface ObjectPlan {
@@ -69,8 +70,11 @@ export const finishRestoreHint = (settings: ControllerSettings, tools: ClusterTo
 
 /** Reports a restore that the operator has not finished, for `hanse k8s status`. */
 export async function checkRestore(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
-  // The user may not be allowed to read Secrets.
-  const marker = await tools.get(['secret', secretNames(settings).restoreMarker]).catch(() => undefined)
+  const marker = await tools.get(['secret', secretNames(settings).restoreMarker]).catch((error: unknown) => {
+    if (!isForbidden(error)) throw error
+    return null
+  })
+  if (marker === null) return [{ level: 'warning', what: 'restore', text: 'not checked: its marker is a Secret, which you may not read' }]
   const text = 'the controller keeps restored config entries that have no custom resource'
   return marker ? [{ level: 'warning', what: 'restore', text, hint: finishRestoreHint(settings, tools) }] : []
 }

@@ -12,11 +12,11 @@ import {
 } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
-import { ALL_NAMESPACES_ARGS, listObjectsIfAllowed } from '../cluster/mesh-pods.ts'
+import { ALL_NAMESPACES_ARGS, listObjects } from '../cluster/mesh-pods.ts'
 
 /** Lists the PortExceptions of all namespaces; none if the chart is too old to have their CRD. */
-export const listPortExceptions = (tools: ClusterTools): Promise<readonly PortException[]> =>
-  listObjectsIfAllowed<PortException>(
+const listPortExceptions = (tools: ClusterTools): Promise<readonly PortException[]> =>
+  listObjects<PortException>(
     tools,
     `${PORT_EXCEPTIONS.plural}.${PORT_EXCEPTIONS.group}`,
     ...ALL_NAMESPACES_ARGS,
@@ -39,7 +39,7 @@ export async function checkAuditMode(
   tools: ClusterTools,
 ): Promise<readonly Finding[]> {
   const [namespaces, exceptions] = await Promise.all([
-    listObjectsIfAllowed<KubeObject>(tools, 'namespaces', '--selector', AUDIT_LABEL),
+    listObjects<KubeObject>(tools, 'namespaces', '--selector', AUDIT_LABEL),
     listPortExceptions(tools),
   ])
   const labeled = namespaces.filter(({ metadata }) => metadata.labels?.[AUDIT_LABEL] === 'true')

@@ -4,7 +4,7 @@
  */
 
 import { errorMessageOf, HOUR_MS, SECOND_MS } from '#base'
-import { FederationStatus, findRootCauses, type ListedTunnel, listTunnels, problemDataOf } from '#client'
+import { FEDERATION_STATUS_RESOURCE, type FederationStatus, findRootCauses, type ListedTunnel, listTunnels, problemDataOf } from '#client'
 import {
   CONSUL_API_GROUP,
   type ConfigMap,
@@ -18,14 +18,15 @@ import {
   type Pod,
   parseEventMessage,
   releaseRecordName,
+  serviceNamingFromSettings,
 } from '#kubernetes'
 import { checkFailedCreates } from '../admission/failed-creates.ts'
+import { type ClusterConnection, withClusterConnection } from '../cluster/cluster-connection.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { hasLeader } from '../cluster/controller-progress.ts'
-import { type Finding, ignoredValueFinding } from '../cluster/finding.ts'
+import { type Finding, failureFinding, ignoredValueFinding, isDenied } from '../cluster/finding.ts'
 import { listObjects } from '../cluster/mesh-pods.ts'
 import { listReleaseSettings } from '../cluster/releases.ts'
-import { execInServerPod, findExecTarget, missingTargetReason, type ServerExecTarget } from '../cluster/server-exec.ts'
 import { nameResources, staysLocal, unpublishedConditionOf } from '../cluster/unsynced-resources.ts'
 import { additionalDnsDomains, diagnoseDnsForwarding, readDnsForwardingTarget } from '../dns/cluster-dns.ts'
 import { checkSocketBalancer } from '../platforms/socket-balancer.ts'
@@ -40,6 +41,7 @@ import { checkQualifiedNameMigration } from './migration-checks.ts'
 import { checkMeshPods } from './pod-checks.ts'
 import { checkPodsAndWorkloads, type KubeEvent, type Workload } from './pod-status.ts'
 import { checkReleaseObjects, checkReleaseWithoutSettings, INJECTOR_DIFFERS } from './release-objects.ts'
+import { explainServerFailure } from './server-failures.ts'
 import { RESTART_HINT } from './uninjected-pods.ts'
 
 /**
@@ -73,7 +75,6 @@ export async function checkClusterStatus(
   nowMs: number,
   options: { readonly pods: boolean } = { pods: false },
 ): Promise<readonly Finding[]> {
-  const list = <T>(...args: readonly string[]) => listObjects<T>(tools, ...args)
   let installed: readonly ControllerSettings[]
   try {
     installed = await listReleaseSettings(tools, 'here')
@@ -94,36 +95,69 @@ export async function checkClusterStatus(
         : 'select a release with -release, or another namespace with -namespace'
     return [{ level: 'problem', what: 'release', text, hint }]
   }
-  const [workloads, pods, events, target] = await Promise.all([
-    list<Workload>('deployments,statefulsets,daemonsets', '--selector', `app=consul,release=${settings.release}`),
-    list<Pod>('pods', '--selector', `app=consul,release=${settings.release}`),
-    list<KubeEvent>('events'),
-    findExecTarget(settings, tools),
-  ])
-  const parts = [federationFindings(settings, target, tools), controllerFindings(settings, events, tools, nowMs)]
-  // First, because a missing object is the likeliest cause of the other problems.
-  parts.unshift(recordFindings(settings, tools))
-  parts.push(checkFailedCreates(settings, tools, options.pods))
-  if (settings.customResources) parts.push(configEntryFindings(tools), checkRestore(settings, tools))
-  if (settings.injection.enabled) parts.push(dnsFindings(settings, tools), checkAuditMode(settings, tools))
-  if (settings.injection.enabled) parts.push(checkEgressLabels(settings, target, tools), checkSocketBalancer(tools))
-  if (settings.apiGateways.enabled) parts.push(checkApiGatewayStatus(settings, tools))
-  if (target) {
-    parts.push(checkGatewayServices(target, tools))
-    if (options.pods) parts.push(checkQualifiedNameMigration(target, tools))
-    if (options.pods) parts.push(checkMeshPods(target, tools, nowMs))
-  }
-  const failed = (error: unknown): readonly Finding[] => [
-    { level: 'problem', what: `cluster of ${tools.name}`, text: errorMessageOf(error) },
-  ]
-  const found = await Promise.all(parts.map((part) => part.catch(failed)))
-  return merged(
-    withRootCauses([
-      ...checkPodsAndWorkloads(workloads, pods, events),
-      ...withSafeRestartHints(found.flat()),
-      ...checkDnsProxy(settings, pods),
-    ]),
+  const notes: Finding[] = []
+  const warn = (line: string) => void notes.push({ level: 'warning', what: 'login', text: line.replace(/^WARNING: /, '') })
+  const found = await withClusterConnection(tools, { release: settings, warn }, (connection) =>
+    checkRelease(connection, nowMs, options.pods),
   )
+  return merged(withRootCauses(withSafeRestartHints([...found, ...notes])))
+}
+
+type Check = () => Promise<readonly Finding[]>
+
+async function checkRelease(connection: ClusterConnection, nowMs: number, hasPods: boolean): Promise<readonly Finding[]> {
+  const { tools } = connection
+  const settings = await connection.settings()
+  const { injection, customResources, apiGateways, gateways } = settings
+  const run = (what: string, check: Check) =>
+    check().catch((error: unknown) => {
+      tools.signal.throwIfAborted()
+      return [failureFinding(isDenied(error) ? what : `cluster of ${tools.name}`, error)]
+    })
+  const failure = connection.access().then(
+    () => undefined,
+    (error: unknown) => error,
+  )
+  // federationFindings() reports the fault if the servers are unreachable.
+  const runWithServers = (what: string, check: Check) =>
+    run(what, async () => {
+      const error = await failure
+      if (isDenied(error)) throw error
+      return error === undefined ? check() : []
+    })
+  const listOwn = <T>(kinds: string) =>
+    listObjects<T>(tools, kinds, '--selector', `app=consul,release=${settings.release}`)
+  const allEvents = listObjects<KubeEvent>(tools, 'events')
+  const events = allEvents.catch(() => [])
+  const parts = [
+    run('pods of the release', async () => {
+      const [workloads, pods] = await Promise.all([
+        listOwn<Workload>('deployments,statefulsets,daemonsets'),
+        listOwn<Pod>('pods'),
+      ])
+      return [...checkPodsAndWorkloads(workloads, pods, await events), ...checkDnsProxy(settings, pods)]
+    }),
+    // Early, because a missing object is the likeliest cause of the other problems.
+    run('objects of the release', () => recordFindings(settings, tools)),
+    run('federation', async () => {
+      const error = await failure
+      return error === undefined ? federationFindings(connection) : [await explainServerFailure(error, connection)]
+    }),
+    run('controller', async () => controllerFindings(settings, await events, tools, nowMs)),
+    run("the controller's errors", () => allEvents.then(() => [])),
+    run('workloads without pods', () => checkFailedCreates(settings, tools, hasPods)),
+    customResources && run('config entries', () => configEntryFindings(tools)),
+    customResources && run('restore', () => checkRestore(settings, tools)),
+    injection.enabled && run('names', () => dnsFindings(settings, tools)),
+    injection.enabled && run('audit mode', () => checkAuditMode(settings, tools)),
+    injection.enabled && run('egress label', () => checkEgressLabels(connection)),
+    injection.enabled && run('pod network', () => checkSocketBalancer(tools)),
+    apiGateways.enabled && run('API gateways', () => checkApiGatewayStatus(settings, tools)),
+    gateways.length > 0 && runWithServers('gateways', () => checkGatewayServices(connection)),
+    hasPods && serviceNamingFromSettings(settings).isMigrating && runWithServers('namespace migration', () => checkQualifiedNameMigration(connection)),
+    hasPods && runWithServers('pods in the mesh', () => checkMeshPods(connection, nowMs)),
+  ]
+  return (await Promise.all(parts)).flatMap((findings) => findings || [])
 }
 
 /** Marks the findings that follow from another. */
@@ -155,14 +189,18 @@ async function recordFindings(settings: ControllerSettings, tools: ClusterTools)
   return [...(await checkReleaseObjects(settings, record, tools)), ...ignoredValuesIn(record).map(ignoredValueFinding)]
 }
 
-/** Checks that pods can resolve mesh DNS names. Skipped if the user cannot read the cluster DNS configuration. */
+/** Checks that pods can resolve mesh DNS names. */
 async function dnsFindings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
   if (settings.injection.dnsRedirection.byDefault) return []
-  const forwarded = await readDnsForwardingTarget(settings, tools).catch(() => undefined)
+  const unlessDenied = (error: unknown) => {
+    if (isDenied(error)) throw error
+    return undefined
+  }
+  const forwarded = await readDnsForwardingTarget(settings, tools).catch(unlessDenied)
   if (forwarded === undefined) return []
   const problems = await Promise.all(
     [forwarded.domain, ...additionalDnsDomains(settings)].map((domain) =>
-      diagnoseDnsForwarding({ ...forwarded, domain }, tools).catch(() => undefined),
+      diagnoseDnsForwarding({ ...forwarded, domain }, tools).catch(unlessDenied),
     ),
   )
   return problems.flatMap((problem) => (problem === undefined ? [] : [{ level: 'warning', what: 'names', ...problem }]))
@@ -238,30 +276,18 @@ function unpublishedFindings(objects: readonly CustomResourceObject[]): readonly
   }))
 }
 
-/** Runs `hanse federation status` with this datacenter's management token. */
-async function federationFindings(
-  settings: ControllerSettings,
-  target: ServerExecTarget | undefined,
-  tools: ClusterTools,
-): Promise<readonly Finding[]> {
+/** Reports what `hanse federation status` shows. */
+async function federationFindings(connection: ClusterConnection): Promise<readonly Finding[]> {
+  const { client, tools } = connection
+  const settings = await connection.settings()
   const isExternal = hasExternalServers(settings)
-  if (target === undefined) {
-    if (isExternal)
-      return [{ level: 'warning', what: 'external servers', text: `not checked: ${missingTargetReason(settings)}` }]
-    const hint = 'check why the server pods are not ready'
-    return [
-      {
-        level: 'problem',
-        code: 'NO_SERVER_READY',
-        what: 'servers',
-        text: 'no server is ready: this datacenter cannot serve reads or writes',
-        hint,
-      },
-    ]
+  let status: FederationStatus
+  try {
+    status = await client.get(FEDERATION_STATUS_RESOURCE)
+  } catch (error) {
+    tools.signal.throwIfAborted()
+    return [await explainServerFailure(error, connection)]
   }
-  const answer = await execInServerPod('hanse federation status -format json', target, tools)
-  if (typeof answer !== 'string') return [answer]
-  const status = FederationStatus.fromJson(JSON.parse(answer), '', { unknownKeys: 'skip' })
   const { Problems, Datacenters, ReachedLimits, Runway } = status
   const found = (what: string, { Message, Hint }: { readonly Message: string; readonly Hint: string }): Finding => ({
     level: 'problem',

@@ -2,29 +2,24 @@
  * The part of `hanse k8s status` that compares the namespaces' egress labels with the modes that the servers have stored.
  */
 import { errorMessageOf } from '#base'
-import { list, NamespacePolicy, struct } from '#codec'
-import { type ControllerSettings, egressModeOf, findEgressLabelProblem, type KubeObject } from '#kubernetes'
+import { nonNullList, readControllers } from '#client'
+import { NamespacePolicy } from '#codec'
+import { egressModeOf, findEgressLabelProblem, type KubeObject } from '#kubernetes'
 import { EGRESS_LABEL } from '#mesh'
-import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import type { ClusterConnection } from '../cluster/cluster-connection.ts'
 import type { Finding } from '../cluster/finding.ts'
-import { listObjectsIfAllowed } from '../cluster/mesh-pods.ts'
-import { execInServerPod, missingTargetReason, type ServerExecTarget } from '../cluster/server-exec.ts'
+import { listObjects } from '../cluster/mesh-pods.ts'
 
-/** The only command that prints the namespaces' policies. */
-const READ_POLICIES = 'hanse intention suggest -dump-inputs -window=5s'
-const StoredPolicies = struct('StoredPolicies', { Egress: struct('EgressInputs', { Policies: list(NamespacePolicy) }) })
+const POLICIES = { path: '/v1/internal/namespace-policies', kind: nonNullList(NamespacePolicy) }
 
 /** Returns the stored egress mode of each of the cluster's namespaces, or why the modes are unknown. */
-async function readStoredModes(
-  target: ServerExecTarget,
-  tools: ClusterTools,
-): Promise<ReadonlyMap<string, string> | string> {
-  const answer = await execInServerPod(READ_POLICIES, target, tools)
-  if (typeof answer !== 'string') return answer.text
-  const { Policies } = StoredPolicies.fromJson(JSON.parse(answer), '', { unknownKeys: 'skip' }).Egress
-  if (Policies === null) return 'the token cannot read the modes, or the server runs a release before 0.5.0'
-  const own = Policies.filter(({ Cluster }) => Cluster === target.settings.cluster)
-  return new Map(own.map(({ Namespace, Egress }) => [Namespace, Egress]))
+async function readStoredModes(connection: ClusterConnection): Promise<ReadonlyMap<string, string> | string> {
+  const { client } = connection
+  const { cluster } = await connection.settings()
+  const policies = await client.get(POLICIES, { query: { cluster: cluster || undefined } })
+  const modes = new Map(policies.flatMap(({ Namespace, Egress }) => (Egress ? [[Namespace, Egress]] : [])))
+  // Egress modes and controller leases came in the same release.
+  return modes.size > 0 || (await readControllers(client)) ? modes : 'the servers run a release before 0.5.0'
 }
 
 function compareModes(labeled: ReadonlyMap<string, string>, stored: ReadonlyMap<string, string>): Finding[] {
@@ -45,30 +40,20 @@ function compareModes(labeled: ReadonlyMap<string, string>, stored: ReadonlyMap<
   return [...applied, ...different]
 }
 
-async function checkStoredModes(
-  labeled: ReadonlyMap<string, string>,
-  settings: ControllerSettings,
-  target: ServerExecTarget | undefined,
-  tools: ClusterTools,
-): Promise<Finding[]> {
-  // The command queries all datacenters, which a cluster without egress control should not wait for.
+async function checkStoredModes(labeled: ReadonlyMap<string, string>, connection: ClusterConnection): Promise<Finding[]> {
   if (labeled.size === 0) return []
-  const stored = target ? await readStoredModes(target, tools).catch(errorMessageOf) : missingTargetReason(settings)
+  const stored = await readStoredModes(connection).catch(errorMessageOf)
   if (typeof stored !== 'string') return compareModes(labeled, stored)
   const text = `unknown whether the servers apply it to ${[...labeled.keys()].join(', ')}: ${stored}`
   return [{ level: 'warning', what: 'egress label', text }]
 }
 
 /** Lists the namespaces of each egress mode, and warns of the labels that do not do what they say. */
-export async function checkEgressLabels(
-  settings: ControllerSettings,
-  target: ServerExecTarget | undefined,
-  tools: ClusterTools,
-): Promise<readonly Finding[]> {
-  const { injection } = settings
-  const namespaces = await listObjectsIfAllowed<KubeObject>(tools, 'namespaces', '--selector', EGRESS_LABEL)
+export async function checkEgressLabels(connection: ClusterConnection): Promise<readonly Finding[]> {
+  const { injection } = await connection.settings()
+  const namespaces = await listObjects<KubeObject>(connection.tools, 'namespaces', '--selector', EGRESS_LABEL)
   const labeled = namespaces.map((each) => [each.metadata.name, egressModeOf(each, injection)] as const)
-  const modes = await checkStoredModes(new Map(labeled.filter(([, mode]) => mode !== '')), settings, target, tools)
+  const modes = await checkStoredModes(new Map(labeled.filter(([, mode]) => mode !== '')), connection)
   const invalid = namespaces.flatMap((each): Finding[] => {
     const text = findEgressLabelProblem(each, injection)
     const what = `namespace ${each.metadata.name}`

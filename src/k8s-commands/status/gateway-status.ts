@@ -2,12 +2,12 @@
  * Status checks for ingress and terminating gateways: each needs a config entry, and an ingress gateway's Service must
  * expose its listener ports.
  */
-import { nonNullList } from '#client'
+import { errorMessageOf } from '#base'
+import { encodePathSegment, nonNullList } from '#client'
 import { int, string, struct } from '#codec'
 import type { EdgeGateway } from '#kubernetes'
-import type { ClusterTools } from '../cluster/cluster-tools.ts'
-import type { Finding } from '../cluster/finding.ts'
-import { execInServerPod, type ServerExecTarget } from '../cluster/server-exec.ts'
+import type { ClusterConnection } from '../cluster/cluster-connection.ts'
+import { type Finding, failureFinding } from '../cluster/finding.ts'
 
 /** The fields read from ingress and terminating gateway config entries. */
 const GatewayEntry = struct('GatewayEntry', {
@@ -22,19 +22,19 @@ const RESOURCES: Readonly<Record<string, string>> = {
 }
 
 /** Reports the services that each ingress or terminating gateway routes to, or why the gateway routes to none. */
-export async function checkGatewayServices(target: ServerExecTarget, tools: ClusterTools): Promise<readonly Finding[]> {
-  const found = target.settings.gateways.map(async (gateway): Promise<readonly Finding[]> => {
+export async function checkGatewayServices(connection: ClusterConnection): Promise<readonly Finding[]> {
+  const found = (await connection.settings()).gateways.map(async (gateway): Promise<readonly Finding[]> => {
     const { kind, name } = gateway
     const what = `gateway ${name}`
-    // No quoting is needed: the chart only accepts names made of lower-case letters, digits and hyphens.
-    const result = await execInServerPod(`hanse config read -kind ${kind} -name ${name}`, target, tools)
-    if (typeof result === 'string') {
-      const entry = GatewayEntry.fromJson(JSON.parse(result), '', { unknownKeys: 'skip' })
+    try {
+      const path = `/v1/config/${kind}/${encodePathSegment(name)}`
+      const entry = await connection.client.get({ path, kind: GatewayEntry })
       return checkGatewayConfigEntry(gateway, entry).map((finding) => ({ ...finding, what }))
+    } catch (error) {
+      if (!errorMessageOf(error).includes('Config entry not found')) return [failureFinding(what, error)]
+      const hint = `apply a resource of kind ${RESOURCES[kind]} named "${name}"`
+      return [{ level: 'warning', what, text: `not configured: it has no ${RESOURCES[kind]} resource`, hint }]
     }
-    if (!result.text.includes('Config entry not found')) return [{ ...result, what }]
-    const hint = `apply a resource of kind ${RESOURCES[kind]} named "${name}"`
-    return [{ level: 'warning', what, text: `not configured: it has no ${RESOURCES[kind]} resource`, hint }]
   })
   return (await Promise.all(found)).flat()
 }

@@ -2,6 +2,8 @@
  * The checks of `hanse k8s check` during a migration to qualified names: the pods to restart and the objects to edit.
  */
 import { foldCase } from '#base'
+import { CATALOG_SERVICES_RESOURCE, type HttpClient, nonNullList } from '#client'
+import { string } from '#codec'
 import {
   CONSUL_API_GROUP,
   type ControllerSettings,
@@ -22,24 +24,36 @@ import {
   serviceNamingFromSettings,
 } from '#kubernetes'
 import { DEFAULT_NAMESPACE, ROUTE_KINDS, splitQualifiedName } from '#mesh'
+import type { ClusterConnection } from '../cluster/cluster-connection.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
 import { listGatewayApiObjects } from '../cluster/gateway-api-objects.ts'
 import { listObjects } from '../cluster/mesh-pods.ts'
-import { execInServerPod, type ServerExecTarget } from '../cluster/server-exec.ts'
 
 const WHAT = 'namespace migration'
-const HEADING = 'services:'
-/** Lists the services of all datacenters, because a resource may configure a service that runs in another cluster. */
-const LIST_SERVICES = `sh -c 'all=$(hanse catalog datacenters) && names=$(for dc in $all; do hanse catalog services -datacenter "$dc" || exit; done) && printf "${HEADING}\\n%s\\n" "$names"'`
+const DATACENTERS = { path: '/v1/catalog/datacenters', kind: nonNullList(string) }
 
 type PodWithPhase = KubeObject & { readonly status?: { readonly phase?: string } }
 
-export async function checkQualifiedNameMigration(
-  target: ServerExecTarget,
-  tools: ClusterTools,
-): Promise<readonly Finding[]> {
-  const { settings } = target
+/**
+ * Lists the services of all datacenters, because a resource may configure a service that runs in another cluster.
+ * @returns the name of a datacenter instead, if it hides services from the token
+ */
+async function listAllServices(client: HttpClient): Promise<readonly string[] | string> {
+  const names = new Set<string>()
+  for (const dc of await client.get(DATACENTERS)) {
+    const response = await client.expect('GET', CATALOG_SERVICES_RESOURCE.path, { query: { dc } })
+    const services = client.decode(CATALOG_SERVICES_RESOURCE, response)
+    // Another datacenter treats a local token as anonymous, and does not say that it has filtered. But each has servers.
+    if (response.headers['x-consul-results-filtered-by-acls'] === 'true' || !('consul' in services)) return dc
+    for (const name of Object.keys(services)) names.add(name)
+  }
+  return [...names]
+}
+
+export async function checkQualifiedNameMigration(connection: ClusterConnection): Promise<readonly Finding[]> {
+  const { client, tools } = connection
+  const settings = await connection.settings()
   const naming = serviceNamingFromSettings(settings)
   if (!naming.isMigrating) return []
   const pods = await tools.listTrimmed<PodWithPhase>(
@@ -61,8 +75,11 @@ export async function checkQualifiedNameMigration(
     const text = `${flat.length} pods have no namespace-qualified service name yet. They run in these namespaces: ${namespaces}`
     return [{ level: 'problem', what: WHAT, text, hint: 'restart these pods, then run this check again' }]
   }
-  const output = await execInServerPod(LIST_SERVICES, target, tools, HEADING)
-  if (typeof output !== 'string') return [output]
+  const services = await listAllServices(client)
+  if (typeof services === 'string') {
+    const text = `not checked: your token may not list all services of ${services}`
+    return [{ level: 'warning', what: WHAT, text, hint: 'run the check with a global token, which every datacenter knows' }]
+  }
   const kinds = CUSTOM_RESOURCE_KINDS.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`).join(',')
   const resources = (
     settings.customResources ? await listObjects<CustomResourceObject>(tools, kinds, '--all-namespaces') : []
@@ -71,7 +88,7 @@ export async function checkQualifiedNameMigration(
   )
   const objects = {
     resources,
-    podNamespaces: namespacesInCatalog(output.split('\n').slice(1)),
+    podNamespaces: namespacesInCatalog(services),
     ...(settings.apiGateways.enabled ? await gatewayApiObjects(settings, tools) : {}),
   }
   const edits = findRequiredMigrationEdits(objects, naming)

@@ -6,7 +6,7 @@
  * was disconnected.
  */
 import { resolveNaming } from '#base'
-import { ProxiesReply, type ProxyStatus } from '#codec'
+import type { ProxyStatus } from '#codec'
 import {
   annotationWarnings,
   type ControllerSettings,
@@ -16,6 +16,7 @@ import {
   namespacedNameOf,
 } from '#kubernetes'
 import { DEFAULT_NAMESPACE } from '#mesh'
+import type { ClusterConnection } from '../cluster/cluster-connection.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
 import {
@@ -26,10 +27,9 @@ import {
   listInjectedPods,
   listObjects,
   listObjectsIfAllowed,
-  listProxiesCommand,
+  listProxies,
   loadDesiredCatalogModel,
 } from '../cluster/mesh-pods.ts'
-import { execInServerPod, type ServerExecTarget } from '../cluster/server-exec.ts'
 import {
   diagnoseMemoryKill,
   diagnosePodStuckInInit,
@@ -61,12 +61,9 @@ const isYoung = ({ metadata }: MeshPod, nowMs: number): boolean =>
  * Checks three groups of pods: the Helm release's injected pods, pods that should have been injected but were not, and
  * the release's gateway pods.
  */
-export async function checkMeshPods(
-  target: ServerExecTarget,
-  tools: ClusterTools,
-  nowMs: number,
-): Promise<readonly Finding[]> {
-  const { settings } = target
+export async function checkMeshPods(connection: ClusterConnection, nowMs: number): Promise<readonly Finding[]> {
+  const { client, tools } = connection
+  const settings = await connection.settings()
   const isInjecting = settings.injection.enabled
   // Read the pods before the proxies. A pod that starts in between would otherwise seem to have no Envoy.
   const [injected, gateways, uninjected, dns] = await Promise.all([
@@ -77,9 +74,7 @@ export async function checkMeshPods(
       ? readDnsForwardingTarget(settings, tools).catch(() => undefined)
       : undefined,
   ])
-  const result = await execInServerPod(listProxiesCommand(settings), target, tools)
-  if (typeof result !== 'string') return [result]
-  const { Proxies, Silent } = ProxiesReply.fromJson(JSON.parse(result), '', { unknownKeys: 'skip' })
+  const { Proxies, Silent } = await listProxies(client)
   // Skip gateway pods that run Hanse's built-in gateway instead of Envoy, because they do not use xDS. Only Envoy
   // gateways have an init container.
   const pods = [...injected, ...gateways.filter((pod) => pod.spec.initContainers !== undefined && isPodActive(pod))]

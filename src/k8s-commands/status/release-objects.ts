@@ -28,6 +28,7 @@ const MAX_PATHS = 3
 const RESTORE_HINT = 'apply the release again: run helm upgrade with the same chart and values, or sync its manifests'
 
 const keyOf = ({ kind, metadata }: KubeObject): string => `${kind}/${metadata.name}`
+const NOT_READABLE = 'not checked: you may not read these objects'
 const unknown = (why: string, hint: string): Finding => ({
   level: 'warning',
   what: WHAT,
@@ -117,7 +118,7 @@ async function compareObjects(
     if (KIND_NOT_SERVED.test(message)) return objects.flatMap((each) => compareObject(each, undefined, isStrict))
     const what = `${first.kind} objects`
     if (/\bforbidden\b/i.test(message))
-      return [{ ...unknown('you may not read them', 'run the check as a user who may get these resources'), what }]
+      return [{ level: 'warning', what, text: NOT_READABLE }]
     const finding = unknown(message, 'check the Kubernetes API server, and run the command again')
     return [{ ...finding, level: isStrict ? 'problem' : 'warning', what }]
   }
@@ -152,8 +153,13 @@ export async function checkReleaseObjects(
   const objects = objectsIn(record)
   if (objects === undefined) return checkWithoutList(settings, isStrict, tools)
   const findings = await compareObjects(objects, isStrict, tools)
-  const text = `all ${objects.length} exist, and the webhooks, permissions and CRDs are unchanged`
-  return findings.length > 0 ? findings : [{ level: 'ok', what: WHAT, text }]
+  const read = objects.filter(({ kind }) => !findings.some(({ what }) => what === `${kind} objects`))
+  if (findings.some(({ text }) => text !== NOT_READABLE) || (read.length === 0 && findings.length > 0)) return findings
+  const text =
+    findings.length === 0
+      ? `all ${objects.length} exist, and the webhooks, permissions and CRDs are unchanged`
+      : `the ${read.length} that you may read exist, and the webhooks, permissions and CRDs among them are unchanged`
+  return [{ level: 'ok', what: WHAT, text }, ...findings]
 }
 
 /**

@@ -3,8 +3,7 @@
  * then from the servers' state.
  */
 import { splitQualifiedName } from '#base'
-import { CallDiagnosis, CallDiagnosisHop, protocolOfL7Hop } from '#client'
-import { ProxiesReply } from '#codec'
+import { CALL_DIAGNOSIS_RESOURCE, CallDiagnosis, CallDiagnosisHop, protocolOfL7Hop } from '#client'
 import {
   type ControllerSettings,
   hasExternalServers,
@@ -18,18 +17,17 @@ import {
   resolvePodMeshOptions,
 } from '#kubernetes'
 import { concludeCall } from '#mesh'
+import { type ClusterConnection, withClusterConnection } from '../cluster/cluster-connection.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import {
   findPodProxies,
   isPodActive,
   listInjectedPods,
   listObjectsIfAllowed,
-  listProxiesCommand,
+  listProxies,
   loadDesiredCatalogModel,
   noneIfForbidden,
 } from '../cluster/mesh-pods.ts'
-import { readReleaseSettings } from '../cluster/releases.ts'
-import { createServerCommandRunner } from '../cluster/server-shell.ts'
 import {
   diagnoseMemoryKill,
   diagnosePodStuckInInit,
@@ -37,7 +35,6 @@ import {
   isBlockedOnMeshContainer,
   listPodWarningEvents,
   type PodDiagnosis,
-  quoteShellWord,
 } from '../cluster/waiting-pods.ts'
 import { meshNameHint } from '../dns/cluster-dns.ts'
 import type { KubeEvent } from '../status/pod-status.ts'
@@ -74,10 +71,14 @@ const MAX_DESTINATIONS = 4
 
 /**
  * Checks each hop of a call from a pod to a service, for `hanse k8s troubleshoot`.
- * @throws RELEASE_UNKNOWN, POD_UNKNOWN, SERVERS_NOT_READY, TOOL_FAILED, TOOL_MISSING
+ * @throws POD_UNKNOWN; errors from ClusterConnection
  */
-export async function troubleshootPodCall(call: PodToServiceCall, tools: ClusterTools): Promise<CallDiagnosis> {
-  const settings = await readReleaseSettings(call.release, tools)
+export const troubleshootPodCall = (call: PodToServiceCall, tools: ClusterTools): Promise<CallDiagnosis> =>
+  withClusterConnection(tools, { release: call.release }, (connection) => followCall(call, connection))
+
+async function followCall(call: PodToServiceCall, connection: ClusterConnection): Promise<CallDiagnosis> {
+  const { client, tools } = connection
+  const settings = await connection.settings()
   const [name = '', namespace = 'default'] = call.pod.split('/').reverse()
   const pod = name === '' ? undefined : await tools.get<MeshPod>(['pod', name, '--namespace', namespace])
   const unknownPod = () => kubernetesError('POD_UNKNOWN', { pod: `${namespace}/${name}` })
@@ -112,8 +113,7 @@ export async function troubleshootPodCall(call: PodToServiceCall, tools: Cluster
   const planned = plan?.instances[0]?.name
   if (planned === undefined) throw unknownPod()
 
-  const run = await createServerCommandRunner(settings, tools)
-  const status = ProxiesReply.fromJson(await run(listProxiesCommand(settings)), '', { unknownKeys: 'skip' })
+  const status = await listProxies(client)
   const connected = findPodProxies(pod, pods, status.Proxies ?? [], settings.cluster).map(({ Service }) => Service)
   const isDisconnected = connected.length === 0 && (status.Silent ?? []).length === 0
   const rejection = isDisconnected ? explainPodRejection(pod, plan, events) : undefined
@@ -134,22 +134,17 @@ export async function troubleshootPodCall(call: PodToServiceCall, tools: Cluster
       ? byName
       : ((await findOutsideDestination(address, { settings, model }, hasNamespace)) ??
         resolveCallDestination(address, { settings, model, plans }))
-  const flags = [
-    ...(hasExternalServers(settings) ? ['-cluster', settings.cluster] : []),
-    ...(call.datacenter === undefined ? [] : ['-datacenter', call.datacenter]),
-    ...(call.path === undefined ? [] : ['-path', call.path]),
-  ]
-  const trace = async (service: string, ...more: readonly string[]) => {
-    const words = [...flags, ...more, '--', source, service].map(quoteShellWord)
-    const answer = await run(`hanse troubleshoot call -format json ${words.join(' ')}`)
-    return CallDiagnosis.fromJson(answer, '', { unknownKeys: 'skip' })
-  }
+  const cluster = hasExternalServers(settings) ? settings.cluster : undefined
+  const trace = (service: string, port?: number) =>
+    client.get(CALL_DIAGNOSIS_RESOURCE, {
+      query: { source, destination: service, port, cluster, target: call.datacenter, path: call.path },
+    })
   let best: CallDiagnosis | undefined
   for (const service of destination.services.slice(0, MAX_DESTINATIONS)) {
     let found = await trace(service)
     const knowsPorts = found.Protocol !== ''
     if (knowsPorts && destination.furtherPort && service === destination.services[0])
-      found = await trace(service, '-port', String(destination.furtherPort))
+      found = await trace(service, destination.furtherPort)
     const ends = { source: { service: source, namespace }, destination: { service, namespace: destination.namespace } }
     const context = { ...ends, datacenter: call.datacenter, settings, tools }
     const hops = found.Hops.map((hop) =>

@@ -19,6 +19,7 @@ import {
   releaseFieldManager,
   secretNames,
 } from '#kubernetes'
+import { withClusterConnection } from '../cluster/cluster-connection.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { listAttachedClusters, uninstallWarnings } from '../cluster/dependents.ts'
 import { detachFromHere } from '../cluster/external-servers.ts'
@@ -56,19 +57,22 @@ const HOOK_TIMEOUT_SECONDS = 200
 export async function uninstallRelease(options: UninstallOptions, tools: ClusterTools): Promise<boolean> {
   const own = { release: options.release, namespace: tools.namespace }
   const settings = (await listReleaseSettings(tools, 'here')).find((each) => isSameRelease(each, own))
-  const warnings = settings === undefined ? [] : [...(await uninstallWarnings(settings, tools))]
-  try {
-    const attached = settings === undefined || options.force ? [] : await listAttachedClusters(settings, tools)
-    if (attached.length > 0) {
-      options.print(
-        `These clusters use the release's servers, and cannot start pods without them: ${attached.join(', ')}`,
-      )
-      options.print('Uninstall them first, remove lost ones with "hanse operator kubernetes remove", or pass -force.')
-      return false
-    }
-  } catch (error) {
-    // A broken release must remain removable.
-    warnings.push(`Failed to check for attached clusters: ${errorMessageOf(error)}`)
+  const warnings: string[] = []
+  const attached =
+    settings &&
+    (await withClusterConnection(tools, { release: settings, access: 'management-token' }, async (connection) => {
+      warnings.push(...(await uninstallWarnings(connection)))
+      if (options.force) return []
+      return listAttachedClusters(connection).catch((error: unknown) => {
+        // A broken release must remain removable.
+        warnings.push(`Failed to check for attached clusters: ${errorMessageOf(error)}`)
+        return []
+      })
+    }))
+  if (attached?.length) {
+    options.print(`These clusters use the release's servers, and cannot start pods without them: ${attached.join(', ')}`)
+    options.print('Uninstall them first, remove lost ones with "hanse operator kubernetes remove", or pass -force.')
+    return false
   }
   for (const line of warnings) options.print(line)
   if (warnings.length > 0 && !(await options.confirm())) return false

@@ -3,11 +3,12 @@
  * an object that somebody else created.
  */
 
+import { CATALOG_SERVICES_RESOURCE } from '#client'
 import { errorMessageOf, qualifiedName } from '#base'
 import { CONSUL_API_GROUP, type KubeObject, kubernetesError, type Secret } from '#kubernetes'
 import { ClusterTools } from '../cluster/cluster-tools.ts'
 import { listObjects } from '../cluster/mesh-pods.ts'
-import { execInServerPod, findExecTarget } from '../cluster/server-exec.ts'
+import { withClusterConnection } from '../cluster/cluster-connection.ts'
 import { formatKubectlCommand } from '../cluster/waiting-pods.ts'
 import { RUN_LABEL, type TestCluster, type TestRun } from './test-run.ts'
 
@@ -73,11 +74,12 @@ export async function assertNamespaceHasNoServices(
   { settings, tools }: TestCluster,
   { namespace }: TestRun,
 ): Promise<void> {
-  const target = await findExecTarget(settings, tools)
   // If the servers do not respond, the checks report that with its cause.
-  const output = target && (await execInServerPod('hanse catalog services', target, tools, '').catch(() => undefined))
+  const services = await withClusterConnection(tools, { release: settings }, ({ client }) =>
+    client.get(CATALOG_SERVICES_RESOURCE).catch(() => ({})),
+  )
   const prefix = qualifiedName(namespace, '')
-  if (typeof output !== 'string' || !output.split('\n').some((name) => name.startsWith(prefix))) return
+  if (!Object.keys(services).some((name) => name.startsWith(prefix))) return
   throw kubernetesError('VERIFY_UNSUPPORTED', {
     reason: `the namespace ${namespace} already has services in ${settings.datacenter}: wait for the run in another cluster to end, or choose a name that no cluster uses`,
   })
