@@ -5,14 +5,15 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { errorMessageOf, HanseError } from '#base'
-import { AutoLoginHttpClient, HttpClient, type HttpClientOptions } from '#client'
+import { AutoLoginHttpClient, HttpClient, type HttpClientOptions, TokenSource } from '#client'
 import { decodePemFileText, privateKeyFromPem } from '#codec'
-import type { CommandContext, FlagSpecs } from './command.ts'
+import type { CommandContext, FlagSpec, FlagSpecs } from './command.ts'
 import { cliError } from './errors.ts'
 
 export const DEFAULT_HTTP_ADDRESS = '127.0.0.1:8500'
 
-export const HTTP_CLIENT_FLAGS: FlagSpecs = {
+/** For a command that works with an agent on this machine, and so has no `-context`. */
+export const LOCAL_AGENT_FLAGS: FlagSpecs = {
   'http-addr': {
     kind: 'string',
     value: 'address',
@@ -39,12 +40,50 @@ export const HTTP_CLIENT_FLAGS: FlagSpecs = {
   },
 }
 
+export const RELEASE_FLAG: FlagSpec = {
+  kind: 'string',
+  value: 'name',
+  help: 'With -context: name of the Helm release, if the namespace has several',
+}
+
+const CLUSTER_FLAGS: FlagSpecs = {
+  context: {
+    kind: 'string',
+    value: 'name',
+    help: 'Reach the servers of this kubeconfig context through kubectl, and log in with your Kubernetes role. Ignores the CONSUL_* variables',
+  },
+  'release-namespace': {
+    kind: 'string',
+    value: 'name',
+    help: 'With -context: namespace of the Helm release (default: consul)',
+  },
+  release: RELEASE_FLAG,
+  'access-role': {
+    kind: 'string',
+    value: 'role',
+    help: 'With -context: log in as viewer, operator or administrator (default: your strongest role, or else the management token)',
+  },
+  'use-management-token': {
+    kind: 'bool',
+    help: 'With -context: read the management token from its Secret instead of logging in',
+  },
+  'server-pod': {
+    kind: 'string',
+    value: 'name',
+    help: 'With -context: the pod to connect to (default: a ready server)',
+  },
+}
+
+/** The dispatcher implements `-context` for every command that has these flags. */
+export const HTTP_CLIENT_FLAGS: FlagSpecs = { ...LOCAL_AGENT_FLAGS, ...CLUSTER_FLAGS }
+
 export const DATACENTER_AND_STALE_FLAGS: FlagSpecs = {
   datacenter: { kind: 'string', value: 'name', help: 'Datacenter to query (default: the agent’s datacenter)' },
   stale: { kind: 'bool', help: 'Allow stale reads from any server' },
 }
 
 export const API_FLAGS: FlagSpecs = { ...HTTP_CLIENT_FLAGS, ...DATACENTER_AND_STALE_FLAGS }
+export const LOCAL_API_FLAGS: FlagSpecs = { ...LOCAL_AGENT_FLAGS, ...DATACENTER_AND_STALE_FLAGS }
 
 /** Reads a text file named by a flag or an environment variable. @throws FILE_UNREADABLE, TEXT_ENCODING */
 export function readTextFile(path: string): string {
@@ -80,14 +119,18 @@ export function readCaDirectory(path: string): string {
     .join('\n')
 }
 
-type ClientContext = Pick<CommandContext, 'flags' | 'env'> & Partial<Pick<CommandContext, 'warn'>>
+type ClientContext = Pick<CommandContext, 'flags' | 'env' | 'cluster'> & Partial<Pick<CommandContext, 'warn'>>
 
 /**
- * Creates an HTTP client for the agent that the flags and environment select. @throws FILE_UNREADABLE, ADDRESS_INVALID,
- * X509_*
+ * Creates an HTTP client for the agent that the flags and environment select.
+ *
+ * @param token - replaces their token, and the login of `-context`
+ * @throws FILE_UNREADABLE, ADDRESS_INVALID, X509_*
  */
-export function createApiClient(where: ClientContext): HttpClient {
-  return new HttpClient(httpClientOptionsFromFlags(where))
+export function createApiClient(where: ClientContext, token?: string): HttpClient {
+  const options = httpClientOptionsFromFlags(where)
+  if (token === undefined) return new HttpClient(options)
+  return new HttpClient({ ...options, tokenSource: new TokenSource(async () => token) })
 }
 
 /**
@@ -119,7 +162,14 @@ const isNonDefault = (name: string | undefined): name is string =>
 /**
  * Builds the HTTP client options (address, token, TLS) from the flags and environment. @throws FILE_UNREADABLE, X509_*
  */
-export function httpClientOptionsFromFlags({ flags, env, warn }: ClientContext): HttpClientOptions {
+export function httpClientOptionsFromFlags({ flags, env, warn, cluster }: ClientContext): HttpClientOptions {
+  const datacenter = flags.string('datacenter')
+  const common = {
+    ...(datacenter === undefined ? {} : { datacenter }),
+    stale: flags.bool('stale'),
+    ...(warn && { onNote: once(warn) }),
+  }
+  if (cluster) return { ...cluster.clientOptions, ...common }
   const pick = (flag: string, variable: string) => flags.string(flag) ?? (env[variable] || undefined)
   const file = (flag: string, variable: string) => {
     const path = pick(flag, variable)
@@ -140,17 +190,14 @@ export function httpClientOptionsFromFlags({ flags, env, warn }: ClientContext):
   const keyPem = file('client-key', 'CONSUL_CLIENT_KEY')
   if (keyPem !== undefined) privateKeyFromPem(keyPem, 'client-key')
   const serverName = pick('tls-server-name', 'CONSUL_TLS_SERVER_NAME')
-  const datacenter = flags.string('datacenter')
   const { CONSUL_HTTP_AUTH: basicAuth, CONSUL_NAMESPACE: namespace, CONSUL_PARTITION: partition } = env
   return {
     address: secure ? `https://${address}` : address,
     ...(token === undefined ? {} : { token }),
-    ...(datacenter === undefined ? {} : { datacenter }),
+    ...common,
     ...(basicAuth ? { basicAuth } : {}),
     ...(isNonDefault(namespace) ? { namespace } : {}),
     ...(isNonDefault(partition) ? { partition } : {}),
-    stale: flags.bool('stale'),
-    ...(warn && { onNote: once(warn) }),
     tls: {
       verify: !/^(0|f|false)$/i.test(env.CONSUL_HTTP_SSL_VERIFY ?? ''),
       ...(caPem === undefined ? {} : { caPem }),

@@ -3,7 +3,7 @@
  *
  * To regenerate it, run `node src/cli/cli-reference.ts > docs/reference/cli.md` with the pinned Node version.
  */
-import { API_FLAGS, DATACENTER_AND_STALE_FLAGS, HTTP_CLIENT_FLAGS } from './api-flags.ts'
+import { API_FLAGS, DATACENTER_AND_STALE_FLAGS, LOCAL_AGENT_FLAGS } from './api-flags.ts'
 import type { Command, FlagSpecs } from './command.ts'
 import { COMMANDS } from './commands.ts'
 import { commandDescription } from './help.ts'
@@ -43,8 +43,9 @@ function flagTable(flags: FlagSpecs): string {
 function section(command: Command): string {
   const shared: FlagSpecs = API_FLAGS
   const own = Object.fromEntries(Object.entries(command.flags).filter(([name, spec]) => shared[name] !== spec))
-  const asks = Object.keys(HTTP_CLIENT_FLAGS).every((name) => Object.hasOwn(command.flags, name))
+  const asks = Object.keys(LOCAL_AGENT_FLAGS).every((name) => Object.hasOwn(command.flags, name))
   const elsewhere = Object.keys(DATACENTER_AND_STALE_FLAGS).every((name) => Object.hasOwn(command.flags, name))
+  const except = Object.hasOwn(command.flags, 'context') ? '' : ', except `-context` and its flags'
   const options = Object.keys(command.flags).length > 0 ? ' [flags]' : ''
   const exits = Object.entries(command.exits ?? {}).map(([status, says]) => `Exit status ${status}: ${says}.`)
   return [
@@ -53,7 +54,9 @@ function section(command: Command): string {
     commandDescription(command),
     exits.join('\n'),
     Object.keys(own).length > 0 ? flagTable(own) : '',
-    asks ? `Also accepts the [client flags](#client-flags)${elsewhere ? ' and `-datacenter`, `-stale`' : ''}.` : '',
+    asks
+      ? `Also accepts the [client flags](#client-flags)${elsewhere ? ' and `-datacenter`, `-stale`' : ''}${except}.`
+      : '',
   ]
     .filter((part) => part !== '')
     .join('\n\n')
@@ -74,6 +77,11 @@ verification, and CONSUL_HTTP_AUTH=user:password sets basic authentication for a
 CONSUL_PARTITION is set, the agent rejects the requests. Hanse has no partitions, and it treats a namespace as part of the service
 name: \`prod_api\` is the service \`api\` in the namespace \`prod\`. The commands \`intention\`, \`troubleshoot call\` and \`config explain\`
 also accept the form \`prod/api\`, and some commands have a -namespace flag.
+
+With \`-context\`, a command reaches the servers of a Kubernetes cluster through your kubectl, logs in with [your role](../guides/team-access.md),
+and logs out when it ends. It ignores the variables above. \`-token\` or \`-token-file\` replaces the login, and \`-http-addr\` connects
+directly instead of through a pod. Files are always those of your machine. \`leave\`, \`maint\`, \`reload\`, \`services\` and
+\`acl set-agent-token\` act on one agent, and need \`-server-pod\`.
 
 ${flagTable(API_FLAGS)}`
   return `${[INTRODUCTION.trimEnd(), ...sections, client].join('\n\n')}\n`

@@ -6,6 +6,7 @@
  */
 import type { Readable, Writable } from 'node:stream'
 import { closestMatch, NS_PER_MS, parseDuration } from '#base'
+import type { ClusterConnection } from '#k8s-commands'
 import { cliError } from './errors.ts'
 
 /** Type and help text of a flag. */
@@ -98,6 +99,8 @@ export interface CommandContext extends CommandIo {
   readonly flags: Flags
   /** Positional arguments. */
   readonly args: readonly string[]
+  /** With `-context`, the connection that the command's HTTP clients use. */
+  readonly cluster?: ClusterConnection
   /** Loads all commands, each with its one-line summary. */
   commands(): Promise<readonly (Command & { readonly summary: string })[]>
   /** Writes a line to standard output. */
@@ -123,6 +126,11 @@ export interface Command {
   readonly args?: readonly [least: number, most: number]
   /** Meaning of the exit statuses other than 0 (success) and 1 (failure). */
   readonly exits?: Readonly<Record<number, string>>
+  /**
+   * How `-context` differs for this command. `needs-pod`: it changes one agent, so any server will not do.
+   * `needs-token`: it acts on the token itself. `no-login`: it works without a token.
+   */
+  readonly withContext?: 'needs-pod' | 'needs-token' | 'no-login'
   /** @returns the exit status */
   run(context: CommandContext): Promise<number>
 }
@@ -131,7 +139,7 @@ export interface Command {
  * Splits a command line into flags and positional arguments.
  *
  * @param options - `flagsAnywhere`: continue to parse flags after a positional argument
- * @throws FLAG_UNKNOWN with the closest known flag; FLAG_VALUE if a value is missing
+ * @throws FLAG_UNKNOWN with the closest known flag; FLAG_VALUE if a value is missing; CONTEXT_UNSUPPORTED
  */
 export function parseFlags(
   words: readonly string[],
@@ -156,6 +164,8 @@ export function parseFlags(
     const equals = body.indexOf('=')
     const name = equals < 0 ? body : body.slice(0, equals)
     const spec = Object.hasOwn(specs, name) ? specs[name] : undefined
+    if (!spec && name === 'context' && 'http-addr' in specs)
+      throw cliError('CONTEXT_UNSUPPORTED', { what: 'This command' })
     if (!spec) throw cliError('FLAG_UNKNOWN', { flag: name, nearest: closestMatch(name, Object.keys(specs)) })
     let value = equals < 0 ? undefined : body.slice(equals + 1)
     if (value === undefined) {

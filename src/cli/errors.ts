@@ -33,6 +33,15 @@ export const cliError = errorTable({
     status: 400,
     message: ({ message }: { message: string }) => message,
   },
+  CONTEXT_UNSUPPORTED: {
+    status: 400,
+    message: ({ what }: { what: string }) => `${what} works with the machine that it runs on, and cannot use -context`,
+  },
+  CLUSTER_PERMISSION_DENIED: {
+    status: 403,
+    message: ({ message }: { message: string; hint: string }) => message,
+    hint: ({ hint }: { message: string; hint: string }) => hint,
+  },
   TAKEOVER_CHECKS_FAILED: {
     status: 400,
     message: ({ problems }: { problems: readonly string[] }) =>

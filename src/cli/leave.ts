@@ -9,6 +9,7 @@ export const command: Command = {
   name: 'leave',
   help: 'Makes the agent leave its gossip pools gracefully and shut down, so that other members do not mark it as failed.',
   flags: HTTP_CLIENT_FLAGS,
+  withContext: 'needs-pod',
   run(context) {
     return withAgentApi(context, async (agent) => {
       await agent.send('Error leaving', 'PUT', '/v1/agent/leave')

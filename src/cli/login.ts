@@ -46,6 +46,7 @@ export const command: Command = {
       help: 'Metadata to include in the token’s description; repeatable',
     },
   },
+  withContext: 'no-login',
   async run(context) {
     const { flags } = context
     const AuthMethod = required(flags, 'method')

@@ -9,6 +9,7 @@ export const command: Command = {
   name: 'logout',
   help: 'Deletes a token that was created by `hanse login`. The token comes from -token, -token-file or the environment.',
   flags: API_FLAGS,
+  withContext: 'needs-token',
   run: (context) =>
     withAgentApi(context, async (agent) => {
       await agent.send('Error destroying token', 'POST', '/v1/acl/logout')

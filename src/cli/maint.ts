@@ -60,6 +60,7 @@ export const command: Command = {
     reason: { kind: 'string', value: 'text', help: 'With -enable: a human-readable reason' },
     service: { kind: 'string', value: 'id', help: 'Apply to this service of the agent instead of the whole node' },
   },
+  withContext: 'needs-pod',
   run(context) {
     const { flags } = context
     checkFlags(flags)

@@ -5,7 +5,7 @@
  */
 import type { Writable } from 'node:stream'
 import { closestMatch, errorCodeOf, errorMessageOf, escapeControlCharacters, HanseError } from '#base'
-import { type Command, type CommandIo, checkArgumentCount, parseFlags } from './command.ts'
+import { type Command, type CommandContext, type CommandIo, checkArgumentCount, parseFlags } from './command.ts'
 import { COMMANDS } from './commands.ts'
 import { cliError } from './errors.ts'
 import { commandHelp, formatCommandList } from './help.ts'
@@ -58,7 +58,7 @@ async function dispatch(words: readonly string[], io: CommandIo): Promise<number
     ? { ...parseFlags([], {}), args: found.rest }
     : parseFlags(found.rest, command.flags, command)
   if (!command.rawArgs) checkArgumentCount(command, args)
-  return command.run({
+  const context: CommandContext = {
     ...io,
     flags,
     args,
@@ -66,7 +66,10 @@ async function dispatch(words: readonly string[], io: CommandIo): Promise<number
       Promise.all(Object.entries(COMMANDS).map(async ([name, { summary }]) => ({ ...(await load(name)), summary }))),
     print,
     warn: linesTo(io.stderr),
-  })
+  }
+  // The `hanse k8s` commands have a `-context` of their own.
+  if (!('release-namespace' in command.flags) || command.name.startsWith('k8s ')) return command.run(context)
+  return (await import('./cluster-context.ts')).runWithClusterFlags(command, context)
 }
 
 const isHelp = (word: string): boolean => /^--?h(elp)?$/.test(word)

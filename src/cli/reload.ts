@@ -9,6 +9,7 @@ export const command: Command = {
   name: 'reload',
   help: 'Makes the agent re-read its configuration and apply the reloadable settings (see docs/reference/configuration.md).',
   flags: HTTP_CLIENT_FLAGS,
+  withContext: 'needs-pod',
   run(context) {
     return withAgentApi(context, async (agent) => {
       await agent.send('Error reloading', 'PUT', '/v1/agent/reload')

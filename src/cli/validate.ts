@@ -6,7 +6,7 @@ import type { LoadedConfig } from '#agent'
 import { errorMessageOf, HanseError, systemClock } from '#base'
 import type { TlsIdentity } from '#net'
 import { withAgentApi } from './agent-api.ts'
-import { HTTP_CLIENT_FLAGS } from './api-flags.ts'
+import { LOCAL_AGENT_FLAGS } from './api-flags.ts'
 import { type Command, checkArgumentCount, type FlagSpecs, parseFlags } from './command.ts'
 import { cliError } from './errors.ts'
 import { ignoredGossipKeyWarning } from './gossip-key.ts'
@@ -23,7 +23,7 @@ const OWN_FLAGS: FlagSpecs = {
     value: 'address',
     help: 'With -compare-agent: the admin address of an Envoy whose version to check. Can be repeated',
   },
-  ...HTTP_CLIENT_FLAGS,
+  ...LOCAL_AGENT_FLAGS,
 }
 
 export const command: Command = {

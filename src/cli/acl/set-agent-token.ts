@@ -11,6 +11,7 @@ export const command: Command = {
   help: 'KIND is default, agent, recovery, replication, config_file_service_registration or dns.',
   args: [2, 2],
   flags: API_FLAGS,
+  withContext: 'needs-pod',
   run: (context) =>
     withAgentApi(context, async (agent) => {
       const [kind = '', token = ''] = context.args

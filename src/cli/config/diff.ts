@@ -14,11 +14,11 @@ import {
 } from '#client'
 import { configEntryName, type EffectiveEntry, encodeGoJson, isConfigEntryKind, string, struct } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
-import { httpClientOptionsFromFlags } from '../api-flags.ts'
+import { HTTP_CLIENT_FLAGS, httpClientOptionsFromFlags } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { resolveServiceArguments } from '../namespaces.ts'
-import { kubectlFromContextFlag, TRAFFIC_SOURCE_FLAGS, withLocalAgentApi } from '../traffic/source.ts'
+import { withLocalAgentApi } from '../traffic/source.ts'
 import {
   ConfigDifferences,
   clip,
@@ -120,7 +120,8 @@ async function compare(context: CommandContext, agent: AgentApi): Promise<Config
     context.flags.list('name').slice(-1),
     true,
   )
-  const isAnonymous = ['', 'anonymous'].includes(httpClientOptionsFromFlags(context).token ?? '')
+  const { token = '', tokenSource } = httpClientOptionsFromFlags(context)
+  const isAnonymous = ['', 'anonymous'].includes(tokenSource ? await tokenSource.get() : token)
   const selection = { kinds: kind ? [kind] : LOCAL_KINDS, name, isAnonymous }
   const doing = 'Error listing the datacenters'
   const Unknown: ConfigDifferences['Unknown'][number][] = []
@@ -145,17 +146,6 @@ async function findDifferences(context: CommandContext): Promise<ConfigDifferenc
   const kind = flags.string('kind')
   if (kind && !isConfigEntryKind(kind))
     throw cliError('FLAG_VALUE', { flag: 'kind', value: kind, wanted: 'a config entry kind' })
-  const cluster = await kubectlFromContextFlag(context)
-  if (cluster) {
-    const { runHanseInServerPod } = await import('#k8s-commands')
-    const passed = ['kind', 'name'].flatMap((name) => (flags.has(name) ? `-${name}=${flags.string(name)}` : []))
-    const json = await runHanseInServerPod(
-      ['config', 'diff', '-format=json', ...passed],
-      flags.string('release'),
-      cluster,
-    )
-    return ConfigDifferences.fromJson(json, '', { unknownKeys: 'skip' })
-  }
   let found = ConfigDifferences.of()
   await withLocalAgentApi(context, async (agent) => {
     found = await compare(context, agent)
@@ -199,7 +189,7 @@ the differing fields. Without -kind, compares the kinds of which a datacenter ca
     [STATUS.unknown]: 'a datacenter did not respond, the token may not read all its entries, or the command failed',
   },
   flags: {
-    ...TRAFFIC_SOURCE_FLAGS,
+    ...HTTP_CLIENT_FLAGS,
     kind: KIND_FLAG,
     name: { kind: 'string', value: 'name', help: 'Compare only the entries with this name' },
     format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },

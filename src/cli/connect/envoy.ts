@@ -1,7 +1,7 @@
 /**
  * `hanse connect envoy`: starts Envoy as a sidecar or gateway, or prints its bootstrap configuration.
  */
-import { API_FLAGS } from '../api-flags.ts'
+import { LOCAL_API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 
 export const command: Command = {
@@ -15,7 +15,7 @@ A mesh gateway that is registered with -accept-tunnels, or in an outbound-only d
 then runs the agent, with Envoy as its child. If either ends, both end.`,
   args: [0, Number.POSITIVE_INFINITY],
   flags: {
-    ...API_FLAGS,
+    ...LOCAL_API_FLAGS,
     'sidecar-for': { kind: 'string', value: 'id', help: 'Run the registered sidecar of the service with this ID' },
     'proxy-id': {
       kind: 'string',

@@ -2,7 +2,7 @@
  * `hanse connect proxy`: runs a built-in sidecar or mesh gateway as a separate process. Each mode imports only its own
  * code, because a gateway needs neither TLS nor HTTP/2.
  */
-import { API_FLAGS } from '../api-flags.ts'
+import { LOCAL_API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
 
@@ -14,7 +14,7 @@ mTLS, according to the catalog, config entries and intentions.
 With -gateway=mesh, runs a mesh gateway, which routes TLS connections between datacenters by SNI. The gateway reads only the
 ClientHello, never terminates TLS, and holds no private key. It gets its routes from the server at -http-addr.`,
   flags: {
-    ...API_FLAGS,
+    ...LOCAL_API_FLAGS,
     gateway: { kind: 'string', value: 'kind', help: 'Gateway kind; the only value is mesh' },
     'sidecar-for': { kind: 'string', value: 'id', help: 'Run the registered sidecar of the service with this ID' },
     register: { kind: 'bool', help: 'Register the gateway with the agent, and re-register it if necessary' },

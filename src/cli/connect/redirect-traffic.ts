@@ -4,7 +4,7 @@
 import { isIPv4, isIPv6 } from 'node:net'
 import { type PodRuleResults, parseHostPort } from '#base'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
-import { API_FLAGS } from '../api-flags.ts'
+import { LOCAL_API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { type AgentPorts, fetchClientAgentPorts } from './agent-ports.ts'
@@ -130,7 +130,7 @@ the sidecar's outbound port, and inbound connections go to its inbound port. Loo
 are not redirected. The rules cover IPv6 only with -ipv6. Needs root, and nftables or iptables. A second run replaces the rules of
 the first.`,
   flags: {
-    ...API_FLAGS,
+    ...LOCAL_API_FLAGS,
     'proxy-id': {
       kind: 'string',
       value: 'id',

@@ -1,17 +1,16 @@
 /**
  * `hanse connect status`: lists a datacenter's proxies, and whether each has its configuration.
  */
-import { escapeControlCharacters, SECOND_MS, sleep, splitQualifiedName, systemClock } from '#base'
+import { escapeControlCharacters, HanseError, SECOND_MS, sleep, splitQualifiedName, systemClock } from '#base'
 import { CONNECTED_PROXIES_RESOURCE } from '#client'
 import { AcknowledgementsReply, encodeGoJson, list, ProxiesReply, type ProxyStatus, struct } from '#codec'
-import type { ClusterTools, WaitCheck } from '#k8s-commands'
+import type { ClusterConnection, WaitCheck } from '#k8s-commands'
 import { withAgentApi } from '../agent-api.ts'
-import { DATACENTER_AND_STALE_FLAGS } from '../api-flags.ts'
+import { API_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { resolveServiceArguments } from '../namespaces.ts'
-import { kubectlFromContextFlag, TRAFFIC_SOURCE_FLAGS } from '../traffic/source.ts'
 import {
   type Change,
   describeProxyState,
@@ -28,8 +27,6 @@ const ERROR_PREFIX = 'Error listing proxies'
 const JSON_INDENT = '    '
 const HEAD = ['Service', 'Proxy', 'Node', 'Data Plane', 'Server', 'Since', 'Configuration']
 const STATE_HEAD = ['State', 'State Since', 'Certificate Expires']
-/** A command in a server pod must end before `kubectl exec` is stopped. */
-const MAX_POD_WAIT_MS = 15 * SECOND_MS
 /** Even `-timeout 0s` lets a working controller answer. */
 const MIN_CONTROLLER_WAIT_MS = 5 * SECOND_MS
 const RESOURCE_POLL_MS = 500
@@ -121,44 +118,25 @@ async function readFromAgent(context: CommandContext, omitsUpstreams: boolean, d
   return result
 }
 
-async function readFromCluster(
-  context: CommandContext,
-  cluster: ClusterTools,
-  omitsUpstreams: boolean,
-  deadlineMs: number | undefined,
-): Promise<Result> {
-  const { flags } = context
-  const { runHanseInServerPod } = await import('#k8s-commands')
-  const passed = ['service', 'datacenter'].flatMap((name) => (flags.has(name) ? `-${name}=${flags.string(name)}` : []))
-  const words = ['connect', 'status', '-format=json', ...passed, ...(omitsUpstreams ? ['-omit-upstreams'] : [])]
-  const read = async (...more: readonly string[]) => {
-    const json = await runHanseInServerPod([...words, ...more], flags.string('release'), cluster, '-omit-upstreams')
-    const { Acknowledgements } = WaitResult.fromJson(json, '', { unknownKeys: 'skip' })
-    return {
-      found: ProxiesReply.fromJson(json, '', { unknownKeys: 'skip' }),
-      acknowledgements: Acknowledgements ?? undefined,
-    }
-  }
-  return deadlineMs === undefined ? read() : waitInCluster(context, cluster, deadlineMs, read)
-}
-
 /** Waits until the servers have what was written to the cluster so far, and then for the proxies and the pods. */
 async function waitInCluster(
   { flags, signal, warn }: CommandContext,
-  cluster: ClusterTools,
+  cluster: ClusterConnection,
   deadlineMs: number,
-  read: (...flags: readonly string[]) => Promise<Result>,
+  read: () => Promise<Result>,
 ): Promise<Result> {
   const sinceMs = systemClock.nowMs()
-  const { checkCustomResources, failedCheck, listPodsWithoutSidecar, readReleaseSettings, waitForController } =
-    await import('#k8s-commands')
-  // This is not retried, so that a wrong context or release fails at once.
-  const settings = await readReleaseSettings(flags.string('release'), cluster)
+  const { checkCustomResources, failedCheck, listPodsWithoutSidecar, waitForController } = await import('#k8s-commands')
+  const { tools } = cluster
+  // These are not retried, so that a wrong context or release, or a missing role, fails at once.
+  const settings = await cluster.settings()
+  await cluster.access().catch((error: unknown) => {
+    if (error instanceof HanseError && error.code === 'CLUSTER_ACCESS_DENIED') throw error
+  })
   const service = flags.string('service')?.replace('/', '_') ?? ''
   const namespace = service.includes('_') ? splitQualifiedName(service).namespace : undefined
   const isLocal = flags.bool('local')
   const leftMs = () => Math.max(0, Math.ceil(deadlineMs - systemClock.nowMs()))
-  const podWaitMs = () => Math.min(leftMs(), MAX_POD_WAIT_MS)
   const untilPassed = async (check: () => Promise<WaitCheck>) => {
     for (;;) {
       const result = await check()
@@ -167,24 +145,22 @@ async function waitInCluster(
     }
   }
   const ofController = await untilPassed(() =>
-    waitForController(cluster, settings, { sinceMs, timeoutMs: Math.max(MIN_CONTROLLER_WAIT_MS, podWaitMs()) }),
+    waitForController(tools, settings, { sinceMs, timeoutMs: Math.max(MIN_CONTROLLER_WAIT_MS, leftMs()) }),
   )
   const ofResources = await untilPassed(() =>
-    checkCustomResources(cluster, settings.release, { namespace, isLocal }).catch((error: unknown) =>
+    checkCustomResources(tools, settings.release, { namespace, isLocal }).catch((error: unknown) =>
       failedCheck('the custom resources', error),
     ),
   )
   for (;;) {
     const checks = [ofController, ofResources]
-    const result = await read('-wait', `-timeout=${podWaitMs()}ms`, ...(isLocal ? ['-local'] : [])).catch(
-      (error: unknown): Result => {
-        checks.push(failedCheck('the proxies', error))
-        return {}
-      },
-    )
-    checks.push(await listPodsWithoutSidecar(cluster, settings, service))
+    const result = await read().catch((error: unknown): Result => {
+      checks.push(failedCheck('the proxies', error))
+      return {}
+    })
+    checks.push(await listPodsWithoutSidecar(tools, settings, service))
     const Obstacles = checks.flatMap(({ obstacles }) => obstacles)
-    const ofCluster = Obstacles.length === 0 ? [] : [AcknowledgementsReply.of({ Datacenter: cluster.name, Obstacles })]
+    const ofCluster = Obstacles.length === 0 ? [] : [AcknowledgementsReply.of({ Datacenter: tools.name, Obstacles })]
     const acknowledgements = [...ofCluster, ...(result.acknowledgements ?? [])]
     if (leftMs() === 0 || isConfirmed(acknowledgements, allChanges(flags, service))) {
       for (const { warning } of checks) if (warning) warn(escapeControlCharacters(`WARNING: ${warning}`))
@@ -208,8 +184,7 @@ only for this datacenter, also while the primary is unreachable.`,
     ...WAIT_EXITS,
   },
   flags: {
-    ...TRAFFIC_SOURCE_FLAGS,
-    ...DATACENTER_AND_STALE_FLAGS,
+    ...API_FLAGS,
     ...WAIT_FLAGS,
     local: { kind: 'bool', help: 'With -wait: confirm only this datacenter, without the primary' },
     service: { kind: 'string', value: 'name', help: 'List, and wait for, only the proxies of this service' },
@@ -220,17 +195,16 @@ only for this datacenter, also while the primary is unreachable.`,
     },
   },
   async run(context) {
-    const { flags, print } = context
+    const { flags, print, cluster } = context
     const isJson = flags.choice('format', ['pretty', 'json']) === 'json'
     const omitsUpstreams = !isJson || flags.bool('omit-upstreams')
     const timeoutMs = waitTimeoutMs(flags)
     if (flags.bool('local') && timeoutMs === undefined)
       throw cliError('ARGUMENTS', { message: '-local requires -wait' })
     const deadlineMs = timeoutMs === undefined ? undefined : systemClock.nowMs() + timeoutMs
-    const cluster = await kubectlFromContextFlag(context)
-    const { found, acknowledgements } = cluster
-      ? await readFromCluster(context, cluster, omitsUpstreams, deadlineMs)
-      : await readFromAgent(context, omitsUpstreams, deadlineMs)
+    const read = () => readFromAgent(context, omitsUpstreams, deadlineMs)
+    const { found, acknowledgements } =
+      cluster && deadlineMs !== undefined ? await waitInCluster(context, cluster, deadlineMs, read) : await read()
     if (isJson) {
       const waited = acknowledgements && WaitResult.toJson({ Acknowledgements: acknowledgements })
       print(

@@ -1,7 +1,7 @@
 /**
  * `hanse connect tunnel`: runs the tunnel agent of an Envoy mesh gateway as a separate process.
  */
-import { API_FLAGS } from '../api-flags.ts'
+import { LOCAL_API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 
 export const command: Command = {
@@ -12,7 +12,7 @@ the agent opens tunnels, through the proxy in HTTPS_PROXY if that is set. In a h
 The Helm chart runs this command in gateway pods. On machines, \`hanse connect envoy -register\` runs the agent itself, unless it
 only prints the bootstrap configuration.`,
   flags: {
-    ...API_FLAGS,
+    ...LOCAL_API_FLAGS,
     service: { kind: 'string', value: 'name', help: 'Service name of the gateway (default: mesh-gateway)' },
     address: {
       kind: 'string',

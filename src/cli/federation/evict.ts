@@ -4,10 +4,9 @@
 
 import { withAgentApi } from '../agent-api.ts'
 import type { Command } from '../command.ts'
-import { withContextFlag } from './in-cluster.ts'
 import { DATACENTER_REMOVAL_FLAGS, runDatacenterRemoval } from './remove-member.ts'
 
-export const command: Command = withContextFlag({
+export const command: Command = {
   name: 'federation evict',
   usage: 'DATACENTER',
   help: `Revokes a secondary datacenter's access to the federation, without its cooperation. All other datacenters close their
@@ -21,4 +20,4 @@ harmless. Run it against any datacenter but the evicted one, with a global token
   flags: DATACENTER_REMOVAL_FLAGS,
   run: (context) =>
     withAgentApi(context, (agent) => runDatacenterRemoval(context, agent, 'evict', context.args[0] ?? '')),
-})
+}

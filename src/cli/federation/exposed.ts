@@ -11,7 +11,6 @@ import { API_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { confirm } from '../confirm.ts'
-import { withContextFlag } from './in-cluster.ts'
 
 const EXPOSED: ApiResource<CompromisedCredentials> = { path: '/v1/federation/exposed', kind: CompromisedCredentials }
 
@@ -31,7 +30,7 @@ function exposedText({ Datacenter, Tokens, AuthMethods }: CompromisedCredentials
   ])
 }
 
-export const command: Command = withContextFlag({
+export const command: Command = {
   name: 'federation exposed',
   help: `Lists a datacenter's exposed (possibly compromised) tokens and auth methods. These existed before you ran
 \`hanse federation rotate -compromised\`, and the rotation did not revoke them. An attacker may have read or created them.
@@ -73,4 +72,4 @@ its binding rules.
       return 0
     })
   },
-})
+}

@@ -7,7 +7,6 @@ import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { withContextFlag } from './in-cluster.ts'
 import { FEDERATION_MEMBER_FLAGS, requireDatacenterFlag } from './invite.ts'
 import { MEMBERS } from './members.ts'
 
@@ -39,7 +38,7 @@ function edited(before: readonly string[], add: readonly string[], remove: reado
   return after
 }
 
-export const command: Command = withContextFlag({
+export const command: Command = {
   name: 'federation grant',
   help: `Lets a datacenter that joined by invitation write the config entries and intentions of selected services, for requests
 made with that datacenter's local tokens. Note that these config entries take effect in all datacenters.
@@ -80,4 +79,4 @@ With ACLs, the command needs a global token with acl:write and operator:write.`,
       return 0
     })
   },
-})
+}

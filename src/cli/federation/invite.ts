@@ -7,7 +7,6 @@ import { withAgentApi } from '../agent-api.ts'
 import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { withContextFlag } from './in-cluster.ts'
 
 const INVITATION = { path: '/v1/federation/invitation', kind: FederationInviteReply } as const
 
@@ -27,7 +26,7 @@ export function requireDatacenterFlag(flags: Flags): string {
   return datacenter
 }
 
-export const command: Command = withContextFlag({
+export const command: Command = {
   name: 'federation invite',
   help: `Prints an invitation to standard output. The invitation can be used once, and only by the datacenter given in -dc. It replaces
 any unused invitation for that datacenter. Keep it secret until it is used. Redeem it with \`hanse federation join\` or
@@ -69,4 +68,4 @@ expired. With ACLs, the command needs a global token with acl:write and operator
       return 0
     })
   },
-})
+}

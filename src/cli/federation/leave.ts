@@ -5,10 +5,9 @@
 import { AGENT_SELF_RESOURCE } from '#client'
 import { withAgentApi } from '../agent-api.ts'
 import type { Command } from '../command.ts'
-import { withContextFlag } from './in-cluster.ts'
 import { DATACENTER_REMOVAL_FLAGS, runDatacenterRemoval } from './remove-member.ts'
 
-export const command: Command = withContextFlag({
+export const command: Command = {
   name: 'federation leave',
   usage: '[DATACENTER]',
   help: `Permanently removes a secondary DATACENTER (default: the agent's datacenter) from the federation. The other datacenters
@@ -24,4 +23,4 @@ Run it against the primary, so that an invited datacenter does not see the token
         context.args[0] ?? (await agent.get('Error leaving federation', AGENT_SELF_RESOURCE)).Config.Datacenter
       return await runDatacenterRemoval(context, agent, 'leave', name)
     }),
-})
+}

@@ -9,7 +9,6 @@ import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { withContextFlag } from './in-cluster.ts'
 import { formatSecurityFeatures } from './protections.ts'
 
 const ERROR_PREFIX = 'Error listing federation members'
@@ -86,7 +85,7 @@ async function fetchMembers(agent: AgentApi): Promise<FederationMembers> {
   return await agent.get(ERROR_PREFIX, MEMBERS, { dc: local.Primary }).catch(() => local)
 }
 
-export const command: Command = withContextFlag({
+export const command: Command = {
   name: 'federation members',
   help: `Lists current and former member datacenters. For each, shows how it joined, its server certificate, the issuers of its
 service certificates, and whether it has applied the primary's latest change. Also shows any key or CA rotation in progress,
@@ -112,4 +111,4 @@ member list, with "unknown" in the Report column.`,
       return 0
     })
   },
-})
+}

@@ -6,9 +6,8 @@ import { randomBytes } from 'node:crypto'
 import { withAgentApi } from '../agent-api.ts'
 import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { withContextFlag } from './in-cluster.ts'
 
-export const command: Command = withContextFlag({
+export const command: Command = {
   name: 'federation prepare-promotion',
   help: `Prints a new promotion key, and revokes the previous one. Keep it outside all datacenters. If the primary is lost, pass it to
 "hanse federation promote -primary-lost -key-file". The key is not an ACL token, and the servers store only its public part.
@@ -24,4 +23,4 @@ Run the command in the primary, with a global token that has acl:write and opera
       context.print(key)
       return 0
     }),
-})
+}

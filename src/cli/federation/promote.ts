@@ -5,11 +5,10 @@
 
 import { PromoteDatacenterReply } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
+import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { confirm } from '../confirm.ts'
 import { cliError } from '../errors.ts'
-import { TRAFFIC_SOURCE_FLAGS } from '../traffic/source.ts'
-import { withContextFlag } from './in-cluster.ts'
 import { PROMOTE_FAILED, PROMOTE_TIMEOUT_MS, promoteWithKeyFile, sendSignedRequest } from './signed-promotion.ts'
 
 function outcomeText(
@@ -33,7 +32,7 @@ function outcomeText(
   return lines.join('\n')
 }
 
-export const command: Command = withContextFlag({
+export const command: Command = {
   name: 'federation promote',
   usage: 'DATACENTER',
   help: `The current primary briefly stops accepting global writes, waits until DATACENTER has replicated everything, and becomes a
@@ -52,7 +51,7 @@ The command works in any datacenter. With ACLs enabled, it needs a global token 
   args: [1, 1],
   flagsAnywhere: true,
   flags: {
-    ...TRAFFIC_SOURCE_FLAGS,
+    ...HTTP_CLIENT_FLAGS,
     'key-file': {
       kind: 'string',
       value: 'file',
@@ -66,7 +65,7 @@ The command works in any datacenter. With ACLs enabled, it needs a global token 
     'signed-request': {
       kind: 'string',
       value: 'json',
-      help: 'Pass a request to the server and print its response; -context runs this in a server pod',
+      help: 'Pass a signed request to the server and print its response',
     },
     'primary-lost': {
       kind: 'bool',
@@ -105,4 +104,4 @@ The command works in any datacenter. With ACLs enabled, it needs a global token 
       return 0
     })
   },
-})
+}

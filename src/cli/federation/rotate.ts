@@ -2,21 +2,20 @@
  * `hanse federation rotate`: shows the plan for a rotation, asks the primary to start it, and prints its progress.
  */
 
-import { deriveRotationId, HttpClient, ROTATION_STATUS_RESOURCE } from '#client'
+import { deriveRotationId, type HttpClient, ROTATION_STATUS_RESOURCE } from '#client'
 import { type RotationPlan, type RotationStatus, ZERO_TIME } from '#codec'
 import { AgentApi } from '../agent-api.ts'
-import { HTTP_CLIENT_FLAGS, httpClientOptionsFromFlags } from '../api-flags.ts'
+import { createApiClient, HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { confirm } from '../confirm.ts'
 import { cliError } from '../errors.ts'
 import { printRotationProgress } from './follow-rotation.ts'
-import { withContextFlag } from './in-cluster.ts'
 import { ManagementTokenFile } from './management-token-file.ts'
 import { formatRotationPlan } from './rotation-text.ts'
 
 const DEFAULT_TOKEN_FILE = 'new-management.token'
 
-export const command: Command = withContextFlag({
+export const command: Command = {
   name: 'federation rotate',
   usage: 'gossip|server-ca|mesh-root|local-ca|replication|all',
   help: `Shows the rotation plan, asks for confirmation (in a terminal), and reports progress. The primary runs the rotation, and
@@ -49,10 +48,7 @@ command writes a new management token to a file, and the primary then revokes th
     }
     const clients: HttpClient[] = []
     const connect: Connect = (token) => {
-      const client = new HttpClient({
-        ...httpClientOptionsFromFlags(context),
-        ...(token === undefined ? {} : { token }),
-      })
+      const client = createApiClient(context, token)
       clients.push(client)
       return client
     }
@@ -62,7 +58,7 @@ command writes a new management token to a file, and the primary then revokes th
       for (const client of clients) client.close()
     }
   },
-})
+}
 
 /** Creates a client with the given token. The default is the token from the flags or environment. */
 type Connect = (token?: string) => HttpClient

@@ -40,7 +40,7 @@ ${WARNING}`,
     namespace: { kind: 'string', value: 'name', help: 'Namespace of the Secret (default: consul)' },
   },
   async run(context) {
-    const { flags, env, print, warn, stdout } = context
+    const { flags, print, warn, stdout } = context
     const replicationToken = await replicationTokenOf(context)
     const files = {
       ca: () => ({
@@ -49,7 +49,7 @@ ${WARNING}`,
       }),
       ...(replicationToken === undefined ? {} : { replicationToken }),
     }
-    const client = createApiClient({ flags, env })
+    const client = createApiClient(context)
     try {
       const secret = await exportFederationSecret(client, files)
       const manifest = renderFederationSecret(secret, flags.string('name'), flags.string('namespace'))

@@ -2,12 +2,10 @@
  * `hanse federation promote -key-file`: signs a promotion on the operator's machine, so that the candidate gets no secret.
  */
 import { systemClock } from '#base'
-import { HttpClient } from '#client'
 import { PromoteDatacenterReply, PromotionNotice, SignedPromotionReply, SignedPromotionRequest } from '#codec'
 import { AgentApi } from '../agent-api.ts'
-import { httpClientOptionsFromFlags, readTextFile } from '../api-flags.ts'
+import { createApiClient, readTextFile } from '../api-flags.ts'
 import type { CommandContext } from '../command.ts'
-import { kubectlFromContextFlag } from '../traffic/source.ts'
 import { ManagementTokenFile } from './management-token-file.ts'
 
 /** Timeout of a promote request. It is long because the server waits for other datacenters at several steps. */
@@ -17,7 +15,7 @@ export const PROMOTE_FAILED = 'Error promoting the datacenter'
 
 /** Sends a request to the agent. It omits the token of the environment, which may be global. @returns JSON */
 export async function sendSignedRequest(context: CommandContext, body: string): Promise<string> {
-  const client = new HttpClient({ ...httpClientOptionsFromFlags(context), token: '' })
+  const client = createApiClient(context, '')
   try {
     const options = { body, timeoutMs: PROMOTE_TIMEOUT_MS }
     const agent = new AgentApi(client, context.signal)
@@ -29,12 +27,7 @@ export async function sendSignedRequest(context: CommandContext, body: string): 
 
 async function send(context: CommandContext, request: SignedPromotionRequest): Promise<SignedPromotionReply> {
   const body = JSON.stringify(SignedPromotionRequest.toJson(request))
-  const parse = (json: unknown) => SignedPromotionReply.fromJson(json, '', { unknownKeys: 'skip' })
-  const cluster = await kubectlFromContextFlag(context)
-  if (!cluster) return parse(JSON.parse(await sendSignedRequest(context, body)))
-  const { runHanseInServerPod } = await import('#k8s-commands')
-  const words = ['federation', 'promote', `-signed-request=${body}`, request.Candidate]
-  return parse(await runHanseInServerPod(words, context.flags.string('release'), cluster))
+  return SignedPromotionReply.fromJson(JSON.parse(await sendSignedRequest(context, body)), '', { unknownKeys: 'skip' })
 }
 
 /** Promotes a datacenter in place of a lost primary. @throws REQUEST_FAILED, FILE_UNREADABLE, FILE_EXISTS */

@@ -17,7 +17,6 @@ import type { Command } from '../command.ts'
 import { formatSeconds, humanDuration } from '../human-duration.ts'
 import { omittedConsequences } from '../omitted-consequences.ts'
 import { formatGatewayTrafficTable, formatStatusChangesTable } from './history.ts'
-import { withContextFlag } from './in-cluster.ts'
 import { formatPromotionReadiness, formatSecurityFeatures } from './protections.ts'
 import { formatTunnels } from './tunnels.ts'
 
@@ -225,7 +224,7 @@ function isHealthy(status: FederationStatus): boolean {
   return problemsOf(status).length === 0 && status.Datacenters.every(({ State }) => State === 'ok')
 }
 
-export const command: Command = withContextFlag({
+export const command: Command = {
   name: 'federation status',
   help: `Shows the agent's view of each datacenter in the federation, the traffic through the mesh gateways, the expiry of the local
 datacenter's certificates, recent changes, and which protections are in effect. For each problem, names the setting involved and how
@@ -248,4 +247,4 @@ if there is any problem. Also lists the limits that local proxies have recently 
       return isHealthy(status) ? 0 : 1
     })
   },
-})
+}

@@ -28,10 +28,7 @@ import { readTextFile } from '../api-flags.ts'
 import { cliError } from '../errors.ts'
 import { fetchTrafficSummary } from '../traffic/source.ts'
 
-/**
- * The input data of `hanse intention suggest`, in the format that `-dump-inputs` prints. With `-context`, the CLI gets
- * this data by running `-dump-inputs` in a server pod, which may run a different Hanse version.
- */
+/** The input data of `hanse intention suggest`, in the format that `-dump-inputs` prints. */
 export const IntentionSuggestCommandInputs = struct('SuggestInputs', {
   Traffic: TrafficSummary,
   Intentions: nonNullList(ServiceIntentions),

@@ -12,7 +12,6 @@ import {
   SourceIntention,
   TerminatingGateway,
 } from '#codec'
-import type { ClusterTools } from '#k8s-commands'
 import type {
   IntentionSuggestion,
   NamespaceSuggestion,
@@ -20,15 +19,11 @@ import type {
   SuggestedIntentionSource,
   SuggestedIntentionsEntry,
 } from '#mesh'
+import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
+import { releaseNamespaceFromFlags } from '../cluster-context.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
-import {
-  kubectlFromContextFlag,
-  parseWindowFlag,
-  releaseNamespaceFromFlags,
-  TRAFFIC_SOURCE_FLAGS,
-  withLocalAgentApi,
-} from '../traffic/source.ts'
+import { parseWindowFlag, withLocalAgentApi } from '../traffic/source.ts'
 import { findPartialTrafficCoverage } from '../traffic/text.ts'
 import {
   describeImpossibleEgress,
@@ -154,8 +149,7 @@ async function asEntries(
 async function asResources(
   { entries, exceptions = [], egress }: Suggestion,
   inputs: IntentionSuggestCommandInputs,
-  { flags }: CommandContext,
-  cluster: ClusterTools | undefined,
+  { flags, cluster }: CommandContext,
 ): Promise<Output> {
   const { readClusterIntentions, readTerminatingGateways } = await import('#k8s-commands')
   const { destinationNamespaceOf } = await import('#mesh')
@@ -177,10 +171,10 @@ async function asResources(
     releaseNamespace: releaseNamespaceFromFlags(flags),
     services: [...inputs.Services, ...declared],
     entries: [...withoutNamesOf(inputs.Intentions, written), ...written],
-    known: cluster && (await readClusterIntentions(flags.string('release'), cluster)),
+    known: cluster && (await readClusterIntentions(flags.string('release'), cluster.tools)),
   }
   const { resources, warnings } = suggestIntentionResources(entries, target)
-  const objects = gateway && cluster ? await readTerminatingGateways(cluster) : []
+  const objects = gateway && cluster ? await readTerminatingGateways(cluster.tools) : []
   const comments = (lines: readonly string[]) => lines.map((line) => `# ${line}\n`).join('')
   // The intentions come last, because they make sidecars route to the gateway.
   const documents = [
@@ -205,15 +199,10 @@ const changeJson = (change: SuggestedIntentionSource) => ({
 })
 
 /** Each cluster has its own audit mode and port exceptions. Without `-context`, one in audit mode is meant. */
-async function ownPolicy(
-  { Policies }: IntentionSuggestCommandInputs,
-  { flags }: CommandContext,
-  tools: ClusterTools | undefined,
-) {
-  if (tools === undefined || Policies.length === 0) return Policies.find(({ Audit }) => Audit) ?? Policies[0]
-  const { readReleaseSettings } = await import('#k8s-commands')
-  const { cluster } = await readReleaseSettings(flags.string('release'), tools)
-  return Policies.find(({ Cluster }) => Cluster === cluster)
+async function ownPolicy({ Policies }: IntentionSuggestCommandInputs, { cluster }: CommandContext) {
+  if (cluster === undefined || Policies.length === 0) return Policies.find(({ Audit }) => Audit) ?? Policies[0]
+  const settings = await cluster.settings()
+  return Policies.find(({ Cluster }) => Cluster === settings.cluster)
 }
 
 export const command: Command = {
@@ -228,7 +217,7 @@ TerminatingGateway with its existing and new links, and intentions for the obser
 omitted if no terminating gateway is registered. Calls that egress control blocked are only counted, unless you pass -blocked.`,
   exits: { [STATUS_INCOMPLETE]: 'the output may not cover all calls; see the warnings' },
   flags: {
-    ...TRAFFIC_SOURCE_FLAGS,
+    ...HTTP_CLIENT_FLAGS,
     namespace: {
       kind: 'string',
       value: 'name',
@@ -272,7 +261,6 @@ omitted if no terminating gateway is registered. Calls that egress control block
       throw cliError('FLAG_VALUE', { flag: 'namespace', value: namespace, wanted: 'the name of one namespace' })
     const allowsBlocked = flags.bool('blocked')
     const saved = flags.list('include').flatMap(readSavedTrafficSummaries)
-    const cluster = await kubectlFromContextFlag(context)
     const hosts = await namedHostsFromFlags(context)
 
     const suggest = async (inputs: IntentionSuggestCommandInputs) => {
@@ -292,7 +280,7 @@ omitted if no terminating gateway is registered. Calls that egress control block
         services: inputs.Services,
         observedOnly: flags.bool('observed-only'),
       }
-      const policy = (await ownPolicy(inputs, context, cluster)) ?? NamespacePolicy.of({ Namespace: namespace })
+      const policy = (await ownPolicy(inputs, context)) ?? NamespacePolicy.of({ Namespace: namespace })
       const callers = summaries.flatMap(({ OutsideCallers }) => OutsideCallers ?? [])
 
       const auditedIn = inputs.Overrides.filter(({ AuditNamespaces }) => AuditNamespaces.includes(namespace)).map(
@@ -355,7 +343,7 @@ omitted if no terminating gateway is registered. Calls that egress control block
         }
         print(encodeGoJson(report, { indent: JSON_INDENT }))
       } else {
-        const output = await (format === 'yaml' ? asResources : asEntries)(suggestion, inputs, context, cluster)
+        const output = await (format === 'yaml' ? asResources : asEntries)(suggestion, inputs, context)
         warnings.push(...output.warnings)
         if (output.text !== '') print(output.text)
         const report = [
@@ -367,19 +355,8 @@ omitted if no terminating gateway is registered. Calls that egress control block
       return warnings.length + egress.warnings.length === 0 ? 0 : STATUS_INCOMPLETE
     }
 
-    if (cluster === undefined)
-      return withLocalAgentApi(context, async (agent) =>
-        suggest(await fetchIntentionSuggestInputs(agent, window, namespace)),
-      )
-    const { runHanseInServerPod } = await import('#k8s-commands')
-    const words = [
-      'intention',
-      'suggest',
-      '-dump-inputs',
-      `-window=${window}`,
-      ...(namespace ? [`-namespace=${namespace}`] : []),
-    ]
-    const json = await runHanseInServerPod(words, flags.string('release'), cluster)
-    return suggest(IntentionSuggestCommandInputs.fromJson(json, '', { unknownKeys: 'skip' }))
+    return withLocalAgentApi(context, async (agent) =>
+      suggest(await fetchIntentionSuggestInputs(agent, window, namespace)),
+    )
   },
 }

@@ -12,7 +12,7 @@ import {
   withoutBrackets,
 } from '#base'
 import { ACL_TOKEN_SELF_RESOURCE, AutoLoginHttpClient } from '#client'
-import { createLongRunningApiClient, HTTP_CLIENT_FLAGS, httpClientOptionsFromFlags } from '../api-flags.ts'
+import { createLongRunningApiClient, httpClientOptionsFromFlags, LOCAL_AGENT_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { createLogWriter } from '../log-output.ts'
 
@@ -23,7 +23,7 @@ export const command: Command = {
   help: `Forwards DNS queries to the gRPC port of the servers that the host in -http-addr resolves to. With \`externalServers\`, the Helm chart runs
 this command behind the DNS Service. It logs in as the CONSUL_LOGIN_* variables specify.`,
   flags: {
-    ...HTTP_CLIENT_FLAGS,
+    ...LOCAL_AGENT_FLAGS,
     address: { kind: 'string', value: 'address', help: 'Address to listen on (default: all)' },
     port: { kind: 'number', value: 'port', help: 'UDP and TCP port to listen on (default: 8600)' },
     'grpc-port': { kind: 'number', value: 'port', help: 'gRPC port of the servers (default: 8502)' },

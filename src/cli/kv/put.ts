@@ -3,7 +3,7 @@
  */
 import type { QueryParams } from '#client'
 import { withAgentApi } from '../agent-api.ts'
-import { API_FLAGS } from '../api-flags.ts'
+import { API_FLAGS, RELEASE_FLAG } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { readArgumentBytes } from '../input.ts'
@@ -94,6 +94,7 @@ export const command: Command = {
     flags: { kind: 'string', value: 'number', help: 'Unsigned 64-bit integer to store with the value (default: 0)' },
     'modify-index': { kind: 'number', value: 'index', help: 'Expected index for -cas' },
     release: { kind: 'bool', help: 'Release the key’s lock, which -session must hold' },
+    'release-name': RELEASE_FLAG,
     session: { kind: 'string', value: 'ID', help: 'Session ID for -acquire and -release' },
   },
   async run(context) {

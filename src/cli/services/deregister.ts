@@ -14,6 +14,7 @@ export const command: Command = {
   help: 'Deregisters the service given by -id, or all services defined in the files (same format as `hanse services register`).',
   args: [0, Number.POSITIVE_INFINITY],
   flags: { ...API_FLAGS, id: { kind: 'string', value: 'id', help: 'ID of the service' } },
+  withContext: 'needs-pod',
   async run(context) {
     const { flags, args, print } = context
     const id = flags.string('id') ?? ''

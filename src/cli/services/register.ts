@@ -82,6 +82,7 @@ Other agent settings in the files are ignored. An existing service with the same
       help: 'Tagged address, such as lan or wan; repeatable',
     },
   },
+  withContext: 'needs-pod',
   async run(context) {
     const { flags, args, print } = context
     if (args.length > 0 && SERVICE_DEFINITION_FLAGS.some((name) => flags.has(name))) {

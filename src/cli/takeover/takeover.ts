@@ -6,7 +6,7 @@
  */
 import { escapeControlCharacters, MINUTE_MS, systemClock, systemRandom, uuid } from '#base'
 import { TakeoverPlan, type TakeoverStatus } from '#codec'
-import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
+import { LOCAL_AGENT_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { confirm } from '../confirm.ts'
 import { cliError } from '../errors.ts'
@@ -28,7 +28,7 @@ shows its plan, and imports Consul's data, again after each write. It then waits
 agents, and verifies that the agents call the new servers. It can be interrupted at any time: run it again to resume.
 Both tokens must be management tokens. See docs/guides/migrate-from-consul.md.`,
   flags: {
-    ...Object.fromEntries(Object.entries(HTTP_CLIENT_FLAGS).filter(([name]) => name !== 'token')),
+    ...Object.fromEntries(Object.entries(LOCAL_AGENT_FLAGS).filter(([name]) => name !== 'token')),
     'token-file': {
       kind: 'string',
       value: 'file',

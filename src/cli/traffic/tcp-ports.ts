@@ -17,7 +17,7 @@ import type { AgentApi } from '../agent-api.ts'
 const TcpPort = struct('TcpPort', { Service: string, Datacenter: string, Port: uint, Reason: string, Fix: string })
 export type TcpPort = ReturnType<typeof TcpPort.of>
 
-/** What the command adds to the servers' summary. It is part of the JSON output, which `-context` reads. */
+/** What the command adds to the servers' summary. It is part of the JSON output. */
 export const TcpPortNotes = struct('TcpPortNotes', { TcpPorts: jsonOmitEmpty(list(TcpPort)) })
 
 const PORT_PROTOCOLS = { path: '/v1/internal/port-protocols', kind: list(PortProtocol) }

@@ -14,17 +14,12 @@ import {
 } from '#base'
 import { encodeGoJson, TrafficSummary } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
+import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { parseNamespaceFlag } from '../namespaces.ts'
 import { writeChunk } from '../output.ts'
-import {
-  fetchTrafficSummary,
-  kubectlFromContextFlag,
-  parseWindowFlag,
-  TRAFFIC_SOURCE_FLAGS,
-  withLocalAgentApi,
-} from './source.ts'
+import { fetchTrafficSummary, parseWindowFlag, withLocalAgentApi } from './source.ts'
 import { fetchTcpPorts, type TcpPort, TcpPortNotes } from './tcp-ports.ts'
 import { formatTrafficSummary, type TrafficView } from './text.ts'
 
@@ -127,7 +122,7 @@ calls, open and failed connections, and bytes per second. Lines below the table 
 are missing, and say why a port is treated as TCP. If a namespace that audits egress has called out of the mesh, a second table
 shows the first calls that leave it. A token sees only the services that it may read.`,
   flags: {
-    ...TRAFFIC_SOURCE_FLAGS,
+    ...HTTP_CLIENT_FLAGS,
     edges: { kind: 'bool', help: 'Show one row for each pair of caller and callee' },
     pods: { kind: 'bool', help: 'Show one row for each pod or other instance, with the calls that it received' },
     outside: { kind: 'bool', help: 'Show the callers without mTLS that sidecars admitted or refused' },
@@ -177,17 +172,6 @@ shows the first calls that leave it. A token sees only the services that it may 
       else print(pretty(await read()))
       return 0
     }
-    const cluster = await kubectlFromContextFlag(context)
-    if (cluster === undefined) return withLocalAgentApi(context, (agent) => show(() => readFromAgent(agent, query)))
-    const { runHanseInServerPod } = await import('#k8s-commands')
-    const words = ['traffic', '-format=json', ...Object.entries(query).map(([key, value]) => `-${key}=${value}`)]
-    return show(async () => {
-      const json = await runHanseInServerPod(words, flags.string('release'), cluster)
-      const summary = withKnownDatacenter(
-        TrafficSummary.fromJson(json, '', { unknownKeys: 'skip' }),
-        query['datacenter'],
-      )
-      return { summary, tcpPorts: TcpPortNotes.fromJson(json, '', { unknownKeys: 'skip' }).TcpPorts ?? [] }
-    })
+    return withLocalAgentApi(context, (agent) => show(() => readFromAgent(agent, query)))
   },
 }

@@ -101,6 +101,7 @@ if the token lacks permission to check it. DESTINATION is a service, or the HOST
     const { flags, args, print } = context
     const format = flags.choice('format', ['pretty', 'json'])
     if (flags.bool('live')) {
+      if (context.cluster) throw cliError('CONTEXT_UNSUPPORTED', { what: '-live' })
       checkProbePath(flags.string('path'))
       if ((flags.string('method') ?? 'GET') !== 'GET')
         throw cliError('ARGUMENTS', { message: 'The -live flag sends only GET requests: omit -method' })

@@ -16,6 +16,8 @@ const MAX_LOGOUTS = 4
 export interface ClusterConnectionOptions extends ClusterLoginOptions {
   /** The release's settings, or its name. Neither is needed if the namespace has only one release. */
   readonly release?: ControllerSettings | string | undefined
+  /** Replaces the login. An empty token is anonymous. */
+  readonly token?: string | undefined
   /** The pod to connect to; by default a ready server. */
   readonly pod?: string | undefined
   /** Reaches the servers at this address instead of through a pod. */
@@ -51,7 +53,11 @@ export class ClusterConnection {
       return token
     })
     const transport = options.direct ?? { address: 'http://localhost', connect: () => this.#route.connect() }
-    this.clientOptions = { ...transport, tokenSource }
+    const { token } = options
+    this.clientOptions = {
+      ...transport,
+      tokenSource: token === undefined ? tokenSource : new TokenSource(async () => token),
+    }
     this.client = new HttpClient({ ...this.clientOptions, signal: tools.signal })
   }
 
@@ -69,6 +75,11 @@ export class ClusterConnection {
   /** The pod that carries the requests. */
   pod(): Promise<string> {
     return this.#route.pod()
+  }
+
+  /** Like access(), but `anonymous` before the first login. */
+  get currentAccess(): ClusterAccess {
+    return this.#access
   }
 
   /** Logs in if necessary, and returns what the token stands for. */
