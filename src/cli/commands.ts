@@ -330,6 +330,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Diagnoses whether a pod can call a service, and if not, why',
     load: () => import('./k8s/troubleshoot.ts'),
   },
+  'k8s ui': { summary: 'Opens the web UI of a cluster, signed in', load: () => import('./k8s/ui.ts') },
   'k8s uninstall': {
     summary: 'Uninstalls a datacenter from a cluster and lists the resources that remain',
     load: () => import('./k8s/uninstall.ts'),

@@ -9,9 +9,13 @@ const LAUNCH_MS = 1000
  * colon-separated list of commands, in which `%s` stands for the URL. No shell sees the URL, but other local users
  * can read it in the process list.
  */
-export async function openBrowser(url: string, env: Readonly<Record<string, string | undefined>>): Promise<boolean> {
-  // Launchers also open files and applications, and a server may have supplied the URL.
-  if (!/^https?:\/\//i.test(url)) return false
+export async function openBrowser(
+  target: string | URL,
+  env: Readonly<Record<string, string | undefined>>,
+): Promise<boolean> {
+  // Launchers also open files and applications, and a server may have supplied the URL. A file needs a URL object.
+  const url = String(target)
+  if (!(typeof target === 'string' ? /^https?:\/\//i : /^(?:https?|file):/).test(url)) return false
   for (const command of (env['BROWSER'] || (process.platform === 'darwin' ? 'open' : 'xdg-open')).split(':')) {
     const [program, ...words] = command.trim().split(/\s+/)
     const args = words.some((word) => word.includes('%s'))

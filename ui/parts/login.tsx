@@ -22,6 +22,9 @@ interface OwnToken {
 /** Shows the current login with a button to log in or out. With ACLs disabled there is no login. */
 export function LoginStatus() {
   if (!serverInfo.accessControl) return <p class="soft">ACLs are disabled: everyone has full access.</p>
+  // The proxy of `hanse k8s ui` holds the token, and accepts no other.
+  const { signedIn } = document.documentElement.dataset
+  if (signedIn) return <p class="soft">{signedIn}</p>
   if (currentAclToken.value === '') {
     return (
       <button type="button" onClick={() => (isLoginOpen.value = true)}>
