@@ -145,6 +145,9 @@ global:
     # Enable ACLs with a default-deny policy, and manage the tokens, policies and auth methods of all components.
     # If unset, follows global.defaults. (type: boolean)
     manageSystemACLs: null
+    # Create the ClusterRoles "<name>-viewer", "<name>-operator" and "<name>-administrator", bound to nobody, whose holders can log in with
+    # `-context`. Requires manageSystemACLs and global.tls.enabled. If unset, true with these and global.defaults 0.5 or later. (type: boolean)
+    accessRoles: null
     # An existing ACL bootstrap token. With external servers, any management token.
     bootstrapToken:
       # Name of the Secret that holds the bootstrap token. (type: string)

@@ -68,11 +68,11 @@ type AuthMethodFactory = (
 ) => Pick<AuthMethod, 'schema' | 'login'>
 
 const FACTORIES: Readonly<Record<AuthMethodType, AuthMethodFactory>> = {
-  kubernetes: (stored, { transport }) => {
+  kubernetes: (stored, dependencies) => {
     const config = parseKubernetesAuthConfig(stored.Config)
     return {
       schema: KUBERNETES_IDENTITY_SCHEMA,
-      login: (bearerToken, signal) => kubernetesLogin(stored.Name, config, bearerToken, transport, signal),
+      login: (bearerToken, signal) => kubernetesLogin(stored.Name, config, bearerToken, dependencies, signal),
     }
   },
   jwt: (stored, dependencies) => {

@@ -14,6 +14,7 @@
  */
 import { DEFAULT_NAMESPACE, foldCase, intentionPatternCovers, isNamespaceWildcard, parseNamespaceWildcard } from '#base'
 import { aclError } from './errors.ts'
+import { PRIVATE_KEYS_ACL_KEY } from './names.ts'
 import type { RuleTable } from './rule-table.ts'
 import {
   type AccessLevel,
@@ -113,6 +114,11 @@ export class Authorizer {
 
   meshWrite(): boolean {
     return this.#scalar('mesh', grantsWrite, this.operatorWrite())
+  }
+
+  /** A deny for a prefix does not count, because it is meant for the KV store. */
+  deniesPrivateKeys(): boolean {
+    return this.#tables.key.written.exactLevel(PRIVATE_KEYS_ACL_KEY) === 'deny'
   }
 
   peeringRead(): boolean {

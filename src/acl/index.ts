@@ -36,7 +36,7 @@ export { renderSyntheticPolicy } from './identities.ts'
 export { KUBERNETES_IDENTITY_SCHEMA, serviceAccountIdentity } from './kubernetes-login.ts'
 export { buildLoginToken } from './login-token.ts'
 export { approveMerge, describeMergePlan, isMergeSignedBy, mergePlanDigest, mergeSubjectOf } from './merge-approval.ts'
-export { gatewayKeysAclResource } from './names.ts'
+export { gatewayKeysAclResource, PRIVATE_KEYS_ACL_KEY } from './names.ts'
 export {
   isPodBindingRule,
   isServiceAccountBindingRule,

@@ -6,7 +6,7 @@
  *
  * Source: docs/protocol/federation.md §11; Kubernetes API, authentication.k8s.io/v1.
  */
-import { errorMessageOf, HANSE_VERSION, type HanseError } from '#base'
+import { type Clock, errorMessageOf, HANSE_VERSION, type HanseError, SECOND_MS } from '#base'
 import type { ACLAuthMethod, ACLKubernetesPod, JsonObject } from '#codec'
 import type { IdentitySchema, LoginIdentity } from './bindings.ts'
 import { AuthMethodConfigReader, authMethodConfigError } from './config-reader.ts'
@@ -58,6 +58,8 @@ export function parseKubernetesAuthConfig(config: ACLAuthMethod['Config']): Kube
 
 const USERNAME = /^system:serviceaccount:([a-z0-9](?:[-a-z0-9]*[a-z0-9])?):([a-z0-9](?:[-a-z0-9.]*[a-z0-9])?)$/
 const SERVICE_NAME_ANNOTATION = 'consul.hashicorp.com/service-name'
+/** Whoever may request a ServiceAccount's tokens chooses their lifetime, and could use one long after losing that right. */
+const MAX_AGE_ANNOTATION = 'hanse/login-within-seconds'
 
 /**
  * Verifies a service account JWT with a TokenReview and returns its bearer's identity.
@@ -69,7 +71,7 @@ export async function kubernetesLogin(
   method: string,
   config: KubernetesAuthConfig,
   bearerToken: string,
-  transport: HttpTransport,
+  { transport, clock }: { readonly transport: HttpTransport; readonly clock: Clock },
   signal?: AbortSignal,
 ): Promise<LoginIdentity> {
   if (!COMPACT_JWT.test(bearerToken)) throw refused(method, 'it is not a JWT')
@@ -90,13 +92,16 @@ export async function kubernetesLogin(
   const account = await call({ method: 'GET', path: `/api/v1/namespaces/${namespace}/serviceaccounts/${name}` })
   if (account.status === 404) throw refused(method, `service account "${namespace}/${name}" does not exist`)
   if (account.status !== 200) throw statusError(method, 'ServiceAccount', account)
-  const annotation = stringAtPath(parseBody(method, 'ServiceAccount', account), [
-    'metadata',
-    'annotations',
-    SERVICE_NAME_ANNOTATION,
-  ])
-  const pod = reviewedPod(reviewed, bearerToken, namespace)
-  const identity = serviceAccountIdentity(namespace, annotation === '' ? name : annotation, uid)
+  const object = parseBody(method, 'ServiceAccount', account)
+  const annotation = (key: string) => stringAtPath(object, ['metadata', 'annotations', key])
+  // The API server has verified the token's signature, so its claims can be trusted.
+  const claims = tryParseJsonObject(Buffer.from(bearerToken.split('.')[1] ?? '', 'base64url').toString('utf8')) ?? {}
+  const maxAge = annotation(MAX_AGE_ANNOTATION)
+  const ageSeconds = clock.wallMs() / SECOND_MS - Number(valueAtPath(claims, ['iat']))
+  if (maxAge !== '' && !(ageSeconds <= Number(maxAge)))
+    throw refused(method, `it is older than the annotation ${MAX_AGE_ANNOTATION} of its service account allows`)
+  const pod = reviewedPod(reviewed, claims, namespace)
+  const identity = serviceAccountIdentity(namespace, annotation(SERVICE_NAME_ANNOTATION) || name, uid)
   return pod === undefined ? identity : { ...identity, pod }
 }
 
@@ -105,11 +110,9 @@ const MAX_NAME_CHARACTERS = 253
 
 /**
  * Returns the pod that an authenticated token is bound to. The API server authenticates such a token only while the
- * pod exists. If the TokenReview result does not identify the pod, the pod is read from the token's claims. The claims
- * can be trusted, because the API server has verified the token's signature.
+ * pod exists. If the TokenReview result does not identify the pod, the pod is read from the token's claims.
  */
-function reviewedPod(review: JsonObject, bearerToken: string, Namespace: string): ACLKubernetesPod | undefined {
-  const claims = tryParseJsonObject(Buffer.from(bearerToken.split('.')[1] ?? '', 'base64url').toString('utf8')) ?? {}
+function reviewedPod(review: JsonObject, claims: JsonObject, Namespace: string): ACLKubernetesPod | undefined {
   const field = (object: string, key: string) =>
     stringAtPath(review, ['status', 'user', 'extra', `authentication.kubernetes.io/${object}-${key}`, '0']) ||
     stringAtPath(claims, ['kubernetes.io', object, key])

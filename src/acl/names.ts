@@ -47,6 +47,9 @@ function lengthProblem(name: string, limit: number): string | undefined {
   return name.length > limit ? `invalid Name. It has ${name.length} characters and the limit is ${limit}` : undefined
 }
 
+/** A `key` rule that denies exactly this name hides the config entries that contain private keys from `mesh:read`. */
+export const PRIVATE_KEYS_ACL_KEY = 'hanse/private-keys'
+
 /**
  * Returns the ACL resource name that protects the private keys of a Gateway in the Helm release's namespace. A token
  * needs `service:write` on this name to get the keys. No service identity can grant that permission, because identity

@@ -53,6 +53,10 @@ export class RuleTable {
     return this.#exact.get(name) ?? this.prefixLevel(name)
   }
 
+  exactLevel(name: string): AccessLevel | undefined {
+    return this.#exact.get(name)
+  }
+
   /** Returns the access level of the longest prefix rule that matches `name`. */
   prefixLevel(name: string): AccessLevel | undefined {
     let low = 0

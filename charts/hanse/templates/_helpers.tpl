@@ -86,6 +86,13 @@ and the default image of earlier charts, which "helm upgrade --reuse-values" car
 {{- if and (not (include "hanse.hasExternalServers" .)) (or .Values.global.tls.enabled (gt (int .Values.server.replicas) 1)) -}}true{{- end -}}
 {{- end -}}
 
+{{/* Whether the chart has roles for people. They may forward any port of a server, and etcd authenticates its clients only with certificates. */}}
+{{- define "hanse.hasAccessRoles" -}}
+{{- $acls := .Values.global.acls -}}
+{{- $isWanted := ternary (semverCompare ">=0.5" .Defaults.generation) $acls.accessRoles (kindIs "invalid" $acls.accessRoles) -}}
+{{- if and $isWanted $acls.manageSystemACLs (or (include "hanse.serverCertificates" .) (include "hanse.hasExternalServers" .)) -}}true{{- end -}}
+{{- end -}}
+
 {{/* The name and key of the Secret that holds the gossip key. The name is empty if gossip is not encrypted. */}}
 {{- define "hanse.gossipSecret" -}}
 {{- if .Values.global.gossipEncryption.autoGenerate -}}

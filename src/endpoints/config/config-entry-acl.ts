@@ -1,6 +1,7 @@
 /**
  * ACL checks for reading and writing config entries, by entry kind.
  */
+import { PRIVATE_KEYS_ACL_KEY } from '#acl'
 import { type ConfigEntry, type ConfigEntryKind, configEntryName } from '#codec'
 import { type EntryAclResource, getEntryKindDefinition } from '#mesh'
 import type { AclPermissions, TokenAgnosticPermissions } from '../permissions.ts'
@@ -16,6 +17,9 @@ const WRITE: Readonly<Record<EntryAclResource, (name: string, { allows }: TokenA
   mesh: (_, { allows }) => allows.meshWrite(),
 }
 
+const hidesPrivateKey = (kind: ConfigEntryKind, { allows }: TokenAgnosticPermissions): boolean =>
+  kind === 'inline-certificate' && allows.deniesPrivateKeys()
+
 /** Returns whether the token may read an entry. List results omit the entries that it may not read. */
 export function canReadConfigEntry(
   kind: ConfigEntryKind,
@@ -23,13 +27,14 @@ export function canReadConfigEntry(
   permissions: TokenAgnosticPermissions,
 ): boolean {
   const { read } = getEntryKindDefinition(kind)
-  return read === 'anyone' || READ[read](name, permissions)
+  return read === 'anyone' || (READ[read](name, permissions) && !hidesPrivateKey(kind, permissions))
 }
 
 /** Requires read permission on an entry. @throws HanseError PERMISSION_DENIED */
 export function requireConfigEntryRead(kind: ConfigEntryKind, name: string, permissions: AclPermissions): void {
   const { read } = getEntryKindDefinition(kind)
   if (read !== 'anyone') permissions.need(READ[read](name, permissions), `${read}:read`, read === 'mesh' ? '' : name)
+  permissions.need(!hidesPrivateKey(kind, permissions), 'key:read', PRIVATE_KEYS_ACL_KEY)
 }
 
 /**

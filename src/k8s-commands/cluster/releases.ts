@@ -14,6 +14,7 @@ import {
   parseConfigMapSettings,
 } from '#kubernetes'
 import type { ClusterTools } from './cluster-tools.ts'
+import { isForbidden, noneIfForbidden } from './mesh-pods.ts'
 
 export const isSameRelease = (one: HelmReleaseRef, other: HelmReleaseRef): boolean =>
   one.release === other.release && one.namespace === other.namespace
@@ -27,10 +28,19 @@ export async function listReleaseSettings(
   tools: ClusterTools,
   where: 'everywhere' | 'here' = 'everywhere',
 ): Promise<readonly ControllerSettings[]> {
-  const args = ['configmaps', '--selector', 'app=consul,component=controller']
   const all = where === 'everywhere' ? ['--all-namespaces'] : []
-  const found = await tools.get<{ readonly items: readonly ConfigMap[] }>([...args, ...all])
-  return (found?.items ?? []).flatMap((each) => parseConfigMapSettings(each) ?? [])
+  const list = async <T>(kind: string) =>
+    (await tools.get<{ readonly items: readonly T[] }>([kind, '--selector', 'app=consul,component=controller', ...all]))
+      ?.items ?? []
+  const found = await list<ConfigMap>('configmaps').catch(async (error: unknown) => {
+    // The chart's roles may read this ConfigMap only by name, because others can contain secrets.
+    const controllers = isForbidden(error) && (await list<KubeObject>('deployments').catch(noneIfForbidden))
+    if (!controllers || controllers.length === 0) throw error
+    const read = ({ metadata: { name, namespace = '' } }: KubeObject) =>
+      tools.get<ConfigMap>(['configmap', `${name}-config`, '--namespace', namespace])
+    return Promise.all(controllers.map(read))
+  })
+  return found.flatMap((each) => (each && parseConfigMapSettings(each)) ?? [])
 }
 
 /**

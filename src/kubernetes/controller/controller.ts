@@ -5,6 +5,7 @@
  * With several replicas, only the leader reconciles, but all serve the admission webhook. Reconcile tasks are
  * independent: an unreachable primary blocks config entry writes, but not gateway registration.
  */
+
 import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import {
@@ -37,6 +38,7 @@ import { startServerDiscovery } from '../external/server-discovery.ts'
 import { ReleaseSealer } from '../recovery/release-sealer.ts'
 import { CATALOG_RESYNC_MS, PodRegistrationReconciler } from '../registration/pod-registrations.ts'
 import { RegistrationInformers } from '../registration/registration-informers.ts'
+import { reconcileAccessRoles } from './acl/access-roles.ts'
 import { APPLICATION_AUTH_METHOD, buildDesiredAclObjects } from './acl/acl-objects.ts'
 import {
   bootstrapAclsFromSecret,
@@ -340,6 +342,7 @@ class Leader {
         if (!isDeepStrictEqual(linked, this.#linked)) here.trigger()
       })
     }
+    if (settings.accessRoles) this.#startAccessRoleTask()
     if (hasExternalServers(settings)) return
     this.#tasks.start('the ACL token for metrics', MINUTE_MS, async () => {
       const { localAclReady, dependencies, secrets } = this.#tasks
@@ -370,6 +373,19 @@ class Leader {
       await probeSecondaryLogin(client, { primary: primaryDatacenter, secondary: datacenter, jwt: reviewer.jwt })
     })
     this.#tasks.primary.onChange(() => logins.trigger())
+  }
+
+  /** A task of its own, so that a name that a user has taken cannot keep the components from logging in. */
+  #startAccessRoleTask(): void {
+    const { settings, primary, secrets } = this.#tasks
+    const task = this.#tasks.start('the roles for people', 5 * MINUTE_MS, async () => {
+      await this.#tasks.localAclReady.promise
+      const isPrimary = (await primary.name()) === settings.datacenter
+      await reconcileAccessRoles(this.#tasks.management(), settings, { isPrimary, reviewer: this.#reviewer() })
+    })
+    primary.onChange(() => task.trigger())
+    secrets.onChange(() => task.trigger())
+    this.#tasks.onAccessLost(() => task.trigger())
   }
 
   /**

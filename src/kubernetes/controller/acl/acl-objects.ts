@@ -97,6 +97,7 @@ export interface DesiredAclObjects {
 export const COMPONENT_AUTH_METHOD = 'consul-k8s-component-auth-method'
 export const APPLICATION_AUTH_METHOD = 'consul-k8s-auth-method'
 export const RECOVERY_AUTH_METHOD = 'consul-k8s-recovery-auth-method'
+export const ACCESS_AUTH_METHOD = 'consul-k8s-access-auth-method'
 const RULE_DESCRIPTION = 'Binding Rule for '
 const LOCAL_API = 'https://kubernetes.default.svc'
 const DNS_PROXY = 'dns-proxy'
@@ -107,7 +108,11 @@ export const componentAuthMethod = ({ cluster }: ControllerSettings): string =>
 
 /** The auth methods of a cluster with external servers. Deleting one also deletes its binding rules and tokens. */
 export const clusterAuthMethods = (cluster: string): readonly string[] =>
-  [APPLICATION_AUTH_METHOD, COMPONENT_AUTH_METHOD].map((method) => withClusterName(method, cluster))
+  [APPLICATION_AUTH_METHOD, COMPONENT_AUTH_METHOD, ACCESS_AUTH_METHOD].map((method) => withClusterName(method, cluster))
+
+/** The address at which the servers reach this cluster's API server. */
+export const authMethodHost = (settings: ControllerSettings): string =>
+  hasExternalServers(settings) ? settings.externalServers.k8sAuthMethodHost : LOCAL_API
 
 type ClusterRef = Pick<ControllerSettings, 'cluster' | 'datacenter'>
 
@@ -212,20 +217,25 @@ function componentAcl(settings: ControllerSettings, component: string, Rules: st
 }
 
 /**
- * Builds a component's policy and role for a datacenter that joined by invitation, as that of external servers may
- * have. The primary accepts only names that end with the datacenter's name.
+ * Names a policy or role of a datacenter that joined by invitation, as that of external servers may have. The primary
+ * accepts only names that end with the datacenter's name.
  */
-function scopedObjects(settings: ControllerSettings, account: string, component: string, Rules: string) {
+export function scopedAclName(settings: ControllerSettings, stem: string, holder: string): AclPolicyOrRole {
   const { cluster, datacenter } = settings
   const [prefix, place] = hasExternalServers(settings)
     ? [`${cluster}_`, describeCluster(settings)]
     : ['', `in datacenter ${datacenter}`]
-  const named = (stem: string) => ({
+  return {
     Name: `${prefix}${stem}-${datacenter}`,
     fallbackName: `${prefix}${stem}-k8s-${datacenter}`,
-    Description: `For ${account} ${place}`,
-  })
-  const policy = { ...named(`${component}-local-policy`), Rules, Datacenters: [datacenter] }
+    Description: `For ${holder} ${place}`,
+  }
+}
+
+/** Builds a component's policy and role that apply only in its datacenter. */
+function scopedObjects(settings: ControllerSettings, account: string, component: string, Rules: string) {
+  const named = (stem: string) => scopedAclName(settings, stem, account)
+  const policy = { ...named(`${component}-local-policy`), Rules, Datacenters: [settings.datacenter] }
   return { policy, role: { ...named(`${account}-local-role`), Policies: [policy.Name] } }
 }
 
@@ -353,7 +363,7 @@ export function buildDesiredAclObjects(
     { rule: podBindingRule(settings), isWanted: resolveNaming(settings.injection).hasQualifiedNames },
   ]
   const hasServers = !hasExternalServers(settings)
-  const host = hasServers ? LOCAL_API : settings.externalServers.k8sAuthMethodHost
+  const host = authMethodHost(settings)
   const recovery = hasServers && meetsFederationPrerequisites(settings) ? [recoveryAcl(settings)] : []
   const here: AuthMethodsAndBindingRules = {
     methods: [
