@@ -17,16 +17,16 @@ const serverOf = (dc: string, status = 'alive') => ({
   tags: { role: 'consul', dc, build: '1.20.0', port: '8300', vsn: '2' },
 })
 
-test('a known fault is reported at once, but the absence of problems only after a minute', async () => {
+async function serverIn(datacenter: string, fakes: object = {}) {
   const shared = { clock: new ManualClock(), log: silentLogger, metrics: new Metrics() }
   const members = [serverOf('dc1'), serverOf('dc2')]
-  const options = { datacenter: 'dc1', primaryDatacenter: 'dc1', domain: 'consul', nodeName: 's1', acls: false }
+  const options = { datacenter, primaryDatacenter: 'dc1', domain: 'consul', nodeName: 's1', acls: false }
   const diagnostics = new FederationDiagnostics(options, {
     ...shared,
-    state: await State.open({ ...shared, engine: await openMemoryStore(), datacenter: 'dc1' }),
-    lan: { members: () => [serverOf('dc1')] },
+    state: await State.open({ ...shared, engine: await openMemoryStore(), datacenter }),
+    lan: { members: () => [serverOf(datacenter)] },
     wan: { members: () => members },
-    router: { datacenters: () => ['dc2'], servers: () => [{}] },
+    router: { datacenters: () => ['dc1', 'dc2'].filter((each) => each !== datacenter), servers: () => [{}] },
     activation: { isActive: true },
     locator: { local: none, of: none },
     reachability: { path: () => undefined, silentMs: () => Number.POSITIVE_INFINITY },
@@ -34,7 +34,13 @@ test('a known fault is reported at once, but the absence of problems only after 
     certificates: none,
     observeTunnels: none,
     tunnelPlan: () => ({ members: [], hubs: [] }),
+    ...fakes,
   } as unknown as FederationDiagnosticsDependencies)
+  return { shared, members, diagnostics }
+}
+
+test('a known fault is reported at once, but the absence of problems only after a minute', async () => {
+  const { shared, members, diagnostics } = await serverIn('dc1')
   const gauges = new FederationGauges(shared.metrics)
   const observe = () => {
     const view = diagnostics.status()
@@ -48,4 +54,25 @@ test('a known fault is reported at once, but the absence of problems only after 
   members.pop()
   shared.clock.advance(60_000)
   assert.deepEqual(observe(), ['unknown', undefined, true])
+})
+
+test('the primary names -outbound-only for a secondary that has sent its gateways, but was never reached', async () => {
+  const hintOf = async (gateways: readonly object[], lastSuccessMs?: number) => {
+    const failure = { lastErrorCode: 'DIAL_TIMEOUT', lastError: 'timed out', lastGateway: '192.0.2.2:443' }
+    const path = () => ({ ...failure, reachable: false, sinceWallMs: 0, lastSuccessMs })
+    const { diagnostics } = await serverIn('dc1', {
+      locator: { local: none, of: () => gateways },
+      reachability: {
+        path,
+        silentMs: () => Number.POSITIVE_INFINITY,
+        gateway: () => undefined,
+        route: () => undefined,
+      },
+    })
+    return diagnostics.status().Datacenters[1]?.Problems[0]?.Hint ?? assert.fail('no problem')
+  }
+  const gateways = [{ host: '192.0.2.2', port: 443 }]
+  assert.match(await hintOf(gateways), /-outbound-only/)
+  assert.doesNotMatch(await hintOf(gateways, 1), /outbound-only/)
+  assert.doesNotMatch(await hintOf([]), /outbound-only/)
 })

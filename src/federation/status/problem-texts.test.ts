@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FollowedPrimary } from '#codec'
 import type { ConfigMismatchEvent, ConfigMismatchKind } from '#gossip'
+import { netError } from '#net'
 import {
   type DiagnosisContext,
   diagnoseConfigMismatch,
@@ -12,6 +13,7 @@ import {
   diagnoseReplacedPrimary,
   diagnoseReplicationFailure,
 } from './problem-texts.ts'
+import { diagnoseTunnelDown } from './tunnel-problems.ts'
 
 const SECONDARY: DiagnosisContext = { datacenter: 'dc2', primaryDatacenter: 'dc1', domain: 'consul' }
 
@@ -126,4 +128,19 @@ test('diagnoseReplacedPrimary() names the previously replicated cluster, if it h
       /was replaced by cluster "b" with a reinitialized data store \(first seen at \S+\)\. Datacenter "dc2" used to replicate from the previous data store/,
     )
   }
+})
+
+test('the hints name the MTU if a TLS handshake hangs, but not if the TCP connection does', () => {
+  const hintsAfter = (step: string) => {
+    const facts = { address: '192.0.2.1:443', serverName: 'server.dc1.consul', step, timeoutMs: 10_000 }
+    const { code, message } = netError('DIAL_TIMEOUT', facts)
+    return [
+      diagnoseDialFailure(code, message, 'dc1', SECONDARY),
+      diagnoseDialFailure(code, message, 'dc1', SECONDARY, '10.1.0.1:8443'),
+      diagnoseDialFailure(code, message, 'dc1', { ...SECONDARY, isDirect: true }),
+      diagnoseTunnelDown({ member: 'dc2', hub: 'dc1', isAtHub: false }, message),
+    ].map(({ Hint }) => Hint)
+  }
+  for (const hint of hintsAfter('TLS handshake')) assert.match(hint, /MTU/)
+  for (const hint of hintsAfter('TCP connection')) assert.doesNotMatch(hint, /MTU/)
 })

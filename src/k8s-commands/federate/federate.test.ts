@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { errorMessageOf, systemClock, systemRandom } from '#base'
+import { type Clock, errorMessageOf, ManualClock, systemClock, systemRandom } from '#base'
 import { renderFederationSecret } from '#federation'
 import { kubernetesError } from '#kubernetes'
 import type { ToolRunOptions } from '../cluster/cluster-tools.ts'
@@ -56,7 +56,7 @@ class Cluster extends FakeTools {
   installed: object = NAMESPACED
   /** The settings in the release's ConfigMap. */
   running: object = PROTECTED
-  /** Names of the injected pods, one per line. */
+  /** The list of injected pods, as JSON. */
   pods = ''
   /** The members that this cluster's servers list, and the PersistentVolumeClaims that it has. */
   members: readonly object[] = []
@@ -132,6 +132,7 @@ async function federated(
   enableNamespaces = false,
   more = {},
   verify: Verifier = async () => [],
+  clock: Clock = systemClock,
 ): Promise<string> {
   const lines: string[] = []
   const print = (line: string) => void lines.push(line)
@@ -146,7 +147,7 @@ async function federated(
       ...more,
     },
     {
-      clock: systemClock,
+      clock,
       random: systemRandom,
       signal: primary.signal,
       print,
@@ -280,7 +281,7 @@ test('namespaces are enabled on request, are never disabled, and are not enabled
 
   const flat = having({})
   flat.next = NAMESPACED
-  flat.pods = 'pod/web\npod/api\n'
+  flat.pods = JSON.stringify({ items: ['web', 'api'].map((name) => ({ metadata: { name } })) })
   await assert.rejects(federated(flat, new Cluster(), true), /2 injected pods have service names without a namespace/)
   assert.equal(
     flat.calls.some(({ args }) => args.includes('--create-namespace')),
@@ -325,6 +326,20 @@ test('an outbound-only secondary is invited by a primary that accepts tunnels, a
     assert.equal(primary.given('--install').meshGateway.acceptTunnels, true)
     assert.equal(secondary.given('--install').global.federation.outboundOnly, true)
   }
+})
+
+test('a timeout names -outbound-only only if the secondary reaches the primary, but not the reverse', async () => {
+  const clock = new ManualClock()
+  class CutOff extends Cluster {
+    override async kubectl(args: readonly string[], options?: ToolRunOptions): Promise<string> {
+      if (!args.includes('-datacenter')) return super.kubectl(args, options)
+      await clock.advance(3_600_000)
+      throw new Error('no path to datacenter')
+    }
+  }
+  const timeout = (primary: Cluster, secondary: Cluster) => federated(primary, secondary, false, {}, undefined, clock)
+  await assert.rejects(timeout(new CutOff(), new Cluster()), { code: 'STEP_TIMEOUT', hint: /with -outbound-only/ })
+  await assert.rejects(timeout(new CutOff(), new CutOff()), { code: 'STEP_TIMEOUT', hint: /^run "hanse k8s status"/ })
 })
 
 test('a Helm value cannot silently override -outbound-only', async () => {

@@ -134,3 +134,26 @@ test('uninstall names pods and secondaries, and changes nothing before it has th
   cluster.exec = async () => ({ Datacenters: [{ Name: 'dc1' }] })
   assert.equal((await run(false)).isDone, true)
 })
+
+test('a sidecar that was killed for lack of memory is reported with its limit, until it is ready again', async () => {
+  const cluster = new FakeCluster({ qualifiedNames: true })
+  const sidecar = { name: 'envoy-sidecar', restartPolicy: 'Always', resources: { limits: { memory: '12Mi' } } }
+  const killed = (phase: string, ready: boolean): MeshPod => {
+    const pod = podIn(phase, 'a/web-1', { spec: { initContainers: [sidecar] } })
+    const lastState = { terminated: { exitCode: 137, reason: 'OOMKilled' } }
+    const initContainerStatuses = [{ name: sidecar.name, ready, started: ready, lastState }]
+    return { ...pod, status: { ...pod.status, initContainerStatuses } }
+  }
+  cluster.objects['services'] = [testService('a/web')]
+  cluster.log = 'HTTP header map info:\n'
+  for (const phase of ['Pending', 'Running']) {
+    cluster.pods = [killed(phase, false)]
+    assert.match(
+      await check(cluster),
+      /^problem pod a\/web-1: .*OOMKilled.* memory limit of 12Mi => .*sidecarProxy\.resources.*sidecar-proxy-memory-limit[^\n]*$/,
+    )
+  }
+  cluster.pods = [killed('Running', true)]
+  cluster.proxies = [{ ID: 'web-1-web-sidecar-proxy', Service: 'a_web' }]
+  assert.match(await check(cluster), /^ok [^\n]*$/)
+})

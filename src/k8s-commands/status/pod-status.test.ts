@@ -27,3 +27,14 @@ test('the hint for a workload that is scaled to 0 names the configured count', (
   assert.match(hintOf({ 'hanse/replicas': '3' }), /--replicas=3,/)
   assert.match(hintOf({}), /--replicas=<count in the Helm values>/)
 })
+
+test("the hint for a release's pod that was killed for lack of memory names the limit", () => {
+  const hintOf = (reason: string) => {
+    const state = { waiting: { reason: 'CrashLoopBackOff' } }
+    const containerStatuses = [{ name: 'consul', state, lastState: { terminated: { exitCode: 137, reason } } }]
+    const pod = { metadata: { name: 'consul-server-0' }, status: { containerStatuses } }
+    return checkPodsAndWorkloads([], [pod], [])[0]?.hint ?? ''
+  }
+  assert.match(hintOf('OOMKilled'), /raise the memory limit/)
+  assert.match(hintOf('Error'), /kubectl logs/)
+})
