@@ -18,7 +18,7 @@ const MAX_OUTPUT_BYTES = 64 * 1024 * 1024
 const MAX_CONCURRENT_READS = 3
 const READ_VERBS = ['get', 'logs', 'auth']
 
-/** kubectl's error for a kind without a CRD. It prints the second while its discovery cache still has a deleted one. */
+/** kubectl's error for a kind without a CRD. It prints the second for a URL, or if its cache has a deleted CRD. */
 export const KIND_NOT_SERVED = /doesn't have a resource type|could not find the requested resource/
 
 /** The target cluster and namespace. */

@@ -9,15 +9,11 @@ import { type ClusterTools, KIND_NOT_SERVED } from './cluster-tools.ts'
  * @throws TOOL_FAILED, TOOL_MISSING
  */
 export async function listGatewayApiObjects<T>(
-  tools: Pick<ClusterTools, 'get'>,
+  tools: Pick<ClusterTools, 'listTrimmed'>,
   plural: string,
 ): Promise<readonly T[] | undefined> {
   try {
-    const list = await tools.get<{ readonly items: readonly T[] }>([
-      `${plural}.${GATEWAY_API_GROUP}`,
-      '--all-namespaces',
-    ])
-    return list?.items ?? []
+    return await tools.listTrimmed<T>([`${plural}.${GATEWAY_API_GROUP}`, '--all-namespaces'], (object) => object)
   } catch (error) {
     if (kubernetesError.is(error, 'TOOL_FAILED') && KIND_NOT_SERVED.test(error.message)) return undefined
     throw error

@@ -24,6 +24,8 @@ const API_VERSIONS = new Map(
     'batch/v1': ['jobs', 'cronjobs'],
     'discovery.k8s.io/v1': ['endpointslices'],
     'networking.k8s.io/v1': ['networkpolicies', 'ingresses'],
+    'gateway.networking.k8s.io/v1': ['httproutes'],
+    'monitoring.coreos.com/v1': ['servicemonitors', 'podmonitors'],
   }).flatMap(([version, plurals]) => plurals.map((plural) => [plural, version])),
 )
 const CLUSTER_SCOPED = ['namespaces', 'nodes']

@@ -57,11 +57,15 @@ export function describeWorkload(pod: MeshPod): string {
   return `${labels?.[ROLLOUT_HASH_LABEL] ? 'Rollout' : 'Deployment'} ${namespace}/${name}`
 }
 
+/** Network plugins write each pod's addresses to these annotations. */
+const CNI_ANNOTATION = /^(?:cni\.projectcalico\.org|k8s\.v1\.cni\.cncf\.io|k8s\.ovn\.org)\//
+
 /** Pods with the same key get the same findings. The address tells apart the pods that the controller cannot plan yet. */
 export function replicaKeyOf(pod: MeshPod): string {
   const { metadata, spec, status } = pod
   const ports = spec.containers.map((container) => container.ports)
-  const traits = [describeWorkload(pod), metadata.labels, metadata.annotations, spec.serviceAccountName, ports]
+  const annotations = Object.entries(metadata.annotations ?? {}).filter(([key]) => !CNI_ANNOTATION.test(key))
+  const traits = [describeWorkload(pod), metadata.labels, annotations, spec.serviceAccountName, ports]
   return hash('sha256', JSON.stringify([...traits, status?.phase, Boolean(status?.podIP)]), 'base64')
 }
 

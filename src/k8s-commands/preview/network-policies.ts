@@ -135,10 +135,13 @@ function* egressFindings(
       hint,
     )
   }
+  const suspects = new Set(rules.filter((rule) => !allowsPort(rule, MESH_PORT)).map(({ policy }) => policy))
   for (const callee of callees) {
+    if (suspects.size === 0) return
     const own = towards(callee.namespace, callee.pod.metadata.labels)
+    if (own.some((each) => allowsPort(each, MESH_PORT))) continue
     const rule = own.find((each) => calledPorts(each, callee).length > 0)
-    if (rule === undefined || own.some((each) => allowsPort(each, MESH_PORT))) continue
+    if (rule === undefined || !suspects.delete(rule.policy)) continue
     yield warning(
       rule.policy,
       `blocks calls from ${workload} to the mesh, which go to port ${MESH_PORT}`,

@@ -7,13 +7,16 @@ import { createCondition, GATEWAY_CONTROLLER_NAME, kubernetesError } from '#kube
 import { checkApiGatewayStatus } from './api-gateway-status.ts'
 
 async function linesFor(objects: Readonly<Record<string, readonly object[]>>): Promise<readonly string[]> {
-  const get = async <T>([resource = '']: readonly string[]) => {
+  const listTrimmed = async <T>([resource = '']: readonly string[]) => {
     const [plural = ''] = resource.split('.')
-    if (plural in objects) return { items: objects[plural] } as T
+    if (plural in objects) return objects[plural] as T[]
     const reason = `error: the server doesn't have a resource type "${plural}"`
     throw kubernetesError('TOOL_FAILED', { program: 'kubectl', command: 'get', reason })
   }
-  const findings = await checkApiGatewayStatus({ release: 'consul', apiGateways: { className: 'consul' } }, { get })
+  const findings = await checkApiGatewayStatus(
+    { release: 'consul', apiGateways: { className: 'consul' } },
+    { listTrimmed },
+  )
   return findings.map(({ level, what, text }) => `${level} ${what}: ${text}`)
 }
 

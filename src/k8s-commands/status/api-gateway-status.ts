@@ -63,7 +63,7 @@ export async function checkApiGatewayStatus(
     apiGateways,
     release,
   }: { readonly release: string; readonly apiGateways: Pick<ControllerSettings['apiGateways'], 'className'> },
-  tools: Pick<ClusterTools, 'get'>,
+  tools: Pick<ClusterTools, 'listTrimmed'>,
 ): Promise<readonly Finding[]> {
   const unreadable: Finding[] = []
   const list = (kind: string) =>

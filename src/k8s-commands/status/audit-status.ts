@@ -10,7 +10,7 @@ import {
   PORT_EXCEPTIONS,
   type PortException,
 } from '#kubernetes'
-import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import { type ClusterTools, KIND_NOT_SERVED } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
 import { ALL_NAMESPACES_ARGS, listObjectsIfAllowed } from '../cluster/mesh-pods.ts'
 
@@ -21,7 +21,7 @@ export const listPortExceptions = (tools: ClusterTools): Promise<readonly PortEx
     `${PORT_EXCEPTIONS.plural}.${PORT_EXCEPTIONS.group}`,
     ...ALL_NAMESPACES_ARGS,
   ).catch((error: unknown) => {
-    if (!/doesn't have a resource type/.test(errorMessageOf(error))) throw error
+    if (!KIND_NOT_SERVED.test(errorMessageOf(error))) throw error
     return []
   })
 
