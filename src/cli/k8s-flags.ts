@@ -4,7 +4,7 @@
 import { fileURLToPath } from 'node:url'
 import { systemClock } from '#base'
 import type { ClusterTools, Finding } from '#k8s-commands'
-import type { CommandContext, FlagSpecs } from './command.ts'
+import type { CommandContext, FlagSpecs, Flags } from './command.ts'
 import { firstSubjects, sampleFindings } from './finding-samples.ts'
 import { humanDuration } from './human-duration.ts'
 import { omittedConsequences } from './omitted-consequences.ts'
@@ -17,6 +17,13 @@ export const KUBERNETES_CLUSTER_FLAGS: FlagSpecs = {
   namespace: { kind: 'string', value: 'name', help: 'Namespace of the Helm release (default: consul)' },
   release: { kind: 'string', value: 'name', help: 'Name of the Helm release (default: consul)' },
 }
+
+/** For the diagnostic commands, which otherwise log in with the user's strongest role. */
+export const MANAGEMENT_TOKEN_FLAG: FlagSpecs = {
+  'use-management-token': { kind: 'bool', help: 'Read the management token from its Secret instead of logging in' },
+}
+
+export const accessFromFlags = (flags: Flags) => (flags.bool('use-management-token') ? 'management-token' : undefined)
 
 export const FINDINGS_FORMAT_FLAG: FlagSpecs = {
   format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },

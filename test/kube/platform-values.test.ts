@@ -17,6 +17,8 @@ import {
   socketBalancerAdvice,
   toHelmFlags,
 } from '#k8s-commands'
+import type { TunnelTarget } from '../../src/k8s-commands/cluster/pod-tunnel.ts'
+import { FakeCluster, SERVER } from '../../src/k8s-commands/testing/fake-cluster.ts'
 import { eventually } from '../support/eventually.ts'
 import { BareApiServers } from './bare-api-servers.ts'
 import { CHART, render } from './rendering.ts'
@@ -42,11 +44,16 @@ class Cluster extends ClusterTools {
     if (args[1] === 'can-i') return 'yes'
     if (text.includes('proxydefaults')) return '{}'
     if (text.includes('bootstrap-acl-token')) return JSON.stringify({ data: { token: btoa('token') } })
-    if (args[0] !== 'exec') return await super.kubectl([...this.impersonation, ...args], options)
-    if (text.includes("'members'"))
-      return '{"Members":[{"Datacenter":"dc2","Status":"active","JoinedBy":"invitation"}]}'
-    if (text.includes("'invite'")) return 'hanse-invite-1'
-    return text.includes('catalog') ? 'consul\nmesh-gateway' : ''
+    if (text.startsWith('get pods') && text.includes('component=server')) return JSON.stringify({ items: [SERVER] })
+    return args[0] === 'exec' ? '' : await super.kubectl([...this.impersonation, ...args], options)
+  }
+
+  override openTunnel(target: TunnelTarget) {
+    const servers = new FakeCluster()
+    const Members = [{ Datacenter: 'dc2', Status: 'active', JoinedBy: 'invitation' }]
+    servers.api = ({ path }) =>
+      path.includes('catalog') ? { consul: [], 'mesh-gateway': [] } : { Members, Invitation: 'hanse-invite-1' }
+    return servers.openTunnel(target)
   }
 
   /** Makes the cluster look like a platform until the test ends. */

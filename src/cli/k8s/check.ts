@@ -4,10 +4,12 @@
 import { systemClock } from '#base'
 import type { Command } from '../command.ts'
 import {
+  accessFromFlags,
   createFindingsPrinter,
   createKubectlAndHelm,
   FINDINGS_FORMAT_FLAG,
   KUBERNETES_CLUSTER_FLAGS,
+  MANAGEMENT_TOKEN_FLAG,
 } from '../k8s-flags.ts'
 
 export const command: Command = {
@@ -25,6 +27,7 @@ port's protocol, and what breaks in the mesh.`,
     ...KUBERNETES_CLUSTER_FLAGS,
     release: { kind: 'string', value: 'name', help: 'Name of the Helm release, if the namespace has several' },
     preview: { kind: 'string', value: 'namespace', help: 'Show what joining the mesh means for this namespace' },
+    ...MANAGEMENT_TOKEN_FLAG,
     ...FINDINGS_FORMAT_FLAG,
   },
   async run(context) {
@@ -33,7 +36,7 @@ port's protocol, and what breaks in the mesh.`,
     const tools = await createKubectlAndHelm(context)
     const namespace = context.flags.string('preview')
     if (namespace) return report(await previewNamespace(namespace, context.flags.string('release'), tools))
-    const options = { pods: true }
+    const options = { pods: true, access: accessFromFlags(context.flags) } as const
     const findings = await checkClusterStatus(tools, context.flags.string('release'), systemClock.wallMs(), options)
     return report(findings)
   },

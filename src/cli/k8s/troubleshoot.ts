@@ -2,7 +2,7 @@
  * `hanse k8s troubleshoot`: diagnoses whether a pod can call a service, and explains the result.
  */
 import type { Command } from '../command.ts'
-import { createKubectlAndHelm, KUBERNETES_CLUSTER_FLAGS } from '../k8s-flags.ts'
+import { accessFromFlags, createKubectlAndHelm, KUBERNETES_CLUSTER_FLAGS, MANAGEMENT_TOKEN_FLAG } from '../k8s-flags.ts'
 import { diagnosisExitStatus, renderCallDiagnosis } from '../troubleshoot/call.ts'
 import { checkProbePath } from '../troubleshoot/live/probe-call.ts'
 
@@ -28,6 +28,7 @@ namespace, namespace/name, name.namespace, or pod.name for one pod of a headless
       kind: 'bool',
       help: 'Also make the call from an ephemeral container in the pod, with a GET request if -path is given',
     },
+    ...MANAGEMENT_TOKEN_FLAG,
     format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
   },
   async run(context) {
@@ -38,7 +39,10 @@ namespace, namespace/name, name.namespace, or pod.name for one pod of a headless
     checkProbePath(request.path)
     const { troubleshootPodCall: followPodCall } = await import('#k8s-commands')
     const call = { pod, service, datacenter: flags.string('datacenter'), release: flags.string('release') }
-    const found = await followPodCall({ ...call, ...request }, await createKubectlAndHelm(context))
+    const found = await followPodCall(
+      { ...call, ...request, access: accessFromFlags(flags) },
+      await createKubectlAndHelm(context),
+    )
     print(renderCallDiagnosis(found, format))
     return diagnosisExitStatus(found)
   },

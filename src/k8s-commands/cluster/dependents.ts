@@ -57,7 +57,10 @@ async function podWarnings(settings: ControllerSettings, tools: ClusterTools): P
   ]
 }
 
-async function secondaryWarnings(settings: ControllerSettings, { client }: ClusterConnection): Promise<readonly string[]> {
+async function secondaryWarnings(
+  settings: ControllerSettings,
+  { client }: ClusterConnection,
+): Promise<readonly string[]> {
   // The datacenter outlives a release without servers.
   if (hasExternalServers(settings)) return []
   let status: FederationStatus

@@ -36,7 +36,8 @@ export async function createInvitationInPrimary(
     ...(prefixes.length > 0 && { ConfigWritePrefixes: prefixes }),
   }
   const { Invitation, OutboundOnly } = await client.send('PUT', INVITATION, { body })
-  if (isOutboundOnly && !OutboundOnly) throw new Error("-outbound-only needs Hanse 0.4.0 or later on the primary's servers")
+  if (isOutboundOnly && !OutboundOnly)
+    throw new Error("-outbound-only needs Hanse 0.4.0 or later on the primary's servers")
   return Invitation
 }
 

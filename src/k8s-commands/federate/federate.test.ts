@@ -12,7 +12,7 @@ import { kubernetesError } from '#kubernetes'
 import type { ToolRunOptions } from '../cluster/cluster-tools.ts'
 import { DEFAULTED_VALUES } from '../helm/chart-defaults.ts'
 import { runPreflightChecks } from '../preflight/preflight.ts'
-import { FakeTools } from '../testing/fake-cluster.ts'
+import { type FakeRequest, FakeTools, SERVER } from '../testing/fake-cluster.ts'
 import { federateClusters } from './federate.ts'
 import type { Verifier } from './federate-verify.ts'
 
@@ -64,7 +64,7 @@ class Cluster extends FakeTools {
   /** The output of `follow-primary -dry-run`, and the arguments and input of the merges. */
   ownData = ''
   readonly merges: string[] = []
-  /** The arguments of the `hanse federation` commands that ran in a server, and the manifests that were applied. */
+  /** The paths and bodies of the writes to the servers, and the manifests that were applied. */
   readonly commands: string[] = []
   readonly applied: string[] = []
   /** Output or error of `helm get values`. */
@@ -89,8 +89,7 @@ class Cluster extends FakeTools {
   override async kubectl(args: readonly string[], { input = '' }: ToolRunOptions = {}): Promise<string> {
     if (args[0] === 'create' && args.includes('--dry-run=server')) return String(input)
     const [verb, what, name] = args
-    const [, command] = /hanse federation (.*) 2>&1/.exec(args.at(-1) ?? '') ?? []
-    if (command !== undefined) return this.#federation(command)
+    if (what === 'pods' && args.join().includes('component=server')) return JSON.stringify({ items: [SERVER] })
     if (args.includes('-dry-run')) return this.ownData
     if (args.includes('-keep')) this.merges.push(`${args.join(' ')} ${input}`)
     if (verb === 'apply') this.applied.push(String(input))
@@ -105,16 +104,17 @@ class Cluster extends FakeTools {
       'get secret': SECRET,
       'get pods': this.pods,
       'get persistentvolumeclaims': this.claims,
-      'exec statefulset/consul-server': 'consul\nmesh-gateway',
     }
     return answers[`${verb} ${what}`] ?? ''
   }
 
-  #federation(command: string): string {
-    if (command.startsWith("'members'")) return JSON.stringify({ Members: this.members })
-    this.commands.push(command)
+  protected override respond({ method, path, body, token }: FakeRequest): unknown {
+    if (path === '/v1/catalog/services') return { consul: [], 'mesh-gateway': [] }
+    if (method === 'GET') return { Members: this.members }
+    assert.equal(token, 'token')
+    this.commands.push(`${path} ${body}`)
     this.members = [INVITED]
-    return command.startsWith("'invite'") ? `A note\n${INVITATION}\n` : 'Datacenter "dc2" may write'
+    return { ...JSON.parse(body), Invitation: INVITATION }
   }
 
   /** Returns the values passed to the helm call that has the given argument. */
@@ -298,7 +298,13 @@ test('with an invitation, the secondary gets nothing else from the primary', asy
 
   secondary.next = { ...PROTECTED, datacenter: 'dc2' }
   const output = await federated(primary, secondary, false, { invite: true, configWrite: ["it's; ", ''] })
-  assert.deepEqual(primary.commands, [`'invite' '-dc=dc2' '-config-write=it'\\''s; ' '-config-write='`])
+  assert.deepEqual(primary.commands, [
+    `/v1/federation/invitation {"Datacenter":"dc2","ConfigWritePrefixes":["it's; ",""]}`,
+  ])
+  assert.deepEqual(
+    [...primary.tunnels, ...secondary.tunnels].map(({ isOpen }) => isOpen),
+    [false, false],
+  )
   assert.deepEqual(primary.given('--install').global.federation, { enabled: true })
   assert.deepEqual(
     secondary.applied.map((text) => JSON.parse(text).data),
@@ -322,7 +328,7 @@ test('an outbound-only secondary is invited by a primary that accepts tunnels, a
     await assert.rejects(federated(primary, secondary, false, flags), /would refuse the secondary's tunnels/)
     primary.next = { ...PROTECTED, tunnelRole: 'accept' }
     await federated(primary, secondary, false, flags)
-    assert.deepEqual(primary.commands, ["'invite' '-dc=dc2' '-outbound-only'"])
+    assert.deepEqual(primary.commands, ['/v1/federation/invitation {"Datacenter":"dc2","OutboundOnly":true}'])
     assert.equal(primary.given('--install').meshGateway.acceptTunnels, true)
     assert.equal(secondary.given('--install').global.federation.outboundOnly, true)
   }
@@ -331,8 +337,7 @@ test('an outbound-only secondary is invited by a primary that accepts tunnels, a
 test('a timeout names -outbound-only only if the secondary reaches the primary, but not the reverse', async () => {
   const clock = new ManualClock()
   class CutOff extends Cluster {
-    override async kubectl(args: readonly string[], options?: ToolRunOptions): Promise<string> {
-      if (!args.includes('-datacenter')) return super.kubectl(args, options)
+    protected override async respond(): Promise<unknown> {
       await clock.advance(3_600_000)
       throw new Error('no path to datacenter')
     }
@@ -353,11 +358,17 @@ test('a secondary that has joined by invitation is not invited again, and never 
     new Cluster(),
     having({ global: { federation: { invitation: { secretName: 'own' } } } }),
   ]
-  primary.members = [INVITED]
+  primary.members = [{ ...INVITED, ConfigWritePrefixes: ['shop_a', 'bank_'] }]
   secondary.claims = 'persistentvolumeclaim/data'
   secondary.next = { ...PROTECTED, datacenter: 'dc2' }
-  assert.match(await federated(primary, secondary, false, { configWrite: ['shop_'] }), /has already joined/)
-  assert.deepEqual([primary.commands, secondary.applied], [["'grant' '-dc=dc2' '-config-write=shop_'"], []])
+  assert.match(
+    await federated(primary, secondary, false, { configWrite: ['shop_'] }),
+    /has already joined.*\n.* begin with "shop_"\.\nRevoked .* begin with "bank_", which/,
+  )
+  assert.deepEqual(
+    [primary.commands, secondary.applied],
+    [['/v1/federation/grant {"Datacenter":"dc2","ConfigWritePrefixes":["shop_"]}'], []],
+  )
   assert.equal(secondary.given('--install').global.federation.invitation.secretName, 'own')
 })
 

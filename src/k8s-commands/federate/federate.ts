@@ -68,8 +68,10 @@ export async function federateClusters(
   print(`1. Installing "${primary.datacenter}" in ${primary.tools.name}: the primary datacenter, which holds the CA`)
   const ofPrimary = plannedPrimaryValues(plan, await readHelmValues(plan.release, primary.tools))
   const primarySettings = await install(primary, plan, ofPrimary, dependencies)
-  const joining = withClusterConnection(primary.tools, { release: primarySettings, access: 'management-token' }, (inPrimary) =>
-    joinSecondary(plan, inPrimary, apiUrl, dependencies),
+  const joining = withClusterConnection(
+    primary.tools,
+    { release: primarySettings, access: 'management-token' },
+    (inPrimary) => joinSecondary(plan, inPrimary, apiUrl, dependencies),
   )
   const secondarySettings = await warnOfRejectedPodsDuring(joining, plan, dependencies)
   print('7. Configuring DNS in both clusters to resolve mesh names such as api.virtual.dc2.consul')
@@ -99,8 +101,13 @@ async function joinSecondary(
     : await joinWithSecret(plan, inPrimary, apiUrl, dependencies)
 
   print("6. Verifying that each datacenter can list the other's services")
-  await withClusterConnection(secondary.tools, { release: secondarySettings, access: 'management-token' }, (inSecondary) =>
-    until(`"${secondary.datacenter}" to read "${primary.datacenter}"`, () => assertListsServices(inSecondary, primary.datacenter)),
+  await withClusterConnection(
+    secondary.tools,
+    { release: secondarySettings, access: 'management-token' },
+    (inSecondary) =>
+      until(`"${secondary.datacenter}" to read "${primary.datacenter}"`, () =>
+        assertListsServices(inSecondary, primary.datacenter),
+      ),
   )
   await until(`"${primary.datacenter}" to read "${secondary.datacenter}"`, () =>
     assertListsServices(inPrimary, secondary.datacenter),
@@ -141,8 +148,7 @@ async function joinWithSecret(
   if (held !== undefined && held.caKey !== secret.caKey) {
     // The primary's and the secondary's CAs differ after a server CA rotation. A secondary that has already joined
     // retains the old CA for TLS within its datacenter, because its running pods trust only the old CA.
-    const lookUp = () =>
-      readJoinMethod(secondary.datacenter.toLowerCase(), inPrimary)
+    const lookUp = () => readJoinMethod(secondary.datacenter.toLowerCase(), inPrimary)
     if (
       (await waitFor('the list of members', lookUp, dependencies)) &&
       (await hasServerVolumeClaims(options.release, secondary.tools))
@@ -179,8 +185,7 @@ async function joinByInvitation(
   const settings = await inPrimary.settings()
   print("2. Waiting for the primary's mesh gateways to get an address, which the invitation contains")
   await waitForLoadBalancer('primary', settings, primary.tools, dependencies)
-  const hasGateways = () =>
-    assertListsServices(inPrimary, settings.datacenter, settings.meshGateway.service)
+  const hasGateways = () => assertListsServices(inPrimary, settings.datacenter, settings.meshGateway.service)
   await waitFor('the mesh gateways', hasGateways, dependencies)
   if (options.outboundOnly) {
     // The old gateways of an installed primary have no tunnel agent.

@@ -30,12 +30,10 @@ test('before defaults 0.5, the resources that will begin to apply and the allows
     ['job', 'allow'],
     ['bad', 'deny'],
   ].map(([Name, Action]) => ({ Name, Action }))
-  cluster.exec = async () => ({
-    Intentions: [
-      { Name: 'api', Sources: [web, job, bad] },
-      { Name: 'same', Sources: [web] },
-    ],
-  })
+  cluster.api = async () => [
+    { Name: 'api', Sources: [web, job, bad] },
+    { Name: 'same', Sources: [web] },
+  ]
   const settings = { ...ControllerSettings.fromJson(cluster.settings, '', { unknownKeys: 'skip' }), defaults: '0.4' }
   const listed = async (defaults: string) =>
     (await localEntryWarnings(settings, { ...settings, defaults }, cluster)).map(({ text }) => text).join('\n')
@@ -53,7 +51,7 @@ test('before defaults 0.5, the resources that will begin to apply and the allows
     resource('ServiceDefaults', 'bad', { unknownField: 1 }, condition('Synced', 'InvalidSpecError')),
   ]
   assert.match(await listed('0.5'), /ServiceDefaults default\/bad is not synced .* will fail closed/)
-  cluster.exec = () => Promise.reject(new Error('no server'))
+  cluster.api = () => Promise.reject(new Error('no server'))
   assert.match(await listed('0.5'), /^could not determine which of the federation's allows will end/)
 })
 

@@ -74,7 +74,8 @@ export async function checkRestore(settings: ControllerSettings, tools: ClusterT
     if (!isForbidden(error)) throw error
     return null
   })
-  if (marker === null) return [{ level: 'warning', what: 'restore', text: 'not checked: its marker is a Secret, which you may not read' }]
+  if (marker === null)
+    return [{ level: 'warning', what: 'restore', text: 'not checked: its marker is a Secret, which you may not read' }]
   const text = 'the controller keeps restored config entries that have no custom resource'
   return marker ? [{ level: 'warning', what: 'restore', text, hint: finishRestoreHint(settings, tools) }] : []
 }

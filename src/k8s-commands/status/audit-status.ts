@@ -16,14 +16,12 @@ import { ALL_NAMESPACES_ARGS, listObjects } from '../cluster/mesh-pods.ts'
 
 /** Lists the PortExceptions of all namespaces; none if the chart is too old to have their CRD. */
 const listPortExceptions = (tools: ClusterTools): Promise<readonly PortException[]> =>
-  listObjects<PortException>(
-    tools,
-    `${PORT_EXCEPTIONS.plural}.${PORT_EXCEPTIONS.group}`,
-    ...ALL_NAMESPACES_ARGS,
-  ).catch((error: unknown) => {
-    if (!KIND_NOT_SERVED.test(errorMessageOf(error))) throw error
-    return []
-  })
+  listObjects<PortException>(tools, `${PORT_EXCEPTIONS.plural}.${PORT_EXCEPTIONS.group}`, ...ALL_NAMESPACES_ARGS).catch(
+    (error: unknown) => {
+      if (!KIND_NOT_SERVED.test(errorMessageOf(error))) throw error
+      return []
+    },
+  )
 
 function exceptionFinding({ metadata, spec, status }: PortException): Finding {
   const what = `PortException ${metadata.namespace}/${metadata.name}`

@@ -16,7 +16,7 @@ class WithServer extends FakeCluster {
 
 async function findingFor(what: string, status: object) {
   const cluster = new WithServer({ enabled: false })
-  cluster.exec = async () => status
+  cluster.api = async () => status
   return (await checkClusterStatus(cluster, undefined, 0)).find((each) => each.what === what)
 }
 
@@ -38,7 +38,7 @@ test('hints name Helm values and Secrets instead of settings and files', async (
 
 test('a controller without pods explains the missing leader, and the resources that wait for it', async () => {
   const cluster = new WithServer({ enabled: false })
-  cluster.exec = async () => ({})
+  cluster.api = async () => ({})
   const selector = { matchLabels: { component: 'controller' } }
   const deployment = { kind: 'Deployment', metadata: { name: 'consul-controller' }, spec: { replicas: 0, selector } }
   const rejected = { conditions: [{ type: 'Synced', status: 'False', message: 'invalid protocol' }] }

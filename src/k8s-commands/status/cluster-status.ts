@@ -4,7 +4,14 @@
  */
 
 import { errorMessageOf, HOUR_MS, SECOND_MS } from '#base'
-import { FEDERATION_STATUS_RESOURCE, type FederationStatus, findRootCauses, type ListedTunnel, listTunnels, problemDataOf } from '#client'
+import {
+  FEDERATION_STATUS_RESOURCE,
+  type FederationStatus,
+  findRootCauses,
+  type ListedTunnel,
+  listTunnels,
+  problemDataOf,
+} from '#client'
 import {
   CONSUL_API_GROUP,
   type ConfigMap,
@@ -22,6 +29,7 @@ import {
 } from '#kubernetes'
 import { checkFailedCreates } from '../admission/failed-creates.ts'
 import { type ClusterConnection, withClusterConnection } from '../cluster/cluster-connection.ts'
+import type { ClusterLoginOptions } from '../cluster/cluster-login.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { hasLeader } from '../cluster/controller-progress.ts'
 import { type Finding, failureFinding, ignoredValueFinding, isDenied } from '../cluster/finding.ts'
@@ -67,13 +75,13 @@ const JUST_STARTED: Finding = {
  * Checks all components of a datacenter in a cluster and returns the findings.
  *
  * @param release - Helm release name; may be undefined if the namespace has only one
- * @param options.pods - whether to check application pods too
+ * @param pods - whether to check application pods too
  */
 export async function checkClusterStatus(
   tools: ClusterTools,
   release: string | undefined,
   nowMs: number,
-  options: { readonly pods: boolean } = { pods: false },
+  { pods = false, access }: { readonly pods?: boolean } & Pick<ClusterLoginOptions, 'access'> = {},
 ): Promise<readonly Finding[]> {
   let installed: readonly ControllerSettings[]
   try {
@@ -96,16 +104,21 @@ export async function checkClusterStatus(
     return [{ level: 'problem', what: 'release', text, hint }]
   }
   const notes: Finding[] = []
-  const warn = (line: string) => void notes.push({ level: 'warning', what: 'login', text: line.replace(/^WARNING: /, '') })
-  const found = await withClusterConnection(tools, { release: settings, warn }, (connection) =>
-    checkRelease(connection, nowMs, options.pods),
+  const warn = (line: string) =>
+    void notes.push({ level: 'warning', what: 'login', text: line.replace(/^WARNING: /, '') })
+  const found = await withClusterConnection(tools, { release: settings, access, warn }, (connection) =>
+    checkRelease(connection, nowMs, pods),
   )
   return merged(withRootCauses(withSafeRestartHints([...found, ...notes])))
 }
 
 type Check = () => Promise<readonly Finding[]>
 
-async function checkRelease(connection: ClusterConnection, nowMs: number, hasPods: boolean): Promise<readonly Finding[]> {
+async function checkRelease(
+  connection: ClusterConnection,
+  nowMs: number,
+  hasPods: boolean,
+): Promise<readonly Finding[]> {
   const { tools } = connection
   const settings = await connection.settings()
   const { injection, customResources, apiGateways, gateways } = settings
@@ -154,7 +167,9 @@ async function checkRelease(connection: ClusterConnection, nowMs: number, hasPod
     injection.enabled && run('pod network', () => checkSocketBalancer(tools)),
     apiGateways.enabled && run('API gateways', () => checkApiGatewayStatus(settings, tools)),
     gateways.length > 0 && runWithServers('gateways', () => checkGatewayServices(connection)),
-    hasPods && serviceNamingFromSettings(settings).isMigrating && runWithServers('namespace migration', () => checkQualifiedNameMigration(connection)),
+    hasPods &&
+      serviceNamingFromSettings(settings).isMigrating &&
+      runWithServers('namespace migration', () => checkQualifiedNameMigration(connection)),
     hasPods && runWithServers('pods in the mesh', () => checkMeshPods(connection, nowMs)),
   ]
   return (await Promise.all(parts)).flatMap((findings) => findings || [])

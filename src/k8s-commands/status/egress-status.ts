@@ -40,7 +40,10 @@ function compareModes(labeled: ReadonlyMap<string, string>, stored: ReadonlyMap<
   return [...applied, ...different]
 }
 
-async function checkStoredModes(labeled: ReadonlyMap<string, string>, connection: ClusterConnection): Promise<Finding[]> {
+async function checkStoredModes(
+  labeled: ReadonlyMap<string, string>,
+  connection: ClusterConnection,
+): Promise<Finding[]> {
   if (labeled.size === 0) return []
   const stored = await readStoredModes(connection).catch(errorMessageOf)
   if (typeof stored !== 'string') return compareModes(labeled, stored)

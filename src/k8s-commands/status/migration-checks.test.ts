@@ -1,29 +1,23 @@
 /**
- * Tests the migration checks with a fake kubectl, which runs the server's command line in a real shell.
+ * Tests the migration checks with a fake kubectl and fake servers.
  */
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { test } from 'node:test'
 import { ControllerSettings, INJECTED_METADATA_KEYS } from '#kubernetes'
-import { FakeTools } from '../testing/fake-cluster.ts'
+import { ClusterConnection } from '../cluster/cluster-connection.ts'
+import { FakeTools, SERVER } from '../testing/fake-cluster.ts'
 import { checkQualifiedNameMigration } from './migration-checks.ts'
 
 test('the check lists flat pods first, and then resources whose service is in another namespace of any cluster', async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'hanse-migration-'))
-  context.after(() => rmSync(folder, { recursive: true }))
-  const inSecondary = (command: string) => {
-    const script = `case "$2$4" in datacenters) echo dc1; echo dc2;; servicesdc1) echo consul;; *) ${command};; esac`
-    writeFileSync(join(folder, 'hanse'), `#!/bin/sh\n${script}\n`, { mode: 0o755 })
+  const inSecondary = (list: () => object) => {
+    tools.api = ({ path, query }) =>
+      path.endsWith('/datacenters') ? ['dc1', 'dc2'] : query['dc'] === 'dc1' ? { consul: [] } : list()
   }
   const annotations: Record<string, string> = {}
   const resource = { kind: 'ServiceDefaults', metadata: { name: 'api', namespace: 'default' } }
   class Cluster extends FakeTools {
     override async kubectl(args: readonly string[]): Promise<string> {
-      const env = { PATH: `${folder}:/usr/bin:/bin` }
-      if (args[0] === 'exec') return String(execFileSync('sh', ['-c', args.at(-1) ?? ''], { env, input: '' }))
+      if (args.join().includes('component=server')) return JSON.stringify({ items: [SERVER] })
       const pod = { metadata: { name: 'web', namespace: 'shop', annotations } }
       return JSON.stringify({ items: [args[1] === 'pods' ? pod : resource] })
     }
@@ -34,7 +28,7 @@ test('the check lists flat pods first, and then resources whose service is in an
     unknownKeys: 'refuse',
   })
   const found = async () => {
-    const findings = await checkQualifiedNameMigration({ settings, server: { metadata: { name: 'server' } } }, tools)
+    const findings = await checkQualifiedNameMigration(new ClusterConnection(tools, { release: settings }))
     return findings.map(({ level, text }) => `${level}: ${text}`).join('\n')
   }
   assert.match(
@@ -42,9 +36,11 @@ test('the check lists flat pods first, and then resources whose service is in an
     /^problem: 1 pods have no namespace-qualified service name yet\. They run in these namespaces: shop$/,
   )
   annotations[INJECTED_METADATA_KEYS.namespacesStatus] = 'enabled'
-  inSecondary('echo "No path to datacenter" >&2; exit 1')
-  assert.equal(await found(), 'problem: No path to datacenter')
-  inSecondary('echo api; echo shop_api')
+  inSecondary(() => assert.fail('No path to datacenter'))
+  await assert.rejects(found(), /No path to datacenter/)
+  inSecondary(() => ({}))
+  assert.equal(await found(), 'warning: not checked: your token may not list all services of dc2')
+  inSecondary(() => ({ consul: [], api: [], shop_api: [] }))
   assert.match(await found(), /^problem: service "api" is in namespace "shop": apply the resource there$/)
   resource.metadata.namespace = 'shop'
   assert.match(await found(), /^ok: /)

@@ -78,7 +78,14 @@ export async function checkQualifiedNameMigration(connection: ClusterConnection)
   const services = await listAllServices(client)
   if (typeof services === 'string') {
     const text = `not checked: your token may not list all services of ${services}`
-    return [{ level: 'warning', what: WHAT, text, hint: 'run the check with a global token, which every datacenter knows' }]
+    return [
+      {
+        level: 'warning',
+        what: WHAT,
+        text,
+        hint: 'add -use-management-token, if the other datacenters know that token',
+      },
+    ]
   }
   const kinds = CUSTOM_RESOURCE_KINDS.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`).join(',')
   const resources = (

@@ -3,17 +3,17 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CONNECT_INJECT_KEY, ControllerSettings, type MeshPod } from '#kubernetes'
+import { CONNECT_INJECT_KEY, type MeshPod } from '#kubernetes'
 import { testService } from '../../kubernetes/registration/testing/cluster-fixture.ts'
-import { FakeCluster, podIn, SERVER } from '../testing/fake-cluster.ts'
+import { ClusterConnection } from '../cluster/cluster-connection.ts'
+import { FakeCluster, podIn } from '../testing/fake-cluster.ts'
 import { uninstallRelease } from '../uninstall/uninstall.ts'
 import { checkMeshPods } from './pod-checks.ts'
 
 const NOW = '2026-01-01T00:00:00Z'
 
 async function check(cluster: FakeCluster): Promise<string> {
-  const settings = ControllerSettings.fromJson(cluster.settings, '', { unknownKeys: 'refuse' })
-  const findings = await checkMeshPods({ settings, server: SERVER }, cluster, Date.parse(NOW))
+  const findings = await checkMeshPods(new ClusterConnection(cluster), Date.parse(NOW))
   return findings
     .map(({ level, what, text, hint }) => `${level} ${what}: ${text}${hint ? ` => ${hint}` : ''}`)
     .join('\n')
@@ -121,7 +121,7 @@ test('uninstall names pods and secondaries, and changes nothing before it has th
     )
     return { isDone, text: lines.join('\n') }
   }
-  cluster.exec = async () => ({ Datacenters: [{ Name: 'dc1' }, { Name: 'dc2' }] })
+  cluster.api = async () => ({ Datacenters: [{ Name: 'dc1' }, { Name: 'dc2' }] })
   cluster.pods = Array.from({ length: 25 }, (_, at) => podIn(at === 0 ? 'Failed' : 'Running', `shop/web-${at}`))
   const declined = await run(false)
   assert.match(declined.text, /^24 pods have a sidecar.*\n( {2}shop\/web-\d+\n){20} {2}and 4 more\n.*rollout restart/)
@@ -131,7 +131,7 @@ test('uninstall names pods and secondaries, and changes nothing before it has th
   assert.ok(cluster.changes.includes('uninstall'))
 
   cluster.pods = []
-  cluster.exec = async () => ({ Datacenters: [{ Name: 'dc1' }] })
+  cluster.api = async () => ({ Datacenters: [{ Name: 'dc1' }] })
   assert.equal((await run(false)).isDone, true)
 })
 

@@ -60,8 +60,9 @@ test('a missing object is named beside an unreadable one, unless the operator ex
     const findings = await checkReleaseObjects({ ...settings, defaults }, record, cluster)
     return findings.map(({ level, what, text }) => `${level} ${what}: ${text}`).join('\n')
   }
-  assert.match(await check('0.5'), /^warning Secret objects: unknown.*\nproblem Service a: .*missing$/)
+  assert.match(await check('0.5'), /^warning Secret objects: not checked.*\nproblem Service a: .*missing$/)
   assert.match(await check('0.4'), /^warning Service a: /m)
+  assert.match(await check('0.5', 'Service/a'), /^warning Secret objects: not checked[^\n]*$/)
   assert.match(await check('9.9'), /^problem Service a: /m)
   assert.match(await check('0.5', 'Secret/a, Service/a'), /^ok /)
   assert.match(await check('0.5', '', ['--flag']), /^warning .*unknown: no list/)
@@ -97,7 +98,7 @@ test('an injector without webhooks is a problem with any defaults', async () => 
 
 test("an earlier chart's missing injector is a problem, and must be restored before pods are recreated", async () => {
   const cluster = new FakeCluster()
-  cluster.exec = async () => ({})
+  cluster.api = async () => ({})
   cluster.webhooks = []
   const annotations = { 'consul.hashicorp.com/connect-inject': 'true' }
   cluster.pods = [{ metadata: { name: 'web', namespace: 'shop', annotations }, spec: { containers: [] } }]

@@ -117,8 +117,7 @@ async function compareObjects(
     const message = errorMessageOf(error).split('\n').at(-1) ?? ''
     if (KIND_NOT_SERVED.test(message)) return objects.flatMap((each) => compareObject(each, undefined, isStrict))
     const what = `${first.kind} objects`
-    if (/\bforbidden\b/i.test(message))
-      return [{ level: 'warning', what, text: NOT_READABLE }]
+    if (/\bforbidden\b/i.test(message)) return [{ level: 'warning', what, text: NOT_READABLE }]
     const finding = unknown(message, 'check the Kubernetes API server, and run the command again')
     return [{ ...finding, level: isStrict ? 'problem' : 'warning', what }]
   }

@@ -107,7 +107,7 @@ export class FakeCluster extends FakeTools {
     },
   ]
   log = ''
-  /** Answers the other commands that run in a server. */
+  /** Answers the commands that run in a pod. */
   exec: (script: string) => Promise<unknown> = () => Promise.reject(new Error('no server'))
 
   constructor(injection: object = {}) {
@@ -134,8 +134,6 @@ export class FakeCluster extends FakeTools {
     const script = args.at(-1) ?? ''
     if (args.includes('--dry-run=server')) return JSON.stringify(testPod('shop/admitted'))
     if (verb === 'logs') return this.log
-    if (script.includes('hanse connect status'))
-      return JSON.stringify({ Proxies: this.proxies.map((proxy) => ({ ...proxy, Node: 'n1-virtual' })) })
     if (verb === 'exec') return JSON.stringify(await this.exec(script))
     if (verb !== 'get') {
       this.changes.push(verb)

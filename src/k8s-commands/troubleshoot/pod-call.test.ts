@@ -33,11 +33,8 @@ test('a call is followed through the pod, the Service and the mesh, with advice 
   await client.expect('PUT', '/v1/config', {
     body: { Kind: 'service-intentions', Name: '*', Sources: [{ Name: '*', Action: 'deny' }] },
   })
-  cluster.exec = async (script) => {
-    const [, source = '', destination = ''] = /-- (\S+) (\S+)/.exec(script) ?? []
-    const query = { source, destination, port: /-port (\d+)/.exec(script)?.[1] }
-    return JSON.parse(String((await client.expect('GET', '/v1/internal/troubleshoot/call', { query })).body))
-  }
+  const api: FakeCluster['api'] = ({ path, query }) => client.json('GET', path, { query })
+  cluster.api = api
   const trace = async (service: string, pod = 'a/redis-0') => {
     const { Hops } = await troubleshootPodCall({ pod, service, datacenter: undefined, release: undefined }, cluster)
     return Hops.map(({ State, Text, Hint, Command }) => `${State} ${Text} | ${Hint} | ${Command}`).join('\n')
@@ -63,14 +60,13 @@ test('a call is followed through the pod, the Service and the mesh, with advice 
 
   const denied = await trace('shop/api')
   const unregistered = await trace('api')
-  const { exec } = cluster
   // The advice is the same from codes alone, and from the texts alone, as an earlier server sends them.
   for (const blanked of [/"(Command)":"hanse (?:intention|services) [^"]*"/g, /"(Code)":"\w*"/g]) {
-    cluster.exec = async (script) => JSON.parse(JSON.stringify(await exec(script)).replace(blanked, '"$1":""'))
+    cluster.api = async (request) => JSON.parse(JSON.stringify(await api(request)).replace(blanked, '"$1":""'))
     assert.equal(/echo .*/.exec(await trace('shop/api'))?.[0], /echo .*/.exec(denied)?.[0])
     assert.equal(/a_api is not.*/.exec(await trace('api'))?.[0], /a_api is not.*/.exec(unregistered)?.[0])
   }
-  cluster.exec = exec
+  cluster.api = api
   assert.doesNotMatch(denied, /hanse (?:intention|connect|services)/)
   const resource = JSON.parse(/echo '(.*)' \| kubectl --context dc1 create/.exec(denied)?.[1] ?? '')
   assert.deepEqual(resource.metadata, { name: 'api', namespace: 'shop' })

@@ -18,6 +18,7 @@ import {
 } from '#kubernetes'
 import { concludeCall } from '#mesh'
 import { type ClusterConnection, withClusterConnection } from '../cluster/cluster-connection.ts'
+import type { ClusterLoginOptions } from '../cluster/cluster-login.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import {
   findPodProxies,
@@ -50,7 +51,7 @@ import {
 import { probeFromPod, unprobedHop } from './pod-probe.ts'
 
 /** Identifies a call from a pod to a service. */
-export interface PodToServiceCall {
+export interface PodToServiceCall extends Pick<ClusterLoginOptions, 'access'> {
   /** The pod, as `namespace/name`. A name alone refers to the namespace "default". */
   readonly pod: string
   /** The address that the pod dials, in a format that parseDialedAddress() accepts. */
@@ -74,7 +75,9 @@ const MAX_DESTINATIONS = 4
  * @throws POD_UNKNOWN; errors from ClusterConnection
  */
 export const troubleshootPodCall = (call: PodToServiceCall, tools: ClusterTools): Promise<CallDiagnosis> =>
-  withClusterConnection(tools, { release: call.release }, (connection) => followCall(call, connection))
+  withClusterConnection(tools, { release: call.release, access: call.access }, (connection) =>
+    followCall(call, connection),
+  )
 
 async function followCall(call: PodToServiceCall, connection: ClusterConnection): Promise<CallDiagnosis> {
   const { client, tools } = connection

@@ -70,7 +70,9 @@ export async function uninstallRelease(options: UninstallOptions, tools: Cluster
       })
     }))
   if (attached?.length) {
-    options.print(`These clusters use the release's servers, and cannot start pods without them: ${attached.join(', ')}`)
+    options.print(
+      `These clusters use the release's servers, and cannot start pods without them: ${attached.join(', ')}`,
+    )
     options.print('Uninstall them first, remove lost ones with "hanse operator kubernetes remove", or pass -force.')
     return false
   }

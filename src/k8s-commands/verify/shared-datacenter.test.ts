@@ -67,11 +67,8 @@ test('the pod network is blamed only if a direct connection fails too', async ()
 })
 
 test('a namespace that has services in another cluster is refused', async () => {
-  class WithServices extends FakeCluster {
-    override kubectl = async (args: readonly string[]) =>
-      args[0] === 'exec' ? 'consul\ntest-2_server\n' : super.kubectl(args)
-  }
-  const cluster = { ...clusters[0]!, tools: new WithServices() }
+  tools.api = () => ({ consul: [], 'test-2_server': [] })
+  const cluster = clusters[0]!
   await assertNamespaceHasNoServices(cluster, run)
   await assert.rejects(
     assertNamespaceHasNoServices(cluster, { ...run, namespace: 'test-2' }),

@@ -3,12 +3,12 @@
  * an object that somebody else created.
  */
 
-import { CATALOG_SERVICES_RESOURCE } from '#client'
 import { errorMessageOf, qualifiedName } from '#base'
+import { CATALOG_SERVICES_RESOURCE } from '#client'
 import { CONSUL_API_GROUP, type KubeObject, kubernetesError, type Secret } from '#kubernetes'
+import { withClusterConnection } from '../cluster/cluster-connection.ts'
 import { ClusterTools } from '../cluster/cluster-tools.ts'
 import { listObjects } from '../cluster/mesh-pods.ts'
-import { withClusterConnection } from '../cluster/cluster-connection.ts'
 import { formatKubectlCommand } from '../cluster/waiting-pods.ts'
 import { RUN_LABEL, type TestCluster, type TestRun } from './test-run.ts'
 

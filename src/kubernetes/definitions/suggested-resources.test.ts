@@ -7,7 +7,7 @@ import { parseAllDocuments } from 'yaml'
 import { NAMING_MODES } from '#base'
 import { KubernetesService, type ServiceIntentions, TrafficEdge, TrafficStats } from '#codec'
 import { decodeEntryValue, normalizeEntry, suggestIntentions } from '#mesh'
-import { readClusterIntentions, runHanseInServerPod } from '../../k8s-commands/testing/commands-fixture.ts'
+import { readClusterIntentions } from '../../k8s-commands/testing/commands-fixture.ts'
 import { FakeCluster } from '../../k8s-commands/testing/fake-cluster.ts'
 import { crdManifest } from './crd-manifests.ts'
 import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from './custom-resources.ts'
@@ -163,23 +163,6 @@ test('an entry of the API is adopted, and one of another cluster is left to that
 test('no resources are suggested during a migration of names', () => {
   const known = { naming: { ...QUALIFIED, ...NAMING_MODES.switch }, objects: [] } as const
   assert.throws(() => resourcesFor(['web>api'], QUALIFIED, { known }), /migrating to namespace-qualified/)
-})
-
-test('a command in a server pod gets its arguments as they are, and its failure names the pod', async () => {
-  const cluster = new FakeCluster()
-  cluster.exec = async (script) => ({ script })
-  const answer = await runHanseInServerPod(['traffic', '-service=a b;c'], undefined, cluster)
-  assert.match(String(at(answer, 'script')), / hanse traffic '-service=a b;c' /)
-  cluster.exec = async () => 'no'
-  await assert.rejects(
-    runHanseInServerPod(['traffic'], undefined, cluster),
-    /Failed to run "hanse traffic" in pod server/,
-  )
-  // The output of 1fa59881.
-  const output = 'Run "traffic": there is no such command\nhint: `hanse help` lists the commands\n'
-  const kubectl = cluster.kubectl.bind(cluster)
-  cluster.kubectl = async (args) => (args[0] === 'exec' ? output : kubectl(args))
-  await assert.rejects(runHanseInServerPod(['traffic'], undefined, cluster), /the server runs an earlier release/)
 })
 
 test('text with Unicode line breaks or invisible characters stays one visible scalar', () => {

@@ -350,7 +350,7 @@ test('uninstall finds the servers that have replaced those in hosts', async () =
 
 test('the release with the servers is uninstalled only by force while clusters are attached', async () => {
   const tools = new Workstation()
-  tools.exec = async () => ({ Clusters: [{ Name: 'a' }] })
+  tools.api = async () => ({ Clusters: [{ Name: 'a' }] })
   assert.match(await tools.uninstall(settingsOf('')), /use the release's servers.*: a\n/)
   assert.deepEqual(tools.changes, [])
   assert.match(await tools.uninstall(settingsOf(''), true), /uninstalled/)

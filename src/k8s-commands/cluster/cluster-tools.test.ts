@@ -1,0 +1,24 @@
+/**
+ * Tests running kubectl.
+ */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { ClusterTools } from './cluster-tools.ts'
+
+test('kubectl fails if its stdout exceeds the limit, but not if its stderr does', async (context) => {
+  const directory = mkdtempSync(join(tmpdir(), 'hanse-kubectl-'))
+  const { PATH } = process.env
+  context.after(() => {
+    process.env.PATH = PATH
+    rmSync(directory, { recursive: true })
+  })
+  writeFileSync(join(directory, 'kubectl'), '#!/bin/sh\nexec sh\n', { mode: 0o755 })
+  process.env.PATH = `${directory}:${PATH}`
+  const tools = new ClusterTools({ context: undefined, namespace: 'mesh', signal: context.signal })
+  const input = 'head -c 70000000 /dev/zero'
+  await assert.rejects(tools.kubectl(['get'], { input }), { code: 'TOOL_FAILED', message: /exceeds the limit/ })
+  assert.equal(await tools.kubectl(['get'], { input: `${input} >&2; echo done` }), 'done\n')
+})
