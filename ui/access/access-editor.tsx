@@ -7,7 +7,7 @@ import { useRecordEditor } from '../parts/edit.ts'
 import { ConflictBanner, EditorButtons, SAVING_STATUS_TEXT } from '../parts/editor.tsx'
 import { MissingPermissionBanner, usePermission } from '../parts/permissions.tsx'
 import { navigateTo, pageUrl } from '../parts/router.ts'
-import { serverInfo } from '../server/facts.ts'
+import { proxySession, serverInfo } from '../server/facts.ts'
 import { apiPath, apiRequest, setAclToken } from '../server/request.ts'
 import { ACL_KINDS, type AclKind, type AclKindName, type AclRecord, aclRecordId, isBuiltinPolicy } from './access.ts'
 import { AclRecordDetails, AclUsedByList } from './access-facts.tsx'
@@ -94,7 +94,7 @@ export function AclRecordEditor({ datacenter, kind, record, isNew }: EditorProps
                   >
                     Duplicate
                   </button>
-                  {record.SecretID !== undefined && SECRET.test(record.SecretID) && (
+                  {!proxySession && record.SecretID !== undefined && SECRET.test(record.SecretID) && (
                     <button type="button" onClick={() => setAclToken(record.SecretID ?? '')}>
                       Log in with this token
                     </button>

@@ -3,7 +3,7 @@
  */
 import { signal } from '@preact/signals'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { serverInfo } from '../server/facts.ts'
+import { proxySession, serverInfo } from '../server/facts.ts'
 import { useLiveQuery } from '../server/live.ts'
 import { apiRequest, currentAclToken, RequestError, setAclToken } from '../server/request.ts'
 import { currentRoute } from './router.ts'
@@ -22,9 +22,7 @@ interface OwnToken {
 /** Shows the current login with a button to log in or out. With ACLs disabled there is no login. */
 export function LoginStatus() {
   if (!serverInfo.accessControl) return <p class="soft">ACLs are disabled: everyone has full access.</p>
-  // The proxy of `hanse k8s ui` holds the token, and accepts no other.
-  const { signedIn } = document.documentElement.dataset
-  if (signedIn) return <p class="soft">{signedIn}</p>
+  if (proxySession) return <p class="soft">{proxySession}</p>
   if (currentAclToken.value === '') {
     return (
       <button type="button" onClick={() => (isLoginOpen.value = true)}>

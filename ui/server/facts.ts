@@ -23,3 +23,6 @@ export interface ServerInfo {
 
 const text = document.querySelector<HTMLMetaElement>('meta[name="hanse"]')?.content ?? '{}'
 export const serverInfo: ServerInfo = JSON.parse(text)
+
+/** Describes the session behind `hanse k8s ui`, whose proxy holds the token and accepts no other. */
+export const proxySession = document.documentElement.dataset['signedIn']

@@ -54,8 +54,7 @@ test('the suggested intentions allow the observed calls after the switch to defa
   assert.match(stderr, /close the open connections of these TCP services.*\n.*\n +db\n\n/)
   assert.match(stderr, /afterwards, delete the intention from \* to \*\.\n/)
 
-  // With -context, the CLI parses the -dump-inputs output of a server pod. Check that the output parses, including the
-  // config entries' 64-bit hashes.
+  // With -context, earlier releases parse the -dump-inputs output of a server pod, including the entries' 64-bit hashes.
   const dumped = IntentionSuggestCommandInputs.fromJson(
     parseGoJson((await succeed('intention suggest -dump-inputs')).stdout),
     '',

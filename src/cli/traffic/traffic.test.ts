@@ -130,7 +130,7 @@ test('bad flags fail before any request', async () => {
     ['-window=2h', /"2h" is not a duration from 5s to 1h/],
     ['-edges -pods', /-edges cannot be combined with -pods/],
     ['-interval=0s', /"0s" is not a duration from 1s to 1h/],
-    ['-context=dc1 -token=secret', /^-context cannot be combined with -token\n$/],
+    ['-access-role=viewer', /^-access-role needs -context\n$/],
   ] as const) {
     const { status, stderr, asked } = await runCommand(['traffic', ...flags.split(' ')], { answers })
     assert.deepEqual([status, asked], [1, []])
