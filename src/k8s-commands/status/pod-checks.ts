@@ -6,7 +6,7 @@
  * was disconnected.
  */
 import { resolveNaming } from '#base'
-import { ProxiesReply, type ProxyStatus } from '#codec'
+import type { ProxyStatus } from '#codec'
 import {
   annotationWarnings,
   type ControllerSettings,
@@ -16,21 +16,22 @@ import {
   namespacedNameOf,
 } from '#kubernetes'
 import { DEFAULT_NAMESPACE } from '#mesh'
+import type { ClusterConnection } from '../cluster/cluster-connection.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
 import {
   ALL_NAMESPACES_ARGS,
-  findPodProxies,
   hasQualifiedServiceNames,
+  indexPodProxies,
   isPodActive,
   listInjectedPods,
   listObjects,
   listObjectsIfAllowed,
-  listProxiesCommand,
+  listProxies,
   loadDesiredCatalogModel,
 } from '../cluster/mesh-pods.ts'
-import { execInServerPod, type ServerExecTarget } from '../cluster/server-exec.ts'
 import {
+  diagnoseMemoryKill,
   diagnosePodStuckInInit,
   errorToPodDiagnosis,
   explainPodRejection,
@@ -39,7 +40,7 @@ import {
 } from '../cluster/waiting-pods.ts'
 import { readDnsForwardingTarget } from '../dns/cluster-dns.ts'
 import { checkBlockedCalls } from '../preview/blocked-calls.ts'
-import { membersOf } from '../preview/members.ts'
+import { membersOf, withoutReplicas } from '../preview/members.ts'
 import { ObjectReader } from '../preview/reader.ts'
 import { checkTransparency } from './transparency-checks.ts'
 import { checkUninjectedPods, RESTART_HINT } from './uninjected-pods.ts'
@@ -60,12 +61,9 @@ const isYoung = ({ metadata }: MeshPod, nowMs: number): boolean =>
  * Checks three groups of pods: the Helm release's injected pods, pods that should have been injected but were not, and
  * the release's gateway pods.
  */
-export async function checkMeshPods(
-  target: ServerExecTarget,
-  tools: ClusterTools,
-  nowMs: number,
-): Promise<readonly Finding[]> {
-  const { settings } = target
+export async function checkMeshPods(connection: ClusterConnection, nowMs: number): Promise<readonly Finding[]> {
+  const { client, tools } = connection
+  const settings = await connection.settings()
   const isInjecting = settings.injection.enabled
   // Read the pods before the proxies. A pod that starts in between would otherwise seem to have no Envoy.
   const [injected, gateways, uninjected, dns] = await Promise.all([
@@ -76,9 +74,7 @@ export async function checkMeshPods(
       ? readDnsForwardingTarget(settings, tools).catch(() => undefined)
       : undefined,
   ])
-  const result = await execInServerPod(listProxiesCommand(settings), target, tools)
-  if (typeof result !== 'string') return [result]
-  const { Proxies, Silent } = ProxiesReply.fromJson(JSON.parse(result), '', { unknownKeys: 'skip' })
+  const { Proxies, Silent } = await listProxies(client)
   // Skip gateway pods that run Hanse's built-in gateway instead of Envoy, because they do not use xDS. Only Envoy
   // gateways have an init container.
   const pods = [...injected, ...gateways.filter((pod) => pod.spec.initContainers !== undefined && isPodActive(pod))]
@@ -86,7 +82,8 @@ export async function checkMeshPods(
   const silent = (Silent ?? []).map(
     ({ Node, Reason }): Finding => ({ level: 'problem', what: `server ${Node}`, text: Reason }),
   )
-  const connected = new Map(running.map((pod) => [pod, findPodProxies(pod, running, Proxies ?? [], settings.cluster)]))
+  const proxiesOf = indexPodProxies(running, Proxies ?? [], settings.cluster)
+  const connected = new Map(running.map((pod) => [pod, proxiesOf(pod)]))
   const isConnected = (pod: MeshPod) => (connected.get(pod) ?? []).length > 0
   const registration = await registrationFindings(injected, isConnected, settings, tools, nowMs)
   const explained = new Set(registration.flatMap(({ level, what }) => (level === 'problem' ? [what] : [])))
@@ -95,7 +92,7 @@ export async function checkMeshPods(
     ...uninjected,
     ...registration,
     ...flatPodFindings(
-      running.filter((pod) => injected.includes(pod) && !explained.has(nameOf(pod))),
+      injected.filter((pod) => connected.has(pod) && !explained.has(nameOf(pod))),
       settings,
     ),
     ...running
@@ -149,17 +146,21 @@ async function registrationFindings(
   nowMs: number,
 ): Promise<readonly Finding[]> {
   if (pods.length === 0) return []
-  const [model, events] = await Promise.all([
+  const [model, warnings] = await Promise.all([
     loadDesiredCatalogModel(pods, settings, tools),
     listPodWarningEvents(tools, ALL_NAMESPACES_ARGS),
   ])
+  const eventsByPod = Map.groupBy(warnings, ({ involvedObject }) => involvedObject.uid)
   let logs = 0
   const ofPods = pods.map(async (pod): Promise<readonly Finding[]> => {
     const what = nameOf(pod)
     const plan = model.planOf(pod.metadata.uid ?? '')
+    const events = eventsByPod.get(pod.metadata.uid) ?? []
     // Ignore Events for a connected pod: a controller restart can leave a warning Event behind after the problem is
     // fixed.
     const rejection = explainPodRejection(pod, plan, isConnected(pod) ? [] : events)
+    const killed = diagnoseMemoryKill(pod)
+    if (killed) return [{ level: 'problem', what, ...killed }]
     if (isBlockedOnMeshContainer(pod) && (rejection !== undefined || !isYoung(pod, nowMs))) {
       const reason = rejection ?? (await diagnosePodStuckInInit(pod, events, tools, logs++ < MAX_LOGS))
       const since = pod.metadata.creationTimestamp ?? ''
@@ -169,7 +170,7 @@ async function registrationFindings(
     return plan?.warning === undefined ? [] : [{ level: 'warning', what, ...errorToPodDiagnosis(plan.warning) }]
   })
   const reader = new ObjectReader(tools, ALL_NAMESPACES_ARGS)
-  const blocked = checkBlockedCalls(membersOf(pods, model, settings.injection), settings, reader)
+  const blocked = checkBlockedCalls(membersOf(withoutReplicas(pods), model, settings.injection), settings, reader)
   return [...(await Promise.all([...ofPods, blocked])).flat(), ...serviceFindings(model)]
 }
 
