@@ -66,6 +66,7 @@ export const OF_NO_CLUSTER = kubeTests(
   'coredns',
   'catalog-sync',
   'api-gateway-values',
+  'access-values',
   'defaults-values',
   'namespace-values',
   'traffic-values',

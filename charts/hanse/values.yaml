@@ -146,7 +146,7 @@ global:
     # If unset, follows global.defaults. (type: boolean)
     manageSystemACLs: null
     # Create the ClusterRoles "<name>-viewer", "<name>-operator" and "<name>-administrator", bound to nobody, whose holders can log in with
-    # `-context`. Requires manageSystemACLs and global.tls.enabled. If unset, true with these and global.defaults 0.5 or later. (type: boolean)
+    # `-context`. Requires manageSystemACLs and global.tls.enabled. If unset, true with these and global.defaults 0.5 or later. (type: switch)
     accessRoles: null
     # An existing ACL bootstrap token. With external servers, any management token.
     bootstrapToken:

@@ -241,3 +241,17 @@ test('whatever the claims are, a login names a pod only by bounded strings, in t
   }
   assert.ok(bound > 20)
 })
+
+test('an annotation limits the age of the tokens with which a service account logs in', async () => {
+  const issued = (claims: object) => `e30.${Buffer.from(JSON.stringify(claims)).toString('base64url')}.e30`
+  const now = Date.now() / 1000
+  const account = (seconds: string) => ({ metadata: { annotations: { 'hanse/login-within-seconds': seconds } } })
+  await withServer(answers(GOOD_REVIEW, account('600')), async (method) => {
+    await method.login(issued({ iat: now - 500 }))
+    for (const claims of [{ iat: now - 601 }, {}])
+      await assert.rejects(method.login(issued(claims)), { code: 'LOGIN_REFUSED', message: /is older than/ })
+  })
+  await withServer(answers(GOOD_REVIEW, account('soon')), (method) =>
+    assert.rejects(method.login(issued({ iat: now })), { code: 'LOGIN_REFUSED' }),
+  )
+})

@@ -200,7 +200,7 @@ the primary datacenter from server.extraConfig if it is set only there. Every te
 {{- end -}}
 {{- if and $federation.createFederationSecret (not $federation.enabled) -}}{{- $errors = append $errors "global.federation.createFederationSecret requires global.federation.enabled" -}}{{- end -}}
 {{- if and $federation.createFederationSecret $global.acls.manageSystemACLs (not $global.acls.createReplicationToken) -}}{{- $errors = append $errors "global.federation.createFederationSecret requires global.acls.createReplicationToken when global.acls.manageSystemACLs is enabled: secondaries use that token to replicate ACLs" -}}{{- end -}}
-{{- if and $global.acls.accessRoles (not (include "hanse.hasAccessRoles" .)) -}}{{- $errors = append $errors "global.acls.accessRoles requires global.acls.manageSystemACLs and global.tls.enabled" -}}{{- end -}}
+{{- if and (eq (toString $global.acls.accessRoles) "true") (not (include "hanse.hasAccessRoles" .)) -}}{{- $errors = append $errors "global.acls.accessRoles requires global.acls.manageSystemACLs and global.tls.enabled" -}}{{- end -}}
 {{- if and $federation.serverCA.secretName (not $federation.enabled) -}}{{- $errors = append $errors "global.federation.serverCA requires global.federation.enabled" -}}{{- end -}}
 {{- if and $federation.invitation.secretKey (not $federation.invitation.secretName) -}}{{- $errors = append $errors "global.federation.invitation.secretKey requires secretName" -}}{{- end -}}
 {{- if $federation.invitation.secretName -}}
