@@ -4,6 +4,7 @@
 import { isIP, isIPv4 } from 'node:net'
 
 export const IPV4_MAPPED_PREFIX = '::ffff:'
+export const DNS_PORT = 53
 
 /** A dialable address. The host is a name or an IP address, with IPv6 unbracketed. */
 export interface HostPort {

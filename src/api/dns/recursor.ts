@@ -5,14 +5,13 @@
  * A query is forwarded unchanged except for a random ID and a fresh source port, so that responses cannot be spoofed.
  */
 import { connect } from 'node:net'
-import { type Clock, type HostPort, parseHostPort, type Random, shuffled } from '#base'
+import { type Clock, DNS_PORT, type HostPort, parseHostPort, type Random, shuffled } from '#base'
 import { udpRequest } from '#net'
 import type { DnsTransport } from './encode-answer.ts'
 import { DNS_HEADER_BYTES, MAX_DNS_MESSAGE_BYTES, RCODE } from './message.ts'
 import { RecursorQueryLimiter, type RecursorQuerySource } from './recursor-slots.ts'
 import type { DnsSettings } from './settings.ts'
 
-const DNS_PORT = 53
 /** Fraction of the timeout after which the query is also sent to the next recursor (hedging). */
 const HEDGE_FRACTION = 1 / 4
 /** How long an unresponsive recursor stays at the end of the list of recursors to try. */

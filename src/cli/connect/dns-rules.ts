@@ -2,8 +2,10 @@
  * Renders the nftables rules that send a pod's UDP queries for mesh names to the servers. All other queries reach the
  * pod's own name server, so they depend on neither the servers nor Envoy.
  */
+
 import { isIP, isIPv6 } from 'node:net'
-import { DNS_PORT, LOOPBACK, replacingTable } from './redirect-rules.ts'
+import { DNS_PORT } from '#base'
+import { LOOPBACK, replacingTable } from './redirect-rules.ts'
 
 /** Which queries go where. */
 export interface DnsRedirection {

@@ -7,7 +7,9 @@
  * explicitly exempt, because conntrack first sees them in mid-stream and would treat them as new. Rules are replaced
  * atomically.
  */
+
 import { isIPv6 } from 'node:net'
+import { DNS_PORT } from '#base'
 
 /** Redirection settings and exclusions. Users are names or UIDs, and networks are IPv4 or IPv6 CIDRs. */
 export interface TrafficRedirectConfig {
@@ -34,7 +36,6 @@ export interface IpFamilyAction {
 /** The nftables table name and the prefix of the iptables chain names. */
 const TABLE_NAME = 'hanse_redirect'
 export const LOOPBACK = { ip: '127.0.0.0/8', ip6: '::1/128' } as const
-export const DNS_PORT = 53
 const ESTABLISHED = {
   nft: 'tcp flags & (fin | syn | rst | ack) != syn accept',
   iptables: '-p tcp ! --syn -j RETURN',

@@ -2,7 +2,7 @@
  * `hanse connect redirect-traffic`: redirects the TCP traffic of a host or network namespace to its sidecar.
  */
 import { isIPv4, isIPv6 } from 'node:net'
-import { type PodRuleResults, parseHostPort } from '#base'
+import { DNS_PORT, type PodRuleResults, parseHostPort } from '#base'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
@@ -14,7 +14,6 @@ import type { TrafficRedirectConfig } from './redirect-rules.ts'
 import { fetchExposedCheckPorts, findProxy, type ProxyService } from './registered-proxy.ts'
 
 export const DEFAULT_PROXY_OUTBOUND_PORT = 15_001
-const DNS_PORT = 53
 const MAX_PORT = 65_535
 /** A user name or UID. The pattern is strict because the value is interpolated into packet filter rules. */
 const USER = /^(\d{1,10}|[A-Za-z_][\w.-]{0,31})$/

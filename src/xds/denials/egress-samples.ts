@@ -1,15 +1,13 @@
 /**
  * Decides which of a sidecar's outbound log entries are connections that left the mesh, or were blocked from leaving it.
  */
-import { canonicalHost, DEFAULT_NAMESPACE, intentionNamespace } from '#base'
+import { canonicalHost, DEFAULT_NAMESPACE, DNS_PORT, intentionNamespace } from '#base'
 import type { NodeService } from '#codec'
 import { type DeniedDestinationResolver, podAddressesOf, readEgressMode, readNameServers } from '#endpoints'
 import { clusterOfInstance, sidecarPodNamespace } from '#mesh'
 import type { ReadTx } from '#state'
 import { type EgressSample, toEgressServerName } from '#traffic'
 import { type AccessLogEntry, isOutboundConnection } from './log-entries.ts'
-
-const DNS_PORT = 53
 
 /** A service writes its own registration, so a qualified name outranks the namespace in there. */
 function namespaceOf(proxy: NodeService): string {

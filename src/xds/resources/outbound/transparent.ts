@@ -3,7 +3,7 @@
  * which routes them by original destination.
  */
 
-import { formatHostPort } from '#base'
+import { DNS_PORT, formatHostPort } from '#base'
 import {
   type DirectlyDialedPods,
   type EnvoyFeatures,
@@ -51,7 +51,6 @@ export const DENIED_CHAIN = 'denied'
 
 /** The chain and cluster for what passes through although only mesh destinations are allowed. */
 const EXEMPT = 'exempt'
-const DNS_PORT = 53
 
 /** Starts the name of each cluster for pod IPs. */
 export const PODS_CLUSTER_PREFIX = 'pods_'
