@@ -99,9 +99,13 @@ export const PLAINTEXT_SOCKET: TransportSocket = {
 }
 
 /** Wraps a socket, so that a connection's shared filter state reaches an internal listener. */
-export const internalUpstreamSocket = (transport_socket = PLAINTEXT_SOCKET): TransportSocket => ({
+export const internalUpstreamSocket = (
+  transport_socket = PLAINTEXT_SOCKET,
+  clusterMetadata?: string,
+): TransportSocket => ({
   name: 'envoy.transport_sockets.internal_upstream',
   typed_config: packAny('envoy.extensions.transport_sockets.internal_upstream.v3.InternalUpstreamTransport', {
+    ...(clusterMetadata && { passthrough_metadata: [{ kind: { cluster: {} }, name: clusterMetadata }] }),
     transport_socket,
   }),
 })

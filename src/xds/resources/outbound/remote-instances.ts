@@ -9,7 +9,7 @@
 import { isIP } from 'node:net'
 import type { EnvoyFeatures, RemoteInstance, ResolvedCluster, ResolvedTarget, ResolvedUpstream } from '#mesh'
 import { packAny } from '../../messages.ts'
-import { buildCluster, type ClusterOptions } from '../cluster.ts'
+import { buildCluster, type ClusterOptions, internalUpstreamSocket } from '../cluster.ts'
 import { tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources } from '../kinds.ts'
 import type { RenderContext } from '../render-context.ts'
@@ -162,11 +162,7 @@ function gatewayCluster(name: string, targets: readonly ResolvedTarget[]): Clust
 function passingMetadata(cluster: Cluster): Cluster {
   const { metadata, transport_socket } = cluster
   if (!metadata?.filter_metadata?.[METADATA] || !transport_socket) return cluster
-  const typed_config = packAny('envoy.extensions.transport_sockets.internal_upstream.v3.InternalUpstreamTransport', {
-    passthrough_metadata: [{ kind: { cluster: {} }, name: METADATA }],
-    transport_socket,
-  })
-  return { ...cluster, transport_socket: { name: 'envoy.transport_sockets.internal_upstream', typed_config } }
+  return { ...cluster, transport_socket: internalUpstreamSocket(transport_socket, METADATA) }
 }
 
 function gatewayListener(): Listener {
