@@ -145,7 +145,7 @@ async function waitInCluster(
     }
   }
   const ofController = await untilPassed(() =>
-    waitForController(tools, settings, { sinceMs, timeoutMs: Math.max(MIN_CONTROLLER_WAIT_MS, leftMs()) }),
+    waitForController(cluster, { sinceMs, timeoutMs: Math.max(MIN_CONTROLLER_WAIT_MS, leftMs()) }),
   )
   const ofResources = await untilPassed(() =>
     checkCustomResources(tools, settings.release, { namespace, isLocal }).catch((error: unknown) =>
