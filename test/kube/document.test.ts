@@ -236,26 +236,24 @@ test('the primary is installed by hand, and reuses the data of an earlier instal
   clusters.sh(dc1.consulAsManager('kv put kept before'))
 })
 
-test('the web UI is reachable, and accepts the bootstrap token', () => {
-  const forward = command('kubectl port-forward')
-  const token = command('kubectl get secret consul-bootstrap-acl-token')
-  const ask = 'curl --silent --show-error --insecure --retry 20 --retry-connrefused --retry-delay 1 --fail'
-  const page = clusters.sh(`${forward} > forwarded & trap "kill $!" EXIT
-    ${ask} https://localhost:8501/ui/
-    ${token} | (echo -n 'header = "X-Consul-Token: '; cat; echo '"') | ${ask} --config - https://localhost:8501/v1/acl/token/self`)
+test('the web UI opens, signed in', () => {
+  const ask = 'curl --silent --show-error --fail'
+  const page = clusters.sh(`${command('hanse k8s ui')} -no-browser > link & trap "kill $!" EXIT
+    until [ -s link ]; do kill -0 $! || exit 1; sleep 0.2; done
+    link=$(cat link); origin=$(dirname "$link")
+    secret=$(${ask} --request POST --header "X-Hanse-Code: $(cut -d '#' -f 2 link)" "$origin/sign-in" | cut -d '"' -f 4)
+    ${ask} "$origin/ui/"
+    ${ask} --header "X-Consul-Token: $secret" "$origin/v1/acl/token/self"`)
   assert.match(page, /<html[\s\S]*"Policies":\[\{[^\]]*"global-management"/)
 })
 
 test('a snapshot is saved and restored', () => {
-  const exec = 'kubectl exec --stdin consul-server-0 --context dc1 --namespace consul -- sh -c'
-  const withToken = `${exec} 'CONSUL_HTTP_TOKEN=$(cat) consul snapshot`
-  clusters.sh(`umask 077; ${command('kubectl get secret consul-bootstrap-acl-token')} > management.token`)
-  const recovery = readGuide('docs/operations/disaster-recovery.md')
-  const run = (step: string) => clusters.sh(commandOf(recovery, step).command)
-  for (const step of [`${withToken} save`, '(umask 077 && kubectl']) run(step)
-  clusters.sh('hanse snapshot inspect dc1.snap')
+  const recovery = readGuide('docs/operations/disaster-recovery.md#snapshots-in-kubernetes')
+  const run = (step: string) => clusters.sh(commandOf(recovery, `hanse snapshot ${step}`).command)
+  run('save')
+  run('inspect')
   clusters.sh(dc1.consulAsManager('kv put kept after'))
-  for (const step of [`${exec} 'cat >`, `${withToken} restore`]) run(step)
+  run('restore')
   assert.equal(clusters.sh(dc1.consulAsManager('kv get kept')), 'before\n')
 })
 
@@ -269,16 +267,12 @@ test('the secondary is installed by hand, and each reads the other', async (t) =
   assert.doesNotMatch(clusters.sh(command('hanse k8s preflight -context dc2')), /PROBLEM/)
   await timed(t, 'the secondary, until each reads the other', async () => {
     clusters.sh(command('helm install consul ./charts/hanse --kube-context dc2'))
-    const exec = (context: string) =>
-      command(`kubectl exec statefulset/consul-server --context ${context} --namespace consul -- consul catalog`)
-    for (const read of [exec('dc1'), exec('dc2')]) {
+    for (const read of ['dc1', 'dc2'].map((context) => command(`hanse catalog services -context ${context}`))) {
       await clusters.until('one reads the other', read, (text) => /^mesh-gateway$/m.test(text))
     }
   })
   for (const dns of [command('hanse k8s dns -context dc1'), command('hanse k8s dns -context dc2')]) clusters.sh(dns)
-  const members = command(
-    'kubectl exec statefulset/consul-server --context dc1 --namespace consul -- consul members -wan',
-  )
+  const members = command('hanse members -context dc1 -wan')
   const alive = (text: string) => text.match(/ alive /g)?.length === 6
   await clusters.until('all servers are alive', members, alive)
   // Neither command changes anything that was installed.

@@ -99,8 +99,7 @@ test('the promotion key alone makes the cluster the primary, and a new deny appl
     const promote =
       'hanse federation promote -context dc2 -primary-lost -key-file promotion.key -new-token-file new.token dc2'
     assert.match(await clusters.until('dc2 takes over', promote), /"dc2" is now the primary/)
-    const evict = `sh -c 'CONSUL_HTTP_TOKEN=$(cat) hanse federation evict -auto-approve dc1' < new.token`
-    clusters.sh(dc2.kubectl(`exec --stdin consul-server-0 -- ${evict}`))
+    clusters.sh('hanse federation evict -context dc2 -token-file new.token -auto-approve dc1')
     await untilHealthy(clusters, dc2)
   })
   const deny = JSON.stringify({ spec: { sources: [{ name: 'web', action: 'deny' }] } })

@@ -86,7 +86,7 @@ async function checkPages(page: Page, traffic: KnownTraffic): Promise<void> {
   await inspect(page, 'pods')
 }
 
-/** Opens the UI as docs/guides/web-ui.md describes. Call it within a minute of the load. */
+/** Opens the UI through its Service. Call it within a minute of the load. */
 export async function checkTrafficPages(traffic: KnownTraffic): Promise<void> {
   const { clusters } = traffic
   const dc1 = new Installation(clusters, 'dc1')

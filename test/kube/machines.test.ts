@@ -62,7 +62,7 @@ test('an agent on a machine joins with ACLs, TLS and auto_encrypt', SLOW, async 
   clusters.write('machines.yaml', page.next('yaml', 'global:'))
   clusters.sh(`set -e\n${page.next('sh', 'kubectl delete statefulset')}`)
   assert.equal(udpHostPorts(), '8301 8302')
-  clusters.sh(`set -e\n${page.next('sh', 'secret()')}`)
+  clusters.sh(`set -e\n${page.next('sh', 'umask 077')}`)
   clusters.write('agent.hcl', page.next('hcl', 'defaults'))
   await machine.start('agent', page.next('sh', 'hanse agent')).says(/serving/, { timeoutMs: 120_000 })
   await untilAgentSeesServers(8301)

@@ -46,12 +46,9 @@ function use(pattern: RegExp): string {
   return found
 }
 
-/** Runs a command that has no `-context` in the primary. */
-const PRIMARY = `primary() { kubectl get secret consul-bootstrap-acl-token --context dc1 --namespace consul --output jsonpath='{.data.token}' | base64 --decode | kubectl exec --stdin consul-server-0 --context dc1 --namespace consul -- sh -c 'CONSUL_HTTP_TOKEN=$(cat) hanse "$@"' sh "$@"; }`
-const withPrimary = (command: string) => `set -o pipefail; ${PRIMARY}\n${command}`
-const run = (pattern: RegExp, more = '') => clusters.sh(withPrimary(`${use(pattern)} ${more}`))
+const run = (pattern: RegExp, more = '') => clusters.sh(`set -o pipefail; ${use(pattern)} ${more}`)
 const untilMembers = (what: string, expected: RegExp) =>
-  clusters.until(what, withPrimary('hanse federation members -context dc1'), (text) => expected.test(text))
+  clusters.until(what, 'hanse federation members -context dc1', (text) => expected.test(text))
 const rolledOut = (each: Installation) =>
   clusters.sh(
     ['statefulset/consul-server', 'deployment/consul-controller']
@@ -109,7 +106,7 @@ test('a rotation updates the federation secret and its copy, and every pod can r
 })
 
 test('a secondary is converted without a failed call, and loses its auth method in the primary', async (t) => {
-  const methods = withPrimary('primary acl auth-method list')
+  const methods = 'hanse acl auth-method list -context dc1'
   assert.match(clusters.sh(methods), /auth-method-dc2/)
   await withoutFailedCalls(clusters, t, async () => {
     run(/^hanse federation invite -context dc1/)
@@ -141,8 +138,8 @@ test('after a leak, the controllers replace their management tokens', async (t) 
   const leaked = tokens()
   await withoutFailedCalls(clusters, t, async () => {
     run(/-compromised/)
-    run(/ rm -f \/tmp\/new.token$/m)
     run(/-delete-auth-methods/)
+    run(/^rm new-management.token$/)
     await untilHealthy(clusters, dc1, dc2)
   })
   assert.deepEqual(accepted(tokens()), [true, true, true])
@@ -176,7 +173,7 @@ test('both CAs come from cert-manager, which renews them without a restart or a 
   clusters.sh(dc1.kubectl('apply --filename company.json'))
   clusters.write('cas.yaml', use(/^kind: Certificate$/m))
 
-  const members = () => JSON.parse(clusters.sh(withPrimary('hanse federation members -context dc1 -format json')))
+  const members = () => JSON.parse(clusters.sh('hanse federation members -context dc1 -format json'))
   const activeServerCA = (): string =>
     members().ServerCAs.find(({ Active, Source }: { Active: boolean; Source: string }) => Active && Source === 'files')
       ?.ID
@@ -213,7 +210,7 @@ test('both CAs come from cert-manager, which renews them without a restart or a 
 })
 
 test('an evicted cluster is installed again with Helm, and joins with an invitation', async () => {
-  clusters.sh(withPrimary('hanse federation evict -context dc1 -auto-approve dc2'))
+  clusters.sh('hanse federation evict -context dc1 -auto-approve dc2')
   clusters.clean(['dc2'])
   run(/^kubectl create namespace/)
   const values = use(/^ {2}datacenter: dc2$/m).replace(/^ {2}defaults: "[\d.]+"/m, LIKE_PRIMARY)
@@ -232,14 +229,14 @@ test('the controllers follow a promotion', async (t) => {
   allowWeb(clusters, 'dc2', 'ledger')
   await untilSynced(clusters, 'dc2', 'ledger', /^False NotGrantedError/)
   await withoutFailedCalls(clusters, t, async () => {
-    await clusters.until('dc2 is promoted', withPrimary(use(/^hanse federation promote -context dc1/)))
+    await clusters.until('dc2 is promoted', use(/^hanse federation promote -context dc1/))
     allowWeb(clusters, 'dc1', 'orders')
     await untilSynced(clusters, 'dc1', 'orders', /^True/)
     await untilSynced(clusters, 'dc2', 'ledger', /^True/)
     await untilMembers('dc2 is the primary', /^dc2 +primary /m)
     await untilHealthy(clusters, dc1, dc2)
   })
-  const stored = clusters.sh(withPrimary('primary config list -kind service-intentions -datacenter dc2'))
+  const stored = clusters.sh('hanse config list -context dc2 -kind service-intentions')
   assert.match(stored, /ledger\norders\n/)
 })
 
