@@ -67,7 +67,9 @@ test('with a cluster', async (t) => {
     assert.match(result.both, text, line)
   }
   await root.expect('PUT', '/v1/agent/service/register', { body: { Name: 'web', Port: 80 } })
-  await eventually('web is registered', async () => assert.ok('web' in Object(await root.json('GET', '/v1/catalog/services'))))
+  await eventually('web is registered', async () =>
+    assert.ok('web' in Object(await root.json('GET', '/v1/catalog/services'))),
+  )
 
   await t.test('the viewer reads, and changes nothing', async () => {
     await prints('members -context viewer', 0, /^s1 .* alive/m)
@@ -77,12 +79,20 @@ test('with a cluster', async (t) => {
     await prints('config diff -context viewer', 0, /^No differences in dc1/)
     await prints('troubleshoot call -context viewer web api', 1, /^web cannot call api/)
     assert.match((await hanse('federation status -context viewer')).stdout, /^As seen by s1 in dc1$/m)
-    await prints('intention create -context viewer -deny web api', 1, /\nhint: the command used your viewer role in viewer/)
+    await prints(
+      'intention create -context viewer -deny web api',
+      1,
+      /\nhint: the command used your viewer role in viewer/,
+    )
     assert.doesNotMatch(calls(), /secret|exec/)
   })
 
   await t.test('the operator denies a caller and waits, but creates no token', async () => {
-    await prints('intention create -context operator -deny -wait -timeout 0s web api', 2, /No connected proxy serves "api" in dc1/)
+    await prints(
+      'intention create -context operator -deny -wait -timeout 0s web api',
+      2,
+      /No connected proxy serves "api" in dc1/,
+    )
     await prints('intention create -context operator -wait api web', 0, /Acknowledged by all affected proxies/)
     await prints('acl token create -context operator -policy-name global-management', 1, /your operator role/)
   })
@@ -117,7 +127,9 @@ test('with a cluster', async (t) => {
   await t.test('Ctrl-C logs out, and leaves no kubectl', async () => {
     const programs = new Programs()
     t.after(() => programs.stop())
-    const watch = programs.start('watch', [HANSE, 'traffic', '-watch', '-format=json', '-context=viewer'], { group: true })
+    const watch = programs.start('watch', [HANSE, 'traffic', '-watch', '-format=json', '-context=viewer'], {
+      group: true,
+    })
     await watch.says('Datacenters')
     assert.equal((await logins()).length, 1)
     watch.interruptGroup()

@@ -48,7 +48,11 @@ test('the proxy of hanse k8s ui', async (t) => {
     for (const path of ['/ui/../v1/status/leader', '/ui/assets/..%2f..%2fv1/status/leader'])
       assert.match((await send(`GET ${path}`)).body, /^<!doctype html>/)
 
-    const entry = JSON.stringify({ Kind: 'service-intentions', Name: 'api', Sources: [{ Name: 'web', Action: 'deny' }] })
+    const entry = JSON.stringify({
+      Kind: 'service-intentions',
+      Name: 'api',
+      Sources: [{ Name: 'web', Action: 'deny' }],
+    })
     assert.equal((await send('PUT /v1/config', session, entry)).status, 200)
     assert.equal((await send('PUT /v1/acl/token', session, '{}')).status, 403)
     const self = async () => JSON.parse((await send('GET /v1/acl/token/self', session)).body)

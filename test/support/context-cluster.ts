@@ -49,12 +49,15 @@ export async function contextCluster(t: TestContext) {
   })
   // The test's API server has another address, and its ServiceAccounts have no annotations.
   const methodPath = `/v1/acl/auth-method/${accessAuthMethod(settings)}`
-  await root.expect('PUT', methodPath, { body: { ...Object(await root.json('GET', methodPath)), Config: method.Config } })
+  await root.expect('PUT', methodPath, {
+    body: { ...Object(await root.json('GET', methodPath)), Config: method.Config },
+  })
   for (const rule of (await root.json('GET', '/v1/acl/binding-rules')) as { ID: string; Selector: string }[]) {
     const body = { ...rule, Selector: rule.Selector.replace('consul:', 'consul-access-') }
     await root.expect('PUT', `/v1/acl/binding-rule/${rule.ID}`, { body })
   }
-  const credential = (role: AccessRole) => issue({ namespace: 'consul', name: '', uid: '', account: `consul-access-${role}` })
+  const credential = (role: AccessRole) =>
+    issue({ namespace: 'consul', name: '', uid: '', account: `consul-access-${role}` })
 
   const folder = mkdtempSync(join(tmpdir(), 'hanse-context-'))
   const print = (value: object) => `printf %s '${JSON.stringify(value)}'`
