@@ -73,7 +73,7 @@ export function printFindings(
   if (listed.length < faults.length) {
     const hidden = (level: Finding['level']) => of(level).length - listed.filter((each) => each.level === level).length
     print(
-      `Not shown: ${hidden('problem')} more problems and ${hidden('warning')} more warnings. -format json lists all.`,
+      `Not shown: ${hidden('problem')} more problems and ${hidden('warning')} more warnings. Use -format=json to see all.`,
     )
   }
   for (const note of omittedConsequences(findings.length - shown.length)) print(note)

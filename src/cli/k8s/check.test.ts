@@ -42,5 +42,5 @@ test('a fault of thousands of pods does not hide a rare one', () => {
     1,
   )
   assert.match(lines[3] ?? '', /web-9 and 4990 more: has no sidecar yet$/)
-  assert.deepEqual(lines.slice(4), ['Not shown: 4997 more problems and 0 more warnings. -format json lists all.'])
+  assert.deepEqual(lines.slice(4), ['Not shown: 4997 more problems and 0 more warnings. Use -format=json to see all.'])
 })

@@ -4,6 +4,8 @@
 import { errorMessageOf } from '#base'
 import {
   CONNECT_INJECT_KEY,
+  INJECTED_METADATA_KEYS,
+  INJECTED_STATUS,
   type InjectablePod,
   type LimitRange,
   type MeshPod,
@@ -27,26 +29,44 @@ const FROM_STDIN = ['--validate=false', '--filename=-', '--output=json']
 /** Names the security context constraint (SCC) that admitted a pod on OpenShift. */
 const SCC_KEY = 'openshift.io/scc'
 
-/** Submits a copy of a pod, under a generated name, in the pod's namespace. */
-export async function dryRunPod({ metadata, spec }: MeshPod, tools: ClusterTools): Promise<DryRunResult> {
-  const { name, namespace = tools.namespace, labels, annotations } = metadata
+/** A copy of a pod under a generated name, as JSON. */
+function copyOf({ metadata: { name, labels, annotations, ownerReferences: owners }, spec }: MeshPod): string {
   // Policies may require an owner. Blocking its deletion would need a further permission.
-  const ownerReferences = metadata.ownerReferences?.flatMap((owner) =>
-    'uid' in owner ? { ...owner, blockOwnerDeletion: false } : [],
-  )
-  const input = JSON.stringify({
+  const ownerReferences = owners?.flatMap((owner) => ('uid' in owner ? { ...owner, blockOwnerDeletion: false } : []))
+  return JSON.stringify({
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: { generateName: `${name}-`, labels, annotations, ownerReferences },
     spec: Object.fromEntries(Object.entries(spec).filter(([field]) => !ASSIGNED_FIELDS.includes(field))),
   })
+}
+
+const needsSccReview = (scc: string | undefined): scc is string => Boolean(scc) && !scc?.startsWith('restricted')
+
+/**
+ * Submits many pods of one namespace with one kubectl, whose start costs more than a dry run.
+ * @returns whether all were admitted with a sidecar. If not, only dryRunPod() can tell which was not, and why
+ */
+export async function areAllInjected(pods: readonly MeshPod[], tools: ClusterTools): Promise<boolean> {
+  const field = (key: string) => `{.metadata.annotations.${key.replaceAll('.', '\\.')}}`
+  const output = `--output=jsonpath=${field(INJECTED_METADATA_KEYS.status)} ${field(SCC_KEY)}{"\\n"}`
+  const namespace = pods[0]?.metadata.namespace ?? tools.namespace
+  const args = ['create', '--dry-run=server', ...FROM_STDIN.slice(0, -1), output, '--namespace', namespace]
+  const text = await tools.kubectl(args, { input: pods.map(copyOf).join('\n') }).catch(() => '')
+  const lines = text.split('\n').map((line) => line.split(' '))
+  return lines.filter(([status, scc]) => status === INJECTED_STATUS && !needsSccReview(scc)).length === pods.length
+}
+
+/** Submits a copy of a pod in the pod's namespace. */
+export async function dryRunPod(original: MeshPod, tools: ClusterTools): Promise<DryRunResult> {
+  const { namespace = tools.namespace } = original.metadata
+  const input = copyOf(original)
   try {
     const pod: InjectablePod = JSON.parse(
       await tools.kubectl(['create', '--dry-run=server', ...FROM_STDIN, '--namespace', namespace], { input }),
     )
     const scc = pod.metadata.annotations?.[SCC_KEY]
-    if (!scc || scc.startsWith('restricted') || (await mayUseScc(pod, namespace, scc, tools)))
-      return { is: 'admitted', pod }
+    if (!needsSccReview(scc) || (await mayUseScc(pod, namespace, scc, tools))) return { is: 'admitted', pod }
     // This is no rejection: OpenShift prefers an administrator's `anyuid` even for a pod that needs no privileges.
     const message = `OpenShift admitted the dry run through the security context constraint "${scc}", which the pod's ServiceAccount is not known to have`
     return { is: 'unknown', message }

@@ -12,13 +12,14 @@ import {
   isQuotaFull,
   summarizeRejection,
 } from '../admission/admission-rejections.ts'
-import { dryRunPod, withInjection } from '../admission/pod-dry-run.ts'
+import { areAllInjected, dryRunPod, withInjection } from '../admission/pod-dry-run.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
 import { describeWorkload, hasSidecar } from './members.ts'
 
 const MAX_WORKLOADS = 200
-const CONCURRENT_DRY_RUNS = 4
+const BATCH_SIZE = 25
+const CONCURRENT_DRY_RUNS = 3
 
 const notChecked = (text: string, hint: string): Finding => ({ level: 'warning', what: 'not checked', text, hint })
 
@@ -34,17 +35,22 @@ export async function checkPodAdmission(
 ): Promise<readonly Finding[]> {
   const byWorkload = (all: readonly MeshPod[]) => new Map(all.map((pod) => [describeWorkload(pod), pod]))
   const templateOf = byWorkload(templates)
-  const checks = [...byWorkload(pods)].flatMap(([what, present]) => {
+  const candidates = [...byWorkload(pods)].flatMap(([what, present]) => {
     const { metadata, spec } = templateOf.get(what) ?? present
     const pod = { metadata: { ...metadata, ownerReferences: present.metadata.ownerReferences ?? [] }, spec }
-    const context = contextOf(pod)
-    if (!wouldInjectIfNamespaceLabeled(pod, metadata.namespace ?? '', context)) return []
-    return () => checkWorkload({ what, pod, isRunning: present.status !== undefined }, context, tools)
+    if (!wouldInjectIfNamespaceLabeled(pod, metadata.namespace ?? '', contextOf(pod))) return []
+    return { what, pod, isRunning: present.status !== undefined }
   })
   const findings: Finding[] = []
-  for (let at = 0; at < Math.min(checks.length, MAX_WORKLOADS); at += CONCURRENT_DRY_RUNS)
-    findings.push(...(await Promise.all(checks.slice(at, at + CONCURRENT_DRY_RUNS).map((check) => check()))).flat())
-  if (checks.length > MAX_WORKLOADS)
+  const check = (candidate: Candidate) => checkWorkload(candidate, contextOf(candidate.pod), tools)
+  for (let at = 0; at < Math.min(candidates.length, MAX_WORKLOADS); at += BATCH_SIZE) {
+    const batch = candidates.slice(at, at + BATCH_SIZE)
+    const submitted = batch.map(({ pod }) => withInjection(pod, true))
+    if (batch.length > CONCURRENT_DRY_RUNS && (await areAllInjected(submitted, tools))) continue
+    while (batch.length > 0)
+      findings.push(...(await Promise.all(batch.splice(0, CONCURRENT_DRY_RUNS).map(check))).flat())
+  }
+  if (candidates.length > MAX_WORKLOADS)
     findings.push(
       notChecked(
         `admission of the workloads after the first ${MAX_WORKLOADS}`,

@@ -33,9 +33,10 @@ export async function checkBlockedCalls(
     labels.set(name, own)
     return own
   }
+  const blocking = new Map<string, ReadonlySet<NetworkPolicy>>()
   const findings = members.flatMap((member) => {
     const calls = callsOf(member)
-    const inputs = { policies: policies.get(member.namespace) ?? [], callees, settings, labelsOf }
+    const inputs = { policies: policies.get(member.namespace) ?? [], callees, blocking, settings, labelsOf }
     return [
       ...wrongProtocolFindings(member, configured),
       ...calls

@@ -51,6 +51,8 @@ export interface PolicyInputs {
   readonly policies: readonly NetworkPolicy[]
   /** The pods that might be called, one for each workload. */
   readonly callees: readonly Member[]
+  /** Remembers which of a set of egress policies block a callee, because many workloads have the same set. */
+  readonly blocking: Map<string, ReadonlySet<NetworkPolicy>>
   readonly settings: ControllerSettings
   readonly labelsOf: (namespace: string) => Readonly<Record<string, string>>
 }
@@ -107,7 +109,7 @@ function* ingressFindings(member: Member, rules: readonly Rule[], outsidePorts: 
 function* egressFindings(
   member: Member,
   policies: readonly NetworkPolicy[],
-  { callees, settings, labelsOf }: PolicyInputs,
+  { callees, blocking, settings, labelsOf }: PolicyInputs,
 ) {
   if (policies[0] === undefined) return
   const workload = describeWorkload(member.pod)
@@ -135,15 +137,18 @@ function* egressFindings(
       hint,
     )
   }
-  const suspects = new Set(rules.filter((rule) => !allowsPort(rule, MESH_PORT)).map(({ policy }) => policy))
-  for (const callee of callees) {
-    if (suspects.size === 0) return
-    const own = towards(callee.namespace, callee.pod.metadata.labels)
-    if (own.some((each) => allowsPort(each, MESH_PORT))) continue
-    const rule = own.find((each) => calledPorts(each, callee).length > 0)
-    if (rule === undefined || !suspects.delete(rule.policy)) continue
+  const findBlocking = () =>
+    callees.flatMap((callee) => {
+      const own = towards(callee.namespace, callee.pod.metadata.labels)
+      if (own.some((each) => allowsPort(each, MESH_PORT))) return []
+      return own.find((each) => calledPorts(each, callee).length > 0)?.policy ?? []
+    })
+  const key = policies.map(namespacedNameOf).join()
+  const found = blocking.get(key) ?? new Set(findBlocking())
+  blocking.set(key, found)
+  for (const policy of found) {
     yield warning(
-      rule.policy,
+      policy,
       `blocks calls from ${workload} to the mesh, which go to port ${MESH_PORT}`,
       `add TCP port ${MESH_PORT} to the egress rule`,
     )
