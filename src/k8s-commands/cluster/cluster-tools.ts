@@ -44,6 +44,7 @@ export class ClusterTools {
   readonly context: string | undefined
   readonly namespace: string
   readonly signal: AbortSignal
+  #rawPrefix: Promise<string> | undefined
   #reads = 0
   readonly #waitingReads: (() => void)[] = []
 
@@ -68,9 +69,28 @@ export class ClusterTools {
    * Runs kubectl in the namespace and returns its stdout.
    * @throws TOOL_FAILED, TOOL_MISSING
    */
-  kubectl(args: readonly string[], options?: ToolRunOptions): Promise<string> {
-    const run = () => this.#run('kubectl', [...this.flags, ...args], options)
+  async kubectl(args: readonly string[], options?: ToolRunOptions): Promise<string> {
+    const words = [...args]
+    if (args[1] === '--raw') {
+      this.#rawPrefix ??= this.#readRawPrefix()
+      words[2] = `${await this.#rawPrefix}${args[2]}`
+    }
+    const run = () => this.#run('kubectl', [...this.flags, ...words], options)
     return READ_VERBS.includes(args[0] ?? '') ? this.#inTurn(run) : run()
+  }
+
+  /**
+   * Before 1.34, `kubectl --raw` drops the path of the server's URL. Behind a proxy such as Rancher, that path selects
+   * the cluster.
+   */
+  async #readRawPrefix(): Promise<string> {
+    const view = ['config', 'view', '--minify', '--output', 'jsonpath={.clusters[0].cluster.server}']
+    // In a pod, kubectl needs no kubeconfig.
+    const server = await this.#run('kubectl', [...this.flags, ...view]).catch(() => '')
+    const path = URL.parse(server.trim())?.pathname.replace(/\/$/, '')
+    if (!path) return ''
+    const [, minor] = /v1\.(\d+)\./.exec(await this.#run('kubectl', ['version', '--client'])) ?? []
+    return Number(minor) < 34 ? path : ''
   }
 
   async #inTurn(read: () => Promise<string>): Promise<string> {

@@ -2,6 +2,9 @@
  * Tests how the commands list the objects of a large cluster.
  */
 import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { type KubeObject, kubernetesError } from '#kubernetes'
 import { listPortExceptions } from '../status/audit-status.ts'
@@ -90,4 +93,23 @@ test('objects lose their bookkeeping, and share only what is equal', async () =>
 test('a cluster without the CRD has no PortExceptions', async () => {
   const missing = failure('Error from server (NotFound): the server could not find the requested resource')
   assert.deepEqual(await listPortExceptions(new Scripted(missing)), [])
+})
+
+test("a raw request keeps the path of the server's URL, also with a kubectl that would drop it", async (context) => {
+  const directory = mkdtempSync(join(tmpdir(), 'hanse-kubectl-'))
+  const { PATH } = process.env
+  context.after(() => {
+    process.env.PATH = PATH
+    rmSync(directory, { recursive: true })
+  })
+  process.env.PATH = directory
+  const requested = (server: string, version: string) => {
+    const cases = `*config*) printf ${server} ;; version*) echo Client Version: ${version} ;; *) printf "$5" ;;`
+    writeFileSync(join(directory, 'kubectl'), `#!/bin/sh\ncase "$*" in ${cases} esac\n`, { mode: 0o755 })
+    const tools = new ClusterTools({ context: undefined, namespace: 'mesh', signal: context.signal })
+    return tools.kubectl(['get', '--raw', '/api'])
+  }
+  assert.equal(await requested('https://proxy.invalid/clusters/a/', 'v1.33.1'), '/clusters/a/api')
+  assert.equal(await requested('https://proxy.invalid/clusters/a', 'v1.34.0'), '/api')
+  assert.equal(await requested('https://api.invalid:6443', 'v1.33.1'), '/api')
 })
