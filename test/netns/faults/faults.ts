@@ -215,6 +215,17 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
       'status in dc2': /dc1: .*\((DATACENTER_SILENT|GATEWAY_UNREACHABLE)\)/,
     },
   },
+  'wan-mtu': {
+    inject({ drop }) {
+      // At 1,400 bytes, open connections would last until their next large message.
+      return drop(
+        ...Object.values(WAN).flatMap((host) =>
+          ['daddr', 'saddr'].map((side) => `ip ${side} ${host} ip length gt 400`),
+        ),
+      )
+    },
+    named: { 'status in dc1': /MTU/, 'status in dc2': /MTU/ },
+  },
   'ca-expiring': {
     inject: (world) =>
       replaceCertificates(
