@@ -132,7 +132,7 @@ test('diagnoseReplacedPrimary() names the previously replicated cluster, if it h
 
 test('the hints name the MTU if a TLS handshake hangs, but not if the TCP connection does', () => {
   const hintsAfter = (step: string) => {
-    const facts = { address: '192.0.2.1:443', serverName: 'server.dc1.consul', step, timeoutMs: 10_000 }
+    const facts = { address: '192.0.2.1:443', servername: 'server.dc1.consul', step, timeoutMs: 10_000 }
     const { code, message } = netError('DIAL_TIMEOUT', facts)
     return [
       diagnoseDialFailure(code, message, 'dc1', SECONDARY),

@@ -7,15 +7,16 @@ import { GATEWAY_CONTROLLER_NAME, kubernetesError } from '#kubernetes'
 import { checkGatewayApi } from './gateway-api-check.ts'
 
 async function linesFor(controllerName: string | undefined, enabled = true, release = 'consul'): Promise<string> {
-  const get = async <T>() => {
+  const listTrimmed = async <T>() => {
     if (controllerName)
-      return {
-        items: [{ metadata: { name: 'consul', labels: { app: 'consul', release } }, spec: { controllerName } }],
-      } as T
+      return [{ metadata: { name: 'consul', labels: { app: 'consul', release } }, spec: { controllerName } }] as T[]
     const reason = `error: the server doesn't have a resource type "gatewayclasses"`
     throw kubernetesError('TOOL_FAILED', { program: 'kubectl', command: 'get', reason })
   }
-  const findings = await checkGatewayApi({ release: 'consul', apiGateways: { enabled, className: 'consul' } }, { get })
+  const findings = await checkGatewayApi(
+    { release: 'consul', apiGateways: { enabled, className: 'consul' } },
+    { listTrimmed },
+  )
   return findings.map(({ level, text }) => `${level}: ${text}`).join('\n')
 }
 

@@ -23,7 +23,7 @@ const what = 'Gateway API'
 
 export async function checkGatewayApi(
   settings: Settings,
-  tools: Pick<ClusterTools, 'get'>,
+  tools: Pick<ClusterTools, 'listTrimmed'>,
 ): Promise<readonly Finding[]> {
   if (!settings.apiGateways.enabled) return []
   try {

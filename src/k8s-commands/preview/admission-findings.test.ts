@@ -64,3 +64,21 @@ test("a dry run on OpenShift counts only if the pod's ServiceAccount may use the
   assert.equal(await verdict('privileged', false), 'unknown')
   assert.equal(await verdict('privileged'), 'unknown')
 })
+
+test('workloads are submitted together, and singly only if one of them is not admitted', async () => {
+  const pods = Array.from({ length: 30 }, (_, at) => ({ ...POD, metadata: { ...metadata, name: `web${at}` } }))
+  const run = async (rejected: string) => {
+    let processes = 0
+    const kubectl = async (args: readonly string[], { input }: { input: string }) => {
+      processes++
+      if (input.includes(`"${rejected}-"`)) throw new Error('pods "web" is forbidden: by a policy')
+      if (args.includes('--output=json')) return JSON.stringify(inject(POD, CONTEXT).injected)
+      return 'injected \n'.repeat(input.split('\n').length)
+    }
+    const tools = { signal: new AbortController().signal, kubectl } as unknown as ClusterTools
+    const findings = await checkPodAdmission(pods, [], () => CONTEXT, tools)
+    return [processes, ...findings.map(({ what }) => what.toLowerCase())]
+  }
+  assert.deepEqual(await run('none'), [2])
+  assert.deepEqual(await run('web27'), [8, 'pod shop/web27'])
+})
