@@ -15,12 +15,13 @@ import { parseAllDocuments } from 'yaml'
 import { reportDefaults } from '../test/support/server-defaults.ts'
 import { type ListedObject, PODS, type PodState, startListedCluster } from './listed-cluster.ts'
 import { withChildren } from './process-use.ts'
+import { asText } from './report.ts'
 import { type BenchResult, benchResult } from './result.ts'
 
 const CHART = join(import.meta.dirname, '../charts/hanse')
 const SAMPLE_MS = 20
 const MAX_LINES = 200
-const VALUES = { global: { enableConsulNamespaces: true }, connectInject: { enabled: true } }
+const VALUES = { global: { name: 'consul', enableConsulNamespaces: true }, connectInject: { enabled: true } }
 
 /** The arguments, how many pods the command must read, and what it must print. */
 const COMMANDS: Readonly<Record<PodState, readonly (readonly [string, number, RegExp])[]>> = {
@@ -31,7 +32,8 @@ const COMMANDS: Readonly<Record<PodState, readonly (readonly [string, number, Re
     ['k8s preflight -defaults 0.5 -format json', PODS, /^\{\n {2}"findings"/],
     ['k8s troubleshoot shop/app0-6d4cf56db6-0 app1', PODS, /app1/],
     ['k8s uninstall', PODS, /These clusters use/],
-    ['connect status -format json', 0, /app1999/],
+    ['k8s federate -defaults 0.5 -primary-context bench -secondary-context empty', PODS, /empty: /],
+    ['connect status -format json -context bench', 0, /app1999/],
   ],
   stuck: [['k8s check', PODS, /stuck in Init[\s\S]*Not shown: 99\d\d more problems/]],
   outside: [
@@ -68,8 +70,12 @@ function writeTools(folder: string, port: number, answers: Readonly<Record<strin
   write(
     'config',
     JSON.stringify({
-      clusters: [{ name: 'bench', cluster: { server: `http://127.0.0.1:${port}` } }],
-      contexts: [{ name: 'bench', context: { cluster: 'bench' } }],
+      clusters: [
+        { name: 'bench', cluster: { server: `http://127.0.0.1:${port}` } },
+        // This one serves nothing, so `federate` stops after its preflight checks.
+        { name: 'empty', cluster: { server: `http://127.0.0.1:${port}/empty` } },
+      ],
+      contexts: ['bench', 'empty'].map((name) => ({ name, context: { cluster: name } })),
       'current-context': 'bench',
     }),
   )
@@ -150,31 +156,32 @@ async function measure(command: readonly string[], env: NodeJS.ProcessEnv) {
 export async function run(): Promise<readonly BenchResult[]> {
   reportDefaults('0.5')
   // The stand-in has no tokens.
-  const manifest = render('--set-string', 'global.defaults=0.5', '--set', 'global.acls.manageSystemACLs=false')
+  const manifest = render(
+    '--set-string',
+    'global.defaults=0.5',
+    '--set',
+    'global.name=consul,global.acls.manageSystemACLs=false',
+  )
   const ofChart = parseAllDocuments(manifest).flatMap((document): ListedObject[] => document.toJS() ?? [])
   const results: BenchResult[] = []
+  const failures: string[] = []
   let baseline: Awaited<ReturnType<typeof measure>> | undefined
   for (const state of ['connected', 'stuck', 'outside'] as const) {
     const { port, answers, counts, close } = await startListedCluster(state, [...ofChart, SERVER_POD])
     const folder = mkdtempSync(join(tmpdir(), 'hanse-bench-'))
     try {
       const env = writeTools(folder, port, answers)
+      // kubectl cannot resume a list, so the baseline meets no expired token.
+      counts.continued = 1
       baseline ??= await measure(['kubectl', 'get', 'pods', '--all-namespaces', '--output', 'name'], env)
       assert.ok(baseline.output.split('\n').length > PODS, baseline.output.slice(0, 2_000))
       for (const [words, pods, expected] of COMMANDS[state]) {
-        counts.pods = 0
-        const command = [process.env.HANSE_PROGRAM ?? 'hanse', ...words.split(' '), '-context', 'bench']
+        Object.assign(counts, { pods: 0, continued: 0 })
+        const command = [process.env.HANSE_PROGRAM ?? 'hanse', ...words.split(' ')]
         const { output, seconds, cpuSeconds, peakMib } = await measure(command, env)
-        if (process.env.DUMP) {
-          writeFileSync(`/tmp/wt/help-out-${state}-${words.replaceAll(/\W/g, '_')}`, output)
-          console.log(state, words, seconds, cpuSeconds, peakMib, counts.pods, expected.test(output))
-          continue
-        }
-        assert.ok(
-          expected.test(output) && counts.pods >= pods,
-          `${words} read ${counts.pods} pods: ${output.slice(0, 4_000)}`,
-        )
-        assert.ok(words.includes('json') || output.split('\n').length < MAX_LINES, `${words} prints too many lines`)
+        const isComplete = expected.test(output) && counts.pods >= pods
+        if (!isComplete || (!words.includes('json') && output.split('\n').length > MAX_LINES))
+          failures.push(`${words}, pods ${state}, read ${counts.pods} pods, and printed: ${output.slice(0, 2_000)}`)
         const what = `${words.replace(/ (?:shop|-format|-defaults).*/, '')}, pods ${state}`
         results.push(
           benchResult(`${what}: time; baseline: kubectl get pods`, 's', seconds, baseline.seconds, { valueAtMost: 30 }),
@@ -189,5 +196,6 @@ export async function run(): Promise<readonly BenchResult[]> {
       rmSync(folder, { recursive: true, force: true })
     }
   }
+  assert.ok(failures.length === 0, [asText(results), ...failures].join('\n'))
   return results
 }

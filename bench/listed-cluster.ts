@@ -13,7 +13,8 @@ export const PODS = 10_000
 const REPLICAS = 5
 const PODS_PER_NODE = 50
 const PREFIX = 'consul.hashicorp.com/'
-const CLUSTER_SCOPED = /^(?:Namespace|Node|Cluster|CustomResourceDefinition|.*WebhookConfiguration|APIService)/
+const CLUSTER_SCOPED =
+  /^(?:Namespace|Node|PriorityClass|StorageClass|Cluster|CustomResourceDefinition|.*WebhookConfiguration|APIService)/
 const FIXTURE = readFileSync(new URL('./running-pod.json', import.meta.url), 'utf8')
 const { managedFields } = JSON.parse(readFileSync(new URL('./injected-pod.json', import.meta.url), 'utf8')).metadata
 
@@ -23,16 +24,21 @@ export type PodState = 'connected' | 'stuck' | 'outside'
 export interface ListedObject {
   readonly apiVersion: string
   readonly kind: string
-  readonly metadata: { readonly name: string; readonly namespace?: string; readonly labels?: Record<string, string> }
+  readonly metadata: {
+    readonly name: string
+    readonly namespace?: string
+    readonly labels?: Record<string, string>
+    readonly annotations?: Record<string, string>
+  }
   readonly [field: string]: unknown
 }
 
 const pluralOf = (kind: string) =>
-  kind
-    .toLowerCase()
-    .replace(/(?<![ae])y$/, 'ie')
-    .replace(/ss$/, 'sse')
-    .replace(/(?<!s)s$/, '') + 's'
+  `${kind.toLowerCase()}s`
+    .replace(/(?<![ae])ys$/, 'ies')
+    .replace(/sss$/, 'sses')
+    .replace(/ss$/, 's')
+    .replace(/meshs$/, 'meshes')
 
 function podOf(at: number, state: PodState) {
   const app = `app${Math.floor(at / REPLICAS)}`
@@ -57,6 +63,7 @@ function podOf(at: number, state: PodState) {
     Object.assign(spec.containers[0], { lifecycle: undefined, livenessProbe: probe, readinessProbe: probe })
     status.initContainerStatuses = undefined
   }
+  metadata.annotations['cni.projectcalico.org/podIP'] = `${status.podIP}/32`
   return pod
 }
 
@@ -71,8 +78,14 @@ function* applicationObjects(state: PodState): Generator<ListedObject> {
     kind: 'Namespace',
     metadata: { name: 'shop', labels: { [`${PREFIX}connect-inject`]: 'true' } },
   }
+  const annotations = { 'storageclass.kubernetes.io/is-default-class': 'true' }
+  yield { apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass', metadata: { name: 'disk', annotations } }
   const policyTypes = ['Ingress', 'Egress']
-  yield object('networking.k8s.io/v1', 'NetworkPolicy', 'open', { spec: { policyTypes, ingress: [{}], egress: [{}] } })
+  const egress = [
+    { ports: [{ protocol: 'UDP', port: 53 }] },
+    { ports: [8080, 8501, 8502, 20_000].map((port) => ({ port })) },
+  ]
+  yield object('networking.k8s.io/v1', 'NetworkPolicy', 'open', { spec: { policyTypes, ingress: [{}], egress } })
   for (let first = 0; first < PODS; first += REPLICAS) {
     const pods = Array.from({ length: REPLICAS }, (_, at) => podOf(first + at, state))
     const { metadata, spec } = podOf(first, 'outside')
@@ -111,10 +124,10 @@ function* applicationObjects(state: PodState): Generator<ListedObject> {
   }
 }
 
-function isSelected(selector: string | null, valueOf: (key: string) => unknown): boolean {
+function isSelected(selector: string | null, read: (key: string) => unknown): boolean {
   return (selector?.match(/(?:\([^)]*\)|[^,])+/g) ?? []).every((term) => {
     const [, not, key = '', operator, wanted = ''] = /^(!?)([^!= ]+)(!=|=| in )?\(?([^)]*)/.exec(term) ?? []
-    const value = valueOf(key)
+    const value = read(key)
     if (operator === undefined) return (value === undefined) === (not === '!')
     return wanted.split(',').includes(String(value)) === (operator !== '!=')
   })
@@ -130,6 +143,8 @@ export async function startListedCluster(state: PodState, ofRelease: readonly Li
     ['v1', 'LimitRange'],
     ['v1', 'ResourceQuota'],
     ['v1', 'Secret'],
+    ['apps/v1', 'DaemonSet'],
+    ['batch/v1', 'CronJob'],
     ['coordination.k8s.io/v1', 'Lease'],
   ] as const)
     types.set(pluralOf(kind), { apiVersion, kind, metadata: { name: '' } })
@@ -174,7 +189,8 @@ export async function startListedCluster(state: PodState, ofRelease: readonly Li
     )
     fixed[`/${groupVersion === 'v1' ? 'api' : 'apis'}/${groupVersion}`] = { groupVersion, resources }
   }
-  const counts = { pods: 0 }
+  /** The first request for a second page of pods finds its token expired. */
+  const counts = { pods: 0, continued: 0 }
 
   async function respond(request: IncomingMessage, response: ServerResponse) {
     const { pathname, searchParams: query } = new URL(request.url ?? '', 'http://localhost')
@@ -218,6 +234,11 @@ export async function startListedCluster(state: PodState, ofRelease: readonly Li
         ),
     )
     const from = Number(query.get('continue'))
+    if (plural === 'pods' && from > 0 && counts.continued++ === 0) {
+      const status = { kind: 'Status', apiVersion: 'v1', status: 'Failure', reason: 'Expired', code: 410 }
+      response.writeHead(410, { 'content-type': 'application/json' })
+      return void response.end(JSON.stringify({ ...status, message: 'The provided continue parameter is too old' }))
+    }
     const page = selected.slice(from, from + (Number(query.get('limit')) || selected.length))
     const metadata = { continue: from + page.length < selected.length ? String(from + page.length) : '' }
     if (plural === 'pods') counts.pods += page.length
