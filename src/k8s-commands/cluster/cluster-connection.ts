@@ -16,6 +16,8 @@ const MAX_LOGOUTS = 4
 export interface ClusterConnectionOptions extends ClusterLoginOptions {
   /** The release's settings, or its name. Neither is needed if the namespace has only one release. */
   readonly release?: ControllerSettings | string | undefined
+  /** Replaces the login. An empty token is anonymous. */
+  readonly token?: string | undefined
   /** The pod to connect to; by default a ready server. */
   readonly pod?: string | undefined
   /** Reaches the servers at this address instead of through a pod. */
@@ -44,14 +46,22 @@ export class ClusterConnection {
     this.#release = options.release
     this.#route = new ServerRoute(tools, () => this.settings(), options.pod)
     const tokenSource = new TokenSource(async () => {
+      // kubectl's start overlaps with the login, and does not count against the first request's timeout.
+      const opening = options.direct ? undefined : this.#route.pod()
+      opening?.catch(() => undefined)
       const { token, access } = await obtainClusterToken(await this.settings(), tools, this.client, options)
       this.#access = access
       if (access !== 'anonymous' && access !== 'management-token')
         this.#loginTokens = [...this.#loginTokens, token].slice(-MAX_LOGOUTS)
+      await opening
       return token
     })
     const transport = options.direct ?? { address: 'http://localhost', connect: () => this.#route.connect() }
-    this.clientOptions = { ...transport, tokenSource }
+    const { token } = options
+    this.clientOptions = {
+      ...transport,
+      tokenSource: token === undefined ? tokenSource : new TokenSource(async () => token),
+    }
     this.client = new HttpClient({ ...this.clientOptions, signal: tools.signal })
   }
 
@@ -69,6 +79,11 @@ export class ClusterConnection {
   /** The pod that carries the requests. */
   pod(): Promise<string> {
     return this.#route.pod()
+  }
+
+  /** Like access(), but `anonymous` before the first login. */
+  get currentAccess(): ClusterAccess {
+    return this.#access
   }
 
   /** Logs in if necessary, and returns what the token stands for. */
