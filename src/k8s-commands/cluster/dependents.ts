@@ -25,8 +25,12 @@ export const RECREATE_PODS_HINT =
  * Returns the count and the names of a release's injected pods; undefined if there are none.
  * @throws TOOL_FAILED, TOOL_MISSING
  */
-export async function injectedPodsSummary(settings: ControllerSettings, tools: ClusterTools) {
-  const all = (await listInjectedPods(settings, tools)).map(namespacedNameOf).sort()
+export async function injectedPodsSummary(
+  settings: ControllerSettings,
+  tools: ClusterTools,
+  listPods = () => listInjectedPods(settings, tools),
+) {
+  const all = (await listPods()).map(namespacedNameOf).sort()
   if (all.length === 0) return undefined
   const more = all.length > MAX_NAMED_PODS ? [`and ${all.length - MAX_NAMED_PODS} more`] : []
   const count = all.length === 1 ? '1 pod has a sidecar' : `${all.length} pods have a sidecar`
@@ -57,7 +61,10 @@ async function podWarnings(settings: ControllerSettings, tools: ClusterTools): P
   ]
 }
 
-async function secondaryWarnings(settings: ControllerSettings, { client }: ClusterConnection): Promise<readonly string[]> {
+async function secondaryWarnings(
+  settings: ControllerSettings,
+  { client }: ClusterConnection,
+): Promise<readonly string[]> {
   // The datacenter outlives a release without servers.
   if (hasExternalServers(settings)) return []
   let status: FederationStatus

@@ -3,11 +3,12 @@
  * changes that need a migration first.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { type Defaults, resolveDefaults, resolveNaming, resolveWorkloadOptions } from '#base'
+import { type Defaults, lazy, resolveDefaults, resolveNaming, resolveWorkloadOptions } from '#base'
 import { type ControllerSettings, type KubeObject, meetsFederationPrerequisites } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { injectedPodsSummary } from '../cluster/dependents.ts'
 import type { Finding } from '../cluster/finding.ts'
+import { listInjectedPods } from '../cluster/mesh-pods.ts'
 import { DEFAULTED_VALUES } from '../helm/chart-defaults.ts'
 import { identityChangeWarnings } from './identity-check.ts'
 import { localEntryWarnings } from './local-entries-check.ts'
@@ -116,7 +117,9 @@ export async function checkDefaults(
   const what = DEFAULTS_CHECK
   const findings = describeGenerationChange(before, after).map((text): Finding => ({ level: 'ok', what, text }))
   findings.push(...forwardingHeaderWarnings(before, after))
-  for (const warning of await identityChangeWarnings(before, after, tools)) findings.push({ ...warning, what })
+  const listPods = lazy(() => listInjectedPods(before, tools))
+  for (const warning of await identityChangeWarnings(before, after, tools, listPods))
+    findings.push({ ...warning, what })
   for (const warning of await localEntryWarnings(before, after, tools)) findings.push({ ...warning, what })
   const defaulted = objects.flatMap(({ metadata }) => metadata.annotations?.[DEFAULTED_VALUES_ANNOTATION]?.split(','))
   const changed = DEFAULTED_VALUES.filter(({ path, isOn }) => defaulted.includes(path) && isOn(before) !== isOn(after))
@@ -124,7 +127,7 @@ export async function checkDefaults(
   const leavesLoopback = injectsFlatPods && !forwardsToPodIP(before) && forwardsToPodIP(after)
   if (changed.length === 0 && !leavesLoopback) return findings
 
-  const pods = (await injectedPodsSummary(before, tools))?.count
+  const pods = (await injectedPodsSummary(before, tools, listPods))?.count
   if (pods && leavesLoopback) {
     const text = `${pods}. With transparent proxy, an application that listens only on 127.0.0.1 becomes unreachable when its pod is recreated, because Envoy then connects to the pod IP`
     const hint =

@@ -105,11 +105,12 @@ export async function identityChangeWarnings(
   before: ControllerSettings,
   after: ControllerSettings,
   tools: ClusterTools,
+  listPods = () => listInjectedPods(before, tools),
 ): Promise<readonly Warning[]> {
   if (!before.injection.enabled || !fixesIdentities(after)) return []
   if (fixesIdentities(before))
     return usesJobOwners(before) === usesJobOwners(after) ? [] : jobWarnings(before, after, tools)
-  const pods = await listInjectedPods(before, tools)
+  const pods = await listPods()
   if (pods.length === 0) return []
   const [model, { jobs, identityOf }] = await Promise.all([
     loadDesiredCatalogModel(pods, after, tools),

@@ -397,7 +397,11 @@ async function checkSecondary(
     const gateways = secret.serverConfig.primaryGateways.join(', ')
     if (answer.is === 'untrusted') {
       const isCaLocal = hasFederationManagedServerCA(
-        await withClusterConnection(tools, { release: settings, access: 'management-token' }, listFederationMembers).catch(() => undefined),
+        await withClusterConnection(
+          tools,
+          { release: settings, access: 'management-token' },
+          listFederationMembers,
+        ).catch(() => undefined),
       )
       const rotated = ok(
         what,
