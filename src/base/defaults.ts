@@ -9,9 +9,28 @@ export const NEWEST_DEFAULTS = '0.5'
 /** The generations of defaults, oldest first. The oldest applies if none is set. */
 export const DEFAULTS_GENERATIONS = ['0.2', '0.3', '0.4', NEWEST_DEFAULTS] as const
 type Generation = (typeof DEFAULTS_GENERATIONS)[number]
+/** The generation that applies if none is set. */
+export const OLDEST_DEFAULTS = DEFAULTS_GENERATIONS[0]
+/** The newest generation of the releases whose servers do not record the generation that they ran with. */
+export const NEWEST_UNRECORDED_DEFAULTS: Generation = '0.4'
+
+/** Whether a text has the form of a generation, which may be that of a later release. */
+export const isGenerationName = (text: string): boolean => /^\d{1,3}\.\d{1,3}$/.test(text)
+
+/** Whether this version supports a generation. Empty means unset. */
+export const isKnownGeneration = (generation: string): boolean => ['', ...DEFAULTS_GENERATIONS].includes(generation)
+
+/** Positive if the first generation is newer than the second, and negative if it is older. Empty means unset. */
+export const compareGenerations = (first: string, second: string): number =>
+  (first || OLDEST_DEFAULTS).localeCompare(second || OLDEST_DEFAULTS, 'en', { numeric: true })
+
+/** Returns the generation that a new datacenter takes from its primary. Under the earlier ones, it took none. */
+export const inheritedGeneration = (ofPrimary = ''): string | undefined =>
+  isKnownGeneration(ofPrimary) && compareGenerations(ofPrimary, '0.5') >= 0 ? ofPrimary : undefined
 
 /**
- * Returns the options of a generation. An explicit setting overrides its option.
+ * Returns the options of a generation. An explicit setting overrides its option. defaults-changes.ts describes each
+ * option for operators.
  *
  * @param generation - empty or undefined if none is set
  * @throws DEFAULTS_UNKNOWN
@@ -165,7 +184,22 @@ export type Defaults = ReturnType<typeof resolveDefaults>
 
 /** Returns the options of a generation that another version may have chosen. An unknown one counts as the newest. */
 export const resolveForeignDefaults = (generation: string): Defaults =>
-  resolveDefaults(['', ...DEFAULTS_GENERATIONS].includes(generation) ? generation : NEWEST_DEFAULTS)
+  resolveDefaults(isKnownGeneration(generation) ? generation : NEWEST_DEFAULTS)
+
+/** Returns the options of a Helm release: those of its generation, and those that `global.optIn` turns on. */
+export function resolveReleaseDefaults(settings: {
+  readonly defaults: string
+  readonly optIn: Readonly<Record<'acceptClusters' | 'catalogSync' | 'dnsRedirection', boolean>>
+}): Defaults {
+  const { optIn } = settings
+  const generation = resolveDefaults(settings.defaults)
+  return {
+    ...generation,
+    acceptsClusters: generation.acceptsClusters || optIn.acceptClusters,
+    syncsCatalog: generation.syncsCatalog || optIn.catalogSync,
+    honorsDnsRedirection: generation.honorsDnsRedirection || optIn.dnsRedirection,
+  }
+}
 
 /** Which names services have: flat (`api`), qualified with their Kubernetes namespace (`shop_api`), or both. */
 export interface NamingOptions {

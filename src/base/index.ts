@@ -20,6 +20,7 @@ export {
 export { closestMatch } from './closest-match.ts'
 export { type DeadlineHandle, DeadlineQueue } from './deadlines.ts'
 export * from './defaults.ts'
+export * from './defaults-changes.ts'
 export { defaultsError } from './defaults-errors.ts'
 export * from './durations.ts'
 export { environment } from './environment.ts'

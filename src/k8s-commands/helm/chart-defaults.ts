@@ -15,8 +15,8 @@ interface DefaultedValue {
   readonly feature: string
   /** Whether a release has the feature, through this value or another. */
   readonly isOn: (settings: ControllerSettings) => boolean
-  /** The consequence of enabling the feature, in any installation. */
-  readonly effect: string
+  /** The consequence of enabling the feature, where the option's own description is about machines. */
+  readonly effect?: string
   /** How each dependent fails if the feature is switched under it, and the guide to follow instead. */
   readonly migration?: { readonly guide: string; readonly breaks: Readonly<Partial<Record<Dependent, string>>> }
 }
@@ -69,7 +69,6 @@ export const DEFAULTED_VALUES: readonly DefaultedValue[] = [
     option: 'qualifiedNames',
     feature: 'namespaces',
     isOn: ({ injection }) => !resolveNaming(injection).callsUseFlatNames,
-    effect: 'service names include their Kubernetes namespace',
     migration: {
       guide: 'docs/reference/compatibility.md#migrate-from-flat-names',
       breaks: {
@@ -83,7 +82,6 @@ export const DEFAULTED_VALUES: readonly DefaultedValue[] = [
     option: 'injection',
     feature: 'sidecar injection',
     isOn: ({ injection }) => injection.enabled,
-    effect: 'new pods that opt in get a sidecar',
   },
   {
     path: 'connectInject.namespaceLabel',
@@ -91,7 +89,6 @@ export const DEFAULTED_VALUES: readonly DefaultedValue[] = [
     feature: 'injection by namespace label',
     isOn: ({ injection }) =>
       injection.enabled && (injection.namespaceLabel || resolveWorkloadOptions(injection).honorsNamespaceLabel),
-    effect: "a namespace's connect-inject label decides whether its new pods get a sidecar",
   },
   {
     path: 'connectInject.sidecarProxy.beforeInitContainers',
@@ -99,13 +96,11 @@ export const DEFAULTED_VALUES: readonly DefaultedValue[] = [
     feature: 'the mesh for init containers',
     isOn: ({ injection }) =>
       injection.enabled && (injection.sidecarFirst || resolveWorkloadOptions(injection).startsSidecarFirst),
-    effect: 'in new pods, their calls pass through the sidecar',
   },
   {
     path: 'global.disruptionBudgets',
     option: 'disruptionBudgets',
     feature: 'disruption budgets',
     isOn: (settings) => settings.disruptionBudgets,
-    effect: 'delete your own budgets for the gateways and the controller, because a pod with two cannot be evicted',
   },
 ]
