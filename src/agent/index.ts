@@ -8,12 +8,20 @@ export type { RunningAgent } from './assembly.ts'
 export { parseCloudEntry } from './cloud-join/entry.ts'
 export { lookUpAddresses } from './cloud-join/lookup.ts'
 export { splitFlagsAndPositionals } from './config/flags.ts'
-export { findRepetitionsInConfig, type LoadedConfig, loadConfig } from './config/load.ts'
+export { unsetDefaultsWarning } from './config/generation-changes.ts'
+export {
+  configOriginOf,
+  findRepetitionsInConfig,
+  type LoadedConfig,
+  loadConfig,
+  loadConfigTree,
+} from './config/load.ts'
 export type { AuditLogConfig, LogRotation } from './config/runtime.ts'
 export { hasOnlyServicesAndChecks, readServiceFiles } from './config/service-file.ts'
 export { watchFiles } from './config/watch-files.ts'
 export { checkRequiredBinaries, readConfiguredFiles } from './configured-files.ts'
 export { findConfiguredCertificateProblems } from './loaded-certificates.ts'
+export { hasNodeId } from './node-id.ts'
 export { startAgent, startServer } from './start-agent.ts'
 export { openDataDirectory } from './store/data-directory.ts'
 export { hasServerData, rejectConsulDataDirectory } from './store/data-kinds.ts'

@@ -40,6 +40,9 @@ export function loadOrCreateNodeId(
   return id
 }
 
+/** Whether an agent has started in a data directory before. */
+export const hasNodeId = (dataDir: string): boolean => existsSync(join(dataDir, 'node-id'))
+
 function rebuiltId(dataDir: string, nodeName: string): string | undefined {
   const path = join(dataDir, SERVER_IDS_FILE)
   const lines = existsSync(path) ? readFileSync(path, 'utf8').split('\n') : []

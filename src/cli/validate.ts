@@ -34,6 +34,9 @@ agent with flags, such as -server, pass them here too. If validation succeeds, a
 configured ports are free and the configured directories are writable. An expired certificate or CA is an error, and one that expires
 soon is a warning.
 
+Before you raise the generation of defaults, pass the new one, as in -defaults 0.5. The command then validates with it, and lists on
+standard error what it changes for this configuration, marking the changes that can deny calls or need a migration.
+
 Before you replace a Consul client agent, run this command with -compare-agent as the agent's user. It probes the network checks in the
 configuration and the data directory, and compares the results with those of the agent at -http-addr. It runs no script and writes no file.`,
   args: [1, Number.POSITIVE_INFINITY],
@@ -55,10 +58,12 @@ configuration and the data directory, and compares the results with those of the
       rejectConsulDataDirectory,
       checkRequiredBinaries: checkPrograms,
       hasOnlyServicesAndChecks: holdDefinitionsOnly,
+      configOriginOf,
       findConfiguredCertificateProblems,
       loadConfig,
       readConfiguredFiles: readNamedFiles,
       splitFlagsAndPositionals,
+      unsetDefaultsWarning,
     } = await import('#agent')
     const { own, others } = splitOwnFlags(context.args)
     const { flags, rest: paths } = splitFlagsAndPositionals(others, existsSync)
@@ -67,8 +72,11 @@ configuration and the data directory, and compares the results with those of the
     const warnings: string[] = []
     let loaded: { readonly config: LoadedConfig['config']; readonly identity: TlsIdentity | undefined }
     try {
-      const { config } = loadConfig({ paths, args: flags, warnings })
+      const advises = !own.bool('quiet')
+      const { config } = loadConfig({ paths, args: flags, warnings, ...(advises && { onGenerationChange: warn }) })
       for (const warning of warnings.splice(0)) warn(warning)
+      const unset = advises && config.server && !config.dev && unsetDefaultsWarning(configOriginOf(config).settings)
+      if (unset) warn(`Warning: ${unset}`)
       if (config.cloudJoin.hasOnlyUnusable && !config.bootstrap) {
         const problem = 'all join addresses are ignored, so a new agent cannot find its datacenter'
         if (config.defaults.requiresUsableJoin || (await hasNeverRun(config))) throw new Error(problem)

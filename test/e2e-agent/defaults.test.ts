@@ -51,7 +51,37 @@ test('hanse validate names the missing certificates and key', async () => {
   const path = file('bare.json', JSON.stringify(serverSettings(directory)))
   const { code, stderr } = await runProgram(['validate', '-defaults', NEWEST_DEFAULTS, path])
   assert.equal(code, 1)
+  assert.match(stderr, /\[needs a migration] gossip/)
   assert.match(stderr, /"defaults" = "[\d.]+".*"cert_file".*"encrypt"/)
+})
+
+test('hanse validate warns of an unset generation and lists a higher one, on standard error only', async () => {
+  const own = { encrypt: '', verify_incoming: false, verify_outgoing: false, acl: { enabled: true } }
+  const path = file('unset.json', JSON.stringify(serverSettings(directory, own)))
+  const [unset, raised, quiet] = await Promise.all([
+    runProgram(['validate', path]),
+    runProgram(['validate', '-defaults', NEWEST_DEFAULTS, path]),
+    runProgram(['validate', '-quiet', path]),
+  ])
+  for (const { code, stdout } of [unset, raised]) assert.deepEqual([code, stdout], [0, 'Configuration is valid!\n'])
+  assert.match(unset.stderr, /^Warning: defaults is not set/)
+  assert.match(
+    raised.stderr,
+    /^From defaults unset \(0.2\) to .*\n {2}- \[can deny calls].*default_policy becomes deny/,
+  )
+  assert.doesNotMatch(raised.stderr, /is not set|needs a migration/)
+  assert.deepEqual(quiet, { code: 0, stdout: '', stderr: '' })
+})
+
+test('a server warns at its first start without a generation, and logs a rise', async () => {
+  const own = { data_dir: join(directory, 'raised'), encrypt: '', verify_incoming: false, verify_outgoing: false }
+  const logOf = async (more: object) => {
+    const started = await ServerProcess.start({ ...own, ...more })
+    await started.stop()
+    return started.output
+  }
+  assert.match(await logOf({}), /WARN.*defaults is not set/)
+  assert.match(await logOf({ defaults: NEWEST_DEFAULTS }), /has risen.*\n.*WARN.*\[can deny calls] ACLs/)
 })
 
 test('a request without a token is denied', async () => {

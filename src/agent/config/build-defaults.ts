@@ -10,14 +10,22 @@ import type { RuntimeConfig } from './runtime.ts'
 export function buildDefaults(reader: ConfigTreeReader, dev: boolean, problems: ConfigProblems): Defaults {
   const generation = reader.string('defaults')
   try {
-    const defaults = resolveDefaults(generation)
-    // A development server must start without certificates and keys.
-    return dev ? { ...defaults, tls: false, gossipEncryption: false } : defaults
+    return applyOwnSettings(resolveDefaults(generation), reader, dev)
   } catch (error) {
     if (!defaultsError.is(error)) throw error
     const problem = `"${generation}" is not one of ${DEFAULTS_GENERATIONS.join(', ')}`
     problems.add(configError('CONFIG_INVALID_VALUE', { key: 'defaults', place: reader.place('defaults'), problem }))
     return resolveDefaults()
+  }
+}
+
+/** Overrides the options that components read directly. */
+export function applyOwnSettings(defaults: Defaults, reader: ConfigTreeReader, dev: boolean): Defaults {
+  return {
+    ...defaults,
+    acceptsClusters: reader.bool('accept_kubernetes_clusters', defaults.acceptsClusters),
+    // A development server must start without certificates and keys.
+    ...(dev && { tls: false, gossipEncryption: false }),
   }
 }
 

@@ -177,6 +177,7 @@ export function buildConfig(input: BuildConfigInput): RuntimeConfig {
     backup: buildBackupSettings(reader),
     pidFile: reader.text('pid_file'),
     autoReload: reader.bool('auto_reload_config'),
+    generation: reader.string('defaults') ?? '',
     defaults,
     proxyTelemetry: buildProxyTelemetry(reader),
     collectsTraffic: reader.bool('traffic.enabled'),

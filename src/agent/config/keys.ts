@@ -39,6 +39,11 @@ const IDENTITY_KEYS: ConfigKeyTable = {
     '[Generation of defaults](compatibility.md#on-machines). Use `0.5` for new installations. From `0.3` on, it enables mTLS between servers, ACLs that deny by default, and gossip encryption, unless other keys disable them',
     { default: DEFAULTS_GENERATIONS[0] },
   ),
+  accept_kubernetes_clusters: supportedKey(
+    'bool',
+    'Let Kubernetes clusters attach to this server as one of their [external servers](../guides/external-servers.md). Their controllers check it; ACLs decide what they may write',
+    { unset: 'true with defaults = "0.4" or later, otherwise false' },
+  ),
   datacenter: supportedKey('string', 'Name of the datacenter, consisting of a-z, 0-9, `-` and `_`', { default: 'dc1' }),
   primary_datacenter: supportedKey(
     'string',

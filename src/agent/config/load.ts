@@ -7,7 +7,7 @@
  * read.
  */
 
-import { isWildcardAddress } from '#base'
+import { isKnownGeneration, isWildcardAddress, OLDEST_DEFAULTS } from '#base'
 import { buildConfig } from './build.ts'
 import { buildDefaults } from './build-defaults.ts'
 import { type DecodeContext, decodeConfigTree } from './decode.ts'
@@ -15,6 +15,7 @@ import { buildConfigEntries } from './entries.ts'
 import { ConfigProblems, configError } from './errors.ts'
 import { type HostEnvironment, readConfigSources, readConfigValueFromFile, realHostEnvironment } from './files.ts'
 import { buildNestedObject, type ConfigSource, parseAgentFlags } from './flags.ts'
+import { listGenerationChanges } from './generation-changes.ts'
 import { CONFIG_KEYS } from './keys.ts'
 import { mergeConfigTreeInto } from './merge.ts'
 import { ConfigTreeReader } from './read.ts'
@@ -35,6 +36,8 @@ export interface LoadConfigInput {
   readonly machine?: HostEnvironment
   /** Collects the warnings, for a caller that reports them even if loading fails. */
   readonly warnings?: string[]
+  /** Gets the report of what the flag -defaults changes, compared with the files' generation, even if loading fails. */
+  readonly onGenerationChange?: (report: string) => void
 }
 
 /** A loaded and validated configuration. */
@@ -104,11 +107,12 @@ function mergeSources(input: LoadConfigInput) {
     if (text === '') noteEmptyValue(key.join('.').toLowerCase(), context)
     mergeConfigTreeInto(tree, decodeConfigTree(buildNestedObject(key, text), CONFIG_KEYS, context))
   }
+  const generationWithoutFlag = new ConfigTreeReader(tree, CONFIG_KEYS).string('defaults') ?? ''
   for (const { flag, value } of flags.settings) {
     mergeConfigTreeInto(tree, decodeConfigTree(value, CONFIG_KEYS, { file: `flag -${flag}`, problems, warnings }))
   }
   removeConflictingDevDefaults(tree, flags.dev)
-  return { tree, flags, before, fromFiles, problems, warnings }
+  return { tree, flags, before, fromFiles, problems, warnings, generationWithoutFlag }
 }
 
 /** Loads settings that need not form a complete configuration. @throws as loadConfig() */
@@ -138,11 +142,18 @@ export function findRepetitionsInConfig(name: string, text: string): readonly st
  * @throws HanseError CONFIG_* (CONFIG_SEVERAL for multiple problems), HCL_SYNTAX, JSON_SYNTAX, TEXT_TOO_LARGE
  */
 export function loadConfig(input: LoadConfigInput): LoadedConfig {
-  const { tree, flags, before, fromFiles, problems, warnings } = mergeSources(input)
+  const { tree, flags, before, fromFiles, problems, warnings, generationWithoutFlag: from } = mergeSources(input)
   const reader = new ConfigTreeReader(tree, CONFIG_KEYS)
   const machine = input.machine ?? realHostEnvironment
   const defaults = buildDefaults(reader, flags.dev, problems)
   const config = buildConfig({ tree, reader, defaults, machine, dev: flags.dev, problems, warnings })
+  const to = config.generation
+  if (input.onGenerationChange && from !== to && [from, to].every(isKnownGeneration)) {
+    const changes = listGenerationChanges(tree, config, { from, to })
+    const [old, next] = [from, to].map((each) => each || `unset (${OLDEST_DEFAULTS})`)
+    const title = `From defaults ${old} to ${next}, ${changes.length > 0 ? 'this changes:' : 'nothing changes for this configuration'}`
+    input.onGenerationChange([title, ...changes].join('\n  - '))
+  }
   validateConfig({ config, reader, defaults, problems, warnings })
   validateServicesAndChecks(config, problems, warnings)
   for (const { key, place, problem = REPEATED } of problems.repeatedKeys) {

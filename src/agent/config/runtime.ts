@@ -359,6 +359,8 @@ export interface RuntimeConfig {
   readonly collectsTraffic: boolean
   readonly proxyTelemetry: TelemetryDefaults
   readonly telemetry: TelemetryConfig
+  /** The `defaults` setting; empty if it is unset. */
+  readonly generation: string
   readonly defaults: Defaults
 
   readonly limits: LimitsConfig
