@@ -20,6 +20,7 @@ export function createInvitationService(
     outboundOnly: config.federation.outboundOnly,
     serverCa: config.federation.serverCa,
     domain: config.domain,
+    generation: config.generation,
     acls: config.acl.enabled,
     local: identity,
     wanIdentity,

@@ -13,6 +13,7 @@ import type { Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import type { FileToWrite } from '../file-set.ts'
 import { buildCertificateFields } from '../tls/cert-create.ts'
+import { type InheritedDefaults, inheritDefaults } from './directory-defaults.ts'
 
 export const MANAGEMENT_TOKEN_FILE = 'management.token'
 const SECRET_MODE = 0o600
@@ -20,9 +21,10 @@ const PUBLIC_MODE = 0o644
 
 interface EarlierSettings {
   readonly datacenter?: string
+  readonly defaults?: string
   readonly encrypt?: string
   readonly federation?: { readonly outbound_only?: boolean }
-  readonly acl?: { readonly tokens?: { readonly local_management?: string } }
+  readonly acl?: { readonly enabled?: boolean; readonly tokens?: { readonly local_management?: string } }
 }
 
 const presentText = (path: string) => (existsSync(path) ? readTextFile(path) : undefined)
@@ -48,15 +50,22 @@ function readExistingSettings(path: string, datacenter: string): EarlierSettings
   )
 }
 
+/** A later run, as for a new certificate, must not change the generation of a running datacenter. */
+const keptDefaults = ({ defaults, acl, encrypt }: EarlierSettings): InheritedDefaults => ({
+  defaults,
+  ...(acl?.enabled === false && { acl: { enabled: false } }),
+  ...(encrypt === '' && { encrypt }),
+})
+
 /**
  * Generates the contents of the configuration directory, without writing to disk.
  * @returns the files, and whether the directory already contains this invitation
  */
-export function generateInvitedDatacenterFiles(
+export async function generateInvitedDatacenterFiles(
   invitation: Invitation,
   directory: string,
   flags: Flags,
-): { readonly files: readonly FileToWrite[]; readonly isKnown: boolean } {
+): Promise<{ readonly files: readonly FileToWrite[]; readonly isKnown: boolean }> {
   const { datacenter, domain, acls } = invitation
   const at = (name: string) => join(directory, name)
   const name = `${datacenter}-server-${domain}-0`
@@ -80,12 +89,13 @@ export function generateInvitedDatacenterFiles(
     ...common
   } = buildFederationConfig({
     ...{ datacenter, primaryDatacenter: invitation.primary, primaryGateways: [], acls, tls },
-    gossipKey: invitation.encrypted ? (earlier.encrypt ?? systemRandom.bytes(32).toString('base64')) : undefined,
+    gossipKey: invitation.encrypted ? earlier.encrypt || systemRandom.bytes(32).toString('base64') : undefined,
     replicationToken: undefined,
     direct: invitation.direct,
   })
   const isOutboundOnly = invitation.outboundOnly || earlier.federation?.outbound_only
   const settings = {
+    ...(earlier.federation ? keptDefaults(earlier) : await inheritDefaults(invitation, directory)),
     ...common,
     domain,
     federation: { invitation_file: invitationFile, ...(isOutboundOnly && { outbound_only: true }) },

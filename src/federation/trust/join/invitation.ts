@@ -5,7 +5,7 @@
  * joining datacenter checks the pinned CA.
  */
 import { hash } from 'node:crypto'
-import { parseHostPort } from '#base'
+import { isGenerationName, parseHostPort } from '#base'
 import { joinError } from './errors.ts'
 
 /**
@@ -45,6 +45,8 @@ export interface Invitation {
   /** Whether the federation encrypts gossip. */
   readonly encrypted: boolean
   readonly domain: string
+  /** The primary's generation of defaults, if it has set one and runs 0.5.0 or later. */
+  readonly defaults?: string
 }
 
 const matches = (pattern: RegExp) => (value: unknown) => typeof value === 'string' && pattern.test(value)
@@ -68,6 +70,7 @@ const FIELDS: Readonly<Record<keyof Invitation, (value: unknown) => boolean>> = 
   acls: isBoolean,
   encrypted: isBoolean,
   domain: matches(/^[a-z0-9_][a-z0-9_.-]{0,252}$/),
+  defaults: (value) => value === undefined || (typeof value === 'string' && isGenerationName(value)),
 }
 
 const checksumOf = (payload: string) => hash('sha256', payload, 'hex').slice(0, CHECKSUM_CHARACTERS)

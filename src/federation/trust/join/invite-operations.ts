@@ -176,6 +176,7 @@ export function createInviteOperation(context: FederationJoinContext, keeper: Se
       const Invitation = renderInvitation({
         ...{ primary: core.datacenter, datacenter, gateways: addresses.slice(0, MAX_INVITATION_GATEWAYS), caId },
         ...{ id, secret, expiresAtMs, acls, encrypted: core.dependencies.wan?.encrypted ?? false, domain },
+        ...(context.generation && { defaults: context.generation }),
         ...(direct && { direct: true }),
         ...(OutboundOnly && { outboundOnly: true }),
       })
