@@ -13,11 +13,12 @@ import {
   type Logger,
   NEWEST_UNRECORDED_DEFAULTS,
   replaceFile,
+  silentLogger,
 } from '#base'
-import { listGenerationChanges, unsetDefaultsWarning } from './config/generation-changes.ts'
+import { describeGenerationChanges, listGenerationChanges, unsetDefaultsWarning } from './config/generation-changes.ts'
 import { configOriginOf } from './config/load.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
-import { hasNodeId } from './node-id.ts'
+import { isNewDataDirectory } from './node-id.ts'
 
 const RECORD_FILE = 'defaults-generation'
 const UNSET = 'unset'
@@ -43,7 +44,7 @@ export function reportGeneration(config: RuntimeConfig, dataDir: string, log: Lo
     for (const change of listGenerationChanges(settings, config, { from, to })) log.warn('defaults changed', { change })
   }
 
-  if (!hasNodeId(dataDir)) {
+  if (isNewDataDirectory(dataDir)) {
     const warning = config.dev ? undefined : unsetDefaultsWarning(settings)
     if (warning) log.warn(warning)
     // Otherwise a first start that is killed would leave what looks like the directory of an earlier release.
@@ -65,6 +66,18 @@ export function reportGeneration(config: RuntimeConfig, dataDir: string, log: Lo
     logChanges(NEWEST_UNRECORDED_DEFAULTS)
   } else log.info('the generation of defaults of the last run is unknown', { now: to || UNSET })
   return record
+}
+
+/** Returns what a server with this configuration would say about its generation at its next start. Writes nothing. */
+export function adviseOnGeneration(config: RuntimeConfig): string | undefined {
+  if (!config.server || config.dev) return undefined
+  const { settings } = configOriginOf(config)
+  if (isNewDataDirectory(config.dataDir)) {
+    const warning = unsetDefaultsWarning(settings)
+    return warning && `Warning: ${warning}`
+  }
+  const from = readRecord(join(config.dataDir, RECORD_FILE), silentLogger)
+  return from === undefined ? undefined : describeGenerationChanges(settings, config, from)
 }
 
 /** Returns the recorded generation, which a later release may have written; undefined if it is unknown. */

@@ -10,7 +10,6 @@ export { lookUpAddresses } from './cloud-join/lookup.ts'
 export { splitFlagsAndPositionals } from './config/flags.ts'
 export { unsetDefaultsWarning } from './config/generation-changes.ts'
 export {
-  configOriginOf,
   findRepetitionsInConfig,
   type LoadedConfig,
   loadConfig,
@@ -20,8 +19,9 @@ export type { AuditLogConfig, LogRotation } from './config/runtime.ts'
 export { hasOnlyServicesAndChecks, readServiceFiles } from './config/service-file.ts'
 export { watchFiles } from './config/watch-files.ts'
 export { checkRequiredBinaries, readConfiguredFiles } from './configured-files.ts'
+export { adviseOnGeneration } from './generation-record.ts'
 export { findConfiguredCertificateProblems } from './loaded-certificates.ts'
-export { hasNodeId } from './node-id.ts'
+export { isNewDataDirectory } from './node-id.ts'
 export { startAgent, startServer } from './start-agent.ts'
 export { openDataDirectory } from './store/data-directory.ts'
 export { hasServerData, rejectConsulDataDirectory } from './store/data-kinds.ts'

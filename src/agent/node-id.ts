@@ -40,8 +40,14 @@ export function loadOrCreateNodeId(
   return id
 }
 
-/** Whether an agent has started in a data directory before. */
-export const hasNodeId = (dataDir: string): boolean => existsSync(join(dataDir, 'node-id'))
+/** Whether no agent has started in a data directory yet. One that cannot be read counts as used. */
+export function isNewDataDirectory(dataDir: string): boolean {
+  try {
+    return statSync(join(dataDir, 'node-id'), { throwIfNoEntry: false }) === undefined
+  } catch {
+    return false
+  }
+}
 
 function rebuiltId(dataDir: string, nodeName: string): string | undefined {
   const path = join(dataDir, SERVER_IDS_FILE)

@@ -24,9 +24,14 @@ export const isKnownGeneration = (generation: string): boolean => ['', ...DEFAUL
 export const compareGenerations = (first: string, second: string): number =>
   (first || OLDEST_DEFAULTS).localeCompare(second || OLDEST_DEFAULTS, 'en', { numeric: true })
 
-/** Returns the generation that a new datacenter takes from its primary. Under the earlier ones, it took none. */
-export const inheritedGeneration = (ofPrimary = ''): string | undefined =>
-  isKnownGeneration(ofPrimary) && compareGenerations(ofPrimary, '0.5') >= 0 ? ofPrimary : undefined
+/**
+ * Returns the generation that a new datacenter takes from its primary: none before 0.5, whose scripts expect an unset one,
+ * and the newest instead of a later release's.
+ */
+export function inheritedGeneration(ofPrimary = ''): string | undefined {
+  if (compareGenerations(ofPrimary, '0.5') < 0) return undefined
+  return isKnownGeneration(ofPrimary) ? ofPrimary : NEWEST_DEFAULTS
+}
 
 /**
  * Returns the options of a generation. An explicit setting overrides its option. defaults-changes.ts describes each

@@ -35,7 +35,8 @@ configured ports are free and the configured directories are writable. An expire
 soon is a warning.
 
 Before you raise the generation of defaults, pass the new one, as in -defaults 0.5. The command then validates with it, and lists on
-standard error what it changes for this configuration, marking the changes that can deny calls or need a migration.
+standard error what it changes for this configuration, marking the changes that can deny calls or need a migration. If the files
+already have another generation than the server last ran with, it lists those changes without the flag.
 
 Before you replace a Consul client agent, run this command with -compare-agent as the agent's user. It probes the network checks in the
 configuration and the data directory, and compares the results with those of the agent at -http-addr. It runs no script and writes no file.`,
@@ -55,28 +56,31 @@ configuration and the data directory, and compares the results with those of the
     // Use the agent's loader, so that this command accepts the same files as the agent. The loader is imported only
     // when needed.
     const {
+      adviseOnGeneration,
       rejectConsulDataDirectory,
       checkRequiredBinaries: checkPrograms,
       hasOnlyServicesAndChecks: holdDefinitionsOnly,
-      configOriginOf,
       findConfiguredCertificateProblems,
       loadConfig,
       readConfiguredFiles: readNamedFiles,
       splitFlagsAndPositionals,
-      unsetDefaultsWarning,
     } = await import('#agent')
     const { own, others } = splitOwnFlags(context.args)
     const { flags, rest: paths } = splitFlagsAndPositionals(others, existsSync)
     if (flags.length === 0) checkArgumentCount(command, paths)
     // Warnings are printed before any error, so that one run shows everything that needs attention.
     const warnings: string[] = []
+    let mayAdvise = !own.bool('quiet')
+    // The flag's comparison with the files comes first, and replaces that with the server's last run.
+    const advise = (text: string | undefined) => {
+      if (text && mayAdvise) warn(text)
+      mayAdvise = false
+    }
     let loaded: { readonly config: LoadedConfig['config']; readonly identity: TlsIdentity | undefined }
     try {
-      const advises = !own.bool('quiet')
-      const { config } = loadConfig({ paths, args: flags, warnings, ...(advises && { onGenerationChange: warn }) })
+      const { config } = loadConfig({ paths, args: flags, warnings, onGenerationChange: advise })
       for (const warning of warnings.splice(0)) warn(warning)
-      const unset = advises && config.server && !config.dev && unsetDefaultsWarning(configOriginOf(config).settings)
-      if (unset) warn(`Warning: ${unset}`)
+      advise(adviseOnGeneration(config))
       if (config.cloudJoin.hasOnlyUnusable && !config.bootstrap) {
         const problem = 'all join addresses are ignored, so a new agent cannot find its datacenter'
         if (config.defaults.requiresUsableJoin || (await hasNeverRun(config))) throw new Error(problem)

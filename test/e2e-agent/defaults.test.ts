@@ -57,7 +57,7 @@ test('hanse validate names the missing certificates and key', async () => {
 
 test('hanse validate warns of an unset generation and lists a higher one, on standard error only', async () => {
   const own = { encrypt: '', verify_incoming: false, verify_outgoing: false, acl: { enabled: true } }
-  const path = file('unset.json', JSON.stringify(serverSettings(directory, own)))
+  const path = file('unset.json', JSON.stringify(serverSettings(join(directory, 'unused'), own)))
   const [unset, raised, quiet] = await Promise.all([
     runProgram(['validate', path]),
     runProgram(['validate', '-defaults', NEWEST_DEFAULTS, path]),
@@ -80,7 +80,13 @@ test('a server warns at its first start without a generation, and logs a rise', 
     await started.stop()
     return started.output
   }
+  const validate = async (more: object) => {
+    const path = file('raised.json', JSON.stringify(serverSettings(directory, { ...own, ...more })))
+    return (await runProgram(['validate', path])).stderr
+  }
   assert.match(await logOf({}), /WARN.*defaults is not set/)
+  assert.equal(await validate({}), '')
+  assert.match(await validate({ defaults: '0.4' }), /^From defaults unset \(0.2\) to 0.4.*\n.*\[can deny calls] ACLs/)
   assert.match(await logOf({ defaults: NEWEST_DEFAULTS }), /has risen.*\n.*WARN.*\[can deny calls] ACLs/)
 })
 

@@ -28,6 +28,7 @@ test('an explicit setting does not change, in any of its spellings', () => {
     ['acl { reject_unknown_fields = false }', /ACL writes/],
     ['verify_incoming = false\nverify_outgoing = false', /mTLS/],
     ['encrypt = ""', /gossip/],
+    ['connect { enabled = false }', /127\.0\.0\.1/],
     ['accept_kubernetes_clusters = true', /Kubernetes clusters/],
     ['telemetry { disable_hostname = true }', /gauges/],
   ] as const) {
@@ -38,7 +39,6 @@ test('an explicit setting does not change, in any of its spellings', () => {
 
 test('a change is listed only for an agent that has what it changes', () => {
   for (const [hcl, subject] of [
-    ['connect { enabled = true }', /127\.0\.0\.1/],
     ['primary_datacenter = "other"', /secondary/],
     ['ports { sidecar_min_port = 21100 }', /configured ranges/],
     ['telemetry { metrics_prefix = "own" }', /original names/],
@@ -46,8 +46,8 @@ test('a change is listed only for an agent that has what it changes', () => {
     assert.doesNotMatch(changes(SERVER), subject)
     assert.match(changes(SERVER + hcl), subject)
   }
-  assert.doesNotMatch(changes('connect { enabled = true }'), /Envoy|store/)
-  assert.doesNotMatch(changes(`${SERVER}connect { enabled = true }`), /Job|chart/)
+  assert.doesNotMatch(changes(''), /Envoy|store/)
+  assert.doesNotMatch(changes(SERVER), /Job|chart/)
 })
 
 test('a lower generation lists what stops, and an equal one nothing', () => {

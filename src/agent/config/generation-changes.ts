@@ -6,6 +6,7 @@ import {
   DEFAULTS_CHANGES,
   type Defaults,
   describeChangedOption,
+  isKnownGeneration,
   NEWEST_DEFAULTS,
   OLDEST_DEFAULTS,
   resolveDefaults,
@@ -95,6 +96,20 @@ export function listGenerationChanges(
       ? []
       : `${line} (${changed.map(([key, value]) => `${key} becomes ${value}`).join(', ')})`
   })
+}
+
+/** Reports the changes from a generation to the configuration's; undefined if they are equal, or one is unknown. */
+export function describeGenerationChanges(
+  settings: ConfigTree,
+  config: RuntimeConfig,
+  from: string,
+): string | undefined {
+  const to = config.generation
+  if (from === to || ![from, to].every(isKnownGeneration)) return undefined
+  const changes = listGenerationChanges(settings, config, { from, to })
+  const [old, next] = [from, to].map((each) => each || `unset (${OLDEST_DEFAULTS})`)
+  const summary = changes.length > 0 ? 'this changes:' : 'nothing changes for this configuration'
+  return [`From defaults ${old} to ${next}, ${summary}`, ...changes].join('\n  - ')
 }
 
 /** Returns a warning if a server's settings name no generation. They need not be complete. */

@@ -7,7 +7,7 @@
  * read.
  */
 
-import { isKnownGeneration, isWildcardAddress, OLDEST_DEFAULTS } from '#base'
+import { isWildcardAddress } from '#base'
 import { buildConfig } from './build.ts'
 import { buildDefaults } from './build-defaults.ts'
 import { type DecodeContext, decodeConfigTree } from './decode.ts'
@@ -15,7 +15,7 @@ import { buildConfigEntries } from './entries.ts'
 import { ConfigProblems, configError } from './errors.ts'
 import { type HostEnvironment, readConfigSources, readConfigValueFromFile, realHostEnvironment } from './files.ts'
 import { buildNestedObject, type ConfigSource, parseAgentFlags } from './flags.ts'
-import { listGenerationChanges } from './generation-changes.ts'
+import { describeGenerationChanges } from './generation-changes.ts'
 import { CONFIG_KEYS } from './keys.ts'
 import { mergeConfigTreeInto } from './merge.ts'
 import { ConfigTreeReader } from './read.ts'
@@ -142,18 +142,13 @@ export function findRepetitionsInConfig(name: string, text: string): readonly st
  * @throws HanseError CONFIG_* (CONFIG_SEVERAL for multiple problems), HCL_SYNTAX, JSON_SYNTAX, TEXT_TOO_LARGE
  */
 export function loadConfig(input: LoadConfigInput): LoadedConfig {
-  const { tree, flags, before, fromFiles, problems, warnings, generationWithoutFlag: from } = mergeSources(input)
+  const { tree, flags, before, fromFiles, problems, warnings, generationWithoutFlag } = mergeSources(input)
   const reader = new ConfigTreeReader(tree, CONFIG_KEYS)
   const machine = input.machine ?? realHostEnvironment
   const defaults = buildDefaults(reader, flags.dev, problems)
   const config = buildConfig({ tree, reader, defaults, machine, dev: flags.dev, problems, warnings })
-  const to = config.generation
-  if (input.onGenerationChange && from !== to && [from, to].every(isKnownGeneration)) {
-    const changes = listGenerationChanges(tree, config, { from, to })
-    const [old, next] = [from, to].map((each) => each || `unset (${OLDEST_DEFAULTS})`)
-    const title = `From defaults ${old} to ${next}, ${changes.length > 0 ? 'this changes:' : 'nothing changes for this configuration'}`
-    input.onGenerationChange([title, ...changes].join('\n  - '))
-  }
+  const report = input.onGenerationChange && describeGenerationChanges(tree, config, generationWithoutFlag)
+  if (report) input.onGenerationChange?.(report)
   validateConfig({ config, reader, defaults, problems, warnings })
   validateServicesAndChecks(config, problems, warnings)
   for (const { key, place, problem = REPEATED } of problems.repeatedKeys) {

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { type TestContext, test } from 'node:test'
 import { loadConfig } from '#agent'
+import { NEWEST_DEFAULTS } from '#base'
 import { type Invitation, renderInvitation } from '#federation'
 import { runCommand } from '../test-run.ts'
 
@@ -38,8 +39,12 @@ test("a new datacenter gets the newest generation, with the primary's opt-outs, 
   }
 })
 
-test('any other generation causes a warning, and a later invitation raises nothing', async (context) => {
-  for (const defaults of [undefined, '0.4', '0.9']) {
+test("a later release's generation becomes the newest of this one", async (context) => {
+  assert.deepEqual(await configDirectory(context).run({ defaults: '0.10' }), { stderr: '', written: NEWEST_DEFAULTS })
+})
+
+test('an earlier generation causes a warning, and a later invitation raises nothing', async (context) => {
+  for (const defaults of [undefined, '0.4']) {
     const { run } = configDirectory(context)
     const { stderr, written } = await run({ defaults })
     assert.equal(written, undefined)

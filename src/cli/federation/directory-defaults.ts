@@ -28,8 +28,8 @@ export async function inheritDefaults(invitation: Invitation, directory: string)
   const defaults = inheritedGeneration(invitation.defaults)
   const own = defaults && (await settingsIn(directory))
   if (!own || own['defaults']) return {}
-  const { hasNodeId } = await import('#agent')
-  if (typeof own['data_dir'] === 'string' && hasNodeId(own['data_dir'])) return {}
+  const { isNewDataDirectory } = await import('#agent')
+  if (typeof own['data_dir'] === 'string' && !isNewDataDirectory(own['data_dir'])) return {}
   // The generation turns on both, which must be as in the primary.
   return {
     defaults,
