@@ -67,6 +67,7 @@ export const OF_NO_CLUSTER = kubeTests(
   'catalog-sync',
   'api-gateway-values',
   'defaults-values',
+  'older-defaults-values',
   'namespace-values',
   'traffic-values',
   'tunnel-values',

@@ -14,6 +14,14 @@ global:
   # metrics and high availability. Unset means "0.2", which enables none of them. A generation includes the earlier ones. Explicit values win.
   # Read docs/reference/compatibility.md before you change it. (type: string)
   defaults: null
+  # Single features of defaults 0.4, for a release with older defaults, which otherwise ignores their values. Each changes nothing else.
+  optIn:
+    # Let other clusters use this release's servers as external servers, and add the gRPC port to server.exposeService.
+    acceptClusters: false
+    # Let syncCatalog take effect.
+    catalogSync: false
+    # Let dns.enableRedirection and the annotation consul-dns take effect.
+    dnsRedirection: false
   # Prefix for all object names. Cannot be changed after installation. Defaults to "<release>-consul". (type: string)
   name: null
   # Name of this cluster's datacenter. Must be unique in the federation, and cannot be changed after installation.
@@ -300,7 +308,7 @@ server:
       serf: null
       # Node port for RPC. (type: integer)
       rpc: null
-      # Node port for gRPC, which other clusters need to use these servers. Exposed with global.defaults "0.4" or later. (type: integer)
+      # Node port for gRPC, which other clusters need to use these servers. Before defaults 0.4, requires global.optIn.acceptClusters. (type: integer)
       grpc: null
     # Service annotations, as a YAML string. (type: string)
     annotations: null
@@ -743,7 +751,7 @@ ui:
 dns:
   # Create a Service for DNS. "-" inherits global.enabled.
   enabled: "-"
-  # Send injected pods' queries for mesh names to the DNS Service, for clusters whose DNS cannot be edited. Requires global.defaults 0.4 or later. "-" means false. (type: switch)
+  # Send injected pods' queries for mesh names to the DNS Service, for clusters whose DNS cannot be edited. Before defaults 0.4, requires global.optIn.dnsRedirection. "-" means false. (type: switch)
   enableRedirection: false
   # Service type: LoadBalancer, NodePort or ClusterIP.
   type: ClusterIP
@@ -800,7 +808,7 @@ client:
   enabled: "-"
 
 syncCatalog:
-  # Sync services between Kubernetes and the catalog. Requires global.defaults "0.4" or later.
+  # Sync services between Kubernetes and the catalog. Before defaults 0.4, requires global.optIn.catalogSync.
   enabled: false
   # Register Kubernetes Services in the catalog.
   toConsul: true
@@ -832,7 +840,7 @@ syncCatalog:
   nodePortSyncType: ExternalFirst
 
 externalServers:
-  # Use Hanse servers outside this cluster; see docs/guides/external-servers.md. Requires global.defaults "0.4" or later, and server.enabled or
+  # Use Hanse servers outside this cluster; see docs/guides/external-servers.md. Requires server.enabled or
   # global.enabled false. Setting hosts then implies it. Cannot be changed after installation.
   enabled: false
   # Up to 32 IP addresses, DNS names or cloud auto-join strings of the servers, without ports. They are stored in a ConfigMap, so give the

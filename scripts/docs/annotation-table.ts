@@ -92,7 +92,7 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     'consul-dns': [
       'boolean',
       '`dns.enableRedirection`',
-      'Whether queries for mesh names [go directly to the servers](../guides/dns.md#redirect-queries-in-each-pod). Requires `global.defaults: "0.4"` or later.',
+      'Whether queries for mesh names [go directly to the servers](../guides/dns.md#redirect-queries-in-each-pod). With defaults before `0.4`, requires `global.optIn.dnsRedirection`.',
     ],
     'transparent-proxy-redirect-ipv6': [
       'boolean',

@@ -6,7 +6,7 @@ import { COPY_HINT } from '#mesh'
 
 /** How pods get mesh names if cluster DNS cannot forward them. */
 export const DNS_REDIRECTION_HINT =
-  'set the Helm value dns.enableRedirection=true, which requires global.defaults 0.4 or later, and recreate the injected pods'
+  'set the Helm value dns.enableRedirection=true, with defaults before 0.4 also global.optIn.dnsRedirection=true, and recreate the injected pods'
 
 /** How to replace a release's CA. */
 export const LOCAL_CA_HINT =
@@ -342,7 +342,7 @@ export const kubernetesError = errorTable({
   SERVICE_POLICY_IGNORED: {
     status: 422,
     message: () => 'Callers in the mesh ignore internalTrafficPolicy, and reach pods on all nodes',
-    hint: () => 'set the Helm value global.defaults to "0.3" or later',
+    hint: () => 'this needs defaults 0.3 or later; see docs/reference/compatibility.md#raise-the-generation',
   },
   SERVICE_LIMIT: {
     status: 422,

@@ -33,7 +33,7 @@ export { FederationMembersReply, hasFederationManagedServerCA } from './controll
 export { LEASE_DURATION_SECONDS } from './controller/leader.ts'
 export { currentTermOf } from './controller/lease-terms.ts'
 export { reservedServiceNames } from './controller/pod-release.ts'
-export { ignoredValuesIn, releaseRecordName } from './controller/release-record.ts'
+export { ignoredValuesIn, releaseRecordName, unsetDefaultsWarningIn } from './controller/release-record.ts'
 export { MESSAGE_DEDUP_WINDOW_MS } from './controller/repeat-filter.ts'
 export {
   generatedSecretNames,

@@ -22,7 +22,7 @@ const CLUSTER_IP = '10.110.0.77'
 
 const page = new Page('docs/guides/external-servers.md')
 const guide = {
-  serverConfig: page.next('hcl', 'defaults'),
+  serverConfig: page.next('hcl', 'accept_kubernetes_clusters'),
   createToken: page.next('sh', 'umask'),
   createSecret: page.next('sh', 'kubectl create namespace'),
   values: page.next('yaml', 'global:'),

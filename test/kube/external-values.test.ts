@@ -135,7 +135,7 @@ test('with system roots, pods verify the first host and need no CA', async () =>
 test('values that cannot work are rejected together, without quoting a host', async () => {
   await assert.rejects(
     render({ global: { defaults: '0.3', acls: { manageSystemACLs: true } }, externalServers: ON }),
-    /global\.defaults "0\.4".*\n.*mutually exclusive.*\n.*hosts is empty.*\n.*caCert.*\n.*bootstrapToken.*\n.*k8sAuthMethodHost/,
+    /mutually exclusive.*\n.*hosts is empty.*\n.*caCert.*\n.*bootstrapToken.*\n.*k8sAuthMethodHost/,
   )
   const wrong = {
     global: { federation: { invitation: { secretName: 'invitation' }, createFederationSecret: true } },

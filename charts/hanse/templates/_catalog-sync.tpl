@@ -3,7 +3,7 @@ Catalog sync, a task of the controller. Earlier charts ignored the whole section
 */}}
 {{- define "hanse.syncsCatalog" -}}
 {{- $enabled := toString .Values.syncCatalog.enabled | lower -}}
-{{- if and (semverCompare ">=0.4" .Defaults.generation) (or (eq $enabled "true") (and (eq $enabled "-") .Values.global.enabled)) -}}true{{- end -}}
+{{- if and (include "hanse.offers" (list . "catalogSync")) (or (eq $enabled "true") (and (eq $enabled "-") .Values.global.enabled)) -}}true{{- end -}}
 {{- end -}}
 
 {{/* The coerced "values", the "errors", and the lines for "ignored" values, as JSON. */}}
@@ -37,7 +37,7 @@ Catalog sync, a task of the controller. Earlier charts ignored the whole section
 {{- if and $sync.toK8S .Values.connectInject.apiGateway.enabled (hasPrefix $own (toString $sync.k8sPrefix)) -}}
 {{- $errors = append $errors (printf "syncCatalog.k8sPrefix must not start with %q: the Services of Gateways need these names" $own) -}}
 {{- end -}}
-{{- else if and (semverCompare ">=0.4" .Defaults.generation) (not (has (.Values.syncCatalog.enabled | default false | toString | lower) (list "false" "-"))) -}}
+{{- else if and (include "hanse.offers" (list . "catalogSync")) (not (has (.Values.syncCatalog.enabled | default false | toString | lower) (list "false" "-"))) -}}
 {{- $errors = append $errors "syncCatalog.enabled must be true or false" -}}
 {{- end -}}
 {{- toJson (dict "values" $sync "errors" $errors "ignored" $ignored) -}}

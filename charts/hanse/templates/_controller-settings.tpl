@@ -46,6 +46,9 @@ still be running during an upgrade. Settings added since then therefore go in a 
 {{- range list "allowAuditMode" "allowPortExceptions" -}}{{- if get $inject . -}}{{- $_ := set $settings.injection . true -}}{{- end -}}{{- end -}}
 {{- with include "hanse.tunnelRole" . -}}{{- $_ := set $settings "tunnelRole" . -}}{{- end -}}
 {{- with .Values.global.defaults -}}{{- $_ := set $settings "defaults" . -}}{{- end -}}
+{{- $optIn := dict -}}
+{{- range list "acceptClusters" "catalogSync" "dnsRedirection" -}}{{- if include "hanse.optsIn" (list $ .) -}}{{- $_ := set $optIn . true -}}{{- end -}}{{- end -}}
+{{- with $optIn -}}{{- $_ := set $settings "optIn" . -}}{{- end -}}
 {{- with include "hanse.clusterName" . -}}
 {{- $_ := set $settings "cluster" . -}}{{- $_ := set $settings "externalServers" (include "hanse.externalServerSettings" $ | fromJson) -}}
 {{- end -}}
@@ -53,7 +56,7 @@ still be running during an upgrade. Settings added since then therefore go in a 
 {{- toJson $settings }}
 {{- end -}}
 {{- define "hanse.canRedirectDns" -}}
-{{- if and (semverCompare ">=0.4" .Defaults.generation) .Values.connectInject.enabled (include "hanse.isOn" (list .Values.dns.enabled .)) (ne (toString .Values.dns.clusterIP) "None") -}}true{{- end -}}
+{{- if and (include "hanse.offers" (list . "dnsRedirection")) .Values.connectInject.enabled (include "hanse.isOn" (list .Values.dns.enabled .)) (ne (toString .Values.dns.clusterIP) "None") -}}true{{- end -}}
 {{- end -}}
 {{- define "hanse.controllerSettings" -}}
 {{- $name := include "hanse.name" . -}}

@@ -40,6 +40,36 @@ This runs before the values are validated, so it must expect any type.
 {{- end -}}
 {{- end -}}
 
+{{/* Whether a feature of defaults 0.4 is available, through the generation or global.optIn. @param list: root context, the key in global.optIn */}}
+{{- define "hanse.offers" -}}
+{{- $root := first . -}}
+{{- if or (semverCompare ">=0.4" (($root.Defaults).generation | default "0.2")) (include "hanse.optsIn" .) -}}true{{- end -}}
+{{- end -}}
+
+{{/* Whether only global.optIn makes the feature available. This can run before the values are validated, so it must expect any type. */}}
+{{- define "hanse.optsIn" -}}
+{{- $root := first . -}}{{- $global := $root.Values.global -}}
+{{- if and (semverCompare "<0.4" (($root.Defaults).generation | default "0.2")) (kindIs "map" $global) (kindIs "map" $global.optIn) -}}
+{{- if eq (get $global.optIn (last .) | toString | lower) "true" -}}true{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* One line if global.defaults is unset. The notes of an installation show it, and the release's record passes it to the CLI. */}}
+{{- define "hanse.unsetDefaultsWarning" -}}
+{{- $global := .Values.global -}}
+{{- if not $global.defaults -}}
+{{- $generations := (.Files.Get "defaults.json" | fromJson).generations -}}{{- $off := list -}}
+{{- range list
+      (list "TLS" $global.tls.enabled) (list "ACLs" $global.acls.manageSystemACLs)
+      (list "gossip encryption" (or (include "hanse.gossipSecret" .) (include "hanse.hasOwnGossipKey" .) (include "hanse.hasExternalServers" .)))
+      (list "namespaces" $global.enableConsulNamespaces) (list "sidecar injection" .Values.connectInject.enabled) (list "metrics" $global.metrics.enabled) -}}
+{{- if not (last .) -}}{{- $off = append $off (first .) -}}{{- end -}}
+{{- end -}}
+global.defaults is not set, which means "{{ first $generations }}", the oldest generation. These are off: {{ append $off "the stricter checks and newer proxy behavior of later generations" | join ", " }}.
+{{- "" }} For a new installation, add --set global.defaults={{ last $generations }}. For one in use, first run "hanse k8s preflight -defaults {{ last $generations }}", or set "{{ first $generations }}" to stay; see docs/reference/compatibility.md#generations-of-defaults
+{{- end -}}
+{{- end -}}
+
 {{/* The sidecar's resources with the generation's CPU request, as JSON under the key "resources". */}}
 {{- define "hanse.sidecarResources" -}}
 {{- include "hanse.resolveDefaults" . -}}

@@ -44,7 +44,7 @@ consul-k8s-component-auth-method{{- with include "hanse.clusterName" . -}}_{{ . 
 
 {{/* Whether other clusters can use this release's servers, through server.exposeService. */}}
 {{- define "hanse.exposesGrpc" -}}
-{{- if and (eq (toString .Values.server.exposeService.enabled) "true") (semverCompare ">=0.4" .Defaults.generation) -}}true{{- end -}}
+{{- if and (eq (toString .Values.server.exposeService.enabled) "true") (include "hanse.offers" (list . "acceptClusters")) -}}true{{- end -}}
 {{- end -}}
 
 {{/* Completes the values in place and once, and resets those that only the chart's own servers use. */}}
@@ -60,25 +60,23 @@ consul-k8s-component-auth-method{{- with include "hanse.clusterName" . -}}_{{ . 
 {{- $_ := set $external "k8sAuthMethodHost" ($external.k8sAuthMethodHost | default $global.federation.k8sAuthMethodHost | default "") -}}
 {{- if and .Values.dns.proxy.enabled (eq (toString .Values.dns.enabled) "-") -}}{{- $_ := set .Values.dns "enabled" true -}}{{- end -}}
 {{- /*
-The servers decide about ACLs and TLS, so the generation turns them on only if a value suggests that the servers have them. The controller
-refuses a wrong guess. With ACLs, TLS stays on, so that a forgotten CA cannot send the management token in plaintext.
+The servers decide about ACLs and TLS, so under any generation they are on only if a value suggests that the servers have them. The controller
+refuses a wrong guess. With ACLs, TLS is on, so that a forgotten CA cannot send the management token in plaintext.
 */ -}}
-{{- if not (or $global.bootstrapACLs $global.acls.bootstrapToken.secretName) -}}
-{{- include "hanse.withdrawDefault" (list . $global.acls "global.acls.manageSystemACLs") -}}
-{{- end -}}
-{{- if not (or $global.acls.manageSystemACLs $global.federation.enabled $global.tls.caCert.secretName $external.useSystemRoots $external.tlsServerName) -}}
-{{- include "hanse.withdrawDefault" (list . $global.tls "global.tls.enabled") -}}
-{{- end -}}
-{{- include "hanse.withdrawDefault" (list . $global.gossipEncryption "global.gossipEncryption.autoGenerate") -}}
+{{- include "hanse.replaceDefault" (list . $global.acls "global.acls.manageSystemACLs" (or $global.bootstrapACLs $global.acls.bootstrapToken.secretName)) -}}
+{{- include "hanse.replaceDefault" (list . $global.tls "global.tls.enabled"
+      (or $global.acls.manageSystemACLs $global.federation.enabled $global.tls.caCert.secretName $external.useSystemRoots $external.tlsServerName)) -}}
+{{- include "hanse.replaceDefault" (list . $global.gossipEncryption "global.gossipEncryption.autoGenerate" false) -}}
 {{- include "hanse.resetServerValues" . -}}
 {{- end -}}
 {{- end -}}
 
-{{/* Turns a value off, unless the user has set it. @param list: root context, the value's section, its path */}}
-{{- define "hanse.withdrawDefault" -}}
-{{- $defaults := (first .).Defaults -}}{{- $path := last . -}}
-{{- if has $path $defaults.followed -}}
-{{- $_ := set (index . 1) (splitList "." $path | last) false -}}{{- $_ := set $defaults "followed" (without $defaults.followed $path) -}}
+{{/* Turns a value on or off, unless the user has set it. @param list: root context, the value's section, its path, whether it is wanted */}}
+{{- define "hanse.replaceDefault" -}}
+{{- $defaults := (first .).Defaults -}}{{- $section := index . 1 -}}{{- $path := index . 2 -}}{{- $key := splitList "." $path | last -}}
+{{- $isWanted := not (empty (last .)) -}}
+{{- if and (has $path $defaults.followed) (ne $isWanted (get $section $key)) -}}
+{{- $_ := set $section $key $isWanted -}}{{- $_ := set $defaults "followed" (without $defaults.followed $path) -}}
 {{- end -}}
 {{- end -}}
 
@@ -93,7 +91,7 @@ refuses a wrong guess. With ACLs, TLS stays on, so that a forgotten CA cannot se
       "global.traffic.enabled" true "global.traffic.accessLogs" false "global.traffic.tracing.otlpEndpoint" ""
       "server.replicas" 3 "server.bootstrapExpect" 0 "server.storage" "10Gi" "server.storageClass" "" "server.claimPrefix" "" "server.updatePartition" 0
       "server.extraConfig" "{}" "server.extraVolumes" list "server.extraEnvironmentVars" dict "server.auditLog.enabled" false "server.connect" true
-      "server.exposeGossipAndRPCPorts" false "server.exposeService.enabled" false "server.ports.serflan.port" 8301
+      "global.optIn.acceptClusters" false "server.exposeGossipAndRPCPorts" false "server.exposeService.enabled" false "server.ports.serflan.port" 8301
       "ui.enabled" false "ui.ingress.enabled" false -}}
 {{- $section := $.Values.AsMap -}}{{- $key := splitList "." $path | last -}}
 {{- range splitList "." $path | initial -}}{{- $section = get $section . -}}{{- end -}}
@@ -116,7 +114,7 @@ refuses a wrong guess. With ACLs, TLS stays on, so that a forgotten CA cannot se
 {{- if and .Values.dns.proxy.enabled (not (include "hanse.hasDnsProxy" .)) -}}{{- $lines = append $lines "dns.proxy.enabled: dns.enabled is false" -}}{{- end -}}
 {{- else -}}
 {{- if include "hanse.enablesAnything" (dict "value" .Values.dns.proxy) -}}{{- $lines = append $lines "dns.proxy: requires externalServers.enabled" -}}{{- end -}}
-{{- if and .Values.server.exposeService.nodePort.grpc (semverCompare "<0.4" .Defaults.generation) -}}{{- $lines = append $lines "server.exposeService.nodePort.grpc: requires global.defaults 0.4 or later" -}}{{- end -}}
+{{- if and .Values.server.exposeService.nodePort.grpc (not (include "hanse.offers" (list . "acceptClusters"))) -}}{{- $lines = append $lines "server.exposeService.nodePort.grpc: requires global.optIn.acceptClusters with defaults before 0.4" -}}{{- end -}}
 {{- end -}}
 {{- toJson $lines -}}
 {{- end -}}
@@ -143,7 +141,6 @@ refuses a wrong guess. With ACLs, TLS stays on, so that a forgotten CA cannot se
 {{- if not (include "hanse.hasExternalServers" .) -}}
 {{- if not $hasOwn -}}{{- $errors = append $errors "server.enabled or global.enabled disables the servers: list external servers in externalServers.hosts, which also replaces client.join. See docs/guides/external-servers.md" -}}{{- end -}}
 {{- else -}}
-{{- if semverCompare "<0.4" .Defaults.generation -}}{{- $errors = append $errors "externalServers requires global.defaults \"0.4\" or later: see docs/guides/external-servers.md" -}}{{- end -}}
 {{- if $hasOwn -}}{{- $errors = append $errors "externalServers.enabled and the chart's own servers are mutually exclusive: set server.enabled to false" -}}{{- end -}}
 {{- $errors = concat $errors (include "hanse.externalHostErrors" . | fromJsonArray) -}}
 {{- $cluster := include "hanse.clusterName" . -}}

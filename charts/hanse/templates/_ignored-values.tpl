@@ -15,7 +15,7 @@ A line has a value's name and the reason, but never the value, which may be a se
 {{- end }}
 {{- if and $global.openshift.enabled (not (include "hanse.onOpenShift" .)) }}{{- $lines = append $lines "global.openshift.enabled: the cluster has no API security.openshift.io/v1" }}{{- end }}
 {{- if $global.peering.enabled }}{{- $lines = append $lines "global.peering.enabled: cluster peering is not supported yet" }}{{- end }}
-{{- if and .Values.syncCatalog.enabled (semverCompare "<0.4" .Defaults.generation) }}{{- $lines = append $lines "syncCatalog.enabled: requires global.defaults 0.4 or later" }}{{- end }}
+{{- if and .Values.syncCatalog.enabled (not (include "hanse.offers" (list . "catalogSync"))) }}{{- $lines = append $lines "syncCatalog.enabled: requires global.optIn.catalogSync with defaults before 0.4" }}{{- end }}
 {{- $lines = concat $lines (include "hanse.catalogSyncValues" . | fromJson).ignored }}
 {{- if and .Values.ingressGateways.enabled (not .Values.ingressGateways.gateways) }}{{- $lines = append $lines "ingressGateways.enabled: ingressGateways.gateways is empty" }}{{- end }}
 {{- if and .Values.terminatingGateways.enabled (not .Values.terminatingGateways.gateways) }}{{- $lines = append $lines "terminatingGateways.enabled: terminatingGateways.gateways is empty" }}{{- end }}
@@ -27,7 +27,7 @@ A line has a value's name and the reason, but never the value, which may be a se
 {{- end }}
 {{- end }}
 {{- if eq (toString .Values.dns.enableRedirection) "true" }}
-{{- if semverCompare "<0.4" .Defaults.generation }}{{- $lines = append $lines "dns.enableRedirection: requires global.defaults 0.4 or later" }}
+{{- if not (include "hanse.offers" (list . "dnsRedirection")) }}{{- $lines = append $lines "dns.enableRedirection: requires global.optIn.dnsRedirection with defaults before 0.4" }}
 {{- else if not (include "hanse.canRedirectDns" .) }}{{- $lines = append $lines "dns.enableRedirection: requires connectInject.enabled, and dns.enabled with a cluster IP" }}{{- end }}
 {{- end }}
 {{- if and .Values.ui.ingress.enabled (not (and (include "hanse.isOn" (list .Values.ui.enabled .)) .Values.ui.service.enabled)) }}{{- $lines = append $lines "ui.ingress.enabled: requires ui.enabled and ui.service.enabled" }}{{- end }}

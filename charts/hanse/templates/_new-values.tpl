@@ -5,6 +5,7 @@ defaults from the previously installed chart.
 {{- define "hanse.newValues" -}}
 {
   "global": {"openshift": {"enabled": false}, "networkPolicy": {"enabled": false},
+    "optIn": {"acceptClusters": false, "catalogSync": false, "dnsRedirection": false},
     "gatewayInitContainer": {"resources": {"requests": {"memory": "25Mi", "cpu": "50m"}, "limits": {"memory": "200Mi"}}},
     "metrics": {"agentMetricsRetentionTime": "1m", "serviceMonitor": {"enabled": false}},
     "traffic": {"enabled": true, "accessLogs": false, "tracing": {"otlpEndpoint": "", "samplingPercent": "10"}},
@@ -74,7 +75,7 @@ defaults from the previously installed chart.
 {{- if not (include "hanse.hasExternalServers" $root) -}}
 {{- $_ := set $known "externalServers" (dict "*" dict) -}}{{- $_ := set $known.dns "proxy" "any" -}}
 {{- end -}}
-{{- if semverCompare "<0.4" (($root.Defaults).generation | default "0.2") -}}{{- $_ := set $known.server.exposeService.nodePort "grpc" "any" -}}{{- end -}}
+{{- if not (include "hanse.offers" (list $root "acceptClusters")) -}}{{- $_ := set $known.server.exposeService.nodePort "grpc" "any" -}}{{- end -}}
 {{- end -}}
 
 {{/*

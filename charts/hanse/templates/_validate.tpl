@@ -132,7 +132,7 @@ only where true would widen access.
 {{- /* Earlier charts ignored these values, whatever their type. */ -}}
 {{- if and $must (has .name (list "server.connect" "server.auditLogs" "server.securityContext" "server.containerSecurityContext" "global.podSecurityContext")) -}}
 {{- $_ := set $values $key (ternary true (omit (fromYaml $text) "Error") (eq $key "connect")) -}}
-{{- else if and $must (eq .name "dns.enableRedirection") (semverCompare "<0.4" .found.root.Defaults.generation) -}}{{- $_ := set $values $key true -}}
+{{- else if and $must (eq .name "dns.enableRedirection") (not (include "hanse.offers" (list .found.root "dnsRedirection"))) -}}{{- $_ := set $values $key true -}}
 {{- else if $must -}}{{- $_ := set .found "refused" (append .found.refused (printf "%s is %q: it must be %s" .name $text $must)) -}}{{- end -}}
 {{- end -}}
 

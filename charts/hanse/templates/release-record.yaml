@@ -17,6 +17,9 @@ metadata:
       "cluster" $facts.cluster "name" $name "namespace" $namespace "release" .Release.Name) | quote }}
 data:
   ignored-values: {{ include "hanse.ignoredValueLines" . | fromJsonArray | join "\n" | quote }}
+  {{- with include "hanse.unsetDefaultsWarning" . }}
+  unset-defaults: {{ quote . }}
+  {{- end }}
   finalizers: {{ include "hanse.mayHaveFinalizers" . | quote }}
   objects: |
     {{- include "hanse.inventory" . | trim | nindent 4 }}

@@ -89,6 +89,10 @@ data:
   defaults.json: |
     {{- include "hanse.serverDefaults" . | nindent 4 }}
   {{- end }}
+  {{- if include "hanse.optsIn" (list . "acceptClusters") }}
+  accept-clusters.json: |
+    {"accept_kubernetes_clusters": true}
+  {{- end }}
   extra-from-values.json: |
     {{- include "hanse.extraConfig" . | nindent 4 }}
 {{- end }}

@@ -2,7 +2,7 @@
  * Finds the pods, clusters and datacenters that depend on a Helm release, so that the user can be warned before
  * uninstalling the release or disabling sidecar injection.
  */
-import { errorMessageOf, resolveDefaults } from '#base'
+import { errorMessageOf, resolveReleaseDefaults } from '#base'
 import { FederationStatus } from '#client'
 import { AttachedClusters } from '#codec'
 import {
@@ -92,7 +92,7 @@ export async function listAttachedClusters(
   settings: ControllerSettings,
   tools: ClusterTools,
 ): Promise<readonly string[]> {
-  if (hasExternalServers(settings) || !resolveDefaults(settings.defaults).acceptsClusters) return []
+  if (hasExternalServers(settings) || !resolveReleaseDefaults(settings).acceptsClusters) return []
   const run = await createServerCommandRunner(settings, tools)
   const json = await run('hanse operator kubernetes list -format json')
   return (AttachedClusters.fromJson(json, '', { unknownKeys: 'skip' }).Clusters ?? []).map(({ Name }) => Name)

@@ -1,7 +1,7 @@
 /**
  * Finds the Helm values that a release still lacks on its cluster, from the table and by asking the cluster.
  */
-import { resolveDefaults } from '#base'
+import { resolveReleaseDefaults } from '#base'
 import { type ControllerSettings, type HelmValues, isOutboundOnly } from '#kubernetes'
 import { checkAdmission } from '../admission/admission-preflight.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
@@ -58,7 +58,7 @@ export async function surveyPlatform(release: SurveyedRelease, tools: ClusterToo
     // In the host network, the kubelet has port 10250.
     webhook: String(at(values, 'connectInject.hostNetwork')) !== 'true',
     redirector: settings.injection.enabled && settings.injection.transparentProxy,
-    dns: settings.injection.enabled && resolveDefaults(settings.defaults).honorsDnsRedirection,
+    dns: settings.injection.enabled && resolveReleaseDefaults(settings).honorsDnsRedirection,
     // The files on the servers' volumes belong to the UID with which they were installed.
     uids: !isInstalled,
   }

@@ -20,6 +20,7 @@ interface StatefulSet extends KubeObject {
 /** The prefix of the labels that hold an object's facts, and of the annotation that holds its rules. */
 export const GUARD_PREFIX = 'guard.hanse/'
 const MAX_IGNORED_VALUES = 200
+const MAX_WARNING_CHARACTERS = 1_000
 const STATEFUL_SETS: KubeResourceType = {
   ...{ group: 'apps', version: 'v1', plural: 'statefulsets', kind: 'StatefulSet', namespaced: true },
 }
@@ -43,6 +44,10 @@ export function ignoredValuesIn(record: ConfigMap | undefined): readonly string[
   const excess = lines.length - MAX_IGNORED_VALUES
   return excess > 0 ? [...lines.slice(0, MAX_IGNORED_VALUES), `and ${excess} more`] : lines
 }
+
+/** The record's warning that `global.defaults` is unset, if any. */
+export const unsetDefaultsWarningIn = (record: ConfigMap | undefined): string | undefined =>
+  record?.data?.['unset-defaults']?.slice(0, MAX_WARNING_CHARACTERS) || undefined
 
 /**
  * Writes or clears the Warning Event about values without effect. The Event is about the record, not the servers'

@@ -42,6 +42,8 @@ export const ControllerSettings = struct('ControllerSettings', {
   release: string,
   /** `global.defaults`: the generation of defaults; empty if none is set. */
   defaults: string,
+  /** `global.optIn`: the features that are on although the generation lacks them. */
+  optIn: struct('OptIn', { acceptClusters: bool, catalogSync: bool, dnsRedirection: bool }),
   /** `global.disruptionBudgets`: whether gateways have PodDisruptionBudgets. */
   disruptionBudgets: bool,
   /** Whether the controller maintains the ACL token with which the chart's ServiceMonitor scrapes the servers. */

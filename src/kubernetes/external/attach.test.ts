@@ -325,7 +325,10 @@ test('Consul, earlier servers and earlier defaults are refused', async (context)
   answers.set(KUBERNETES_CLUSTERS_RESOURCE.path, {})
   answers.set('/v1/agent/self', { DebugConfig: { ServerMode: true } })
   answers.set('/v1/agent/members', [{ Name: 's2', Status: 1, Tags: { role: 'consul' } }])
-  assert.match(await reasons(), /"s2" runs a release before 0.4.0.*defaults before 0.4.*ACLs disabled.*mesh disabled/)
+  assert.match(
+    await reasons(),
+    /"s2" runs a release before 0.4.0.*do not accept Kubernetes clusters.*ACLs disabled.*mesh disabled/,
+  )
 })
 
 test("uninstall detaches and keeps the servers' Secrets, and finishes without the servers", async () => {

@@ -36,7 +36,7 @@ const ServerConfig = struct('DebugConfig', {
   ConnectEnabled: bool,
   GRPCPort: int,
   GRPCTLSPort: int,
-  Defaults: struct('Defaults', { acceptsClusters: bool }),
+  Defaults: struct('Defaults', { acceptsClusters: bool, meshAddresses: bool }),
 })
 type ServerConfig = Infer<typeof ServerConfig>
 const SERVER_CONFIG = { path: AGENT_SELF_RESOURCE.path, kind: struct('Self', { DebugConfig: ServerConfig }) }
@@ -92,8 +92,20 @@ const hasProxies = ({ injection, meshGateway, gateways }: ControllerSettings): b
   injection.enabled || meshGateway.enabled || gateways.length > 0
 
 function* checkConfig(settings: ControllerSettings, config: ServerConfig): Generator<Refusal> {
-  if (!config.Defaults.acceptsClusters)
-    yield { text: 'the servers use defaults before 0.4', hint: 'set defaults = "0.4" on all servers' }
+  if (!config.Defaults.acceptsClusters) {
+    yield {
+      text: 'the servers do not accept Kubernetes clusters',
+      hint: 'set accept_kubernetes_clusters = true on all servers, or global.optIn.acceptClusters in their release; both need Hanse 0.5.0, and change nothing else',
+    }
+  }
+  // Under such servers, a denied caller's sidecar falls back to plaintext, which these features would admit.
+  const { allowAuditMode, allowPortExceptions } = settings.injection
+  if ((allowAuditMode || allowPortExceptions) && !config.Defaults.meshAddresses) {
+    yield {
+      text: 'audit mode and port exceptions would admit denied callers, because the servers use defaults before 0.3',
+      hint: 'set connectInject.allowAuditMode and allowPortExceptions to false, or first follow docs/reference/compatibility.md#raise-the-generation for the servers',
+    }
+  }
   const normalized = (name: string) => foldCase(name).replace(/\.$/, '')
   const names = { datacenter: normalized(config.Datacenter), domain: normalized(config.Domain) }
   for (const key of ['datacenter', 'domain'] as const) {

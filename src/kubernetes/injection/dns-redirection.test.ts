@@ -12,8 +12,13 @@ import { InjectionSettings } from './injection-settings.ts'
 
 const FLAGS = ['-redirect-dns=consul,clusterset.local', '-dns-server=fd00::53']
 
-async function redirected(defaults: string, byDefault: boolean, annotation = '') {
-  const dnsRedirection = { byDefault, domains: ['consul', 'clusterset.local'] }
+async function redirected(
+  defaults: string,
+  byDefault: boolean,
+  annotation = '',
+  domains = ['consul', 'clusterset.local'],
+) {
+  const dnsRedirection = { byDefault, domains }
   const metadata = { name: 'web', uid: 'u', annotations: { [`${ANNOTATION_PREFIX}consul-dns`]: annotation } }
   const spec = { nodeName: 'n1', containers: [{ name: 'web' }] }
   const { injected, warnings } = inject(
@@ -46,9 +51,13 @@ test('the annotation overrides dns.enableRedirection', async () => {
   await assert.rejects(redirected('0.4', true, 'yes'), { code: 'ANNOTATION_INVALID' })
 })
 
-test('earlier defaults only warn, even about an invalid annotation', async () => {
+test('without the opt-in, earlier defaults only warn, even about an invalid annotation', async () => {
+  assert.deepEqual(await redirected('', true), FLAGS)
   for (const value of ['true', 'yes'])
-    assert.match((await redirected('0.3', true, value)).join(), /^annotation .* requires global.defaults 0.4 or later$/)
+    assert.match(
+      (await redirected('0.3', false, value, [])).join(),
+      /^annotation .* requires global.optIn.dnsRedirection/,
+    )
 })
 
 test('one warning names the pods without the rules or with an earlier DNS Service IP', () => {

@@ -68,7 +68,7 @@ export function fitInjectedResources(injected: InjectablePod, fitting: Fitting, 
   if (wasGuaranteed && !isGuaranteed(pod, policies)) {
     const remedy = reserved
       ? 'raise the ResourceQuota or widen the LimitRange'
-      : `use defaults 0.4 or later, and ${isChosen ? 'give each annotated sidecar-proxy request an equal limit' : "set the pod's requests and limits without a LimitRange's defaults"}`
+      : `use defaults 0.4 or later ("hanse k8s preflight -defaults 0.4" lists what else changes), and ${isChosen ? 'give each annotated sidecar-proxy request an equal limit' : "set the pod's requests and limits without a LimitRange's defaults"}`
     warnings.push(`${BURSTABLE_WARNING}: to keep it, ${remedy}`)
   }
   if (pod.spec.resources !== injected.spec.resources)

@@ -1,0 +1,119 @@
+/**
+ * A cluster attaches to a real server without a generation of defaults, and syncs its Services.
+ */
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { rmSync } from 'node:fs'
+import { test } from 'node:test'
+import { silentLogger, systemClock, systemRandom } from '#base'
+import { HttpClient, KUBERNETES_CLUSTERS_RESOURCE } from '#client'
+import { ServerProcess, temporaryDirectory } from '../../../test/e2e-agent/server-process.ts'
+import { eventually } from '../../../test/support/eventually.ts'
+import { findFreePorts } from '../../../test/support/external-servers.ts'
+import { KubeServer } from '../../../test/support/kube-api.ts'
+import { KubeApi } from '../api/kube-api.ts'
+import { allSecretNames } from '../api/object-names.ts'
+import { encodeSecretData } from '../api/resources.ts'
+import { LeaderTasks } from '../controller/leader-tasks.ts'
+import { KubeSecretStore } from '../controller/secrets/secrets.ts'
+import { ControllerSettings } from '../controller/settings.ts'
+import { startCatalogSync, syncedSlice } from '../testing/catalog-sync-fixture.ts'
+import { startAttachTask } from './attach-task.ts'
+import { claimOf } from './cluster-claim.ts'
+import { findRefusals } from './refusals.ts'
+
+test('the switches attach a cluster and sync it, and change no decision', { timeout: 60_000 }, async (context) => {
+  const [token, data_dir] = [randomUUID(), temporaryDirectory()]
+  const [http = 0, grpc = 0] = await findFreePorts(2)
+  const start = (more: object) =>
+    ServerProcess.start({
+      ...{ data_dir, connect: { enabled: true }, acl: { enabled: true, tokens: { initial_management: token } } },
+      ports: { http, grpc, dns: -1, server: 0, serf_lan: 0, serf_wan: -1, grpc_tls: -1 },
+      ...more,
+    })
+  let server = await start({})
+  const address = `127.0.0.1:${http}`
+  const [client, anonymous] = [new HttpClient({ address, token }), new HttpClient({ address })]
+  const term = new AbortController()
+  context.after(async () => {
+    term.abort()
+    for (const each of [client, anonymous]) each.close()
+    await server.stop()
+    rmSync(data_dir, { recursive: true })
+  })
+  const release = { name: 'consul', release: 'consul', namespace: 'mesh', datacenter: 'dc1', domain: 'consul' }
+  const settingsOf = (injection = {}) =>
+    ControllerSettings.fromJson(
+      {
+        ...{ ...release, cluster: 'east', servers: { port: http }, injection: { enabled: true, ...injection } },
+        externalServers: { hosts: ['127.0.0.1'], grpcPort: grpc },
+        acls: { manage: true, bootstrapToken: { secretName: 'servers' } },
+      },
+      '',
+      { unknownKeys: 'refuse' },
+    )
+  const settings = settingsOf()
+  const refusals = async (each = settings) =>
+    JSON.stringify(await findRefusals(client, { settings: each, claim: claimOf(each), network: undefined }))
+  const decisions = () =>
+    Promise.all(
+      ['web', 'intruder'].map((source) =>
+        client.json('GET', '/v1/connect/intentions/check', { query: { source, destination: 'db' } }),
+      ),
+    )
+  const deny = { Kind: 'service-intentions', Name: 'db', Sources: [{ Name: 'intruder', Action: 'deny' }] }
+  await eventually('the intention is written', () => client.expect('PUT', '/v1/config', { body: deny }))
+  await client.expect('PUT', '/v1/catalog/register', {
+    body: { Node: 'vm', Address: '10.9.0.1', Service: { Service: 'db' } },
+  })
+  assert.deepEqual(await decisions(), [{ Allowed: true }, { Allowed: false }])
+  assert.match(await refusals(), /do not accept Kubernetes clusters.*accept_kubernetes_clusters = true/)
+
+  await server.stop()
+  server = await start({ accept_kubernetes_clusters: true })
+  await eventually('the servers accept the cluster', async () => assert.equal(await refusals(), '[]'))
+  for (const feature of ['allowAuditMode', 'allowPortExceptions'])
+    assert.match(await refusals(settingsOf({ [feature]: true })), /would admit denied callers/)
+
+  const kube = await KubeServer.start(context)
+  const objects = {
+    '/api/v1/namespaces/kube-system': { metadata: { name: 'kube-system', uid: randomUUID() } },
+    '/api/v1/namespaces/mesh/secrets/servers': {
+      metadata: { name: 'servers', namespace: 'mesh' },
+      data: encodeSecretData({ token }),
+    },
+    '/apis/rbac.authorization.k8s.io/v1/namespaces/mesh/roles/consul-catalog-sync': {
+      metadata: { name: 'consul-catalog-sync' },
+    },
+    '/api/v1/services/web': {
+      metadata: { name: 'web', namespace: 'shop' },
+      spec: { ports: [{ name: 'http', port: 80 }], ipFamilies: ['IPv4'] },
+    },
+    '/apis/discovery.k8s.io/v1/endpointslices/web': syncedSlice('shop', 'web', { '10.1.0.1': true }),
+  }
+  for (const [path, object] of Object.entries(objects)) kube.put(path, object)
+  const api = new KubeApi(kube.optionsOf('controller'))
+  const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal: term.signal }
+  const secrets = new KubeSecretStore(settings, allSecretNames(settings), dependencies)
+  const tasks = new LeaderTasks(settings, dependencies, secrets)
+  tasks.servers.useAddresses(['127.0.0.1'])
+  await startAttachTask(tasks)
+  assert.equal((await client.get(KUBERNETES_CLUSTERS_RESOURCE)).Clusters?.[0]?.Name, 'east')
+
+  startCatalogSync(
+    {
+      kube: { ...kube.optionsOf(''), token: 'controller' },
+      servers: { address, token },
+      settings: { defaults: '', optIn: { catalogSync: true }, cluster: 'east' },
+      pollMs: 50,
+    },
+    term.signal,
+  )
+  await eventually('both directions are synced', async () => {
+    assert.match(JSON.stringify(await anonymous.json('GET', '/v1/catalog/service/web-shop')), /10\.1\.0\.1/)
+    assert.ok(kube.objects.has('/api/v1/namespaces/mesh/services/db'))
+  })
+  assert.deepEqual(await decisions(), [{ Allowed: true }, { Allowed: false }])
+  term.abort()
+  await tasks.stopped()
+})
