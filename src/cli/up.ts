@@ -52,7 +52,7 @@ gateways route by SNI.`,
     },
     check: { kind: 'bool', help: 'Verify cross-datacenter queries and calls, then exit (status 0 on success)' },
   },
-  async run({ flags, env, print, signal }) {
+  async run({ flags, env, print, warn, signal }) {
     if (flags.bool('outbound-only') && flags.has('envoy') && !flags.bool('envoy'))
       throw cliError('ARGUMENTS', { message: '-outbound-only needs Envoy, so it cannot be used with -envoy=false' })
     const { runLocalFederation } = await import('#local')
@@ -74,6 +74,7 @@ gateways route by SNI.`,
       check: flags.bool('check'),
       env,
       print,
+      warn,
       signal,
     })
   },

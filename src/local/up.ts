@@ -9,7 +9,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
-import { DEFAULTS_GENERATIONS, resolveDefaults, systemClock, waitForAbort } from '#base'
+import { NEWEST_DEFAULTS, OLDEST_DEFAULTS, resolveDefaults, systemClock, waitForAbort } from '#base'
 import { inspectEtcdBinary } from '#store'
 import { datacenterFilePaths, etcdBinary, isDatacenterSetUp, rewriteServerConfigPaths } from './datacenter-files.ts'
 import { localError } from './errors.ts'
@@ -62,6 +62,7 @@ export interface UpCommandOptions {
   readonly check: boolean
   readonly env: Readonly<Record<string, string | undefined>>
   readonly print: (line: string) => void
+  readonly warn: (line: string) => void
   /** Aborted when the user interrupts the command. */
   readonly signal: AbortSignal
 }
@@ -135,7 +136,7 @@ async function planFor(root: string, options: UpCommandOptions): Promise<LocalFe
       ['outbound-only', held.datacenters[0]?.tunnels !== undefined, options.outboundOnly],
       ['acls', held.acls, options.acls],
       ['gossip-encryption', held.gossipEncryption, options.gossipEncryption],
-      ['defaults', held.defaults ?? DEFAULTS_GENERATIONS[0], options.defaults],
+      ['defaults', held.defaults ?? OLDEST_DEFAULTS, options.defaults],
     ] as const) {
       if (asked !== undefined && asked !== has) {
         throw localError('UP_RESUME_SETTING', { path: root, flag, held: String(has), asked: String(asked) })
@@ -148,6 +149,11 @@ async function planFor(root: string, options: UpCommandOptions): Promise<LocalFe
   const { acls = true, gossipEncryption = true, defaults } = options
   // Fails for an unknown generation before anything is saved.
   resolveDefaults(defaults)
+  if (!defaults) {
+    options.warn(
+      `Warning: without -defaults, the federation gets the oldest generation, ${OLDEST_DEFAULTS}, in which the stricter checks and newer proxy behavior of the manual are off. Pass -defaults ${NEWEST_DEFAULTS}; see docs/reference/compatibility.md#generations-of-defaults`,
+    )
+  }
   const safeguards = { acls, gossipEncryption, defaults }
   const size = {
     servers: options.servers ?? 1,

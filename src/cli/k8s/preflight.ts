@@ -40,7 +40,7 @@ first. Prints the Helm values that the cluster's platform needs. Makes no change
       valuesFiles: flags.list('f'),
       defaults: flags.string('defaults'),
     }
-    const dependencies = { tools: await createKubectlAndHelm(context), clock: systemClock }
+    const dependencies = { tools: await createKubectlAndHelm(context), clock: systemClock, warn: context.warn }
     return report(await runPreflightChecks(options, dependencies, flags.bool('offline')))
   },
 }

@@ -25,7 +25,10 @@ Exits with status 1 if there is a problem.`,
     const report = createFindingsPrinter(context)
     const { checkClusterStatus } = await import('#k8s-commands')
     const tools = await createKubectlAndHelm(context)
-    const findings = await checkClusterStatus(tools, context.flags.string('release'), systemClock.wallMs())
+    const findings = await checkClusterStatus(tools, context.flags.string('release'), systemClock.wallMs(), {
+      pods: false,
+      warn: context.warn,
+    })
     return report(findings)
   },
 }

@@ -68,7 +68,7 @@ export function missingDefaultsWarning(plan: FederatePlan): string | undefined {
     fresh.length === 2
       ? `Pass -defaults ${NEWEST_DEFAULTS} for the recommended ones;`
       : `To move the federation to the recommended ${NEWEST_DEFAULTS},`
-  return `Warning: without -defaults, ${names.join(' and ')} will get the oldest defaults, and raising them later can need a migration. ${advice} see docs/reference/compatibility.md#generations-of-defaults`
+  return `Warning: without -defaults, ${names.join(' and ')} will get the oldest defaults, in which namespaces, invitations, high availability and metrics are off unless you turn them on. Raising them later can need a migration. ${advice} see docs/reference/compatibility.md#generations-of-defaults`
 }
 
 /** An unreadable release must not count as a new one, which would inherit a generation and a way of joining. */

@@ -237,6 +237,21 @@ test("if a release's values cannot be read, nothing is installed and no value is
   }
 })
 
+test('preflight warns of an unset generation only before an installation', async () => {
+  const record = { kind: 'ConfigMap', metadata: { name: 'consul-release' }, data: { 'unset-defaults': 'not set' } }
+  const warnings = async (tools: Cluster) => {
+    const helm = tools.helm.bind(tools)
+    tools.helm = async (args, options) =>
+      (await helm(args, options)) + (args[0] === 'template' ? `\n---\n${JSON.stringify(record)}` : '')
+    const lines: string[] = []
+    const dependencies = { tools, clock: systemClock, warn: (line: string) => lines.push(line) }
+    await runPreflightChecks({ release: 'consul', chart: 'chart', valuesFiles: [] }, dependencies, false)
+    return lines
+  }
+  assert.deepEqual(await warnings(new Cluster()), ['Warning: not set'])
+  assert.deepEqual(await warnings(having({})), [])
+})
+
 test('preflight warns about features that an upgrade disables, and about ignored values', async () => {
   const tools = having({})
   tools.next = NAMESPACED

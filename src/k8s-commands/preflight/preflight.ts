@@ -23,7 +23,9 @@ import {
   parseConfigMapSettings,
   parseFederationKubeSecret,
   probePrimaryTls,
+  releaseRecordName,
   type Secret,
+  unsetDefaultsWarningIn,
 } from '#kubernetes'
 import { checkAdmission } from '../admission/admission-preflight.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
@@ -83,19 +85,28 @@ const warning = (what: string, text: string, hint: string): Finding => ({ level:
  */
 export async function runPreflightChecks(
   given: PreflightOptions,
-  { tools, clock }: { readonly tools: ClusterTools; readonly clock: Clock },
+  {
+    tools,
+    clock,
+    warn,
+  }: { readonly tools: ClusterTools; readonly clock: Clock; readonly warn?: (line: string) => void },
   offline: boolean,
 ): Promise<readonly Finding[]> {
   const options = await applyDefaultsFlag(given, tools, offline)
   const rendered = await renderChart(options, tools)
   if ('level' in rendered) return [rendered]
+  const record = rendered.objects.find(
+    ({ kind, metadata }) => kind === 'ConfigMap' && metadata.name === releaseRecordName(rendered.settings),
+  )
+  // The check of the upgrade reports a failure of this query.
+  const isInstalled = !offline && (await isReleaseInstalled(options.release, tools).catch(() => false))
+  const unset = !isInstalled && unsetDefaultsWarningIn(record)
+  if (unset) warn?.(`Warning: ${unset}`)
   const findings: Finding[] = [ok('values', 'accepted by the chart')]
   if (offline) return [...findings, ...(await checkRepetitions(options, rendered))]
   const { settings } = rendered
   findings.push(...(await runClusterPreflightChecks(options, rendered, tools)))
   const values = merged({ ...options.values }, await readUserValues(options.valuesFiles, options.set))
-  // The check of the upgrade has already reported a failure of this query.
-  const isInstalled = await isReleaseInstalled(options.release, tools).catch(() => false)
   findings.push(...(await checkPlatform({ settings, values, isInstalled }, tools)))
   // Only for the user's own "helm upgrade": install() forces conflicts.
   const upgrade = findings.find(({ level, what }) => level === 'ok' && what === 'upgrade')

@@ -3,7 +3,7 @@
  * the primary, and federation problems reported by the servers. Each problem comes with its start time and a hint.
  */
 
-import { errorMessageOf, HOUR_MS, SECOND_MS } from '#base'
+import { DAY_MS, errorMessageOf, HOUR_MS, SECOND_MS } from '#base'
 import { FederationStatus, findRootCauses, type ListedTunnel, listTunnels, problemDataOf } from '#client'
 import {
   CONSUL_API_GROUP,
@@ -18,6 +18,7 @@ import {
   type Pod,
   parseEventMessage,
   releaseRecordName,
+  unsetDefaultsWarningIn,
 } from '#kubernetes'
 import { checkFailedCreates } from '../admission/failed-creates.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
@@ -69,12 +70,13 @@ const JUST_STARTED: Finding = {
  *
  * @param release - Helm release name; may be undefined if the namespace has only one
  * @param options.pods - whether to check application pods too
+ * @param options.warn - gets the warning about an unset generation, on a release's first day
  */
 export async function checkClusterStatus(
   tools: ClusterTools,
   release: string | undefined,
   nowMs: number,
-  options: { readonly pods: boolean } = { pods: false },
+  options: { readonly pods: boolean; readonly warn?: (line: string) => void } = { pods: false },
 ): Promise<readonly Finding[]> {
   const list = async <T>(...args: readonly string[]) => (await tools.get<List<T>>(args))?.items ?? []
   let installed: readonly ControllerSettings[]
@@ -105,7 +107,7 @@ export async function checkClusterStatus(
   ])
   const parts = [federationFindings(settings, target, tools), controllerFindings(settings, events, tools, nowMs)]
   // First, because a missing object is the likeliest cause of the other problems.
-  parts.unshift(recordFindings(settings, tools))
+  parts.unshift(recordFindings(settings, tools, isNewRelease(workloads, nowMs) ? options.warn : undefined))
   parts.push(checkFailedCreates(settings, tools, options.pods))
   if (settings.customResources) parts.push(configEntryFindings(tools), checkRestore(settings, tools))
   if (settings.injection.enabled) parts.push(dnsFindings(settings, tools), checkAuditMode(settings, tools))
@@ -152,9 +154,19 @@ function withSafeRestartHints(findings: readonly Finding[]): readonly Finding[] 
   return findings.map((each) => (each.hint === RESTART_HINT ? { ...each, hint } : each))
 }
 
+/** The workloads tell, because "kubectl apply" leaves no Helm revision, and an upgrade can add the record. */
+const isNewRelease = (workloads: readonly Workload[], nowMs: number): boolean =>
+  workloads.every(({ metadata }) => nowMs - Date.parse(metadata.creationTimestamp ?? '') < DAY_MS)
+
 /** Checks the objects that the chart recorded, and lists the Helm values that have no effect. */
-async function recordFindings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
+async function recordFindings(
+  settings: ControllerSettings,
+  tools: ClusterTools,
+  warn?: (line: string) => void,
+): Promise<readonly Finding[]> {
   const record = await tools.get<ConfigMap>(['configmap', releaseRecordName(settings)])
+  const unset = unsetDefaultsWarningIn(record)
+  if (unset) warn?.(`Warning: ${unset}`)
   return [...(await checkReleaseObjects(settings, record, tools)), ...ignoredValuesIn(record).map(ignoredValueFinding)]
 }
 
