@@ -96,7 +96,7 @@ const RULES: readonly Rule[] = [
   {
     patterns: [QUOTA_UNMET],
     cause: 'a ResourceQuota requires requests or limits that a container lacks',
-    remedy: `set them on the containers that the message names; for the injected ones, set global.defaults=0.4 or later, or ${RESOURCES}`,
+    remedy: `set them on the containers that the message names; for the injected ones, set ${RESOURCES}`,
   },
   {
     patterns: [LIMIT_RANGE],

@@ -60,7 +60,7 @@ export async function planPlatformValues(
     if (!plan.allowPrivileged && plan.allowPublicLoadBalancer === undefined) return { values: {}, findings: advice }
     // Ignoring the flags could create a public load balancer for a user who has asked for an internal one.
     const text = `-allow-privileged and ${PUBLIC_FLAG} need defaults 0.4 or later`
-    const hint = `pass -defaults 0.4 or later, or omit these flags and put the platform's values in -${role}-values`
+    const hint = `omit these flags and put the platform's values in -${role}-values, or for a new federation, pass -defaults 0.4 or later`
     return { values: {}, findings: [...advice, { level: 'problem', what, text, hint }] }
   }
   const survey = await surveyPlatform(release, tools)

@@ -32,7 +32,7 @@ const PAGE = 'docs/reference/applications.md'
 const DNS_PAGE = 'docs/guides/dns.md'
 const LOOKS_LOCAL: Cause = {
   text: 'callers arrive from 127.0.0.1, so an application that trusts loopback, such as PostgreSQL or Redis, admits them without a password',
-  hint: `set global.defaults to 0.4 or later, or the annotation ${ANNOTATION_PREFIX}${LOOPBACK_SOURCE} to "false", and recreate the pods`,
+  hint: `set the annotation ${ANNOTATION_PREFIX}${LOOPBACK_SOURCE} to "false", and recreate the pods`,
 }
 const OLD_ENVOY: Cause = {
   text: 'Envoy is older than 1.38, so the application sees its own pod IP as every caller',

@@ -81,8 +81,7 @@ export const callerAddressCheck = (here: StartedCluster): CallCheck => ({
     const advice = !resolveWorkloadOptions(settings.injection).preservesCallerIP
       ? {
           cause: 'the release has older defaults',
-          hint: 'set global.defaults=0.4',
-          values: { 'global.defaults': '0.4' },
+          hint: 'this needs defaults 0.4; "hanse k8s preflight -defaults 0.4" lists what else they change',
         }
       : {
           cause:

@@ -68,10 +68,8 @@ export function findOriginationWarnings(
 export function findVerificationWarnings({ Name, CAFile, SNI }: Link, defaults: EgressDefaults): string[] {
   if (defaults.verifiesOriginatedTls || (CAFile === '') === (SNI === '')) return []
   return SNI === ''
-    ? [
-        `"${Name}" has CAFile without SNI, so the terminating gateway accepts a certificate for any host: set SNI, or use defaults 0.5`,
-      ]
-    : [`"${Name}" has SNI without CAFile, so the terminating gateway sends plaintext: set CAFile, or use defaults 0.5`]
+    ? [`"${Name}" has CAFile without SNI, so the terminating gateway accepts a certificate for any host: set SNI`]
+    : [`"${Name}" has SNI without CAFile, so the terminating gateway sends plaintext: set CAFile`]
 }
 
 /** Returns the warnings for a written entry. @param others - the entries of the kind that egressCounterpartOf() names */
