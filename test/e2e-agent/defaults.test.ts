@@ -86,7 +86,7 @@ test('a server warns at its first start without a generation, and logs a rise', 
   }
   assert.match(await logOf({}), /WARN.*defaults is not set/)
   assert.equal(await validate({}), '')
-  assert.match(await validate({ defaults: '0.4' }), /^From defaults unset \(0.2\) to 0.4.*\n.*\[can deny calls] ACLs/)
+  assert.match(await validate({ defaults: '0.4' }), /\nFrom defaults unset \(0.2\) to 0.4.*\n.*\[can deny calls] ACLs/)
   assert.match(await logOf({ defaults: NEWEST_DEFAULTS }), /has risen.*\n.*WARN.*\[can deny calls] ACLs/)
 })
 

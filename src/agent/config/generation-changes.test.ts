@@ -16,7 +16,7 @@ test('the risks come first, with the settings that change', () => {
   const [first, second, third] = changes(SERVER).split('\n')
   assert.match(first ?? '', /^\[needs a migration] .*mTLS.*verify_incoming becomes true/)
   assert.match(second ?? '', /^\[can deny calls] .*\(acl.enabled becomes true, acl.default_policy becomes deny\)$/)
-  assert.match(third ?? '', /^\[needs a migration] gossip/)
+  assert.match(third ?? '', /^\[can deny calls] callers in the mesh/)
   assert.match(changes(`${SERVER}acl { enabled = true }`), /\(acl.default_policy becomes deny\)/)
 })
 
@@ -26,7 +26,7 @@ test('an explicit setting does not change, in any of its spellings', () => {
     ['acl { enabled = true, default_policy = "allow" }', /ACLs are/],
     ['acl_datacenter = "dc1"\nacl_default_policy = "deny"', /ACLs are/],
     ['acl { reject_unknown_fields = false }', /ACL writes/],
-    ['verify_incoming = false\nverify_outgoing = false', /mTLS/],
+    ['verify_incoming = false\nverify_outgoing = false', /RPC port/],
     ['encrypt = ""', /gossip/],
     ['connect { enabled = false }', /127\.0\.0\.1/],
     ['accept_kubernetes_clusters = true', /Kubernetes clusters/],

@@ -28,7 +28,7 @@ test('the switches attach a cluster and sync it, and change no decision', { time
   const start = (more: object) =>
     ServerProcess.start({
       ...{ data_dir, connect: { enabled: true }, acl: { enabled: true, tokens: { initial_management: token } } },
-      ports: { http, grpc, dns: -1, server: 0, serf_lan: 0, serf_wan: -1, grpc_tls: -1 },
+      ports: { http, grpc, dns: 0, server: 0, serf_lan: 0, serf_wan: -1, grpc_tls: -1 },
       ...more,
     })
   let server = await start({})
