@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
+import { NEWEST_DEFAULTS } from '#base'
 import { HttpClient } from '#client'
 import { parseFederationSecret, parseInvitation, renderInvitation } from '#federation'
 import { findFreePorts } from '#local'
@@ -85,6 +86,7 @@ test('datacenters join by invitation', async (t) => {
     await eventually('all read dc3', () => Promise.all([dc1.reads('dc3'), dc2.reads('dc3')]))
     assert.equal((await memberOf(dc1, 'dc3')).JoinedBy, 'invitation')
     const written = readFileSync(join(configDir, 'federation.json'), 'utf8')
+    assert.equal(JSON.parse(written).defaults, NEWEST_DEFAULTS)
     for (const secret of [bed.gossipKey, replication, MANAGEMENT]) assert.ok(!written.includes(secret))
     for (const name of ['federation.json', 'invitation', 'management.token', 'consul-agent-ca-key.pem']) {
       assert.equal(statSync(join(configDir, name)).mode & 0o777, 0o600, name)

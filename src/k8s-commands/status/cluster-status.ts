@@ -155,7 +155,7 @@ function withSafeRestartHints(findings: readonly Finding[]): readonly Finding[] 
 }
 
 /** The workloads tell, because "kubectl apply" leaves no Helm revision, and an upgrade can add the record. */
-const isNewRelease = (workloads: readonly Workload[], nowMs: number): boolean =>
+const isNewRelease = (workloads: readonly Pick<KubeObject, 'metadata'>[], nowMs: number): boolean =>
   workloads.every(({ metadata }) => nowMs - Date.parse(metadata.creationTimestamp ?? '') < DAY_MS)
 
 /** Checks the objects that the chart recorded, and lists the Helm values that have no effect. */

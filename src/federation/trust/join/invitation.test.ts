@@ -47,6 +47,7 @@ test('each field of an invitation is validated, and unknown fields are dropped',
   for (const [field, value] of [
     ['datacenter', '../etc'],
     ['domain', '../etc'],
+    ['defaults', '0.5\n'],
     ['primary', 'dc1.evil'],
     ['gateways', []],
     ['gateways', ['no-port']],
