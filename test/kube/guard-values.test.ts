@@ -36,7 +36,7 @@ test('with defaults 0.3, a missing feature is an error; with older defaults, it 
   const wanted = { syncCatalog: { enabled: true }, server: { snapshotAgent: { enabled: true } } }
   await assert.rejects(
     rendered({ ...wanted, global: { defaults: '0.3' } }),
-    /syncCatalog\.enabled: requires global\.defaults 0\.4.*\nserver\.snapshotAgent: /,
+    /syncCatalog\.enabled: requires global\.optIn\.catalogSync.*\nserver\.snapshotAgent: /,
   )
   await assert.rejects(rendered({ server: { limits: { requestLimits: { mode: 'enforcing' } } } }), /server\.limits: /)
   const record = (await render(wanted)).find(({ data }) => data?.['ignored-values'])

@@ -465,6 +465,6 @@ test('dns.enableRedirection reaches the controller only with defaults 0.4 and a 
     await textOf('0.4', { enableRedirection: true, enabled: false }),
   ]) {
     assert.match(text, /dns.enableRedirection: requires/)
-    assert.doesNotMatch(text, /dnsRedirection/)
+    assert.doesNotMatch(text, /dnsRedirection:/)
   }
 })

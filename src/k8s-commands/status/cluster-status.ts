@@ -16,6 +16,7 @@ import {
   type Lease,
   MESSAGE_DEDUP_WINDOW_MS,
   type Pod,
+  type KubeObject,
   parseEventMessage,
   releaseRecordName,
   unsetDefaultsWarningIn,

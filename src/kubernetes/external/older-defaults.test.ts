@@ -3,11 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
-import { rmSync } from 'node:fs'
 import { test } from 'node:test'
 import { silentLogger, systemClock, systemRandom } from '#base'
 import { HttpClient, KUBERNETES_CLUSTERS_RESOURCE } from '#client'
-import { ServerProcess, temporaryDirectory } from '../../../test/e2e-agent/server-process.ts'
+import { TestBed } from '../../../test/support/federation.ts'
+import { NO_DEFAULTS } from '../../../test/support/server-defaults.ts'
 import { eventually } from '../../../test/support/eventually.ts'
 import { findFreePorts } from '../../../test/support/external-servers.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
@@ -23,24 +23,24 @@ import { claimOf } from './cluster-claim.ts'
 import { findRefusals } from './refusals.ts'
 
 test('the switches attach a cluster and sync it, and change no decision', { timeout: 60_000 }, async (context) => {
-  const [token, data_dir] = [randomUUID(), temporaryDirectory()]
-  const [http = 0, grpc = 0] = await findFreePorts(2)
-  const start = (more: object) =>
-    ServerProcess.start({
-      ...{ data_dir, connect: { enabled: true }, acl: { enabled: true, tokens: { initial_management: token } } },
-      ports: { http, grpc, dns: 0, server: 0, serf_lan: 0, serf_wan: -1, grpc_tls: -1 },
-      ...more,
-    })
-  let server = await start({})
+  const token = randomUUID()
+  const [http = 0, grpc = 0, server = 0, serf_lan = 0, serf_wan = 0] = await findFreePorts(5)
+  const bed = new TestBed({ defaults: NO_DEFAULTS })
+  const dc1 = await bed.make({
+    ...{ name: 'dc1', token, ports: { http, grpc, server, serf_lan, serf_wan, dns: -1 } },
+    settings: { acl: { enabled: true, tokens: { initial_management: token } } },
+  })
   const address = `127.0.0.1:${http}`
-  const [client, anonymous] = [new HttpClient({ address, token }), new HttpClient({ address })]
+  const { client } = dc1
+  const anonymous = new HttpClient({ address })
   const term = new AbortController()
   context.after(async () => {
     term.abort()
-    for (const each of [client, anonymous]) each.close()
-    await server.stop()
-    rmSync(data_dir, { recursive: true })
+    anonymous.close()
+    await bed.stop()
   })
+  const first = dc1.startServer()
+  await dc1.ready()
   const release = { name: 'consul', release: 'consul', namespace: 'mesh', datacenter: 'dc1', domain: 'consul' }
   const settingsOf = (injection = {}) =>
     ControllerSettings.fromJson(
@@ -69,8 +69,10 @@ test('the switches attach a cluster and sync it, and change no decision', { time
   assert.deepEqual(await decisions(), [{ Allowed: true }, { Allowed: false }])
   assert.match(await refusals(), /do not accept Kubernetes clusters.*accept_kubernetes_clusters = true/)
 
-  await server.stop()
-  server = await start({ accept_kubernetes_clusters: true })
+  await first.stop()
+  dc1.reconfigure({ accept_kubernetes_clusters: true })
+  dc1.startServer()
+  await dc1.ready()
   await eventually('the servers accept the cluster', async () => assert.equal(await refusals(), '[]'))
   for (const feature of ['allowAuditMode', 'allowPortExceptions'])
     assert.match(await refusals(settingsOf({ [feature]: true })), /would admit denied callers/)
