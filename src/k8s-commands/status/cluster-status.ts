@@ -3,7 +3,7 @@
  * the primary, and federation problems reported by the servers. Each problem comes with its start time and a hint.
  */
 
-import { errorMessageOf, HOUR_MS, SECOND_MS } from '#base'
+import { DAY_MS, errorMessageOf, HOUR_MS, SECOND_MS } from '#base'
 import {
   FEDERATION_STATUS_RESOURCE,
   type FederationStatus,
@@ -23,9 +23,11 @@ import {
   type Lease,
   MESSAGE_DEDUP_WINDOW_MS,
   type Pod,
+  type KubeObject,
   parseEventMessage,
   releaseRecordName,
   serviceNamingFromSettings,
+  unsetDefaultsWarningIn,
 } from '#kubernetes'
 import { checkFailedCreates } from '../admission/failed-creates.ts'
 import { type ClusterConnection, withClusterConnection } from '../cluster/cluster-connection.ts'
@@ -71,17 +73,23 @@ const JUST_STARTED: Finding = {
   hint: 'run the command again in a minute',
 }
 
+interface StatusOptions extends Pick<ClusterLoginOptions, 'access'> {
+  /** Whether to check application pods too. */
+  readonly pods?: boolean
+  /** Gets the warning about an unset generation, on a release's first day. */
+  readonly warn?: (line: string) => void
+}
+
 /**
  * Checks all components of a datacenter in a cluster and returns the findings.
  *
  * @param release - Helm release name; may be undefined if the namespace has only one
- * @param pods - whether to check application pods too
  */
 export async function checkClusterStatus(
   tools: ClusterTools,
   release: string | undefined,
   nowMs: number,
-  { pods = false, access }: { readonly pods?: boolean } & Pick<ClusterLoginOptions, 'access'> = {},
+  options: StatusOptions = {},
 ): Promise<readonly Finding[]> {
   let installed: readonly ControllerSettings[]
   try {
@@ -106,8 +114,8 @@ export async function checkClusterStatus(
   const notes: Finding[] = []
   const warn = (line: string) =>
     void notes.push({ level: 'warning', what: 'login', text: line.replace(/^WARNING: /, '') })
-  const found = await withClusterConnection(tools, { release: settings, access, warn }, (connection) =>
-    checkRelease(connection, nowMs, pods),
+  const found = await withClusterConnection(tools, { release: settings, access: options.access, warn }, (connection) =>
+    checkRelease(connection, nowMs, options),
   )
   return merged(withRootCauses(withSafeRestartHints([...found, ...notes])))
 }
@@ -117,7 +125,7 @@ type Check = () => Promise<readonly Finding[]>
 async function checkRelease(
   connection: ClusterConnection,
   nowMs: number,
-  hasPods: boolean,
+  { pods: hasPods = false, warn }: StatusOptions,
 ): Promise<readonly Finding[]> {
   const { tools } = connection
   const settings = await connection.settings()
@@ -142,16 +150,17 @@ async function checkRelease(
     listObjects<T>(tools, kinds, '--selector', `app=consul,release=${settings.release}`)
   const allEvents = listObjects<KubeEvent>(tools, 'events')
   const events = allEvents.catch(() => [])
+  const allWorkloads = listOwn<Workload>('deployments,statefulsets,daemonsets')
   const parts = [
     run('pods of the release', async () => {
-      const [workloads, pods] = await Promise.all([
-        listOwn<Workload>('deployments,statefulsets,daemonsets'),
-        listOwn<Pod>('pods'),
-      ])
+      const [workloads, pods] = await Promise.all([allWorkloads, listOwn<Pod>('pods')])
       return [...checkPodsAndWorkloads(workloads, pods, await events), ...checkDnsProxy(settings, pods)]
     }),
     // Early, because a missing object is the likeliest cause of the other problems.
-    run('objects of the release', () => recordFindings(settings, tools)),
+    run('objects of the release', async () => {
+      const isNew = isNewRelease(await allWorkloads.catch(() => []), nowMs)
+      return recordFindings(settings, tools, isNew ? warn : undefined)
+    }),
     run('federation', async () => {
       const error = await failure
       return error === undefined ? federationFindings(connection) : [await explainServerFailure(error, connection)]
@@ -198,9 +207,19 @@ function withSafeRestartHints(findings: readonly Finding[]): readonly Finding[] 
   return findings.map((each) => (each.hint === RESTART_HINT ? { ...each, hint } : each))
 }
 
+/** The workloads tell, because "kubectl apply" leaves no Helm revision, and an upgrade can add the record. */
+const isNewRelease = (workloads: readonly Pick<KubeObject, 'metadata'>[], nowMs: number): boolean =>
+  workloads.every(({ metadata }) => nowMs - Date.parse(metadata.creationTimestamp ?? '') < DAY_MS)
+
 /** Checks the objects that the chart recorded, and lists the Helm values that have no effect. */
-async function recordFindings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
+async function recordFindings(
+  settings: ControllerSettings,
+  tools: ClusterTools,
+  warn?: (line: string) => void,
+): Promise<readonly Finding[]> {
   const record = await tools.get<ConfigMap>(['configmap', releaseRecordName(settings)])
+  const unset = unsetDefaultsWarningIn(record)
+  if (unset) warn?.(`Warning: ${unset}`)
   return [...(await checkReleaseObjects(settings, record, tools)), ...ignoredValuesIn(record).map(ignoredValueFinding)]
 }
 
