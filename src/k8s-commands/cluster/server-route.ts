@@ -147,7 +147,7 @@ export class ServerRoute {
     }
     if (!isForbidden(failure)) throw failure
     const hint = hasExternalServers(settings)
-      ? 'without the right to exec into the controller, add -http-addr and -ca-file to reach the external servers directly'
+      ? 'without the right to exec into the controller, add -http-addr and -ca-file to an API command, such as "hanse federation status", to reach the external servers directly'
       : 'ask for one of the roles in docs/guides/team-access.md'
     throw kubernetesError('TUNNEL_FAILED', { pod, reason: String(failure?.facts['reason']), hint })
   }

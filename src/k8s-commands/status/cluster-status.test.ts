@@ -36,7 +36,7 @@ test('only a release on its first day gets the warning about an unset generation
       return args[2] === 'consul-release' ? JSON.stringify(record) : await super.kubectl(args)
     }
   })({ enabled: false })
-  cluster.exec = async () => ({})
+  cluster.api = async () => ({})
   const warnings = async (...ages: readonly number[]) => {
     cluster.objects['deployments,statefulsets,daemonsets'] = ages.map((age) => ({
       ...{ kind: 'Deployment', spec: { replicas: 0, selector: { matchLabels: {} } } },
