@@ -32,7 +32,11 @@ const COMMANDS: Readonly<Record<PodState, readonly (readonly [string, number, Re
     ['k8s preflight -defaults 0.5 -format json', PODS, /^\{\n {2}"findings"/],
     ['k8s troubleshoot shop/app0-6d4cf56db6-0 app1', PODS, /app1/],
     ['k8s uninstall', PODS, /These clusters use/],
-    ['k8s federate -defaults 0.5 -primary-context bench -secondary-context empty', PODS, /empty: /],
+    [
+      'k8s federate -defaults 0.5 -primary-context bench -secondary-context empty',
+      PODS,
+      /bench: changes global.defaults/,
+    ],
     ['connect status -format json -context bench', 0, /app1999/],
   ],
   stuck: [['k8s check', PODS, /stuck in Init[\s\S]*Not shown: 99\d\d more problems/]],
@@ -176,7 +180,7 @@ export async function run(): Promise<readonly BenchResult[]> {
         const { output, seconds, cpuSeconds, peakMib } = await measure(command, env)
         const isComplete = expected.test(output) && counts.pods >= pods
         if (!isComplete || (!words.includes('json') && output.split('\n').length > MAX_LINES))
-          failures.push(`${words}, pods ${state}, read ${counts.pods} pods, and printed: ${output.slice(0, 2_000)}`)
+          failures.push(`${words}, pods ${state}, read ${counts.pods} pods, and printed: ${output.slice(-2_000)}`)
         const what = `${words.replace(/ (?:shop|-format|-defaults).*/, '')}, pods ${state}`
         results.push(
           benchResult(`${what}: time; baseline: kubectl get pods`, 's', seconds, baseline.seconds, { valueAtMost: 30 }),
