@@ -42,10 +42,16 @@ export async function logIn(
 }
 
 /** Deletes a login's token on a best-effort basis, within `timeoutMs`. */
-export async function logOut(client: Pick<HttpClient, 'request'>, token: string, timeoutMs: number): Promise<void> {
+export async function logOut(
+  client: Pick<HttpClient, 'request'>,
+  token: string,
+  timeoutMs: number,
+  attempts = 1,
+): Promise<void> {
   // Use a new abort signal, because the client's default signal may already be aborted.
   const options = { token, timeoutMs, signal: AbortSignal.timeout(timeoutMs) }
-  await client.request('POST', '/v1/acl/logout', options).catch(() => undefined)
+  for (let left = attempts; left > 0; left--)
+    if (await client.request('POST', '/v1/acl/logout', options).catch(() => undefined)) return
 }
 
 /** An HttpClient that sends the token from its login, unless a request specifies its own token. */

@@ -10,6 +10,8 @@ import { readReleaseSettings } from './releases.ts'
 import { ServerRoute } from './server-route.ts'
 
 const LOGOUT_TIMEOUT_MS = 3 * SECOND_MS
+/** Ctrl-C also ends kubectl, whose connections and port may still look usable. */
+const LOGOUT_ATTEMPTS = 5
 /** Earlier tokens of a long command are left to expire. */
 const MAX_LOGOUTS = 4
 
@@ -94,7 +96,7 @@ export class ClusterConnection {
 
   /** Logs out, and ends the tunnel. */
   async close(): Promise<void> {
-    await Promise.all(this.#loginTokens.map((token) => logOut(this.client, token, LOGOUT_TIMEOUT_MS)))
+    await Promise.all(this.#loginTokens.map((token) => logOut(this.client, token, LOGOUT_TIMEOUT_MS, LOGOUT_ATTEMPTS)))
     this.#loginTokens = []
     this.client.close()
     this.#route.close()
