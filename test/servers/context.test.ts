@@ -7,8 +7,10 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { COMMANDS } from '../../src/cli/commands.ts'
 import { runCommand } from '../../src/cli/test-run.ts'
-import { contextCluster, MANAGEMENT_TOKEN } from '../support/context-cluster.ts'
+import { contextCluster } from '../support/context-cluster.ts'
 import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
+import { GLOBAL_MANAGEMENT, startInvitedPair } from '../support/invited.ts'
 import { HANSE, Programs } from '../support/programs.ts'
 
 /** These start a proxy, or use the network or the agent of their machine. */
@@ -55,7 +57,7 @@ test('with a cluster', async (t) => {
   const { address, calls, folder, logins, root } = await contextCluster(t)
   /** The environment names another agent and a stronger token. */
   const hanse = async (line: string) => {
-    const env = { CONSUL_HTTP_TOKEN: MANAGEMENT_TOKEN, CONSUL_NAMESPACE: 'other' }
+    const env = { CONSUL_HTTP_TOKEN: GLOBAL_MANAGEMENT, CONSUL_NAMESPACE: 'other' }
     const result = await runCommand(line.split(' '), { env, answers: {} })
     assert.deepEqual(result.asked, [], line)
     assert.deepEqual(await logins(), [], line)
@@ -116,7 +118,7 @@ test('with a cluster', async (t) => {
     await prints('members -context viewer -release other', 1, /release/)
     await prints('reload -context administrator -server-pod s2', 1, /no pod "s2"/)
     const file = join(folder, 'token')
-    writeFileSync(file, MANAGEMENT_TOKEN)
+    writeFileSync(file, GLOBAL_MANAGEMENT)
     await prints(`kv get -context nobody -token-file ${file} kept`, 0, /^before/)
     await prints('kv get -context root -token= kept', 1, /Permission denied|No key/)
     const known = calls().length
@@ -137,12 +139,29 @@ test('with a cluster', async (t) => {
     assert.deepEqual(await logins(), [])
     await eventually('kubectl has exited', () => assert.deepEqual(programs.running(), []))
   })
+})
 
-  await t.test('a rotation after a leak revokes the login, and continues with the token in a local file', async () => {
-    const file = join(folder, 'new.token')
-    const words = `federation rotate -context administrator replication -compromised -new-token-file ${file}`
-    const { status, both } = await runCommand(words.split(' '))
-    assert.equal(status, 0, both)
-    await root.expect('GET', '/v1/acl/tokens', { token: readFileSync(file, 'utf8').trim() })
-  })
+test('the primary’s roles reach an invited member', async (t) => {
+  const bed = new TestBed()
+  t.after(() => bed.stop())
+  const { dc1 } = await startInvitedPair(bed)
+  const { folder, root } = await contextCluster(t, `${dc1.host}:${dc1.ports.http}`)
+  const succeeds = async (line: string) => {
+    const { status, both } = await runCommand(line.split(' '))
+    assert.equal(status, 0, `${line}: ${both}`)
+    return both
+  }
+  await eventually('the federation is healthy', () => succeeds('federation status -context viewer'))
+  assert.match(await succeeds('intention create -context operator -wait web api'), /in dc1, .* in dc2/)
+  const { Datacenters } = JSON.parse(await succeeds('traffic -context viewer -format json'))
+  assert.deepEqual(
+    Datacenters.map(({ Status }: { Status: string }) => Status),
+    ['ok', 'ok'],
+  )
+
+  // The rotation revokes the login, and continues with the token in the file.
+  const file = join(folder, 'new.token')
+  await succeeds(`federation rotate -context administrator replication -compromised -new-token-file ${file}`)
+  await root.expect('GET', '/v1/acl/tokens', { token: readFileSync(file, 'utf8').trim() })
+  await assert.rejects(root.expect('GET', '/v1/acl/tokens'), /ACL not found/)
 })

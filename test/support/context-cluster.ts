@@ -9,10 +9,9 @@ import { HttpClient } from '#client'
 import { ACCESS_ROLES, type AccessRole, accessAuthMethod, parseConfigMapSettings } from '#kubernetes'
 import { reconcileAccessRoles } from '../../src/kubernetes/controller/acl/access-roles.ts'
 import { eventually } from './eventually.ts'
+import { GLOBAL_MANAGEMENT } from './invited.ts'
 import { tokenReviewer } from './pod-logins.ts'
 import { testServers } from './servers.ts'
-
-export const MANAGEMENT_TOKEN = '5d0c7a3e-6f0b-4a52-9a55-0f4c1d2e3b4a'
 
 const RELEASE = { name: 'consul', release: 'consul', namespace: 'consul', datacenter: 'dc1' }
 const CONFIG_MAP = {
@@ -28,15 +27,21 @@ const server = net.createServer((socket) => {
   require('stream').pipeline(socket, net.connect(port, hostname), socket, () => {})
 }).listen(0, '127.0.0.1', () => console.log('Forwarding from 127.0.0.1:' + server.address().port))`
 
+async function startServer(t: TestContext): Promise<string> {
+  const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: GLOBAL_MANAGEMENT } }
+  const { agent } = await (await testServers(t, { bootstrap_expect: 1, acl })).start('s1')
+  return agent.ports.http[0] ?? ''
+}
+
 /**
  * The context's name is the user's role. The user of `root` has no role but may read Secrets, and `nobody` may do neither.
  * kubectl is first in this process's PATH until the test ends.
+ *
+ * @param primary - the address of a running primary dc1, in place of a new server
  */
-export async function contextCluster(t: TestContext) {
-  const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT_TOKEN } }
-  const server = await (await testServers(t, { bootstrap_expect: 1, acl })).start('s1')
-  const address = server.agent.ports.http[0] ?? ''
-  const root = new HttpClient({ address, token: MANAGEMENT_TOKEN })
+export async function contextCluster(t: TestContext, primary?: string) {
+  const address = primary ?? (await startServer(t))
+  const root = new HttpClient({ address, token: GLOBAL_MANAGEMENT })
   t.after(() => root.close())
   await eventually('the token exists', () => root.expect('GET', '/v1/acl/token/self'))
 
@@ -67,7 +72,7 @@ echo "$*" >> '${folder}/calls'
 case "$2 $5 $6 $7 $8" in
   *' get configmaps'*) ${print({ items: [CONFIG_MAP] })} ;;
   *' get pods'*component=server*) ${print({ items: [POD] })} ;;
-  'root get secret'*) ${print({ data: { token: btoa(MANAGEMENT_TOKEN) } })} ;;
+  'root get secret'*) ${print({ data: { token: btoa(GLOBAL_MANAGEMENT) } })} ;;
   *' create --raw'*) grep -q "consul-access-$2" && ${print({ status: { allowed: true } })} || echo {} ;;
 ${ACCESS_ROLES.map((role) => `  '${role} create token consul-access-${role} '*) echo ${credential(role)} ;;`).join('\n')}
   *' port-forward'*) exec '${process.execPath}' '${folder}/forward.cjs' ;;
@@ -81,7 +86,6 @@ esac`
     rmSync(folder, { recursive: true })
   })
   return {
-    server,
     address,
     folder,
     /** A client with the management token. */
