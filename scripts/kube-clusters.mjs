@@ -68,6 +68,7 @@ export const OF_NO_CLUSTER = kubeTests(
   'api-gateway-values',
   'access-values',
   'defaults-values',
+  'older-defaults-values',
   'namespace-values',
   'traffic-values',
   'tunnel-values',

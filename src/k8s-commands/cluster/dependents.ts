@@ -2,7 +2,7 @@
  * Finds the pods, clusters and datacenters that depend on a Helm release, so that the user can be warned before
  * uninstalling the release or disabling sidecar injection.
  */
-import { errorMessageOf, resolveDefaults } from '#base'
+import { errorMessageOf, resolveReleaseDefaults } from '#base'
 import { FEDERATION_STATUS_RESOURCE, type FederationStatus, KUBERNETES_CLUSTERS_RESOURCE } from '#client'
 import {
   type ControllerSettings,
@@ -25,8 +25,12 @@ export const RECREATE_PODS_HINT =
  * Returns the count and the names of a release's injected pods; undefined if there are none.
  * @throws TOOL_FAILED, TOOL_MISSING
  */
-export async function injectedPodsSummary(settings: ControllerSettings, tools: ClusterTools) {
-  const all = (await listInjectedPods(settings, tools)).map(namespacedNameOf).sort()
+export async function injectedPodsSummary(
+  settings: ControllerSettings,
+  tools: ClusterTools,
+  listPods = () => listInjectedPods(settings, tools),
+) {
+  const all = (await listPods()).map(namespacedNameOf).sort()
   if (all.length === 0) return undefined
   const more = all.length > MAX_NAMED_PODS ? [`and ${all.length - MAX_NAMED_PODS} more`] : []
   const count = all.length === 1 ? '1 pod has a sidecar' : `${all.length} pods have a sidecar`
@@ -57,7 +61,10 @@ async function podWarnings(settings: ControllerSettings, tools: ClusterTools): P
   ]
 }
 
-async function secondaryWarnings(settings: ControllerSettings, { client }: ClusterConnection): Promise<readonly string[]> {
+async function secondaryWarnings(
+  settings: ControllerSettings,
+  { client }: ClusterConnection,
+): Promise<readonly string[]> {
   // The datacenter outlives a release without servers.
   if (hasExternalServers(settings)) return []
   let status: FederationStatus
@@ -88,7 +95,7 @@ async function secondaryWarnings(settings: ControllerSettings, { client }: Clust
  */
 export async function listAttachedClusters(connection: ClusterConnection): Promise<readonly string[]> {
   const settings = await connection.settings()
-  if (hasExternalServers(settings) || !resolveDefaults(settings.defaults).acceptsClusters) return []
+  if (hasExternalServers(settings) || !resolveReleaseDefaults(settings).acceptsClusters) return []
   const { Clusters } = await connection.client.get(KUBERNETES_CLUSTERS_RESOURCE)
   return (Clusters ?? []).map(({ Name }) => Name)
 }

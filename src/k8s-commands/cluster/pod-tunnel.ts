@@ -138,11 +138,13 @@ async function relayOverExec(flags: readonly string[], pod: string, container: s
     pod,
   )
   const { stdin, stdout } = kubectl.child
-  const session = process.getBuiltinModule('node:http2').connect('http://relay', {
-    createConnection: () => Duplex.from({ readable: stdout, writable: stdin }),
-  })
+  // It passes on neither an error nor the end of the output, because Node.js fails an assertion if a session writes after
+  // those. HTTP/2's flow control limits what it buffers.
+  const streams = new Duplex({ read() {}, write: (chunk, _, done) => void stdin.write(chunk, () => done()) })
+  stdout.on('data', (chunk) => streams.push(chunk))
+  const session = process.getBuiltinModule('node:http2').connect('http://relay', { createConnection: () => streams })
   const close = () => {
-    session.destroy()
+    streams.destroy()
     kubectl.child.kill()
   }
   session.on('error', () => stdin.end())

@@ -3,8 +3,15 @@
  * the primary, and federation problems reported by the servers. Each problem comes with its start time and a hint.
  */
 
-import { errorMessageOf, HOUR_MS, SECOND_MS } from '#base'
-import { FEDERATION_STATUS_RESOURCE, type FederationStatus, findRootCauses, type ListedTunnel, listTunnels, problemDataOf } from '#client'
+import { DAY_MS, errorMessageOf, HOUR_MS, SECOND_MS } from '#base'
+import {
+  FEDERATION_STATUS_RESOURCE,
+  type FederationStatus,
+  findRootCauses,
+  type ListedTunnel,
+  listTunnels,
+  problemDataOf,
+} from '#client'
 import {
   CONSUL_API_GROUP,
   type ConfigMap,
@@ -16,12 +23,15 @@ import {
   type Lease,
   MESSAGE_DEDUP_WINDOW_MS,
   type Pod,
+  type KubeObject,
   parseEventMessage,
   releaseRecordName,
   serviceNamingFromSettings,
+  unsetDefaultsWarningIn,
 } from '#kubernetes'
 import { checkFailedCreates } from '../admission/failed-creates.ts'
 import { type ClusterConnection, withClusterConnection } from '../cluster/cluster-connection.ts'
+import type { ClusterLoginOptions } from '../cluster/cluster-login.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { hasLeader } from '../cluster/controller-progress.ts'
 import { type Finding, failureFinding, ignoredValueFinding, isDenied } from '../cluster/finding.ts'
@@ -63,17 +73,23 @@ const JUST_STARTED: Finding = {
   hint: 'run the command again in a minute',
 }
 
+interface StatusOptions extends Pick<ClusterLoginOptions, 'access'> {
+  /** Whether to check application pods too. */
+  readonly pods?: boolean
+  /** Gets the warning about an unset generation, on a release's first day. */
+  readonly warn?: (line: string) => void
+}
+
 /**
  * Checks all components of a datacenter in a cluster and returns the findings.
  *
  * @param release - Helm release name; may be undefined if the namespace has only one
- * @param options.pods - whether to check application pods too
  */
 export async function checkClusterStatus(
   tools: ClusterTools,
   release: string | undefined,
   nowMs: number,
-  options: { readonly pods: boolean } = { pods: false },
+  options: StatusOptions = {},
 ): Promise<readonly Finding[]> {
   let installed: readonly ControllerSettings[]
   try {
@@ -96,16 +112,21 @@ export async function checkClusterStatus(
     return [{ level: 'problem', what: 'release', text, hint }]
   }
   const notes: Finding[] = []
-  const warn = (line: string) => void notes.push({ level: 'warning', what: 'login', text: line.replace(/^WARNING: /, '') })
-  const found = await withClusterConnection(tools, { release: settings, warn }, (connection) =>
-    checkRelease(connection, nowMs, options.pods),
+  const warn = (line: string) =>
+    void notes.push({ level: 'warning', what: 'login', text: line.replace(/^WARNING: /, '') })
+  const found = await withClusterConnection(tools, { release: settings, access: options.access, warn }, (connection) =>
+    checkRelease(connection, nowMs, options),
   )
   return merged(withRootCauses(withSafeRestartHints([...found, ...notes])))
 }
 
 type Check = () => Promise<readonly Finding[]>
 
-async function checkRelease(connection: ClusterConnection, nowMs: number, hasPods: boolean): Promise<readonly Finding[]> {
+async function checkRelease(
+  connection: ClusterConnection,
+  nowMs: number,
+  { pods: hasPods = false, warn }: StatusOptions,
+): Promise<readonly Finding[]> {
   const { tools } = connection
   const settings = await connection.settings()
   const { injection, customResources, apiGateways, gateways } = settings
@@ -129,16 +150,17 @@ async function checkRelease(connection: ClusterConnection, nowMs: number, hasPod
     listObjects<T>(tools, kinds, '--selector', `app=consul,release=${settings.release}`)
   const allEvents = listObjects<KubeEvent>(tools, 'events')
   const events = allEvents.catch(() => [])
+  const allWorkloads = listOwn<Workload>('deployments,statefulsets,daemonsets')
   const parts = [
     run('pods of the release', async () => {
-      const [workloads, pods] = await Promise.all([
-        listOwn<Workload>('deployments,statefulsets,daemonsets'),
-        listOwn<Pod>('pods'),
-      ])
+      const [workloads, pods] = await Promise.all([allWorkloads, listOwn<Pod>('pods')])
       return [...checkPodsAndWorkloads(workloads, pods, await events), ...checkDnsProxy(settings, pods)]
     }),
     // Early, because a missing object is the likeliest cause of the other problems.
-    run('objects of the release', () => recordFindings(settings, tools)),
+    run('objects of the release', async () => {
+      const isNew = isNewRelease(await allWorkloads.catch(() => []), nowMs)
+      return recordFindings(settings, tools, isNew ? warn : undefined)
+    }),
     run('federation', async () => {
       const error = await failure
       return error === undefined ? federationFindings(connection) : [await explainServerFailure(error, connection)]
@@ -154,7 +176,9 @@ async function checkRelease(connection: ClusterConnection, nowMs: number, hasPod
     injection.enabled && run('pod network', () => checkSocketBalancer(tools)),
     apiGateways.enabled && run('API gateways', () => checkApiGatewayStatus(settings, tools)),
     gateways.length > 0 && runWithServers('gateways', () => checkGatewayServices(connection)),
-    hasPods && serviceNamingFromSettings(settings).isMigrating && runWithServers('namespace migration', () => checkQualifiedNameMigration(connection)),
+    hasPods &&
+      serviceNamingFromSettings(settings).isMigrating &&
+      runWithServers('namespace migration', () => checkQualifiedNameMigration(connection)),
     hasPods && runWithServers('pods in the mesh', () => checkMeshPods(connection, nowMs)),
   ]
   return (await Promise.all(parts)).flatMap((findings) => findings || [])
@@ -183,9 +207,19 @@ function withSafeRestartHints(findings: readonly Finding[]): readonly Finding[] 
   return findings.map((each) => (each.hint === RESTART_HINT ? { ...each, hint } : each))
 }
 
+/** The workloads tell, because "kubectl apply" leaves no Helm revision, and an upgrade can add the record. */
+const isNewRelease = (workloads: readonly Pick<KubeObject, 'metadata'>[], nowMs: number): boolean =>
+  workloads.every(({ metadata }) => nowMs - Date.parse(metadata.creationTimestamp ?? '') < DAY_MS)
+
 /** Checks the objects that the chart recorded, and lists the Helm values that have no effect. */
-async function recordFindings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
+async function recordFindings(
+  settings: ControllerSettings,
+  tools: ClusterTools,
+  warn?: (line: string) => void,
+): Promise<readonly Finding[]> {
   const record = await tools.get<ConfigMap>(['configmap', releaseRecordName(settings)])
+  const unset = unsetDefaultsWarningIn(record)
+  if (unset) warn?.(`Warning: ${unset}`)
   return [...(await checkReleaseObjects(settings, record, tools)), ...ignoredValuesIn(record).map(ignoredValueFinding)]
 }
 
