@@ -54,6 +54,9 @@ export const DEFAULTS_CHANGES: Readonly<Record<keyof Defaults, DefaultsChange>> 
   disruptionBudgets: release(
     'delete your own budgets for the gateways and the controller, because a pod with two cannot be evicted',
   ),
+  accessRoles: release(
+    'with ACLs and TLS, the chart creates the ClusterRoles <name>-viewer, -operator and -administrator, so rename your own (global.acls.accessRoles)',
+  ),
   highAvailability: release(
     "by default, the controller and each API gateway run two pods, pods spread over zones, and the chart's pods can preempt applications (global.createPriorityClass)",
   ),

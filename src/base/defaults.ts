@@ -92,6 +92,8 @@ export function resolveDefaults(generation = '') {
     sidecarFirst: since('0.3'),
     /** The chart creates PodDisruptionBudgets for gateways, which would conflict with a user's own. */
     disruptionBudgets: since('0.3'),
+    /** The chart creates ClusterRoles for people, whose names a user's own could have. */
+    accessRoles: since('0.5'),
     /** The chart runs two controllers and two pods per API gateway, and spreads all pods over zones. */
     highAvailability: since('0.3'),
     /** Gateways run two Envoy worker threads, instead of one for each CPU of the node. */

@@ -25,7 +25,9 @@ test('the notes and the record warn of an unset generation, but not of an explic
 })
 
 test('the notes name the access roles if the release has them', async () => {
-  const objects = await render({ global: { name: 'mesh', acls: { manageSystemACLs: true, accessRoles: true } } })
+  const objects = await render({
+    global: { name: 'mesh', tls: { enabled: true }, acls: { manageSystemACLs: true, accessRoles: true } },
+  })
   assert.match(
     dataOf(objects, 'text'),
     /mesh-viewer, mesh-operator or mesh-administrator: see docs\/guides\/team-access.md/,

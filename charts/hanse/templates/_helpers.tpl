@@ -89,7 +89,7 @@ and the default image of earlier charts, which "helm upgrade --reuse-values" car
 {{/* Whether the chart has roles for people. They may forward any port of a server, and etcd authenticates its clients only with certificates. */}}
 {{- define "hanse.hasAccessRoles" -}}
 {{- $acls := .Values.global.acls -}}
-{{- $isWanted := ternary $acls.accessRoles (semverCompare ">=0.5" .Defaults.generation) (kindIs "bool" $acls.accessRoles) -}}
+{{- $isWanted := ternary $acls.accessRoles (get (.Files.Get "defaults.json" | fromJson).workloads .Defaults.generation).accessRoles (kindIs "bool" $acls.accessRoles) -}}
 {{- if and $isWanted $acls.manageSystemACLs (or (include "hanse.serverCertificates" .) (include "hanse.hasExternalServers" .)) -}}true{{- end -}}
 {{- end -}}
 
