@@ -44,7 +44,7 @@ class User extends FakeCluster {
     if (args[0] === 'create' && kind === '--raw')
       return JSON.stringify({ status: { allowed: holds(JSON.parse(String(input)).spec.resourceAttributes.name) } })
     if (kind === 'token') return holds(name) ? this.credentialOf(name) : assert.fail('a denied token request')
-    if (kind === 'lease') return JSON.stringify({ spec: { holderIdentity: 'leader', renewTime: new Date() } })
+    if (kind === 'lease') return JSON.stringify({ metadata: {}, spec: { holderIdentity: 'leader', renewTime: new Date() } })
     if (args[0] === 'exec' || (args.some((each) => /^secret\b/i.test(each)) && !holds('secrets')))
       throw failed(FORBIDDEN)
     if (kind === 'secret') return JSON.stringify({ data: { token: btoa(`${MANAGEMENT_TOKEN}\n`) } })

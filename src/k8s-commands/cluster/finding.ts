@@ -48,7 +48,8 @@ export function isDenied(error: unknown): boolean {
 /** The finding of a check that could not run. What the user may not read is no problem of the cluster. */
 export function failureFinding(what: string, error: unknown): Finding {
   // The client's own hints are about a local agent.
-  const hint = error instanceof HanseError && !clientError.is(error) && error.hint ? { hint: error.hint } : {}
+  const advice = error instanceof HanseError ? error.hint : undefined
+  const hint = advice && !clientError.is(error) ? { hint: advice } : {}
   const text = errorMessageOf(error)
   return isDenied(error)
     ? { level: 'warning', what, text: `not checked: ${text}`, ...hint }

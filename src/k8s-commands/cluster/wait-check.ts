@@ -15,14 +15,14 @@ export interface WaitCheck {
 }
 
 /** Also looks at the causes, because a command adds a prefix to the client's errors. */
-const mayPass = (error: unknown): boolean =>
-  error instanceof HanseError &&
-  !isDenied(error) &&
-  (kubernetesError.is(error, 'SERVERS_NOT_READY', 'TOOL_FAILED', 'TUNNEL_FAILED') ||
-    clientError.is(error, 'API_UNREACHABLE', 'API_TIMEOUT') ||
-    (clientError.is(error, 'API_STATUS', 'LOGIN_FAILED') &&
-      ['no-server', 'no-store'].includes(failureReasonOf(error.message))) ||
-    mayPass(error.cause))
+function mayPass(error: unknown): boolean {
+  if (!(error instanceof HanseError) || isDenied(error)) return false
+  const { message, cause } = error
+  if (kubernetesError.is(error, 'SERVERS_NOT_READY', 'TOOL_FAILED', 'TUNNEL_FAILED')) return true
+  if (clientError.is(error, 'API_UNREACHABLE', 'API_TIMEOUT')) return true
+  const isRefusal = clientError.is(error, 'API_STATUS', 'LOGIN_FAILED')
+  return (isRefusal && ['no-server', 'no-store'].includes(failureReasonOf(message))) || mayPass(cause)
+}
 
 /** Turns a failure that may pass into an obstacle. @throws any other error */
 export function failedCheck(subject: string, error: unknown): WaitCheck {

@@ -15,7 +15,7 @@ import type { Finding } from '../cluster/finding.ts'
 import { ALL_NAMESPACES_ARGS, listObjects } from '../cluster/mesh-pods.ts'
 
 /** Lists the PortExceptions of all namespaces; none if the chart is too old to have their CRD. */
-const listPortExceptions = (tools: ClusterTools): Promise<readonly PortException[]> =>
+export const listPortExceptions = (tools: ClusterTools): Promise<readonly PortException[]> =>
   listObjects<PortException>(tools, `${PORT_EXCEPTIONS.plural}.${PORT_EXCEPTIONS.group}`, ...ALL_NAMESPACES_ARGS).catch(
     (error: unknown) => {
       if (!KIND_NOT_SERVED.test(errorMessageOf(error))) throw error
