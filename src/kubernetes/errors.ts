@@ -210,6 +210,17 @@ export const kubernetesError = errorTable({
     status: 500,
     message: ({ reason }: { reason: string }) => `The servers are not ready: ${reason}`,
   },
+  UI_UNAVAILABLE: {
+    status: 404,
+    message: ({ cluster, statusCode }: { cluster: string; statusCode: number }) =>
+      `The servers of ${cluster} do not serve the web UI: status ${statusCode}`,
+    hint: () => 'set the Helm value ui.enabled, or ui_config.enabled on external servers',
+  },
+  UI_SESSION_ENDED: {
+    status: 403,
+    message: ({ reason }: { reason: string }) => `The session has ended: ${reason}`,
+    hint: () => 'run the command again for a new link',
+  },
   TUNNEL_FAILED: {
     status: 502,
     message: ({ pod, reason }: { pod: string; reason: string; hint?: string }) =>
