@@ -17,7 +17,6 @@ import {
   socketBalancerAdvice,
   toHelmFlags,
 } from '#k8s-commands'
-import type { TunnelTarget } from '../../src/k8s-commands/cluster/pod-tunnel.ts'
 import { FakeCluster, SERVER } from '../../src/k8s-commands/testing/fake-cluster.ts'
 import { eventually } from '../support/eventually.ts'
 import { BareApiServers } from './bare-api-servers.ts'
@@ -48,7 +47,7 @@ class Cluster extends ClusterTools {
     return args[0] === 'exec' ? '' : await super.kubectl([...this.impersonation, ...args], options)
   }
 
-  override openTunnel(target: TunnelTarget) {
+  override openTunnel(target: Parameters<ClusterTools['openTunnel']>[0]) {
     const servers = new FakeCluster()
     const Members = [{ Datacenter: 'dc2', Status: 'active', JoinedBy: 'invitation' }]
     servers.api = ({ path }) =>

@@ -75,7 +75,7 @@ export const listControllers = defineCallOperation({
   onLeader: true,
   authorize({ CatchUp }, permissions) {
     permissions.need(permissions.allows.operatorRead(), 'operator:read')
-    // Catching up puts load on the cluster's API server. Whoever may deny any call must be able to confirm that.
+    // Catching up puts load on the cluster's API server. A token that may deny any call must be able to confirm that.
     if (CatchUp && !permissions.allows.intentionWrite('*'))
       permissions.need(permissions.allows.operatorWrite(), 'operator:write')
   },

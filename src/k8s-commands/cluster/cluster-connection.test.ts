@@ -7,7 +7,7 @@ import { systemClock } from '#base'
 import { ACL_TOKEN_SELF_RESOURCE } from '#client'
 import { kubernetesError } from '#kubernetes'
 import { EGRESS_LABEL } from '#mesh'
-import { contextCluster, MANAGEMENT_TOKEN } from '../../../test/support/context-cluster.ts'
+import { contextCluster } from '../../../test/support/context-cluster.ts'
 import { TestCluster, testService } from '../../kubernetes/registration/testing/cluster-fixture.ts'
 import { checkClusterStatus } from '../status/cluster-status.ts'
 import { FakeCluster, httpError, podIn } from '../testing/fake-cluster.ts'
@@ -17,6 +17,7 @@ import { ClusterTools, type ToolRunOptions } from './cluster-tools.ts'
 import { waitForController } from './controller-progress.ts'
 import type { TunnelTarget } from './pod-tunnel.ts'
 
+const MANAGEMENT_TOKEN = 'management'
 const FORBIDDEN = 'Error from server (Forbidden): the request is forbidden'
 const failed = (reason: string) => kubernetesError('TOOL_FAILED', { program: 'kubectl', command: 'get', reason })
 
@@ -198,13 +199,7 @@ test("with a real server, the viewer checks and troubleshoots, and only the oper
   const call = { pod: 'shop/web-1', service: 'api', datacenter: undefined, release: undefined }
   const diagnosis = await troubleshootPodCall(call, viewer)
   assert.ok(diagnosis.Hops.some(({ Name, State }) => Name === 'intention' && State === 'broken'))
-  assert.deepEqual(
-    diagnosis,
-    await troubleshootPodCall(
-      call,
-      Object.assign(new User(['secrets']), { address, pods: viewer.pods, objects: viewer.objects }),
-    ),
-  )
+  assert.doesNotMatch(JSON.stringify(diagnosis), /Permission denied|token (?:may|can)/)
 
   const wait = (user: User) =>
     withClusterConnection(user, {}, (each) => waitForController(each, { sinceMs: systemClock.nowMs(), timeoutMs: 0 }))

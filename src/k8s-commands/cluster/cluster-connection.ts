@@ -15,6 +15,7 @@ const LOGOUT_ATTEMPTS = 5
 /** Earlier tokens of a long command are left to expire. */
 const MAX_LOGOUTS = 4
 
+/** Selects the release, the route to its servers, and the token. */
 export interface ClusterConnectionOptions extends ClusterLoginOptions {
   /** The release's settings, or its name. Neither is needed if the namespace has only one release. */
   readonly release?: ControllerSettings | string | undefined

@@ -1,5 +1,5 @@
 /**
- * Tests running kubectl.
+ * Tests the limits on the output of a kubectl process.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'

@@ -113,7 +113,7 @@ async function forwardPort(flags: readonly string[], pod: string, port: number, 
  * `hanse`, so that it works in the images of earlier releases.
  */
 const RELAY_SCRIPT = `
-const { env, stdin, stdout } = process, { protocol, hostname, port } = new URL(env.CONSUL_HTTP_ADDR)
+const { env, stdin, stdout, exit } = require('process'), { protocol, hostname, port } = new URL(env.CONSUL_HTTP_ADDR)
 const file = (path) => (path ? require('fs').readFileSync(path) : undefined), isTls = protocol === 'https:'
 require('http2').createServer().on('stream', (stream) => {
   const tls = isTls && { ca: file(env.CONSUL_CACERT), cert: file(env.CONSUL_CLIENT_CERT), key: file(env.CONSUL_CLIENT_KEY), servername: env.CONSUL_TLS_SERVER_NAME }
@@ -127,7 +127,7 @@ require('http2').createServer().on('stream', (stream) => {
     else stream.respond({ ':status': 502, reason: encodeURIComponent(message || code) }, { endStream: true })
   })
   stream.on('error', () => {}).on('close', () => socket.destroy())
-}).emit('connection', require('stream').Duplex.from({ readable: stdin.on('end', process.exit), writable: stdout }))
+}).emit('connection', require('stream').Duplex.from({ readable: stdin.on('end', exit), writable: stdout }))
 `
 /** The relay shares the container's memory limit. */
 const RELAY_COMMAND = ['node', '--max-semi-space-size=1', '--use-system-ca', '--eval', RELAY_SCRIPT]
