@@ -41,7 +41,8 @@ export const ignoredValueFinding = (text: string): Finding => ({
 /** Whether RBAC or ACLs deny the user a request. A login that fails for a user who has a role is a fault instead. */
 export function isDenied(error: unknown): boolean {
   if (kubernetesError.is(error, 'CLUSTER_ACCESS_DENIED')) return error.cause === undefined
-  if (clientError.is(error, 'API_STATUS')) return /^(?:rpc error.*: )?Permission denied/.test(String(error.facts['body']))
+  if (clientError.is(error, 'API_STATUS'))
+    return /^(?:rpc error.*: )?Permission denied/.test(String(error.facts['body']))
   return !clientError.is(error) && isForbidden(error)
 }
 
