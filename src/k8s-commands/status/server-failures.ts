@@ -62,7 +62,8 @@ export async function explainServerFailure(error: unknown, connection: ClusterCo
   }
   const isUnreachable =
     clientError.is(error, 'API_UNREACHABLE', 'API_TIMEOUT') || kubernetesError.is(error, 'TUNNEL_FAILED')
-  if (!isExternal || !isUnreachable || isDenied(error)) return failureFinding(what, error)
+  // Even if the user is denied, because the status must not pass without having asked the servers.
+  if (!isExternal || !isUnreachable || isDenied(error)) return { ...failureFinding(what, error), level: 'problem' }
   const hint = `check that the servers are running, that pods can reach their port ${settings.servers.port}, and the values externalServers.hosts, tlsServerName and global.tls.caCert`
   return { level: 'problem', code: 'EXTERNAL_SERVERS_UNREACHABLE', what, text, hint }
 }
