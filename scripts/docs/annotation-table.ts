@@ -200,6 +200,10 @@ export const NON_POD_ANNOTATIONS: PlacedAnnotations = {
     'ServiceAccount (annotation)',
     "The service that the account logs in as, instead of the account's own name.",
   ],
+  'hanse/login-within-seconds': [
+    'ServiceAccount (annotation)',
+    'The servers refuse a login with a token that is older than this. The chart sets it for [its roles](../guides/team-access.md#remove-access).',
+  ],
   'service-ignore': [
     'Service (label)',
     'With `"true"`, the controller ignores this Service when it derives the service name of a pod.',

@@ -58,7 +58,7 @@ export function parseKubernetesAuthConfig(config: ACLAuthMethod['Config']): Kube
 
 const USERNAME = /^system:serviceaccount:([a-z0-9](?:[-a-z0-9]*[a-z0-9])?):([a-z0-9](?:[-a-z0-9.]*[a-z0-9])?)$/
 const SERVICE_NAME_ANNOTATION = 'consul.hashicorp.com/service-name'
-/** Whoever may request a ServiceAccount's tokens chooses their lifetime, and could use one long after losing that right. */
+/** A user who may request a ServiceAccount's tokens chooses their lifetime, and could use one long after losing that right. */
 const MAX_AGE_ANNOTATION = 'hanse/login-within-seconds'
 
 /**

@@ -48,7 +48,7 @@ function lengthProblem(name: string, limit: number): string | undefined {
 }
 
 /** A `key` rule that denies exactly this name hides the config entries that contain private keys from `mesh:read`. */
-export const PRIVATE_KEYS_ACL_KEY = 'hanse/private-keys'
+export const PRIVATE_KEYS_ACL_KEY = 'mesh/private-keys'
 
 /**
  * Returns the ACL resource name that protects the private keys of a Gateway in the Helm release's namespace. A token

@@ -19,8 +19,10 @@ import { reconcileAuthMethods, reconcilePolicy, reconcileRole, type TokenReviewC
 export const ACCESS_ROLES = ['viewer', 'operator', 'administrator'] as const
 export type AccessRole = (typeof ACCESS_ROLES)[number]
 
+/** The ServiceAccount whose tokens a role's holders may request. */
 export const accessServiceAccount = ({ name }: ControllerSettings, role: AccessRole): string => `${name}-access-${role}`
 
+/** The auth method with which all roles log in. */
 export const accessAuthMethod = ({ cluster }: Pick<ControllerSettings, 'cluster'>): string =>
   withClusterName(ACCESS_AUTH_METHOD, cluster)
 
