@@ -8,11 +8,14 @@ import { type ACLAuthMethod, findConflictingSpellings } from '#codec'
 import type { IdentitySchema, LoginIdentity } from './bindings.ts'
 import { aclError } from './errors.ts'
 import type { HttpTransport } from './http-transport.ts'
+import { tryParseJsonObject } from './json-path.ts'
 import { jwtIdentitySchema, parseJwtConfig } from './jwt-config.ts'
 import { JwtKeyCache } from './jwt-keys.ts'
-import { jwtLogin } from './jwt-login.ts'
+import { jwtLogin, userFromClaims } from './jwt-login.ts'
 import { KUBERNETES_IDENTITY_SCHEMA, kubernetesLogin, parseKubernetesAuthConfig } from './kubernetes-login.ts'
 import { authMethodNameProblem } from './names.ts'
+import { parseOidcConfig } from './oidc-config.ts'
+import type { OidcLogin } from './oidc-login.ts'
 import type { TokenTtlBounds } from './prepare-token.ts'
 import { HIDDEN_SECRET } from './resolve.ts'
 
@@ -31,20 +34,22 @@ export interface AuthMethod {
   readonly schema: IdentitySchema
   /** Verifies a bearer token and returns its bearer's identity. @throws HanseError LOGIN_REFUSED, LOGIN_UNAVAILABLE */
   login(bearerToken: string, signal?: AbortSignal): Promise<LoginIdentity>
+  /** Returns the browser login, whose library is loaded on first use. Only an `oidc` auth method has one. */
+  readonly oidc?: () => Promise<OidcLogin>
 }
 
 /** Maximum length of a bearer token. */
 export const MAX_BEARER_TOKEN_CHARACTERS = 64 * 1024
 
-const TYPES = ['jwt', 'kubernetes'] as const
+const TYPES = ['jwt', 'kubernetes', 'oidc'] as const
 type AuthMethodType = (typeof TYPES)[number]
 
 /** Prepares a stored auth method for logins. @throws HanseError AUTH_METHOD_INVALID */
 export function createAuthMethod(stored: ACLAuthMethod, dependencies: AuthMethodDependencies): AuthMethod {
-  const { schema, login } = FACTORIES[typeOf(stored)](stored, dependencies)
+  const { login, ...rest } = FACTORIES[typeOf(stored)](stored, dependencies)
   return {
+    ...rest,
     name: stored.Name,
-    schema,
     login: async (bearerToken, signal) => {
       if (bearerToken.length > MAX_BEARER_TOKEN_CHARACTERS) {
         throw aclError('LOGIN_REFUSED', {
@@ -59,20 +64,25 @@ export function createAuthMethod(stored: ACLAuthMethod, dependencies: AuthMethod
 
 /** Returns the fields and variables that the method's binding rules may use in selectors and bind names. */
 export function authMethodIdentitySchema(stored: ACLAuthMethod): IdentitySchema {
-  return typeOf(stored) === 'kubernetes' ? KUBERNETES_IDENTITY_SCHEMA : jwtIdentitySchema(parseJwtConfig(stored.Config))
+  const type = typeOf(stored)
+  if (type === 'kubernetes') return KUBERNETES_IDENTITY_SCHEMA
+  return jwtIdentitySchema((type === 'oidc' ? parseOidcConfig : parseJwtConfig)(stored.Config))
 }
 
-type AuthMethodFactory = (
-  stored: ACLAuthMethod,
-  dependencies: AuthMethodDependencies,
-) => Pick<AuthMethod, 'schema' | 'login'>
+type AuthMethodFactory = (stored: ACLAuthMethod, dependencies: AuthMethodDependencies) => Omit<AuthMethod, 'name'>
 
 const FACTORIES: Readonly<Record<AuthMethodType, AuthMethodFactory>> = {
   kubernetes: (stored, { transport }) => {
     const config = parseKubernetesAuthConfig(stored.Config)
     return {
       schema: KUBERNETES_IDENTITY_SCHEMA,
-      login: (bearerToken, signal) => kubernetesLogin(stored.Name, config, bearerToken, transport, signal),
+      login: async (bearerToken, signal) => {
+        const identity = await kubernetesLogin(stored.Name, config, bearerToken, transport, signal)
+        // The claims can be trusted now, because the API server has verified the token's signature.
+        const claims = tryParseJsonObject(Buffer.from(bearerToken.split('.')[1] ?? '', 'base64url').toString('utf8'))
+        const user = claims && userFromClaims(claims)
+        return { ...(user && { user }), ...identity }
+      },
     }
   },
   jwt: (stored, dependencies) => {
@@ -83,13 +93,23 @@ const FACTORIES: Readonly<Record<AuthMethodType, AuthMethodFactory>> = {
       login: (bearerToken) => jwtLogin(stored.Name, config, bearerToken, keys, dependencies.clock.wallMs()),
     }
   },
+  oidc: (stored, dependencies) => {
+    const config = parseOidcConfig(stored.Config)
+    const keys = new JwtKeyCache(config.keys, dependencies)
+    const problem = `auth method "${stored.Name}" has the type oidc, which needs a browser: run \`hanse login -type=oidc\``
+    return {
+      schema: jwtIdentitySchema(config),
+      login: () => Promise.reject(aclError('LOGIN_INVALID', { problem })),
+      oidc: async () => new (await import('./oidc-login.ts')).OidcLogin(stored, config, keys, dependencies),
+    }
+  },
 }
 
 /**
  * Auth method settings that are shown only to tokens with `acl:write`. Lower case, because config keys are
  * case-insensitive.
  */
-const SECRET_KEYS: ReadonlySet<string> = new Set(['serviceaccountjwt'])
+const SECRET_KEYS: ReadonlySet<string> = new Set(['serviceaccountjwt', 'oidcclientsecret'])
 
 /** Redacts an auth method's secrets, for tokens with `acl:read` but not `acl:write`. */
 export function redactAuthMethodSecrets(method: ACLAuthMethod): ACLAuthMethod {

@@ -10,6 +10,7 @@ import { HanseError, type Random } from '#base'
 import {
   type ACLBindingRule,
   type ACLKubernetesPod,
+  type ACLLoginUser,
   type ACLRole,
   type ACLToken,
   compileFilter,
@@ -41,6 +42,8 @@ export interface LoginIdentity {
   readonly variables: ReadonlyMap<string, string>
   /** The pod that Kubernetes issued the credential to, if any. */
   readonly pod?: ACLKubernetesPod
+  /** Who logged in, for logs. It grants nothing. */
+  readonly user?: ACLLoginUser | undefined
 }
 
 /** The policies, roles and identities to attach to the token that a login creates. */
@@ -154,6 +157,39 @@ export function applyBindingRules(
   if (identity.pod !== undefined && matching.some(isPodBindingRule)) return { ...links, KubernetesPod: identity.pod }
   return Object.values(links).every((list) => list === null) ? undefined : links
 }
+
+/** Bounds of the texts in a log line, which come from the identity provider and from any number of binding rules. */
+const MAX_EXPLAINED_ITEMS = 20
+const MAX_EXPLAINED_CHARACTERS = 2048
+
+/**
+ * Returns log fields that explain why applyBindingRules() granted nothing.
+ *
+ * @param tried - the binding rules whose selectors were evaluated
+ */
+export function explainUnboundLogin(
+  tried: readonly ACLBindingRule[],
+  matching: readonly ACLBindingRule[],
+  identity: LoginIdentity,
+): { readonly values: string; readonly rules: string } {
+  const outcome = (rule: ACLBindingRule) => {
+    if (!matching.includes(rule)) return `the selector does not match: ${rule.Selector}`
+    if (isPodBindingRule(rule)) return 'the credential was not issued to a pod'
+    const { type, name } = loginTarget(rule, identity)
+    return `${type} "${name}" does not exist`
+  }
+  // A rule that matched is the likelier cause, so it comes first.
+  const shown = [...new Set([...matching, ...tried])].slice(0, MAX_EXPLAINED_ITEMS)
+  const rules = shown.map((rule) => `${rule.ID}: ${outcome(rule)}`)
+  if (tried.length > shown.length) rules.push(`${tried.length - shown.length} more`)
+  return {
+    values: truncated(JSON.stringify(identity.selectable)),
+    rules: truncated(rules.join('; ') || 'the auth method has no binding rules'),
+  }
+}
+
+const truncated = (text: string) =>
+  text.length > MAX_EXPLAINED_CHARACTERS ? `${text.slice(0, MAX_EXPLAINED_CHARACTERS)}...` : text
 
 interface Target {
   readonly type: BindType

@@ -33,6 +33,16 @@ export class AuthMethodConfigReader {
     return value
   }
 
+  flag(key: string, unset: boolean): boolean {
+    const value = this.#values.get(key) ?? unset
+    if (typeof value !== 'boolean') throw authMethodConfigError(`Config.${key} should be true or false`)
+    return value
+  }
+
+  has(key: string): boolean {
+    return (this.#values.get(key) ?? undefined) !== undefined
+  }
+
   texts(key: string): readonly string[] {
     const value = this.#values.get(key) ?? []
     if (!isList(value)) throw authMethodConfigError(`Config.${key} should be a list of strings`)

@@ -138,4 +138,15 @@ export const aclError = errorTable({
       `Cannot check the bearer token with auth method "${method}": ${reason}`,
     hint: () => "this datacenter's servers must be able to reach the auth method's Host, JWKSURL or OIDCDiscoveryURL",
   },
+  OIDC_LOGIN_REFUSED: {
+    status: 403,
+    message: ({ method, reason }: { method: string; reason: string }) =>
+      `Permission denied: the login with auth method "${method}" failed: ${reason}`,
+  },
+  OIDC_PROVIDER_UNAVAILABLE: {
+    status: 500,
+    message: ({ method, reason }: { method: string; reason: string }) =>
+      `Cannot use the identity provider of auth method "${method}": ${reason}`,
+    hint: () => "this datacenter's servers must be able to reach the auth method's OIDCDiscoveryURL",
+  },
 })

@@ -101,7 +101,8 @@ function exchange(
       response.on('error', reject)
     })
     request.on('error', (error) => {
-      // The provider may have closed the idle connection just now. No request changes anything, so it can be repeated.
+      // The provider may have closed the idle connection just now. A repetition is harmless: at worst, the provider
+      // rejects an authorization code as used.
       if (request.reusedSocket && ['ECONNRESET', 'EPIPE'].includes(errorCodeOf(error) ?? ''))
         return resolve(exchange(providerRequest, limit, false))
       reject(

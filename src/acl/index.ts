@@ -13,6 +13,7 @@ export { AuthorizerCache } from './authorizer-cache.ts'
 export {
   applyBindingRules,
   type BindType,
+  explainUnboundLogin,
   type LoginIdentity,
   matchingBindingRules,
   prepareBindingRule,
@@ -37,6 +38,7 @@ export { KUBERNETES_IDENTITY_SCHEMA, serviceAccountIdentity } from './kubernetes
 export { buildLoginToken } from './login-token.ts'
 export { approveMerge, describeMergePlan, isMergeSignedBy, mergePlanDigest, mergeSubjectOf } from './merge-approval.ts'
 export { gatewayKeysAclResource } from './names.ts'
+export { OIDC_STATE_KEY_BYTES } from './oidc-state.ts'
 export {
   isPodBindingRule,
   isServiceAccountBindingRule,

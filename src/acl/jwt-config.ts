@@ -78,7 +78,11 @@ const CONFIG_KEYS = [
 
 /** Parses and validates the config of a jwt auth method. @throws HanseError AUTH_METHOD_INVALID */
 export function parseJwtConfig(config: ACLAuthMethod['Config']): JwtConfig {
-  const reader = new AuthMethodConfigReader(config, CONFIG_KEYS)
+  return readJwtConfig(new AuthMethodConfigReader(config, CONFIG_KEYS))
+}
+
+/** Reads the settings for verifying a JWT and mapping its claims. @throws HanseError AUTH_METHOD_INVALID */
+export function readJwtConfig(reader: AuthMethodConfigReader): JwtConfig {
   const keys = keyLocation(reader)
   return {
     keys,

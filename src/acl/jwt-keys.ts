@@ -10,7 +10,7 @@
  */
 import { createPublicKey, type KeyObject } from 'node:crypto'
 import { type BackoffLimits, type Clock, HANSE_VERSION, HOUR_MS, MINUTE_MS } from '#base'
-import type { JsonValue } from '#codec'
+import type { JsonObject, JsonValue } from '#codec'
 import type { HttpTransport } from './http-transport.ts'
 import { stringAtPath, tryParseJsonObject, valueAtPath } from './json-path.ts'
 
@@ -85,6 +85,7 @@ export interface JwtKeySet {
   readonly keys: readonly VerificationKey[]
   /** The issuer from the discovery document, or undefined without discovery. */
   readonly issuer: string | undefined
+  readonly discoveryDocument?: JsonObject
 }
 
 type RemoteKeyLocation = Exclude<JwtKeyLocation, { readonly type: 'keys' }>
@@ -155,11 +156,11 @@ export class JwtKeyCache {
 
   async #refresh({ type, url, caPem }: RemoteKeyLocation): Promise<JwtKeySet> {
     try {
-      const { jwksUrl, issuer } =
+      const { jwksUrl, ...provider } =
         type === 'jwks' ? { jwksUrl: url, issuer: undefined } : await this.#discover(url, caPem)
       const keys = parseJwksKeys(await this.#get(jwksUrl, caPem))
       if (keys === undefined) throw new Error(`"${jwksUrl}" did not return a JWK set`)
-      this.#cached = { atMs: this.#clock.nowMs(), set: { keys, issuer } }
+      this.#cached = { atMs: this.#clock.nowMs(), set: { keys, ...provider } }
       this.#failure = undefined
       return this.#cached.set
     } catch (error) {
@@ -172,7 +173,7 @@ export class JwtKeyCache {
     }
   }
 
-  async #discover(url: string, caPem: string | undefined): Promise<{ jwksUrl: string; issuer: string }> {
+  async #discover(url: string, caPem: string | undefined): Promise<{ jwksUrl: string } & Omit<JwtKeySet, 'keys'>> {
     const base = url.replace(/\/+$/, '')
     const document = tryParseJsonObject(await this.#get(`${base}/.well-known/openid-configuration`, caPem))
     if (document === undefined) throw new Error(`"${url}" did not return a discovery document`)
@@ -182,7 +183,7 @@ export class JwtKeyCache {
     const jwksUrl = stringAtPath(document, ['jwks_uri'])
     if (!jwksUrl.startsWith('https://'))
       throw new Error(`the discovery document of "${url}" does not specify a jwks_uri that begins with https://`)
-    return { jwksUrl, issuer }
+    return { jwksUrl, issuer, discoveryDocument: document }
   }
 
   async #get(url: string, caPem: string | undefined): Promise<string> {

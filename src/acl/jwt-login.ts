@@ -8,10 +8,10 @@
  */
 import { compactVerify, decodeProtectedHeader } from 'jose'
 import { errorMessageOf, type HanseError, SECOND_MS } from '#base'
-import type { JsonObject, JsonValue } from '#codec'
+import type { ACLLoginUser, JsonObject, JsonValue } from '#codec'
 import type { LoginIdentity } from './bindings.ts'
 import { aclError } from './errors.ts'
-import { tryParseJsonObject, valueAtPath } from './json-path.ts'
+import { stringAtPath, tryParseJsonObject, valueAtPath } from './json-path.ts'
 import type { JwtConfig, JwtTimeLeeways } from './jwt-config.ts'
 import type { JwtKeyCache, VerificationKey } from './jwt-keys.ts'
 
@@ -28,6 +28,17 @@ export async function jwtLogin(
   keys: JwtKeyCache,
   wallMs: number,
 ): Promise<LoginIdentity> {
+  return identityFromClaims(await verifyJwt(method, config, bearerToken, keys, wallMs), config)
+}
+
+/** Verifies a JWT and returns its claims. @throws HanseError LOGIN_REFUSED, LOGIN_UNAVAILABLE */
+export async function verifyJwt(
+  method: string,
+  config: JwtConfig,
+  bearerToken: string,
+  keys: JwtKeyCache,
+  wallMs: number,
+): Promise<JsonObject> {
   const { claims, issuer } = await verifiedClaims(method, config, bearerToken, keys)
   // Check the issuer, because the tenants of one provider may share their signing keys (OpenID Connect Core §3.1.3.7).
   if (config.boundIssuer === '' && issuer !== undefined && claims['iss'] !== issuer) {
@@ -35,7 +46,7 @@ export async function jwtLogin(
   }
   const problem = findJwtClaimsProblem(claims, config, wallMs)
   if (problem !== undefined) throw refused(method, problem)
-  return identityFromClaims(claims, config)
+  return claims
 }
 
 async function verifiedClaims(
@@ -155,11 +166,22 @@ export function identityFromClaims(
   }
   const list: Record<string, readonly string[]> = {}
   for (const [claim, name] of config.listClaims) list[name] = listOf(claimAt(claims, claim) ?? null)
-  return { selectable: { value, list }, variables }
+  const user = userFromClaims(claims)
+  return { selectable: { value, list }, variables, ...(user && { user }) }
+}
+
+/** OpenID Connect Core §2 limits a subject to this length. */
+const MAX_USER_CHARACTERS = 255
+
+/** Returns the user that verified claims name. Many providers let users enter any email address, until it is verified. */
+export function userFromClaims(claims: JsonObject): ACLLoginUser | undefined {
+  const text = (claim: string) => stringAtPath(claims, [claim]).slice(0, MAX_USER_CHARACTERS).toWellFormed()
+  const email = singleText(claims['email_verified']) === 'true' ? text('email') : ''
+  return text('sub') === '' ? undefined : { Subject: text('sub'), Name: email || text('preferred_username') }
 }
 
 /** Looks up a claim by name (`sub`) or by JSON pointer (`/org/team`, RFC 6901). */
-function claimAt(claims: JsonObject, claim: string): JsonValue | undefined {
+export function claimAt(claims: JsonObject, claim: string): JsonValue | undefined {
   if (!claim.startsWith('/')) return Object.hasOwn(claims, claim) ? claims[claim] : undefined
   const path = claim.slice(1).split('/')
   return valueAtPath(

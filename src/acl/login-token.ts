@@ -34,7 +34,7 @@ export interface LoginTokenDependencies {
  */
 export function buildLoginToken(
   method: ACLAuthMethod,
-  links: LoginGrants,
+  links: LoginGrants & Partial<Pick<ACLToken, 'LoginUser'>>,
   meta: Readonly<Record<string, string>> | null,
   { stored, random, wallMs }: LoginTokenDependencies,
 ): ACLToken {

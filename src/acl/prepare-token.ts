@@ -50,6 +50,7 @@ export function prepareNewToken(given: ACLToken, dependencies: PrepareTokenDepen
       SecretID: given.SecretID || generateUnusedUuid(random, (id) => stored.tokenBySecret(id)),
       Verifier: null,
       KubernetesPod: null,
+      LoginUser: null,
       CreateTime: createTime,
       ExpirationTime: expirationTime(given, wallMs, dependencies.bounds),
       ExpirationTTL: 0,
@@ -74,8 +75,8 @@ export function prepareTokenUpdate(
   }
   const refused = forbiddenChange(given, before)
   if (refused !== undefined) throw aclError('TOKEN_CHANGE_REFUSED', { text: refused })
-  const { SecretID, Verifier, Local, AuthMethod, KubernetesPod, CreateTime, ExpirationTime } = before
-  const immutable = { SecretID, Verifier, Local, AuthMethod, KubernetesPod, CreateTime, ExpirationTime }
+  const { SecretID, Verifier, Local, AuthMethod, KubernetesPod, LoginUser, CreateTime, ExpirationTime } = before
+  const immutable = { SecretID, Verifier, Local, AuthMethod, KubernetesPod, LoginUser, CreateTime, ExpirationTime }
   return finalize({ ...given, ...immutable, ExpirationTTL: 0 }, stored)
 }
 

@@ -2,6 +2,7 @@
  * The resolved ACL permissions of a token, which the dispatcher computes and operations check.
  */
 import { type Authorizer, aclError, allowAllAuthorizer } from '#acl'
+import type { ACLLoginUser } from '#codec'
 import type { ReadTx, Watch } from '#state'
 import type { AclSettingsAndTokens } from './acl-settings.ts'
 
@@ -38,6 +39,8 @@ export class AclPermissions {
   readonly member: string | undefined
   /** Whether token secrets are redacted from replies, even if the caller has `acl:write`. */
   readonly withholdsSecrets: boolean
+  /** Who logged in to get the token. */
+  readonly user: ACLLoginUser | undefined
 
   constructor(
     accessor: string,
@@ -46,7 +49,9 @@ export class AclPermissions {
     authenticated: boolean,
     preconditions?: Watch,
     caller?: RestrictedCaller,
+    user?: ACLLoginUser,
   ) {
+    this.user = user
     this.member = caller?.member
     this.withholdsSecrets = caller !== undefined
     this.accessor = accessor

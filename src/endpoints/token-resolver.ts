@@ -263,7 +263,7 @@ export class TokenResolver {
 
   /** Returns the permissions of the anonymous token before it has been created. */
   #anonymousFallback(watch: Watch): AclPermissions {
-    const none = { AccessorID: ANONYMOUS_ACCESSOR, ExpirationTime: null }
+    const none = { AccessorID: ANONYMOUS_ACCESSOR, ExpirationTime: null, LoginUser: null }
     return this.#cache(ANONYMOUS_SECRET, none, [], { watch, refreshAtMs: Number.POSITIVE_INFINITY, isHere: true })
   }
 
@@ -369,7 +369,7 @@ export class TokenResolver {
 
   #cache(
     secret: string,
-    token: Pick<ACLToken, 'AccessorID' | 'ExpirationTime'>,
+    token: Pick<ACLToken, 'AccessorID' | 'ExpirationTime' | 'LoginUser'>,
     policies: readonly ACLPolicy[],
     lifetime: Lifetime,
   ): AclPermissions {
@@ -404,7 +404,7 @@ export class TokenResolver {
   }
 
   #permissions(
-    token: Pick<ACLToken, 'AccessorID'>,
+    token: Pick<ACLToken, 'AccessorID' | 'LoginUser'>,
     policies: readonly ACLPolicy[],
     preconditions?: Watch,
   ): AclPermissions {
@@ -417,6 +417,8 @@ export class TokenResolver {
       this.#keyOf(authorizer, authenticated),
       authenticated,
       preconditions,
+      undefined,
+      token.LoginUser ?? undefined,
     )
   }
 

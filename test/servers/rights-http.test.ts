@@ -138,6 +138,9 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
     body: { AuthMethod: 'none', BearerToken: 'x' },
   },
   'POST /v1/acl/logout': { open: "it deletes the request's own token, if a login created it" },
+  'POST /v1/acl/oidc/auth-url': { open: 'a client that logs in has no token yet', body: { AuthMethod: 'none' } },
+  'POST /v1/acl/oidc/callback': { open: 'a client that logs in has no token yet', body: { AuthMethod: 'none' } },
+  'GET /v1/internal/ui/oidc-auth-methods': { open: 'a login page offers these auth methods' },
 
   'GET /v1/agent/self': { needs: [agent('read')], shows: /NodeName/ },
   'GET /v1/agent/version': { needs: [agent('read')], shows: /HumanVersion/ },

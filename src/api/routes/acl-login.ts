@@ -17,6 +17,12 @@ import {
   ACLLoginParams,
   ACLLoginRequest,
   ACLLogoutRequest,
+  ACLOIDCAuthMethodStub,
+  ACLOIDCAuthURLParams,
+  ACLOIDCAuthURLRequest,
+  ACLOIDCAuthURLResponse,
+  ACLOIDCCallbackParams,
+  ACLOIDCCallbackRequest,
   ACLToken,
 } from '#codec'
 import { acl } from '#endpoints'
@@ -45,6 +51,9 @@ export function aclLoginRoutes(context: RouteContext): Route[] {
     },
     { pattern: '/v1/acl/login', methods: { POST: loginHandler(context) } },
     { pattern: '/v1/acl/logout', methods: { POST: logoutHandler(context) } },
+    { pattern: '/v1/acl/oidc/auth-url', methods: { POST: oidcAuthUrlHandler(context) } },
+    { pattern: '/v1/acl/oidc/callback', methods: { POST: oidcCallbackHandler(context) } },
+    { pattern: '/v1/internal/ui/oidc-auth-methods', methods: { GET: oidcMethodsHandler(context) } },
   ]
 }
 
@@ -167,6 +176,34 @@ function loginHandler(context: RouteContext): RouteHandler {
     const { signal, remoteAddress } = request
     const token = await context.endpoints.call(acl.login, args, { signal, remoteAddress })
     return jsonResponse(ACLToken.toJson(token), request.pretty)
+  })
+}
+
+function oidcAuthUrlHandler(context: RouteContext): RouteHandler {
+  return aclWriteHandler(context, { kind: ACLOIDCAuthURLParams, name: 'OIDC login' }, async (request, Auth) => {
+    const args = ACLOIDCAuthURLRequest.of({ Datacenter: request.datacenter, Auth })
+    const { signal, remoteAddress } = request
+    const reply = await context.endpoints.call(acl.oidcAuthUrl, args, { signal, remoteAddress })
+    return jsonResponse(ACLOIDCAuthURLResponse.toJson(reply), request.pretty)
+  })
+}
+
+function oidcCallbackHandler(context: RouteContext): RouteHandler {
+  return aclWriteHandler(context, { kind: ACLOIDCCallbackParams, name: 'OIDC callback' }, async (request, Auth) => {
+    const args = ACLOIDCCallbackRequest.of({ Datacenter: request.datacenter, Auth })
+    const { signal, remoteAddress } = request
+    const token = await context.endpoints.call(acl.oidcCallback, args, { signal, remoteAddress })
+    return jsonResponse(ACLToken.toJson(token), request.pretty)
+  })
+}
+
+function oidcMethodsHandler(context: RouteContext): CachedReadHandler {
+  return createReadHandler(context, {
+    ...META,
+    operation: acl.oidcAuthMethodList,
+    format: 'acl oidc-auth-methods',
+    args: (_, target) => ACLAuthMethodListRequest.of(target),
+    present: ({ AuthMethods }) => lazyJsonListContent(() => AuthMethods, ACLOIDCAuthMethodStub.toJson),
   })
 }
 

@@ -221,6 +221,39 @@ export const NAMESPACED_LOGIN_META_KEY = 'hanse-namespaced'
 /** Exchanges the credential of an identity provider for a token. */
 export const ACLLoginRequest = struct('ACLLoginRequest', { ...write, Auth: pointer(ACLLoginParams) })
 export type ACLLoginRequest = ReturnType<typeof ACLLoginRequest.of>
+/** Begins a login with an `oidc` auth method. Only a callback with the same `ClientNonce` can complete it. */
+export const ACLOIDCAuthURLParams = struct('ACLOIDCAuthURLParams', {
+  AuthMethod: string,
+  RedirectURI: string,
+  ClientNonce: string,
+  Meta: map(string),
+})
+export type ACLOIDCAuthURLParams = ReturnType<typeof ACLOIDCAuthURLParams.of>
+/** Requests the URL at which the user logs in. */
+export const ACLOIDCAuthURLRequest = struct('ACLOIDCAuthURLRequest', { ...write, Auth: ACLOIDCAuthURLParams })
+/** Response to ACLOIDCAuthURLRequest. */
+export const ACLOIDCAuthURLResponse = struct('ACLOIDCAuthURLResponse', { AuthURL: string })
+export type ACLOIDCAuthURLResponse = ReturnType<typeof ACLOIDCAuthURLResponse.of>
+/** The parameters of the provider's redirect, with the `ClientNonce` that began the login. */
+export const ACLOIDCCallbackParams = struct('ACLOIDCCallbackParams', {
+  AuthMethod: string,
+  State: string,
+  Code: string,
+  ClientNonce: string,
+  /** Hanse extension: the redirect's `iss` parameter (RFC 9207). */
+  Issuer: string,
+})
+export type ACLOIDCCallbackParams = ReturnType<typeof ACLOIDCCallbackParams.of>
+/** Exchanges an authorization code for a token. */
+export const ACLOIDCCallbackRequest = struct('ACLOIDCCallbackRequest', { ...write, Auth: ACLOIDCCallbackParams })
+/** An `oidc` auth method, as a client without a token sees it. */
+export const ACLOIDCAuthMethodStub = struct('ACLOIDCAuthMethodStub', { Name: string, DisplayName: string })
+/** The `oidc` auth methods, in response to ACLAuthMethodListRequest. */
+export const ACLOIDCAuthMethodListResponse = struct('ACLOIDCAuthMethodListResponse', {
+  AuthMethods: list(ACLOIDCAuthMethodStub),
+  ...queryMeta,
+})
+
 /** Deletes the token that authenticates the request, if that token was created by a login. */
 export const ACLLogoutRequest = struct('ACLLogoutRequest', write)
 export type ACLLogoutRequest = ReturnType<typeof ACLLogoutRequest.of>

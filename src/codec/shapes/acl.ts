@@ -100,6 +100,13 @@ export const ACLKubernetesPod = struct('ACLKubernetesPod', {
 export type ACLKubernetesPod = ReturnType<typeof ACLKubernetesPod.of>
 
 /**
+ * The person or workload that an identity provider authenticated. `Subject` is the provider's stable ID, the `sub`
+ * claim. `Name` is for people to read, and may be empty.
+ */
+export const ACLLoginUser = struct('ACLLoginUser', { Subject: string, Name: jsonOmitEmpty(string) })
+export type ACLLoginUser = ReturnType<typeof ACLLoginUser.of>
+
+/**
  * A hash and a public key that let a datacenter verify a token without knowing the token's secret (acl/token-keys.ts).
  */
 export const ACLTokenVerifier = struct('ACLTokenVerifier', { LookupHash: string, PublicKey: string })
@@ -119,6 +126,8 @@ const tokenFields = {
    * can set this field.
    */
   KubernetesPod: wireOmitEmpty(jsonOmitEmpty(pointer(ACLKubernetesPod))),
+  /** Hanse extension: who logged in to get this token, for the audit log. Only a login can set this field. */
+  LoginUser: wireOmitEmpty(jsonOmitEmpty(pointer(ACLLoginUser))),
   ExpirationTime: jsonOmitEmpty(pointer(time)),
 }
 

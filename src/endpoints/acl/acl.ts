@@ -13,6 +13,7 @@ export {
 } from './auth-methods.ts'
 export { authorize, bootstrapTokens, replicationStatus } from './bootstrap.ts'
 export { login, logout } from './login.ts'
+export { oidcAuthMethodList, oidcAuthUrl, oidcCallback } from './oidc-login.ts'
 export { policyBatchRead, policyDelete, policyList, policyRead, policyResolve, policySet } from './policies.ts'
 export { preview } from './preview.ts'
 export { roleBatchRead, roleDelete, roleList, roleRead, roleResolve, roleSet } from './roles.ts'

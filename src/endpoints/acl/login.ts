@@ -15,6 +15,7 @@ import {
   buildLoginToken,
   chooseRenewalToken,
   createAuthMethod,
+  explainUnboundLogin,
   httpsTransport,
   isPodBindingRule,
   isServiceAccountBindingRule,
@@ -27,6 +28,7 @@ import { type Clock, clientNetworkKey } from '#base'
 import {
   type ACLAuthMethod,
   type ACLBindingRule,
+  ACLLoginParams,
   ACLLoginRequest,
   ACLLogoutRequest,
   ACLToken,
@@ -34,7 +36,7 @@ import {
   NAMESPACED_LOGIN_META_KEY,
 } from '#codec'
 import { FairSemaphore, type SemaphoreLimits } from '../fair-semaphore.ts'
-import { defineWriteOperation } from '../operation.ts'
+import { type CallContext, defineWriteOperation } from '../operation.ts'
 import { requireNoWriteFence } from '../write-fence.ts'
 import { aclLookupsForTokenWrite, requireLocalTokenSupport } from './common.ts'
 import { isLoginDeniedAfterCompromise } from './compromise-cutoff.ts'
@@ -79,58 +81,103 @@ function namespacedRules(method: string, rules: readonly ACLBindingRule[], { pod
   return rules.filter((rule) => !isServiceAccountBindingRule(rule))
 }
 
+/**
+ * Runs `use` with an auth method, within the method's concurrency limit.
+ *
+ * @throws HanseError AUTH_METHOD_NOT_FOUND, LOCAL_TOKENS_DISABLED, LOGIN_UNAVAILABLE
+ */
+export function withAuthMethod<T>(
+  context: CallContext,
+  name: string,
+  use: (instance: AuthMethod, stored: ACLAuthMethod) => Promise<T>,
+): Promise<T> {
+  requireLocalTokenSupport(context)
+  const stored = context.state.read((tx) => tx.aclAuthMethods.get(name)).value
+  if (stored === undefined) throw aclError('AUTH_METHOD_NOT_FOUND', { name })
+  const { method, turns } = getOrCreateAuthMethod(stored, context.clock)
+  return turns.run(clientNetworkKey(context.remoteAddress), () => use(method, stored))
+}
+
+interface VerifiedLogin extends Pick<ACLLoginParams, 'Meta'> {
+  readonly identity: LoginIdentity
+  readonly BearerToken?: string
+}
+
+/** Verifies a client's identity with an auth method, and stores the token that the method's binding rules grant. */
+export async function logIn(
+  context: CallContext,
+  name: string,
+  verify: (instance: AuthMethod) => Promise<VerifiedLogin>,
+): Promise<ACLToken> {
+  const { state, random, clock, datacenter, primaryDatacenter } = context
+  const verified = await withAuthMethod(context, name, async (instance, method) => ({
+    instance,
+    method,
+    ...(await verify(instance)),
+  }))
+  const { instance, method, identity, Meta, BearerToken = '' } = verified
+  // Catch up with the store first. The commit cannot detect a binding rule that this server has not seen yet, so the
+  // token would permanently lack that rule's grants and denials.
+  await state.consistent()
+  const { value } = await state.write((tx) => {
+    // The auth method may have been changed or deleted during the call to its provider.
+    if (tx.aclAuthMethods.get(name) !== method) throw aclError('AUTH_METHOD_NOT_FOUND', { name })
+    const stored = aclLookupsForTokenWrite(tx, context)
+    const all = tx.aclBindingRules.ofAuthMethod(method.Name)
+    const hasQualifiedNames = Meta?.[NAMESPACED_LOGIN_META_KEY] === 'true'
+    const tried = hasQualifiedNames ? namespacedRules(name, all, identity) : all
+    const matching = matchingBindingRules(tried, identity, instance.schema)
+    // Read each binding rule by ID, so that the commit succeeds only if the rule still exists. A rule that was just
+    // deleted must grant nothing.
+    const rules = matching.flatMap(({ ID }) => tx.aclBindingRules.get(ID) ?? [])
+    const links = applyBindingRules(rules, identity, stored, datacenter)
+    if (links === undefined) {
+      // The client learns nothing of the binding rules, so the log has to explain the denial.
+      const { Subject: subject, Name: user } = identity.user ?? {}
+      const explanation = explainUnboundLogin(tried, rules, identity)
+      context.limitedLog.warn(
+        `unbound login ${name} ${subject ?? explanation.values}`,
+        'denied a login, because no binding rule grants anything',
+        { method: name, subject, user: user || undefined, ...explanation },
+      )
+      throw aclError('PERMISSION_REFUSED', { reason: '' })
+    }
+    // Only the primary issues global tokens. A former primary may still have auth methods with global locality.
+    const TokenLocality = datacenter === primaryDatacenter ? method.TokenLocality : 'local'
+    if (TokenLocality === 'global') requireNoWriteFence(tx, datacenter)
+    const isRenewal = Meta?.[TOKEN_RENEWAL_META_KEY] === 'true'
+    const meta = isRenewal ? addPodToRenewalMeta(Meta, identity) : Meta
+    const dependencies = { stored, random, wallMs: clock.wallMs() }
+    const fresh = buildLoginToken(
+      { ...method, TokenLocality },
+      { ...links, LoginUser: identity.user ?? null },
+      meta,
+      dependencies,
+    )
+    if (isLoginDeniedAfterCompromise(tx, method, BearerToken, fresh)) {
+      const reason = `the auth method or one of its binding rules predates a compromise, so the auth method cannot issue privileged tokens. Review the auth method and its binding rules, then run \`hanse federation exposed -datacenter ${datacenter} -keep\``
+      throw aclError('LOGIN_REFUSED', { method: method.Name, reason })
+    }
+    const token = isRenewal ? chooseRenewalToken(fresh, identity, dependencies) : fresh
+    tx.putAclToken(token)
+    return token
+  })
+  return state.read((tx) => tx.aclTokens.get(value.AccessorID)).value ?? value
+}
+
 export const login = defineWriteOperation({
   name: 'ACL.Login',
   args: ACLLoginRequest,
   reply: ACLToken,
   scope: 'datacenter',
   publicReason: 'a client that logs in has no token yet; the auth method authenticates it',
-  async run(context, { Auth }) {
-    requireLocalTokenSupport(context)
-    const { state, random, clock, datacenter, primaryDatacenter } = context
-    const name = Auth?.AuthMethod ?? ''
-    const method = state.read((tx) => tx.aclAuthMethods.get(name)).value
-    if (Auth === null || method === undefined) throw aclError('AUTH_METHOD_NOT_FOUND', { name })
-    const { method: through, turns } = getOrCreateAuthMethod(method, clock)
-    const { schema: shape } = through
-    const identity = await turns.run(clientNetworkKey(context.remoteAddress), () =>
-      through.login(Auth.BearerToken, context.signal()),
-    )
-    // Catch up with the store first. The commit cannot detect a binding rule that this server has not seen yet, so the
-    // token would permanently lack that rule's grants and denials.
-    await state.consistent()
-    const { value } = await state.write((tx) => {
-      // The auth method may have been changed or deleted during the call to its provider.
-      if (tx.aclAuthMethods.get(name) !== method) throw aclError('AUTH_METHOD_NOT_FOUND', { name })
-      const stored = aclLookupsForTokenWrite(tx, context)
-      const all = tx.aclBindingRules.ofAuthMethod(method.Name)
-      const hasQualifiedNames = Auth.Meta?.[NAMESPACED_LOGIN_META_KEY] === 'true'
-      const matching = matchingBindingRules(
-        hasQualifiedNames ? namespacedRules(name, all, identity) : all,
-        identity,
-        shape,
-      )
-      // Read each binding rule by ID, so that the commit succeeds only if the rule still exists. A rule that was just
-      // deleted must grant nothing.
-      const rules = matching.flatMap(({ ID }) => tx.aclBindingRules.get(ID) ?? [])
-      const links = applyBindingRules(rules, identity, stored, datacenter)
-      if (links === undefined) throw aclError('PERMISSION_REFUSED', { reason: '' })
-      // Only the primary issues global tokens. A former primary may still have auth methods with global locality.
-      const TokenLocality = datacenter === primaryDatacenter ? method.TokenLocality : 'local'
-      if (TokenLocality === 'global') requireNoWriteFence(tx, datacenter)
-      const isRenewal = Auth.Meta?.[TOKEN_RENEWAL_META_KEY] === 'true'
-      const meta = isRenewal ? addPodToRenewalMeta(Auth.Meta, identity) : Auth.Meta
-      const dependencies = { stored, random, wallMs: clock.wallMs() }
-      const fresh = buildLoginToken({ ...method, TokenLocality }, links, meta, dependencies)
-      if (isLoginDeniedAfterCompromise(tx, method, Auth.BearerToken, fresh)) {
-        const reason = `the auth method or one of its binding rules predates a compromise, so the auth method cannot issue privileged tokens. Review the auth method and its binding rules, then run \`hanse federation exposed -datacenter ${datacenter} -keep\``
-        throw aclError('LOGIN_REFUSED', { method: method.Name, reason })
-      }
-      const token = isRenewal ? chooseRenewalToken(fresh, identity, dependencies) : fresh
-      tx.putAclToken(token)
-      return token
-    })
-    return state.read((tx) => tx.aclTokens.get(value.AccessorID)).value ?? value
+  run(context, { Auth }) {
+    const { AuthMethod, BearerToken, Meta } = Auth ?? ACLLoginParams.of({})
+    return logIn(context, AuthMethod, async (instance) => ({
+      identity: await instance.login(BearerToken, context.signal()),
+      Meta,
+      BearerToken,
+    }))
   },
 })
 

@@ -33,6 +33,9 @@ const MAX_HASHES = 32_768
 export interface AuditActor {
   /** The token's accessor ID; unset if the token is unknown or ACLs are off. */
   readonly accessor?: string | undefined
+  /** The identity provider's ID and name of the user who logged in to get the token. */
+  readonly subject?: string | undefined
+  readonly user?: string | undefined
   /** The datacenter whose member credential authorized the request. */
   readonly member?: string | undefined
   /** Set if the request bypassed ACLs: the server itself made the request, or the client used a recovery token. */

@@ -31,12 +31,13 @@ type Permissions = AclPermissions | Promise<AclPermissions>
 
 /**
  * Returns the identity to log for a caller: its datacenter if it used a member credential, otherwise its token's
- * accessor ID.
+ * accessor ID and user.
  */
 export function resolveAuditActor(permissions: Permissions): AuditActor | Promise<AuditActor> {
   if (permissions instanceof Promise) return permissions.then(resolveAuditActor)
   if (permissions.member !== undefined) return { member: permissions.member }
-  return { accessor: permissions.accessor || undefined }
+  const { accessor, user } = permissions
+  return { accessor: accessor || undefined, ...(user && { subject: user.Subject, user: user.Name || undefined }) }
 }
 
 /** Records the RPC calls that one server handles in the audit log. */

@@ -10,10 +10,13 @@ const AUDITED =
   /^(ACL|ConfigEntry|Intention|ConnectCA|AutoEncrypt|Federation)\.|^(Internal\.KeyringOperation|Hanse\.(FollowPrimary|ACLPreview|LocalEntryApply|LocalIntentionsApply|NamespacePolicyApply))$/
 
 /**
- * Operations that are not audited, because they run for every proxy or request and return only public or derived data.
+ * Operations that are not audited, because they run for every proxy, request or visitor and return only public or
+ * derived data.
  */
 const ROUTINE: ReadonlySet<string> = new Set([
   'ACL.Authorize',
+  'ACL.OIDCAuthMethodList',
+  'ACL.OIDCAuthURL',
   'ACL.ReplicationStatus',
   'ConfigEntry.ResolveServiceConfig',
   'ConnectCA.Roots',
@@ -101,6 +104,8 @@ const FEDERATION_REPLY_FIELDS: Readonly<Record<string, readonly string[]>> = {
 
 const REPLY_FIELDS: Readonly<Record<string, readonly string[]>> = {
   token: ['AccessorID', 'Token.AccessorID'],
+  subject: ['LoginUser.Subject'],
+  user: ['LoginUser.Name'],
   id: ['ID'],
   policies: ['Policies'],
   roles: ['Roles'],

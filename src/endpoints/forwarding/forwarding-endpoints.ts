@@ -319,7 +319,8 @@ export class ForwardingEndpoints implements Endpoints {
   async #written<T>(method: string, write: Promise<T>): Promise<T> {
     const invalidate = () => {
       this.#cached.noteWrite(method)
-      if (rpcServiceName(method) === 'ACL' && method !== 'ACL.Login') this.#tokens.expireAll()
+      const isLogin = method === 'ACL.Login' || method.startsWith('ACL.OIDC')
+      if (rpcServiceName(method) === 'ACL' && !isLogin) this.#tokens.expireAll()
     }
     const reply = await write.catch((error: unknown) => {
       if (isTransientError(error)) invalidate()

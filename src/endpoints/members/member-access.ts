@@ -103,8 +103,8 @@ export class MemberAccessControl {
    */
   tokenPermissions(permissions: AclPermissions, caller: string): AclPermissions {
     if (!this.isRestricted(caller)) return permissions
-    const { accessor, allows, key, authenticated, preconditions } = permissions
-    return new AclPermissions(accessor, allows, `${key}!`, authenticated, preconditions, {})
+    const { accessor, allows, key, authenticated, preconditions, user } = permissions
+    return new AclPermissions(accessor, allows, `${key}!`, authenticated, preconditions, {}, user)
   }
 
   /** Calls back once when the trust record changes. @returns a function that cancels the subscription */

@@ -158,6 +158,7 @@ test('even with a management token that it has seen, the member cannot call what
     if (/joined by invitation|servers/.test(error)) closed.push(name)
   }
   const expected = `ACL.AuthMethodRead ACL.AuthMethodSet ACL.BindingRuleSet ACL.BootstrapTokens ACL.Login ACL.TokenClone
+    ACL.OIDCAuthURL ACL.OIDCCallback
     ACL.TokenSet AutoEncrypt.Sign Catalog.Deregister Catalog.Register ConnectCA.ConfigurationGet
     ConnectCA.ConfigurationSet ConnectCA.Sign Hanse.FollowPrimary Internal.KeyringOperation
     Operator.RaftRemovePeerByID PreparedQuery.Apply PreparedQuery.Explain PreparedQuery.Get PreparedQuery.List`

@@ -1,0 +1,190 @@
+/**
+ * Login through the `oidc` auth method: the authorization code flow with PKCE, by the `openid-client` library. The ID
+ * token's signature and claims are then checked and mapped as for the `jwt` auth method.
+ *
+ * Import this module only dynamically, so that a server without single sign-on does not load the library.
+ *
+ * Source: OpenID Connect Core 1.0 §3.1 and §5.3; RFC 7636; RFC 9207; the public reference of the oidc auth method.
+ */
+import * as oidc from 'openid-client'
+import { errorMessageOf, HANSE_VERSION, HanseError, type Logger, MINUTE_MS, type Random, SECOND_MS } from '#base'
+import type { ACLAuthMethod, ACLLoginParams, ACLOIDCAuthURLParams, ACLOIDCCallbackParams, JsonObject } from '#codec'
+import type { AuthMethodDependencies } from './auth-methods.ts'
+import type { LoginIdentity } from './bindings.ts'
+import { aclError } from './errors.ts'
+import type { JwtKeyCache } from './jwt-keys.ts'
+import { claimAt, identityFromClaims, verifyJwt } from './jwt-login.ts'
+import { checkLoginMeta } from './login-token.ts'
+import type { OidcConfig } from './oidc-config.ts'
+import { openOidcState, sealOidcState } from './oidc-state.ts'
+
+/** The time that a user has to log in at the provider. */
+const LOGIN_TIMEOUT_MS = 10 * MINUTE_MS
+/** The meta travels in the state, and so in URLs. */
+const MAX_META_BYTES = 1024
+const MAX_PARAMETER_CHARACTERS = 8192
+const MAX_REASON_CHARACTERS = 200
+const MAX_LOGGED_CLAIMS_CHARACTERS = 8192
+
+/** The two steps of a login. Their `key` is the secret that the datacenter's servers share. */
+export class OidcLogin {
+  readonly #method: ACLAuthMethod
+  readonly #config: OidcConfig
+  readonly #keys: JwtKeyCache
+  readonly #dependencies: AuthMethodDependencies
+
+  constructor(method: ACLAuthMethod, config: OidcConfig, keys: JwtKeyCache, dependencies: AuthMethodDependencies) {
+    this.#method = method
+    this.#config = config
+    this.#keys = keys
+    this.#dependencies = dependencies
+  }
+
+  /** Returns the URL at which the user logs in. @throws HanseError LOGIN_INVALID, OIDC_PROVIDER_UNAVAILABLE */
+  async begin({ RedirectURI, ClientNonce, Meta }: ACLOIDCAuthURLParams, key: string, random: Random): Promise<string> {
+    const { redirectUris, scopes, acrValues } = this.#config
+    checkLengths({ RedirectURI, ClientNonce })
+    checkLoginMeta(Meta)
+    if (Buffer.byteLength(JSON.stringify(Meta)) > MAX_META_BYTES) {
+      throw aclError('LOGIN_INVALID', { problem: `Meta is larger than ${MAX_META_BYTES} bytes` })
+    }
+    const redirect = redirectUris.indexOf(RedirectURI)
+    if (redirect === -1) {
+      const problem = `"${printable(RedirectURI)}" is not in the AllowedRedirectURIs of auth method "${this.#method.Name}"`
+      throw aclError('LOGIN_INVALID', { problem })
+    }
+    const expiresWallMs = this.#dependencies.clock.wallMs() + LOGIN_TIMEOUT_MS
+    const binding = { key, method: this.#method, clientNonce: ClientNonce }
+    const { state, nonce, verifier } = sealOidcState(binding, { expiresWallMs, redirect, meta: Meta }, random)
+    try {
+      return oidc.buildAuthorizationUrl(await this.#client(RedirectURI), {
+        redirect_uri: RedirectURI,
+        scope: scopes.join(' '),
+        state,
+        nonce,
+        code_challenge: await oidc.calculatePKCECodeChallenge(verifier),
+        code_challenge_method: 'S256',
+        ...(acrValues.length > 0 && { acr_values: acrValues.join(' ') }),
+      }).href
+    } catch (thrown) {
+      throw thrown instanceof HanseError ? thrown : this.#unavailable(errorMessageOf(thrown))
+    }
+  }
+
+  /**
+   * Redeems the authorization code, and returns the user's identity with the meta that began the login.
+   *
+   * @throws HanseError LOGIN_INVALID, LOGIN_REFUSED, OIDC_LOGIN_REFUSED, OIDC_PROVIDER_UNAVAILABLE
+   */
+  async complete(
+    { State, Code, ClientNonce, Issuer }: ACLOIDCCallbackParams,
+    key: string,
+    log: Logger,
+  ): Promise<{ readonly identity: LoginIdentity } & Pick<ACLLoginParams, 'Meta'>> {
+    const [method, config, { clock }] = [this.#method, this.#config, this.#dependencies]
+    checkLengths({ State, Code, ClientNonce, Issuer })
+    const pending = openOidcState({ key, method, clientNonce: ClientNonce }, State)
+    const redirectUri = pending && config.redirectUris[pending.redirect]
+    if (pending === undefined || redirectUri === undefined) {
+      throw this.#refused('State and ClientNonce belong to no login, or the auth method has changed since it began')
+    }
+    if (clock.wallMs() >= pending.expiresWallMs) {
+      throw this.#refused(`it took more than ${LOGIN_TIMEOUT_MS / MINUTE_MS} minutes`)
+    }
+    const client = await this.#client(redirectUri)
+    const { issuer, userinfo_endpoint } = client.serverMetadata()
+    const redirected = new URL(redirectUri)
+    // Consul's clients do not pass on the issuer, which the library requires of a provider that announces it.
+    redirected.search = new URLSearchParams({ code: Code, state: State, iss: Issuer || issuer }).toString()
+    const checks = { expectedState: State, expectedNonce: pending.nonce, pkceCodeVerifier: pending.verifier }
+    const tokens = await this.#call('the code exchange', oidc.authorizationCodeGrant(client, redirected, checks))
+    let claims = await verifyJwt(method.Name, config, tokens.id_token ?? '', this.#keys, clock.wallMs())
+    const wanted = [...config.claims.keys(), ...config.listClaims.keys()]
+    if (config.scopes.includes('email')) wanted.push('email')
+    if (userinfo_endpoint !== undefined && wanted.some((claim) => claimAt(claims, claim) === undefined)) {
+      // A failure denies the login, because a selector may grant something for the absence of a group.
+      const request = oidc.fetchUserInfo(client, tokens.access_token, String(claims['sub']))
+      claims = { ...((await this.#call('the UserInfo request', request)) as JsonObject), ...claims }
+    }
+    if (config.logsClaims) {
+      const text = JSON.stringify(claims, (_, value) => (typeof value === 'bigint' ? String(value) : value))
+      log.debug('verified the claims of an OIDC login', {
+        method: method.Name,
+        claims: text.slice(0, MAX_LOGGED_CLAIMS_CHARACTERS),
+      })
+    }
+    return { identity: identityFromClaims(claims, config), Meta: pending.meta }
+  }
+
+  /** The key cache supplies the discovery document, so that anonymous requests cannot flood the provider. */
+  async #client(redirectUri: string): Promise<oidc.Configuration> {
+    const { clientId, clientSecret, caPem, leeways } = this.#config
+    const { discoveryDocument } = await this.#keys.keys().catch((thrown: unknown) => {
+      throw this.#unavailable(errorMessageOf(thrown))
+    })
+    const provider = discoveryDocument as unknown as oidc.ServerMetadata
+    const methods = provider.token_endpoint_auth_methods_supported
+    const usesPost = Array.isArray(methods) && !methods.includes('client_secret_basic')
+    const client = new oidc.Configuration(
+      provider,
+      clientId,
+      { [oidc.clockTolerance]: leeways.skewMs / SECOND_MS },
+      usesPost ? oidc.ClientSecretPost(clientSecret) : basicAuthentication(clientId, clientSecret),
+    )
+    client[oidc.customFetch] = async (url, { body, headers }) => {
+      const form = body instanceof URLSearchParams ? body : undefined
+      // The library normalizes the URI and drops its query, but the provider compares the text.
+      form?.set('redirect_uri', redirectUri)
+      const response = await this.#dependencies
+        .transport({
+          url,
+          headers: { ...headers, 'user-agent': `hanse/${HANSE_VERSION}` },
+          ...(form ? { method: 'POST', body: form.toString() } : { method: 'GET' }),
+          ...(caPem !== undefined && { caPem }),
+        })
+        .catch((thrown: unknown) => {
+          throw this.#unavailable(errorMessageOf(thrown))
+        })
+      if (response.status >= 500) throw this.#unavailable(`"${url}" returned status ${response.status}`)
+      return new Response(response.body, { status: response.status, headers: { 'content-type': 'application/json' } })
+    }
+    return client
+  }
+
+  /** Replaces the library's errors, which carry the provider's response and so may contain tokens. */
+  async #call<T>(step: string, request: Promise<T>): Promise<T> {
+    try {
+      return await request
+    } catch (thrown) {
+      const cause = thrown instanceof Error ? thrown.cause : undefined
+      if (cause instanceof HanseError) throw cause
+      if (thrown instanceof oidc.ResponseBodyError) {
+        throw this.#refused(`the provider rejected ${step} with the error "${printable(thrown.error)}"`)
+      }
+      throw this.#refused(`${step} failed: ${printable(errorMessageOf(cause instanceof Error ? cause : thrown))}`)
+    }
+  }
+
+  #refused(reason: string): HanseError {
+    return aclError('OIDC_LOGIN_REFUSED', { method: this.#method.Name, reason })
+  }
+
+  #unavailable(reason: string): HanseError {
+    return aclError('OIDC_PROVIDER_UNAVAILABLE', { method: this.#method.Name, reason })
+  }
+}
+
+/** The library's own version also percent-encodes "-", "." and "_", which not every provider decodes. */
+function basicAuthentication(clientId: string, clientSecret: string): oidc.ClientAuth {
+  const credentials = btoa(`${encodeURIComponent(clientId)}:${encodeURIComponent(clientSecret)}`)
+  return (_provider, _client, _body, headers) => headers.set('authorization', `Basic ${credentials}`)
+}
+
+function checkLengths(parameters: Readonly<Record<string, string>>): void {
+  for (const [name, { length }] of Object.entries(parameters)) {
+    if (length <= MAX_PARAMETER_CHARACTERS) continue
+    throw aclError('LOGIN_INVALID', { problem: `${name} is longer than ${MAX_PARAMETER_CHARACTERS} characters` })
+  }
+}
+
+const printable = (text: string) => text.slice(0, MAX_REASON_CHARACTERS).replace(/[^ -~]/g, '?')
