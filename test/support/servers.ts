@@ -60,7 +60,7 @@ export interface TestServer {
   readonly client: HttpClient
   /** True until the server has stopped. */
   running: boolean
-  /** The server's log lines. */
+  /** The server's log lines, with those of its audit log. */
   readonly log: readonly string[]
 }
 
@@ -154,6 +154,7 @@ export async function testServers(
           logSink,
           clock: systemClock,
           random: systemRandom,
+          openAuditLog: () => ({ write: (line) => void log.push(line), close: () => {} }),
           openStore: openStore ? () => openStore(name) : async () => sharedStore(engine),
         },
       )

@@ -113,7 +113,7 @@ export const create: Command = {
     ...FORMAT_FLAGS,
     ...NAME,
     ...FIELD_FLAGS,
-    type: { kind: 'string', value: 'type', help: 'Auth method type: kubernetes or jwt (required)' },
+    type: { kind: 'string', value: 'type', help: 'Auth method type: kubernetes, jwt or oidc (required)' },
   },
   async run(context) {
     const { flags } = context
