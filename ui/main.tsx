@@ -3,9 +3,10 @@
  */
 import { render } from 'preact'
 import { AppShell } from './frame.tsx'
+import { resumeLogin } from './parts/login.tsx'
 import { interceptLinks } from './parts/router.ts'
 import { applyColourScheme } from './server/settings.ts'
 
 applyColourScheme()
 interceptLinks()
-render(<AppShell />, document.body)
+void resumeLogin().then(() => render(<AppShell />, document.body))

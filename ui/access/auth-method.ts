@@ -31,6 +31,17 @@ export const AUTH_METHOD_TYPES: Readonly<Record<string, AuthMethodType>> = {
       ClaimMappings: { team: 'team' },
     },
   },
+  oidc: {
+    about: 'People log in through their browser with your OpenID Connect provider.',
+    config: {
+      OIDCDiscoveryURL: 'https://login.example.com',
+      OIDCClientID: 'hanse',
+      OIDCClientSecret: 'The client secret from your provider',
+      OIDCScopes: ['email', 'groups'],
+      AllowedRedirectURIs: ['https://hanse.example.com/ui/oidc/callback', 'http://localhost:8550/oidc/callback'],
+      ListClaimMappings: { groups: 'groups' },
+    },
+  },
   kubernetes: {
     about: 'Pods log in with their service account token, which is verified by the API server of their cluster.',
     config: {

@@ -87,13 +87,18 @@ export function navigateTo(path: string): void {
   requestAnimationFrame(() => document.querySelector<HTMLElement>('h1')?.focus())
 }
 
+/** Changes the URL without adding a history entry. */
+export function replaceUrl(path: string): void {
+  history.replaceState(null, '', path)
+  href.value = path
+}
+
 /** Sets a query parameter, or removes it if the value is empty, without adding a history entry. */
 export function setQueryParameter(name: string, value: string): void {
   const url = new URL(href.value, location.origin)
   if (value === '') url.searchParams.delete(name)
   else url.searchParams.set(name, value)
-  href.value = url.pathname + url.search
-  history.replaceState(null, '', href.value)
+  replaceUrl(url.pathname + url.search)
 }
 
 /** Intercepts internal links, so that navigation does not reload the page. */
