@@ -8,10 +8,9 @@ import { type ACLAuthMethod, findConflictingSpellings } from '#codec'
 import type { IdentitySchema, LoginIdentity } from './bindings.ts'
 import { aclError } from './errors.ts'
 import type { HttpTransport } from './http-transport.ts'
-import { tryParseJsonObject } from './json-path.ts'
 import { jwtIdentitySchema, parseJwtConfig } from './jwt-config.ts'
 import { JwtKeyCache } from './jwt-keys.ts'
-import { jwtLogin, userFromClaims } from './jwt-login.ts'
+import { jwtLogin } from './jwt-login.ts'
 import { KUBERNETES_IDENTITY_SCHEMA, kubernetesLogin, parseKubernetesAuthConfig } from './kubernetes-login.ts'
 import { authMethodNameProblem } from './names.ts'
 import { parseOidcConfig } from './oidc-config.ts'
@@ -72,17 +71,11 @@ export function authMethodIdentitySchema(stored: ACLAuthMethod): IdentitySchema 
 type AuthMethodFactory = (stored: ACLAuthMethod, dependencies: AuthMethodDependencies) => Omit<AuthMethod, 'name'>
 
 const FACTORIES: Readonly<Record<AuthMethodType, AuthMethodFactory>> = {
-  kubernetes: (stored, { transport }) => {
+  kubernetes: (stored, dependencies) => {
     const config = parseKubernetesAuthConfig(stored.Config)
     return {
       schema: KUBERNETES_IDENTITY_SCHEMA,
-      login: async (bearerToken, signal) => {
-        const identity = await kubernetesLogin(stored.Name, config, bearerToken, transport, signal)
-        // The claims can be trusted now, because the API server has verified the token's signature.
-        const claims = tryParseJsonObject(Buffer.from(bearerToken.split('.')[1] ?? '', 'base64url').toString('utf8'))
-        const user = claims && userFromClaims(claims)
-        return { ...(user && { user }), ...identity }
-      },
+      login: (bearerToken, signal) => kubernetesLogin(stored.Name, config, bearerToken, dependencies, signal),
     }
   },
   jwt: (stored, dependencies) => {
