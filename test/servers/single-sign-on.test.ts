@@ -140,35 +140,43 @@ test('single sign-on', async (t) => {
     }
   })
 
-  await t.test('hanse login ignores foreign requests, and saves the token or reports the refusal', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'hanse-login-'))
-    t.after(() => rmSync(folder, { recursive: true }))
-    const sink = join(folder, 'token')
-    const run = async (user: string) => {
-      let output = ''
-      const stream = new PassThrough().on('data', (chunk) => {
-        output += chunk
+  await t.test(
+    'hanse login works through a client agent, ignores foreign requests, and reports a refusal',
+    async () => {
+      const agent = await servers.startClientAgent('a1', { acl: { enabled: true } })
+      const address = agent.ports.http[0] ?? ''
+      await eventually('the agent has joined', async () => {
+        assert.equal((await fetch(`http://${address}/v1/internal/ui/oidc-auth-methods`)).status, 200)
       })
-      const env = { CONSUL_HTTP_ADDR: s1.agent.ports.http[0], BROWSER: 'true' }
-      const flags = ['-type=oidc', '-method=company', `-token-sink-file=${sink}`]
-      const io = { env, stdin: new PassThrough(), stdout: stream, stderr: stream, signal: t.signal }
-      const status = runCommandLine(['login', ...flags, `-oidc-callback-listen-addr=localhost:${port}`], io)
-      await eventually('the URL is printed', () => assert.match(output, /https:/))
-      const url = /https:\S+/.exec(output)?.[0] ?? ''
-      assert.equal((await fetch(`http://localhost:${port}/oidc/callback?state=x&code=y`)).status, 404)
-      const page = await (await fetch(await provider.signIn(url, user))).text()
-      return { status: await status, page, output }
-    }
-    const cancelled = await run('')
-    assert.equal(cancelled.status, 1)
-    assert.match(cancelled.output, /the identity provider returned access_denied/)
-    const unbound = await run('bob')
-    assert.equal(unbound.status, 1)
-    assert.match(unbound.page, /Permission denied/)
-    assert.equal((await run('ada')).status, 0)
-    const token = await send(s1.client, 'GET', '/v1/acl/token/self', undefined, readFileSync(sink, 'utf8'))
-    assert.equal(token.LoginUser.Subject, 'ada')
-  })
+      const folder = mkdtempSync(join(tmpdir(), 'hanse-login-'))
+      t.after(() => rmSync(folder, { recursive: true }))
+      const sink = join(folder, 'token')
+      const run = async (user: string) => {
+        let output = ''
+        const stream = new PassThrough().on('data', (chunk) => {
+          output += chunk
+        })
+        const env = { CONSUL_HTTP_ADDR: address, BROWSER: 'true' }
+        const flags = ['-type=oidc', '-method=company', `-token-sink-file=${sink}`]
+        const io = { env, stdin: new PassThrough(), stdout: stream, stderr: stream, signal: t.signal }
+        const status = runCommandLine(['login', ...flags, `-oidc-callback-listen-addr=localhost:${port}`], io)
+        await eventually('the URL is printed', () => assert.match(output, /https:/))
+        const url = /https:\S+/.exec(output)?.[0] ?? ''
+        assert.equal((await fetch(`http://localhost:${port}/oidc/callback?state=x&code=y`)).status, 404)
+        const page = await (await fetch(await provider.signIn(url, user))).text()
+        return { status: await status, page, output }
+      }
+      const cancelled = await run('')
+      assert.equal(cancelled.status, 1)
+      assert.match(cancelled.output, /the identity provider returned access_denied/)
+      const unbound = await run('bob')
+      assert.equal(unbound.status, 1)
+      assert.match(unbound.page, /Permission denied/)
+      assert.equal((await run('ada')).status, 0)
+      const token = await send(s1.client, 'GET', '/v1/acl/token/self', undefined, readFileSync(sink, 'utf8'))
+      assert.equal(token.LoginUser.Subject, 'ada')
+    },
+  )
 
   await t.test('the settings take effect, and a change voids pending logins', async () => {
     const pending = await signIn('ada')

@@ -86,7 +86,8 @@ test('a JWT login returns a token that is valid immediately in both datacenters,
   withFederation(async (all) => {
     const [dc1, dc2] = [all.of('dc1'), all.of('dc2')]
     await method(dc1, JWT_METHOD, `\${value.name}`)
-    const token = await login(dc1, jwt({ name: 'web' }))
+    const token = await login(dc1, jwt({ name: 'web', sub: 'job-7' }))
+    assert.deepEqual(token.LoginUser, { Subject: 'job-7', Name: '' })
     assert.equal(token.Local, false)
     assert.equal(token.AuthMethod, 'm')
     assert.equal(token.Description, 'token created via login: {"pod":"default/web-1"}')
