@@ -3,11 +3,11 @@
  *
  * Source: docs/protocol/rpc.md §10 "ACL"; test/vectors/http-acl.json "acl auth methods and login (errors)".
  */
-import { type Clock, formatDuration } from '#base'
+import { formatDuration } from '#base'
 import { type ACLAuthMethod, findConflictingSpellings } from '#codec'
 import type { IdentitySchema, LoginIdentity } from './bindings.ts'
 import { aclError } from './errors.ts'
-import type { HttpTransport } from './http-transport.ts'
+import type { AuthMethodDependencies } from './http-transport.ts'
 import { jwtIdentitySchema, parseJwtConfig } from './jwt-config.ts'
 import { JwtKeyCache } from './jwt-keys.ts'
 import { jwtLogin } from './jwt-login.ts'
@@ -17,12 +17,6 @@ import { parseOidcConfig } from './oidc-config.ts'
 import type { OidcLogin } from './oidc-login.ts'
 import type { TokenTtlBounds } from './prepare-token.ts'
 import { HIDDEN_SECRET } from './resolve.ts'
-
-/** The dependencies of a login: an HTTP transport to the identity provider, and a clock. */
-export interface AuthMethodDependencies {
-  readonly transport: HttpTransport
-  readonly clock: Clock
-}
 
 /**
  * An auth method that is ready for logins. This object caches fetched keys, so reuse it while the stored auth method is

@@ -6,7 +6,7 @@
  */
 import { request as httpRequest } from 'node:http'
 import { Agent, request as httpsRequest } from 'node:https'
-import { errorCodeOf, trustSystemCas } from '#base'
+import { type Clock, errorCodeOf, trustSystemCas } from '#base'
 
 export interface IdentityProviderRequest {
   readonly method: 'GET' | 'POST'
@@ -32,6 +32,12 @@ export interface IdentityProviderResponse {
  *   or timeout
  */
 export type HttpTransport = (providerRequest: IdentityProviderRequest) => Promise<IdentityProviderResponse>
+
+/** The dependencies of a login: an HTTP transport to the identity provider, and a clock. */
+export interface AuthMethodDependencies {
+  readonly transport: HttpTransport
+  readonly clock: Clock
+}
 
 /** Maximum response size. */
 export const MAX_PROVIDER_RESPONSE_BYTES = 1024 * 1024

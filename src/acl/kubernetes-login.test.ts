@@ -185,8 +185,8 @@ test('prepareAuthMethod() rejects the recorded invalid requests and unusable con
   let checked = 0
   for (const { request, response } of recordedExchanges) {
     if (!/^\/v1\/acl\/auth-method(\?|$)/.test(request.path) || request.method !== 'PUT') continue
-    // Hanse does not support the aws-iam type.
-    const message = response.body.replace('rpc error making call: ', '').replace('aws-iam ', '')
+    // Hanse does not support the aws-iam type, and the recorded edition of Consul lacks oidc.
+    const message = response.body.replace('rpc error making call: ', '').replace(/aws-iam (.*)\]/, '$1 oidc]')
     const primary = !request.path.includes('dc=dc2')
     assert.throws(() => write(JSON.parse(request.body ?? ''), primary), { message, status: response.status })
     checked++
