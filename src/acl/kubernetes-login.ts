@@ -13,6 +13,7 @@ import { AuthMethodConfigReader, authMethodConfigError } from './config-reader.t
 import { aclError } from './errors.ts'
 import type { HttpTransport, IdentityProviderRequest, IdentityProviderResponse } from './http-transport.ts'
 import { stringAtPath, tryParseJsonObject, valueAtPath } from './json-path.ts'
+import { userFromClaims } from './jwt-login.ts'
 
 export interface KubernetesAuthConfig {
   /** The API server's address, as `https://host:port` without a trailing slash. */
@@ -102,7 +103,8 @@ export async function kubernetesLogin(
     throw refused(method, `it is older than the annotation ${MAX_AGE_ANNOTATION} of its service account allows`)
   const pod = reviewedPod(reviewed, claims, namespace)
   const identity = serviceAccountIdentity(namespace, annotation(SERVICE_NAME_ANNOTATION) || name, uid)
-  return pod === undefined ? identity : { ...identity, pod }
+  const user = userFromClaims(claims)
+  return { ...identity, ...(pod && { pod }), ...(user && { user }) }
 }
 
 /** Maximum length of a Kubernetes object name. */
