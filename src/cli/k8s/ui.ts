@@ -16,7 +16,7 @@ const MAX_PORT = 65_535
 
 /** Other users can read a process's arguments, so the browser gets a private file that redirects to the link. */
 async function openPrivately(link: string, folder: string, { env, warn }: CommandContext): Promise<void> {
-  const file = join(folder, 'hanse.html')
+  const file = join(folder, 'sign-in.html')
   writeFileSync(file, `<!doctype html><meta http-equiv="refresh" content="0;url=${link}">`, { mode: 0o600 })
   if (!(await openBrowser(pathToFileURL(file), env))) warn('No browser could be started. Open the link yourself.')
 }

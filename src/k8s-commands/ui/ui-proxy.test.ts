@@ -7,8 +7,10 @@ import http from 'node:http'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { ManualClock, MINUTE_MS } from '#base'
-import { ClusterTools, serveUi, withClusterConnection } from '#k8s-commands'
-import { contextCluster } from '../support/context-cluster.ts'
+import { contextCluster } from '../../../test/support/context-cluster.ts'
+import { withClusterConnection } from '../cluster/cluster-connection.ts'
+import { ClusterTools } from '../cluster/cluster-tools.ts'
+import { serveUi } from './ui-proxy.ts'
 
 async function startProxy(context: string) {
   const [stop, clock] = [new AbortController(), new ManualClock()]

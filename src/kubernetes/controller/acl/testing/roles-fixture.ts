@@ -1,0 +1,4 @@
+/**
+ * Lets the tests of other folders create the controller's access roles.
+ */
+export { reconcileAccessRoles } from '../access-roles.ts'
