@@ -5,13 +5,13 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { COMMANDS } from './commands.ts'
-import { runCommand } from './test-run.ts'
 import { contextCluster } from '../../test/support/context-cluster.ts'
 import { eventually } from '../../test/support/eventually.ts'
 import { TestBed } from '../../test/support/federation.ts'
 import { GLOBAL_MANAGEMENT, startInvitedPair } from '../../test/support/invited.ts'
 import { HANSE, Programs } from '../../test/support/programs.ts'
+import { COMMANDS } from './commands.ts'
+import { runCommand } from './test-run.ts'
 
 /** These start a proxy, or use the network or the agent of their machine. */
 const ON_THIS_MACHINE = [

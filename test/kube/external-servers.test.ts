@@ -312,7 +312,10 @@ test('a cluster joins the servers of another cluster', SLOW, async () => {
     controller: { replicas: 1 },
   })
   await clusters.until('the servers are healthy', inCluster('west', 'hanse k8s status'))
-  const address = clusters.sh(`set -e\n${guide.expose.replaceAll('dc1', CONTEXTS.west)}`).split('\n').slice(-1)
+  const address = clusters
+    .sh(`set -e\n${guide.expose.replaceAll('dc1', CONTEXTS.west)}`)
+    .split('\n')
+    .slice(-1)
   deploy(clusters, CONTEXTS.west, 'web', { clusterIP: CLUSTER_IP })
   run('east', guide.createSecret)
   clusters.write('east.yaml', valuesOf('east', address).replace(/grpcPort.*/, 'skipServerWatch: true'))

@@ -1,7 +1,7 @@
 /**
  * `hanse connect status`: lists a datacenter's proxies, and whether each has its configuration.
  */
-import { escapeControlCharacters, HanseError, SECOND_MS, sleep, splitQualifiedName, systemClock } from '#base'
+import { escapeControlCharacters, SECOND_MS, sleep, splitQualifiedName, systemClock } from '#base'
 import { CONNECTED_PROXIES_RESOURCE } from '#client'
 import { AcknowledgementsReply, encodeGoJson, list, ProxiesReply, type ProxyStatus, struct } from '#codec'
 import type { ClusterConnection, WaitCheck } from '#k8s-commands'
@@ -127,11 +127,12 @@ async function waitInCluster(
 ): Promise<Result> {
   const sinceMs = systemClock.nowMs()
   const { checkCustomResources, failedCheck, listPodsWithoutSidecar, waitForController } = await import('#k8s-commands')
+  const { kubernetesError } = await import('#kubernetes')
   const { tools } = cluster
   // These are not retried, so that a wrong context or release, or a missing role, fails at once.
   const settings = await cluster.settings()
   await cluster.access().catch((error: unknown) => {
-    if (error instanceof HanseError && error.code === 'CLUSTER_ACCESS_DENIED') throw error
+    if (kubernetesError.is(error, 'CLUSTER_ACCESS_DENIED')) throw error
   })
   const service = flags.string('service')?.replace('/', '_') ?? ''
   const namespace = service.includes('_') ? splitQualifiedName(service).namespace : undefined
