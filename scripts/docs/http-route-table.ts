@@ -361,6 +361,14 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'Sets which config entries an invited datacenter may write (`hanse federation grant`). The body specifies the `Datacenter` and its complete new list of `ConfigWritePrefixes`. If `PreviousPrefixes` is set, the write fails unless that is the current list.',
       'acl:write and operator:write',
     ],
+    'GET /v1/internal/declared-members': [
+      'Lists the unredeemed `Invitations` that the controller has created for `global.federation.members`, without their secrets.',
+      'operator:read',
+    ],
+    'PUT /v1/internal/declared-members': [
+      'Applies one entry of `global.federation.members`: sets the `ConfigWritePrefixes` of a `Datacenter` that is a member, and otherwise returns an `Invitation`. With `Removed`, it only revokes such invitations. Works only on the servers of the primary datacenter.',
+      'acl:write and operator:write',
+    ],
     'GET /v1/federation/server-ca': [
       'Returns the server CA to put in the federation secret. Works only in the primary datacenter. The response includes the private key if the primary generated the CA. While the servers still use the certificates from their `tls` settings, the response has `Source` set to `tls` and contains no CA.',
       'operator:read; reading the private key requires a global management token',

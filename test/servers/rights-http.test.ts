@@ -398,6 +398,13 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
     shows: /Cannot invite/,
     status: 400,
   },
+  'GET /v1/internal/declared-members': { needs: [operator('read')], shows: /Invitations/ },
+  'PUT /v1/internal/declared-members': {
+    needs: [acl('write'), operator('write')],
+    body: { Datacenter: 'dc9' },
+    shows: /Cannot invite/,
+    status: 400,
+  },
   'PUT /v1/federation/grant': {
     needs: [acl('write'), operator('write')],
     body: { Datacenter: 'dc9' },
@@ -522,6 +529,8 @@ const ENDS_THE_SERVER = 'PUT /v1/agent/leave'
 const SERVERS_ONLY = [
   'PUT /v1/federation/join',
   'GET /v1/federation/server-ca',
+  'GET /v1/internal/declared-members',
+  'PUT /v1/internal/declared-members',
   'PUT /v1/federation/promotion-key',
   'PUT /v1/federation/promote/signed',
   'GET /v1/federation/replication-token',

@@ -237,6 +237,8 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Coordinate.ListNodes': { needs: [node('read')] },
   'Coordinate.Node': { needs: [node('read')], args: ON_LEDGER },
   'Coordinate.Update': { needs: [node('write')], args: { ...ON_LEDGER, Coord: coordinate } },
+  'Federation.Declare': { needs: [acl('write'), operator('write')], args: { Member: 'dc9' }, shows: FAILED },
+  'Federation.DeclaredInvitations': { needs: [operator('read')], shows: DONE },
   'Federation.Evict': { needs: [acl('write'), operator('write')], args: { Member: 'dc9' }, shows: FAILED },
   'Federation.ExportServerCA': { needs: [operator('read')], shows: DONE },
   'Federation.Grant': { needs: [acl('write'), operator('write')], args: { Member: 'dc9' }, shows: FAILED },

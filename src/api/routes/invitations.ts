@@ -4,6 +4,11 @@
  */
 
 import {
+  DCSpecificRequest,
+  DeclaredInvitations,
+  DeclareMemberBody,
+  DeclareMemberReply,
+  DeclareMemberRequest,
   FederationInviteBody,
   FederationInviteReply,
   FederationInviteRequest,
@@ -71,6 +76,18 @@ export function federationInvitationRoutes(context: RouteContext): Route[] {
     await run('Federation.Grant', GrantConfigWriteRequest.of({ Member, ...rest }), request)
     return EMPTY_RESPONSE
   })
+  const declare = accessWriteHandler(context, 'Member', async (request, check) => {
+    const { Datacenter: Member, ...rest } = await bodyOf(DeclareMemberBody, 'DeclareBody', request, check)
+    return await respond(
+      DeclareMemberReply,
+      'Federation.Declare',
+      DeclareMemberRequest.of({ Member, ...rest }),
+      request,
+    )
+  })
+  const declared = uncachedHandler((request) =>
+    respond(DeclaredInvitations, 'Federation.DeclaredInvitations', DCSpecificRequest.of(), request),
+  )
   const serverCa = uncachedHandler((request) =>
     respond(ServerCAExport, 'Federation.ExportServerCA', ServerCARequest.of(), request),
   )
@@ -78,6 +95,7 @@ export function federationInvitationRoutes(context: RouteContext): Route[] {
     { pattern: '/v1/federation/invitation', methods: { PUT: invite }, rejectsParams: 'nothing' },
     { pattern: '/v1/federation/join', methods: { PUT: join }, rejectsParams: 'nothing' },
     { pattern: '/v1/federation/grant', methods: { PUT: grant }, rejectsParams: 'nothing' },
+    { pattern: '/v1/internal/declared-members', methods: { GET: declared, PUT: declare }, rejectsParams: 'nothing' },
     { pattern: '/v1/federation/server-ca', methods: { GET: serverCa }, rejectsParams: 'nothing' },
   ]
 }

@@ -64,6 +64,31 @@ export const GrantConfigWriteRequest = struct('GrantRequest', {
 })
 export type GrantConfigWriteRequest = ReturnType<typeof GrantConfigWriteRequest.of>
 
+const declaredMemberFields = {
+  ConfigWritePrefixes: list(string),
+  OutboundOnly: bool,
+  /** The ID of an earlier declared invitation that stays valid. The others are revoked. */
+  KeepInvitation: string,
+  /** Set if the datacenter is no longer declared, which only revokes its declared invitations. */
+  Removed: bool,
+}
+
+/** The HTTP body with which the controller applies an entry of `global.federation.members`. */
+export const DeclareMemberBody = struct('DeclareBody', { Datacenter: string, ...declaredMemberFields })
+
+/** Sets the grants of `Member` if it has joined, and otherwise invites it. */
+export const DeclareMemberRequest = struct('DeclareRequest', { Token: string, Member: string, ...declaredMemberFields })
+export type DeclareMemberRequest = ReturnType<typeof DeclareMemberRequest.of>
+
+/** `Invitation` is empty unless the datacenter was invited. */
+export const DeclareMemberReply = struct('DeclareReply', { Invitation: string })
+
+/** The unredeemed invitations of declared members, without their secrets. */
+export const DeclaredInvitations = struct('DeclaredInvitations', {
+  Invitations: list(struct('DeclaredInvitation', { ID: string, Datacenter: string, Usable: bool })),
+})
+export type DeclaredInvitations = ReturnType<typeof DeclaredInvitations.of>
+
 /** Tells a running datacenter to redeem an invitation. */
 export const FederationJoinRequest = struct('JoinRequest', { Token: string, SecretInvitation: string })
 export type FederationJoinRequest = ReturnType<typeof FederationJoinRequest.of>

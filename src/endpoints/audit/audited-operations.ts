@@ -26,6 +26,8 @@ const ROUTINE: ReadonlySet<string> = new Set([
  */
 export const FEDERATION_AUDIT_CATEGORIES: Readonly<Record<string, 'write' | 'read' | 'routine'>> = {
   'Federation.DecideExposed': 'write',
+  'Federation.Declare': 'write',
+  'Federation.DeclaredInvitations': 'routine',
   'Federation.Evict': 'write',
   'Federation.ExchangePromotion': 'routine',
   'Federation.ExportServerCA': 'read',
@@ -83,6 +85,7 @@ const FEDERATION_FIELDS: Readonly<Record<string, readonly string[]>> = {
   rotate: ['Target'],
   compromised: ['Compromised'],
   configWrite: ['ConfigWritePrefixes'],
+  removed: ['Removed'],
   deleteTokens: ['DeleteTokens'],
   deleteAuthMethods: ['DeleteAuthMethods'],
   keep: ['Keep'],

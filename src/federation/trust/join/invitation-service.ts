@@ -16,10 +16,12 @@ import { defineMemberOperation } from '../member-authorization.ts'
 import { watchState } from '../reconcile.ts'
 import type { TrustCore, TrustTaskRole } from '../trust-core.ts'
 import { type FederationJoinContext, readLeaderTaskProblems, readState } from './context.ts'
+import { createDeclaredInvitationsOperation, createDeclareMemberOperation } from './declare-operations.ts'
 import {
   createExportServerCaOperation,
   createGrantConfigWriteOperation,
   createInviteOperation,
+  createInviter,
 } from './invite-operations.ts'
 import { FederationJoiner } from './joiner.ts'
 import { JOIN_FILE_POLL_MS } from './polled-file.ts'
@@ -67,8 +69,11 @@ export class InvitationService {
       const own = wanIdentity.current()
       return asPrimary() ?? (own && copies.get([own], () => ({ ...own, caPem: '' })))
     }
+    const inviter = createInviter(context, keeper)
     core.addOperations(
-      createInviteOperation(context, keeper),
+      createInviteOperation(context, inviter),
+      createDeclareMemberOperation(context, inviter),
+      createDeclaredInvitationsOperation(context),
       createGrantConfigWriteOperation(context),
       createExportServerCaOperation(context),
       defineMemberOperation({

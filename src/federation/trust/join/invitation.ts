@@ -35,6 +35,8 @@ export interface Invitation {
   readonly direct?: true
   /** Set if the invited datacenter accepts no connections from the others. */
   readonly outboundOnly?: true
+  /** Set if a controller has created the invitation. It then serves only for a datacenter's first join. */
+  readonly declared?: true
   /** The ID of the server CA that the primary must present. */
   readonly caId: string
   readonly id: string
@@ -61,6 +63,7 @@ const FIELDS: Readonly<Record<keyof Invitation, (value: unknown) => boolean>> = 
     Array.isArray(value) && value.length > 0 && value.length <= MAX_INVITATION_GATEWAYS && value.every(isAddress),
   direct: (value) => value === undefined || value === true,
   outboundOnly: (value) => value === undefined || value === true,
+  declared: (value) => value === undefined || value === true,
   caId: matches(/^[0-9a-f]{64}$/),
   id: matches(/^[\w-]{1,64}$/),
   secret: matches(/^[\w-]{1,128}$/),

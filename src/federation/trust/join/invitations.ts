@@ -6,9 +6,14 @@
  */
 import { hash, type KeyObject } from 'node:crypto'
 import { credentialHash, DAY_MS, type Random, uuid } from '#base'
-import { activeFederationMembers, findActiveFederationMember, withUpdatedFederationMember } from '#ca'
+import {
+  activeFederationMembers,
+  findActiveFederationMember,
+  isFormerFederationMember,
+  withUpdatedFederationMember,
+} from '#ca'
 import { FederationMember, type FederationTrust, type RedeemInvitationRequest } from '#codec'
-import type { WriteTx } from '#state'
+import type { ReadTx, WriteTx } from '#state'
 import { RENEWAL_ID_SECRET_PREFIX } from '../identity/renewal.ts'
 import { putJsonSecret, readJsonSecret, type TrustTablesReader } from '../identity/stored-identity.ts'
 import { MAX_MEMBER_DATACENTERS } from '../registration.ts'
@@ -28,20 +33,54 @@ export interface StoredInvitation {
   readonly prefixes: readonly string[] | null
   /** Identifies the key and credential of the request that has redeemed the invitation. */
   readonly redeemedBy?: string
+  /** Set for a declared member's invitation: the contents that can become outdated before it expires. */
+  readonly declared?: { readonly caId: string; readonly gateways: readonly string[] }
 }
 
-export function deleteInvitations(tx: WriteTx, matches: (invitation: StoredInvitation) => boolean): void {
-  for (const { Name, SecretValue } of tx.trustSecrets.withPrefix(PREFIX)) {
-    if (matches(JSON.parse(SecretValue))) tx.deleteTrustSecret(Name)
-  }
+type ListedInvitation = StoredInvitation & { readonly id: string }
+
+export function listInvitations(tx: Pick<ReadTx, 'trustSecrets'>): readonly ListedInvitation[] {
+  return tx.trustSecrets
+    .withPrefix(PREFIX)
+    .map(({ Name, SecretValue }) => ({ ...JSON.parse(SecretValue), id: Name.slice(PREFIX.length) }))
 }
 
-/** Stores an invitation, which replaces any unused one for the same datacenter. @throws INVITE_NOT_POSSIBLE */
-export function storeInvitation(tx: WriteTx, id: string, invitation: StoredInvitation): void {
-  const { datacenter, createdAtMs } = invitation
+export function deleteInvitations(tx: WriteTx, matches: (invitation: ListedInvitation) => boolean): void {
+  for (const { id } of listInvitations(tx).filter(matches)) tx.deleteTrustSecret(PREFIX + id)
+}
+
+export function revokeDeclaredInvitations(tx: WriteTx, datacenter: string, keptId = ''): void {
   deleteInvitations(
     tx,
-    (each) => each.expiresAtMs + RETENTION_MS < createdAtMs || (each.datacenter === datacenter && !each.redeemedBy),
+    (each) => each.datacenter === datacenter && !!each.declared && !each.redeemedBy && each.id !== keptId,
+  )
+}
+
+/** Returns why only an operator may invite this datacenter, or undefined. */
+export function declaredInvitationRefusal(
+  tx: Pick<ReadTx, 'federationTrust' | 'memberReports'>,
+  datacenter: string,
+): string | undefined {
+  const trust = tx.federationTrust()
+  if (findActiveFederationMember(trust, datacenter)) return 'the datacenter is a member already'
+  if (isFormerFederationMember(trust, datacenter)) return 'the datacenter has left or was evicted'
+  const witness = tx.memberReports.all().find(({ LostEvictions }) => LostEvictions?.includes(datacenter))
+  return witness && `"${witness.Datacenter}" reports that the datacenter was evicted`
+}
+
+/**
+ * Stores an invitation. An operator's invitation replaces all unused ones for the same datacenter.
+ * @throws INVITE_NOT_POSSIBLE
+ */
+export function storeInvitation(tx: WriteTx, id: string, invitation: StoredInvitation): void {
+  const { datacenter, createdAtMs, declared } = invitation
+  const reason = declared && declaredInvitationRefusal(tx, datacenter)
+  if (reason) throw joinError('INVITE_NOT_POSSIBLE', { datacenter, reason })
+  deleteInvitations(
+    tx,
+    (each) =>
+      each.expiresAtMs + RETENTION_MS < createdAtMs ||
+      (!declared && each.datacenter === datacenter && !each.redeemedBy),
   )
   if (tx.trustSecrets.withPrefix(PREFIX).length >= MAX_INVITATIONS) {
     const reason = `the limit of ${MAX_INVITATIONS} invitations within a day has been reached`
@@ -88,6 +127,8 @@ export function redeemInvitation(
   const endedLater = ({ Datacenter, Status, EndedAt }: FederationMember) =>
     Datacenter === datacenter && Status !== 'active' && Date.parse(EndedAt) > invitation.createdAtMs
   if (trust?.Members?.some(endedLater)) throw refused('the datacenter has left or was evicted since it was invited')
+  const reason = invitation.declared && declaredInvitationRefusal(tx, datacenter)
+  if (reason) throw refused(reason)
   if (datacenter === trust?.Primary) throw refused('the datacenter is the primary')
   if (!before && activeFederationMembers(trust).length >= MAX_MEMBER_DATACENTERS)
     throw refused('the federation has reached the maximum number of member datacenters')
@@ -97,6 +138,7 @@ export function redeemInvitation(
     return { ...each, Members: [...(each.Members ?? []), member] }
   })
   tx.deleteTrustSecret(RENEWAL_ID_SECRET_PREFIX + datacenter)
+  revokeDeclaredInvitations(tx, datacenter, request.InvitationID)
   putJsonSecret<StoredInvitation>(tx, PREFIX + request.InvitationID, { ...invitation, redeemedBy })
   return member
 }

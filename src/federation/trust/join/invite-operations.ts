@@ -22,6 +22,7 @@ import {
   defineWriteOperation,
   listLocalMeshGateways,
 } from '#endpoints'
+import type { ReadTx, WriteTx } from '#state'
 import { usableGatewayAddresses } from '../../gateways/gateway-locator.ts'
 import { membersNotTrustingCa, type ServerCaReconciler } from '../identity/server-ca-reconciler.ts'
 import {
@@ -41,7 +42,7 @@ import {
   PLACEHOLDER_PRIMARY_NAME,
   renderInvitation,
 } from './invitation.ts'
-import { storeInvitation } from './invitations.ts'
+import { revokeDeclaredInvitations, storeInvitation } from './invitations.ts'
 import { outboundInviteRefusal } from './outbound-only.ts'
 import { activateFederation, ownServerAddresses, ownSettingsRefusal, tlsGossipRefusal } from './without-gateways.ts'
 
@@ -96,7 +97,25 @@ export function wouldLegacyMembersRejectInvitee(
   return findActiveFederationMember(trust, datacenter)?.JoinedBy !== 'invitation'
 }
 
-export function createInviteOperation(context: FederationJoinContext, keeper: ServerCaReconciler) {
+/** The addresses at which an invited datacenter can reach the primary now. */
+export function invitationAddresses({ core }: FederationJoinContext, tx: ReadTx): readonly string[] {
+  const gateways = usableGatewayAddresses(listLocalMeshGateways(tx), 'wan', 'local')
+  const hops = core.dependencies.direct
+    ? ownServerAddresses(core)
+    : gateways.map(({ host, port }) => formatHostPort(host, port))
+  return [...new Set(hops)].sort().slice(0, MAX_INVITATION_GATEWAYS)
+}
+
+export interface Inviter {
+  /** @param declared - set for a declared member, with the ID of its earlier invitation that stays valid */
+  invite(
+    call: CallContext,
+    args: FederationInviteRequest,
+    declared?: { readonly keptId: string },
+  ): Promise<FederationInviteReply>
+}
+
+export function createInviter(context: FederationJoinContext, keeper: ServerCaReconciler): Inviter {
   const { core, domain, acls, caFiles } = context
   const { direct } = core.dependencies
 
@@ -120,16 +139,8 @@ export function createInviteOperation(context: FederationJoinContext, keeper: Se
     return `the primary's new server CA is not active yet; activation is waiting for ${names.join(', ') || 'the primary'}`
   }
 
-  return defineWriteOperation({
-    name: 'Federation.Invite',
-    args: FederationInviteRequest,
-    reply: FederationInviteReply,
-    scope: 'primary',
-    onLeader: true,
-    // Without gateways, the first invitation is what starts the federation.
-    checkSent: () => (direct && core.isPrimary ? undefined : core.requireSupport()),
-    authorize: authorizeTrustChange,
-    async run(call, { Member: datacenter, TTL, ConfigWritePrefixes, OutboundOnly }) {
+  return {
+    async invite(call, { Member: datacenter, TTL, ConfigWritePrefixes, OutboundOnly }, declared) {
       const refused = (reason: string) =>
         joinError('INVITE_NOT_POSSIBLE', { datacenter: datacenter.slice(0, 64), reason })
       const { state, clock, random } = call
@@ -145,11 +156,11 @@ export function createInviteOperation(context: FederationJoinContext, keeper: Se
       if (unfit !== undefined) throw refused(`the primary ${unfit}`)
       await activateFederation(core, call.signal())
       core.requireRecord()
-      const gateways = usableGatewayAddresses(readState(context, listLocalMeshGateways), 'wan', 'local')
+      const gateways = readState(context, (tx) => invitationAddresses(context, tx))
       if (gateways.length === 0 && !direct)
         throw refused('the primary has no healthy mesh gateway that exposes its servers (-expose-servers)')
       const reason =
-        callerRefusal(context, call) ??
+        (declared ? undefined : callerRefusal(context, call)) ??
         prefixesRefusal(ConfigWritePrefixes) ??
         (await tlsGossipRefusal(core, datacenter)) ??
         (await signerRefusal(datacenter))
@@ -168,16 +179,19 @@ export function createInviteOperation(context: FederationJoinContext, keeper: Se
         if (!signer) throw refused("the primary's new server CA is not active yet")
         tx.updateFederationTrust(withIssuerBindingEnabled)
         if (direct) switchToTlsGossip(tx)
-        storeInvitation(tx, id, { datacenter, secretHash: credentialHash(secret), createdAtMs, expiresAtMs, prefixes })
+        if (declared) revokeDeclaredInvitations(tx, datacenter, declared.keptId)
+        storeInvitation(tx, id, {
+          ...{ datacenter, secretHash: credentialHash(secret), createdAtMs, expiresAtMs, prefixes },
+          ...(declared && { declared: { caId: signer.ca.ID, gateways } }),
+        })
         return signer.ca.ID
       })
-      const hops = direct ? ownServerAddresses(core) : gateways.map(({ host, port }) => formatHostPort(host, port))
-      const addresses = [...new Set(hops)].sort()
       const Invitation = renderInvitation({
-        ...{ primary: core.datacenter, datacenter, gateways: addresses.slice(0, MAX_INVITATION_GATEWAYS), caId },
+        ...{ primary: core.datacenter, datacenter, gateways, caId },
         ...{ id, secret, expiresAtMs, acls, encrypted: core.dependencies.wan?.encrypted ?? false, domain },
         ...(direct && { direct: true }),
         ...(OutboundOnly && { outboundOnly: true }),
+        ...(declared && { declared: true }),
       })
       return FederationInviteReply.of({
         Invitation,
@@ -186,7 +200,38 @@ export function createInviteOperation(context: FederationJoinContext, keeper: Se
         OutboundOnly,
       })
     },
+  }
+}
+
+export function createInviteOperation({ core }: FederationJoinContext, inviter: Inviter) {
+  return defineWriteOperation({
+    name: 'Federation.Invite',
+    args: FederationInviteRequest,
+    reply: FederationInviteReply,
+    scope: 'primary',
+    onLeader: true,
+    // Without gateways, the first invitation is what starts the federation.
+    checkSent: () => (core.dependencies.direct && core.isPrimary ? undefined : core.requireSupport()),
+    authorize: authorizeTrustChange,
+    run: (call, args) => inviter.invite(call, args),
   })
+}
+
+/** Replaces a member's grants. @throws GRANT_NOT_POSSIBLE */
+export function grantConfigWrite(
+  tx: WriteTx,
+  { Member, ConfigWritePrefixes, PreviousPrefixes }: GrantConfigWriteRequest,
+): void {
+  const refused = (reason: string) => joinError('GRANT_NOT_POSSIBLE', { datacenter: Member.slice(0, 64), reason })
+  const reason = prefixesRefusal(ConfigWritePrefixes)
+  if (reason !== undefined) throw refused(reason)
+  const member = findActiveFederationMember(tx.federationTrust(), Member)
+  if (!member) throw refused('it is not a member of the federation')
+  if (!member.CredentialHashes?.length) throw refused('it did not join by invitation')
+  if (PreviousPrefixes && JSON.stringify(PreviousPrefixes) !== JSON.stringify(member.ConfigWritePrefixes ?? []))
+    throw refused('its prefixes were changed concurrently. Run the command again')
+  const granted = { ConfigWritePrefixes: distinct(ConfigWritePrefixes ?? []) }
+  tx.updateFederationTrust((trust) => withUpdatedFederationMember(trust, Member, (each) => ({ ...each, ...granted })))
 }
 
 export function createGrantConfigWriteOperation(context: FederationJoinContext) {
@@ -198,22 +243,11 @@ export function createGrantConfigWriteOperation(context: FederationJoinContext) 
     scope: 'primary',
     checkSent: () => core.requireSupport(),
     authorize: authorizeTrustChange,
-    async run(call, { Member, ConfigWritePrefixes, PreviousPrefixes }) {
-      const refused = (reason: string) => joinError('GRANT_NOT_POSSIBLE', { datacenter: Member.slice(0, 64), reason })
+    async run(call, args) {
       core.requireRecord()
-      const reason = callerRefusal(context, call) ?? prefixesRefusal(ConfigWritePrefixes)
-      if (reason !== undefined) throw refused(reason)
-      const granted = { ConfigWritePrefixes: distinct(ConfigWritePrefixes ?? []) }
-      await call.state.write((tx) => {
-        const member = findActiveFederationMember(tx.federationTrust(), Member)
-        if (!member) throw refused('it is not a member of the federation')
-        if (!member.CredentialHashes?.length) throw refused('it did not join by invitation')
-        if (PreviousPrefixes && JSON.stringify(PreviousPrefixes) !== JSON.stringify(member.ConfigWritePrefixes ?? []))
-          throw refused('its prefixes were changed concurrently. Run the command again')
-        tx.updateFederationTrust((trust) =>
-          withUpdatedFederationMember(trust, Member, (each) => ({ ...each, ...granted })),
-        )
-      })
+      const reason = callerRefusal(context, call)
+      if (reason !== undefined) throw joinError('GRANT_NOT_POSSIBLE', { datacenter: args.Member.slice(0, 64), reason })
+      await call.state.write((tx) => grantConfigWrite(tx, args))
       return Empty.of()
     },
   })

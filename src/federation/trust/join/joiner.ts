@@ -185,6 +185,9 @@ export class FederationJoiner {
       throw joinError('INVITATION_EXPIRED', { datacenter, expiredAt: new Date(invitation.expiresAtMs).toISOString() })
     }
     const impossible = (reason: string) => joinError('JOIN_NOT_POSSIBLE', { datacenter, reason })
+    // A primary that was reinstalled without its data invites all declared members, and a secret sync delivers that.
+    if (invitation.declared && readState(this.#context, (tx) => tx.trustSecrets.get(REDEEMED)) !== undefined)
+      throw impossible('has joined before, so it accepts only an invitation from `hanse federation invite`')
     const onOff = (isOn: boolean) => (isOn ? 'enabled' : 'disabled')
     if (direct && !invitation.direct) throw impossible('has not set connect.enable_mesh_gateway_wan_federation')
     if (!direct && invitation.direct)
