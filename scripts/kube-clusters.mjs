@@ -70,6 +70,7 @@ export const OF_NO_CLUSTER = kubeTests(
   'namespace-values',
   'traffic-values',
   'tunnel-values',
+  'member-values',
   'workload-values',
   'network-policy-values',
   'monitor-values',

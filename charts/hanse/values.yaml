@@ -165,6 +165,10 @@ global:
     enabled: false
     # Primary only. Maintain the Secret "<name>-federation", which contains everything a secondary needs to join.
     createFederationSecret: false
+    # The datacenters that the primary invites. Each entry has a `name`, and optionally `configWrite` (the service name prefixes whose config
+    # entries it may write) and `outboundOnly`. Until a member has joined, the controller keeps its invitation in the Secret
+    # `<name>-invitation-<member>`. Removing an entry evicts nobody. A secondary ignores the list until it is promoted.
+    members: []
     # Secondaries only. Join with an invitation from "hanse federation invite" instead of the federation secret. Setting this in an existing
     # secondary switches it from the federation secret to the invitation. Implies global.federation.enabled, global.tls.enabled and
     # meshGateway.enabled.

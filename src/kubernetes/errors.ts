@@ -405,6 +405,19 @@ export const kubernetesError = errorTable({
       `Cannot create an ACL ${kind}: the names "${names.join('" and "')}" are taken by objects that the controller did not create`,
     hint: () => 'rename or delete one of them',
   },
+  DECLARED_MEMBER_ENDED: {
+    status: 409,
+    message: ({ datacenter, status }: { datacenter: string; status: string }) =>
+      `Cannot invite datacenter "${datacenter}": it ${status === 'left' ? 'has left' : 'was evicted from'} the federation`,
+    hint: ({ datacenter }: { datacenter: string }) =>
+      `remove it from global.federation.members, or readmit it with: hanse federation invite -dc ${datacenter}`,
+  },
+  DECLARED_MEMBERS_FAILING: {
+    status: 500,
+    message: ({ problems }: { problems: readonly string[] }) =>
+      `Cannot reconcile ${problems.length} entries of global.federation.members: ${problems.join('. ')}`,
+    hint: () => 'to see the members and their state, run: hanse federation members',
+  },
   SECRET_NOT_OWNED: {
     status: 409,
     message: ({ secret }: { secret: string }) => `Cannot update Secret "${secret}": the controller did not create it`,

@@ -44,6 +44,7 @@ still be running during an upgrade. Settings added since then therefore go in a 
 {{- $_ := set $settings.injection "dnsRedirection" (dict "byDefault" (eq (toString .Values.dns.enableRedirection) "true") "domains" $domains) -}}
 {{- end -}}
 {{- range list "allowAuditMode" "allowPortExceptions" -}}{{- if get $inject . -}}{{- $_ := set $settings.injection . true -}}{{- end -}}{{- end -}}
+{{- with (include "hanse.declaredMembers" . | fromJson).members -}}{{- $_ := set $settings "members" . -}}{{- end -}}
 {{- with include "hanse.tunnelRole" . -}}{{- $_ := set $settings "tunnelRole" . -}}{{- end -}}
 {{- with .Values.global.defaults -}}{{- $_ := set $settings "defaults" . -}}{{- end -}}
 {{- with include "hanse.clusterName" . -}}

@@ -168,6 +168,7 @@ refuses a wrong guess. With ACLs, TLS stays on, so that a forgotten CA cannot se
       (list "server.backup" (or $backup.recipients $backup.persistentVolumeClaim $backup.s3.bucketURL) "configure backups on the servers")
       (list "global.federation.invitation" $federation.invitation.secretName "give the invitation to the servers")
       (list "global.federation.createFederationSecret" $federation.createFederationSecret "add datacenters with \"hanse federation invite\"")
+      (list "global.federation.members" $federation.members "add datacenters with \"hanse federation invite\"")
       (list "global.federation.outboundOnly" $federation.outboundOnly "run the gateways with tunnels where the servers run")
       (list "meshGateway.acceptTunnels" .Values.meshGateway.acceptTunnels "run the gateways with tunnels where the servers run") -}}
 {{- if index . 1 -}}{{- $errors = append $errors (printf "%s is not supported with external servers: %s" (first .) (last .)) -}}{{- end -}}

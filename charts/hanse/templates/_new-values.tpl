@@ -8,7 +8,7 @@ defaults from the previously installed chart.
     "gatewayInitContainer": {"resources": {"requests": {"memory": "25Mi", "cpu": "50m"}, "limits": {"memory": "200Mi"}}},
     "metrics": {"agentMetricsRetentionTime": "1m", "serviceMonitor": {"enabled": false}},
     "traffic": {"enabled": true, "accessLogs": false, "tracing": {"otlpEndpoint": "", "samplingPercent": "10"}},
-    "meshCA": {"secretName": null}, "federation": {"invitation": {"secretName": null}, "serverCA": {"secretName": null}, "httpsProxy": {}}},
+    "meshCA": {"secretName": null}, "federation": {"members": [], "invitation": {"secretName": null}, "serverCA": {"secretName": null}, "httpsProxy": {}}},
   "server": {
     "ports": {"serflan": {"port": 8301}}, "exposeService": {"nodePort": {}}, "auditLog": {"enabled": false}, "serviceAccount": {"annotations": null},
     "backup": {

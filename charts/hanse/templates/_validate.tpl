@@ -237,7 +237,7 @@ the primary datacenter from server.extraConfig if it is set only there. Every te
 {{- with .Values.server.claimPrefix -}}
 {{- if not (regexMatch "^data-[-a-z0-9]{0,57}[a-z0-9]$" .) -}}{{- $errors = append $errors (printf "server.claimPrefix is %q: it must be a DNS label that starts with \"data-\", such as \"data-hanse\"" .) -}}{{- end -}}
 {{- end -}}
-{{- $errors = concat $errors (include "hanse.hostWebhookErrors" . | fromJsonArray) (include "hanse.tunnelErrors" . | fromJsonArray) -}}
+{{- $errors = concat $errors (include "hanse.hostWebhookErrors" . | fromJsonArray) (include "hanse.tunnelErrors" . | fromJsonArray) (include "hanse.declaredMembers" . | fromJson).errors -}}
 {{- $replicas := int .Values.server.replicas -}}
 {{- if or (lt $replicas 1) (gt $replicas 7) (and (gt $replicas 1) (eq (mod $replicas 2) 0)) -}}{{- $errors = append $errors (printf "server.replicas is %d: it must be 1, 3, 5 or 7, because the servers need a majority for quorum" $replicas) -}}{{- end -}}
 {{- /* bootstrap_expect applies only to empty data directories, so it is harmless if the servers already form a cluster or share an external etcd. */ -}}

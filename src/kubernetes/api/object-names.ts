@@ -60,6 +60,10 @@ export function secretNames({ name, tls, gossip, acls, invitation }: ControllerS
   }
 }
 
+/** The Secret in which the primary keeps a declared member's invitation. A Secret's name cannot contain "_". */
+export const memberInvitationSecretRef = ({ name }: ControllerSettings, member: string): SecretKeyRef =>
+  key(`${name}-invitation-${member.replaceAll('_', '-')}`, 'invitation')
+
 /** Returns the Secret name and key of the ACL token that is used to manage this datacenter. */
 export function managementTokenSecretRef(settings: ControllerSettings): SecretKeyRef {
   const { bootstrapToken, replicationToken, localManagementToken } = secretNames(settings)

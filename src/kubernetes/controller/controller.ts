@@ -24,7 +24,7 @@ import { ACL_TOKEN_SELF_RESOURCE, type HttpClient } from '#client'
 import { KubernetesCluster } from '#codec'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeApi } from '../api/kube-api.ts'
-import { allSecretNames } from '../api/object-names.ts'
+import { allSecretNames, memberInvitationSecretRef } from '../api/object-names.ts'
 import { hasStartedWithSecret, PODS, type Pod } from '../api/resources.ts'
 import { WatchSet } from '../api/watch-set.ts'
 import { NamespacePolicyController } from '../audit/policy-controller.ts'
@@ -126,7 +126,8 @@ export async function runController(
   const running = new AbortController()
   // Admission ends first: after a Helm upgrade, this replica would inject pods with outdated settings.
   const admitting = new AbortController()
-  const secrets = new KubeSecretStore(settings, allSecretNames(settings), scoped(running.signal))
+  const invitations = settings.members.map((member) => memberInvitationSecretRef(settings, member.name).secretName)
+  const secrets = new KubeSecretStore(settings, [...allSecretNames(settings), ...invitations], scoped(running.signal))
   const informers = injection.enabled
     ? new RegistrationInformers(injection, acls.manage, scoped(running.signal), settings.catalogSync)
     : undefined

@@ -35,6 +35,15 @@ const EdgeGateway = struct('EdgeGateway', {
 /** An ingress or terminating gateway of the chart. */
 export type EdgeGateway = Infer<typeof EdgeGateway>
 
+const DeclaredMember = struct('DeclaredMember', {
+  name: string,
+  outboundOnly: bool,
+  /** The service name prefixes whose config entries the member may write. */
+  configWrite: nonNullList(string),
+})
+/** An entry of `global.federation.members`. */
+export type DeclaredMember = Infer<typeof DeclaredMember>
+
 /** The settings that the chart renders for the controller. */
 export const ControllerSettings = struct('ControllerSettings', {
   /** Name prefix of all the release's objects. */
@@ -60,6 +69,7 @@ export const ControllerSettings = struct('ControllerSettings', {
   primaryDatacenter: string,
   /** The Secret key that holds this datacenter's invitation to the federation. */
   invitation: SecretKeyRef,
+  members: nonNullList(DeclaredMember),
   /** Whether custom resources are synced to config entries. */
   customResources: bool,
   injection: InjectionSettings,

@@ -5,7 +5,7 @@
 import { HanseError } from '#base'
 import type { ApiResource, HttpClient } from '#client'
 import { nonNullList } from '#client'
-import { type Infer, SecretsStatus, string, struct } from '#codec'
+import { DeclaredInvitations, type Infer, SecretsStatus, string, struct } from '#codec'
 
 export const SECRETS_STATUS_ENDPOINT: ApiResource<SecretsStatus> = {
   path: '/v1/internal/kubernetes-secrets',
@@ -19,6 +19,7 @@ const REPLICATION_TOKEN = {
 
 /** The fields of GET /v1/federation/members that the controller and `hanse k8s` use. */
 export const FederationMembersReply = struct('Members', {
+  Primary: string,
   Members: nonNullList(
     struct('Member', {
       Datacenter: string,
@@ -71,6 +72,11 @@ export const hasFederationManagedServerCA = (members: FederationMembersReply | u
 
 export const readFederationMembers = (client: HttpClient): Promise<FederationMembersReply | undefined> =>
   readIfSupported(client, MEMBERS)
+
+export const DECLARED_MEMBERS_PATH = '/v1/internal/declared-members'
+
+export const readDeclaredInvitations = (client: HttpClient): Promise<DeclaredInvitations | undefined> =>
+  readIfSupported(client, { path: DECLARED_MEMBERS_PATH, kind: DeclaredInvitations })
 
 /** Returns the datacenters that have no use for a global token: those that were invited, have left or were evicted. */
 export async function readDatacentersWithoutGlobalTokens(client: HttpClient): Promise<readonly string[]> {

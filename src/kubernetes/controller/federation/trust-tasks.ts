@@ -1,10 +1,11 @@
 /**
- * The controller's reconcile tasks for federation trust: detecting that another datacenter was promoted to primary, and
- * updating Secrets during credential rotations.
+ * The controller's reconcile tasks for federation trust: detecting that another datacenter was promoted to primary,
+ * inviting the declared members, and updating Secrets during credential rotations.
  */
-import { sleep } from '#base'
+import { MINUTE_MS, sleep } from '#base'
 import type { LeaderTasks } from '../leader-tasks.ts'
 import { hasExternalServers, meetsFederationPrerequisites } from '../settings.ts'
+import { DeclaredMemberReconciler } from './declared-members.ts'
 import { SecretRotationReconciler } from './rotated-secrets.ts'
 
 /** Poll interval. Polling is needed because the servers send no notification of a promotion or a rotation. */
@@ -24,6 +25,7 @@ export function startTrustTasks(tasks: LeaderTasks, writeFederationSecret: () =>
     await tasks.primary.refresh(servers.as('local'))
   })
   if (hasExternalServers(settings)) return
+  startDeclaredMembersTask(tasks)
   const rotated = new SecretRotationReconciler(settings, {
     ...dependencies,
     secrets: tasks.secrets,
@@ -47,4 +49,27 @@ export function startTrustTasks(tasks: LeaderTasks, writeFederationSecret: () =>
     task.trigger()
   }
   tasks.localAclReady.promise.then(onAclReady, () => undefined)
+}
+
+function startDeclaredMembersTask(tasks: LeaderTasks): void {
+  const { settings, secrets, dependencies } = tasks
+  const members = new DeclaredMemberReconciler(settings, {
+    ...dependencies,
+    secrets,
+    component: () => tasks.servers.as('local'),
+    management: () => tasks.management(),
+  })
+  // Without members, the task still revokes the invitations of those that were removed.
+  const task = tasks.start('declared members', settings.members.length > 0 ? POLL_MS : MINUTE_MS, async (signal) => {
+    await tasks.localAclReady.promise
+    if (!tasks.primary.isHere) return
+    try {
+      await members.reconcile()
+    } catch (error) {
+      // Most problems last until a person acts, and each refused attempt is written to the audit log.
+      await sleep(dependencies.clock, POLL_MS, signal)
+      throw error
+    }
+  })
+  tasks.primary.onChange(() => task.trigger())
 }
