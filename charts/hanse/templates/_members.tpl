@@ -9,7 +9,7 @@ each member can have two of their 256 invitations. @param the root context
 {{- if gt (len $listed) 100 -}}{{- $errors = append $errors (printf "global.federation.members has %d entries: at most 100 are allowed" (len $listed)) -}}{{- end -}}
 {{- range $at, $entry := $listed -}}
 {{- $path := printf "global.federation.members[%d]" $at -}}
-{{- if not (and (kindIs "map" $entry) (kindIs "string" (get $entry "name"))) -}}
+{{- if not (and (kindIs "map" $entry) (kindIs "string" $entry.name)) -}}
 {{- $errors = append $errors (printf "%s must be a map whose name is a string, such as {name: dc2}" $path) -}}
 {{- else -}}
 {{- range omit $entry "name" "configWrite" "outboundOnly" | keys | sortAlpha -}}{{- $errors = append $errors (printf "%s.%s is unknown: an entry has name, configWrite and outboundOnly" $path .) -}}{{- end -}}

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
-import { writeFileSync } from 'node:fs'
+import { mkdtempSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { HOUR_MS, silentLogger, systemClock, systemRandom } from '#base'
 import { parseInvitation } from '#federation'
@@ -36,7 +37,8 @@ let invitationFile: string
 async function startPrimary(): Promise<Datacenter> {
   const token = randomUUID()
   const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: token, agent: token } }
-  const primary = await bed.make({ name: 'dc1', token, settings: { acl } })
+  const root = mkdtempSync(join(bed.root, 'primary-'))
+  const primary = await bed.make({ name: 'dc1', root, token, settings: { acl } })
   primary.startServer()
   await primary.ready()
   return primary
