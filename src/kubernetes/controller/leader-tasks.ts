@@ -85,7 +85,7 @@ export class LeaderTasks {
   }
 
   /** Starts a reconcile task. The task's failures are reported as a Kubernetes Event on the Hanse servers' Service. */
-  start(name: string, everyMs: number, run: ReconcileTask['run']): Reconciler {
+  start(name: string, everyMs: number, run: ReconcileTask['run'], maxRetryMs?: number): Reconciler {
     const { name: prefix, namespace } = this.settings
     const target = { resource: SERVICES, metadata: { name: `${prefix}-server`, namespace } }
     // Serialize the writes to the Kubernetes Event, so that the Event ends up with the task's latest state.
@@ -101,7 +101,7 @@ export class LeaderTasks {
         throw error
       }
     }
-    const task = new Reconciler({ name, everyMs, run: noticing, onProblem }, this.dependencies)
+    const task = new Reconciler({ name, everyMs, maxRetryMs, run: noticing, onProblem }, this.dependencies)
     this.#all.push(task)
     return task
   }

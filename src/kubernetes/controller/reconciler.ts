@@ -32,6 +32,8 @@ export interface ReconcileTask {
   readonly name: string
   /** The resync interval. */
   readonly everyMs: number
+  /** The longest wait after a failure, for a task whose attempts are not cheap. */
+  readonly maxRetryMs?: number | undefined
   /** Reconciles once, and throws on failure. Must be idempotent. */
   run(signal: AbortSignal): Promise<void>
   /**
@@ -71,7 +73,7 @@ export class Reconciler {
     this.#task = task
     this.#dependencies = dependencies
     this.#repeatFilter = new MessageDeduplicator(dependencies.clock)
-    this.#loop = new RetryLoop(RETRY, dependencies)
+    this.#loop = new RetryLoop({ ...RETRY, maxMs: task.maxRetryMs ?? RETRY.maxMs }, dependencies)
     this.#done = this.#run()
   }
 

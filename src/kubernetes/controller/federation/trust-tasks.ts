@@ -59,17 +59,12 @@ function startDeclaredMembersTask(tasks: LeaderTasks): void {
     component: () => tasks.servers.as('local'),
     management: () => tasks.management(),
   })
-  // Without members, the task still revokes the invitations of those that were removed.
-  const task = tasks.start('declared members', settings.members.length > 0 ? POLL_MS : MINUTE_MS, async (signal) => {
+  const run = async () => {
     await tasks.localAclReady.promise
-    if (!tasks.primary.isHere) return
-    try {
-      await members.reconcile()
-    } catch (error) {
-      // Most problems last until a person acts, and each refused attempt is written to the audit log.
-      await sleep(dependencies.clock, POLL_MS, signal)
-      throw error
-    }
-  })
+    if (tasks.primary.isHere) await members.reconcile()
+  }
+  // Without members, the task still revokes the invitations of those that were removed. It retries no faster than it
+  // polls, because most problems last until a person acts, and each refused attempt is written to the audit log.
+  const task = tasks.start('declared members', settings.members.length > 0 ? POLL_MS : MINUTE_MS, run, POLL_MS)
   tasks.primary.onChange(() => task.trigger())
 }
