@@ -415,7 +415,7 @@ export const kubernetesError = errorTable({
   DECLARED_MEMBERS_FAILING: {
     status: 500,
     message: ({ problems }: { problems: readonly string[] }) =>
-      `Cannot reconcile ${problems.length} entries of global.federation.members: ${problems.join('. ')}`,
+      `Cannot reconcile several entries of global.federation.members: ${problems.join('. ')}`,
     hint: () => 'to see the members and their state, run: hanse federation members',
   },
   SECRET_NOT_OWNED: {

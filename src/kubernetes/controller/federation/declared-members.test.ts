@@ -125,7 +125,7 @@ test('failing members do not block the others, and a removed entry loses its inv
   kube.put(pathOf('dc3'), { metadata, data: encodeSecretData({ invitation: 'mine' }) })
   await untilCached()
   const controller = controllerOf([{ name: 'edge', outboundOnly: true }, { name: 'dc3' }, { name: 'eu_1' }, DC2])
-  await assert.rejects(controller.reconcile(), /2 entries.*"edge".*accepts tunnels.*"consul-invitation-dc3"/)
+  await assert.rejects(controller.reconcile(), /several entries.*"edge".*accepts tunnels.*"consul-invitation-dc3"/)
   assert.equal(parseInvitation(held('eu-1') ?? '', 'test').datacenter, 'eu_1')
   const pending = await pendingIds()
   await assert.rejects(controller.reconcile())
