@@ -15,9 +15,13 @@ import { endpointError } from './errors.ts'
  */
 export const WRITE_FENCE_KEY = 'write-fence'
 
+/** Whether global writes are blocked. */
+export const hasWriteFence = (tx: Pick<ReadTx, 'trustSecrets'>): boolean =>
+  tx.trustSecrets.get(WRITE_FENCE_KEY) !== undefined
+
 /** Rejects a write of global data while the write fence is set. @throws HanseError PRIMARY_CHANGING */
 export function requireNoWriteFence(tx: Pick<ReadTx, 'trustSecrets'>, datacenter: string): void {
-  if (tx.trustSecrets.get(WRITE_FENCE_KEY) !== undefined) throw endpointError('PRIMARY_CHANGING', { datacenter })
+  if (hasWriteFence(tx)) throw endpointError('PRIMARY_CHANGING', { datacenter })
 }
 
 /** Wraps the state so that writes fail while the write fence is set. Used for operations that write global data. */

@@ -218,6 +218,9 @@ export type ACLLoginParams = ReturnType<typeof ACLLoginParams.of>
  * namespace.
  */
 export const NAMESPACED_LOGIN_META_KEY = 'hanse-namespaced'
+
+/** Login meta key with which a client accepts a local token while a promotion blocks global ones. */
+export const ACCEPTS_LOCAL_LOGIN_META_KEY = 'hanse-accepts-local'
 /** Exchanges the credential of an identity provider for a token. */
 export const ACLLoginRequest = struct('ACLLoginRequest', { ...write, Auth: pointer(ACLLoginParams) })
 export type ACLLoginRequest = ReturnType<typeof ACLLoginRequest.of>

@@ -8,6 +8,7 @@ import { createServer } from 'node:https'
 import { test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
 import {
+  ACCEPTS_LOCAL_LOGIN_META_KEY,
   ACLAuthMethod,
   ACLBindingRule,
   ACLBindingRuleListRequest,
@@ -21,6 +22,7 @@ import {
 } from '#codec'
 import * as catalog from '../catalog/catalog.ts'
 import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
+import { WRITE_FENCE_KEY } from '../write-fence.ts'
 import * as acl from './acl.ts'
 import { seedAcls } from './bootstrap.ts'
 import { LOGIN_CONCURRENCY_LIMITS } from './login.ts'
@@ -222,3 +224,15 @@ test('concurrent requests to an identity provider are limited, however many logi
   )
   assert.equal(most, LOGIN_CONCURRENCY_LIMITS.running)
 })
+
+test('while a promotion blocks global tokens, a client that accepts a local token can still log in', () =>
+  withFederation(async (all) => {
+    const dc1 = all.of('dc1')
+    await method(dc1, JWT_METHOD, 'web')
+    const Auth = { AuthMethod: 'm', BearerToken: jwt({}), Meta: { [ACCEPTS_LOCAL_LOGIN_META_KEY]: 'true' } }
+    const isLocal = async () => (await dc1.endpoints.call(acl.login, { Auth, Token: '', Datacenter: '' })).Local
+    assert.equal(await isLocal(), false)
+    await dc1.state.write((tx) => tx.putTrustSecret(WRITE_FENCE_KEY, 'up'))
+    assert.equal(await isLocal(), true)
+    await assert.rejects(login(dc1, jwt({})), { code: 'PRIMARY_CHANGING' })
+  }))

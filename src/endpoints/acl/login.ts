@@ -26,6 +26,7 @@ import {
 } from '#acl'
 import { type Clock, clientNetworkKey } from '#base'
 import {
+  ACCEPTS_LOCAL_LOGIN_META_KEY,
   type ACLAuthMethod,
   type ACLBindingRule,
   ACLLoginParams,
@@ -37,7 +38,7 @@ import {
 } from '#codec'
 import { FairSemaphore, type SemaphoreLimits } from '../fair-semaphore.ts'
 import { type CallContext, defineWriteOperation } from '../operation.ts'
-import { requireNoWriteFence } from '../write-fence.ts'
+import { hasWriteFence, requireNoWriteFence } from '../write-fence.ts'
 import { aclLookupsForTokenWrite, requireLocalTokenSupport } from './common.ts'
 import { isLoginDeniedAfterCompromise } from './compromise-cutoff.ts'
 
@@ -143,7 +144,9 @@ export async function logIn(
       throw aclError('PERMISSION_REFUSED', { reason: '' })
     }
     // Only the primary issues global tokens. A former primary may still have auth methods with global locality.
-    const TokenLocality = datacenter === primaryDatacenter ? method.TokenLocality : 'local'
+    const isLocal =
+      datacenter !== primaryDatacenter || (Meta?.[ACCEPTS_LOCAL_LOGIN_META_KEY] === 'true' && hasWriteFence(tx))
+    const TokenLocality = isLocal ? 'local' : method.TokenLocality
     if (TokenLocality === 'global') requireNoWriteFence(tx, datacenter)
     const isRenewal = Meta?.[TOKEN_RENEWAL_META_KEY] === 'true'
     const meta = isRenewal ? addPodToRenewalMeta(Meta, identity) : Meta

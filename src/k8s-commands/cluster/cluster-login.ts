@@ -3,6 +3,7 @@
  */
 import { errorMessageOf, SECOND_MS } from '#base'
 import { clientError, type HttpClient, logIn } from '#client'
+import { ACCEPTS_LOCAL_LOGIN_META_KEY } from '#codec'
 import {
   ACCESS_ROLES,
   type AccessRole,
@@ -66,7 +67,7 @@ async function strongestRole(settings: ControllerSettings, tools: ClusterTools):
 async function logInAs(role: AccessRole, settings: ControllerSettings, tools: ClusterTools, client: HttpClient) {
   const account = accessServiceAccount(settings, role)
   const credential = await tools.kubectl(['create', 'token', account, '--duration', CREDENTIAL_LIFETIME])
-  const login = { method: accessAuthMethod(settings), meta: { role } }
+  const login = { method: accessAuthMethod(settings), meta: { role, [ACCEPTS_LOCAL_LOGIN_META_KEY]: 'true' } }
   return { token: await logIn(client, login, credential, { timeoutMs: LOGIN_TIMEOUT_MS }), access: role }
 }
 
