@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Clusters } from './clusters.ts'
 import { applyEverything, CALL, declareFederation, removeFederation } from './declared-federation.ts'
+import { readThroughUi } from './ui-session.ts'
 
 /** Left out are the kinds that Kubernetes itself rewrites all the time, such as Leases and Events. */
 const KINDS = `customresourcedefinitions,clusterroles,clusterrolebindings,priorityclasses,mutatingwebhookconfigurations,
@@ -79,4 +80,94 @@ test('the member restarts without its invitation, and the primary writes no othe
   await assertHealthy()
   await clusters.until('the call succeeds', CALL)
   assert.equal(clusters.sh(`kubectl get ${secret} --ignore-not-found`), '')
+})
+
+/** Binds a user to a role in both clusters. @returns a function that makes a command run as that user */
+function userWith(role: string): (command: string) => string {
+  const config = JSON.parse(clusters.sh('kubectl config view --raw --output json'))
+  for (const { user } of config.users) user.as = role
+  clusters.write(`kubeconfig-${role}`, config)
+  for (const name of clusters.names) {
+    clusters.sh(`kubectl create clusterrolebinding test-${role} --clusterrole consul-${role} --user ${role} --dry-run=client --output json |
+      kubectl apply --context ${name} --filename -`)
+  }
+  return (command) => `export KUBECONFIG=kubeconfig-${role}; ${command}`
+}
+
+const assertDenied = (command: string) => assert.throws(() => clusters.sh(command), /forbidden|denied|do not have/i)
+
+test('a viewer reads the status and the traffic and opens the UI, but changes nothing and reads no secret', async () => {
+  const viewer = userWith('viewer')
+  for (const name of clusters.names) {
+    for (const command of ['k8s status', 'k8s check', 'federation status'])
+      await clusters.until(`${command} works in ${name}`, viewer(`hanse ${command} -context ${name}`))
+  }
+  await clusters.until('the traffic shows', `${CALL}; ${viewer('hanse traffic -context dc1')}`, (text) =>
+    /client.*server/.test(text),
+  )
+  const self = clusters.sh(viewer(readThroughUi('hanse k8s ui -context dc1', '/v1/acl/token/self')))
+  assert.match(self, /<html[\s\S]*"hanse-viewer"[\s\S]*"ExpirationTime"/)
+
+  const inRelease = '--context dc1 --namespace consul'
+  for (const command of [
+    'hanse intention create -deny -context dc1 hello/client hello/other',
+    'hanse kv put -context dc1 a b',
+    'hanse acl token list -context dc1',
+    'hanse keyring -list -context dc1',
+    'hanse members -context dc1 -use-management-token',
+    'hanse members -context dc1 -access-role operator',
+    `kubectl get secrets ${inRelease}`,
+    `kubectl get configmap consul-server-config ${inRelease}`,
+    `kubectl exec consul-server-0 ${inRelease} -- true`,
+    `kubectl create token consul-controller ${inRelease}`,
+    'kubectl delete serviceintentions server --context dc1 --namespace hello',
+  ])
+    assertDenied(viewer(command))
+})
+
+test('a role’s ServiceAccount cannot log in as a service', () => {
+  const viewer = userWith('viewer')
+  const login = `kubectl create token consul-access-viewer --context dc1 --namespace consul > jwt
+    hanse login -context dc1 -method consul-k8s-auth-method -bearer-token-file jwt -token-sink-file token`
+  assert.throws(() => clusters.sh(viewer(login)), /403|denied|invalid/i)
+})
+
+test('an operator denies a caller with -wait, but cannot make itself an administrator', async () => {
+  const operator = userWith('operator')
+  await clusters.until('the call succeeds', CALL)
+  clusters.sh(operator('kubectl delete serviceintentions server --context dc1 --namespace hello'))
+  const create = (action: string) =>
+    clusters.shAsync(
+      operator(`hanse intention create -${action} -replace -wait -context dc1 hello/client hello/server`),
+    )
+  await create('allow')
+  assert.match(clusters.sh(CALL), /^hello from server-/)
+  await create('deny')
+  assert.throws(() => clusters.sh(CALL), /403|Forbidden|reset/)
+
+  for (const command of [
+    'hanse acl token create -context dc1 -policy-name global-management',
+    'hanse members -context dc1 -access-role administrator',
+    'hanse federation invite -context dc1 dc3',
+    'kubectl annotate serviceaccount consul-access-operator --context dc1 --namespace consul --overwrite a=b',
+    'kubectl create clusterrolebinding mine --clusterrole consul-administrator --user operator --context dc1',
+    'kubectl delete proxydefaults global --context dc1 --namespace consul',
+  ])
+    assertDenied(operator(command))
+  await create('allow')
+})
+
+test('a member’s administrator has no rights in the primary, and its roles work while the primary is down', async () => {
+  const [viewer, administrator] = [userWith('viewer'), userWith('administrator')]
+  assertDenied(administrator('hanse kv put -context dc2 -datacenter dc1 a b'))
+  clusters.sh(administrator('hanse kv put -context dc1 -datacenter dc2 a b'))
+  const servers = 'statefulset consul-server --context dc1 --namespace consul'
+  await clusters.shAsync(`kubectl scale ${servers} --replicas 0
+    kubectl wait --for delete pod/consul-server-0 --context dc1 --namespace consul --timeout 120s`)
+  try {
+    assert.equal(clusters.sh(administrator('hanse kv get -context dc2 a')), 'b\n')
+    assert.match(clusters.sh(viewer('hanse catalog services -context dc2')), /server/)
+  } finally {
+    await clusters.shAsync(`kubectl scale ${servers} --replicas 1; kubectl rollout status ${servers} --timeout 240s`)
+  }
 })

@@ -11,6 +11,7 @@ import { Clusters, IMAGE } from './clusters.ts'
 import { installGatewayApi, removeGatewayApi } from './gateway-api.ts'
 import { commandOf, type Guide, readGuide } from './guide.ts'
 import { Installation } from './installation.ts'
+import { readThroughUi } from './ui-session.ts'
 
 const STATUS_INTERRUPTED = 130
 const PAGES = [
@@ -237,13 +238,7 @@ test('the primary is installed by hand, and reuses the data of an earlier instal
 })
 
 test('the web UI opens, signed in', () => {
-  const ask = 'curl --silent --show-error --fail'
-  const page = clusters.sh(`${command('hanse k8s ui')} -no-browser > link & trap "kill $!" EXIT
-    until [ -s link ]; do kill -0 $! || exit 1; sleep 0.2; done
-    link=$(cat link); origin=$(dirname "$link")
-    secret=$(${ask} --request POST --header "X-Hanse-Code: $(cut -d '#' -f 2 link)" "$origin/sign-in" | cut -d '"' -f 4)
-    ${ask} "$origin/ui/"
-    ${ask} --header "X-Consul-Token: $secret" "$origin/v1/acl/token/self"`)
+  const page = clusters.sh(readThroughUi(command('hanse k8s ui'), '/v1/acl/token/self'))
   assert.match(page, /<html[\s\S]*"Policies":\[\{[^\]]*"global-management"/)
 })
 
