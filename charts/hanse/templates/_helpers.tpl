@@ -90,7 +90,7 @@ and the default image of earlier charts, which "helm upgrade --reuse-values" car
 {{- define "hanse.hasAccessRoles" -}}
 {{- $acls := .Values.global.acls -}}
 {{- $isWanted := ternary $acls.accessRoles (get (.Files.Get "defaults.json" | fromJson).workloads .Defaults.generation).accessRoles (kindIs "bool" $acls.accessRoles) -}}
-{{- if and $isWanted $acls.manageSystemACLs (or (include "hanse.serverCertificates" .) (include "hanse.hasExternalServers" .)) -}}true{{- end -}}
+{{- if and $isWanted $acls.manageSystemACLs (or .Values.global.tls.enabled (include "hanse.hasExternalServers" .)) -}}true{{- end -}}
 {{- end -}}
 
 {{/* The name and key of the Secret that holds the gossip key. The name is empty if gossip is not encrypted. */}}
