@@ -149,14 +149,14 @@ test('the status tells a token that the servers reject from a check that the use
     await statusAfter(403, 'Primary "dc1" is not the cluster that this datacenter replicates from: ACL not found'),
     /^problem federation: .*kubectl --context dc1 --namespace consul exec server --container consul -- hanse /m,
   )
-  assert.match(await statusAfter(403, 'Permission denied: no agent:read'), /^warning federation: not checked: /m)
+  assert.match(await statusAfter(403, 'Permission denied: no agent:read'), /^problem federation: not checked: /m)
 
   const nobody = new User([])
   Object.assign(nobody.failures, { events: FORBIDDEN, namespaces: FORBIDDEN })
   const status = await nobody.status(true)
-  assert.match(status, /^warning federation, pods in the mesh: not checked: Cannot log in/m)
+  assert.match(status, /^problem federation: not checked: Cannot log in/m)
   assert.match(status, /^warning the controller's errors, audit mode, egress label: not checked: /m)
-  assert.doesNotMatch(status, /^problem|^ok pods in the mesh/m)
+  assert.doesNotMatch(status, /^problem (?!federation)|^ok pods in the mesh/m)
 })
 
 test("with a real server, the viewer checks and troubleshoots, and only the operator's wait reaches the controller", async (t) => {
