@@ -57,8 +57,8 @@ test('help prints a cited page or section of the manual, and no other file', asy
   assert.match((await help('docs')).stdout, /guides\/adopt\.md[\s\S]*These pages are in \/.*docs\n$/)
   for (const [citation, error] of [
     ['docs/../package.json', /has no page/],
-    ['docs/guides/adpot.md', /did you mean "docs.guides.adopt.md"/],
-    ['docs/guides/adopt.md#gone', /has no section "gone"/],
+    ['docs/guides/adpot', /did you mean "docs.guides.adopt.md"/],
+    ['docs/guides/adopt#gone', /has no section "gone"/],
   ] as const) {
     const { status, stdout, stderr } = await help(citation)
     assert.deepEqual([status, stdout], [1, ''])

@@ -4,20 +4,12 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { closestMatch } from '#base'
+import { anchorOf, closestMatch } from '#base'
 import { cliError } from './errors.ts'
 
 /** The same in a checkout and in a release. */
 const FOLDER = fileURLToPath(new URL('../../docs', import.meta.url))
 const DIAGNOSTICS = 'docs/operations/troubleshooting.md#which-command-answers-which-question'
-
-/** The anchor that GitHub generates for a heading. */
-export const anchorOf = (heading: string): string =>
-  heading
-    .toLowerCase()
-    .replaceAll(/[^\p{L}\p{N}\s_-]/gu, '')
-    .trim()
-    .replaceAll(' ', '-')
 
 const notFound = (message: string) => cliError('ARGUMENTS', { message })
 

@@ -1,6 +1,7 @@
 /**
  * Signs in to `hanse k8s ui` as its page does, without a browser.
  */
+
 const CURL = 'curl --silent --show-error --fail'
 
 /** Returns a script that runs the command, and prints the UI's page and the response to an API request. */

@@ -2,7 +2,7 @@
  * Link check: every file and heading that the documentation links to within the repository must exist.
  */
 import { posix } from 'node:path'
-import { anchorOf } from '../../src/cli/manual.ts'
+import { anchorOf } from '#base'
 import type { Tree } from './checkout.ts'
 import { lineAt } from './source-text.ts'
 

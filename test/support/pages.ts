@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import { anchorOf } from '../../src/cli/manual.ts'
+import { anchorOf } from '#base'
 import { withoutBlocks } from '../project/links.ts'
 
 export interface Block {

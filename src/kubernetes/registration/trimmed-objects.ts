@@ -138,6 +138,7 @@ export const trimService = ({ metadata, spec = {}, status }: TrimmedKubeService)
 const NOT_READY = { ready: false } as const
 const IS_READY = { ready: true } as const
 
+/** Keeps the fields of an EndpointSlice that registration and the commands read. */
 export const trimEndpointSlice = ({ metadata, ports, endpoints }: EndpointSlice): EndpointSlice => ({
   metadata: {
     ...pick(metadata, ['name', 'namespace']),
@@ -186,6 +187,7 @@ export function trimSyncedEndpointSlice(slice: EndpointSlice): EndpointSlice {
   return { ...trimmed, addressType: slice.addressType ?? '', endpoints }
 }
 
+/** Keeps a ServiceAccount's name and its mesh annotations. */
 export const trimServiceAccount = ({ metadata }: KubeObject): KubeObject => ({
   metadata: { ...pick(metadata, ['name', 'namespace', 'uid']), annotations: consulKeys(metadata.annotations) },
 })

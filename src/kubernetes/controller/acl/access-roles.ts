@@ -17,6 +17,7 @@ import { reconcileAuthMethods, reconcilePolicy, reconcileRole, type TokenReviewC
 
 /** From the weakest to the strongest. */
 export const ACCESS_ROLES = ['viewer', 'operator', 'administrator'] as const
+/** The role that a Kubernetes binding gives a person. */
 export type AccessRole = (typeof ACCESS_ROLES)[number]
 
 /** The ServiceAccount whose tokens a role's holders may request. */
