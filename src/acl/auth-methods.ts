@@ -136,6 +136,8 @@ export function prepareAuthMethod(given: ACLAuthMethod, rules: AuthMethodValidat
   if (conflict !== undefined) throw invalid(conflict)
   authMethodIdentitySchema(method)
   if (Type === 'kubernetes') parseKubernetesAuthConfig(method.Config)
+  // Nothing else ends the access of a person whom the provider has removed.
+  if (Type === 'oidc' && method.MaxTokenTTL === 0) throw invalid('MaxTokenTTL is required for the type oidc')
   return method
 }
 

@@ -51,7 +51,7 @@ test('single sign-on', async (t) => {
   }
   const callback = (body: object) => send(s2.client, 'POST', '/v1/acl/oidc/callback', body)
   const configure = (changes: object) =>
-    send(manager, 'PUT', '/v1/acl/auth-method/company', { Config: { ...provider.config, ...changes } })
+    send(manager, 'PUT', '/v1/acl/auth-method/company', { MaxTokenTTL: '8h', Config: { ...provider.config, ...changes } })
   const logged = (text: string) => s2.log.findLast((line) => line.includes(text)) ?? assert.fail(`not logged: ${text}`)
 
   await t.test('a client without a token lists only the names of the oidc auth methods', async () => {
@@ -211,5 +211,7 @@ test('single sign-on', async (t) => {
       JWKSURL: 'https://login.example.com/keys',
     }
     for (const [key, value] of Object.entries(invalid)) await assert.rejects(configure({ [key]: value }), RegExp(key))
+    const withoutTtl = send(manager, 'PUT', '/v1/acl/auth-method/company', { Config: provider.config })
+    await assert.rejects(withoutTtl, /MaxTokenTTL is required/)
   })
 })
