@@ -43,7 +43,7 @@ export function buildLoginToken(
     ...links,
     AccessorID: generateUnusedUuid(random, (id) => stored.tokenByAccessor(id)),
     SecretID: generateUnusedUuid(random, (id) => stored.tokenBySecret(id)),
-    Description: loginTokenDescription(meta),
+    Description: loginTokenDescription(meta, method.Type),
     Local: method.TokenLocality !== 'global' || links.KubernetesPod !== undefined,
     AuthMethod: method.Name,
     CreateTime: formatGoTimestamp(wallMs),
@@ -53,9 +53,10 @@ export function buildLoginToken(
 }
 
 /** Returns the description of a login's token, such as `token created via login: {"pod":"default/x"}`. */
-export function loginTokenDescription(meta: Readonly<Record<string, string>> | null): string {
+export function loginTokenDescription(meta: Readonly<Record<string, string>> | null, methodType = ''): string {
+  const text = methodType === 'oidc' ? 'token created via OIDC login' : 'token created via login'
   const entries = Object.entries(meta ?? {})
-  return entries.length === 0 ? 'token created via login' : `token created via login: ${encodeGoJson(new Map(entries))}`
+  return entries.length === 0 ? text : `${text}: ${encodeGoJson(new Map(entries))}`
 }
 
 /**

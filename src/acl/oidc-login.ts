@@ -72,12 +72,12 @@ export class OidcLogin {
   }
 
   /**
-   * Redeems the authorization code, and returns the user's identity with the meta that began the login.
+   * Redeems the authorization code, and returns the user's identity with the meta of both steps.
    *
    * @throws HanseError LOGIN_INVALID, LOGIN_REFUSED, OIDC_LOGIN_REFUSED, OIDC_PROVIDER_UNAVAILABLE
    */
   async complete(
-    { State, Code, ClientNonce, Issuer }: ACLOIDCCallbackParams,
+    { State, Code, ClientNonce, Meta, Issuer }: ACLOIDCCallbackParams,
     key: string,
     log: Logger,
   ): Promise<{ readonly identity: LoginIdentity } & Pick<ACLLoginParams, 'Meta'>> {
@@ -113,7 +113,7 @@ export class OidcLogin {
         claims: text.slice(0, MAX_LOGGED_CLAIMS_CHARACTERS),
       })
     }
-    return { identity: identityFromClaims(claims, config), Meta: pending.meta }
+    return { identity: identityFromClaims(claims, config), Meta: { ...pending.meta, ...Meta } }
   }
 
   /** The key cache supplies the discovery document, so that anonymous requests cannot flood the provider. */

@@ -67,10 +67,10 @@ test('single sign-on', async (t) => {
     'another server completes the login, groups select the role, and the audit log names the user',
     async () => {
       const body = await signIn('ada', { Meta: { user: 'mallory' } })
-      const { SecretID, ...token } = await callback(body)
+      const { SecretID, ...token } = await callback({ ...body, Meta: { host: 'a' } })
       assert.partialDeepStrictEqual(token, {
         Roles: [{ Name: 'readers' }],
-        Description: 'token created via login: {"user":"mallory"}',
+        Description: 'token created via OIDC login: {"host":"a","user":"mallory"}',
         LoginUser: { Subject: 'ada', Name: 'ada@example.com' },
         Local: true,
       })

@@ -243,6 +243,7 @@ export const ACLOIDCCallbackParams = struct('ACLOIDCCallbackParams', {
   State: string,
   Code: string,
   ClientNonce: string,
+  Meta: map(string),
   /** Hanse extension: the redirect's `iss` parameter (RFC 9207). */
   Issuer: string,
 })
