@@ -13,7 +13,7 @@ import type { LoginIdentity } from './bindings.ts'
 import { aclError } from './errors.ts'
 import type { AuthMethodDependencies } from './http-transport.ts'
 import type { JwtKeyCache } from './jwt-keys.ts'
-import { claimAt, identityFromClaims, verifyJwt } from './jwt-login.ts'
+import { claimAt, identityFromClaims, userFromClaims, verifyJwt } from './jwt-login.ts'
 import { checkLoginMeta } from './login-token.ts'
 import type { OidcConfig } from './oidc-config.ts'
 import { openOidcState, sealOidcState } from './oidc-state.ts'
@@ -25,6 +25,8 @@ const MAX_META_BYTES = 1024
 const MAX_PARAMETER_CHARACTERS = 8192
 const MAX_REASON_CHARACTERS = 200
 const MAX_LOGGED_CLAIMS_CHARACTERS = 8192
+/** The scopes whose claims name the user in the audit log. */
+const NAME_SCOPES = ['email', 'profile']
 
 /** The two steps of a login. Their `key` is the secret that the datacenter's servers share. */
 export class OidcLogin {
@@ -99,9 +101,10 @@ export class OidcLogin {
     const checks = { expectedState: State, expectedNonce: pending.nonce, pkceCodeVerifier: pending.verifier }
     const tokens = await this.#call('the code exchange', oidc.authorizationCodeGrant(client, redirected, checks))
     let claims = await verifyJwt(method.Name, config, tokens.id_token ?? '', this.#keys, clock.wallMs())
-    const wanted = [...config.claims.keys(), ...config.listClaims.keys()]
-    if (config.scopes.includes('email')) wanted.push('email')
-    if (userinfo_endpoint !== undefined && wanted.some((claim) => claimAt(claims, claim) === undefined)) {
+    const mapped = [...config.claims.keys(), ...config.listClaims.keys()]
+    const isMissing = (claim: string) => claimAt(claims, claim) === undefined
+    const lacksName = !userFromClaims(claims)?.Name && config.scopes.some((scope) => NAME_SCOPES.includes(scope))
+    if (userinfo_endpoint !== undefined && (lacksName || mapped.some(isMissing))) {
       // A failure denies the login, because a selector may grant something for the absence of a group.
       const request = oidc.fetchUserInfo(client, tokens.access_token, String(claims['sub']))
       claims = { ...((await this.#call('the UserInfo request', request)) as JsonObject), ...claims }
@@ -113,10 +116,15 @@ export class OidcLogin {
         claims: text.slice(0, MAX_LOGGED_CLAIMS_CHARACTERS),
       })
     }
+    // A distributed claim (§5.6.2) is unknown, not empty. Entra ID sends one for a user with more than 200 groups.
+    const withheld = mapped.find((claim) => isMissing(claim) && claimAt(claims, pointerToSource(claim)) !== undefined)
+    if (withheld !== undefined) {
+      throw this.#refused(`the provider sent a reference instead of the claim "${withheld}", which may be too large`)
+    }
     return { identity: identityFromClaims(claims, config), Meta: { ...pending.meta, ...Meta } }
   }
 
-  /** The key cache supplies the discovery document, so that anonymous requests cannot flood the provider. */
+  /** The key cache supplies the discovery document, so that beginning a login costs the provider no request. */
   async #client(redirectUri: string): Promise<oidc.Configuration> {
     const { clientId, clientSecret, caPem, leeways } = this.#config
     const { discoveryDocument } = await this.#keys.keys().catch((thrown: unknown) => {
@@ -145,7 +153,7 @@ export class OidcLogin {
         .catch((thrown: unknown) => {
           throw this.#unavailable(errorMessageOf(thrown))
         })
-      if (response.status >= 500) throw this.#unavailable(`"${url}" returned status ${response.status}`)
+      if (response.status >= 500 || response.status === 429) throw this.#unavailable(`"${url}" returned status ${response.status}`)
       return new Response(response.body, { status: response.status, headers: { 'content-type': 'application/json' } })
     }
     return client
@@ -186,5 +194,9 @@ function checkLengths(parameters: Readonly<Record<string, string>>): void {
     throw aclError('LOGIN_INVALID', { problem: `${name} is longer than ${MAX_PARAMETER_CHARACTERS} characters` })
   }
 }
+
+/** Returns the JSON pointer to the entry that marks a mapped claim as stored elsewhere. */
+const pointerToSource = (claim: string) =>
+  `/_claim_names/${claim.startsWith('/') ? claim.split('/')[1] : claim.replaceAll('~', '~0').replaceAll('/', '~1')}`
 
 const printable = (text: string) => text.slice(0, MAX_REASON_CHARACTERS).replace(/[^ -~]/g, '?')

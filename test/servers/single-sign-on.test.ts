@@ -199,6 +199,16 @@ test('single sign-on', async (t) => {
     assert.ok(![...s1.log, ...s2.log].some((line) => line.includes(CLIENT_SECRET) || /eyJ[\w-]+\.eyJ/.test(line)))
   })
 
+  await t.test('groups that the provider withholds do not count as none, and profile alone names a user', async () => {
+    const rule = { AuthMethod, Selector: '"sales" not in list.groups', BindType: 'role', BindName: 'readers' }
+    const { ID } = await send(manager, 'PUT', '/v1/acl/binding-rule', rule)
+    await configure({})
+    await assert.rejects(callback(await signIn('max')), /403.*a reference instead of the claim "groups"/)
+    await configure({ OIDCScopes: ['profile'], ListClaimMappings: {} })
+    assert.deepEqual((await callback(await signIn('max'))).LoginUser, { Subject: 'max', Name: 'max-name' })
+    await send(manager, 'DELETE', `/v1/acl/binding-rule/${ID}`)
+  })
+
   await t.test('a setting that is missing or unsupported is rejected by name', async () => {
     const invalid = {
       OIDCDiscoveryURL: 'http://login.example.com',

@@ -17,6 +17,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   bob: ['sales'],
   eve: ['audit'],
 }
+const TOO_MANY_GROUPS = { _claim_names: { groups: 'src1' }, _claim_sources: { src1: { endpoint: 'https://graph.test' } } }
 const LOGIN_FORM =
   '<!doctype html><title>Provider</title><form method="post"><input name="user" aria-label="User"><button>Sign in</button></form>'
 
@@ -45,10 +46,17 @@ export async function startIdentityProvider(redirectUris: readonly string[]): Pr
     pkce: { required: () => true },
     features: { devInteractions: { enabled: false } },
     ttl: { AccessToken: 600, Grant: 600, IdToken: 600, Interaction: 600, Session: 600 },
-    claims: { email: ['email', 'email_verified'], groups: ['groups'] },
+    claims: { email: ['email', 'email_verified'], profile: ['preferred_username'], groups: ['groups'] },
     findAccount: (_, user) => ({
       accountId: user,
-      claims: () => ({ sub: user, email: `${user}@example.com`, email_verified: user in GROUPS, groups: GROUPS[user] }),
+      claims: () => ({
+        sub: user,
+        email: `${user}@example.com`,
+        email_verified: user in GROUPS,
+        preferred_username: `${user}-name`,
+        groups: GROUPS[user],
+        ...(user === 'max' && TOO_MANY_GROUPS),
+      }),
     }),
   })
   const handle = provider.callback()
@@ -63,7 +71,7 @@ export async function startIdentityProvider(redirectUris: readonly string[]): Pr
     const accountId = new URLSearchParams(await text(incoming)).get('user')
     if (!accountId) return provider.interactionFinished(incoming, response, { error: 'access_denied' })
     const grant = new provider.Grant({ accountId, clientId: 'hanse' })
-    grant.addOIDCScope('openid email groups')
+    grant.addOIDCScope('openid email profile groups')
     const result = { login: { accountId }, consent: { grantId: await grant.save() } }
     await provider.interactionFinished(incoming, response, result)
   })

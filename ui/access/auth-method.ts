@@ -37,7 +37,7 @@ export const AUTH_METHOD_TYPES: Readonly<Record<string, AuthMethodType>> = {
       OIDCDiscoveryURL: 'https://login.example.com',
       OIDCClientID: 'hanse',
       OIDCClientSecret: 'The client secret from your provider',
-      OIDCScopes: ['email', 'groups'],
+      OIDCScopes: ['email', 'profile', 'groups'],
       AllowedRedirectURIs: ['https://hanse.example.com/ui/oidc/callback', 'http://localhost:8550/oidc/callback'],
       ListClaimMappings: { groups: 'groups' },
     },
