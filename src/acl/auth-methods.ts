@@ -96,7 +96,7 @@ const FACTORIES: Readonly<Record<AuthMethodType, AuthMethodFactory>> = {
  * Auth method settings that are shown only to tokens with `acl:write`. Lower case, because config keys are
  * case-insensitive.
  */
-const SECRET_KEYS: ReadonlySet<string> = new Set(['serviceaccountjwt', 'oidcclientsecret'])
+const SECRET_KEYS: ReadonlySet<string> = new Set(['serviceaccountjwt', 'oidcclientsecret', 'oidcclientassertion'])
 
 /** Redacts an auth method's secrets, for tokens with `acl:read` but not `acl:write`. */
 export function redactAuthMethodSecrets(method: ACLAuthMethod): ACLAuthMethod {

@@ -39,8 +39,14 @@ export class AuthMethodConfigReader {
     return value
   }
 
-  has(key: string): boolean {
-    return (this.#values.get(key) ?? undefined) !== undefined
+  /** Returns a reader for a nested object, or undefined if it is unset. */
+  section(key: string, known: readonly string[]): AuthMethodConfigReader | undefined {
+    const value = this.#values.get(key) ?? undefined
+    if (value === undefined) return undefined
+    if (typeof value !== 'object' || isList(value) || value instanceof Uint8Array) {
+      throw authMethodConfigError(`Config.${key} should be an object`)
+    }
+    return new AuthMethodConfigReader(value, known)
   }
 
   texts(key: string): readonly string[] {

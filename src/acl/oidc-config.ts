@@ -3,6 +3,7 @@
  *
  * Source: the public reference of the oidc auth method.
  */
+import { createPrivateKey, type KeyObject } from 'node:crypto'
 import type { ACLAuthMethod } from '#codec'
 import { AuthMethodConfigReader, authMethodConfigError } from './config-reader.ts'
 import { type JwtConfig, readJwtConfig } from './jwt-config.ts'
@@ -10,13 +11,23 @@ import { type JwtConfig, readJwtConfig } from './jwt-config.ts'
 /** The settings of the OIDC client. Those of `JwtConfig` apply to the ID token. */
 export interface OidcConfig extends JwtConfig {
   readonly clientId: string
+  /** Empty if the client authenticates with `assertion`. */
   readonly clientSecret: string
+  readonly assertion: ClientAssertion | undefined
   readonly caPem: string | undefined
   readonly redirectUris: readonly string[]
   readonly scopes: readonly string[]
   readonly acrValues: readonly string[]
   readonly logsClaims: boolean
 }
+
+/** The key and audiences of the JWT with which the client authenticates (`private_key_jwt`). */
+export interface ClientAssertion {
+  readonly key: KeyObject
+  readonly audiences: readonly string[]
+}
+
+const MIN_RSA_BITS = 2048
 
 const CONFIG_KEYS = [
   'OIDCDiscoveryURL',
@@ -38,14 +49,15 @@ const CONFIG_KEYS = [
 /** Parses and validates the config of an oidc auth method. @throws HanseError AUTH_METHOD_INVALID */
 export function parseOidcConfig(config: ACLAuthMethod['Config']): OidcConfig {
   const reader = new AuthMethodConfigReader(config, CONFIG_KEYS)
-  if (reader.has('OIDCClientAssertion')) {
-    throw authMethodConfigError('Config.OIDCClientAssertion is not supported: use OIDCClientSecret')
-  }
   if (!reader.flag('OIDCClientUsePKCE', true)) {
     throw authMethodConfigError('Config.OIDCClientUsePKCE cannot be false: every login uses PKCE')
   }
-  const missing = ['OIDCDiscoveryURL', 'OIDCClientID', 'OIDCClientSecret'].find((key) => reader.text(key) === '')
+  const missing = ['OIDCDiscoveryURL', 'OIDCClientID'].find((key) => reader.text(key) === '')
   if (missing !== undefined) throw authMethodConfigError(`Config.${missing} is required`)
+  const [clientSecret, assertion] = [reader.text('OIDCClientSecret'), readAssertion(reader)]
+  if ((clientSecret === '') === (assertion === undefined)) {
+    throw authMethodConfigError('exactly one of Config.OIDCClientSecret and Config.OIDCClientAssertion must be set')
+  }
   const redirectUris = reader.texts('AllowedRedirectURIs')
   if (redirectUris.length === 0) throw authMethodConfigError('Config.AllowedRedirectURIs is required')
   const invalid = redirectUris.find((uri) => !URL.canParse(uri))
@@ -56,11 +68,33 @@ export function parseOidcConfig(config: ACLAuthMethod['Config']): OidcConfig {
     ...jwt,
     boundAudiences: jwt.boundAudiences.length > 0 ? jwt.boundAudiences : [clientId],
     clientId,
-    clientSecret: reader.text('OIDCClientSecret'),
+    clientSecret,
+    assertion,
     caPem: reader.certificates('OIDCDiscoveryCACert'),
     redirectUris,
     scopes: [...new Set(['openid', ...reader.texts('OIDCScopes')])],
     acrValues: reader.texts('OIDCACRValues'),
     logsClaims: reader.flag('VerboseOIDCLogging', false),
+  }
+}
+
+function readAssertion(reader: AuthMethodConfigReader): ClientAssertion | undefined {
+  const assertion = reader.section('OIDCClientAssertion', ['Audience', 'PrivateKey'])
+  if (assertion === undefined) return undefined
+  const key = parsePrivateKey(assertion.section('PrivateKey', ['PemKey'])?.text('PemKey') ?? '')
+  if (key?.asymmetricKeyType !== 'rsa' || (key.asymmetricKeyDetails?.modulusLength ?? 0) < MIN_RSA_BITS) {
+    throw authMethodConfigError(
+      `Config.OIDCClientAssertion.PrivateKey.PemKey should be an RSA private key of at least ${MIN_RSA_BITS} bits`,
+    )
+  }
+  const audiences = assertion.texts('Audience')
+  return { key, audiences: audiences.length > 0 ? audiences : [reader.text('OIDCDiscoveryURL')] }
+}
+
+function parsePrivateKey(pem: string): KeyObject | undefined {
+  try {
+    return createPrivateKey(pem)
+  } catch {
+    return undefined
   }
 }

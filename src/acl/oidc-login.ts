@@ -126,18 +126,16 @@ export class OidcLogin {
 
   /** The key cache supplies the discovery document, so that beginning a login costs the provider no request. */
   async #client(redirectUri: string): Promise<oidc.Configuration> {
-    const { clientId, clientSecret, caPem, leeways } = this.#config
+    const { clientId, caPem, leeways } = this.#config
     const { discoveryDocument } = await this.#keys.keys().catch((thrown: unknown) => {
       throw this.#unavailable(errorMessageOf(thrown))
     })
     const provider = discoveryDocument as unknown as oidc.ServerMetadata
-    const methods = provider.token_endpoint_auth_methods_supported
-    const usesPost = Array.isArray(methods) && !methods.includes('client_secret_basic')
     const client = new oidc.Configuration(
       provider,
       clientId,
       { [oidc.clockTolerance]: leeways.skewMs / SECOND_MS },
-      usesPost ? oidc.ClientSecretPost(clientSecret) : basicAuthentication(clientId, clientSecret),
+      clientAuthentication(this.#config, provider),
     )
     client[oidc.customFetch] = async (url, { body, headers }) => {
       const form = body instanceof URLSearchParams ? body : undefined
@@ -182,8 +180,20 @@ export class OidcLogin {
   }
 }
 
-/** The library's own version also percent-encodes "-", "." and "_", which not every provider decodes. */
-function basicAuthentication(clientId: string, clientSecret: string): oidc.ClientAuth {
+function clientAuthentication(
+  { clientId, clientSecret, assertion }: OidcConfig,
+  { token_endpoint_auth_methods_supported: methods }: oidc.ServerMetadata,
+): oidc.ClientAuth {
+  if (assertion) {
+    const { key, audiences } = assertion
+    return oidc.PrivateKeyJwt(key.toCryptoKey({ name: 'RSASSA-PKCS1-v1_5', hash: 'SHA-256' }, false, ['sign']), {
+      [oidc.modifyAssertion]: (_header, payload) => {
+        payload['aud'] = audiences.length === 1 ? audiences[0] : [...audiences]
+      },
+    })
+  }
+  if (Array.isArray(methods) && !methods.includes('client_secret_basic')) return oidc.ClientSecretPost(clientSecret)
+  // The library's own version also percent-encodes "-", "." and "_", which not every provider decodes.
   const credentials = btoa(`${encodeURIComponent(clientId)}:${encodeURIComponent(clientSecret)}`)
   return (_provider, _client, _body, headers) => headers.set('authorization', `Basic ${credentials}`)
 }

@@ -209,6 +209,18 @@ test('single sign-on', async (t) => {
     await send(manager, 'DELETE', `/v1/acl/binding-rule/${ID}`)
   })
 
+  await t.test('a client can authenticate with a signed assertion, whose key readers do not see', async () => {
+    const PrivateKey = { PemKey: provider.signerKeyPem }
+    const signer = { OIDCClientID: 'signer', OIDCClientSecret: '', OIDCClientAssertion: { PrivateKey } }
+    await configure(signer)
+    const { SecretID } = await callback(await signIn('ada'))
+    const { Config } = await send(s2.client, 'GET', '/v1/acl/auth-method/company', undefined, SecretID)
+    assert.equal(Config.OIDCClientAssertion, '<hidden>')
+    await configure({ ...signer, OIDCClientAssertion: { PrivateKey, Audience: ['other'] } })
+    await assert.rejects(callback(await signIn('ada')), /403.*invalid_client/)
+    await assert.rejects(configure({ ...signer, OIDCClientSecret: 'x' }), /exactly one of/)
+  })
+
   await t.test('a setting that is missing or unsupported is rejected by name', async () => {
     const invalid = {
       OIDCDiscoveryURL: 'http://login.example.com',

@@ -24,6 +24,8 @@ const LOGIN_FORM =
 export interface IdentityProvider {
   /** The `Config` of an auth method for this provider. */
   readonly config: Readonly<Record<string, unknown>>
+  /** The private key of the client `signer`, which has no secret. */
+  readonly signerKeyPem: string
   /** The paths of the requests that the provider has received. */
   readonly paths: readonly string[]
   /** The provider responds to these paths with status 503. */
@@ -39,8 +41,17 @@ export async function startIdentityProvider(redirectUris: readonly string[]): Pr
   const server = createServer({ cert: leaf.certPem, key: leaf.keyPem }).listen(0, '127.0.0.1')
   await once(server, 'listening')
   const issuer = `https://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const signer = generateKeyPairSync('rsa', { modulusLength: 2048 })
   const provider = new Provider(issuer, {
-    clients: [{ client_id: 'hanse', client_secret: CLIENT_SECRET, redirect_uris: [...redirectUris] }],
+    clients: [
+      { client_id: 'hanse', client_secret: CLIENT_SECRET, redirect_uris: [...redirectUris] },
+      {
+        client_id: 'signer',
+        token_endpoint_auth_method: 'private_key_jwt',
+        jwks: { keys: [signer.publicKey.export({ format: 'jwk' })] },
+        redirect_uris: [...redirectUris],
+      },
+    ],
     jwks: { keys: [generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey.export({ format: 'jwk' })] },
     cookies: { keys: ['test'] },
     pkce: { required: () => true },
@@ -70,7 +81,8 @@ export async function startIdentityProvider(redirectUris: readonly string[]): Pr
     if (incoming.method === 'GET') return void response.writeHead(200, { 'Content-Type': 'text/html' }).end(LOGIN_FORM)
     const accountId = new URLSearchParams(await text(incoming)).get('user')
     if (!accountId) return provider.interactionFinished(incoming, response, { error: 'access_denied' })
-    const grant = new provider.Grant({ accountId, clientId: 'hanse' })
+    const { params } = await provider.interactionDetails(incoming, response)
+    const grant = new provider.Grant({ accountId, clientId: String(params['client_id']) })
     grant.addOIDCScope('openid email profile groups')
     const result = { login: { accountId }, consent: { grantId: await grant.save() } }
     await provider.interactionFinished(incoming, response, result)
@@ -85,6 +97,7 @@ export async function startIdentityProvider(redirectUris: readonly string[]): Pr
       AllowedRedirectURIs: redirectUris,
       ListClaimMappings: { groups: 'groups' },
     },
+    signerKeyPem: String(signer.privateKey.export({ type: 'pkcs1', format: 'pem' })),
     paths,
     failing,
     async signIn(authUrl, user) {
