@@ -3,8 +3,9 @@
  *
  * Source: docs/protocol/rpc.md §10 "ACL"; test/vectors/http-acl.json "acl auth methods and login (errors)".
  */
-import { formatDuration } from '#base'
+import { environment, formatDuration } from '#base'
 import { type ACLAuthMethod, findConflictingSpellings } from '#codec'
+import { proxyFor, urlAddress } from '#net'
 import type { IdentitySchema, LoginIdentity } from './bindings.ts'
 import { aclError } from './errors.ts'
 import type { AuthMethodDependencies } from './http-transport.ts'
@@ -80,7 +81,12 @@ const FACTORIES: Readonly<Record<AuthMethodType, AuthMethodFactory>> = {
       login: (bearerToken) => jwtLogin(stored.Name, config, bearerToken, keys, dependencies.clock.wallMs()),
     }
   },
-  oidc: (stored, dependencies) => {
+  oidc: (stored, { transport, clock }) => {
+    const dependencies: AuthMethodDependencies = {
+      clock,
+      transport: (request) =>
+        transport({ ...request, proxy: proxyFor(urlAddress(new URL(request.url)), 'https', environment()) }),
+    }
     const config = parseOidcConfig(stored.Config)
     const keys = new JwtKeyCache(config.keys, dependencies)
     const problem = `auth method "${stored.Name}" has the type oidc, which needs a browser: run \`hanse login -type=oidc\``

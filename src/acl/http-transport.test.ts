@@ -1,10 +1,11 @@
 /**
- * Tests the reuse of connections to an identity provider.
+ * Tests the connections to an identity provider: their reuse, and HTTP proxies.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { createServer as createHttpServer } from 'node:http'
 import { createServer } from 'node:https'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, connect } from 'node:net'
 import { test } from 'node:test'
 import { systemClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
@@ -29,4 +30,29 @@ test('httpsTransport() reuses a connection only for the same CA, and replaces on
   await assert.rejects(clientPort(otherCa.certPem), /not signed by the auth method's CA/)
   closedPort = first
   assert.notEqual(await clientPort(ca.certPem), first)
+})
+
+test('httpsTransport() verifies the provider through a proxy, and never shows the password', async (t) => {
+  const ca = createCertificateAuthority()
+  const pair = createCertificate({ ca, commonName: 'provider', dnsNames: ['login.test'], serverAuth: true })
+  const server = createServer({ cert: pair.certPem, key: pair.keyPem }, ({ headers }, response) =>
+    response.end(headers.host),
+  )
+  const forwarder = createHttpServer().on('connect', ({ headers }, client) => {
+    if (headers['proxy-authorization'] !== `Basic ${btoa('me:right')}`) return client.end('HTTP/1.1 407 No\r\n\r\n')
+    const target = connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => client.destroy())
+    client.on('error', () => target.destroy()).write('HTTP/1.1 200 OK\r\n\r\n')
+    client.pipe(target).pipe(client)
+  })
+  for (const each of [server, forwarder]) {
+    await once(each.listen(0, '127.0.0.1'), 'listening')
+    t.after(() => each.close())
+  }
+  const get = (host: string, password: string) => {
+    const proxy = new URL(`http://me:${password}@127.0.0.1:${(forwarder.address() as AddressInfo).port}`)
+    return httpsTransport({ method: 'GET', url: `https://${host}/`, headers: {}, caPem: ca.certPem, proxy })
+  }
+  assert.equal((await get('login.test', 'right')).body, 'login.test')
+  await assert.rejects(get('other.test', 'right'), /does not match certificate/)
+  await assert.rejects(get('login.test', 'wrong'), /^Error: cannot connect through the proxy "[\d.:]+": status 407$/)
 })

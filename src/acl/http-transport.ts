@@ -6,7 +6,11 @@
  */
 import { request as httpRequest } from 'node:http'
 import { Agent, request as httpsRequest } from 'node:https'
-import { type Clock, errorCodeOf, trustSystemCas } from '#base'
+import { connect, isIP, type Socket } from 'node:net'
+import { addAbortSignal } from 'node:stream'
+import { connect as connectTls } from 'node:tls'
+import { type Clock, errorCodeOf, errorMessageOf, formatHostPort, trustSystemCas } from '#base'
+import { requestProxyConnect, urlAddress } from '#net'
 
 export interface IdentityProviderRequest {
   readonly method: 'GET' | 'POST'
@@ -16,6 +20,8 @@ export interface IdentityProviderRequest {
   readonly body?: string
   /** PEM of the CAs to verify the provider's certificate against. Defaults to the system trust store. */
   readonly caPem?: string
+  /** The HTTP proxy to tunnel an `https://` request through. */
+  readonly proxy?: URL | undefined
   readonly signal?: AbortSignal
 }
 
@@ -74,12 +80,27 @@ const connections = new Agent({
 })
 
 /** The real network transport. Tests use other transports. */
-export const httpsTransport: HttpTransport = (providerRequest) =>
-  exchange(
-    providerRequest,
-    AbortSignal.timeout(IDENTITY_PROVIDER_TIMEOUT_MS),
-    providerRequest.url.startsWith('https:') && connections,
-  )
+export const httpsTransport: HttpTransport = async (providerRequest) => {
+  const { url, proxy } = providerRequest
+  const limit = AbortSignal.timeout(IDENTITY_PROVIDER_TIMEOUT_MS)
+  if (!proxy) return exchange(providerRequest, limit, url.startsWith('https:') && connections)
+  const socket = await openTunnel(proxy, new URL(url), limit)
+  return exchange(providerRequest, limit, new Agent({ socket })).finally(() => socket.destroy())
+}
+
+/** Node's own proxy support is not used, because its errors quote the proxy's password. */
+async function openTunnel(proxy: URL, url: URL, signal: AbortSignal): Promise<Socket> {
+  const [at, { host, port }] = [urlAddress(proxy), urlAddress(url)]
+  if (proxy.protocol === 'https:') trustSystemCas()
+  const socket = proxy.protocol === 'https:' ? connectTls({ ...at, servername: isIP(at.host) ? '' : at.host }) : connect(at)
+  try {
+    await requestProxyConnect(addAbortSignal(signal, socket), formatHostPort(host, port), proxy)
+    return socket
+  } catch (error) {
+    socket.destroy()
+    throw new Error(`cannot connect through the proxy "${proxy.host}": ${errorMessageOf(error)}`)
+  }
+}
 
 function exchange(
   providerRequest: IdentityProviderRequest,

@@ -221,6 +221,13 @@ test('single sign-on', async (t) => {
     await assert.rejects(configure({ ...signer, OIDCClientSecret: 'x' }), /exactly one of/)
   })
 
+  await t.test('the servers call the provider through HTTPS_PROXY', async (t) => {
+    t.after(() => delete process.env['HTTPS_PROXY'])
+    process.env['HTTPS_PROXY'] = `http://127.0.0.1:${port}`
+    await configure({ OIDCDiscoveryURL: 'https://login.test' })
+    await assert.rejects(authUrl(), /cannot connect through the proxy.*ECONNREFUSED/)
+  })
+
   await t.test('a setting that is missing or unsupported is rejected by name', async () => {
     const invalid = {
       OIDCDiscoveryURL: 'http://login.example.com',
