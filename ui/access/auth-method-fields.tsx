@@ -67,7 +67,7 @@ export function AuthMethodFields({ datacenter, draft, isNew, isReadOnly, rejecti
           Maximum token TTL
           <input
             autocomplete="off"
-            placeholder="unlimited, or e.g. 30m or 8h"
+            placeholder={draft.Type === 'oidc' ? 'required, e.g. 8h' : 'unlimited, or e.g. 30m or 8h'}
             value={MaxTokenTTL}
             onInput={({ currentTarget }) => onChange({ MaxTokenTTL: currentTarget.value.trim() })}
           />
