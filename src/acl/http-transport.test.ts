@@ -39,7 +39,8 @@ test('httpsTransport() verifies the provider through a proxy, and never shows th
     response.end(headers.host),
   )
   const forwarder = createHttpServer().on('connect', ({ headers }, client) => {
-    if (headers['proxy-authorization'] !== `Basic ${btoa('me:right')}`) return client.end('HTTP/1.1 407 No\r\n\r\n')
+    if (headers['proxy-authorization'] !== `Basic ${btoa('me:right')}`)
+      return void client.end('HTTP/1.1 407 No\r\n\r\n')
     const target = connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => client.destroy())
     client.on('error', () => target.destroy()).write('HTTP/1.1 200 OK\r\n\r\n')
     client.pipe(target).pipe(client)

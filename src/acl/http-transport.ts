@@ -92,13 +92,15 @@ export const httpsTransport: HttpTransport = async (providerRequest) => {
 async function openTunnel(proxy: URL, url: URL, signal: AbortSignal): Promise<Socket> {
   const [at, { host, port }] = [urlAddress(proxy), urlAddress(url)]
   if (proxy.protocol === 'https:') trustSystemCas()
-  const socket = proxy.protocol === 'https:' ? connectTls({ ...at, servername: isIP(at.host) ? '' : at.host }) : connect(at)
+  const socket =
+    proxy.protocol === 'https:' ? connectTls({ ...at, servername: isIP(at.host) ? '' : at.host }) : connect(at)
   try {
     await requestProxyConnect(addAbortSignal(signal, socket), formatHostPort(host, port), proxy)
     return socket
   } catch (error) {
     socket.destroy()
-    throw new Error(`cannot connect through the proxy "${proxy.host}": ${errorMessageOf(error)}`)
+    const reason = signal.aborted ? `no response within ${IDENTITY_PROVIDER_TIMEOUT_MS} ms` : errorMessageOf(error)
+    throw new Error(`cannot connect through the proxy "${proxy.host}": ${reason}`)
   }
 }
 

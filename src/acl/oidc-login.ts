@@ -151,7 +151,8 @@ export class OidcLogin {
         .catch((thrown: unknown) => {
           throw this.#unavailable(errorMessageOf(thrown))
         })
-      if (response.status >= 500 || response.status === 429) throw this.#unavailable(`"${url}" returned status ${response.status}`)
+      if (response.status >= 500 || response.status === 429)
+        throw this.#unavailable(`"${url}" returned status ${response.status}`)
       return new Response(response.body, { status: response.status, headers: { 'content-type': 'application/json' } })
     }
     return client

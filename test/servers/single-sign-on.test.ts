@@ -51,7 +51,10 @@ test('single sign-on', async (t) => {
   }
   const callback = (body: object) => send(s2.client, 'POST', '/v1/acl/oidc/callback', body)
   const configure = (changes: object) =>
-    send(manager, 'PUT', '/v1/acl/auth-method/company', { MaxTokenTTL: '8h', Config: { ...provider.config, ...changes } })
+    send(manager, 'PUT', '/v1/acl/auth-method/company', {
+      MaxTokenTTL: '8h',
+      Config: { ...provider.config, ...changes },
+    })
   const logged = (text: string) => s2.log.findLast((line) => line.includes(text)) ?? assert.fail(`not logged: ${text}`)
 
   await t.test('a client without a token lists only the names of the oidc auth methods', async () => {

@@ -17,7 +17,10 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   bob: ['sales'],
   eve: ['audit'],
 }
-const TOO_MANY_GROUPS = { _claim_names: { groups: 'src1' }, _claim_sources: { src1: { endpoint: 'https://graph.test' } } }
+const TOO_MANY_GROUPS = {
+  _claim_names: { groups: 'src1' },
+  _claim_sources: { src1: { endpoint: 'https://graph.test' } },
+}
 const LOGIN_FORM =
   '<!doctype html><title>Provider</title><form method="post"><input name="user" aria-label="User"><button>Sign in</button></form>'
 
