@@ -2,7 +2,7 @@
  * Reads the state of federation trust from the servers. During an upgrade, the servers may not have these HTTP
  * endpoints yet.
  */
-import { HanseError } from '#base'
+import { HanseError, isUnknownRpcMethod } from '#base'
 import type { ApiResource, HttpClient } from '#client'
 import { nonNullList } from '#client'
 import { DeclaredInvitations, type Infer, SecretsStatus, string, struct } from '#codec'
@@ -43,7 +43,9 @@ async function readIfSupported<T>(client: HttpClient, resource: ApiResource<T>):
   try {
     return await client.get(resource)
   } catch (error) {
-    if (error instanceof HanseError && UNSUPPORTED.includes(Number(error.facts['statusCode']))) return undefined
+    const { statusCode, body = '' } = error instanceof HanseError ? error.facts : {}
+    // An upgraded follower has the endpoint before its leader has the RPC method.
+    if (UNSUPPORTED.includes(Number(statusCode)) || isUnknownRpcMethod(body)) return undefined
     throw error
   }
 }
