@@ -3,10 +3,14 @@
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
+import { once } from 'node:events'
 import { mkdtempSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { HOUR_MS, silentLogger, systemClock, systemRandom } from '#base'
+import { HttpClient } from '#client'
 import { parseInvitation } from '#federation'
 import type { Datacenter } from '../../../../test/support/datacenter.ts'
 import { eventually } from '../../../../test/support/eventually.ts'
@@ -62,10 +66,10 @@ const idOf = (text = '') => parseInvitation(text, 'test').id
 const pendingIds = async () =>
   (await readDeclaredInvitations(dc1.client))?.Invitations?.map(({ ID }) => ID).sort() ?? []
 
-function controllerOf(members: readonly object[], { name: datacenter, client } = dc1): DeclaredMemberReconciler {
+function controllerOf(members: readonly object[], { name: datacenter, client } = dc1, reader = client) {
   const settings = ControllerSettings.fromJson({ ...RELEASE, datacenter, members }, '', { unknownKeys: 'refuse' })
   const clock = { ...systemClock, wallMs: () => systemClock.wallMs() + time.skippedMs }
-  const clients = { component: () => client, management: () => client }
+  const clients = { component: () => reader, management: () => client }
   return new DeclaredMemberReconciler(settings, { ...clients, secrets, clock, log: silentLogger })
 }
 
@@ -173,6 +177,23 @@ test('the list sets the grants of a listed member, and a removed entry changes n
   await reconcile([{ name: 'dc2' }])
   assert.deepEqual(await grants(), [])
   await assert.rejects(reconcile([{ name: 'dc2', configWrite: ['*'] }]), /Cannot change the permissions/)
+})
+
+test('servers that cannot list the members fail no release, and cost no member its grants', async (context) => {
+  const follower = createServer(({ url }, response) => {
+    if (!url?.startsWith(DECLARED_MEMBERS_PATH)) response.writeHead(404).end()
+    else response.writeHead(500).end("rpc: can't find method Federation.DeclaredInvitations")
+  })
+  await once(follower.listen(0, '127.0.0.1'), 'listening')
+  const reader = new HttpClient({ address: `127.0.0.1:${(follower.address() as AddressInfo).port}` })
+  context.after(() => {
+    reader.close()
+    follower.close()
+  })
+  await reconcile([DC2])
+  await controllerOf([], dc1, reader).reconcile()
+  await controllerOf([DC2], dc1, reader).reconcile()
+  assert.deepEqual((await memberOf(dc1, 'dc2')).ConfigWritePrefixes, ['shop_'])
 })
 
 test('a primary that was reinstalled without its data cannot take over a member', async () => {

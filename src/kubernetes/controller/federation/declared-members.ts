@@ -80,7 +80,7 @@ export class DeclaredMemberReconciler {
   }
 
   /** @param usable - the IDs of the declared invitations that the primary would accept until they expire */
-  async #invite({ name, outboundOnly }: DeclaredMember, usable: ReadonlySet<string>): Promise<void> {
+  async #invite({ name, outboundOnly, configWrite }: DeclaredMember, usable: ReadonlySet<string>): Promise<void> {
     const { secrets, clock, log } = this.#dependencies
     const key = memberInvitationSecretRef(this.#settings, name)
     const leftMs = ({ expiresAtMs }: Invitation) => expiresAtMs - clock.wallMs()
@@ -96,7 +96,9 @@ export class DeclaredMemberReconciler {
     if (held && (!held.declared || leftMs(held) > RENEWAL_LEAD_MS)) return
     let text = this.#unwritten.get(name)
     if (text === undefined || !ifValid(text)) {
-      text = await this.#declare({ Datacenter: name, OutboundOnly: outboundOnly, KeepInvitation: held?.id ?? '' })
+      // If the datacenter is a member after all, the primary sets its grants instead.
+      const entry = { Datacenter: name, OutboundOnly: outboundOnly, ConfigWritePrefixes: configWrite }
+      text = await this.#declare({ ...entry, KeepInvitation: held?.id ?? '' })
       if (text === '') return
       this.#unwritten.set(name, text)
       log.info('invited a declared member', { datacenter: name, secret: key.secretName })
