@@ -63,3 +63,11 @@ test("the operator's own generation wins, and a server that has run is not raise
   writeFileSync(join(used.path, 'node-id'), '')
   assert.equal((await used.run({ defaults: '0.5' })).written, undefined)
 })
+
+test('a server whose files do not name its data directory may have run, and is not raised', async (context) => {
+  const { path, run } = configDirectory(context)
+  writeFileSync(join(path, 'agent.hcl'), 'server = true')
+  const { stderr, written } = await run({ defaults: '0.5' })
+  assert.equal(written, undefined)
+  assert.match(stderr, /^Warning: defaults is not set.*The primary has defaults "0.5"/)
+})

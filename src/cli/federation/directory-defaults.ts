@@ -23,13 +23,15 @@ export interface InheritedDefaults {
   readonly encrypt?: ''
 }
 
-/** Returns the settings for a new datacenter. It inherits nothing if its files name a generation, or it has run before. */
+/** Returns the settings for a new datacenter. It inherits nothing if its files name a generation, or it may have run before. */
 export async function inheritDefaults(invitation: Invitation, directory: string): Promise<InheritedDefaults> {
   const defaults = inheritedGeneration(invitation.defaults)
   const own = defaults && (await settingsIn(directory))
   if (!own || own['defaults']) return {}
   const { isNewDataDirectory } = await import('#agent')
-  if (typeof own['data_dir'] === 'string' && !isNewDataDirectory(own['data_dir'])) return {}
+  // A flag or another directory can name the data directory of a server that these files already configure.
+  const dataDir = own['data_dir']
+  if (typeof dataDir === 'string' ? !isNewDataDirectory(dataDir) : Object.keys(own).length > 0) return {}
   // The generation turns on both, which must be as in the primary.
   return {
     defaults,
