@@ -33,7 +33,7 @@ export const DEFAULTS_CHANGES: Readonly<Record<keyof Defaults, DefaultsChange>> 
   untimedRequests: mesh('Envoy sidecars have no default request timeout, instead of 15 seconds'),
   proportionalImportShares: mesh("a ServiceImport's clusters get calls in proportion to their ready pods, not equally"),
   meshAddresses: mesh(
-    'callers in the mesh need an intention for permissive services too, reach pod IPs over mTLS, and obey internalTrafficPolicy',
+    'callers in the mesh need an intention for permissive services too, reach pod IPs over mTLS, and obey internalTrafficPolicy; DialedDirectly also applies between the instances of one service',
     DENIES,
   ),
   ipv6VirtualIps: agent('in an IPv6 or dual-stack network, DNS gives out the IPv6 form of virtual IPs'),
