@@ -3,8 +3,9 @@
  *
  * Source: docs/protocol/rpc.md §10 "ACL"; test/vectors/http-acl.json "acl auth methods and login (errors)".
  */
-import { formatDuration } from '#base'
+import { environment, formatDuration } from '#base'
 import { type ACLAuthMethod, findConflictingSpellings } from '#codec'
+import { proxyFor, urlAddress } from '#net'
 import type { IdentitySchema, LoginIdentity } from './bindings.ts'
 import { aclError } from './errors.ts'
 import type { AuthMethodDependencies } from './http-transport.ts'
@@ -80,7 +81,12 @@ const FACTORIES: Readonly<Record<AuthMethodType, AuthMethodFactory>> = {
       login: (bearerToken) => jwtLogin(stored.Name, config, bearerToken, keys, dependencies.clock.wallMs()),
     }
   },
-  oidc: (stored, dependencies) => {
+  oidc: (stored, { transport, clock }) => {
+    const dependencies: AuthMethodDependencies = {
+      clock,
+      transport: (request) =>
+        transport({ ...request, proxy: proxyFor(urlAddress(new URL(request.url)), 'https', environment()) }),
+    }
     const config = parseOidcConfig(stored.Config)
     const keys = new JwtKeyCache(config.keys, dependencies)
     const problem = `auth method "${stored.Name}" has the type oidc, which needs a browser: run \`hanse login -type=oidc\``
@@ -96,7 +102,7 @@ const FACTORIES: Readonly<Record<AuthMethodType, AuthMethodFactory>> = {
  * Auth method settings that are shown only to tokens with `acl:write`. Lower case, because config keys are
  * case-insensitive.
  */
-const SECRET_KEYS: ReadonlySet<string> = new Set(['serviceaccountjwt', 'oidcclientsecret'])
+const SECRET_KEYS: ReadonlySet<string> = new Set(['serviceaccountjwt', 'oidcclientsecret', 'oidcclientassertion'])
 
 /** Redacts an auth method's secrets, for tokens with `acl:read` but not `acl:write`. */
 export function redactAuthMethodSecrets(method: ACLAuthMethod): ACLAuthMethod {
@@ -136,6 +142,8 @@ export function prepareAuthMethod(given: ACLAuthMethod, rules: AuthMethodValidat
   if (conflict !== undefined) throw invalid(conflict)
   authMethodIdentitySchema(method)
   if (Type === 'kubernetes') parseKubernetesAuthConfig(method.Config)
+  // Nothing else ends the access of a person whom the provider has removed.
+  if (Type === 'oidc' && method.MaxTokenTTL === 0) throw invalid('MaxTokenTTL is required for the type oidc')
   return method
 }
 

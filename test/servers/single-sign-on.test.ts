@@ -51,7 +51,10 @@ test('single sign-on', async (t) => {
   }
   const callback = (body: object) => send(s2.client, 'POST', '/v1/acl/oidc/callback', body)
   const configure = (changes: object) =>
-    send(manager, 'PUT', '/v1/acl/auth-method/company', { Config: { ...provider.config, ...changes } })
+    send(manager, 'PUT', '/v1/acl/auth-method/company', {
+      MaxTokenTTL: '8h',
+      Config: { ...provider.config, ...changes },
+    })
   const logged = (text: string) => s2.log.findLast((line) => line.includes(text)) ?? assert.fail(`not logged: ${text}`)
 
   await t.test('a client without a token lists only the names of the oidc auth methods', async () => {
@@ -67,10 +70,10 @@ test('single sign-on', async (t) => {
     'another server completes the login, groups select the role, and the audit log names the user',
     async () => {
       const body = await signIn('ada', { Meta: { user: 'mallory' } })
-      const { SecretID, ...token } = await callback(body)
+      const { SecretID, ...token } = await callback({ ...body, Meta: { host: 'a' } })
       assert.partialDeepStrictEqual(token, {
         Roles: [{ Name: 'readers' }],
-        Description: 'token created via login: {"user":"mallory"}',
+        Description: 'token created via OIDC login: {"host":"a","user":"mallory"}',
         LoginUser: { Subject: 'ada', Name: 'ada@example.com' },
         Local: true,
       })
@@ -199,6 +202,35 @@ test('single sign-on', async (t) => {
     assert.ok(![...s1.log, ...s2.log].some((line) => line.includes(CLIENT_SECRET) || /eyJ[\w-]+\.eyJ/.test(line)))
   })
 
+  await t.test('groups that the provider withholds do not count as none, and profile alone names a user', async () => {
+    const rule = { AuthMethod, Selector: '"sales" not in list.groups', BindType: 'role', BindName: 'readers' }
+    const { ID } = await send(manager, 'PUT', '/v1/acl/binding-rule', rule)
+    await configure({})
+    await assert.rejects(callback(await signIn('max')), /403.*a reference instead of the claim "groups"/)
+    await configure({ OIDCScopes: ['profile'], ListClaimMappings: {} })
+    assert.deepEqual((await callback(await signIn('max'))).LoginUser, { Subject: 'max', Name: 'max-name' })
+    await send(manager, 'DELETE', `/v1/acl/binding-rule/${ID}`)
+  })
+
+  await t.test('a client can authenticate with a signed assertion, whose key readers do not see', async () => {
+    const PrivateKey = { PemKey: provider.signerKeyPem }
+    const signer = { OIDCClientID: 'signer', OIDCClientSecret: '', OIDCClientAssertion: { PrivateKey } }
+    await configure(signer)
+    const { SecretID } = await callback(await signIn('ada'))
+    const { Config } = await send(s2.client, 'GET', '/v1/acl/auth-method/company', undefined, SecretID)
+    assert.equal(Config.OIDCClientAssertion, '<hidden>')
+    await configure({ ...signer, OIDCClientAssertion: { PrivateKey, Audience: ['other'] } })
+    await assert.rejects(callback(await signIn('ada')), /403.*invalid_client/)
+    await assert.rejects(configure({ ...signer, OIDCClientSecret: 'x' }), /exactly one of/)
+  })
+
+  await t.test('the servers call the provider through HTTPS_PROXY', async (t) => {
+    t.after(() => delete process.env['HTTPS_PROXY'])
+    process.env['HTTPS_PROXY'] = `http://127.0.0.1:${port}`
+    await configure({ OIDCDiscoveryURL: 'https://login.test' })
+    await assert.rejects(authUrl(), /cannot connect through the proxy.*ECONNREFUSED/)
+  })
+
   await t.test('a setting that is missing or unsupported is rejected by name', async () => {
     const invalid = {
       OIDCDiscoveryURL: 'http://login.example.com',
@@ -211,5 +243,7 @@ test('single sign-on', async (t) => {
       JWKSURL: 'https://login.example.com/keys',
     }
     for (const [key, value] of Object.entries(invalid)) await assert.rejects(configure({ [key]: value }), RegExp(key))
+    const withoutTtl = send(manager, 'PUT', '/v1/acl/auth-method/company', { Config: provider.config })
+    await assert.rejects(withoutTtl, /MaxTokenTTL is required/)
   })
 })
