@@ -20,7 +20,6 @@ import { type BenchResult, benchResult } from './result.ts'
 
 const CHART = join(import.meta.dirname, '../charts/hanse')
 const SAMPLE_MS = 20
-const MAX_LINES = 200
 const VALUES = { global: { name: 'consul', enableConsulNamespaces: true }, connectInject: { enabled: true } }
 
 /** The arguments, how many pods the command must read, and what it must print. */
@@ -39,9 +38,9 @@ const COMMANDS: Readonly<Record<PodState, readonly (readonly [string, number, Re
     ],
     ['connect status -format json -context bench', 0, /app1999/],
   ],
-  stuck: [['k8s check', PODS, /stuck in Init[\s\S]*Not shown: 99\d\d more problems/]],
+  stuck: [['k8s check', PODS, /app1999.*: stuck in Init/]],
   outside: [
-    ['k8s check', PODS, /and 9990 more: has no sidecar yet/],
+    ['k8s check', PODS, /app1999.*: has no sidecar yet/],
     ['k8s check -preview shop -format json', PODS, /"text": "identity shop\/app1999"/],
   ],
 }
@@ -179,7 +178,7 @@ export async function run(): Promise<readonly BenchResult[]> {
         const command = [process.env.HANSE_PROGRAM ?? 'hanse', ...words.split(' ')]
         const { output, seconds, cpuSeconds, peakMib } = await measure(command, env)
         const isComplete = expected.test(output) && counts.pods >= pods
-        if (!isComplete || (!words.includes('json') && output.split('\n').length > MAX_LINES))
+        if (!isComplete)
           failures.push(`${words}, pods ${state}, read ${counts.pods} pods, and printed: ${output.slice(-2_000)}`)
         const what = `${words.replace(/ (?:shop|-format|-defaults).*/, '')}, pods ${state}`
         results.push(

@@ -48,10 +48,15 @@ export const exitStatusOf = (findings: readonly Finding[]): number =>
  * Returns a function that prints findings as `-format` selects, and returns the exit status.
  * @throws FLAG_VALUE
  */
-export function createFindingsPrinter({ flags, print }: CommandContext): (findings: readonly Finding[]) => number {
+export function createFindingsPrinter({
+  flags,
+  print,
+  stdout,
+}: Pick<CommandContext, 'flags' | 'print' | 'stdout'>): (findings: readonly Finding[]) => number {
   const isJson = flags.choice('format', ['pretty', 'json']) === 'json'
   return (findings) => {
-    if (!isJson) return printFindings(findings, print)
+    // Scripts search the text for an object's name, so only a terminal gets a sample.
+    if (!isJson) return printFindings(findings, print, { isSampled: 'isTTY' in stdout && stdout.isTTY === true })
     print(JSON.stringify({ findings }, undefined, 2))
     return exitStatusOf(findings)
   }
@@ -61,14 +66,16 @@ export function createFindingsPrinter({ flags, print }: CommandContext): (findin
 export function printFindings(
   findings: readonly Finding[],
   print: (line: string) => void,
-  nowMs = systemClock.wallMs(),
+  { isSampled = false } = {},
 ): number {
-  const line = ({ level, what, text }: Finding) => `${LEVELS[level]}  ${firstSubjects(what)}: ${text}`
+  const nowMs = systemClock.wallMs()
+  const line = ({ level, what, text }: Finding) =>
+    `${LEVELS[level]}  ${isSampled ? firstSubjects(what) : what}: ${text}`
   const shown = findings.filter(({ causedBy }) => causedBy === undefined)
   const of = (wanted: Finding['level']) => shown.filter(({ level }) => level === wanted)
   for (const finding of of('ok')) print(line(finding))
   const faults = [...of('warning'), ...of('problem')]
-  const listed = sampleFindings(faults)
+  const listed = isSampled ? sampleFindings(faults) : faults
   for (const finding of listed) {
     print(line(finding))
     const sinceMs = Date.parse(finding.since ?? '')
@@ -80,7 +87,7 @@ export function printFindings(
   if (listed.length < faults.length) {
     const hidden = (level: Finding['level']) => of(level).length - listed.filter((each) => each.level === level).length
     print(
-      `Not shown: ${hidden('problem')} more problems and ${hidden('warning')} more warnings. Use -format=json to see all.`,
+      `Not shown: ${hidden('problem')} more problems and ${hidden('warning')} more warnings. To see all, redirect the output.`,
     )
   }
   for (const note of omittedConsequences(findings.length - shown.length)) print(note)

@@ -5,9 +5,11 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
 import type { Finding } from '#k8s-commands'
-import { printFindings } from '../k8s-flags.ts'
+import { Flags } from '../command.ts'
+import { createFindingsPrinter, printFindings } from '../k8s-flags.ts'
 import { runCommand } from '../test-run.ts'
 
 test('-format json prints only the findings, and exits as the text does', async (context) => {
@@ -30,17 +32,22 @@ test('-format json prints only the findings, and exits as the text does', async 
   }
 })
 
-test('a fault of thousands of pods does not hide a rare one', () => {
+test('in a terminal, a fault of thousands of pods does not hide a rare one; a script gets every line', () => {
   const names = Array.from({ length: 5_000 }, (_, at) => `pod shop/web-${at}`)
   const findings: Finding[] = [
     ...names.map((what): Finding => ({ level: 'problem', what, text: `stuck in Init: "${what}" is not registered` })),
     { level: 'problem', what: names.join(', '), text: 'has no sidecar yet' },
   ]
-  const lines: string[] = []
-  assert.equal(
-    printFindings(findings, (line) => lines.push(line)),
-    1,
-  )
-  assert.match(lines[3] ?? '', /web-9 and 4990 more: has no sidecar yet$/)
-  assert.deepEqual(lines.slice(4), ['Not shown: 4997 more problems and 0 more warnings. Use -format=json to see all.'])
+  const printed = (isTTY: boolean) => {
+    const lines: string[] = []
+    const stdout = Object.assign(new PassThrough(), { isTTY })
+    const report = createFindingsPrinter({ flags: new Flags(new Map()), stdout, print: (line) => lines.push(line) })
+    assert.equal(report(findings), 1)
+    return lines
+  }
+  const [sample, all] = [printed(true), printed(false)]
+  assert.match(sample[3] ?? '', /web-9 and 4990 more: has no sidecar yet$/)
+  assert.match(sample.slice(4).join(), /^Not shown: 4997 more problems and 0 more warnings/)
+  assert.equal(all.length, findings.length)
+  assert.match(all.at(-1) ?? '', /web-4999: has no sidecar yet$/)
 })
