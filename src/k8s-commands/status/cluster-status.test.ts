@@ -109,3 +109,23 @@ test('what the servers have not observed is explained and undated, and a change 
   assert.equal(await about('unreachable'), 'problem then unreachable')
   assert.equal((await findingFor('federation', { Unknown: ['Problems'] }))?.level, 'warning')
 })
+
+test('neither the status nor the check passes for a user who may not list their pods', async () => {
+  const cluster = new (class extends FakeCluster {
+    isDenied = (args: readonly string[]) => args[1] === 'pods'
+    override async kubectl(args: readonly string[]): Promise<string> {
+      if (this.isDenied(args)) throw new Error('pods is forbidden')
+      return super.kubectl(args)
+    }
+  })()
+  cluster.api = async () => ({})
+  const problems = async (pods: boolean) =>
+    (await checkClusterStatus(cluster, undefined, 0, { pods }))
+      .filter(({ level, code }) => level === 'problem' && code !== 'NO_CONTROLLER_LEADER')
+      .map(({ what, text }) => `${what}: ${text}`)
+  // The warning about the release's pods has the same text.
+  assert.deepEqual(await problems(false), ['federation: not checked: pods is forbidden'])
+  cluster.isDenied = (args) => args[1] === 'pods' && args.includes('--all-namespaces')
+  assert.deepEqual(await problems(false), [])
+  assert.deepEqual(await problems(true), ['pods in the mesh: not checked: pods is forbidden'])
+})

@@ -146,6 +146,14 @@ async function checkRelease(
       if (isDenied(error)) throw error
       return error === undefined ? check() : []
     })
+  // `check` exists for these, so it fails even if the user is denied.
+  const runOnPods = (what: string, check: Check) =>
+    runWithServers(what, () =>
+      check().catch((error: unknown): readonly Finding[] => {
+        if (!isDenied(error)) throw error
+        return [{ ...failureFinding(what, error), level: 'problem' }]
+      }),
+    )
   const listOwn = <T>(kinds: string) =>
     listObjects<T>(tools, kinds, '--selector', `app=consul,release=${settings.release}`)
   const allEvents = listObjects<KubeEvent>(tools, 'events')
@@ -178,8 +186,8 @@ async function checkRelease(
     gateways.length > 0 && runWithServers('gateways', () => checkGatewayServices(connection)),
     hasPods &&
       serviceNamingFromSettings(settings).isMigrating &&
-      runWithServers('namespace migration', () => checkQualifiedNameMigration(connection)),
-    hasPods && runWithServers('pods in the mesh', () => checkMeshPods(connection, nowMs)),
+      runOnPods('namespace migration', () => checkQualifiedNameMigration(connection)),
+    hasPods && runOnPods('pods in the mesh', () => checkMeshPods(connection, nowMs)),
   ]
   return (await Promise.all(parts)).flatMap((findings) => findings || [])
 }
@@ -240,13 +248,14 @@ async function dnsFindings(settings: ControllerSettings, tools: ClusterTools): P
   return problems.flatMap((problem) => (problem === undefined ? [] : [{ level: 'warning', what: 'names', ...problem }]))
 }
 
-/** Merges findings that have the same text, since they share a cause and a fix. */
+/** Merges findings that have the same level and text, since they share a cause and a fix. */
 function merged(findings: readonly Finding[]): readonly Finding[] {
   const byText = new Map<string, Finding>()
   for (const finding of findings) {
-    const key = finding.level === 'ok' ? `${finding.what}: ${finding.text}` : `${finding.causedBy} ${finding.text}`
+    const { level, what, text, causedBy } = finding
+    const key = `${level} ${level === 'ok' ? what : causedBy} ${text}`
     const before = byText.get(key)
-    byText.set(key, before === undefined ? finding : { ...before, what: `${before.what}, ${finding.what}` })
+    byText.set(key, before === undefined ? finding : { ...before, what: `${before.what}, ${what}` })
   }
   return [...byText.values()]
 }
