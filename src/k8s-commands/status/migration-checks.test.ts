@@ -39,7 +39,9 @@ test('the check lists flat pods first, and then resources whose service is in an
   inSecondary(() => assert.fail('No path to datacenter'))
   await assert.rejects(found(), /No path to datacenter/)
   inSecondary(() => ({}))
-  assert.equal(await found(), 'warning: not checked: your token may not list all services of dc2')
+  assert.match(await found(), /^warning: not checked: .* in dc2$/)
+  inSecondary(() => ({ api: [], shop_api: [] }))
+  assert.match(await found(), /^problem: service "api" is in namespace "shop".*\nwarning: not checked: .* in dc2$/)
   inSecondary(() => ({ consul: [], api: [], shop_api: [] }))
   assert.match(await found(), /^problem: service "api" is in namespace "shop": apply the resource there$/)
   resource.metadata.namespace = 'shop'

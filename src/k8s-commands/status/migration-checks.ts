@@ -37,18 +37,19 @@ type PodWithPhase = KubeObject & { readonly status?: { readonly phase?: string }
 
 /**
  * Lists the services of all datacenters, because a resource may configure a service that runs in another cluster.
- * @returns the name of a datacenter instead, if it hides services from the token
+ * @returns their names, and the datacenters that hide services from the token
  */
-async function listAllServices(client: HttpClient): Promise<readonly string[] | string> {
+async function listAllServices(client: HttpClient) {
   const names = new Set<string>()
+  const hiding: string[] = []
   for (const dc of await client.get(DATACENTERS)) {
     const response = await client.expect('GET', CATALOG_SERVICES_RESOURCE.path, { query: { dc } })
     const services = client.decode(CATALOG_SERVICES_RESOURCE, response)
     // Another datacenter treats a local token as anonymous, and does not say that it has filtered. But each has servers.
-    if (response.headers['x-consul-results-filtered-by-acls'] === 'true' || !('consul' in services)) return dc
+    if (response.headers['x-consul-results-filtered-by-acls'] === 'true' || !('consul' in services)) hiding.push(dc)
     for (const name of Object.keys(services)) names.add(name)
   }
-  return [...names]
+  return { services: [...names], hiding }
 }
 
 export async function checkQualifiedNameMigration(connection: ClusterConnection): Promise<readonly Finding[]> {
@@ -75,18 +76,7 @@ export async function checkQualifiedNameMigration(connection: ClusterConnection)
     const text = `${flat.length} pods have no namespace-qualified service name yet. They run in these namespaces: ${namespaces}`
     return [{ level: 'problem', what: WHAT, text, hint: 'restart these pods, then run this check again' }]
   }
-  const services = await listAllServices(client)
-  if (typeof services === 'string') {
-    const text = `not checked: your token may not list all services of ${services}`
-    return [
-      {
-        level: 'warning',
-        what: WHAT,
-        text,
-        hint: 'add -use-management-token, if the other datacenters know that token',
-      },
-    ]
-  }
+  const { services, hiding } = await listAllServices(client)
   const kinds = CUSTOM_RESOURCE_KINDS.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`).join(',')
   const resources = (
     settings.customResources ? await listObjects<CustomResourceObject>(tools, kinds, '--all-namespaces') : []
@@ -98,8 +88,15 @@ export async function checkQualifiedNameMigration(connection: ClusterConnection)
     podNamespaces: namespacesInCatalog(services),
     ...(settings.apiGateways.enabled ? await gatewayApiObjects(settings, tools) : {}),
   }
-  const edits = findRequiredMigrationEdits(objects, naming)
-  if (edits.length > 0) return edits.map(({ object, level, text }) => ({ level, what: object, text }))
+  const findings = findRequiredMigrationEdits(objects, naming).map(
+    ({ object, level, text }): Finding => ({ level, what: object, text }),
+  )
+  if (hiding.length > 0) {
+    const text = `not checked: the services that your token may not list in ${hiding.join(', ')}`
+    const hint = 'add -use-management-token, if the other datacenters know that token'
+    findings.push({ level: 'warning', what: WHAT, text, hint })
+  }
+  if (findings.length > 0) return findings
   return [
     {
       level: 'ok',
