@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
-import { ACL_TOKEN_SELF_RESOURCE, authMethodResource, type HttpClient, logIn } from '#client'
+import { ACL_TOKEN_SELF_RESOURCE, aclPolicyResource, authMethodResource, type HttpClient, logIn } from '#client'
 import { type Datacenter, newCa } from '../../../../test/support/datacenter.ts'
 import { eventually } from '../../../../test/support/eventually.ts'
 import { TestBed } from '../../../../test/support/federation.ts'
@@ -76,6 +76,15 @@ test('a token lasts an hour, and only the primary’s is global', async () => {
     assert.equal(token.Local, datacenter === dc2)
     assert.equal(Date.parse(token.ExpirationTime ?? '') - Date.parse(token.CreateTime), 3_600_000)
   }
+})
+
+test('the primary takes over a policy that a merge has scoped to another datacenter', async () => {
+  const { ID, Name, Description, Rules } = await dc1.client.get(aclPolicyResource('hanse-viewer'))
+  await dc1.client.expect('PUT', `/v1/acl/policy/${ID}`, {
+    body: { ID, Name, Description, Rules, Datacenters: ['dc2'] },
+  })
+  await reconcile(dc1, true)
+  assert.equal(await statusOf(await loggedIn(dc1, 'viewer'), '/v1/internal/federation-status'), 200)
 })
 
 test('an account of the same name in another namespace cannot log in', async () => {

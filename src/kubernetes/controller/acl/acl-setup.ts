@@ -109,8 +109,10 @@ export async function reconcilePolicy(client: HttpClient, wanted: DesiredAclPoli
   const { stored, name } = await slotOf(client, wanted, aclPolicyResource, hasEarlierRules(wanted))
   if (name === undefined) throw kubernetesError('ACL_NAME_TAKEN', { kind: 'policy', names: namesFor(wanted) })
   const body = { Name: name, Description, Rules, Datacenters }
+  // A merge copies a joining cluster's policy under the same name, and scopes it to that datacenter.
+  const isNarrowed = Datacenters?.length === 0 && Boolean(stored?.Datacenters?.length)
   if (stored === undefined) await client.expect('PUT', '/v1/acl/policy', { body })
-  else if (stored.Rules !== Rules || stored.Description !== Description) {
+  else if (stored.Rules !== Rules || stored.Description !== Description || isNarrowed) {
     await client.expect('PUT', `/v1/acl/policy/${stored.ID}`, { body: { ...body, ID: stored.ID } })
   }
   return name
