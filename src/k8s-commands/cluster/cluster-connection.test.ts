@@ -16,6 +16,7 @@ import { ClusterConnection, type ClusterConnectionOptions, withClusterConnection
 import { ClusterTools, type ToolRunOptions } from './cluster-tools.ts'
 import { waitForController } from './controller-progress.ts'
 import type { TunnelTarget } from './pod-tunnel.ts'
+import { listReleaseSettings } from './releases.ts'
 
 const MANAGEMENT_TOKEN = 'management'
 const FORBIDDEN = 'Error from server (Forbidden): the request is forbidden'
@@ -109,6 +110,32 @@ test('a failed login falls back to the management token with a warning, unless a
   assert.match(obstacles.join(), /is unknown: .*No cluster leader/)
 })
 
+test('a failed login is reported although the Secret with the management token is gone', async () => {
+  const user = new User(['administrator'])
+  const { kubectl } = user
+  user.kubectl = async (args, options) => (args[1] === 'secret' ? '' : kubectl.call(user, args, options))
+  user.api = () => assert.fail('No cluster leader')
+  await assert.rejects(user.token(), { code: 'CLUSTER_ACCESS_DENIED', message: /No cluster leader/ })
+})
+
+test('a role finds its release beside one that it may not read', async () => {
+  const user = new User(['viewer'])
+  const { kubectl } = user
+  let names = ['other', 'consul']
+  user.kubectl = async (args, options) => {
+    const [, kind, name] = args
+    if (kind === 'deployments')
+      return JSON.stringify({ items: names.map((each) => ({ metadata: { name: `${each}-controller` } })) })
+    if (name === 'consul-controller-config')
+      return JSON.stringify({ metadata: {}, data: { 'controller.json': JSON.stringify(user.settings) } })
+    return kind?.startsWith('configmap') ? Promise.reject(failed(FORBIDDEN)) : kubectl.call(user, args, options)
+  }
+  assert.equal(await user.token(), 'consul-access-viewer')
+  await assert.rejects(listReleaseSettings(user), /forbidden/)
+  names = ['other']
+  await assert.rejects(user.token(), /forbidden/)
+})
+
 test('exec replaces a port-forward that does not start, and the error names the way that is not forbidden', async () => {
   const user = new User(['secrets'])
   for (const reason of [FORBIDDEN, 'admission webhook denied the request']) {
@@ -154,7 +181,7 @@ test('the status tells a token that the servers reject from a check that the use
   const nobody = new User([])
   Object.assign(nobody.failures, { events: FORBIDDEN, namespaces: FORBIDDEN })
   const status = await nobody.status(true)
-  assert.match(status, /^problem federation: not checked: Cannot log in/m)
+  assert.match(status, /^problem federation, pods in the mesh: not checked: Cannot log in/m)
   assert.match(status, /^warning the controller's errors, audit mode, egress label: not checked: /m)
   assert.doesNotMatch(status, /^problem (?!federation)|^ok pods in the mesh/m)
 })

@@ -115,8 +115,9 @@ export async function obtainClusterToken(
     }
   }
   const management = await readManagementToken(settings, tools).catch((error: unknown) => {
-    if (!isForbidden(error)) throw error
+    tools.signal.throwIfAborted()
     if (role !== undefined) throw denied(errorMessageOf(failure), `see ${GUIDE}#when-the-login-fails`, failure)
+    if (!isForbidden(error)) throw error
     throw accessRoles ? denied(`you have none of the roles ${settings.name}-${ACCESS_ROLES.join(', -')}`) : noRoles()
   })
   if (role !== undefined) warn?.(`WARNING: using the management token instead of your role: ${errorMessageOf(failure)}`)

@@ -35,10 +35,15 @@ export async function listReleaseSettings(
   const found = await list<ConfigMap>('configmaps').catch(async (error: unknown) => {
     // The chart's roles may read this ConfigMap only by name, because others can contain secrets.
     const controllers = isForbidden(error) && (await list<KubeObject>('deployments').catch(noneIfForbidden))
-    if (!controllers || controllers.length === 0) throw error
     const read = ({ metadata: { name, namespace = '' } }: KubeObject) =>
-      tools.get<ConfigMap>(['configmap', `${name}-config`, '--namespace', namespace])
-    return Promise.all(controllers.map(read))
+      tools.get<ConfigMap>(['configmap', `${name}-config`, '--namespace', namespace]).catch((denial: unknown) => {
+        // A role is for one release of the namespace. A cluster-wide list must be complete, because uninstalling relies on it.
+        if (where === 'everywhere' || !isForbidden(denial)) throw denial
+        return undefined
+      })
+    const readable = await Promise.all((controllers || []).map(read))
+    if (!readable.some(Boolean)) throw error
+    return readable
   })
   return found.flatMap((each) => (each && parseConfigMapSettings(each)) ?? [])
 }
