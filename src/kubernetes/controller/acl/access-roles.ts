@@ -70,9 +70,11 @@ export async function reconcileAccessRoles(
   await bind('administrator', 'policy', 'global-management')
   for (const [role, Rules] of RULES) {
     const name = `hanse-${role}`
+    const Description = `For the ${role} role`
+    // A merge copies a standalone cluster's policy and role to the scoped name.
     const named = isGlobal
-      ? { Name: name, Description: `For the ${role} role` }
-      : scopedAclName(settings, name, `the ${role} role`)
+      ? { Name: name, Description }
+      : { ...scopedAclName(settings, name, `the ${role} role`), earlierDescription: Description }
     const Datacenters = isGlobal ? [] : [settings.datacenter]
     const policy = await reconcilePolicy(client, { ...named, Rules, Datacenters })
     await bind(role, 'role', await reconcileRole(client, { ...named, Policies: [policy] }))

@@ -12,6 +12,7 @@ import { eventually } from '../../../../test/support/eventually.ts'
 import { TestBed } from '../../../../test/support/federation.ts'
 import { invite } from '../../../../test/support/invited.ts'
 import { ControllerSettings } from '../settings.ts'
+import { reconcileAccessRoles } from './access-roles.ts'
 import { buildDesiredAclObjects } from './acl-objects.ts'
 import { reconcileAnonymousPolicy, reconcileAuthMethods, reconcileRoles } from './acl-setup.ts'
 
@@ -31,11 +32,12 @@ async function reconcileAcls(client: HttpClient, datacenter: string, secretName 
     cluster,
     externalServers: { k8sAuthMethodHost: 'https://127.0.0.1' },
   }
-  const { here, anonymous, ...objects } = buildDesiredAclObjects(
-    ControllerSettings.fromJson(values, '', { unknownKeys: 'refuse' }),
-  )
+  const settings = ControllerSettings.fromJson(values, '', { unknownKeys: 'refuse' })
+  const { here, anonymous, ...objects } = buildDesiredAclObjects(settings)
+  const reviewer = { caPem: newCa().certPem, jwt: JWT.join('.') }
   await reconcileRoles(client, objects)
-  await reconcileAuthMethods(client, here, { caPem: newCa().certPem, jwt: JWT.join('.') })
+  await reconcileAuthMethods(client, here, reviewer)
+  await reconcileAccessRoles(client, settings, { isPrimary: secretName === '', reviewer })
   if (anonymous) await reconcileAnonymousPolicy(client, anonymous)
 }
 
@@ -79,6 +81,7 @@ test('an invited cluster’s roles survive its merge and its readmission', async
   await assert.rejects(merge({ ...plan, Names: [] }), /does not cover/)
   await merge(plan)
   await eventually('the controller has its new roles', () => reconcileAcls(client, 'dc2', 'invitation'))
+  assert.match(String((await client.expect('GET', '/v1/acl/binding-rules')).body), /"hanse-viewer-dc2"/)
   await eventually('a cluster without servers has its roles too', () => reconcileAcls(client, 'dc2', '', 'east'))
   const untilSameRoles = () =>
     eventually('dc2 has replicated the roles', async () => {
