@@ -13,7 +13,7 @@ import type { LoginIdentity } from './bindings.ts'
 import { aclError } from './errors.ts'
 import type { AuthMethodDependencies } from './http-transport.ts'
 import type { JwtKeyCache } from './jwt-keys.ts'
-import { claimAt, identityFromClaims, verifyJwt } from './jwt-login.ts'
+import { claimAt, identityFromClaims, userFromClaims, verifyJwt } from './jwt-login.ts'
 import { checkLoginMeta } from './login-token.ts'
 import type { OidcConfig } from './oidc-config.ts'
 import { openOidcState, sealOidcState } from './oidc-state.ts'
@@ -25,6 +25,8 @@ const MAX_META_BYTES = 1024
 const MAX_PARAMETER_CHARACTERS = 8192
 const MAX_REASON_CHARACTERS = 200
 const MAX_LOGGED_CLAIMS_CHARACTERS = 8192
+/** The scopes whose claims name the user in the audit log. */
+const NAME_SCOPES = ['email', 'profile']
 
 /** The two steps of a login. Their `key` is the secret that the datacenter's servers share. */
 export class OidcLogin {
@@ -72,12 +74,12 @@ export class OidcLogin {
   }
 
   /**
-   * Redeems the authorization code, and returns the user's identity with the meta that began the login.
+   * Redeems the authorization code, and returns the user's identity with the meta of both steps.
    *
    * @throws HanseError LOGIN_INVALID, LOGIN_REFUSED, OIDC_LOGIN_REFUSED, OIDC_PROVIDER_UNAVAILABLE
    */
   async complete(
-    { State, Code, ClientNonce, Issuer }: ACLOIDCCallbackParams,
+    { State, Code, ClientNonce, Meta, Issuer }: ACLOIDCCallbackParams,
     key: string,
     log: Logger,
   ): Promise<{ readonly identity: LoginIdentity } & Pick<ACLLoginParams, 'Meta'>> {
@@ -99,9 +101,10 @@ export class OidcLogin {
     const checks = { expectedState: State, expectedNonce: pending.nonce, pkceCodeVerifier: pending.verifier }
     const tokens = await this.#call('the code exchange', oidc.authorizationCodeGrant(client, redirected, checks))
     let claims = await verifyJwt(method.Name, config, tokens.id_token ?? '', this.#keys, clock.wallMs())
-    const wanted = [...config.claims.keys(), ...config.listClaims.keys()]
-    if (config.scopes.includes('email')) wanted.push('email')
-    if (userinfo_endpoint !== undefined && wanted.some((claim) => claimAt(claims, claim) === undefined)) {
+    const mapped = [...config.claims.keys(), ...config.listClaims.keys()]
+    const isMissing = (claim: string) => claimAt(claims, claim) === undefined
+    const lacksName = !userFromClaims(claims)?.Name && config.scopes.some((scope) => NAME_SCOPES.includes(scope))
+    if (userinfo_endpoint !== undefined && (lacksName || mapped.some(isMissing))) {
       // A failure denies the login, because a selector may grant something for the absence of a group.
       const request = oidc.fetchUserInfo(client, tokens.access_token, String(claims['sub']))
       claims = { ...((await this.#call('the UserInfo request', request)) as JsonObject), ...claims }
@@ -113,23 +116,26 @@ export class OidcLogin {
         claims: text.slice(0, MAX_LOGGED_CLAIMS_CHARACTERS),
       })
     }
-    return { identity: identityFromClaims(claims, config), Meta: pending.meta }
+    // A distributed claim (§5.6.2) is unknown, not empty. Entra ID sends one for a user with more than 200 groups.
+    const withheld = mapped.find((claim) => isMissing(claim) && claimAt(claims, pointerToSource(claim)) !== undefined)
+    if (withheld !== undefined) {
+      throw this.#refused(`the provider sent a reference instead of the claim "${withheld}", which may be too large`)
+    }
+    return { identity: identityFromClaims(claims, config), Meta: { ...pending.meta, ...Meta } }
   }
 
-  /** The key cache supplies the discovery document, so that anonymous requests cannot flood the provider. */
+  /** The key cache supplies the discovery document, so that beginning a login costs the provider no request. */
   async #client(redirectUri: string): Promise<oidc.Configuration> {
-    const { clientId, clientSecret, caPem, leeways } = this.#config
+    const { clientId, caPem, leeways } = this.#config
     const { discoveryDocument } = await this.#keys.keys().catch((thrown: unknown) => {
       throw this.#unavailable(errorMessageOf(thrown))
     })
     const provider = discoveryDocument as unknown as oidc.ServerMetadata
-    const methods = provider.token_endpoint_auth_methods_supported
-    const usesPost = Array.isArray(methods) && !methods.includes('client_secret_basic')
     const client = new oidc.Configuration(
       provider,
       clientId,
       { [oidc.clockTolerance]: leeways.skewMs / SECOND_MS },
-      usesPost ? oidc.ClientSecretPost(clientSecret) : basicAuthentication(clientId, clientSecret),
+      clientAuthentication(this.#config, provider),
     )
     client[oidc.customFetch] = async (url, { body, headers }) => {
       const form = body instanceof URLSearchParams ? body : undefined
@@ -145,7 +151,8 @@ export class OidcLogin {
         .catch((thrown: unknown) => {
           throw this.#unavailable(errorMessageOf(thrown))
         })
-      if (response.status >= 500) throw this.#unavailable(`"${url}" returned status ${response.status}`)
+      if (response.status >= 500 || response.status === 429)
+        throw this.#unavailable(`"${url}" returned status ${response.status}`)
       return new Response(response.body, { status: response.status, headers: { 'content-type': 'application/json' } })
     }
     return client
@@ -174,8 +181,20 @@ export class OidcLogin {
   }
 }
 
-/** The library's own version also percent-encodes "-", "." and "_", which not every provider decodes. */
-function basicAuthentication(clientId: string, clientSecret: string): oidc.ClientAuth {
+function clientAuthentication(
+  { clientId, clientSecret, assertion }: OidcConfig,
+  { token_endpoint_auth_methods_supported: methods }: oidc.ServerMetadata,
+): oidc.ClientAuth {
+  if (assertion) {
+    const { key, audiences } = assertion
+    return oidc.PrivateKeyJwt(key.toCryptoKey({ name: 'RSASSA-PKCS1-v1_5', hash: 'SHA-256' }, false, ['sign']), {
+      [oidc.modifyAssertion]: (_header, payload) => {
+        payload['aud'] = audiences.length === 1 ? audiences[0] : [...audiences]
+      },
+    })
+  }
+  if (Array.isArray(methods) && !methods.includes('client_secret_basic')) return oidc.ClientSecretPost(clientSecret)
+  // The library's own version also percent-encodes "-", "." and "_", which not every provider decodes.
   const credentials = btoa(`${encodeURIComponent(clientId)}:${encodeURIComponent(clientSecret)}`)
   return (_provider, _client, _body, headers) => headers.set('authorization', `Basic ${credentials}`)
 }
@@ -186,5 +205,9 @@ function checkLengths(parameters: Readonly<Record<string, string>>): void {
     throw aclError('LOGIN_INVALID', { problem: `${name} is longer than ${MAX_PARAMETER_CHARACTERS} characters` })
   }
 }
+
+/** Returns the JSON pointer to the entry that marks a mapped claim as stored elsewhere. */
+const pointerToSource = (claim: string) =>
+  `/_claim_names/${claim.startsWith('/') ? claim.split('/')[1] : claim.replaceAll('~', '~0').replaceAll('/', '~1')}`
 
 const printable = (text: string) => text.slice(0, MAX_REASON_CHARACTERS).replace(/[^ -~]/g, '?')

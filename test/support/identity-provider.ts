@@ -17,12 +17,18 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   bob: ['sales'],
   eve: ['audit'],
 }
+const TOO_MANY_GROUPS = {
+  _claim_names: { groups: 'src1' },
+  _claim_sources: { src1: { endpoint: 'https://graph.test' } },
+}
 const LOGIN_FORM =
   '<!doctype html><title>Provider</title><form method="post"><input name="user" aria-label="User"><button>Sign in</button></form>'
 
 export interface IdentityProvider {
   /** The `Config` of an auth method for this provider. */
   readonly config: Readonly<Record<string, unknown>>
+  /** The private key of the client `signer`, which has no secret. */
+  readonly signerKeyPem: string
   /** The paths of the requests that the provider has received. */
   readonly paths: readonly string[]
   /** The provider responds to these paths with status 503. */
@@ -38,17 +44,33 @@ export async function startIdentityProvider(redirectUris: readonly string[]): Pr
   const server = createServer({ cert: leaf.certPem, key: leaf.keyPem }).listen(0, '127.0.0.1')
   await once(server, 'listening')
   const issuer = `https://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const signer = generateKeyPairSync('rsa', { modulusLength: 2048 })
   const provider = new Provider(issuer, {
-    clients: [{ client_id: 'hanse', client_secret: CLIENT_SECRET, redirect_uris: [...redirectUris] }],
+    clients: [
+      { client_id: 'hanse', client_secret: CLIENT_SECRET, redirect_uris: [...redirectUris] },
+      {
+        client_id: 'signer',
+        token_endpoint_auth_method: 'private_key_jwt',
+        jwks: { keys: [signer.publicKey.export({ format: 'jwk' })] },
+        redirect_uris: [...redirectUris],
+      },
+    ],
     jwks: { keys: [generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey.export({ format: 'jwk' })] },
     cookies: { keys: ['test'] },
     pkce: { required: () => true },
     features: { devInteractions: { enabled: false } },
     ttl: { AccessToken: 600, Grant: 600, IdToken: 600, Interaction: 600, Session: 600 },
-    claims: { email: ['email', 'email_verified'], groups: ['groups'] },
+    claims: { email: ['email', 'email_verified'], profile: ['preferred_username'], groups: ['groups'] },
     findAccount: (_, user) => ({
       accountId: user,
-      claims: () => ({ sub: user, email: `${user}@example.com`, email_verified: user in GROUPS, groups: GROUPS[user] }),
+      claims: () => ({
+        sub: user,
+        email: `${user}@example.com`,
+        email_verified: user in GROUPS,
+        preferred_username: `${user}-name`,
+        groups: GROUPS[user],
+        ...(user === 'max' && TOO_MANY_GROUPS),
+      }),
     }),
   })
   const handle = provider.callback()
@@ -62,8 +84,9 @@ export async function startIdentityProvider(redirectUris: readonly string[]): Pr
     if (incoming.method === 'GET') return void response.writeHead(200, { 'Content-Type': 'text/html' }).end(LOGIN_FORM)
     const accountId = new URLSearchParams(await text(incoming)).get('user')
     if (!accountId) return provider.interactionFinished(incoming, response, { error: 'access_denied' })
-    const grant = new provider.Grant({ accountId, clientId: 'hanse' })
-    grant.addOIDCScope('openid email groups')
+    const { params } = await provider.interactionDetails(incoming, response)
+    const grant = new provider.Grant({ accountId, clientId: String(params['client_id']) })
+    grant.addOIDCScope('openid email profile groups')
     const result = { login: { accountId }, consent: { grantId: await grant.save() } }
     await provider.interactionFinished(incoming, response, result)
   })
@@ -77,6 +100,7 @@ export async function startIdentityProvider(redirectUris: readonly string[]): Pr
       AllowedRedirectURIs: redirectUris,
       ListClaimMappings: { groups: 'groups' },
     },
+    signerKeyPem: String(signer.privateKey.export({ type: 'pkcs1', format: 'pem' })),
     paths,
     failing,
     async signIn(authUrl, user) {
