@@ -84,8 +84,12 @@ export const httpsTransport: HttpTransport = async (providerRequest) => {
   const { url, proxy } = providerRequest
   const limit = AbortSignal.timeout(IDENTITY_PROVIDER_TIMEOUT_MS)
   if (!proxy) return exchange(providerRequest, limit, url.startsWith('https:') && connections)
-  const socket = await openTunnel(proxy, new URL(url), limit)
-  return exchange(providerRequest, limit, new Agent({ socket })).finally(() => socket.destroy())
+  const send = async () => {
+    const socket = await openTunnel(proxy, new URL(url), limit)
+    return exchange(providerRequest, limit, new Agent({ socket })).finally(() => socket.destroy())
+  }
+  // Node's HTTP client resets the connection if the provider has answered the handshake before the request is attached.
+  return send().catch((error: unknown) => (errorCodeOf(error) === 'ECONNRESET' ? send() : Promise.reject(error)))
 }
 
 /** Node's own proxy support is not used, because its errors quote the proxy's password. */

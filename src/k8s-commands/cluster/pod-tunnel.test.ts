@@ -8,7 +8,9 @@ import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { Worker } from 'node:worker_threads'
 import { AGENT_SELF_RESOURCE, HttpClient } from '#client'
+import { createCertificateAuthority } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
 import { externalServers } from '../../../test/support/external-servers.ts'
 import { openPodTunnel, type PodTunnel, type TunnelTarget } from './pod-tunnel.ts'
@@ -123,4 +125,20 @@ test('no request goes to a port that kubectl has not accepted the connection on'
   const { client } = await open(t, forwardTo(1))
   await assert.rejects(client.get(AGENT_SELF_RESOURCE, { token: 'secret' }), { code: 'TUNNEL_FAILED' })
   assert.equal(await received, 0)
+})
+
+test('a request succeeds if the server answers the handshake while the command is not scheduled', async (t) => {
+  const { certPem: cert, keyPem: key } = createCertificateAuthority()
+  const script = `const { parentPort, workerData } = require('worker_threads')
+    const server = require('https').createServer(workerData, (_, response) => response.end())
+    server.listen(0, '127.0.0.1', () => parentPort.postMessage(server.address().port))`
+  const server = new Worker(script, { eval: true, workerData: { cert, key } })
+  t.after(() => server.terminate())
+  fakeKubectl(t).forward()
+  const { tunnel } = await open(t, forwardTo((await once(server, 'message'))[0], true))
+  const connect = () =>
+    tunnel.connect().finally(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300))
+  const client = new HttpClient({ address: 'http://localhost', connect })
+  t.after(() => client.close())
+  assert.equal((await client.request('GET', '/')).status, 200)
 })

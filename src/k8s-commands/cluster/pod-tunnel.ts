@@ -101,8 +101,12 @@ async function forwardPort(flags: readonly string[], pod: string, port: number, 
         kubectl.child.kill()
         throw error
       })
+      if (!isTls) return socket
       // Kubernetes has authenticated the pod, as it does for `kubectl exec`. The CA is in a Secret that the user need not read.
-      return isTls ? process.getBuiltinModule('node:tls').connect({ socket, rejectUnauthorized: false }) : socket
+      const secure = process.getBuiltinModule('node:tls').connect({ socket, rejectUnauthorized: false })
+      // Node's HTTP client discards a connection with unread bytes, even if they belong to the handshake.
+      await kubectl.step(once(secure, 'secureConnect'))
+      return secure
     },
     close: () => void kubectl.child.kill(),
   }
