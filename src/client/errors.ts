@@ -11,9 +11,12 @@ export const clientError = errorTable({
   },
   API_UNREACHABLE: {
     status: 500,
-    message: ({ method, url, reason }: { method: string; url: string; reason: string }) =>
+    message: ({ method, url, reason }: { method: string; url: string; reason: string; isTunnel?: boolean }) =>
       `${method} "${url}": ${reason}`,
-    hint: () => 'is the agent running there? Set its address with -http-addr or CONSUL_HTTP_ADDR',
+    hint: ({ isTunnel }: { isTunnel?: boolean }) =>
+      isTunnel
+        ? 'the connection through kubectl has ended, as it does when the pod restarts'
+        : 'is the agent running there? Set its address with -http-addr or CONSUL_HTTP_ADDR',
   },
   API_TIMEOUT: {
     status: 500,

@@ -262,7 +262,7 @@ export class HttpClient {
       signal?.removeEventListener('abort', onAbort)
     }
     signal?.addEventListener('abort', onAbort, { once: true })
-    request.on('error', (error) => fail(unreachable(method, url, error)))
+    request.on('error', (error) => fail(this.#unreachable(method, url, error)))
     request.on('response', (response) => {
       const isRepeated = this.#noteOutdated(response) && mayRepeat
       const note = response.headers['x-hanse-local-token']
@@ -275,7 +275,7 @@ export class HttpClient {
           fail(clientError('API_TOO_LARGE', { method, url, limitBytes: MAX_RESPONSE_BYTES }))
         else chunks.push(chunk)
       })
-      response.on('error', (error) => fail(unreachable(method, url, error)))
+      response.on('error', (error) => fail(this.#unreachable(method, url, error)))
       response.on('end', () => {
         settle()
         if (isRepeated) return resolve(this.#request(method, path, options, false))
@@ -289,6 +289,16 @@ export class HttpClient {
     })
     send(request, options.body)
     return promise
+  }
+
+  #unreachable(method: string, url: string, error: Error): HanseError {
+    if (error instanceof HanseError) return error
+    const isTunnel = this.#options.connect !== undefined
+    return clientError(
+      'API_UNREACHABLE',
+      { method, url, reason: reasonOf(error), ...(isTunnel && { isTunnel }) },
+      error,
+    )
   }
 
   /** @returns whether the response is from an outdated server, and the next connection may reach another */
@@ -386,7 +396,7 @@ export class HttpClient {
     const url = this.#urlOf(path)
     const { promise, resolve, reject } = Promise.withResolvers<http.IncomingMessage>()
     request.on('response', resolve)
-    request.on('error', (error) => reject(unreachable(method, url, error)))
+    request.on('error', (error) => reject(this.#unreachable(method, url, error)))
     const onAbort = () => request.destroy()
     options.signal?.addEventListener('abort', onAbort, { once: true })
     send(request, options.body)
@@ -502,9 +512,6 @@ function schemaProblem(error: unknown): string {
 }
 
 /** An error of the `connect` option already names its cause and remedy. */
-const unreachable = (method: string, url: string, error: Error): HanseError =>
-  error instanceof HanseError ? error : clientError('API_UNREACHABLE', { method, url, reason: reasonOf(error) }, error)
-
 function reasonOf(error: unknown): string {
   if (errorCodeOf(error) === 'ECONNREFUSED') return 'connection refused'
   return errorMessageOf(error) || (errorCodeOf(error) ?? 'connection failed')
