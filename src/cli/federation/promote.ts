@@ -101,6 +101,10 @@ The command works in any datacenter. With ACLs enabled, it needs a global token 
       const response = await agent.send(PROMOTE_FAILED, 'PUT', '/v1/federation/promote', options)
       const reply = PromoteDatacenterReply.fromJson(JSON.parse(response.body.toString()), '', { unknownKeys: 'skip' })
       context.print(outcomeText(reply, body.PrimaryLost))
+      if (reply.Pending?.length && !body.PrimaryLost && context.cluster?.currentAccess === 'administrator')
+        context.warn(
+          `WARNING: keep "${reply.From}" running until all datacenters follow. Your role's token has signed the promotion, and the others do not know it.`,
+        )
       return 0
     })
   },
