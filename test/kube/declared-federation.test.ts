@@ -102,7 +102,7 @@ test('a viewer reads the status and the traffic and opens the UI, but changes no
     for (const command of ['k8s status', 'k8s check', 'federation status'])
       await clusters.until(`${command} works in ${name}`, viewer(`hanse ${command} -context ${name}`))
   }
-  await clusters.until('the traffic shows', `${CALL}; ${viewer('hanse traffic -context dc1')}`, (text) =>
+  await clusters.until('the traffic shows', `${CALL}; ${viewer('hanse traffic -edges -context dc1')}`, (text) =>
     /client.*server/.test(text),
   )
   const self = clusters.sh(viewer(readThroughUi('hanse k8s ui -context dc1', '/v1/acl/token/self')))
