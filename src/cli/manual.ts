@@ -28,7 +28,7 @@ export function readManual(citation: string): string {
   )
   const page = pages.find((each) => each === name || each === `${name}.md`)
   if (page === undefined) {
-    const nearest = closestMatch(name, pages)
+    const nearest = closestMatch(name.includes('.') ? name : `${name}.md`, pages)
     throw notFound(
       `The manual has no page "${path}": ${nearest ? `did you mean "docs/${nearest}"?` : '`hanse help docs` lists the pages'}`,
     )
