@@ -143,7 +143,7 @@ test('an operator denies a caller with -wait, but cannot make itself an administ
   await create('allow')
   assert.match(clusters.sh(CALL), /^hello from server-/)
   await create('deny')
-  assert.throws(() => clusters.sh(CALL), /403|Forbidden|reset/)
+  assert.throws(() => clusters.sh(CALL), /403 Forbidden|Connection (?:refused|reset)/)
 
   for (const command of [
     'hanse acl token create -context dc1 -policy-name global-management',
@@ -155,6 +155,7 @@ test('an operator denies a caller with -wait, but cannot make itself an administ
   ])
     assertDenied(operator(command))
   await create('allow')
+  assert.match(clusters.sh(CALL), /^hello from server-/)
 })
 
 test('a member’s administrator has no rights in the primary, and its roles work while the primary is down', async () => {
