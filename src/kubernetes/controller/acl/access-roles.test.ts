@@ -78,12 +78,13 @@ test('a token lasts an hour, and only the primary’s is global', async () => {
   }
 })
 
-test('the primary takes over a policy that a merge has scoped to another datacenter', async () => {
+test('the primary leaves a policy that a merge has scoped to another datacenter, and makes its own', async () => {
   const { ID, Name, Description, Rules } = await dc1.client.get(aclPolicyResource('hanse-viewer'))
   await dc1.client.expect('PUT', `/v1/acl/policy/${ID}`, {
     body: { ID, Name, Description, Rules, Datacenters: ['dc2'] },
   })
   await reconcile(dc1, true)
+  assert.deepEqual((await dc1.client.get(aclPolicyResource(Name))).Datacenters, ['dc2'])
   assert.equal(await statusOf(await loggedIn(dc1, 'viewer'), '/v1/internal/federation-status'), 200)
 })
 

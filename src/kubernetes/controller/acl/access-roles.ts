@@ -78,6 +78,6 @@ export async function reconcileAccessRoles(
       : { ...scopedAclName(settings, name, `the ${role} role`), earlierDescription: Description }
     const Datacenters = isGlobal ? [] : [settings.datacenter]
     const policy = await reconcilePolicy(client, { ...named, Rules, Datacenters })
-    await bind(role, 'role', await reconcileRole(client, { ...named, Policies: [policy] }))
+    await bind(role, 'role', await reconcileRole(client, { ...named, Name: policy, Policies: [policy] }))
   }
 }

@@ -13,7 +13,7 @@ import {
   clientError,
   type HttpClient,
 } from '#client'
-import { type ACLBindingRule, type ACLRole, ACLToken } from '#codec'
+import { type ACLBindingRule, type ACLPolicy, type ACLRole, ACLToken } from '#codec'
 import { kubernetesError } from '../../errors.ts'
 import type { ControllerSettings, EdgeGateway } from '../settings.ts'
 import {
@@ -76,12 +76,14 @@ async function slotOf<T extends { readonly Description: string }>(
   wanted: AclPolicyOrRole,
   named: (name: string) => ApiResource<T>,
   hasContent: (stored: T) => boolean,
+  isForeign: (stored: T) => boolean = () => false,
 ): Promise<Slot<T>> {
   const { Description, earlierDescription } = wanted
   let free: string | undefined
   for (const name of namesFor(wanted)) {
     const stored = await find(client, named(name))
     if (stored === undefined) free ??= name
+    else if (isForeign(stored)) continue
     else if (stored.Description === Description || (stored.Description === earlierDescription && hasContent(stored))) {
       return { stored, name }
     }
@@ -106,13 +108,15 @@ function linksExactly({ Policies }: ACLRole, names: readonly string[]): boolean 
  */
 export async function reconcilePolicy(client: HttpClient, wanted: DesiredAclPolicy): Promise<string> {
   const { Description, Rules, Datacenters } = wanted
-  const { stored, name } = await slotOf(client, wanted, aclPolicyResource, hasEarlierRules(wanted))
+  // A merge copies a joining cluster's policy under the same name, and scopes it to that datacenter. Widening it would give
+  // its holders rights everywhere.
+  const isNarrowed = (stored: Pick<ACLPolicy, 'Datacenters'>) =>
+    Datacenters?.length === 0 && Boolean(stored.Datacenters?.length)
+  const { stored, name } = await slotOf(client, wanted, aclPolicyResource, hasEarlierRules(wanted), isNarrowed)
   if (name === undefined) throw kubernetesError('ACL_NAME_TAKEN', { kind: 'policy', names: namesFor(wanted) })
   const body = { Name: name, Description, Rules, Datacenters }
-  // A merge copies a joining cluster's policy under the same name, and scopes it to that datacenter.
-  const isNarrowed = Datacenters?.length === 0 && Boolean(stored?.Datacenters?.length)
   if (stored === undefined) await client.expect('PUT', '/v1/acl/policy', { body })
-  else if (stored.Rules !== Rules || stored.Description !== Description || isNarrowed) {
+  else if (stored.Rules !== Rules || stored.Description !== Description) {
     await client.expect('PUT', `/v1/acl/policy/${stored.ID}`, { body: { ...body, ID: stored.ID } })
   }
   return name
