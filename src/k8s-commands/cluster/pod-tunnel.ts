@@ -33,6 +33,10 @@ interface Kubectl {
 
 function startKubectl(args: readonly string[], pod: string): Kubectl {
   const child = spawn('kubectl', args, { env: environment() })
+  // kubectl would otherwise outlive a command that crashes or is interrupted twice.
+  const kill = () => child.kill()
+  process.once('exit', kill)
+  child.on('close', () => process.off('exit', kill))
   let errors = ''
   let exit: Error | undefined
   const waiting = new Set<(error: Error) => void>()
@@ -101,6 +105,8 @@ async function forwardPort(flags: readonly string[], pod: string, port: number, 
         kubectl.child.kill()
         throw error
       })
+      if (socket.destroyed || socket.readableEnded)
+        throw kubernetesError('TUNNEL_FAILED', { pod, reason: 'the pod closed the connection' })
       if (!isTls) return socket
       // Kubernetes has authenticated the pod, as it does for `kubectl exec`. The CA is in a Secret that the user need not read.
       const secure = process.getBuiltinModule('node:tls').connect({ socket, rejectUnauthorized: false })

@@ -93,7 +93,12 @@ export class ServerRoute {
 
   /** @throws like pod() */
   async connect(): Promise<Duplex> {
-    return (await this.#current()).tunnel.connect()
+    const { tunnel } = await this.#current()
+    // One reset connection can end kubectl. Nothing has been sent yet, so a second attempt is safe.
+    return tunnel.connect().catch(async (error: unknown) => {
+      if (tunnel.isOpen) throw error
+      return (await this.#current()).tunnel.connect()
+    })
   }
 
   close(): void {
