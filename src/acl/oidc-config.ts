@@ -79,8 +79,10 @@ export function parseOidcConfig(config: ACLAuthMethod['Config']): OidcConfig {
 }
 
 function readAssertion(reader: AuthMethodConfigReader): ClientAssertion | undefined {
-  const assertion = reader.section('OIDCClientAssertion', ['Audience', 'PrivateKey'])
+  const assertion = reader.section('OIDCClientAssertion', ['Audience', 'KeyAlgorithm', 'PrivateKey'])
   if (assertion === undefined) return undefined
+  if (!['', 'RS256'].includes(assertion.text('KeyAlgorithm')))
+    throw authMethodConfigError('Config.OIDCClientAssertion.KeyAlgorithm should be RS256')
   const key = parsePrivateKey(assertion.section('PrivateKey', ['PemKey'])?.text('PemKey') ?? '')
   if (key?.asymmetricKeyType !== 'rsa' || (key.asymmetricKeyDetails?.modulusLength ?? 0) < MIN_RSA_BITS) {
     throw authMethodConfigError(
