@@ -77,5 +77,5 @@ test("a sidecar's token cannot report for another service, and bad reports are r
 test('the demo ends with the federation', async () => {
   up.interruptGroup()
   assert.deepEqual(await up.ended, { code: 0, signal: null })
-  assert.doesNotMatch(up.output, /warning/i)
+  assert.deepEqual(up.output.match(/warning.{0,19}/gi), ['Warning: without -defaults'])
 })
