@@ -181,7 +181,7 @@ test('the status tells a token that the servers reject from a check that the use
   const nobody = new User([])
   Object.assign(nobody.failures, { events: FORBIDDEN, namespaces: FORBIDDEN })
   const status = await nobody.status(true)
-  assert.match(status, /^problem federation, pods in the mesh: not checked: Cannot log in/m)
+  assert.match(status, /^problem federation: not checked: Cannot log in/m)
   assert.match(status, /^warning the controller's errors, audit mode, egress label: not checked: /m)
   assert.doesNotMatch(status, /^problem (?!federation)|^ok pods in the mesh/m)
 })
