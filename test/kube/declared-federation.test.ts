@@ -148,7 +148,7 @@ test('an operator denies a caller with -wait, but cannot make itself an administ
   for (const command of [
     'hanse acl token create -context dc1 -policy-name global-management',
     'hanse members -context dc1 -access-role administrator',
-    'hanse federation invite -context dc1 dc3',
+    'hanse federation invite -context dc1 -dc dc3',
     'kubectl annotate serviceaccount consul-access-operator --context dc1 --namespace consul --overwrite a=b',
     'kubectl create clusterrolebinding mine --clusterrole consul-administrator --user operator --context dc1',
     'kubectl delete proxydefaults global --context dc1 --namespace consul',
