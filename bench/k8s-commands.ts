@@ -28,11 +28,11 @@ const COMMANDS: Readonly<Record<PodState, readonly (readonly [string, number, Re
     ['k8s check', PODS, /all 10000 are connected/],
     ['k8s check -preview shop -format json', PODS, /"text": "identity shop\/app1999"/],
     ['k8s status', 0, /all 2000 are synced/],
-    ['k8s preflight -defaults 0.5 -format json', PODS, /^\{\n {2}"findings"/],
+    ['k8s preflight -defaults 0.6 -format json', PODS, /^\{\n {2}"findings"/],
     ['k8s troubleshoot shop/app0-6d4cf56db6-0 app1', PODS, /app1/],
     ['k8s uninstall', PODS, /These clusters use/],
     [
-      'k8s federate -defaults 0.5 -primary-context bench -secondary-context empty',
+      'k8s federate -defaults 0.6 -primary-context bench -secondary-context empty',
       PODS,
       /bench: changes global.defaults/,
     ],
@@ -152,11 +152,11 @@ async function measure(command: readonly string[], env: NodeJS.ProcessEnv) {
 }
 
 export async function run(): Promise<readonly BenchResult[]> {
-  reportDefaults('0.5')
+  reportDefaults('0.6')
   // The stand-in has no tokens.
   const manifest = render(
     '--set-string',
-    'global.defaults=0.5',
+    'global.defaults=0.6',
     '--set',
     'global.name=consul,global.acls.manageSystemACLs=false',
   )

@@ -44,7 +44,7 @@ function podOf(at: number, state: PodState) {
   const app = `app${Math.floor(at / REPLICAS)}`
   const pod = JSON.parse(
     FIXTURE.replaceAll(/\bweb\b/g, app)
-      .replaceAll('"0.4"', '"0.5"')
+      .replaceAll('"0.4"', '"0.6"')
       .replaceAll(/78e837c8[\w-]+/g, randomUUID())
       .replaceAll('kube-api-access-abcde', `kube-api-access-${at}`)
       .replaceAll('containerd://aaaaa', `containerd://${at}`)

@@ -7,10 +7,10 @@
 fullnameOverride: null
 
 # Do not set. The newest generation that these defaults support; it lets the chart detect "helm upgrade --reuse-values" from an earlier chart.
-valuesGeneration: "0.5"
+valuesGeneration: "0.6"
 
 global:
-  # Generation of defaults. Use "0.5" for new installations: it enables TLS, ACLs, gossip encryption, namespaces, sidecar injection,
+  # Generation of defaults. Use "0.6" for new installations: it enables TLS, ACLs, gossip encryption, namespaces, sidecar injection,
   # metrics and high availability. Unset means "0.2", which enables none of them. A generation includes the earlier ones. Explicit values win.
   # Read docs/reference/compatibility.md before you change it. (type: string)
   defaults: null

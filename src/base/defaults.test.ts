@@ -21,6 +21,11 @@ const ADDED_IN_0_4 = `
   selectsLinuxNodes fitsQuotas keepsGuaranteedPods honorsDnsRedirection syncsCatalog pingsQuietConnections
   toleratesLostProbes defersPodAddresses publishesAllGatewayAddresses appliesPlatformValues verifiesFederation
 `
+const ADDED_IN_0_5 = `
+  accessRoles localEntries requiresWaitPermissions rejectsRepeatedKeys apiGatewaysOfferHttp2 rereadsCertificateFiles
+  strictGatewayExpiry strictReleaseCheck expiresGatewayClients honorsServerCert addressTables resolvesDestinations
+  confinesDestinations verifiesOriginatedTls passesClusterDns readsServerNames isolatesHttp2Streams
+`
 const optionsIn = (text: string) => new Set(text.match(/\w+/g))
 
 test('the released generations enable what they enabled at their release', () => {
@@ -28,6 +33,7 @@ test('the released generations enable what they enabled at their release', () =>
   assert.deepEqual([enabledBy(''), enabledBy('0.2')], [['offersHttp2'], ['omitsMetricHostname']])
   assert.deepEqual(new Set(enabledBy('0.3')), optionsIn(OF_0_3))
   assert.deepEqual(new Set(enabledBy('0.4')), optionsIn(OF_0_3 + ADDED_IN_0_4))
+  assert.deepEqual(new Set(enabledBy('0.5')), optionsIn(OF_0_3 + ADDED_IN_0_4 + ADDED_IN_0_5))
 })
 
 test('the newest generation enables every option', () => {

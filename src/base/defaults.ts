@@ -5,9 +5,9 @@
 import { defaultsError } from './defaults-errors.ts'
 
 /** The generation that new installations should select. Only this one may change, until it is released. */
-export const NEWEST_DEFAULTS = '0.5'
+export const NEWEST_DEFAULTS = '0.6'
 /** The generations of defaults, oldest first. The oldest applies if none is set. */
-export const DEFAULTS_GENERATIONS = ['0.2', '0.3', '0.4', NEWEST_DEFAULTS] as const
+export const DEFAULTS_GENERATIONS = ['0.2', '0.3', '0.4', '0.5', NEWEST_DEFAULTS] as const
 type Generation = (typeof DEFAULTS_GENERATIONS)[number]
 /** The generation that applies if none is set. */
 export const OLDEST_DEFAULTS = DEFAULTS_GENERATIONS[0]

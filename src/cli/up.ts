@@ -42,7 +42,7 @@ gateways route by SNI.`,
     defaults: {
       kind: 'string',
       value: 'generation',
-      help: 'Generation of defaults for a new federation; 0.5 is recommended (default: 0.2)',
+      help: 'Generation of defaults for a new federation; 0.6 is recommended (default: 0.2)',
     },
     acls: { kind: 'bool', help: 'Enable ACLs with a default deny policy; -acls=false disables ACLs' },
     'gossip-encryption': { kind: 'bool', help: 'Encrypt gossip; -gossip-encryption=false disables encryption' },

@@ -34,7 +34,7 @@ agent with flags, such as -server, pass them here too. If validation succeeds, a
 configured ports are free and the configured directories are writable. An expired certificate or CA is an error, and one that expires
 soon is a warning.
 
-Before you raise the generation of defaults, pass the new one, as in -defaults 0.5. The command then validates with it, and lists on
+Before you raise the generation of defaults, pass the new one, as in -defaults 0.6. The command then validates with it, and lists on
 standard error what it changes for this configuration, marking the changes that can deny calls or need a migration. If the files
 already have another generation than the server last ran with, it lists those changes without the flag.
 

@@ -90,7 +90,7 @@ test('defaults that --reuse-values carries over from an earlier chart do not sil
 
 test("--reuse-values from the chart of 0.3.0 or later keeps the user's own opt-outs when the generation rises", async () => {
   const values = merged(RAISED, features(false))
-  for (const valuesGeneration of ['0.3', '0.4'])
+  for (const valuesGeneration of ['0.3', '0.4', '0.5'])
     assert.deepEqual(enabledIn(await render({ ...values, valuesGeneration })), enabledIn(await render(values)))
 })
 
@@ -105,12 +105,14 @@ test('an upgrade cannot drop the generation, and lowers it only with explicit va
   await assert.rejects(renderUpgrade(raised({ datacenter: 'dc9' }), [], maps), /cannot change global\.datacenter/)
 })
 
-test('a release moves between the generations 0.3, 0.4 and 0.5 without further values', async () => {
+test('a release moves between the generations from 0.3 on without further values', async () => {
   for (const [from, to] of [
     ['0.3', '0.4'],
     ['0.4', '0.3'],
     ['0.4', '0.5'],
     ['0.5', '0.4'],
+    ['0.5', '0.6'],
+    ['0.6', '0.5'],
   ]) {
     const maps = (await render(raised({ defaults: from }))).filter(({ kind }) => kind === 'ConfigMap')
     assert.equal(fileOf(await renderUpgrade(raised({ defaults: to }), [], maps), 'defaults.json').defaults, to)

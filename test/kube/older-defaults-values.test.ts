@@ -15,7 +15,7 @@ const settingsOf = (objects: readonly Rendered[]) => ({
 test('the notes and the record warn of an unset generation, but not of an explicit one', async () => {
   const unset = await render({ global: { acls: { manageSystemACLs: true } } })
   const warning = dataOf(unset, 'unset-defaults')
-  assert.match(warning, /off: TLS, gossip encryption, namespaces, .*\. For a new .* --set global.defaults=0.5\./)
+  assert.match(warning, /off: TLS, gossip encryption, namespaces, .*\. For a new .* --set global.defaults=0.6\./)
   const notes = dataOf(unset, 'text')
   assert.ok(notes.replace(/\s+/g, ' ').includes(`WARNING: ${warning}`))
   assert.match(notes, /hanse k8s ui -context.*team-access.md.*emergencies.*"consul-consul-bootstrap-acl-token"/s)

@@ -59,7 +59,7 @@ test('the warning names only what is off, and spares an explicit 0.2', () => {
   const warning = (hcl: string) => unsetDefaultsWarning(loadConfigTree({ args: [`-hcl=${hcl}`] }))
   assert.match(
     warning(SERVER) ?? '',
-    /off: mTLS between servers, ACLs, default deny, gossip encryption, .*defaults = "0.5"/,
+    /off: mTLS between servers, ACLs, default deny, gossip encryption, .*defaults = "0.6"/,
   )
   assert.match(warning('acl { enabled = true }\nencrypt = "a"') ?? '', /off: mTLS between servers, default deny, the /)
   assert.equal(warning('defaults = "0.2"'), undefined)

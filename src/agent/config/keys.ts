@@ -36,7 +36,7 @@ import { type ConfigKeyTable, ignoredKeys, supportedKey, supportedSection } from
 const IDENTITY_KEYS: ConfigKeyTable = {
   defaults: supportedKey(
     'string',
-    '[Generation of defaults](compatibility.md#on-machines). Use `0.5` for new installations. From `0.3` on, it enables mTLS between servers, ACLs that deny by default, and gossip encryption, unless other keys disable them',
+    '[Generation of defaults](compatibility.md#on-machines). Use `0.6` for new installations. From `0.3` on, it enables mTLS between servers, ACLs that deny by default, and gossip encryption, unless other keys disable them',
     { default: DEFAULTS_GENERATIONS[0] },
   ),
   accept_kubernetes_clusters: supportedKey(

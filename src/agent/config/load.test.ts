@@ -707,7 +707,7 @@ test('the defaults of 0.3 verify servers and deny by default, and those of 0.2 c
   // build-defaults.test.ts covers these differences.
   const { defaults, enableHttp2, telemetry } = unset
   assert.deepEqual({ ...load('defaults = "0.2"').config, defaults, enableHttp2, telemetry, generation: '' }, unset)
-  assert.match(faultOf('defaults = "9.9"').message, /"defaults" at .*"9.9" is not one of 0.2, 0.3, 0.4, 0.5/)
+  assert.match(faultOf('defaults = "9.9"').message, /"defaults" at .*"9.9" is not one of 0.2, 0.3, 0.4, 0.5, 0.6/)
 })
 
 test('an explicit setting overrides the generation in every spelling, even from an earlier source', () => {

@@ -44,7 +44,7 @@ Prints the values that each cluster's platform needs. With defaults 0.4 or later
     defaults: {
       kind: 'string',
       value: 'generation',
-      help: 'Generation of defaults (global.defaults). 0.5 is recommended, and implies -invite and -enable-namespaces for new installations. Without this flag, a release keeps its generation, and a new federation gets 0.2',
+      help: 'Generation of defaults (global.defaults). 0.6 is recommended, and implies -invite and -enable-namespaces for new installations. Without this flag, a release keeps its generation, and a new federation gets 0.2',
     },
     'enable-namespaces': {
       kind: 'bool',

@@ -24,7 +24,7 @@ first. Prints the Helm values that the cluster's platform needs. Makes no change
     defaults: {
       kind: 'string',
       value: 'generation',
-      help: "Check with this generation of defaults, such as 0.5. Without -f, uses the installed release's values",
+      help: "Check with this generation of defaults, such as 0.6. Without -f, uses the installed release's values",
     },
     chart: { kind: 'string', value: 'directory', help: 'Path of the Helm chart (default: the bundled chart)' },
     offline: { kind: 'bool', help: 'Validate only the values, without contacting a cluster' },
