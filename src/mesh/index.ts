@@ -193,10 +193,12 @@ export {
   EXTERNAL_SOURCE_KUBERNETES,
   EXTERNAL_SOURCE_META_KEY,
   INHERITED_META_KEY,
+  recordedOwnerOf,
   SOURCE_DATACENTER_META_KEY,
   SOURCE_RESOURCE_META_KEY,
   withoutOrigin,
 } from './local/origin.ts'
+export { namesOnPort, type PodSidecars } from './local/pod-names.ts'
 export { API_WRITER, earlierVersionsAfter, enforcedRecord, LOCAL_KINDS } from './local/records.ts'
 export { mergeExportsOfClusters, withConflictsOfClusters } from './multi-cluster/cluster-exports.ts'
 export {

@@ -42,6 +42,7 @@ test('merged intentions follow the model, in more combinations than the clusters
       replicas: { get: (kind, name) => stored(cluster.replicas.get(`${kind}/${name}`)) as never, all: () => [] },
       local: { get: (kind, name) => records(`${kind}/${name}`), ofKind: () => [] },
       mayPublish: cluster.mayPublish,
+      podsOf: () => [],
     }
     const merged = patternsOf(API)
       .flatMap((name) => resolveEntry(layers, 'service-intentions', name) ?? [])

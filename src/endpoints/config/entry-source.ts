@@ -15,6 +15,7 @@ import {
 import type { ReadTx } from '#state'
 import type { OperationDependencies } from '../operation-dependencies.ts'
 import { kubernetesPortsIn } from './kubernetes-ports.ts'
+import { readServicePods } from './service-pods.ts'
 
 const sources = new ObjectIdentityMemo<ConfigEntrySource>()
 
@@ -37,6 +38,7 @@ export const entryLayersOf = (tx: ReadTx): EntryLayers => ({
   replicas: replicatedConfigEntrySource(tx),
   local: tx.localEntries,
   mayPublish: (entry) => mayPublish(tx, entry),
+  podsOf: (service) => readServicePods(tx, service),
 })
 
 function mayPublish(tx: ReadTx, entry: ConfigEntry): boolean {

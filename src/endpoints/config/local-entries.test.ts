@@ -6,11 +6,14 @@ import { type TestContext, test } from 'node:test'
 import { ManualClock } from '#base'
 import {
   type ConfigEntry,
+  ConnectProxyConfig,
   ControllerRenewal,
   ControllerRenewalRequest,
   FederationState,
   LocalEntryQuery,
   LocalEntryRequest,
+  Node,
+  NodeService,
 } from '#codec'
 import { API_WRITER, checkIntention, compileServiceChain, decodeEntryValue, normalizeAndHashEntry } from '#mesh'
 import { renewControllerLease } from '../catalog/controller-leases.ts'
@@ -133,6 +136,48 @@ test("defaults cannot get around the federation's deny, and keep their guards", 
     ['strict', [], 'return'],
   )
   assert.match(String(await problems()), /^MutualTLSMode could bypass .*Expose could bypass/)
+})
+
+test("defaults under another name of a pod are limited as far as they reach a restricted name's port", async (t) => {
+  const { put, replicate, read, state, problems } = await datacenter(t)
+  const register = (name: string, LocalServicePort: number, Config = {}, pod = 'one') =>
+    state.write((tx) => {
+      tx.putNode(Node.of({ Node: 'node' }))
+      const proxy = ConnectProxyConfig.of({ DestinationServiceName: name, LocalServicePort, Config })
+      const ID = `${pod}-${name}`
+      tx.putService(
+        'node',
+        NodeService.of({ Kind: 'connect-proxy', ID, Service: ID, Meta: { 'pod-uid': pod }, Proxy: proxy }),
+      )
+    })
+  const applied = (name: string) =>
+    read((tx) => configEntrySourceForReads(tx).get('service-defaults', name)) ?? assert.fail()
+  const modes = () => ['canary', 'metrics'].map((name) => applied(name).MutualTLSMode).join()
+  await replicate(normalizeAndHashEntry(decodeEntryValue({ Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true })))
+  await replicate(intentions({ web: 'deny' }, 'dc1'))
+  for (const Name of ['canary', 'metrics']) await put(entry('service-defaults', { Name, MutualTLSMode: 'permissive' }))
+  const EnvoyListenerJSON = JSON.stringify({ '@type': 'type.googleapis.com/envoy.config.listener.v3.Listener' })
+  await put(entry('service-defaults', { Name: 'runner', UpstreamConfig: { Defaults: { EnvoyListenerJSON } } }))
+  await register('runner', 0, { fixed_identity: true, identity_scope: 'account' })
+  await register('canary', 80)
+  await register('metrics', 90)
+  await register('api', 80, {}, 'two')
+  assert.deepEqual([modes(), await problems()], ['permissive,permissive', ''])
+
+  await register('api', 80)
+  assert.deepEqual([modes(), applied('runner').UpstreamConfig?.Defaults?.EnvoyListenerJSON], ['strict,permissive', ''])
+  assert.match(String(await problems()), /^MutualTLSMode .* "api", which shares pods with "canary".*UpstreamConfig/)
+  const before = applied('canary')
+  for (const name of ['api', 'canary']) await register(name, 80, {}, 'three')
+  assert.equal(applied('canary'), before, 'a further replica changes nothing for proxies')
+
+  await replicate(entry('service-defaults', { MutualTLSMode: 'permissive' }, 'dc1'))
+  assert.equal(modes(), 'permissive,permissive', "the federation's entry opens the port anyway")
+  await replicate(intentions({ web: 'deny' }, 'dc1', { Name: 'runner' }))
+  assert.equal(modes(), 'strict,strict', "the identity's intentions apply on every port")
+  await register('runner', 0, { fixed_identity: true })
+  await register('metrics', 90, { earlier_destinations: ['runner'] })
+  assert.equal(modes(), 'permissive,strict', "an earlier name's restrictions still apply")
 })
 
 test('a destination that the federation restricts cannot be claimed under another name', async (t) => {

@@ -107,7 +107,7 @@ test("a local Destination cannot cover one that the federation's intentions rest
     const records = [LocalEntry.of({ Entry })]
     const get = (kind: string, name: string) => (kind === Entry.Kind && name === Entry.Name ? records : [])
     const replicas = new ConfigEntrySet([deny, ...federation])
-    const layers = { replicas, local: { get, ofKind: () => records }, mayPublish: () => false }
+    const layers = { replicas, local: { get, ofKind: () => records }, mayPublish: () => false, podsOf: () => [] }
     const entry = resolveEntry(layers, Entry.Kind, Entry.Name)?.entry
     return entry?.Kind === Entry.Kind && `${destinationNamespaceOf(entry)}/${entry.Destination?.Addresses ?? ''}`
   }

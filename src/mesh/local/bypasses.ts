@@ -4,11 +4,12 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { ObjectIdentityMemo } from '#base'
-import { type EnvoyExtension, ExposeSettings, normalizeKey, type ServiceDefaults, type UpstreamConfig } from '#codec'
+import { type EnvoyExtension, ExposeSettings, normalizeKey, ServiceDefaults, type UpstreamConfig } from '#codec'
 import { DESTINATION_NAMESPACE_META_KEY, destinationNamespaceOf } from '../destinations.ts'
 import { destinationsOverlap, mayCompete } from '../entries/destination-ranges.ts'
 import { parseExtension } from '../extensions/parse-extension.ts'
 import { msgpackToJsonObject } from '../opaque-config.ts'
+import type { OtherName } from './pod-names.ts'
 
 const parse = ({ Name, Arguments }: EnvoyExtension) => {
   const read = parseExtension({ Name, Arguments: msgpackToJsonObject(Arguments ?? {}) })
@@ -76,6 +77,36 @@ export function withoutBypasses(local: ServiceDefaults, federation: ServiceDefau
     EnvoyExtensions:
       EnvoyExtensions?.map((each) => (isAmong(federation?.EnvoyExtensions, each) ? each : withoutBypass(each))) ?? null,
   }
+}
+
+/** A restricted service that has some of the same pods, with its entry in the federation. */
+export interface Guard extends OtherName {
+  readonly entry: ServiceDefaults | undefined
+}
+
+/**
+ * Like withoutBypasses(), for the intentions of another name of the pods. The federation's entry of either name can
+ * permit a bypass. A setting that acts only on other ports is none, but a listener can forward to any port.
+ */
+export function withoutBypassesOf(
+  { entry, sharesPort, exposedPorts }: Guard,
+  local: ServiceDefaults,
+  federation: ServiceDefaults | undefined,
+): ServiceDefaults {
+  const both = [federation ?? [], entry ?? []].flat()
+  const isModeFree = !sharesPort || entry?.MutualTLSMode === 'permissive'
+  const paths = local.Expose.Paths?.filter(({ LocalPathPort }) => !exposedPorts.includes(LocalPathPort)) ?? []
+  const filters = local.EnvoyExtensions?.filter(({ Name }) => !sharesPort && Name === 'builtin/ext-authz') ?? []
+  const limit = ServiceDefaults.of({
+    MutualTLSMode: isModeFree ? local.MutualTLSMode : (federation?.MutualTLSMode ?? ''),
+    Expose: {
+      Checks: !sharesPort || both.some(({ Expose }) => Expose.Checks),
+      Paths: [...paths, ...both.flatMap(({ Expose }) => Expose.Paths ?? [])],
+    },
+    UpstreamConfig: { Defaults: null, Overrides: both.flatMap(upstreamsOf) },
+    EnvoyExtensions: [...filters, ...both.flatMap(({ EnvoyExtensions }) => EnvoyExtensions ?? [])],
+  })
+  return withoutBypasses(local, limit)
 }
 
 const competitors = new ObjectIdentityMemo<readonly ServiceDefaults[]>()

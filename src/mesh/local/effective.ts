@@ -17,8 +17,9 @@ import { destinationNamespaceOf } from '../destinations.ts'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { bindingIntentions } from '../intentions/forfeited.ts'
 import { mergeLocalIntentions, restrictsCaller } from '../intentions/local.ts'
-import { findOverlappingRival, withDestinationOf, withoutBypasses } from './bypasses.ts'
+import { findOverlappingRival, type Guard, withDestinationOf, withoutBypasses, withoutBypassesOf } from './bypasses.ts'
 import { contentDigest } from './origin.ts'
+import { otherNamesOf, type PodSidecars } from './pod-names.ts'
 import { enforcedRecord, LOCAL_KINDS, withPendingPublication } from './records.ts'
 
 /** The federation's entries and the local ones, as one datacenter has them. */
@@ -30,6 +31,8 @@ export interface EntryLayers {
   }
   /** Whether the primary accepts this datacenter's writes of an entry. */
   mayPublish(entry: ConfigEntry): boolean
+  /** Returns the datacenter's pods of a service. */
+  podsOf(service: string): readonly PodSidecars[]
 }
 
 /** An entry as a datacenter applies it. */
@@ -63,27 +66,49 @@ const restrictsCallers = (entry: ServiceIntentions | undefined): boolean =>
 
 const BYPASS_FIELDS = ['MutualTLSMode', 'Expose', 'UpstreamConfig', 'EnvoyExtensions', 'Destination'] as const
 
-/** @param rival - another service of the federation, whose restricted destination the entry would capture */
+/**
+ * @param guards - the restricted names of the service's pods, unless the service itself is restricted
+ * @param rival - another service of the federation, whose restricted destination the entry would capture
+ */
 function mergeDefaults(
   local: ServiceDefaults,
   federation: ServiceDefaults | undefined,
   isRestricted: boolean,
+  guards: readonly Guard[],
   rival: ServiceDefaults | undefined,
 ): Merged {
-  const safe = isRestricted ? withoutBypasses(local, federation) : local
-  const entry = rival ? withDestinationOf(safe, federation) : safe
-  const isConfined = destinationNamespaceOf(entry) !== destinationNamespaceOf(local)
-  const changed = BYPASS_FIELDS.filter(
-    (field) => !isDeepStrictEqual(entry[field], local[field]) || (field === 'Destination' && isConfined),
-  )
-  // A mode that the entry leaves unset is not overridden.
-  const problems = changed
-    .filter((field) => local[field] !== '')
-    .map(
-      (field) =>
-        `${field} could bypass the federation's intentions for "${field === 'Destination' ? rival?.Name : local.Name}", so it applies only as far as the federation's entry has it`,
+  let entry = local
+  const problems = new Map<string, string>()
+  const limit = (limited: ServiceDefaults, service: string) => {
+    const isConfined = destinationNamespaceOf(limited) !== destinationNamespaceOf(entry)
+    const changed = BYPASS_FIELDS.filter(
+      (field) => !isDeepStrictEqual(limited[field], entry[field]) || (field === 'Destination' && isConfined),
     )
-  return { entry: changed.length === 0 ? local : entry, problems }
+    // A mode that the entry leaves unset is not overridden.
+    for (const field of changed.filter((each) => local[each] !== '')) {
+      const problem = `${field} could bypass the federation's intentions for ${service}, so it applies only as far as the federation's entry has it`
+      problems.set(field, problem)
+    }
+    if (changed.length > 0) entry = limited
+  }
+  if (isRestricted) limit(withoutBypasses(local, federation), `"${local.Name}"`)
+  for (const guard of guards)
+    limit(withoutBypassesOf(guard, entry, federation), `"${guard.name}", which shares pods with "${local.Name}"`)
+  if (rival) limit(withDestinationOf(entry, federation), `"${rival.Name}"`)
+  return { entry, problems: [...problems.values()] }
+}
+
+const lastGuards = new WeakMap<ServiceDefaults, readonly Guard[]>()
+
+/** Returns the restricted names of a service's pods, as the same object while only replicas come and go. */
+function readGuards(layers: EntryLayers, local: ServiceDefaults, isRestricted: (service: string) => boolean) {
+  const exposed = local.Expose.Paths?.map(({ LocalPathPort }) => LocalPathPort) ?? []
+  const guards = otherNamesOf(local.Name, layers.podsOf(local.Name), exposed)
+    .filter(({ name }) => isRestricted(name))
+    .map((each) => ({ ...each, entry: bindingEntry(layers, local.Kind, each.name) }))
+  if (guards.length === 0) return undefined
+  if (!isDeepStrictEqual(lastGuards.get(local), guards)) lastGuards.set(local, guards)
+  return lastGuards.get(local)
 }
 
 /** Reads what a merge depends on. The inputs identify the result. */
@@ -110,18 +135,20 @@ function planMerge(
   const hasOwnDestination =
     local.Destination && !(staysInScope && isDeepStrictEqual(local.Destination, federation?.Destination))
   const rival = hasOwnDestination ? findOverlappingRival(local, layers.replicas.all(local.Kind), isRival) : undefined
-  const restricted = (hasBypasses(local) || federation?.MutualTLSMode === 'strict') && isRestricted(local.Name)
+  const exceeds = exceedsFederation(local, federation)
+  const restricted = exceeds && isRestricted(local.Name)
+  const guards = exceeds && !restricted ? readGuards(layers, local, isRestricted) : undefined
   return {
-    inputs: [federation, rival, restricted ? local : undefined],
-    merge: () => mergeDefaults(local, federation, restricted, rival),
+    inputs: [federation, rival, restricted ? local : undefined, guards],
+    merge: () => mergeDefaults(local, federation, restricted, guards ?? [], rival),
   }
 }
 
 const bypasses = new ObjectIdentityMemo<boolean>()
 
-/** Most entries have none, and their readers then need not watch intentions. */
-const hasBypasses = (entry: ServiceDefaults): boolean =>
-  bypasses.get([entry], () => !isDeepStrictEqual(withoutBypasses(entry, undefined), entry))
+/** Most entries have no bypass that the federation's lacks, and their readers then need not watch intentions or pods. */
+const exceedsFederation = (entry: ServiceDefaults, federation: ServiceDefaults | undefined): boolean =>
+  bypasses.get([entry, federation ?? ABSENT], () => !isDeepStrictEqual(withoutBypasses(entry, federation), entry))
 
 /** Returns the entry that a datacenter applies. The same inputs give the same objects. */
 export function resolveEntry(layers: EntryLayers, kind: ConfigEntryKind, name: string): ResolvedEntry | undefined {
@@ -160,7 +187,7 @@ export function resolveEntries(layers: EntryLayers, kind: ConfigEntryKind): read
 }
 
 /** Returns layers that read each kind once, as a list, and look names up in that. */
-export function listedLayers({ replicas, local, mayPublish }: EntryLayers): EntryLayers {
+export function listedLayers({ replicas, local, ...others }: EntryLayers): EntryLayers {
   const listed = <T>(list: (kind: ConfigEntryKind) => readonly T[], entryOf: (item: T) => ConfigEntry) => {
     const lists = new Map<ConfigEntryKind, readonly T[]>()
     const indexes = new Map<ConfigEntryKind, ReadonlyMap<string, readonly T[]>>()
@@ -178,7 +205,7 @@ export function listedLayers({ replicas, local, mayPublish }: EntryLayers): Entr
   }
   const shared = listed<ConfigEntry>(replicas.all, (entry) => entry)
   return {
-    mayPublish,
+    ...others,
     // The casts are safe: the list has only entries of that kind.
     replicas: {
       ...replicas,
