@@ -571,6 +571,11 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'Deletes the local entry for the destination `?name=`.',
       'mesh:write and intention:write',
     ],
+    'GET /v1/internal/exception-bypasses': [
+      'Lists the port exceptions that get around a JWT requirement or an L7 deny.',
+      'mesh:read, and intention:read on each listed destination',
+      'index',
+    ],
     'GET /v1/internal/namespace-policies': [
       "Lists the namespaces that are in audit mode, or have an egress mode or port exceptions. The record of `kube-system` has the cluster's name servers.",
       'mesh:read',

@@ -85,6 +85,7 @@ export const allRpcOperations: readonly AnyOperation[] = [
   catalog.readCatalogSync,
   catalog.applyKubernetesServices,
   catalog.listNamespacePolicies,
+  catalog.listExceptionBypasses,
   catalog.applyNamespacePolicy,
   catalog.listGatewayApi,
   catalog.listRouteBackends,

@@ -69,12 +69,14 @@ export {
   CONSUL_API_GROUP,
   CUSTOM_RESOURCE_KINDS,
   type CustomResourceObject,
+  SCOPE_ANNOTATION,
 } from './definitions/custom-resources.ts'
 export { buildDesiredConfigEntries } from './definitions/desired-entries.ts'
 export { findRequiredMigrationEdits, type NameMigrationInputs } from './definitions/migration-edits.ts'
 export { meshServiceName, serviceNamingFromSettings } from './definitions/naming.ts'
 export {
   AUDIT_LABEL,
+  BYPASS_CONDITION,
   exceptedPorts,
   PORT_EXCEPTIONS,
   type PortException,

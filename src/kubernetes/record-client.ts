@@ -7,6 +7,7 @@
 import { type ApiResource, clientError, type HttpClient, nonNullList } from '#client'
 import {
   any,
+  ExceptionBypass,
   KubernetesGateway,
   KubernetesRoute,
   KubernetesService,
@@ -43,6 +44,7 @@ export const RECORD_APIS = {
     since: '0.3.0',
     newerFields: ['Egress', 'NameServers'],
   },
+  exceptionBypasses: { path: '/v1/internal/exception-bypasses', kind: nonNullList(ExceptionBypass), since: '0.6.0' },
   localIntentions: { path: '/v1/internal/local-intentions', kind: nonNullList(any), since: '0.3.0' },
 } as const
 

@@ -340,6 +340,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'GET /v1/internal/kubernetes-secrets': { needs: [operator('read')], shows: /Step/ },
   'PUT /v1/internal/kubernetes-secrets': { needs: [operator('write')], body: { Step: '' }, shows: /^true/ },
   'DELETE /v1/internal/kubernetes-secrets': { needs: [operator('write')], shows: /^true/ },
+  'GET /v1/internal/exception-bypasses': { needs: [mesh('read')], shows: /^\[/ },
   'GET /v1/internal/namespace-policies': { needs: [mesh('read')], shows: /^\[/ },
   'PUT /v1/internal/namespace-policies': { needs: [mesh('write')], body: { Namespace: 'hr' }, shows: /^true/ },
   'GET /v1/internal/kubernetes-services': { needs: [mesh('read')], shows: /^\[/ },

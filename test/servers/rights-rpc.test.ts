@@ -175,6 +175,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   },
   'Hanse.MultiClusterServiceList': { needs: [mesh('read'), 'service_prefix "" { policy = "read" }'], shows: DONE },
   'Hanse.NamespacePolicyApply': { needs: [mesh('write')], args: { Policy: { Namespace: 'hr' } }, shows: DONE },
+  'Hanse.ExceptionBypassList': { needs: [mesh('read')], shows: DONE },
   'Hanse.NamespacePolicyList': { needs: [mesh('read')], shows: DONE },
   'Hanse.RouteBackends': { needs: [service('read')] },
   'Hanse.ServiceExportApply': { needs: [mesh('write')], args: { Delete: ['hr/payroll'] }, shows: DONE },

@@ -40,7 +40,7 @@ import { kubernetesClustersRoute, kubernetesControllersRoute } from './kubernete
 import { kubernetesSecretsRoute } from './kubernetes-secrets.ts'
 import { kubernetesServicesRoute, portProtocolsRoute } from './kubernetes-services.ts'
 import { multiClusterServicesRoute } from './multi-cluster-services.ts'
-import { namespacePoliciesRoute } from './namespace-policies.ts'
+import { exceptionBypassesRoute, namespacePoliciesRoute } from './namespace-policies.ts'
 import {
   type CommonReadArgs,
   createReadHandler,
@@ -70,6 +70,7 @@ export function catalogRoutes(context: RouteContext): Route[] {
     portProtocolsRoute(context),
     catalogSyncRoute(context),
     namespacePoliciesRoute(context),
+    exceptionBypassesRoute(context),
     gatewayApiRoute(context),
     routeBackendsRoute(context),
     kubernetesClustersRoute(context),

@@ -1,7 +1,8 @@
 /**
  * /v1/internal/namespace-policies: audit mode and port exceptions, as the Kubernetes controller publishes them.
+ * /v1/internal/exception-bypasses: what those exceptions get around.
  */
-import { DCSpecificRequest, NamespacePolicy, NamespacePolicyRequest } from '#codec'
+import { DCSpecificRequest, ExceptionBypass, NamespacePolicy, NamespacePolicyRequest } from '#codec'
 import { catalog } from '#endpoints'
 import { lazyJsonListContent } from '../http/read-plan.ts'
 import { decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
@@ -28,4 +29,15 @@ export function namespacePoliciesRoute(context: RouteContext): Route {
     return jsonResponse(true, request.pretty)
   })
   return { pattern: '/v1/internal/namespace-policies', methods: { GET, PUT } }
+}
+
+export function exceptionBypassesRoute(context: RouteContext): Route {
+  const GET = createReadHandler(context, {
+    operation: catalog.listExceptionBypasses,
+    format: (request) => `exception bypasses ${clusterParameter(request)}`,
+    args: (_, target) => DCSpecificRequest.of(target),
+    present: (reply, request) =>
+      lazyJsonListContent(() => ofRequestedCluster(reply.Bypasses, request), ExceptionBypass.toJson),
+  })
+  return { pattern: '/v1/internal/exception-bypasses', methods: { GET } }
 }

@@ -44,6 +44,27 @@ export const IndexedNamespacePolicies = struct('IndexedNamespacePolicies', {
 })
 export type IndexedNamespacePolicies = ReturnType<typeof IndexedNamespacePolicies.of>
 
+/** The request rules of one service that an excepted port gets around. */
+export const ExceptionBypass = struct('ExceptionBypass', {
+  /** The exception's service. */
+  Service: string,
+  Port: uint,
+  /** The name of the pods whose intentions have the rules. */
+  Destination: string,
+  RequiresJWT: bool,
+  HasL7Deny: bool,
+  /** The exception's cluster. */
+  Cluster: wireOmitEmpty(jsonOmitEmpty(string)),
+})
+export type ExceptionBypass = ReturnType<typeof ExceptionBypass.of>
+
+/** Response with the bypasses of all port exceptions of a datacenter. */
+export const IndexedExceptionBypasses = struct('IndexedExceptionBypasses', {
+  Bypasses: list(ExceptionBypass),
+  ...queryMeta,
+})
+export type IndexedExceptionBypasses = ReturnType<typeof IndexedExceptionBypasses.of>
+
 /** The plaintext connections from one address to one port. */
 export const OutsideCaller = struct('OutsideCaller', {
   /** The identity of the called pods. */

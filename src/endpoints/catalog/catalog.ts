@@ -36,6 +36,7 @@ import { type AclFilteredReply, filterVisibleItems, type TokenAgnosticPermission
 import { applyFilterExpression, createTagMatcher, matchesMetadataFilter, sortByNetworkDistance } from '../selection.ts'
 import { linkedGatewayNames } from './gateway-links.ts'
 
+export { listExceptionBypasses } from '../config/exception-bypasses.ts'
 export { readCatalogSync } from './catalog-sync.ts'
 export { deregister, register } from './catalog-write.ts'
 export { listControllers, renewControllerLease } from './controller-leases.ts'

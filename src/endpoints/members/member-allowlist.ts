@@ -66,6 +66,7 @@ const FORWARDED: ReadonlySet<string> = new Set(
     ConfigEntry.ResolveServiceConfig Coordinate.ListDatacenters Coordinate.ListNodes Coordinate.Node DiscoveryChain.Get
     FederationState.Get FederationState.ListMeshGateways
     Hanse.ACLPreview Hanse.FederationStatus Hanse.GatewayTraffic Hanse.KubernetesServiceList Hanse.Proxies
+    Hanse.ExceptionBypassList
     Hanse.GatewayAPIList Hanse.LocalIntentionsList Hanse.NamespacePolicyList Hanse.PortProtocols Hanse.RouteBackends
     Hanse.EffectiveEntryList Hanse.LocalEntryList
     Hanse.ControllerList Hanse.DatacenterTraffic Hanse.KubernetesClusterList Hanse.RoutableInstances

@@ -4,6 +4,7 @@
 import { errorMessageOf } from '#base'
 import {
   AUDIT_LABEL,
+  BYPASS_CONDITION,
   type ControllerSettings,
   isAudited,
   type KubeObject,
@@ -26,9 +27,16 @@ export const listPortExceptions = (tools: ClusterTools): Promise<readonly PortEx
 function exceptionFinding({ metadata, spec, status }: PortException): Finding {
   const what = `PortException ${metadata.namespace}/${metadata.name}`
   const [synced] = status?.conditions ?? []
-  return synced?.status === 'True'
-    ? { level: 'ok', what, text: `${spec.service} accepts plaintext on ${spec.ports.join(', ')}` }
-    : { level: 'problem', what, text: synced?.message || 'not yet reconciled by the controller' }
+  if (synced?.status !== 'True')
+    return { level: 'problem', what, text: synced?.message || 'not yet reconciled by the controller' }
+  const text = `${spec.service} accepts plaintext on ${spec.ports.join(', ')}`
+  const bypass = status?.conditions?.find(({ type }) => type === BYPASS_CONDITION)
+  if (bypass?.status === 'Unknown')
+    return { level: 'warning', what, text: `${text}; not checked against the intentions: ${bypass.message}` }
+  if (bypass?.status !== 'True') return { level: 'ok', what, text }
+  const hint =
+    'send outside clients through a gateway or to a port of their own, or admit only trusted ones with a NetworkPolicy'
+  return { level: 'warning', what, text: bypass.message, hint }
 }
 
 /** Reports where the cluster's pods accept more than their intentions allow. */

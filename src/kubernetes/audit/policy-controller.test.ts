@@ -93,6 +93,47 @@ test('policies follow the cluster, within what the operator allows', { timeout: 
   await assert.rejects(client.expect('PUT', '/v1/internal/namespace-policies', { body }), /names no service of/)
 })
 
+test('an exception that gets around a JWT requirement or an L7 deny says so', { timeout: 60_000 }, async (context) => {
+  const kube = await KubeServer.start(context)
+  const { client } = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
+  const api = new KubeApi(kube.optionsOf('controller'))
+  context.after(() => api.close())
+  const put = (path: string, body: object) => client.expect('PUT', `/v1/${path}`, { body })
+  for (const path of [`${GROUP}/portexceptions/web`, STATUS])
+    kube.put(path, portExceptionFor({ Service: 'shop_web', Port: 80 }))
+  for (const [name, LocalServicePort] of Object.entries({ shop_web: 80, shop_api: 80, shop_admin: 90 })) {
+    const Service = {
+      ...{ Kind: 'connect-proxy', Service: `${name}-proxy`, Port: 20_000 },
+      Meta: { 'k8s-namespace': 'shop', 'pod-uid': 'one' },
+      Proxy: { DestinationServiceName: name, LocalServicePort },
+    }
+    await put('catalog/register', { Node: 'node', Address: '10.1.0.1', Service })
+  }
+  const injection = InjectionSettings.of({ allowNamespaces: ['*'], qualifiedNames: true, allowPortExceptions: true })
+  const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal: context.signal }
+  const controller = new NamespacePolicyController({ injection, customResources: true }, dependencies, () => undefined)
+  const statusWith = async (Name: string, source: object, JWT?: object) => {
+    await put('config', { Kind: 'service-intentions', Name, Sources: [{ Name: 'job', ...source }], JWT })
+    await controller.reconcile(client)
+    return JSON.stringify(kube.objects.get(STATUS))
+  }
+  await put('config', { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } })
+  const JWKS = btoa(JSON.stringify({ keys: [{ kty: 'oct', alg: 'HS256', k: 'A'.repeat(44) }] }))
+  await put('config', { Kind: 'jwt-provider', Name: 'login', Issuer: 'login', JSONWebKeySet: { Local: { JWKS } } })
+  const l7Deny = { Permissions: [{ Action: 'deny', HTTP: { PathPrefix: '/admin' } }] }
+
+  assert.match(await statusWith('shop_admin', l7Deny), /"BypassesIntentions","status":"False"/)
+  assert.match(await statusWith('shop_api', { Action: 'deny' }), /"BypassesIntentions","status":"False"/)
+  assert.match(
+    await statusWith('shop_api', l7Deny),
+    /"Synced","status":"True".*"BypassesIntentions","status":"True".*port 80 gets around the L7 denies of ."shop_api/,
+  )
+  assert.match(
+    await statusWith('shop_api', { Action: 'allow' }, { Providers: [{ Name: 'login' }] }),
+    /gets around the JWT requirement of ."shop_api/,
+  )
+})
+
 async function egressCluster(context: TestContext, defaults: string) {
   const kube = await KubeServer.start(context)
   const api = new KubeApi(kube.optionsOf('controller'))

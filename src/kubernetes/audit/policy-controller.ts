@@ -19,6 +19,7 @@ import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { RECORD_APIS, readRecords, writeRecords } from '../record-client.ts'
 import { type MeshPod, trimPod } from '../registration/trimmed-objects.ts'
 import { EgressInformers } from './egress-informers.ts'
+import { type ExceptionCondition, exceptionConditions } from './exception-status.ts'
 import { isAudited, planNamespacePolicies } from './policy-plan.ts'
 
 /** So that one namespace's resources cannot delay the policies of the others. */
@@ -29,6 +30,13 @@ const statusOf = (error: unknown) => (error instanceof HanseError ? error.facts[
 function trimException(object: PortException): PortException {
   const { name, creationTimestamp = '', generation = 0 } = object.metadata
   return { ...object, metadata: { name, namespace: namespaceOf(object), creationTimestamp, generation } }
+}
+
+/** Returns what the cluster's exceptions get around, or why that is unknown. */
+async function readBypasses(client: HttpClient) {
+  const api = RECORD_APIS.exceptionBypasses
+  const found = await readRecords(client, api).catch(errorMessageOf)
+  return found ?? `the check needs servers of Hanse ${api.since} or later`
 }
 
 /** Runs on the leader. */
@@ -85,9 +93,11 @@ export class NamespacePolicyController {
         failures.set(Namespace, error),
       )
     }
+    const bypasses = exceptions.length > problems.size ? await readBypasses(client) : []
     await this.#writeStatuses(exceptions, (object) => {
       const failure = failures.get(namespaceOf(object))
-      return problems.get(object) ?? (failure === undefined ? '' : errorMessageOf(failure))
+      const problem = problems.get(object) ?? (failure === undefined ? '' : errorMessageOf(failure))
+      return exceptionConditions(object, problem, bypasses)
     })
     if (failures.size > 0) throw failures.values().next().value
     if (unsupported) throw unsupported
@@ -139,25 +149,28 @@ export class NamespacePolicyController {
   }
 
   /** Each write triggers another run, which continues with the remaining objects. */
-  async #writeStatuses(objects: readonly PortException[], problemOf: (object: PortException) => string): Promise<void> {
+  async #writeStatuses(
+    objects: readonly PortException[],
+    conditionsOf: (object: PortException) => readonly ExceptionCondition[],
+  ): Promise<void> {
     const { api, clock } = this.#dependencies
-    const outdated = objects.filter((each) => {
-      const [synced] = each.status?.conditions ?? []
-      return synced?.message !== problemOf(each) || synced.observedGeneration !== each.metadata.generation
+    const outdated = objects.filter((object) => {
+      const [stored, wanted] = [object.status?.conditions ?? [], conditionsOf(object)]
+      const isStored = ({ status, message }: ExceptionCondition, at: number) =>
+        stored[at]?.status === status &&
+        stored[at].message === message &&
+        stored[at].observedGeneration === object.metadata.generation
+      return stored.length !== wanted.length || !wanted.every(isStored)
     })
     const quota = new NamespaceQuota(MAX_STATUS_WRITES.perNamespace, MAX_STATUS_WRITES.perRun)
     for (const object of outdated.filter((each) => quota.take(namespaceOf(each), 1))) {
-      const message = problemOf(object)
-      const outcome = message === '' ? { status: 'True', reason: '' } : { status: 'False', reason: 'NotApplied' }
-      const conditions = [
-        {
-          type: 'Synced',
-          ...outcome,
-          message,
-          observedGeneration: object.metadata.generation,
-          lastTransitionTime: formatKubeTimestamp(clock.wallMs()),
-        },
-      ]
+      const conditions = conditionsOf(object).map((each) => ({
+        ...each,
+        observedGeneration: object.metadata.generation,
+        lastTransitionTime:
+          object.status?.conditions?.find(({ type, status }) => type === each.type && status === each.status)
+            ?.lastTransitionTime ?? formatKubeTimestamp(clock.wallMs()),
+      }))
       await api
         .merge(PORT_EXCEPTIONS, object.metadata, { status: { conditions } }, 'status')
         .catch((error: unknown) => {

@@ -19,6 +19,9 @@ export const PORT_EXCEPTIONS: KubeResourceType = {
   namespaced: true,
 }
 
+/** The condition that is true while an exception gets around a JWT requirement or an L7 deny. */
+export const BYPASS_CONDITION = 'BypassesIntentions'
+
 /** Opens container ports to callers outside the mesh. `service` is the pods' identity, or one of their Services. */
 export interface PortException extends KubeObject {
   readonly spec: { readonly service: string; readonly ports: readonly number[] }
