@@ -237,6 +237,9 @@ export type CallDiagnosisHop = ReturnType<typeof CallDiagnosisHop.of>
 /** The output of `hanse troubleshoot probe`. */
 export const CallProbe = struct('CallProbe', { Hops: nonNullList(CallDiagnosisHop) })
 
+/** The wire form of `ForeignEntry` in troubleshoot/. */
+const ForeignEntry = struct('ForeignEntry', { Entry: string, Datacenter: string, From: string, Override: string })
+
 /** The diagnosis of a call between two services: the wire form of `CallDiagnosis` in troubleshoot/. */
 export const CallDiagnosis = struct('CallDiagnosis', {
   Source: string,
@@ -252,6 +255,7 @@ export const CallDiagnosis = struct('CallDiagnosis', {
   Dialed: nonNullList(
     struct('DialedAddress', { Node: string, NodeAddress: string, Address: string, IsListener: bool }),
   ),
+  ForeignEntries: nonNullList(ForeignEntry),
 })
 export type CallDiagnosis = ReturnType<typeof CallDiagnosis.of>
 
@@ -263,5 +267,6 @@ export const ChainExplanation = struct('ExplainedChain', {
   Entries: nonNullList(
     struct('EntryOrigin', { Entry: string, Origin: string, Cluster: string, Problems: nonNullList(string) }),
   ),
+  ForeignEntries: nonNullList(ForeignEntry),
 })
 export type ChainExplanation = ReturnType<typeof ChainExplanation.of>

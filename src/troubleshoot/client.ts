@@ -38,6 +38,7 @@ export interface TroubleshootSources {
 /** Runs queries on behalf of one user. */
 export class TroubleshootClient {
   readonly datacenter: string
+  readonly primaryDatacenter: string
   readonly allowsWithoutIntention: boolean
   /** The options of this datacenter's servers. */
   readonly egressDefaults: EgressDefaults
@@ -52,6 +53,7 @@ export class TroubleshootClient {
 
   private constructor(endpoints: Endpoints, caller: CallOptions, others: TroubleshootSources, isNobody: boolean) {
     this.datacenter = endpoints.datacenter
+    this.primaryDatacenter = endpoints.primaryDatacenter
     this.allowsWithoutIntention = isDefaultIntentionAllow(endpoints.acl)
     this.egressDefaults = egressDefaultsOf(endpoints)
     this.#endpoints = endpoints

@@ -23,7 +23,14 @@ import {
   diagnoseTerminatingGateways,
   problemsWith,
 } from './egress/diagnose-egress.ts'
-import { type CallFacts, type ClusterFacts, type FetchResult, fetchedValueOr, type TargetFacts } from './facts.ts'
+import {
+  type CallFacts,
+  type ClusterFacts,
+  type FetchResult,
+  type ForeignEntry,
+  fetchedValueOr,
+  type TargetFacts,
+} from './facts.ts'
 import {
   brokenHop,
   doubted,
@@ -57,6 +64,8 @@ export interface CallDiagnosis {
   /** The services that may receive the call. */
   readonly Targets: readonly { readonly Service: string; readonly Datacenter: string }[]
   readonly Dialed: readonly DialedAddress[]
+  /** The entries that affect the call, and come from another cluster or datacenter. */
+  readonly ForeignEntries: readonly ForeignEntry[]
 }
 
 /** Diagnoses a call from its facts. */
@@ -73,6 +82,7 @@ export function diagnoseCall(facts: CallFacts): CallDiagnosis {
       Protocol: 'tcp',
       Targets: [],
       Dialed: [],
+      ForeignEntries: facts.foreign,
     }
   }
   const traffic = diagnoseTraffic(facts)
@@ -102,7 +112,7 @@ export function diagnoseCall(facts: CallFacts): CallDiagnosis {
     targets.map(({ target }) => ({ Service: target.Service, Datacenter: target.Datacenter })),
   )
   const Protocol = facts.routed ? 'http' : facts.protocol.protocol
-  const way = { Protocol, Targets, Dialed: dialedAddressesOf(facts) }
+  const way = { Protocol, Targets, Dialed: dialedAddressesOf(facts), ForeignEntries: facts.foreign }
   return { Source, Destination, Datacenter, Hops, Verdict, Text, Evidence, ...way }
 }
 

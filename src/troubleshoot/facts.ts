@@ -115,6 +115,18 @@ export interface ClusterFacts {
   readonly targets: readonly TargetFacts[]
 }
 
+/** An entry that comes from another cluster or datacenter. */
+export interface ForeignEntry {
+  /** As `kind/name`. */
+  readonly Entry: string
+  /** The datacenter that applies the entry. */
+  readonly Datacenter: string
+  /** Where the entry was written, as in "a Kubernetes resource in dc1". */
+  readonly From: string
+  /** How to override the entry, as an imperative. */
+  readonly Override: string
+}
+
 /** All data that was fetched to diagnose a service-to-service call. */
 export interface CallFacts {
   readonly question: CallDiagnosisQuery
@@ -153,6 +165,7 @@ export interface CallFacts {
    */
   readonly mayCallParent: FetchResult<boolean> | undefined
   readonly clusters: readonly ClusterFacts[]
+  readonly foreign: readonly ForeignEntry[]
   /** The mesh gateways as seen from the source service's datacenter. */
   readonly gateways: FetchResult<GatewaysByDatacenter>
   /** The hubs and outbound-only datacenters among those gateways. */

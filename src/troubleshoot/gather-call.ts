@@ -27,6 +27,7 @@ import {
   type ServiceFacts,
   type TargetFacts,
 } from './facts.ts'
+import { fetchForeignEntries } from './origins.ts'
 import { callerProtocol, fetchProtocolFacts } from './protocol.ts'
 import { fetchGatewayApiRoutes } from './routes/gather-routes.ts'
 import { matchCallToRoute, whyRoutesAreIgnored } from './routes/routed-call.ts'
@@ -100,12 +101,19 @@ export async function gatherCallFacts(
   const isImplicit = sidecar !== undefined && !isExplicit
   const parent = { Service: question.destination, Datacenter: datacenter }
   const mayCallParent = routed && isImplicit ? await allows(client, question, parent) : undefined
-  const ways = await Promise.all(
+  const foreignEntries = fetchForeignEntries(client, question, {
+    chain: fetchedValueOr(chain, undefined),
+    targets: found.flatMap(({ targets }) => targets),
+    cluster: ownCluster,
+    gateways: external?.gatewayEntries ?? [],
+  })
+  const ofWays = Promise.all(
     found.map(async ({ cluster, targets }) => ({
       cluster,
       targets: await Promise.all(targets.map((target) => targetFacts(client, question, target, clock))),
     })),
   )
+  const [ways, foreign] = await Promise.all([ofWays, foreignEntries])
   const { allowsWithoutIntention } = client
   const known = { question, nowMs: clock.wallMs(), allowsWithoutIntention, caller, upstreamId, authority, chain }
   const upstream = { upstreamDatacenter: overrides.datacenter, ports, protocol, received, traffic: observed }
@@ -119,6 +127,7 @@ export async function gatherCallFacts(
     routed,
     mayCallParent,
     clusters: ways,
+    foreign,
     gateways,
     status,
     ...(await tunnelFacts(client, { question, gateways, status, clusters: ways })),

@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { explainDiscoveryChainResource } from '#client'
 import { testServers } from '../../../test/support/servers.ts'
 import { terminalOf } from '../troubleshoot/testing/mesh-fixture.ts'
 
@@ -39,6 +40,18 @@ const ENTRIES = [
     ],
   },
 ]
+
+test('a deleted resource of the owner leaves the entry to the cluster with a copy', async (context) => {
+  const { client } = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
+  const Meta = { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc1' }
+  const body = { Kind: 'service-resolver', Name: 'pay', Meta }
+  const origins = async () =>
+    (await client.get(explainDiscoveryChainResource('pay'))).ForeignEntries.map(({ From }) => From)
+  await client.expect('PUT', '/v1/config', { body: { ...body, Meta: { ...Meta, 'hanse/copies': 'dc2' } } })
+  assert.deepEqual(await origins(), [])
+  await client.expect('PUT', '/v1/internal/local-entries', { query: { withdraw: true }, body })
+  assert.deepEqual(await origins(), ['a Kubernetes resource in dc2'])
+})
 
 const TREE = `api uses protocol http  [proxy-defaults/global]
 ├─ requests with GET or PUT, path /admin…, prefix rewritten to /, timeout 15s, retried up to 3 times  [service-router/api]

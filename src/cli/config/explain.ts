@@ -31,13 +31,18 @@ function treeOf(lines: ChainExplanation['Lines']): string {
     .join('\n')
 }
 
-/** Lists the entries' origins and problems. It is empty if all entries are the federation's. */
-function originsOf({ Datacenter, Entries }: ChainExplanation): string {
-  if (Entries.every(({ Origin }) => Origin === 'federation')) return ''
-  const lines = Entries.flatMap((each) => [
-    `  ${each.Entry}: ${describeOrigin(each)}`,
-    ...each.Problems.map((problem) => `    not wholly in effect: ${problem}`),
-  ])
+/** Lists the entries' origins and problems. It is empty if all are the federation's, and were written here. */
+function originsOf({ Datacenter, Entries, ForeignEntries }: ChainExplanation): string {
+  if (ForeignEntries.length === 0 && Entries.every(({ Origin }) => Origin === 'federation')) return ''
+  const lines = Entries.flatMap((each) => {
+    const foreign = ForeignEntries.find(({ Entry }) => Entry === each.Entry)
+    const from = foreign && each.Origin === 'federation' ? `, from ${foreign.From}` : ''
+    return [
+      `  ${each.Entry}: ${describeOrigin(each)}${from}`,
+      ...each.Problems.map((problem) => `    not wholly in effect: ${problem}`),
+      ...(foreign ? [`    to override it: ${foreign.Override}`] : []),
+    ]
+  })
   return `\n\nOrigins in ${Datacenter}:\n${lines.join('\n')}`
 }
 
@@ -46,7 +51,8 @@ export const command: Command = {
   usage: 'SERVICE',
   help: `Shows the routes, splits, redirects, failover, subsets and timeouts of a service as a tree. Each line ends with the config
 entry that defines the line's setting. A line without a config entry shows a default value. If the datacenter has its own
-entries, a list of all entries' origins follows, with the parts that are not in effect.`,
+entries or applies another cluster's, a list of all entries' origins follows, with the parts that are not in effect, and
+how to override another cluster's entry.`,
   args: [1, 1],
   flagsAnywhere: true,
   flags: {

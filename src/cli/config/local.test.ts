@@ -160,6 +160,28 @@ test('config diff and explain show origins and differing fields', async () => {
   )
 })
 
+test('explain and troubleshoot name the entries of other clusters, and how to override them', async () => {
+  const Meta = { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc1' }
+  const redirect = { Kind: 'service-resolver', Name: 'bank', Redirect: { Service: 'db' }, Meta }
+  await expect(inDc1('config write -wait -', redirect), 0, /in dc2/)
+  await expect(
+    inDc2('config explain bank'),
+    0,
+    /bank: the federation's entry, from a Kubernetes resource in dc1\n +to override it: .* ServiceResolver resource in dc2/,
+  )
+  const { stdout } = await inDc2('troubleshoot call web bank')
+  assert.deepEqual(stdout.match(/dc2 applies .*/g), [
+    'dc2 applies service-intentions/db, from a write to the primary datacenter dc1',
+    'dc2 applies service-resolver/bank, from a Kubernetes resource in dc1',
+  ])
+  for (const line of ['config explain bank', 'troubleshoot call web bank'])
+    assert.doesNotMatch((await inDc1(line)).stdout, /override/)
+
+  await expect(inDc2('config write -local -', { ...redirect, Meta }), 0, /written/)
+  assert.doesNotMatch((await inDc2('config explain bank')).stdout, /override/)
+  await expect(inDc2('config delete -local -kind service-resolver -name bank'), 0, /deleted/)
+})
+
 test('local commands work without the primary, and the others suggest them', async () => {
   await dc1.server?.stop()
   await eventually('the write fails', () => expect(inDc2('config write -', resolver('1s')), 1, /hint: .*add -local/))

@@ -33,7 +33,15 @@ const BASES: Readonly<Record<string, string>> = {
   inferred: 'This result is inferred: no observed call confirms it.',
 }
 
-function formatCallDiagnosis({ Text, Verdict, Evidence, Hops }: CallDiagnosis): string {
+function foreignEntryLines(entries: CallDiagnosis['ForeignEntries']): readonly string[] {
+  const lines = entries.flatMap(({ Entry, Datacenter, From, Override }) => [
+    `  ${Datacenter} applies ${Entry}, from ${From}`,
+    `      to override it: ${Override}`,
+  ])
+  return lines.length === 0 ? [] : ['', 'Config entries from other clusters:', ...lines]
+}
+
+function formatCallDiagnosis({ Text, Verdict, Evidence, Hops, ForeignEntries }: CallDiagnosis): string {
   const first = Hops.find(
     (hop) => (hop.State === 'broken' || hop.State === 'unknown') && Text.includes(`: ${hop.Text}`),
   )
@@ -42,7 +50,8 @@ function formatCallDiagnosis({ Text, Verdict, Evidence, Hops }: CallDiagnosis): 
   // Omit the fix for the deciding hop, because the heading already shows it.
   const rest = Hops.flatMap((hop) => (hop === first ? hopLines(hop).slice(0, 1) : hopLines(hop)))
   const basis = Verdict === 'unknown' ? undefined : BASES[Evidence]
-  return escapeControlCharacters([...head, '', ...rest, ...(basis ? ['', basis] : [])].join('\n'))
+  const foreign = foreignEntryLines(ForeignEntries)
+  return escapeControlCharacters([...head, '', ...rest, ...foreign, ...(basis ? ['', basis] : [])].join('\n'))
 }
 
 /** Formats a diagnosis for the terminal, or as JSON. */
@@ -66,7 +75,8 @@ export const command: Command = {
   help: `Traces a call through the mesh, using the state of the servers in both datacenters. Checks registrations, the state of both
 sidecars, certificates, config entries, intentions, mesh gateways, healthy instances and the recent calls. The first line of output states
 whether the call works or why it fails, followed by a suggested fix. Each step is marked as observed or inferred, and is reported as unknown
-if the token lacks permission to check it. DESTINATION is a service, or the HOST:PORT of an address outside the mesh.`,
+if the token lacks permission to check it. The output ends with the call's config entries that come from other clusters.
+DESTINATION is a service, or the HOST:PORT of an address outside the mesh.`,
   args: [2, 2],
   flagsAnywhere: true,
   exits: { 1: 'the call fails', 2: 'the result is uncertain, or some steps could not be checked' },

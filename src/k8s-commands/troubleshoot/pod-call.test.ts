@@ -58,6 +58,14 @@ test('a call is followed through the pod, the Service and the mesh, with advice 
   for (const outside of ['example.com', 'x.y.example.com:443', '192.0.2.1:443'])
     assert.match(await trace(outside), /^broken the label hanse\/egress=enforce of namespace "a" blocks/m)
 
+  const Meta = { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc2' }
+  await client.expect('PUT', '/v1/config', { body: { Kind: 'service-resolver', Name: 'shop_api', Meta } })
+  const call = { pod: 'a/redis-0', service: 'shop/api', datacenter: undefined, release: undefined }
+  assert.deepEqual(
+    (await troubleshootPodCall(call, cluster)).ForeignEntries.map(({ Entry, From }) => [Entry, From]),
+    [['service-resolver/shop_api', 'a Kubernetes resource in dc2']],
+  )
+
   const denied = await trace('shop/api')
   const unregistered = await trace('api')
   // The advice is the same from codes alone, and from the texts alone, as an earlier server sends them.

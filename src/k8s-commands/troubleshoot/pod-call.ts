@@ -153,16 +153,16 @@ async function followCall(call: PodToServiceCall, connection: ClusterConnection)
     const hops = found.Hops.map((hop) =>
       withKubernetesHints(knowsPorts ? hop : onPort(hop, service, destination), context),
     )
-    const { Protocol, Targets } = found
+    const { Protocol, Targets, ForeignEntries } = found
     const all = [...ofPod, ...destination.hops, ...(await Promise.all(hops))]
-    const diagnosis = { ...concluded(source, service, all), Protocol, Targets }
+    const diagnosis = { ...concluded(source, service, all), Protocol, Targets, ForeignEntries }
     if (best === undefined || diagnosis.Verdict === 'works') best = diagnosis
     if (best.Verdict === 'works') break
   }
   if (best === undefined) return concluded(source, call.service, [...ofPod, ...destination.hops])
   if (!call.isLive) return best
 
-  const { Destination, Protocol, Targets } = best
+  const { Destination, Protocol, Targets, ForeignEntries } = best
   const listener = upstreams.find(
     (each) =>
       each.kind === 'service' &&
@@ -183,7 +183,7 @@ async function followCall(call: PodToServiceCall, connection: ClusterConnection)
   const hinted = live.map((hop) =>
     isMeshName && hop.Name === 'dns' && hop.State === 'broken' ? { ...hop, Hint: meshNameHint(settings) } : hop,
   )
-  return { ...concluded(source, Destination, [...best.Hops, ...hinted]), Protocol, Targets }
+  return { ...concluded(source, Destination, [...best.Hops, ...hinted]), Protocol, Targets, ForeignEntries }
 }
 
 const podHop = (State: string, { text, hint = '' }: PodDiagnosis): CallHop =>

@@ -14,10 +14,12 @@ import type {
 } from '#codec'
 import { datacenterRoute, localityPreferenceOf } from '#mesh'
 import type { ExplanationLine } from '../explained-line.ts'
+import type { ForeignEntry } from '../facts.ts'
 import { describeProtocol } from '../protocol.ts'
 import { explainRoutes } from '../routes/explain-routes.ts'
+import { configEntryLookupKey } from './chain-entries.ts'
 import { describeRouteMatch } from './describe-match.ts'
-import { type ChainFacts, configEntryLookupKey } from './gather-chain.ts'
+import type { ChainFacts } from './gather-chain.ts'
 
 /** An explanation of how traffic to a service is routed. */
 export interface ChainExplanation {
@@ -27,6 +29,8 @@ export interface ChainExplanation {
   readonly Lines: readonly ExplanationLine[]
   /** The origins of the chain's config entries. `Entry` has the form of a line's `Source`. */
   readonly Entries: readonly ({ readonly Entry: string } & Pick<EffectiveEntry, 'Origin' | 'Cluster' | 'Problems'>)[]
+  /** Those of the entries that come from another cluster or datacenter. */
+  readonly ForeignEntries: readonly ForeignEntry[]
 }
 
 /** Builds a human-readable explanation of a chain. */
@@ -35,7 +39,8 @@ export function explainChain(facts: ChainFacts): ChainExplanation {
   const Entries = [...facts.entries]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([Entry, { Origin, Cluster, Problems }]) => ({ Entry, Origin, Cluster, Problems: Problems ?? [] }))
-  return { Service, Datacenter, Entries, Lines: [...new Explanation(facts).lines(), ...explainRoutes(facts.routes)] }
+  const Lines = [...new Explanation(facts).lines(), ...explainRoutes(facts.routes)]
+  return { Service, Datacenter, Entries, ForeignEntries: facts.foreign, Lines }
 }
 
 class Explanation {

@@ -1,11 +1,10 @@
 /**
- * Fetches the discovery chain for a source service's upstream, and the config entries that the chain is compiled from.
+ * Fetches the discovery chain for a source service's upstream, and the other facts that explain it.
  */
 
 import { foldCase } from '#base'
 import {
   CompiledDiscoveryChain,
-  type ConfigEntryKind,
   DCSpecificRequest,
   DiscoveryChainRequest,
   type EffectiveEntry,
@@ -19,24 +18,25 @@ import { type UpstreamQuery, withTrafficDistribution } from '#mesh'
 import { recordsSeenFrom } from '#state'
 import { callerCluster, pickSidecar } from '../caller-cluster.ts'
 import type { TroubleshootClient } from '../client.ts'
-import { type CallDiagnosisQuery, type CallerProtocol, type FetchResult, fetchedValueOr } from '../facts.ts'
+import {
+  type CallDiagnosisQuery,
+  type CallerProtocol,
+  type FetchResult,
+  type ForeignEntry,
+  fetchedValueOr,
+} from '../facts.ts'
+import { describeIfForeign } from '../origins.ts'
 import { callerProtocol, fetchProtocolFacts } from '../protocol.ts'
 import { fetchGatewayApiRoutes } from '../routes/gather-routes.ts'
 import type { RouteFacts } from '../routes/route-facts.ts'
 import { findUpstream, sidecarUpstreamQuery } from '../upstream.ts'
+import { fetchChainEntries } from './chain-entries.ts'
 
 /** The source and destination services. An empty `source` means any service. */
 export type ChainExplanationQuery = Pick<
   CallDiagnosisQuery,
   'source' | 'destination' | 'datacenter' | 'target' | 'cluster'
 >
-
-/**
- * Maximum number of services whose config entries are read. For services beyond this limit, the explanation does not
- * name the responsible config entry.
- */
-const MAX_SERVICES = 100
-const SERVICE_KINDS = ['service-resolver', 'service-defaults', 'service-router', 'service-splitter'] as const
 
 export interface UpstreamChainResult {
   /** The ID of the source service's upstream. */
@@ -52,12 +52,11 @@ export interface ChainFacts extends Omit<UpstreamChainResult, 'chain'> {
   readonly chain: CompiledDiscoveryChain
   /** The config entries that the datacenter applies, keyed by configEntryLookupKey(). */
   readonly entries: ReadonlyMap<string, EffectiveEntry>
+  readonly foreign: readonly ForeignEntry[]
   readonly routes: RouteFacts
   /** The protocol of the main port. */
   readonly protocol: CallerProtocol
 }
-
-export const configEntryLookupKey = (kind: ConfigEntryKind, name: string): string => `${kind}/${foldCase(name)}`
 
 /** Fetches the chain for the source service's upstream. Works even if the source has no sidecar or no such upstream. */
 export async function fetchUpstreamChain(
@@ -110,24 +109,12 @@ export async function gatherChainFacts(
   const sidecar = question.source === '' ? undefined : await sidecarOf(client, question)
   const { id, overrides, chain } = await fetchUpstreamChain(client, question, { sidecar, trustDomain: '' })
   if (!('value' in chain)) throw chain.error
-  const entries = new Map<string, EffectiveEntry>()
-  const read = async (kind: ConfigEntryKind, name: string) => {
-    const found = await client.entry(kind, name, question.datacenter)
-    if (found) entries.set(configEntryLookupKey(kind, name), found)
-    return found?.Entry
-  }
-  await read('proxy-defaults', 'global')
-  const names = servicesOf(chain.value)
-  // A redirect's target may redirect too, so the set grows during iteration.
-  for (const name of names) {
-    const [resolver] = await Promise.all(SERVICE_KINDS.map((kind) => read(kind, name)))
-    const next = resolver?.Kind === 'service-resolver' ? resolver.Redirect?.Service : undefined
-    if (next && names.size < MAX_SERVICES) names.add(next)
-  }
+  const entries = await fetchChainEntries(client, question, chain.value)
   const { datacenter } = question
   const cluster = callerCluster(question, sidecar)
   const isExplicit = sidecar !== undefined && findUpstream(sidecar, question) !== undefined
-  const [routes, records, ports] = await Promise.all([
+  const [foreign, routes, records, ports] = await Promise.all([
+    Promise.all([...entries.values()].map((each) => describeIfForeign(client, each, { datacenter, cluster }))),
     // Gateway API routes apply only to calls within a datacenter.
     overrides.datacenter === datacenter
       ? fetchGatewayApiRoutes(client, question, sidecar)
@@ -148,6 +135,7 @@ export async function gatherChainFacts(
     overrides,
     chain: withTrafficDistribution(chain.value, datacenter, recordsOf),
     entries,
+    foreign: foreign.flatMap((each) => each ?? []),
     routes,
     protocol: callerProtocol(ports, 0, chain.value.Protocol, overrides.overrideProtocol),
   }
@@ -164,16 +152,4 @@ async function sidecarOf(
   })
   const found = fetchedValueOr(await client.read(health.serviceNodes, args, ({ Nodes }) => Nodes ?? []), [])
   return pickSidecar(found, question)
-}
-
-/** Returns the services that a chain references, starting with the destination. */
-function servicesOf({ ServiceName, Nodes, Targets }: CompiledDiscoveryChain): Set<string> {
-  const nodes = Object.values(Nodes ?? {})
-  const named = [
-    ServiceName,
-    ...nodes.flatMap((node) => (node?.Routes ?? []).map((route) => route?.Definition?.Destination?.Service ?? '')),
-    ...nodes.flatMap((node) => (node?.Splits ?? []).map((split) => split?.Definition?.Service ?? '')),
-    ...Object.values(Targets ?? {}).map((target) => target?.Service ?? ''),
-  ]
-  return new Set([...new Set(named.filter((name) => name !== ''))].slice(0, MAX_SERVICES))
 }
