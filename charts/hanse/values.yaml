@@ -382,6 +382,9 @@ controller:
   replicas: null
   # Port of the admission webhooks on the controller's pods. In a private GKE cluster, use 10250, which the firewall already allows.
   webhookPort: 9443
+  # Scope of the ServiceRouters and ServiceSplitters without the annotation hanse/scope: "federation" or "cluster". With "cluster", they apply only
+  # in this cluster, and those already published are withdrawn. Requires global.defaults "0.5" or later.
+  routingScope: federation
   # Log level of the controller. Defaults to global.logLevel.
   logLevel: ""
   # Resource requests and limits of each pod.

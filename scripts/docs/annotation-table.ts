@@ -229,7 +229,7 @@ export const NON_POD_ANNOTATIONS: PlacedAnnotations = {
   ],
   'hanse/scope': [
     '[custom resource](custom-resources.md) (annotation)',
-    'With `cluster`, the resource [applies only in its own cluster](../guides/gitops.md#roll-out-in-stages), and is withdrawn from the primary. The default is `federation`. Requires defaults `0.5`, and a kind that governs its own cluster.',
+    'With `cluster`, the resource [applies only in its own cluster](../guides/gitops.md#roll-out-in-stages), and is withdrawn from the primary. The default is `federation`, or for routers and splitters the Helm value `controller.routingScope`. Requires defaults `0.5`, and a kind that governs its own cluster.',
   ],
   'migrate-entry': [
     '[custom resource](custom-resources.md) (annotation)',

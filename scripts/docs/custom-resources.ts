@@ -27,7 +27,10 @@ const REASONS = [
   ['`ExternallyManagedConfigError`', "The federation's entry differs, and belongs to another cluster or tool"],
   ['`NotGrantedError`', 'The cluster lacks the grant to publish it'],
   ['`PrimaryUnreachable`, `Pending`', 'The primary does not respond, or has not yet'],
-  ['`ClusterScope`', 'It has the annotation `hanse/scope: cluster`'],
+  [
+    '`ClusterScope`',
+    'It has the scope `cluster`, from the annotation `hanse/scope` or the Helm value `controller.routingScope`',
+  ],
   ['`NotSynced`', "The cluster's own servers have not accepted this version, so it is not published"],
 ]
 

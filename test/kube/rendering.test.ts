@@ -438,6 +438,14 @@ test('audit mode reaches the controller only with defaults under which a denied 
   await assert.rejects(render({ global: { enableConsulNamespaces: true }, connectInject }), /require global\.defaults/)
 })
 
+test('the routing scope reaches the controller only with defaults that have local entries', async () => {
+  const renderScope = (defaults: string, routingScope: string) =>
+    render({ global: { defaults }, controller: { routingScope } })
+  assert.match(JSON.stringify(await renderScope('0.5', 'cluster')), /routingScope\W+cluster/)
+  await assert.rejects(renderScope('0.4', 'cluster'), /requires global\.defaults 0\.5/)
+  await assert.rejects(renderScope('0.5', 'local'), /routingScope must be/)
+})
+
 test('with defaults 0.3, virtual IPs have the IP families of the pods, unless IPv6 bypasses the sidecars', async () => {
   const familiesOf = async (values: object, podIps: string) => {
     const objects = JSON.parse(JSON.stringify(await render(values)))

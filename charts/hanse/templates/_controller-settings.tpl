@@ -48,6 +48,7 @@ still be running during an upgrade. Settings added since then therefore go in a 
 {{- end -}}
 {{- range list "allowAuditMode" "allowPortExceptions" -}}{{- if get $inject . -}}{{- $_ := set $settings.injection . true -}}{{- end -}}{{- end -}}
 {{- with (include "hanse.declaredMembers" . | fromJson).members -}}{{- $_ := set $settings "members" . -}}{{- end -}}
+{{- if eq (toString .Values.controller.routingScope) "cluster" -}}{{- $_ := set $settings "routingScope" "cluster" -}}{{- end -}}
 {{- with include "hanse.tunnelRole" . -}}{{- $_ := set $settings "tunnelRole" . -}}{{- end -}}
 {{- with .Values.global.defaults -}}{{- $_ := set $settings "defaults" . -}}{{- end -}}
 {{- $optIn := dict -}}

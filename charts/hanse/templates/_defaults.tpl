@@ -105,6 +105,12 @@ global.defaults is not set, which means "{{ first $generations }}", the oldest g
 {{- if and (or .Values.connectInject.allowAuditMode .Values.connectInject.allowPortExceptions) (or (eq $generation (first $table.generations)) (ne (include "hanse.qualifiedNames" .) "true") .Values.connectInject.consulNamespaces.migration) -}}
 {{- $errors = append $errors "connectInject.allowAuditMode and allowPortExceptions require global.defaults 0.3 or later, global.enableConsulNamespaces, and no running migration of names" -}}
 {{- end -}}
+{{- $routingScope := .Values.controller.routingScope | default "federation" | toString -}}
+{{- if not (has $routingScope (list "federation" "cluster")) -}}
+{{- $errors = append $errors "controller.routingScope must be \"federation\" or \"cluster\"" -}}
+{{- else if and (eq $routingScope "cluster") (has $generation (list "0.2" "0.3" "0.4")) -}}
+{{- $errors = append $errors "controller.routingScope \"cluster\" requires global.defaults 0.5 or later" -}}
+{{- end -}}
 {{- $overridden := .Defaults.overridden -}}
 {{- range include "hanse.impliedValues" . | fromJsonArray -}}{{- $overridden = without $overridden . -}}{{- end -}}
 {{- /* An earlier chart leaves unset what its own newest generation changes, so there the user has set the value. */ -}}

@@ -28,7 +28,7 @@ defaults from the previously installed chart.
     "k8sAllowNamespaces": ["*"], "k8sDenyNamespaces": ["kube-system", "kube-public"], "allowedNames": []},
   "meshGateway": {"proxy": "Envoy", "serviceAccount": {}, "disruptionBudget": {}, "autoscaling": {},
     "tunnel": {"resources": {"requests": {"memory": "60Mi", "cpu": "50m"}, "limits": {"memory": "500Mi"}}}},
-  "controller": {"webhookPort": 9443, "serviceAccount": {}, "disruptionBudget": {}},
+  "controller": {"webhookPort": 9443, "routingScope": "federation", "serviceAccount": {}, "disruptionBudget": {}},
   "ingressGateways": {
     "defaults": {
       "replicas": 2, "service": {"type": "ClusterIP", "ports": [{"port": 8080}, {"port": 8443}]}, "serviceAccount": {},

@@ -17,6 +17,7 @@ import {
   CONSUL_API_GROUP,
   hasExternalServers,
   type ResourcePolicies,
+  SCOPE_ANNOTATION,
 } from '#kubernetes'
 import { fitOwnResources, IMAGE_USER, UNPRIVILEGED_CONTEXT } from '../admission/own-containers.ts'
 import { type Site, sharesDatacenter, type TestCluster, type TestRun } from './test-run.ts'
@@ -145,7 +146,11 @@ export const denyIntentions = (run: TestRun) =>
 export const routingResources = (run: TestRun) => [
   ...distinctSites(run).flatMap(({ server, split }) => [
     ...[server, split].map((name) => resource('ServiceDefaults', name, { protocol: 'http', mutualTLSMode: 'strict' })),
-    resource('ServiceSplitter', split, { splits: [{ service: server, weight: 100 }] }),
+    {
+      ...resource('ServiceSplitter', split, { splits: [{ service: server, weight: 100 }] }),
+      // The test covers replication, whatever controller.routingScope says.
+      metadata: { name: split, annotations: { [SCOPE_ANNOTATION]: 'federation' } },
+    },
   ]),
   ...calledSites(run).flatMap((site) => [
     resource('ServiceResolver', serviceTowards('remote', site, run), {

@@ -76,6 +76,8 @@ export const ControllerSettings = struct('ControllerSettings', {
   members: nonNullList(DeclaredMember),
   /** Whether custom resources are synced to config entries. */
   customResources: bool,
+  /** `controller.routingScope`: `cluster`, or empty for `federation`. */
+  routingScope: string,
   injection: InjectionSettings,
   servers: struct('Servers', {
     port: int,

@@ -76,9 +76,21 @@ export interface CustomResourceObject extends KubeObject {
 /** With the value `cluster`, a resource is not published to the primary. */
 export const SCOPE_ANNOTATION = 'hanse/scope'
 
-/** Whether a resource asks to apply only in its own cluster. */
-export const isClusterScoped = ({ metadata }: KubeObject): boolean =>
-  metadata.annotations?.[SCOPE_ANNOTATION] === 'cluster'
+/** Whether a resource applies only in its own cluster. Its annotation outranks the release's default for its kind. */
+export function isClusterScoped(
+  { metadata }: KubeObject,
+  { entryKind }: CustomResourceKind,
+  { clusterScopedKinds }: { readonly clusterScopedKinds?: readonly ConfigEntryKind[] },
+): boolean {
+  const scope = metadata.annotations?.[SCOPE_ANNOTATION]
+  return scope === undefined ? clusterScopedKinds?.includes(entryKind) === true : scope === 'cluster'
+}
+
+/** Names the setting that has given a resource the scope `cluster`. */
+export const clusterScopeSettingOf = ({ metadata }: KubeObject): string =>
+  metadata.annotations?.[SCOPE_ANNOTATION] === undefined
+    ? 'the Helm value controller.routingScope: cluster'
+    : `the annotation ${SCOPE_ANNOTATION}: cluster`
 
 function validateScope({ kind, entryKind }: CustomResourceKind, scope = 'federation'): void {
   if (scope !== 'cluster' && scope !== 'federation')

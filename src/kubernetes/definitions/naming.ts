@@ -3,6 +3,7 @@
  * during a migration. No I/O.
  */
 import { foldCase, NAMING_MODES, type NamingOptions, resolveForeignDefaults, resolveNaming } from '#base'
+import type { ConfigEntryKind } from '#codec'
 import { qualifiedName } from '#mesh'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { SYSTEM_SERVICE_NAMES } from '../registration/pod-authorization.ts'
@@ -14,6 +15,8 @@ export interface ServiceNaming extends NamingOptions {
   readonly reservedNames: readonly string[]
   /** Whether the Destinations of other namespaces than the release's apply only there. It needs qualified names. */
   readonly confinesDestinations?: boolean
+  /** The kinds whose resources have the scope `cluster`, unless they are annotated otherwise. */
+  readonly clusterScopedKinds?: readonly ConfigEntryKind[]
 }
 
 export const FLAT_SERVICE_NAMING: ServiceNaming = { ...NAMING_MODES.flat, releaseNamespace: '', reservedNames: [] }
@@ -25,6 +28,7 @@ export function serviceNamingFromSettings({
   meshGateway,
   gateways,
   defaults,
+  routingScope,
 }: ControllerSettings): ServiceNaming {
   const names = [...SYSTEM_SERVICE_NAMES, meshGateway.service, ...gateways.map(({ name }) => name)]
   const { confinesDestinations } = resolveForeignDefaults(defaults)
@@ -33,6 +37,7 @@ export function serviceNamingFromSettings({
     releaseNamespace: namespace,
     reservedNames: names.map(foldCase),
     confinesDestinations,
+    ...(routingScope === 'cluster' && { clusterScopedKinds: ['service-router', 'service-splitter'] }),
   }
 }
 

@@ -66,9 +66,9 @@ export function admitCustomResource(
   }
   const ambiguous = next?.entry ? findProxyTypeWarnings(next.entry) : []
   const scope = `annotation ${SCOPE_ANNOTATION}: "cluster" needs global.defaults 0.5`
-  const lacksScope = isClusterScoped(object) && !hasLocalEntries
+  const lacksScope = isClusterScoped(object, kind, naming) && !hasLocalEntries
   // The defaults may have been lowered since, and the controller must still be able to change the finalizers.
-  if (lacksScope && !(before && isClusterScoped(before))) return rejected(scope)
+  if (lacksScope && !(before && isClusterScoped(before, kind, naming))) return rejected(scope)
   return {
     rejection: undefined,
     warnings: [...(lacksScope ? [scope] : []), ...ambiguous, ...warnings].slice(0, MAX_WARNINGS),
@@ -86,7 +86,7 @@ export function findEntryChanges(
   const [old = [], next = []] = [versions.before, versions.after].map((object) =>
     kind && object ? buildDesiredConfigEntries({ kind, object }, datacenter, naming).entries : [],
   )
-  const isPublished = !!versions.after && !isClusterScoped(versions.after)
+  const isPublished = !!kind && !!versions.after && !isClusterScoped(versions.after, kind, naming)
   return [...new Set([...old, ...next].map(({ name }) => name))].flatMap((name) => {
     const [before, after] = [old, next].map((entries) => entries.find((each) => each.name === name)?.entry)
     const isSame = before && after ? isSameEntry(before, after) : before === after

@@ -12,6 +12,7 @@ import {
   type CustomResourceKind,
   type CustomResourceObject,
   configEntryNameForResource,
+  isClusterScoped,
 } from '../../definitions/custom-resources.ts'
 import { buildDesiredConfigEntries, type DesiredConfigEntries, resourceKey } from '../../definitions/desired-entries.ts'
 import type { ServiceNaming } from '../../definitions/naming.ts'
@@ -86,6 +87,11 @@ export class ConfigEntryOwnership {
   /** The resource that may write the entry with this name. */
   ownerOf(name: string): ConfigEntryClaim | undefined {
     return this.#owners.get(foldCase(name))
+  }
+
+  /** Whether a resource stays unpublished. */
+  isClusterScoped({ object }: ConfigEntryClaim): boolean {
+    return isClusterScoped(object, this.#kind, this.#naming)
   }
 
   /** The valid entries that a resource may write. */

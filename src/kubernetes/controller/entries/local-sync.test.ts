@@ -16,8 +16,9 @@ import {
 import { KubeServer } from '../../../../test/support/kube-api.ts'
 import { KubeApi } from '../../api/kube-api.ts'
 import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../../definitions/custom-resources.ts'
-import { FLAT_SERVICE_NAMING } from '../../definitions/naming.ts'
+import { FLAT_SERVICE_NAMING, serviceNamingFromSettings } from '../../definitions/naming.ts'
 import { MessageDeduplicator } from '../repeat-filter.ts'
+import { ControllerSettings } from '../settings.ts'
 import { releaseClusterEntries } from './cluster-release.ts'
 import { reconcileConfigEntries } from './config-entries.ts'
 import { FINALIZER } from './entry-claims.ts'
@@ -56,7 +57,7 @@ test('a resource governs its own cluster', { timeout: 120_000 }, async (context)
 
   /** Reconciles a cluster that has one resource, or none, and returns that resource's conditions. */
   async function apply(owner: string, object?: CustomResourceObject, more: Record<string, string | boolean> = {}) {
-    const { kindName = 'ServiceIntentions', generation = '0.5', keepsOrphans = false } = more
+    const { kindName = 'ServiceIntentions', generation = '0.5', keepsOrphans = false, routingScope = '' } = more
     const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === kindName) ?? assert.fail()
     const { client, place } = connect(owner)
     const repeatFilter = new MessageDeduplicator(systemClock)
@@ -70,7 +71,11 @@ test('a resource governs its own cluster', { timeout: 120_000 }, async (context)
     const path = `${pathOf(kind.plural, object?.metadata.name)}/status`
     kube.objects.delete(path)
     const objects = object ? [object] : []
-    await reconcileConfigEntries(kind, objects, place, dependencies, FLAT_SERVICE_NAMING, options).catch(() => false)
+    const { clusterScopedKinds = [] } = serviceNamingFromSettings(
+      ControllerSettings.of({ routingScope: String(routingScope) }),
+    )
+    const naming = { ...FLAT_SERVICE_NAMING, clusterScopedKinds }
+    await reconcileConfigEntries(kind, objects, place, dependencies, naming, options).catch(() => false)
     const { status }: Partial<CustomResourceObject> = kube.objects.get(path) ?? {}
     return (status?.conditions ?? [])
       .map((each) => `${each.type}=${each.status} ${each.reason} ${each.message}`)
@@ -178,6 +183,23 @@ test('a resource governs its own cluster', { timeout: 120_000 }, async (context)
       /^Synced=False.*0\.5[^\n]*$/,
     )
     assert.match(await published('api'), /not found/)
+  })
+
+  await context.test("the release's routing scope applies to routers and splitters without an annotation", async () => {
+    const [own, shared] = [{}, { annotations: { 'hanse/scope': 'federation' } }]
+    await dc1.client.expect('PUT', '/v1/config', { body: { Kind: 'service-defaults', Name: 'shop', Protocol: 'http' } })
+    const specs = { ServiceRouter: { routes: [] }, ServiceSplitter: { splits: [{ weight: 100 }] } }
+    for (const [kindName, spec] of Object.entries(specs)) {
+      const more = { kindName, routingScope: 'cluster' }
+      const entry = () => read('dc1', `/v1/config/service-${kindName.slice('Service'.length).toLowerCase()}/shop`)
+      assert.match(await apply('dc1', resource('shop', spec, shared), more), /Published=True/)
+      assert.match(
+        await apply('dc1', resource('shop', spec, own), more),
+        /^Synced=True.*\n.*ClusterScope.*routingScope/,
+      )
+      assert.match(await entry(), /not found/)
+    }
+    assert.match(await apply('dc1', intentions('shop', ['web']), { routingScope: 'cluster' }), /Published=True/)
   })
 
   await context.test('the defaults move intentions between overlays and local entries', async () => {

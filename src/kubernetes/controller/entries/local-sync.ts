@@ -8,7 +8,7 @@ import { type Defaults, foldCase } from '#base'
 import type { HttpClient } from '#client'
 import { type ConfigEntry, configEntryName } from '#codec'
 import { API_WRITER, contentDigest, failClosedVersion, LOCAL_KINDS } from '#mesh'
-import { type CustomResourceKind, isClusterScoped } from '../../definitions/custom-resources.ts'
+import type { CustomResourceKind } from '../../definitions/custom-resources.ts'
 import {
   type ConfigEntryClaim,
   type ConfigEntryOwnership,
@@ -213,7 +213,7 @@ class LocalRun {
       const key = entryKeyOf(entry)
       const there = stored.get(key)
       const keepsScope = there && !owned.includes(entry)
-      const isPublished = keepsScope ? there.isPublished : !isClusterScoped(object)
+      const isPublished = keepsScope ? there.isPublished : !claims.isClusterScoped(claim)
       const write = { entry, isPublished, takesOver: takesOver(object) }
       if (there && store.isCurrent(there, write) && !(this.#mode === 'entries' && isContested(there))) continue
       this.#hasWritten = true

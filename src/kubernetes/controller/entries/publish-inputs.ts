@@ -5,7 +5,7 @@ import { type Defaults, errorMessageOf } from '#base'
 import { clientError, type HttpClient, readControllers } from '#client'
 import type { ConfigEntry } from '#codec'
 import { copiesOf } from '#mesh'
-import { type CustomResourceKind, isClusterScoped, SCOPE_ANNOTATION } from '../../definitions/custom-resources.ts'
+import { type CustomResourceKind, clusterScopeSettingOf } from '../../definitions/custom-resources.ts'
 import { datacenterOfOwner, ownerNameOf } from '../../definitions/entry-owners.ts'
 import { readFederationMembers } from '../federation/trust-api.ts'
 import { type ConfigEntryClaim, hasFinalizer, isMarkedForDeletion } from './entry-claims.ts'
@@ -122,8 +122,9 @@ export async function reportOutage(error: unknown, isPrimary: boolean, inputs: P
     const entries = local.claims.entriesOf(claim)
     const pairs = entries.map((entry) => ({ entry, replica: replicas.get(entryKeyOf(entry)) }))
     if (local.mode === 'entries') {
-      const isLocal = isClusterScoped(object) && !pairs.some(({ replica }) => replica && hasPartIn(replica, place))
-      const scope = `the annotation ${SCOPE_ANNOTATION}: cluster keeps the resource in this cluster`
+      const isLocal =
+        local.claims.isClusterScoped(claim) && !pairs.some(({ replica }) => replica && hasPartIn(replica, place))
+      const scope = `${clusterScopeSettingOf(object)} keeps the resource in this cluster`
       return [failed(isLocal ? new NotSyncedError('ClusterScope', scope) : error, reason)]
     }
     const verdict = failed(`${errorMessageOf(error)}${describeOverlays(entries, replicas, inputs)}`, reason)

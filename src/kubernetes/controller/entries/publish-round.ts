@@ -5,7 +5,7 @@
 import { errorMessageOf, foldCase, HanseError } from '#base'
 import { type ConfigEntry, configEntryName as nameOf } from '#codec'
 import { API_WRITER, contentDigest, copiesOf } from '#mesh'
-import { isClusterScoped, SCOPE_ANNOTATION } from '../../definitions/custom-resources.ts'
+import { clusterScopeSettingOf } from '../../definitions/custom-resources.ts'
 import { ownerNameOf } from '../../definitions/entry-owners.ts'
 import { type ConfigEntryClaim, hasFinalizer, isMarkedForDeletion } from './entry-claims.ts'
 import { hasPartIn, isBarred, isForfeited, isSilent, ownerOfEntry } from './entry-copies.ts'
@@ -88,7 +88,8 @@ export class PublishRound {
     if (rejection !== undefined) throw new NotSyncedError('InvalidSpecError', rejection)
     const entries = local.claims.entriesOf(claim)
     if (local.mode !== 'entries' && entries.length > 0) await status.addFinalizer(object)
-    if (isClusterScoped(object)) throw await this.#unpublish(entries, abandoned)
+    if (local.claims.isClusterScoped(claim))
+      throw await this.#unpublish(entries, abandoned, clusterScopeSettingOf(object))
     const wasSynced = Boolean(object.status?.lastSyncedTime) && abandoned.length === 0
     const [notes, failures] = [new Set<string>(), [] as unknown[]]
     for (const entry of entries) {
@@ -106,16 +107,19 @@ export class PublishRound {
   }
 
   /** Releases the entries of a resource with cluster scope. @returns the error for its status */
-  async #unpublish(entries: readonly ConfigEntry[], abandoned: readonly ConfigEntry[]): Promise<NotSyncedError> {
+  async #unpublish(
+    entries: readonly ConfigEntry[],
+    abandoned: readonly ConfigEntry[],
+    setting: string,
+  ): Promise<NotSyncedError> {
     const { held, place } = this.#primary
-    const annotation = `the annotation ${SCOPE_ANNOTATION}: cluster`
     // Without a local entry, the federation's may be all that protects this cluster.
     if (this.#inputs.local.mode !== 'entries')
-      return new NotSyncedError('InvalidSpecError', `${annotation} needs defaults 0.5, and servers that support them`)
+      return new NotSyncedError('InvalidSpecError', `${setting} needs defaults 0.5, and servers that support them`)
     const published = entries.flatMap((entry) => held.get(entryKeyOf(entry)) ?? [])
     for (const entry of [...published, ...abandoned].filter((each) => hasPartIn(each, place)))
       await releaseEntry(entry, this.#primary)
-    return new NotSyncedError('ClusterScope', `${annotation} keeps the resource in this cluster`)
+    return new NotSyncedError('ClusterScope', `${setting} keeps the resource in this cluster`)
   }
 
   /** Publishes one entry, and combines the result with that of its overlay. @returns a note for the status */
