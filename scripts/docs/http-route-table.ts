@@ -153,6 +153,19 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'index',
     ],
     'GET /v1/connect/intentions/check': ['Reports whether `?source=` may connect to `?destination=`.', 'service:read'],
+    'GET /v1/connect/intentions/blocks': [
+      'Lists the [blocks](../guides/intentions.md#block-a-caller) that the datacenter enforces.',
+      'intention:read',
+      'index',
+    ],
+    'PUT /v1/connect/intentions/blocks': [
+      'Blocks the calls from `?source=` to `?destination=` (default `*`). Optional: `source-datacenter`, `local` and `description`.',
+      'intention:write on all services',
+    ],
+    'DELETE /v1/connect/intentions/blocks': [
+      'Lifts the block with these parameters.',
+      'intention:write on all services',
+    ],
     'POST /v1/connect/intentions': ['Creates an intention with an ID (legacy API).', 'intention:write'],
     'GET /v1/connect/intentions/:id': ['Reads an intention by ID (legacy API).', 'intention:read'],
     'PUT /v1/connect/intentions/:id': ['Updates an intention by ID (legacy API).', 'intention:write'],
@@ -446,7 +459,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'service:write on the gateway, or event:write on `mesh-gateway-traffic`',
     ],
     'GET /v1/internal/proxies/acknowledgements': [
-      'Reports whether the proxies have acknowledged the config entry `?kind=` and `?name=`, or all changes. Repeat the request with `?at=` and the `Index` of the first response. With `?local`, the datacenter does not first catch up with the primary.',
+      'Reports whether the proxies have acknowledged the config entry `?kind=` and `?name=`, or all changes. Repeat the request with `?at=` and the `Index` of the first response. With `?local`, the datacenter does not first catch up with the primary. With `?denied=DATACENTER/SERVICE`, `OpenCalls` lists where that caller can still call, and `?block` means its block.',
       'service:read, or mesh:read',
     ],
     'GET /v1/internal/proxies': [

@@ -256,6 +256,10 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   },
   'force-leave': { summary: 'Forces a failed member to leave its gossip pool', load: () => import('./force-leave.ts') },
   info: { summary: 'Shows debugging information about the agent', load: () => import('./info.ts') },
+  'intention block': {
+    summary: 'Shuts a caller out in all datacenters, whatever the intentions say',
+    load: () => import('./intention/block.ts'),
+  },
   'intention check': {
     summary: 'Checks whether intentions allow one service to call another',
     load: () => import('./intention/check.ts'),
@@ -275,6 +279,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Suggests intentions for observed calls',
     load: () => import('./intention/suggest.ts'),
   },
+  'intention unblock': { summary: 'Lifts a block', load: () => import('./intention/unblock.ts') },
   join: { summary: 'Makes the agent join a gossip pool', load: () => import('./join.ts') },
   keygen: { summary: 'Generates a gossip encryption key', load: () => import('./keygen.ts') },
   keyring: { summary: 'Manages the gossip encryption keys of all datacenters', load: () => import('./keyring.ts') },

@@ -14,6 +14,7 @@ import {
   AttachedClusters,
   CheckServiceNode,
   Intention,
+  IntentionBlock,
   KeyringResponse,
   type Kind,
   list,
@@ -71,6 +72,12 @@ export const serviceHealthResource = (service: string): ApiResource<readonly Che
 export const INTENTIONS_RESOURCE: ApiResource<readonly Intention[]> = {
   path: '/v1/connect/intentions',
   kind: nonNullList(Intention),
+}
+
+/** The blocks that a datacenter enforces. */
+export const INTENTION_BLOCKS_RESOURCE: ApiResource<readonly IntentionBlock[]> = {
+  path: '/v1/connect/intentions/blocks',
+  kind: nonNullList(IntentionBlock),
 }
 
 /** The federation status. Only Hanse servers support it. */

@@ -94,6 +94,10 @@ export const endpointError = errorTable({
     status: 400,
     message: ({ problem }: { problem: string }) => `Cannot write Service exports: ${problem}`,
   },
+  BLOCK_INVALID: {
+    status: 400,
+    message: ({ problem }: { problem: string }) => `Cannot change the block: ${problem}`,
+  },
   NAMESPACE_POLICY_INVALID: {
     status: 400,
     message: ({ problem }: { problem: string }) => `Cannot write the namespace policy: ${problem}`,

@@ -219,7 +219,12 @@ export interface ProxyDirectory {
 }
 
 /** The features of intentions and other config entries that Consul and earlier Hanse versions lack. */
-export type IntentionFeature = 'callerDatacenters' | 'namespaceWildcards' | 'localEntries' | 'destinationExtensions'
+export type IntentionFeature =
+  | 'callerDatacenters'
+  | 'namespaceWildcards'
+  | 'localEntries'
+  | 'destinationExtensions'
+  | 'blocks'
 
 /** The servers and datacenters that lack, or may lack, support for an intention feature. */
 export interface IntentionFeatureSupport {
@@ -308,7 +313,7 @@ export interface OperationDependencies {
   readonly events?: UserEventBroadcaster
   /** If unset, no proxy is connected to this server. */
   readonly proxies?: ProxyDirectory
-  /** In a secondary, replicates the config entries that the primary has now. Returns the skipped ones; undefined on failure. */
+  /** In a secondary, replicates the config entries and blocks that the primary has now. Returns the skipped entries; undefined on failure. */
   readonly replicateConfigEntries?: () => Promise<readonly string[] | undefined>
   /** Lists the datacenters of the federation, including this one and those that are unreachable. */
   readonly expectedDatacenters?: () => readonly string[]

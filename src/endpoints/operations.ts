@@ -136,6 +136,8 @@ export const allRpcOperations: readonly AnyOperation[] = [
   intention.list,
   intention.match,
   intention.check,
+  intention.applyBlock,
+  intention.listBlocks,
   internal.serviceDump,
   internal.nodeDump,
   internal.nodeInfo,

@@ -15,6 +15,7 @@ import { FederationLeaderTasks } from './leader-tasks.ts'
 import { createStatePushOperation } from './peers/push-operation.ts'
 import { isCutOffFromPrimary, PushedStates } from './peers/pushed-states.ts'
 import { createPrimaryCaClient } from './primary-ca.ts'
+import { BLOCK_REPLICATION } from './replication/intention-blocks.ts'
 import { PrimaryIdentityGuard } from './replication/primary-identity.ts'
 import { createReplicateNowOperation, waitUntilWriteReplicated } from './replication/read-your-writes.ts'
 import { ReplicationManager } from './replication/replicators.ts'
@@ -36,6 +37,7 @@ import { markDirectFederation } from './wan/activation.ts'
 import { authenticatesDatacenters } from './wan/direct-servers.ts'
 import { primaryLacks, requireFederationStates } from './wan/feature-gates.ts'
 import { WanRouter } from './wan/router.ts'
+import { serversWithout } from './wan/servers.ts'
 import { WanMembership } from './wan/wan-membership.ts'
 
 /** Runs everything that connects this server to other datacenters. */
@@ -292,10 +294,15 @@ export class Federation {
       await waitUntilWriteReplicated(method, { ...this.#dependencies, endpoints, operation: this.#replicateNow })
   }
 
-  /** Replicates the config entries that the primary has now. Returns the skipped ones; undefined on failure. */
+  /** Replicates the config entries and blocks that the primary has now. Returns the skipped entries; undefined on failure. */
   async replicateConfigEntries(): Promise<readonly string[] | undefined> {
     const Type = 'config-entries'
-    if (!(await this.#connected.call(this.#replicateNow, { Type }, { internal: true }))) return undefined
+    // A leader of an earlier release would report a failure for blocks.
+    const hasBlocks = serversWithout(this.#dependencies.lan.members(), 'blocks').length === 0
+    const rounds = [Type, ...(hasBlocks ? [BLOCK_REPLICATION] : [])].map((each) =>
+      this.#connected.call(this.#replicateNow, { Type: each }, { internal: true }),
+    )
+    if ((await Promise.all(rounds)).includes(false)) return undefined
     await this.#replicators.fetchLeaderStatus(this.#connected)
     return this.#replicators.status[Type]?.unreadable
   }

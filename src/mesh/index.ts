@@ -132,6 +132,15 @@ export {
   parseInstanceSni,
   routesToInstances,
 } from './instance-routing.ts'
+export {
+  BLOCK_LIMITS,
+  blockOfIntention,
+  blocksOfDestinations,
+  blocksOfSidecar,
+  findBlockProblem,
+  matchBlocks,
+  withBlockDenies,
+} from './intentions/blocks.ts'
 export { type CallerRule, type CallerRuleQuery, intentionCallerRule } from './intentions/caller-rule.ts'
 export { type CallerDifference, findCallerDifferences } from './intentions/differences.ts'
 export {
@@ -278,6 +287,7 @@ export {
 } from './port-protocols.ts'
 export { planApiGateway, readApiGatewayListeners } from './proxy-config/api-gateway.ts'
 export { firstChainNodeAfterRouter } from './proxy-config/api-gateway-chain.ts'
+export { withBlocks } from './proxy-config/blocks.ts'
 export { buildIngressConfig, type IngressPlan } from './proxy-config/build-ingress.ts'
 export {
   buildMeshGatewayConfig,
@@ -312,7 +322,7 @@ export { telemetryCollectorQuery, telemetryCollectorSocketPath } from './proxy-c
 export type { ResolvedHosts } from './proxy-config/destination-targets.ts'
 export type * from './proxy-config/edge-gateway-types.ts'
 export { allInstancesTarget, type EndpointSources, instancesToEndpoints } from './proxy-config/endpoints.ts'
-export { destinationServiceId, exposedPathsAndChecks, exposesChecks } from './proxy-config/exposed.ts'
+export { destinationServiceId, exposedPaths, exposedPathsAndChecks, exposesChecks } from './proxy-config/exposed.ts'
 export { FREEBIND_WAN_CONFIG_KEY, usesIpFreebind } from './proxy-config/gateway-binds.ts'
 export {
   ANY_NODE,

@@ -4,7 +4,7 @@
  */
 
 import { createHash } from 'node:crypto'
-import { meshError, type ProxyConfig, proxyConfigToJson, withIssuerPolicy, withRenamedCallers } from '#mesh'
+import { meshError, type ProxyConfig, proxyConfigToJson, withBlocks, withIssuerPolicy, withRenamedCallers } from '#mesh'
 import { type AuthorizedProxy, isSameProxy } from './additional-proxies.ts'
 import { AsyncMemo } from './async-memo.ts'
 import { useCallerRestrictions } from './caller-restrictions.ts'
@@ -179,8 +179,8 @@ export class CachedProxyConfig {
     const built = await this.#buildConfig(proxy)
     const KnownCallers = this.#callers?.part.current
     const config = KnownCallers && built.Kind !== 'mesh-gateway' ? { ...built, KnownCallers } : built
-    const { policy, renamed } = this.#restrictions.part.get()
-    result.config = withRenamedCallers(config, renamed)
+    const { policy, blocks, renamed } = this.#restrictions.part.get()
+    result.config = withRenamedCallers(withBlocks(config, blocks), renamed)
     const restricted = withIssuerPolicy(result.config, policy)
     this.#followsMigration = KnownCallers !== undefined && followsNameMigration(restricted)
     return new ProxyConfigSnapshot(restricted, result.structure)

@@ -1,7 +1,8 @@
 /**
- * Watches the issuer policy and the callers whose identity has changed, once for all proxies of a server. Most changes of
- * the trust record and of the federation states affect neither, and must not rebuild every proxy config.
+ * Watches the issuer policy, the blocks and the callers whose identity has changed, once for all proxies of a server. Most
+ * changes of the trust record and of the federation states affect none of them, and must not rebuild every proxy config.
  */
+import type { IntentionBlock } from '#codec'
 import { readRenamedCallers } from '#endpoints'
 import type { ProxyIssuerPolicy, RenamedCaller } from '#mesh'
 import type { ReadTx } from '#state'
@@ -12,6 +13,7 @@ import { DistinctStateWatch } from './watches.ts'
 
 interface CallerRestrictions {
   readonly policy: ProxyIssuerPolicy | null
+  readonly blocks: readonly IntentionBlock[]
   readonly renamed: readonly RenamedCaller[]
 }
 
@@ -20,6 +22,7 @@ export function useCallerRestrictions(factory: WatchFactory): WatchRef<DistinctS
   const [{ state }, { datacenter }] = [factory.dependencies, factory.here]
   const read = (tx: ReadTx) => ({
     policy: readIssuerPolicy(state, tx, datacenter),
+    blocks: tx.intentionBlocks.all(),
     renamed: readRenamedCallers(tx, datacenter),
   })
   return factory.serverWatch('caller restrictions', (notify) => new DistinctStateWatch(state, read, () => notify(true)))

@@ -108,12 +108,14 @@ const highestOf =
 
 function readIntentions(tx: ReadTx, destination: string): number {
   const federated = tx.federationEntries.get('service-intentions', destination) ?? []
-  const records = [federated, tx.localEntries.get('service-intentions', destination)].flat()
+  const blocks = tx.intentionBlocks.all().filter(({ DestinationName }) => foldCase(DestinationName) === destination)
+  const records = [federated, tx.localEntries.get('service-intentions', destination), blocks].flat()
   return highest(records.map(({ ModifyIndex }) => ModifyIndex))
 }
 
 function readInbound(tx: ReadTx, sidecar: NodeService): undefined {
   readSidecarIntentions(tx, sidecar, false)
+  tx.intentionBlocks.all()
   configEntrySourceForReads(tx).get('service-defaults', sidecar.Proxy.DestinationServiceName)
 }
 

@@ -1,12 +1,13 @@
 /**
  * Watches the pods of the mesh that a port which accepts plaintext treats specially, by their IPs: it refuses those that
- * an intention denies, and in audit mode asks the others to reconnect.
+ * an intention or a block denies, and in audit mode asks the others to reconnect.
  */
 import { foldCase, intentionNamespace } from '#base'
 import type { Intention, NodeService } from '#codec'
 import { configEntrySourceForReads, matchSidecarIntentions, type ServiceAddresses } from '#endpoints'
 import {
   applicationPortsOf,
+  blocksOfSidecar,
   enforcedIntentions,
   evaluateIntentions,
   hasFixedIdentity,
@@ -14,6 +15,7 @@ import {
   type PlaintextAccess,
   type PodService,
   withAuditMode,
+  withBlockDenies,
 } from '#mesh'
 import type { ReadTx } from '#state'
 import { ADDRESS_LIMITS } from './address-limits.ts'
@@ -50,6 +52,7 @@ function readDenyingPorts(tx: ReadTx, { identity, additional, Audit, Ports }: Op
     intentions: matchSidecarIntentions(entries, proxy, true),
     extensions: [],
   }))
+  const blocks = blocksOfSidecar(tx.intentionBlocks.all(), [identity, ...additional])
   // Without a fixed identity, a headless Service inherits restrictions only for mTLS calls.
   const podFor = (own: PodService) => ({
     primary: identity,
@@ -59,7 +62,7 @@ function readDenyingPorts(tx: ReadTx, { identity, additional, Audit, Ports }: Op
   return [...new Set(Audit ? [0, ...all.flatMap(applicationPortsOf)] : Ports)].flatMap((Port) => {
     const serving = all.filter((each) => applicationPortsOf(each).includes(Port))
     const services = (serving.length > 0 ? serving : all.slice(0, 1)).map((own) =>
-      enforcedIntentions(podFor(own), own, Port),
+      withBlockDenies(blocks, enforcedIntentions(podFor(own), own, Port)),
     )
     return services.every((each) => each.some(isDeny)) ? { Port, services } : []
   })

@@ -8,7 +8,14 @@ export { type Attachments, attachFiles, MAX_ATTACHMENT_BYTES, readBackup } from 
 export { CONSUL_RECORD_TYPES, type ConsulRecord, type ConsulRecordType } from './consul-records.ts'
 export { snapshotError } from './errors.ts'
 export { MAX_STATE_FILE_BYTES } from './limits.ts'
-export { type ArchiveMeta, buildSnapshotMeta, isHanseSnapshot, type SnapshotMeta, snapshotWallMs } from './meta.ts'
+export {
+  type ArchiveMeta,
+  buildSnapshotMeta,
+  isHanseSnapshot,
+  LATER_BLOCKS_WARNING,
+  type SnapshotMeta,
+  snapshotWallMs,
+} from './meta.ts'
 export { RecordSorter } from './record-sorter.ts'
 export { encodeRecords, fitsInStore, RecordReader, type SnapshotRecord } from './records.ts'
 export { SpoolFile } from './spool.ts'

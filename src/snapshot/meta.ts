@@ -92,3 +92,7 @@ function fieldsOf(bytes: Buffer): Readonly<Record<string, unknown>> {
   }
   throw snapshotError('SNAPSHOT_DAMAGED', { reason: 'meta.json is not a JSON object' })
 }
+
+/** For the commands that rebuild a datacenter, which has no live blocks to keep. */
+export const LATER_BLOCKS_WARNING =
+  'The backup lacks the blocks that were set after it, and a rebuilt primary lifts those in all datacenters. Check "hanse intention list", and set them again'

@@ -17,6 +17,7 @@ import { createKvReaders } from './kv/kv-accessors.ts'
 import { createSessionReaders } from './kv/session-accessors.ts'
 import { createCaReaders } from './mesh/ca-accessors.ts'
 import { createConfigEntryReaders } from './mesh/config-entry-accessors.ts'
+import { createIntentionBlockReaders } from './mesh/intention-block-accessors.ts'
 import type { ReadSource } from './tables.ts'
 import type { ReadTx } from './transactions.ts'
 
@@ -26,6 +27,7 @@ export function createReadTx(datacenter: string, source: ReadSource): ReadTx {
     ...createCatalogReaders(source),
     ...createKvReaders(source),
     ...createConfigEntryReaders(source),
+    ...createIntentionBlockReaders(source),
     ...createFederatedServiceReaders(source),
     ...createOperatorReaders(source),
     ...createTrustReaders(source),

@@ -22,6 +22,7 @@ import type {
   FederationTrust,
   FollowedPrimary,
   HealthCheck,
+  IntentionBlock,
   Json,
   KubernetesCluster,
   KubernetesGateway,
@@ -96,6 +97,7 @@ import {
 } from './kv/session-declarations.ts'
 import { caRootsTable, type StoredRoots, type StoredSigningCa, signingCaTable } from './mesh/ca-declarations.ts'
 import { configEntriesTable } from './mesh/config-entry-declarations.ts'
+import { intentionBlocksTable } from './mesh/intention-block-declarations.ts'
 import { localEntriesTable, localIntentionsTable } from './mesh/local-entry-declarations.ts'
 import { decodeRecord, withoutIndexFields } from './records.ts'
 import { RevisionSlots } from './slots.ts'
@@ -156,6 +158,7 @@ export class Tables {
   readonly configEntries: Table<ConfigEntry>
   readonly localEntries: Table<LocalEntry>
   readonly localIntentions: Table<ServiceIntentions>
+  readonly intentionBlocks: Table<IntentionBlock>
   readonly caRoots: Table<StoredRoots>
   readonly caAuthority: Table<StoredSigningCa>
   readonly autopilot: Table<AutopilotConfig>
@@ -216,6 +219,7 @@ export class Tables {
     this.configEntries = this.#add(configEntriesTable)
     this.localEntries = this.#add(localEntriesTable)
     this.localIntentions = this.#add(localIntentionsTable)
+    this.intentionBlocks = this.#add(intentionBlocksTable)
     this.caRoots = this.#add(caRootsTable)
     this.caAuthority = this.#add(signingCaTable)
     this.autopilot = this.#add(autopilotTable)

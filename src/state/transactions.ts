@@ -20,6 +20,7 @@ import type { KvReaders, KvWriters } from './kv/kv-accessors.ts'
 import type { SessionReaders, SessionWriters } from './kv/session-accessors.ts'
 import type { CaReaders, CaWriters } from './mesh/ca-accessors.ts'
 import type { ConfigEntryReaders, ConfigEntryWriters } from './mesh/config-entry-accessors.ts'
+import type { IntentionBlockReaders, IntentionBlockWriters } from './mesh/intention-block-accessors.ts'
 import type { Watch } from './watches.ts'
 
 /** The result of a read, with the index and the watch that a blocking query needs. */
@@ -35,6 +36,7 @@ export interface ReadTx
   extends CatalogReaders,
     KvReaders,
     ConfigEntryReaders,
+    IntentionBlockReaders,
     OperatorReaders,
     FederatedServiceReaders,
     TrustReaders,
@@ -63,6 +65,7 @@ export interface WriteTx
     CatalogWriters,
     KvWriters,
     ConfigEntryWriters,
+    IntentionBlockWriters,
     OperatorWriters,
     FederatedServiceWriters,
     TrustWriters,

@@ -16,6 +16,7 @@ import { createKvWriters } from './kv/kv-accessors.ts'
 import { createSessionWriters } from './kv/session-accessors.ts'
 import { createCaWriters } from './mesh/ca-accessors.ts'
 import { createConfigEntryWriters } from './mesh/config-entry-accessors.ts'
+import { createIntentionBlockWriters } from './mesh/intention-block-accessors.ts'
 import type { WritePlan } from './plan.ts'
 import { createReadTx } from './reads.ts'
 import type { WriteTx } from './transactions.ts'
@@ -26,6 +27,7 @@ export function createWriteTx(datacenter: string, plan: WritePlan): WriteTx {
     ...createCatalogWriters(plan),
     ...createKvWriters(plan),
     ...createConfigEntryWriters(plan),
+    ...createIntentionBlockWriters(plan),
     ...createFederatedServiceWriters(plan),
     ...createOperatorWriters(plan),
     ...createTrustWriters(plan),

@@ -3,7 +3,7 @@
  * call.
  */
 import { foldCase, isWildcardName } from '#base'
-import type { EffectiveEntry, Intention } from '#codec'
+import type { EffectiveEntry, Intention, IntentionBlock } from '#codec'
 import {
   authorizeRequest,
   buildIntentionRules,
@@ -22,10 +22,11 @@ import { findUpstream } from './upstream.ts'
 /** Returns the decision that the destination's sidecar makes for this call. */
 export function diagnoseIntention(
   facts: CallFacts,
-  { target, service, ports, intentions, isAllowed, allowsSomeRequests, intentionsEntry }: TargetFacts,
+  { target, service, ports, intentions, isAllowed, allowsSomeRequests, block, intentionsEntry }: TargetFacts,
 ): HopDiagnosis {
   const { source, datacenter, request } = facts.question
   const name = target.Service
+  if (block) return diagnoseBlock(block, target.Datacenter)
   const sidecars = fetchedValueOr(service.meshEndpoints, []).flatMap(sidecarRegistrationOf)
   const protocol = destinationProtocol(
     ports,
@@ -120,6 +121,22 @@ export function diagnoseIntention(
   return denied(`${which} does not allow ${what}`, { Hint, Command: readCommand(intention) }, intention)
 }
 
+function diagnoseBlock(block: IntentionBlock, datacenter: string): HopDiagnosis {
+  const { SourceName, SourceDatacenter, DestinationName, Local } = block
+  const words = [
+    ...(Local ? ['-local', '-datacenter', datacenter] : []),
+    ...(SourceDatacenter === '' ? [] : ['-source-datacenter', SourceDatacenter]),
+    SourceName,
+    DestinationName,
+  ]
+  const whose = Local ? `a local block of ${datacenter}` : 'a block'
+  return brokenHop('intention', `${whose} denies the calls from ${callersOf(block)} to "${DestinationName}"`, {
+    Code: 'CALLER_BLOCKED',
+    Hint: 'a block outranks every intention. Lift it only if its reason is gone: see "hanse intention list"',
+    Command: `hanse intention unblock ${words.map(shellQuote).join(' ')}`,
+  })
+}
+
 /** Points a remedy at the datacenter's own entry, because a change of the federation's would not allow the call there. */
 function forOwnEntry(remedy: Remedy, applied: EffectiveEntry | undefined, datacenter: string): Remedy {
   if (!applied || applied.Origin === 'federation' || applied.IsOverlay) return remedy
@@ -147,7 +164,7 @@ function needsIntentionToItself({ question, caller }: CallFacts, datacenter: str
 
 const decidesByRequest = ({ Permissions, JWT }: Intention): boolean => (Permissions ?? []).length > 0 || JWT !== null
 
-const callersOf = ({ SourceName, SourceDatacenter }: Intention): string =>
+const callersOf = ({ SourceName, SourceDatacenter }: Intention | IntentionBlock): string =>
   SourceDatacenter === '' ? `"${SourceName}"` : `"${SourceName}" in "${SourceDatacenter}"`
 
 const readCommand = ({ DestinationName }: Intention): string =>

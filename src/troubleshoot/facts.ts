@@ -10,6 +10,7 @@ import type {
   EffectiveEntry,
   IndexedCARoots,
   Intention,
+  IntentionBlock,
   PortProtocol,
   ProxiesReply,
   TrafficSummary,
@@ -103,6 +104,8 @@ export interface TargetFacts {
   readonly isAllowed: FetchResult<boolean>
   /** Like `isAllowed`, but L7 permissions count as an allow. Consul and earlier versions repeat `isAllowed`. */
   readonly allowsSomeRequests?: FetchResult<boolean>
+  /** The block that denies the call. */
+  readonly block?: IntentionBlock | undefined
   /** The service's entry of intentions in the target's datacenter, with its origin. */
   readonly intentionsEntry?: EffectiveEntry | undefined
   /** For a subset, the caller's datacenter, if that has its own resolver for the service. */

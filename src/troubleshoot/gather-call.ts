@@ -7,6 +7,7 @@ import {
   type CompiledDiscoveryChain,
   DCSpecificRequest,
   type DiscoveryTarget,
+  type IntentionCheckResponse,
   IntentionQueryRequest,
   ProxiesRequest,
   ServiceSpecificRequest,
@@ -238,7 +239,7 @@ async function targetFacts(
   const { Service, Datacenter, Subset } = target
   const service = serviceFacts(client, Service, Datacenter, clock)
   const resolver = Subset.Filter === '' ? undefined : client.entry('service-resolver', Service, question.datacenter)
-  const [known, ports, chosen, authority, gateways, intentions, isAllowed, allowsSomeRequests, intentionsEntry] =
+  const [known, ports, chosen, authority, gateways, intentions, check, allowsSomeRequests, intentionsEntry] =
     await Promise.all([
       service,
       fetchProtocolFacts(client, Service, Datacenter),
@@ -259,7 +260,7 @@ async function targetFacts(
         }),
         ({ Matches }) => (Matches?.[0] ?? []).flatMap((each) => each ?? []),
       ),
-      allows(client, question, target),
+      checkCall(client, question, target),
       allows(client, question, target, true),
       client.entry('service-intentions', Service, Datacenter),
     ])
@@ -271,19 +272,20 @@ async function targetFacts(
     authority,
     gateways,
     intentions,
-    isAllowed,
+    isAllowed: isAllowedBy(check),
     allowsSomeRequests,
+    block: 'value' in check ? (check.value.Block ?? undefined) : undefined,
     intentionsEntry,
     ownResolverIn: ((await resolver)?.Origin ?? 'federation') === 'federation' ? undefined : question.datacenter,
   }
 }
 
-function allows(
+function checkCall(
   client: TroubleshootClient,
   { source, datacenter }: CallDiagnosisQuery,
   { Service, Datacenter }: Pick<DiscoveryTarget, 'Service' | 'Datacenter'>,
   AllowsRequests = false,
-): Promise<FetchResult<boolean>> {
+): Promise<FetchResult<IntentionCheckResponse>> {
   const Check = {
     SourceNS: 'default',
     SourceName: source,
@@ -296,5 +298,10 @@ function allows(
     SourceDatacenter: datacenter,
   }
   const args = IntentionQueryRequest.of({ Datacenter, Check })
-  return client.call(intention.check, args, ({ Allowed }) => Allowed)
+  return client.call(intention.check, args, (reply) => reply)
 }
+
+const isAllowedBy = (check: FetchResult<IntentionCheckResponse>): FetchResult<boolean> =>
+  'value' in check ? { ...check, value: check.value.Allowed } : check
+
+const allows = (...call: Parameters<typeof checkCall>) => checkCall(...call).then(isAllowedBy)

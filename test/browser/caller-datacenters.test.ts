@@ -120,3 +120,18 @@ test("the intention check and a service's intention list take the source datacen
   assert.equal(await page.getByRole('link', { name: /web in dc2/ }).count(), 0)
   assert.deepEqual(federation.browser.errors, [])
 })
+
+test('the topology and the list of intentions show a block', async () => {
+  await allow('web', '', 'orders')
+  await allow('web', 'dc2', 'orders')
+  const query = { source: 'web', 'source-datacenter': 'dc2', description: 'a <b>stolen</b> key' }
+  await federation.client.expect('PUT', '/v1/connect/intentions/blocks', { query })
+  const topology = await federation.open('/ui/dc1/services/orders/topology')
+  await edge(topology, 'dc1', 'allowed').waitFor()
+  await edge(topology, 'dc2', 'denied').click()
+  await shows(topology, 'This call is denied by a block')
+  const page = await federation.open('/ui/dc1/intentions?from=web&of=dc2&to=orders')
+  for (const text of ['No, by a block', query.description, "hanse intention unblock -source-datacenter dc2 web '*'"])
+    await shows(page, text)
+  await assertUsable(page, 'the list with a block')
+})

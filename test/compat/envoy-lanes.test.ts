@@ -156,6 +156,19 @@ async function denyOneCaller(target: Target, report: (message: string) => void):
   return web
 }
 
+/** Blocks a caller and lifts the block, while `web` keeps its stream. */
+async function assertBlocks(target: Target, source: string): Promise<void> {
+  const [web, blocked] = await Promise.all([hold(target, 'web'), hold(target, source)])
+  const [chains, query] = [await publicChains(target), { source, destination: target.name }]
+  await datacenter.client.expect('PUT', '/v1/connect/intentions/blocks', { query })
+  await ends(blocked)
+  await assert.rejects(async () => assertEchoes(await openStream(target.protocol, await optionsOf(target, source))))
+  await datacenter.client.expect('DELETE', '/v1/connect/intentions/blocks', { query })
+  await hold(target, source)
+  await assertEchoes(web)
+  assert.deepEqual(await publicChains(target), chains)
+}
+
 const BOTH = [allow('web'), allow('batch'), deny('*')]
 
 describe('while the server runs', { concurrency: true }, () => {
@@ -183,6 +196,16 @@ describe('while the server runs', { concurrency: true }, () => {
       await eventually('the log names the application', () =>
         assert.match(target.envoy.program.output, /to local_app at 127\.0\.0\.1:\d+/),
       )
+    })
+  }
+
+  for (const protocol of STREAM_PROTOCOLS) {
+    test(`a block outranks an allow and the default, and ends only its caller's stream: ${protocol}`, async () => {
+      const name = `guarded-${protocol}`
+      await intend(name, allow('web'), allow('batch'))
+      const target = await startSidecar(name, protocol)
+      await assertBlocks(target, 'batch')
+      await assertBlocks(target, 'unlisted')
     })
   }
 
@@ -236,6 +259,7 @@ describe('while the server runs', { concurrency: true }, () => {
       address: { port, servername: `${name}.default.dc1.internal.${TrustDomain}` },
     })
     await Promise.all(STREAM_PROTOCOLS.map((each) => denyOneCaller(targetOf(each), (message) => t.diagnostic(message))))
+    await Promise.all(STREAM_PROTOCOLS.map((each) => assertBlocks(targetOf(each), 'monitor')))
 
     const seen = async () => JSON.parse((await get(targetOf('http'), 'web')).body)
     const [first, second] = [await seen(), await seen()]

@@ -147,6 +147,8 @@ test('records intentions, the CA, gossip keys and snapshots, and a forwarded req
   const query = { source: 'web', destination: 'db' }
   await dc1.client.json('PUT', '/v1/connect/intentions/exact', { query, body: '{"Action":"deny"}' })
   await logged({ operation: 'Intention.Apply', target: { ...query, action: 'deny' } })
+  await dc1.client.json('PUT', '/v1/connect/intentions/blocks', { query })
+  await logged({ operation: 'Hanse.IntentionBlockApply', accessor: operator, target: { op: 'block', ...query } })
   await dc1.client.json('GET', '/v1/connect/ca/configuration')
   await logged({ operation: 'ConnectCA.ConfigurationGet', access: 'read', accessor: operator })
   await logged({ operation: 'ConnectCA.SignIntermediate', access: 'write', via: 'dc2' })

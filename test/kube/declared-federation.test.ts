@@ -3,8 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
 import { Clusters } from './clusters.ts'
-import { applyEverything, CALL, declareFederation, removeFederation } from './declared-federation.ts'
+import { APPLY_MESH, applyEverything, CALL, declareFederation, removeFederation } from './declared-federation.ts'
+import { commandOf, readGuide } from './guide.ts'
 import { readThroughUi } from './ui-session.ts'
 
 /** Left out are the kinds that Kubernetes itself rewrites all the time, such as Leases and Events. */
@@ -132,19 +134,56 @@ test('a role’s ServiceAccount cannot log in as a service', () => {
   assert.throws(() => clusters.sh(viewer(login)), /403|denied|invalid/i)
 })
 
-test('an operator denies a caller with -wait, but cannot make itself an administrator', async () => {
+test('an operator follows the runbook for a stolen key, while the resources are applied again and again', async () => {
   const operator = userWith('operator')
+  const runbook = readGuide('docs/operations/rotate.md#a-services-key-was-stolen')
+  const follow = (verb: string) => clusters.shAsync(operator(commandOf(runbook, `hanse intention ${verb} `).command))
   await clusters.until('the call succeeds', CALL)
-  clusters.sh(operator('kubectl delete serviceintentions server --context dc1 --namespace hello'))
-  const create = (action: string) =>
-    clusters.shAsync(
-      operator(`hanse intention create -${action} -replace -wait -context dc1 hello/client hello/server`),
-    )
-  await create('allow')
-  assert.match(clusters.sh(CALL), /^hello from server-/)
-  await create('deny')
-  assert.throws(() => clusters.sh(CALL), /403 Forbidden|Connection (?:refused|reset)/)
+  await assert.rejects(
+    clusters.shAsync(operator('hanse intention block -context dc2 hello/client')),
+    /run the command in the primary/,
+  )
+  assert.match(await follow('block'), /^Blocked: hello_client => \*\nAcknowledged by all affected proxies: .* in dc2/)
 
+  let isBlocked = true
+  const outputs: string[] = []
+  const repeat = async (step: () => Promise<unknown>, pauseMs: number) => {
+    while (isBlocked) await Promise.all([step(), delay(pauseMs)])
+  }
+  const loops = Promise.all([
+    repeat(async () => outputs.push(await clusters.shAsync(`${CALL} 2>&1 || true`)), 500),
+    // The webhook rejects resources while the controllers restart.
+    repeat(() => clusters.shAsync(`(${APPLY_MESH}) || true`), 3_000),
+  ])
+  try {
+    const restart = (name: string) =>
+      clusters.shAsync(`set -e; in='--context ${name} --namespace consul'
+        kubectl delete pods $in --selector 'component in (server, controller)'
+        kubectl rollout status statefulsets,deployments $in --timeout 240s`)
+    await Promise.all(clusters.names.map(restart))
+    await clusters.until('the resources are accepted', APPLY_MESH)
+    for (const name of clusters.names)
+      await clusters.until(`${name} is current`, operator(`hanse connect status -wait -context ${name}`))
+    outputs.push(await clusters.shAsync(`${CALL} 2>&1 || true`))
+  } finally {
+    isBlocked = false
+    await loops
+  }
+  assert.deepEqual(
+    outputs.filter((each) => each.includes('hello from')),
+    [],
+  )
+  assert.match(outputs.at(-1) ?? '', /403 Forbidden|Connection (?:refused|reset)/)
+
+  await clusters.shAsync(operator('hanse intention block -local -wait -context dc2 hello/client hello/server'))
+  await follow('unblock')
+  assert.throws(() => clusters.sh(CALL), /403 Forbidden|Connection (?:refused|reset)/)
+  await clusters.shAsync(operator('hanse intention unblock -local -wait -context dc2 hello/client hello/server'))
+  await clusters.until('the call succeeds', CALL)
+})
+
+test('an operator cannot make itself an administrator', () => {
+  const operator = userWith('operator')
   for (const command of [
     'hanse acl token create -context dc1 -policy-name global-management',
     'hanse members -context dc1 -access-role administrator',
@@ -154,8 +193,6 @@ test('an operator denies a caller with -wait, but cannot make itself an administ
     'kubectl delete proxydefaults global --context dc1 --namespace consul',
   ])
     assertDenied(operator(command))
-  await create('allow')
-  assert.match(clusters.sh(CALL), /^hello from server-/)
 })
 
 test('a member’s administrator has no rights in the primary, and its roles work while the primary is down', async () => {

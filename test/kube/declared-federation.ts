@@ -15,7 +15,7 @@ const SMALL = { server: { replicas: 1 }, meshGateway: { replicas: 1 } }
 const example = (name: string) => readFileSync(new URL(`../../examples/${name}.yaml`, import.meta.url), 'utf8')
 
 const APPLY_CHART = `set -eo pipefail; ${commandOf(GUIDE, 'for dc in').command}`
-const APPLY_MESH = `set -e
+export const APPLY_MESH = `set -e
   kubectl apply --context dc1 --namespace consul --filename proxydefaults.yaml
   kubectl apply --context dc2 --filename hello-server.yaml
   kubectl apply --context dc1 --filename hello-client.yaml`

@@ -102,3 +102,18 @@ test("no strict, permissive, audited or excepted port accepts a denied pod's pla
   await policy({})
   await expectOpen()
 })
+
+test("a block outranks an allow and audit mode, also for the blocked pod's plaintext", async () => {
+  const blocks = (method: string) =>
+    pod.run(`curl -sS --fail '${API}/v1/connect/intentions/blocks?source=team_job' -X ${method}`)
+  await blocks('PUT')
+  await put('/v1/config', {
+    Kind: 'service-intentions',
+    Name: 'team_db',
+    Sources: [{ Name: 'team_job', Action: 'allow' }],
+  })
+  await policy({ Audit: true })
+  await expectOpen(DECLARED, UNDECLARED)
+  await blocks('DELETE')
+  await eventually('the pod is admitted again', async () => assert.notEqual(await responsesTo(DENIED), ''))
+})

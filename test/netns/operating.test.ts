@@ -376,7 +376,10 @@ test('recovery from a stolen federation secret, a leaked token and a stolen serv
   await eventually('the other datacenter rejects the token too', async () =>
     assert.notEqual((await dc2.try('hanse acl token read -self -token-file leaked.token')).status, 0),
   )
-  await follow(dc1, 'hanse intention create -deny -replace')
+  for (const verb of ['block', 'unblock']) {
+    const [command = ''] = page.commands(`hanse intention ${verb}`)
+    assert.match(await dc1.run(command.replace(' -wait -context dc1', '')), /locked: hello_client => \*/)
+  }
 })
 
 test('every code block of every page was run', () => {

@@ -15,6 +15,7 @@ import { ROUTE_SECTIONS } from '../../scripts/docs/http-route-table.ts'
 import { toServerRoute } from '../../scripts/docs/http-routes.ts'
 import { eventually } from '../support/eventually.ts'
 import {
+  ALL_INTENTIONS,
   acl,
   agent,
   entrance,
@@ -284,6 +285,9 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
     path: '?source=hr&destination=payroll',
     shows: /true/,
   },
+  'GET /v1/connect/intentions/blocks': { needs: [service('read')] },
+  'PUT /v1/connect/intentions/blocks': { needs: [ALL_INTENTIONS], path: '?source=spy', shows: /Changed/ },
+  'DELETE /v1/connect/intentions/blocks': { needs: [ALL_INTENTIONS], path: '?source=spy', shows: /Changed/ },
   'GET /v1/connect/intentions/match': { needs: [service('read')], path: '?by=destination&name=payroll' },
   'GET /v1/connect/intentions/check': {
     needs: [service('read')],

@@ -13,6 +13,7 @@ import { createCertificateRequest, encode } from '#codec'
 import type { AnyOperation } from '#endpoints'
 import { decodeEntryValue } from '#mesh'
 import {
+  ALL_INTENTIONS,
   acl,
   agent,
   entrance,
@@ -144,6 +145,12 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Hanse.PortProtocols': { needs: [service('read')], args: { ServiceName: 'payroll' }, shows: DONE },
   'Hanse.KubernetesServiceList': { needs: [mesh('read')], shows: DONE },
   'Hanse.EffectiveEntryList': { needs: [service('read')], args: { Kind: 'service-defaults' } },
+  'Hanse.IntentionBlockApply': {
+    needs: [ALL_INTENTIONS],
+    args: { Op: 'unblock', Block: { SourceName: 'hr', DestinationName: 'payroll' } },
+    shows: DONE,
+  },
+  'Hanse.IntentionBlockList': { needs: [service('read')] },
   'Hanse.LocalEntryApply': {
     needs: [mesh('write'), service('write')],
     args: { Op: 'upsert', Entry: { Kind: 'service-resolver', Name: 'payroll' } },

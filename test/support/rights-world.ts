@@ -17,6 +17,7 @@ import {
   DirEntry,
   FederationState,
   HealthCheck,
+  IntentionBlock,
   KubernetesRoute,
   Node,
   NodeService,
@@ -59,6 +60,7 @@ export const on =
 export const agent = on('agent', SERVER)
 export const event = on('event', 'payroll')
 export const intentions = (level: Level) => `service "payroll" { policy = "read" intentions = "${level}" }`
+export const ALL_INTENTIONS = 'service_prefix "" { policy = "read" intentions = "write" }'
 export const key = on('key', 'payroll/salaries')
 export const node = on('node', 'ledger')
 export const query = on('query', 'payroll')
@@ -121,6 +123,7 @@ export async function putTeam(state: State): Promise<void> {
     tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue({ Kind: 'service-defaults', Name: 'payroll' })))
     const Sources = [{ Name: 'hr', Action: 'allow', Precedence: 9, Type: 'consul', LegacyID: OWN_ID }]
     tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue({ Kind: 'service-intentions', Name: 'payroll', Sources })))
+    tx.putIntentionBlock(IntentionBlock.of({ SourceName: 'intruder', DestinationName: 'payroll' }))
     tx.putFederationState(
       FederationState.of({ Datacenter: 'dc9', MeshGateways: [{ Node: node, Service: gateway, Checks: [] }] }),
     )

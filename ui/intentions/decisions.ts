@@ -13,6 +13,9 @@ import { namespaceWildcardFor } from './namespaces.ts'
 /** Maximum number of calls whose verdict is polled. */
 const MAX_CHECKS = 40
 
+/** The server lists a block as a deny with a precedence that no intention has. */
+const standsForBlock = ({ Precedence }: Intention): boolean => Precedence > 9
+
 /** A call from a service in one datacenter to another service in any datacenter. */
 export interface ServicePair {
   readonly source: string
@@ -33,6 +36,8 @@ export type IntentionVerdict = 'allowed' | 'denied' | 'per request' | 'unknown' 
 export interface IntentionDecision {
   readonly verdict: IntentionVerdict
   readonly intention?: Intention
+  /** Whether a block denies the call, so that no edit of an intention changes the verdict. */
+  readonly isBlocked?: boolean
   /** Whether sidecars decide differently from `intention`. */
   readonly isOverruled?: boolean
   /**
@@ -43,7 +48,8 @@ export interface IntentionDecision {
 }
 
 /** Says what decides a call if its own intention does not. */
-export function otherCauseOf({ verdict, isOverruled }: IntentionDecision): string {
+export function otherCauseOf({ verdict, isOverruled, isBlocked }: IntentionDecision): string {
+  if (isBlocked) return 'by a block'
   if (verdict === 'denied') return isOverruled ? 'by an inherited intention' : 'by the default policy'
   return `by ${isOverruled ? '' : 'the default policy, '}audit mode or an inherited intention`
 }
@@ -58,7 +64,9 @@ export function useIntentionDecisions(
   const { value, error } = useLiveQuery<Readonly<Record<string, readonly Intention[]>>>(
     names.length === 0 ? undefined : `/v1/connect/intentions/match?${query}`,
   )
-  const find = (pair: ServicePair) => decidingIntention(value?.[pair.destination] ?? [], pair)
+  const decide = (pair: ServicePair, isBlock: boolean) =>
+    decidingIntention(value?.[pair.destination]?.filter((each) => standsForBlock(each) === isBlock) ?? [], pair)
+  const find = (pair: ServicePair) => decide(pair, false)
   const checkPath = (pair: ServicePair) =>
     withQueryParams('/v1/connect/intentions/check', {
       source: pair.source,
@@ -71,14 +79,17 @@ export function useIntentionDecisions(
   const undecided = pairs.filter((pair) => find(pair) === undefined)
   const checked = value ? [...undecided, ...pairs.filter((pair) => find(pair)?.Action)] : []
   const paths = [...new Set(checked.map(checkPath))].slice(0, MAX_CHECKS)
-  const checks = useLiveQueries<{ readonly Allowed: boolean }>(paths, { polls: true })
+  const checks = useLiveQueries<{ readonly Allowed: boolean; readonly Block?: object }>(paths, { polls: true })
   return (pair) => {
     const intention = find(pair)
     const managed = value?.[pair.destination]?.find(
       ({ DestinationName, Meta }) => isSameName(DestinationName, pair.destination) && isManagedByKubernetes(Meta),
     )
     // Beyond the limit, the first call without an intention stands for the default policy.
-    const check = checks[paths.indexOf(checkPath(pair))] ?? (intention ? undefined : checks[0])
+    const own = checks[paths.indexOf(checkPath(pair))]
+    const check = own ?? (intention ? undefined : checks.find((each) => !each?.value?.Block))
+    if (decide(pair, true) || own?.value?.Block)
+      return { verdict: 'denied', ...(intention && { intention }), managed, isOverruled: true, isBlocked: true }
     const enforced = check?.value && (check.value.Allowed ? 'allowed' : 'denied')
     if (intention !== undefined) {
       const verdict = enforced ?? verdictOf(intention)

@@ -10,6 +10,7 @@ import { FilteredRows, type ListFilter, SearchBar, searchText, selectedFilterVal
 import { useLiveQuery } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { EffectiveEntry, Intention } from '../server/responses.ts'
+import { Blocks } from './blocks.tsx'
 import { intentionPageUrl, intentionServiceLabel, intentionSourceLabel } from './intention.ts'
 import { IntentionCheck } from './intention-check.tsx'
 import {
@@ -44,6 +45,7 @@ export function IntentionsPage({ datacenter }: { readonly datacenter: string }) 
         Intentions control which services can call each other, in every datacenter that has none of its own for the
         destination. The most specific one applies; if none matches, the default policy decides.
       </p>
+      <Blocks datacenter={datacenter} />
       <IntentionCheck datacenter={datacenter} />
       <SearchBar label="Search by service" choices={namespaces ? [namespaces, CALLS] : [CALLS]} />
       <QueryResultView

@@ -6,6 +6,7 @@ import { type LiveQueryState, useLiveQuery } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { ConfigEntry, EffectiveEntry } from '../server/responses.ts'
 import { CopyableText } from './parts.tsx'
+import { shellWord } from './shell.ts'
 
 const EFFECTIVE_PATH = '/v1/effective-config'
 
@@ -39,8 +40,6 @@ export function OwnEntryBadges({ datacenter, own }: { readonly datacenter: strin
     </>
   )
 }
-
-const shellWord = (text: string): string => (/^[\w.-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`)
 
 /** Says that edits of the federation's entry do not reach the datacenter, and where its own entry is changed. */
 export function OwnEntryNotice({ datacenter, own }: { readonly datacenter: string; readonly own: EffectiveEntry }) {

@@ -183,6 +183,13 @@ export interface Intention {
   readonly ModifyIndex?: number
 }
 
+/** A deny that outranks every intention. */
+export interface IntentionBlock extends Pick<Intention, 'SourceName' | 'SourceDatacenter' | 'DestinationName'> {
+  /** Whether only the queried datacenter enforces it. */
+  readonly Local: boolean
+  readonly Description?: string
+}
+
 /** An L7 permission, which allows or denies matching requests. */
 export interface IntentionPermission {
   readonly Action: string

@@ -170,6 +170,8 @@ function reasonOf(decision: IntentionDecision): string {
   const { verdict, intention, isOverruled } = decision
   if (verdict === 'unknown' || verdict === 'asking')
     return 'Cannot determine whether this call is allowed: your token needs intentions:read.'
+  if (decision.isBlocked)
+    return 'This call is denied by a block, which outranks every intention. The Intentions page lists it.'
   if (intention === undefined) return `This call is ${verdict} ${otherCauseOf(decision)}: no intention matches it.`
   if (isOverruled) return `This call is ${verdict} ${otherCauseOf(decision)}.`
   if (verdict === 'per request') return 'Each request is evaluated against the L7 permissions of an intention.'

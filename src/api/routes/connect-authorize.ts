@@ -10,7 +10,7 @@ import { foldCase } from '#base'
 import { parseSpiffeId, type SpiffeId } from '#ca'
 import { ConnectAuthorizeRequest, DCSpecificRequest, type Intention, IntentionQueryRequest } from '#codec'
 import { type CallOptions, connectCa, intention, isDefaultIntentionAllow, requireServiceWrite } from '#endpoints'
-import { evaluateIntentions } from '#mesh'
+import { blockOfIntention, evaluateIntentions, withBlockDenies } from '#mesh'
 import { apiError } from '../errors.ts'
 import { decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
@@ -55,8 +55,8 @@ export function connectAuthorizeRoutes(context: RouteContext): Route[] {
       UseCache: true,
       Match: { Type: 'destination', Entries, WithSamenessGroups: false },
     })
-    const { Matches } = await endpoints.call(intention.match, args, reader)
-    return (Matches?.[0] ?? []).flatMap((one) => (one === null ? [] : [one]))
+    const { Matches, Blocks } = await endpoints.call(intention.match, args, reader)
+    return withBlockDenies(Blocks ?? [], Matches?.[0] ?? []).filter((one) => one !== null)
   }
   return [{ pattern: '/v1/agent/connect/authorize', methods: { POST: authorize } }]
 }
@@ -70,5 +70,8 @@ function parseClientIdentity(uri: string): SpiffeId {
   }
 }
 
-const reasonOf = ({ SourceName, DestinationName, Action, Permissions }: Intention): string =>
-  `Matched intention: ${SourceName} => ${DestinationName} (${Permissions?.length ? 'permissions' : Action})`
+function reasonOf(intention: Intention): string {
+  const { SourceName, DestinationName, Action, Permissions } = intention
+  if (blockOfIntention(intention)) return `Blocked: ${SourceName} => ${DestinationName}`
+  return `Matched intention: ${SourceName} => ${DestinationName} (${Permissions?.length ? 'permissions' : Action})`
+}

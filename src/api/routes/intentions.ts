@@ -5,6 +5,7 @@
 import {
   type IndexedIntentions,
   Intention,
+  IntentionCheckResponse,
   IntentionListRequest,
   IntentionQueryRequest,
   IntentionRequest,
@@ -12,6 +13,7 @@ import {
   pointer,
 } from '#codec'
 import { intention as intentions } from '#endpoints'
+import { matchBlocks, withBlockDenies } from '#mesh'
 import { apiError } from '../errors.ts'
 import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
 import { type ApiRequest, decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
@@ -19,6 +21,7 @@ import { jsonResponse } from '../http/response.ts'
 import { type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
 import { accessWriteHandler, type CheckBody } from './access-writes.ts'
 import { withCasParameter } from './cas-parameter.ts'
+import { intentionBlocksRoute } from './intention-blocks.ts'
 import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 
 const BODY = { type: 'structs.Intention', path: 'Intention' }
@@ -32,6 +35,7 @@ export function intentionRoutes(context: RouteContext): Route[] {
     { pattern: '/v1/connect/intentions/exact', methods: exact },
     { pattern: '/v1/connect/intentions/match', methods: { GET: matchHandler(context) } },
     { pattern: '/v1/connect/intentions/check', methods: { GET: checkHandler(context) } },
+    intentionBlocksRoute(context),
     { pattern: '/v1/connect/intentions/', methods: byId },
   ]
 }
@@ -193,10 +197,12 @@ function matchHandler(context: RouteContext): RouteHandler {
       const Entries = query.getAll('name').map((Name) => ({ Name, Namespace: 'default', Partition: 'default' }))
       return IntentionQueryRequest.of({ ...target, Match: { Type, Entries, WithSamenessGroups: false } })
     },
-    present: ({ Matches }, { query }) =>
+    present: ({ Matches, Blocks }, { query }) =>
       lazyJsonContent(() => {
-        const names = query.getAll('name')
-        return Object.fromEntries(names.map((name, at) => [name, Shown.toJson(Matches?.[at] ?? [])]))
+        const by = query.get('by') === 'source' ? 'source' : 'destination'
+        const matching = (name: string, at: number) =>
+          withBlockDenies(matchBlocks(Blocks ?? [], { by, name }), Matches?.[at] ?? [])
+        return Object.fromEntries(query.getAll('name').map((name, at) => [name, Shown.toJson(matching(name, at))]))
       }),
   })
 }
@@ -215,7 +221,7 @@ function checkHandler(context: RouteContext): RouteHandler {
     if (SourcePeer !== '') throw apiError('BAD_PARAMETER', { text: 'Cannot check calls from a cluster peer' })
     const Check = { ...spaces, ...pair, SourceType: query.get('source-type') || 'consul' }
     const args = IntentionQueryRequest.of({ Datacenter: datacenter, Check })
-    const { Allowed } = await context.endpoints.call(intentions.check, args, request)
-    return jsonResponse({ Allowed }, pretty)
+    const decision = await context.endpoints.call(intentions.check, args, request)
+    return jsonResponse(IntentionCheckResponse.toJson(decision), pretty)
   })
 }

@@ -1,7 +1,14 @@
 /**
  * /v1/internal/proxies: the proxies of a datacenter and their states. Results are filtered by ACLs.
  */
-import { AcknowledgementsReply, AcknowledgementsRequest, ProxiesRequest, ProxyStatus, UnresponsiveServer } from '#codec'
+import {
+  AcknowledgementsReply,
+  AcknowledgementsRequest,
+  type DeniedCaller,
+  ProxiesRequest,
+  ProxyStatus,
+  UnresponsiveServer,
+} from '#codec'
 import type { AgentBackend } from '../agent-backend.ts'
 import { apiError } from '../errors.ts'
 import { jsonResponse } from '../http/response.ts'
@@ -34,6 +41,13 @@ function proxiesHandler(agent: AgentBackend): RouteHandler {
   })
 }
 
+/** Parses `DATACENTER/SERVICE`. The datacenter may be empty, and the service may have a slash. */
+function parseDeniedCaller(text: string): DeniedCaller {
+  const [Datacenter = '', ...name] = text.split('/')
+  if (name.join('/') !== '') return { Datacenter: Datacenter.toLowerCase(), Name: name.join('/') }
+  throw apiError('BAD_PARAMETER', { text: 'Parameter "denied" must be DATACENTER/SERVICE or /SERVICE' })
+}
+
 function acknowledgementsHandler(agent: AgentBackend): RouteHandler {
   return uncachedHandler(async (request) => {
     const { datacenter: Datacenter, query } = request
@@ -49,6 +63,8 @@ function acknowledgementsHandler(agent: AgentBackend): RouteHandler {
         Sources: query.getAll('source'),
         SourceDatacenter: query.get('source-datacenter') ?? '',
         IsLocal: query.has('local'),
+        Denied: query.getAll('denied').map(parseDeniedCaller),
+        IsBlock: query.has('block'),
       }),
       request,
     )

@@ -22,6 +22,8 @@ export const LOCAL_FLAG: FlagSpecs = {
 const PRIMARY_UNREACHABLE =
   /No path to datacenter|Remote DC has no server|rpc error (?:getting client|making call: (?:No cluster leader|EOF|stream closed|i\/o deadline))/i
 
+export const isPrimaryUnreachable = (reason: string): boolean => PRIMARY_UNREACHABLE.test(reason)
+
 /** Reads the entry that applies in the queried datacenter, or in `dc`. @throws REQUEST_FAILED */
 export const findAppliedEntry = (
   agent: AgentApi,
@@ -61,7 +63,7 @@ export async function withLocalHints<T>(flags: Flags, kind: string, requests: ()
       const reason = '-local needs Hanse 0.5.0 or later on the agent and the servers'
       throw cliError('REQUEST_FAILED', { doing, reason, hint: 'upgrade them; nothing has changed' }, error.cause)
     }
-    if (!PRIMARY_UNREACHABLE.test(reason) || flags.has('datacenter')) throw error
+    if (!isPrimaryUnreachable(reason) || flags.has('datacenter')) throw error
     const { LOCAL_KINDS } = await import('#mesh')
     if (!LOCAL_KINDS.some((each) => each === kind)) throw error
     const hint = 'the primary datacenter is unreachable: add -local to make this change only in this datacenter'

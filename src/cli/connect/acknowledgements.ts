@@ -5,6 +5,7 @@ import {
   errorMessageOf,
   escapeControlCharacters,
   isUnknownRpcMethod,
+  isWildcardName,
   MINUTE_MS,
   raceWithAbort,
   sleep,
@@ -12,7 +13,7 @@ import {
   systemClock,
 } from '#base'
 import { PROXY_ACKNOWLEDGEMENTS_RESOURCE } from '#client'
-import { AcknowledgementsReply, type ProxyStatus } from '#codec'
+import { AcknowledgementsReply, type DeniedCaller, type ProxyStatus } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import type { CommandContext, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
@@ -26,7 +27,7 @@ const LAST_REQUEST_MS = 3_000
 export const NOT_ACKNOWLEDGED = 2
 export const WAIT_EXITS = {
   [NOT_ACKNOWLEDGED]:
-    'with -wait: a proxy or datacenter has not acknowledged the change in time, no proxy enforces a deny, or another entry overrides the change',
+    'with -wait: a proxy or datacenter has not acknowledged the change in time, no proxy enforces a deny, another entry overrides the change, or a denied caller can still call',
 }
 export const WAIT_FLAGS: FlagSpecs = {
   wait: { kind: 'bool', help: 'Wait until the affected proxies of all datacenters have acknowledged the change' },
@@ -43,6 +44,12 @@ export interface Change {
   readonly sources?: readonly string[]
   /** If not empty, the only datacenter whose `sources` are meant. */
   readonly sourceDatacenter?: string
+  /** The callers that the change denies. It is not confirmed while one of them can still call. */
+  readonly denied?: readonly DeniedCaller[]
+  /** The callers whose allow the change removes. They may rely on another one, which deserves only a note. */
+  readonly unlisted?: readonly DeniedCaller[]
+  /** Whether the change sets the block of `denied`, or lifts one. */
+  readonly isBlock?: boolean
   /** Whether only the queried datacenter is meant, which then does not need the primary. */
   readonly isLocal?: boolean
   /** A deny needs a proxy that serves `name`. Only an allow is confirmed despite instances that it does not reach. */
@@ -89,6 +96,19 @@ export async function waitForAcknowledgements(
   }
 }
 
+const checkedCallers = ({ denied, unlisted = [] }: Change) => (denied?.length ? denied : unlisted)
+
+const queryOf = (change: Change) => ({
+  kind: change.kind,
+  name: change.name,
+  caller: change.callers,
+  source: change.sources,
+  'source-datacenter': change.sourceDatacenter || undefined,
+  denied: checkedCallers(change).map(({ Datacenter, Name }) => `${Datacenter}/${Name}`),
+  block: change.isBlock,
+  local: change.isLocal,
+})
+
 /** Datacenters are polled independently, so that none delays another. */
 async function pollDatacenters(
   agent: AgentApi,
@@ -96,8 +116,7 @@ async function pollDatacenters(
   deadlineMs: number,
   signal: AbortSignal,
 ): Promise<readonly AcknowledgementsReply[]> {
-  const { kind, name, callers = [], sources, sourceDatacenter, isLocal } = change
-  const about = { kind, name, caller: callers, source: sources, 'source-datacenter': sourceDatacenter || undefined }
+  const { isLocal } = change
   const late = new AbortController()
   const timer = systemClock.after(Math.max(0, deadlineMs - systemClock.nowMs()) + LAST_REQUEST_MS, () =>
     late.abort(new Error('it did not respond')),
@@ -110,7 +129,7 @@ async function pollDatacenters(
       try {
         // If the hiding entry changes meanwhile, the proxies must acknowledge that too.
         const at = isHidden(last) ? 0 : last.Index
-        const query = { dc, ...about, local: isLocal, at }
+        const query = { dc, ...queryOf(change), at }
         const request = agent.get('its state is unknown', PROXY_ACKNOWLEDGEMENTS_RESOURCE, query)
         last = await raceWithAbort(request, late.signal)
         if (!isNamed) polls.set(last.Datacenter, polls.get('') ?? Promise.resolve(last))
@@ -168,6 +187,26 @@ function describeUnserved(results: readonly AcknowledgementsReply[], { kind, nam
   return `No connected proxy serves "${name}" in ${where}.${similar.length > 0 ? ` Did you mean ${similar.join(' or ')}?` : ''}`
 }
 
+const BLOCK_HINT = 'To shut a caller out whatever the intentions say, run: hanse intention block SOURCE [DESTINATION]'
+
+const ignoresBlock = ({ Index, ChecksCalls }: AcknowledgementsReply, { isBlock, denied }: Change): boolean =>
+  !!isBlock && !!denied?.length && Index > 0 && !ChecksCalls
+
+/** Describes where the callers that a change denies can still call. */
+const describeOpenCalls = (results: readonly AcknowledgementsReply[], change: Change): readonly string[] =>
+  results.flatMap((result) =>
+    (ignoresBlock(result, change)
+      ? ['its servers run a release before 0.6.0, which ignores blocks']
+      : (result.OpenCalls ?? [])
+    ).map((line) => `${result.Datacenter}: ${line}`),
+  )
+
+function warnOfOpenCalls(lines: readonly string[], { isBlock }: Change, warn: CommandContext['warn'], prefix = '') {
+  const heading = isBlock ? 'The block does not stop every call:' : 'The deny does not stop every call:'
+  const all = [prefix + heading, ...lines.map((line) => `  ${line}`), ...(isBlock ? [] : [BLOCK_HINT])]
+  if (lines.length > 0) warn(escapeControlCharacters(all.join('\n')))
+}
+
 /** Prints the results of waitForAcknowledgements(). @returns the exit status */
 export function reportAcknowledgements(
   results: readonly AcknowledgementsReply[],
@@ -175,17 +214,31 @@ export function reportAcknowledgements(
   { print, warn }: Pick<CommandContext, 'print' | 'warn'>,
 ): number {
   const done = results
-    .filter((each) => isAcknowledged(each, change) && !isHidden(each))
+    .filter((each) => isAcknowledged(each, change) && !isHidden(each) && !ignoresBlock(each, change))
     .map((each) => `${proxies(each.Acknowledged)} in ${each.Datacenter}`)
   const unserved = isUnserved(results) ? [describeUnserved(results, change)] : []
   const hidingOf = ({ HiddenBy }: AcknowledgementsReply) => (HiddenBy ?? []).map(({ Text }) => Text)
+  const openCalls = describeOpenCalls(results, change)
+  const failures = change.denied?.length ? openCalls : []
+  warnOfOpenCalls(failures, change, warn)
+  if (isConfirmed(results, change) && failures.length > 0) {
+    if (done.length > 0) warn(escapeControlCharacters(`It stops the other calls: acknowledged by ${done.join(', ')}.`))
+    return NOT_ACKNOWLEDGED
+  }
   if (isConfirmed(results, change)) {
     const which = change.isLocal ? 'the affected proxies of this datacenter' : 'all affected proxies'
     print(escapeControlCharacters(`Acknowledged by ${which}: ${done.join(', ')}.`))
+    const unchecked = results
+      .filter(({ ChecksCalls }) => !ChecksCalls && change.denied?.length && isWildcardName(change.name))
+      .map(
+        ({ Datacenter }) =>
+          `${Datacenter}: its servers predate 0.6.0, and do not report the allows that outrank a deny`,
+      )
     const gaps = results.flatMap((each) =>
       [...(each.Gaps ?? []), ...hidingOf(each)].map((gap) => `${each.Datacenter}: ${gap}`),
     )
-    for (const note of [...unserved, ...gaps]) warn(escapeControlCharacters(`Note: ${note}`))
+    for (const note of [...unserved, ...gaps, ...openCalls, ...unchecked])
+      warn(escapeControlCharacters(`Note: ${note}`))
     return 0
   }
   const lines = results.flatMap((result) => {
@@ -212,6 +265,15 @@ export function reportAcknowledgements(
   return NOT_ACKNOWLEDGED
 }
 
+/** Without `-wait`, warns of the calls that stay open in the queried datacenter. The change is stored, so this cannot fail. */
+async function checkOnce(agent: AgentApi, change: Change, { warn }: CommandContext): Promise<void> {
+  if (!change.denied?.length) return
+  // With an index, a secondary does not catch up with the primary. The write has already waited for that.
+  const query = { ...queryOf(change), at: 1 }
+  const result = await agent.get('', PROXY_ACKNOWLEDGEMENTS_RESOURCE, query).catch(() => undefined)
+  if (result) warnOfOpenCalls(describeOpenCalls([result], change), change, warn, 'Warning: ')
+}
+
 /** Implements `-wait` for a command that has written these changes. @returns the exit status */
 export async function awaitChanges(
   agent: AgentApi,
@@ -219,7 +281,10 @@ export async function awaitChanges(
   timeoutMs: number | undefined,
   context: CommandContext,
 ): Promise<number> {
-  if (timeoutMs === undefined) return 0
+  if (timeoutMs === undefined) {
+    for (const change of changes) await checkOnce(agent, change, context)
+    return 0
+  }
   const deadlineMs = systemClock.nowMs() + timeoutMs
   let status = 0
   for (const change of changes) {

@@ -5,6 +5,7 @@ import { IntentionCheckResponse } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
+import { formatBlock } from './blocks.ts'
 import {
   intentionQueryParams,
   parseSourceAndDestination,
@@ -34,8 +35,9 @@ export const command: Command = {
       const datacenter = context.flags.string('source-datacenter')
       if (datacenter) await requireSourceDatacenterSupport(agent, ERROR_PREFIX, datacenter)
       const query = intentionQueryParams(await qualifyIntentionArguments(agent, ERROR_PREFIX, context))
-      const { Allowed } = await agent.get(ERROR_PREFIX, CHECK, query)
+      const { Allowed, Block } = await agent.get(ERROR_PREFIX, CHECK, query)
       context.print(Allowed ? 'Allowed' : 'Denied')
+      if (Block) context.warn(`Blocked: ${formatBlock(Block)}. "hanse intention unblock" lifts the block.`)
       return Allowed ? 0 : 1
     })
   },

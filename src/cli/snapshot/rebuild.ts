@@ -3,7 +3,7 @@
  */
 import { resolve } from 'node:path'
 import { escapeControlCharacters, systemClock } from '#base'
-import { checkArchive, isHanseSnapshot } from '#snapshot'
+import { checkArchive, isHanseSnapshot, LATER_BLOCKS_WARNING } from '#snapshot'
 import type { Command, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { writeVerifiedSnapshot } from './file.ts'
@@ -65,6 +65,7 @@ export const command: Command = {
     }
     const { meta, dataDir, server } = await rebuildServer({ archive: read(), saveArchive, target, clock: systemClock })
     print(`Wrote the data of datacenter "${meta.Datacenter}" to ${dataDir}`)
+    context.warn(`==> WARNING: ${LATER_BLOCKS_WARNING}`)
     if (server === undefined) return 0
     print(`Wrote the configuration of server "${server.nodeName}" at ${server.address} to ${target.directory}`)
     if (server.programs.length > 0)

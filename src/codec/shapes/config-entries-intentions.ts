@@ -31,6 +31,7 @@ import {
   omitEmpty,
   text,
 } from './config-entry-fields.ts'
+import { IntentionBlock } from './intention-blocks.ts'
 
 const JwtClaim = lenientStruct('IntentionJWTClaimVerification', { Path: omitEmpty(list(text)), Value: omitEmpty(text) })
 /** The JWTs that a request must carry: their providers and required claims. */
@@ -338,6 +339,8 @@ export type IndexedIntentions = ReturnType<typeof IndexedIntentions.of>
 
 const matchesResponse = struct('IndexedIntentionMatches', {
   Matches: plainList(plainList(pointer(Intention))),
+  /** The blocks of the queried services. Consul ignores the field, because it could only widen a block's wildcard. */
+  Blocks: wireOmitEmpty(list(IntentionBlock)),
   ...queryMeta,
 })
 const eachMatch = (downgrade: typeof legacyIntentions) => (value: ReturnType<typeof matchesResponse.of>) => {
@@ -353,5 +356,9 @@ export const IndexedIntentionMatches = withFieldDowngrades(
 )
 export type IndexedIntentionMatches = ReturnType<typeof IndexedIntentionMatches.of>
 /** Response to an intention check. */
-export const IntentionCheckResponse = struct('IntentionQueryCheckResponse', { Allowed: bool })
+export const IntentionCheckResponse = struct('IntentionQueryCheckResponse', {
+  Allowed: bool,
+  /** Hanse extension: the block that denies the call. */
+  Block: wireOmitEmpty(jsonOmitEmpty(pointer(IntentionBlock))),
+})
 export type IntentionCheckResponse = ReturnType<typeof IntentionCheckResponse.of>

@@ -168,6 +168,10 @@ export const ProxySurvey = struct('ProxySurvey', {
 })
 export type ProxySurvey = ReturnType<typeof ProxySurvey.of>
 
+/** A source that a change denies. An empty `Datacenter` means all. */
+export const DeniedCaller = struct('DeniedCaller', { Name: string, Datacenter: string })
+export type DeniedCaller = ReturnType<typeof DeniedCaller.of>
+
 /** Asks whether a datacenter's proxies have acknowledged a change of a config entry, or without `Kind`, all changes. */
 export const AcknowledgementsRequest = struct('AcknowledgementsRequest', {
   Datacenter: string,
@@ -180,6 +184,10 @@ export const AcknowledgementsRequest = struct('AcknowledgementsRequest', {
   Sources: list(string),
   /** If set, the change is only about the `Sources` in this datacenter. */
   SourceDatacenter: string,
+  /** For intentions, the callers that must no longer reach `Name`. */
+  Denied: list(DeniedCaller),
+  /** Whether the change is about a block, which no entry can hide. A new block's source is the first of `Denied`. */
+  IsBlock: bool,
   /** Whether the change is the datacenter's own, so that the primary is not needed. */
   IsLocal: bool,
   /** The `Index` of the first reply. With 0, the datacenter first catches up with the primary. */
@@ -211,6 +219,10 @@ export const AcknowledgementsReply = struct('AcknowledgementsReply', {
   /** Describes the instances that may accept calls, but that no change reaches. They do not hinder an allow. */
   Gaps: list(string),
   HiddenBy: list(HidingEntry),
+  /** Describes where a caller in `Denied` can still call. Waiting does not change that. */
+  OpenCalls: list(string),
+  /** False if the server predates `Denied` and blocks. */
+  ChecksCalls: bool,
   /** How many of the affected proxies do not serve `Name`, such as those of its callers. */
   NotServing: int,
   /** If no proxy serves `Name`, the services with that name in other namespaces. */

@@ -7,7 +7,7 @@ import type { AnyOperation } from '../operation.ts'
 export type AuditTarget = Readonly<Record<string, string | boolean | readonly string[]>>
 
 const AUDITED =
-  /^(ACL|ConfigEntry|Intention|ConnectCA|AutoEncrypt|Federation)\.|^(Internal\.KeyringOperation|Hanse\.(FollowPrimary|ACLPreview|LocalEntryApply|LocalIntentionsApply|NamespacePolicyApply))$/
+  /^(ACL|ConfigEntry|Intention|ConnectCA|AutoEncrypt|Federation)\.|^(Internal\.KeyringOperation|Hanse\.(FollowPrimary|ACLPreview|IntentionBlockApply|LocalEntryApply|LocalIntentionsApply|NamespacePolicyApply))$/
 
 /**
  * Operations that are not audited, because they run for every proxy, request or visitor and return only public or
@@ -72,8 +72,10 @@ const REQUEST_FIELDS: Readonly<Record<string, readonly string[]>> = {
   id: ['PolicyID', 'RoleID', 'BindingRuleID', 'IntentionID', 'Intention.ID', 'ClusterID'],
   name: ['Entry.Name', 'Name', 'PolicyName', 'Policy.Name', 'RoleName', 'Role.Name', 'Policy.Namespace'],
   authMethod: ['AuthMethodName', 'AuthMethod.Name', 'Auth.AuthMethod', 'BindingRule.AuthMethod'],
-  source: ['Intention.SourceName', 'Exact.SourceName'],
-  destination: ['Intention.DestinationName', 'Exact.DestinationName'],
+  source: ['Intention.SourceName', 'Exact.SourceName', 'Block.SourceName'],
+  sourceDatacenter: ['Block.SourceDatacenter'],
+  destination: ['Intention.DestinationName', 'Exact.DestinationName', 'Block.DestinationName'],
+  local: ['Block.Local'],
   action: ['Intention.Action'],
   policies: ['ACLToken.Policies', 'Role.Policies'],
   roles: ['ACLToken.Roles'],

@@ -23,11 +23,13 @@ import {
   string,
 } from '#codec'
 import {
+  blockOfIntention,
   type ConfigEntrySource,
   createLegacyIntention,
   findExactIntention,
   intentionById,
   listIntentions,
+  matchBlocks,
   matchIntentions,
   meshError,
   removeIntention,
@@ -50,6 +52,8 @@ import { forOlderConsul } from './consul-readers.ts'
 import { requireMembersKnowRestrictions, requirePrimaryKnowsEntry } from './consul-writes.ts'
 import { checkEnforcedIntention } from './enforced-intentions.ts'
 import { configEntrySourceForReads, configEntrySourceForWrites } from './entry-source.ts'
+
+export { applyBlock, listBlocks } from './intention-blocks.ts'
 
 /** Tells secondaries that intentions are stored in config entries, so there are no legacy intentions to replicate. */
 const DATA_ORIGIN = 'config'
@@ -290,7 +294,10 @@ export const match = defineReadOperation({
     const entries = configEntrySourceForReads(tx)
     const by = Match?.Type === 'source' ? 'source' : 'destination'
     const Matches = (Match?.Entries ?? []).map(({ Name }) => orNull(matchIntentions(entries, { by, name: Name })))
-    return IndexedIntentionMatches.of({ Matches })
+    const blocks = (Match?.Entries ?? []).flatMap(({ Name }) =>
+      matchBlocks(tx.intentionBlocks.all(), { by, name: Name }),
+    )
+    return IndexedIntentionMatches.of({ Matches, Blocks: orNull([...new Set(blocks)]) })
   },
   adaptReply: forOlderConsul<IndexedIntentionMatches>((version, reply) => ({
     ...reply,
@@ -322,6 +329,6 @@ export const check = defineCallOperation({
     const datacenter = Check.SourceDatacenter || here
     const query = { source, datacenter, destination, defaultAllow, allowsRequests: Check.AllowsRequests }
     const { value } = state.read((tx) => checkEnforcedIntention(tx, query, here))
-    return { Allowed: value.allowed }
+    return { Allowed: value.allowed, Block: blockOfIntention(value.intention) ?? null }
   },
 })

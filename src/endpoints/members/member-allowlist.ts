@@ -44,7 +44,7 @@ const DELEGATED_WRITES = names(`
   ConfigEntry.Apply ConfigEntry.Delete Intention.Apply ACL.PolicySet ACL.PolicyDelete ACL.RoleSet ACL.RoleDelete`)
 const REPLICATION_READS = names(`
   FederationState.List ConfigEntry.ListAll ACL.PolicyBatchRead ACL.RoleBatchRead ACL.TokenList ACL.TokenBatchRead
-  ConnectCA.Roots`)
+  ConnectCA.Roots Hanse.IntentionBlockList`)
 
 const CREDENTIAL_RIGHTS: ReadonlyMap<string, Authorizer> = new Map([
   ...[...REPLICATION_READS, ...DELEGATED_READS].map((name) => [name, READER] as const),

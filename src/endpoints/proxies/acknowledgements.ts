@@ -5,23 +5,26 @@
  * before that request. The client repeats the request with that index until no affected proxy is pending. A
  * local change needs no catching up.
  */
-import { foldCase, intentionPatternCovers, isWildcardName, splitQualifiedName } from '#base'
+import { foldCase, intentionPatternCovers, isWildcardName } from '#base'
 import { AcknowledgementsReply, AcknowledgementsRequest } from '#codec'
 import type { ReadTx } from '#state'
 import { canReadInstance } from '../acl-filters.ts'
 import { isDefaultIntentionAllow } from '../acl-settings.ts'
 import { logicalServiceName } from '../catalog/service-topology.ts'
+import { describeServersWithoutBlocks } from '../config/intention-blocks.ts'
 import { endpointError } from '../errors.ts'
 import { type CallContext, defineCallOperation } from '../operation.ts'
 import type { AclPermissions } from '../permissions.ts'
 import { affectedBy, servesNameOf } from './affected-proxies.ts'
 import { type EnforcementGap, findEnforcementGaps } from './enforcement-gaps.ts'
 import { findHidingEntries } from './hiding-entries.ts'
+import { findOpenCalls, namesakesOf, type OpenCall, requestedBlock } from './open-calls.ts'
 import { oncePerProcess, type RegisteredProxyState, resolveProxyStates, toProxyStatus } from './proxy-states.ts'
 import { surveyDatacenter } from './survey.ts'
 
 const MAX_LISTED = 100
 const MAX_CALLERS = 100
+const MAX_OPEN_CALLS = 20
 const MAX_SIMILAR_NAMES = 5
 
 /** The reply counts proxies that the token may not read, or it would confirm a change that they lack. */
@@ -58,18 +61,34 @@ function describeGaps(
   ]
 }
 
+function describeOpenCalls(context: CallContext, tx: ReadTx, args: AcknowledgementsRequest): readonly string[] {
+  const { member, allows } = context.permissions
+  const all = findOpenCalls(tx, args, isDefaultIntentionAllow(context.acl))
+  const mayList = ({ service }: OpenCall) =>
+    member === undefined ? allows.intentionRead(service) : foldCase(service) === foldCase(args.Name)
+  const listed = all.filter(mayList).slice(0, MAX_OPEN_CALLS)
+  const others = all.length - listed.length
+  return [
+    ...(args.IsBlock && args.Denied?.length ? describeServersWithoutBlocks(context, tx, true) : []),
+    ...listed.map(({ text }) => text),
+    ...(others > 0 ? [`Further calls that may pass, not listed here or hidden from this token: ${others}`] : []),
+  ]
+}
+
 function similarNames(
   tx: ReadTx,
   { Name }: AcknowledgementsRequest,
   { member, allows }: AclPermissions,
 ): readonly string[] {
   if (member !== undefined) return []
-  const shortName = (name: string) => foldCase(splitQualifiedName(name).name)
-  return [...tx.services.names().keys()]
-    .filter((each) => shortName(each) === shortName(Name) && foldCase(each) !== foldCase(Name))
-    .filter((each) => allows.serviceRead(each) && tx.services.connectFor(each).length > 0)
+  return namesakesOf(tx, Name)
+    .filter((each) => allows.serviceRead(each))
     .slice(0, MAX_SIMILAR_NAMES)
 }
+
+/** Replication may have skipped a new block, or another command may have lifted it. */
+const lacksBlock = ({ state }: CallContext, args: AcknowledgementsRequest): boolean =>
+  args.IsBlock && !!args.Denied?.length && !state.read((tx) => tx.intentionBlocks.get(requestedBlock(args))).value
 
 /** A proxy that has not started gets the change with its first configuration. A stopping one may be a gap. */
 const isRunning = ({ server, phase }: RegisteredProxyState) =>
@@ -82,15 +101,20 @@ export const proxyAcknowledgements = defineCallOperation({
   scope: 'datacenter',
   authorize,
   async run(context, args) {
-    if (Math.max(args.Callers?.length ?? 0, args.Sources?.length ?? 0) > MAX_CALLERS)
+    if ([args.Callers, args.Sources, args.Denied].some((each) => (each?.length ?? 0) > MAX_CALLERS))
       throw endpointError('INVALID_REQUEST', { text: `A request may name at most ${MAX_CALLERS} callers` })
     const { ports, state, permissions, clock, datacenter: Datacenter } = context
     const Datacenters = ports.expectedDatacenters?.() ?? [Datacenter]
     const obstacle = args.Index > 0 ? undefined : await catchUp(context, args)
-    if (obstacle) return AcknowledgementsReply.of({ Datacenter, Datacenters, Obstacles: [obstacle] })
+    if (obstacle || lacksBlock(context, args))
+      return AcknowledgementsReply.of({
+        Datacenter,
+        Datacenters,
+        Obstacles: [obstacle ?? 'it does not have the block'],
+      })
     const Index = args.Index || Math.max(1, state.index)
     const found = await surveyDatacenter(ports, { Index, Keys: null })
-    const { affected, serving, gaps, HiddenBy, SimilarNames } = state.read((tx) => {
+    const { affected, serving, gaps, HiddenBy, OpenCalls, SimilarNames } = state.read((tx) => {
       const states = resolveProxyStates(tx, found, ports.proxies, clock.wallMs()).filter(affectedBy(tx, args))
       const all = oncePerProcess(states)
       const servesName = servesNameOf(tx, args)
@@ -99,7 +123,11 @@ export const proxyAcknowledgements = defineCallOperation({
         affected: all.filter(isRunning),
         serving,
         gaps: findEnforcementGaps(tx, found, args, all),
-        HiddenBy: args.IsLocal ? [] : findHidingEntries(tx, args, permissions, isDefaultIntentionAllow(context.acl)),
+        OpenCalls: describeOpenCalls(context, tx, args),
+        HiddenBy:
+          args.IsLocal || args.IsBlock
+            ? []
+            : findHidingEntries(tx, args, permissions, isDefaultIntentionAllow(context.acl)),
         SimilarNames: serving === 0 ? similarNames(tx, args, permissions) : [],
       }
     }).value
@@ -117,6 +145,8 @@ export const proxyAcknowledgements = defineCallOperation({
         .map(toProxyStatus),
       Gaps: describeGaps(gaps, args, permissions),
       HiddenBy,
+      OpenCalls,
+      ChecksCalls: true,
       NotServing: affected.length - serving,
       SimilarNames,
       Obstacles: [
@@ -127,7 +157,7 @@ export const proxyAcknowledgements = defineCallOperation({
   },
 })
 
-/** Makes this server apply all config entries that the primary has now. @returns why that failed, if it did */
+/** Makes this server apply all config entries and blocks that the primary has now. @returns why that failed, if it did */
 async function catchUp(
   { ports, state, datacenter, primaryDatacenter }: CallContext,
   { Kind, Name, IsLocal }: AcknowledgementsRequest,

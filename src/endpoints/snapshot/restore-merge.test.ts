@@ -18,6 +18,7 @@ import {
   type FederationTrust,
   FollowedPrimary,
   HealthCheck,
+  IntentionBlock,
   Node,
   NodeService,
   ServiceIntentions,
@@ -96,6 +97,21 @@ test('a restore keeps trust unless told otherwise, and a dry run only reports', 
   await restore(snapshot, { rollbackTrust: true })
   assert.equal(key(), 'key 1')
   assert.ok(read((tx) => tx.caAuthority()!.NextSerial) > serial)
+})
+
+test('no restore lifts a block, and a lifted one returns only with the trust of the snapshot', async (t) => {
+  const { state, read, save, restore } = await datacenter(t)
+  const [lifted, later] = ['lifted', 'later'].map((SourceName) =>
+    IntentionBlock.of({ SourceName, DestinationName: '*' }),
+  )
+  const blocked = () => read((tx) => tx.intentionBlocks.all().map(({ SourceName }) => SourceName))
+  await state.write((tx) => tx.putIntentionBlock(lifted!))
+  const snapshot = await save()
+  await state.write((tx) => [tx.deleteIntentionBlock(lifted!), tx.putIntentionBlock(later!)])
+  assert.deepEqual((await restore(snapshot)).Kept, ['blocks that were set or lifted: later => *, lifted => *'])
+  assert.deepEqual(blocked(), ['later'])
+  await restore(snapshot, { rollbackTrust: true })
+  assert.deepEqual(blocked(), ['later', 'lifted'])
 })
 
 test('a rollback of trust keeps requiring TLS for gossip', async (t) => {

@@ -7,7 +7,7 @@ import { RestoreReport, TrustSecret } from '#codec'
 import { type DraftTableName, federationTrustRecordKey, type RestoreDraft } from '#state'
 import { mergeAcls } from './restore-acls.ts'
 import { keepVirtualIpPosition, mergeAddresses } from './restore-addresses.ts'
-import { chooseTrust, describeLiveTrust, holdsReplicas } from './restore-trust.ts'
+import { chooseTrust, describeLiveTrust, holdsReplicas, reportLine } from './restore-trust.ts'
 
 /**
  * - `data`: rolled back, as KV data is.
@@ -38,6 +38,7 @@ const RULES: Readonly<Record<DraftTableName, Rule>> = {
   aclBindingRules: mergeAcls,
   aclMeta: mergeAcls,
   configEntries: mergeConfigEntries,
+  intentionBlocks: mergeBlocks,
   nodes: mergeAddresses,
   services: mergeAddresses,
   checks: mergeAddresses,
@@ -68,6 +69,11 @@ function mergeConfigEntries(draft: RestoreDraft): readonly string[] {
   return draft.keep('configEntries').length === 0 ? [] : ["the replicas of the primary's config entries"]
 }
 
+function mergeBlocks(draft: RestoreDraft): readonly string[] {
+  const pairs = draft.keep('intentionBlocks').map((each) => `${each.SourceName} => ${each.DestinationName}`)
+  return reportLine('blocks that were set or lifted', pairs)
+}
+
 // The cast is safe, because RULES has no other keys.
 const tablesWith = (rule: Rule) => (Object.keys(RULES) as DraftTableName[]).filter((name) => RULES[name] === rule)
 
@@ -84,6 +90,9 @@ export function mergeRestore(draft: RestoreDraft, rollbackTrust: boolean, lostVi
   // The controllers that run now keep their leases, even if the snapshot's trust applies.
   draft.keep('controllerLeases')
   const Trust = rollbackTrust ? 'rollback' : chooseTrust(draft)
+  // No restore lifts a block. With the snapshot's trust, its blocks apply too.
+  draft.relyOn('intentionBlocks')
+  if (Trust !== 'live') draft.keep('intentionBlocks', (_, found) => found !== 'saved')
   const SecretValue = Trust !== 'live' && restoredTrustMarker(draft.saved)
   if (SecretValue) draft.set('trustSecrets', RESTORED_TRUST, TrustSecret.of({ Name: RESTORED_TRUST, SecretValue }))
   if (Trust !== 'live') keepTlsGossip(draft)

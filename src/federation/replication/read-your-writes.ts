@@ -26,6 +26,7 @@ const REPLICATED_TYPE_BY_METHOD: Readonly<Record<string, string>> = {
   'ConfigEntry.Apply': 'config-entries',
   'ConfigEntry.Delete': 'config-entries',
   'Intention.Apply': 'config-entries',
+  'Hanse.IntentionBlockApply': 'blocks',
 }
 
 const CopyNowRequest = struct('CopyNowRequest', { Type: string })

@@ -1,5 +1,5 @@
 /**
- * The replicators that a secondary's leader runs: for federation states, config entries and, with ACLs enabled,
+ * The replicators that a secondary's leader runs: for federation states, config entries, blocks and, with ACLs enabled,
  * policies, roles and tokens. All use the replication token.
  */
 import { type Clock, errorMessageOf, type Logger, type Metrics, NS_PER_MS, type Random, sleep } from '#base'
@@ -7,6 +7,7 @@ import {
   type ACLReplicationStatus,
   CONFIG_ENTRY_KINDS,
   ConfigEntryListAllRequest,
+  DCSpecificRequest,
   FederationStateListRequest,
   IndexedFederationStates,
   IntentionListRequest,
@@ -39,6 +40,7 @@ import {
 } from './acl-replication.ts'
 import { configEntryReplicationSpec } from './config-entries.ts'
 import { FederationStateReplication } from './federation-states.ts'
+import { blockReplicationSpec, readFederationBlocks } from './intention-blocks.ts'
 import { withLegacyIntentions } from './legacy-intentions.ts'
 import { globalTokenSource } from './primary-acl.ts'
 import type { PrimaryIdentityGuard } from './primary-identity.ts'
@@ -58,7 +60,7 @@ import { ReplicatedTokenVerifier } from './token-audit.ts'
  * to its store during the query.
  */
 const LIST_WAIT_MS = 60_000
-/** How often to check whether a primary without federation states has been upgraded. */
+/** How often to check whether a primary without federation states or blocks has been upgraded. */
 const FEATURE_POLL_MS = 5_000
 
 type RunningReplicator = Pick<
@@ -170,6 +172,18 @@ export class ReplicationManager {
       },
     })
     replicate(configEntryReplicationSpec(state, listEntries))
+    replicate(
+      blockReplicationSpec(state, async (minIndex, round) => {
+        if (primaryLacks('blocks')) {
+          if (minIndex > 0) await sleep(clock, FEATURE_POLL_MS, round.signal)
+          // A primary that was rolled back has lifted nothing.
+          return { index: 1, items: readFederationBlocks(state), isCurrent: true }
+        }
+        const reply = await endpoints.call(intention.listBlocks, DCSpecificRequest.of(queryOptions(minIndex)), round)
+        if (reply.ResultsFilteredByACLs) throw federationError('REPLICATION_FILTERED', { type: 'blocks' })
+        return toRecordsFromPrimary(reply, reply.Blocks)
+      }),
+    )
     const forgetRestores = state.onRestored(() => {
       term.end()
       this.resync()

@@ -204,7 +204,7 @@ export function diagnoseReplicationFailure(
   for (const [type, reason] of Object.entries(reasons)) types.set(reason, [...(types.get(reason) ?? []), type])
   const each = [...types].map(([reason, names]) => `${names.join(', ')}: ${reason}`)
   const affected = [
-    ...('config-entries' in reasons ? ['intentions'] : []),
+    ...('config-entries' in reasons || 'blocks' in reasons ? ['intentions'] : []),
     ...(Object.keys(reasons).some((type) => type.startsWith('acl-'))
       ? ['ACLs (except global tokens, which are still checked against the primary)']
       : []),

@@ -8,6 +8,7 @@
 import { hash } from 'node:crypto'
 import { errorMessageOf } from '#base'
 import { type ControllerSettings, hasExternalServers, type KubeObject, kubernetesError } from '#kubernetes'
+import { LATER_BLOCKS_WARNING } from '#snapshot'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { listReleaseSettings } from '../cluster/releases.ts'
 import { configureClusterDns } from '../dns/cluster-dns.ts'
@@ -66,6 +67,7 @@ export async function restoreCluster(options: RestoreOptions, dependencies: Inst
     await writeVolumes(servers, volumes, { archive, checksum }, tools)
   }
   const nextSteps = source.nextSteps(settings, tools)
+  print(`   Warning: ${LATER_BLOCKS_WARNING}`)
   if (options.preparesOnly) return print(`Prepared "${datacenter}". Install the chart, ${nextSteps}`)
   print('3. Installing the chart')
   // A repeated run must not undo a later upgrade.

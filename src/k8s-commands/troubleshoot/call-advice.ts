@@ -62,6 +62,8 @@ export async function withKubernetesHints(received: CallHop, context: CallHintCo
       ...hop,
       Hint: `if ${context.destination.service} serves TLS, set the protocol in its ServiceDefaults to tcp`,
     }
+  if (is('CALLER_BLOCKED'))
+    return { ...hop, Command: hop.Command.replace(' unblock ', () => ` unblock${contextFlag} `) }
   if (is('CALLS_FAILING')) return { ...hop, Command: `${hop.Command}${contextFlag}` }
   if (is('PROXY_LACKS_ENDPOINTS'))
     return check("if the sidecar's ACL token continues to lack permissions, recreate the pod")

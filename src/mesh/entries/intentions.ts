@@ -26,7 +26,7 @@ function* wildcardProblems(at: string, name: string): Generator<string> {
     yield `${at}: wildcard character '*' cannot be used with partial values`
 }
 
-const DATACENTER_NAME = /^[a-z0-9_-]{1,64}$/
+export const DATACENTER_NAME = /^[a-z0-9_-]{1,64}$/
 
 function* sourceProblems(at: string, source: SourceIntention, anyDestination: boolean): Generator<string> {
   if (source.Name === '') yield `${at}.Name is required`

@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto'
 import { errorMessageOf, type Timer } from '#base'
 import { configEntryName, type ReplicaProgress } from '#codec'
 import { normalizeAndHashEntry } from '#mesh'
-import { type ReadTx, TRUST_OBSERVATIONS } from '#state'
+import { intentionBlockKey, type ReadTx, TRUST_OBSERVATIONS } from '#state'
 import type { ReplicationStatus } from '../../replication/replication.ts'
 import type { TrustCore } from '../trust-core.ts'
 
@@ -41,6 +41,7 @@ const CONTENTS: Readonly<Record<string, (tx: ReadTx) => readonly string[]>> = {
       .filter(({ Kind }) => Kind !== 'exported-services')
       // Entries from older Consul versions have no hash.
       .map((entry) => `${entry.Kind} ${configEntryName(entry)} ${entry.Hash || normalizeAndHashEntry(entry).Hash}`),
+  blocks: (tx) => tx.intentionBlocks.all().flatMap((each) => (each.Local ? [] : intentionBlockKey(each))),
   'acl-policies': (tx) => tx.aclPolicies.all().map(({ ID, Hash }) => hashed(ID, Hash)),
   'acl-roles': (tx) => tx.aclRoles.all().map(({ ID, Hash }) => hashed(ID, Hash)),
   'acl-tokens': (tx) =>
