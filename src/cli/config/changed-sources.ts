@@ -2,6 +2,7 @@
  * Finds the callers that a write of service-intentions may have allowed or denied, which decides what `-wait` needs.
  */
 import { isDeepStrictEqual } from 'node:util'
+import { intentionPatternCovers } from '#base'
 import { any, configEntryToJson, list, string, struct } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import type { Change } from '../connect/acknowledgements.ts'
@@ -27,7 +28,7 @@ interface Rule {
   /** The entry's requirement, which applies to each of its sources. */
   readonly JWT?: unknown
 }
-type Source = Rule & { readonly Name: string; readonly Datacenter?: string }
+type Source = Rule & { readonly Name: string; readonly Datacenter?: string; readonly Peer?: string }
 
 /** Reads the entry that a write changes: the federation's, or the one that applies. Returns undefined on failure. */
 export function readSources(agent: AgentApi, name: string, isLocal: boolean): Promise<readonly Source[] | undefined> {
@@ -96,4 +97,33 @@ export function callersThatMayGain(
   ]
   const names = [...new Set(sources.map(({ Name }) => Name))]
   return names.length > MAX_CALLERS ? ['*'] : names
+}
+
+/** Returns the callers that some sources name. `*` in all datacenters is a default, and names nobody. */
+export const namedCallers = (sources: readonly Pick<Source, 'Name' | 'Datacenter' | 'Peer'>[]) =>
+  sources
+    .filter(({ Name, Datacenter, Peer }) => !Peer && (Name !== '*' || Datacenter))
+    .map(({ Name, Datacenter = '' }) => ({ Name, Datacenter: Datacenter.toLowerCase() }))
+    .slice(0, MAX_CALLERS)
+
+/**
+ * Returns the callers that a write denies, and those whose allow it removes. A deny to which the entry itself makes an
+ * exception is not meant to stop all of its callers.
+ */
+export function deniedCallers(
+  before: readonly Source[] | undefined,
+  after: readonly Source[] | undefined,
+): Pick<Change, 'denied' | 'unlisted'> {
+  if (!after) return {}
+  const [added, removed] = [onlyIn(after, before ?? []), onlyIn(before ?? [], after)]
+  const allows = after.filter(({ Action }) => Action !== 'deny')
+  const allowsSomeOf = ({ Name, Datacenter }: Source) =>
+    allows
+      .filter((each) => intentionPatternCovers(Name, each.Name))
+      .some((each) => !Datacenter || (each.Datacenter ? each.Datacenter === Datacenter : each.Name !== Name))
+  const written = added.length + removed.length === 0 ? after : added
+  return {
+    denied: namedCallers(written.filter((each) => each.Action === 'deny' && !allowsSomeOf(each))),
+    unlisted: namedCallers(removed.filter((each) => each.Action !== 'deny' && !allowsSomeOf(each))),
+  }
 }

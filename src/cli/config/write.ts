@@ -1,13 +1,14 @@
 /**
  * `hanse config write`: creates or replaces a config entry, from a file or standard input.
  */
+import { isWildcardName } from '#base'
 import { CONFIG_ENTRY_SCHEMAS, findRepeatedKeys, isConfigEntryKind } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { WAIT_EXITS, WAIT_FLAGS, waitTimeoutMs } from '../connect/acknowledgements.ts'
 import { getHclOrJsonStringField, readHclOrJsonFile } from '../entry-text.ts'
-import { callersThatMayGain, changedSources, effectOfWrite, readSources } from './changed-sources.ts'
+import { callersThatMayGain, changedSources, deniedCallers, effectOfWrite, readSources } from './changed-sources.ts'
 import { warnOfDrains } from './drain-warnings.ts'
 import { CAS_FLAGS, casQueryFromFlags, configApiRoot, configEntryNameOrDefault } from './entry-name.ts'
 import { finishChanges, LOCAL_FLAG, noteOwnEntry, withLocalHints } from './local.ts'
@@ -34,8 +35,9 @@ federation's entry, whose denies still hold.`,
       agent.reportRepeatedKeys(
         findRepeatedKeys(entry, isConfigEntryKind(kind) ? CONFIG_ENTRY_SCHEMAS[kind] : undefined),
       )
-      const sourcesOf = () =>
-        timeoutMs !== undefined && kind === 'service-intentions' ? readSources(agent, name, isLocal) : []
+      // Other entries can outrank a deny to a wildcard, which deserves a warning also without -wait.
+      const readsSources = kind === 'service-intentions' && (timeoutMs !== undefined || isWildcardName(name))
+      const sourcesOf = () => (readsSources ? readSources(agent, name, isLocal) : [])
       await warnOfDrains(context, agent, { kind, name }, entry)
       const sourcesBefore = await sourcesOf()
       const doing = `Error writing config entry ${label}`
@@ -50,7 +52,7 @@ federation's entry, whose denies still hold.`,
       const sourcesAfter = await sourcesOf()
       const callers = callersThatMayGain(sourcesBefore, sourcesAfter)
       const effect = effectOfWrite(sourcesBefore, sourcesAfter)
-      const changed = changedSources(sourcesBefore, sourcesAfter)
+      const changed = { ...changedSources(sourcesBefore, sourcesAfter), ...deniedCallers(sourcesBefore, sourcesAfter) }
       return finishChanges(context, agent, [{ kind, name, callers, ...changed, effect }], timeoutMs)
     })
   },

@@ -6,7 +6,7 @@ import { findRepeatedKeys, Intention, ServiceIntentions } from '#codec'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
-import { effectOfIntention } from '../config/changed-sources.ts'
+import { effectOfIntention, namedCallers } from '../config/changed-sources.ts'
 import { configEntryApiPath } from '../config/entry-name.ts'
 import { findAppliedEntry, finishChanges, isMissingEntry, LOCAL_FLAG, withLocalHints } from '../config/local.ts'
 import { type Change, WAIT_EXITS, WAIT_FLAGS, waitTimeoutMs } from '../connect/acknowledgements.ts'
@@ -208,6 +208,10 @@ export const command: Command = {
           callers,
           sources: [intention.SourceName],
           sourceDatacenter: intention.SourceDatacenter,
+          denied:
+            intention.Action === 'deny'
+              ? namedCallers([{ Name: intention.SourceName, Datacenter: intention.SourceDatacenter }])
+              : [],
           effect,
         })
       }

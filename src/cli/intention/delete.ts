@@ -5,6 +5,7 @@ import { isOwnEntry } from '#client'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
+import { namedCallers } from '../config/changed-sources.ts'
 import { bodyOfFailure, findAppliedEntry, finishChanges, LOCAL_FLAG, withLocalHints } from '../config/local.ts'
 import { type Change, WAIT_EXITS, WAIT_FLAGS, waitTimeoutMs } from '../connect/acknowledgements.ts'
 import { deleteLocally } from './local.ts'
@@ -52,6 +53,7 @@ async function remove(agent: AgentApi, named: Named, waits: boolean): Promise<Ch
     callers: [source],
     sources: [source],
     sourceDatacenter,
+    unlisted: found?.Action === 'deny' ? [] : namedCallers([{ Name: source, Datacenter: sourceDatacenter }]),
     effect: isFederationDeny ? 'allow' : 'deny',
   }
 }

@@ -6,7 +6,7 @@ import { foldCase } from '#base'
 import { type EffectiveEntry, type Intention, ServiceIntentions, SourceIntention } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import type { CommandContext } from '../command.ts'
-import { effectOfIntention } from '../config/changed-sources.ts'
+import { effectOfIntention, namedCallers } from '../config/changed-sources.ts'
 import { configApiRoot, configEntryApiPath } from '../config/entry-name.ts'
 import { findAppliedEntry, isMissingEntry, noteOwnEntry, type WrittenChange } from '../config/local.ts'
 import type { Change } from '../connect/acknowledgements.ts'
@@ -119,5 +119,6 @@ export async function deleteLocally(
       ? [`"${pair.SourceName}" stays denied by the federation's entry`]
       : []
   const effect = isDeny ? 'allow' : 'deny'
-  return { kind: KIND, name: pair.DestinationName, callers: [pair.SourceName], effect, problemsIn }
+  const unlisted = namedCallers(removed && !isDeny ? [removed] : [])
+  return { kind: KIND, name: pair.DestinationName, callers: [pair.SourceName], unlisted, effect, problemsIn }
 }
