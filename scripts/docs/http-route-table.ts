@@ -549,6 +549,11 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'service:read',
       'index',
     ],
+    'GET /v1/internal/service-locations': [
+      'Lists the datacenters that have each service, and whether it is a Destination or behind a terminating gateway. `service` selects one service.',
+      'service:read',
+      'index',
+    ],
     'GET /v1/internal/kubernetes-services': [
       'Lists the Kubernetes Services that the controller of `?cluster=` has published; `*` lists all.',
       'mesh:read',

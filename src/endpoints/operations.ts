@@ -82,6 +82,7 @@ export const allRpcOperations: readonly AnyOperation[] = [
   catalog.listImplicitUpstreams,
   catalog.listKubernetesServices,
   catalog.listPortProtocols,
+  catalog.listServiceLocations,
   catalog.readCatalogSync,
   catalog.applyKubernetesServices,
   catalog.listNamespacePolicies,

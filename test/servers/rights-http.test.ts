@@ -475,6 +475,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'GET /v1/internal/catalog-sync': {
     needs: [mesh('read'), 'service_prefix "" { policy = "read" }', 'node_prefix "" { policy = "read" }'],
   },
+  'GET /v1/internal/service-locations': { needs: [service('read')], path: '?service=payroll', shows: /^\[/ },
   'GET /v1/internal/port-protocols': { needs: [service('read')], path: '?service=payroll', shows: /^\[/ },
   'GET /v1/internal/proxies/acknowledgements': { needs: [service('read')], path: '?name=payroll', shows: /Pending/ },
   'GET /v1/internal/proxies': { needs: [service('read')], path: '?service=payroll', shows: /Proxies/ },

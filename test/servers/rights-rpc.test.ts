@@ -142,6 +142,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Hanse.CatalogSync': {
     needs: [mesh('read'), 'service_prefix "" { policy = "read" }', 'node_prefix "" { policy = "read" }'],
   },
+  'Hanse.ServiceLocations': { needs: [service('read')], args: { ServiceName: 'payroll' }, shows: DONE },
   'Hanse.PortProtocols': { needs: [service('read')], args: { ServiceName: 'payroll' }, shows: DONE },
   'Hanse.KubernetesServiceList': { needs: [mesh('read')], shows: DONE },
   'Hanse.EffectiveEntryList': { needs: [service('read')], args: { Kind: 'service-defaults' } },

@@ -38,7 +38,7 @@ import { catalogSyncRoute } from './catalog-sync.ts'
 import { gatewayApiRoute, routeBackendsRoute } from './gateway-api.ts'
 import { kubernetesClustersRoute, kubernetesControllersRoute } from './kubernetes-clusters.ts'
 import { kubernetesSecretsRoute } from './kubernetes-secrets.ts'
-import { kubernetesServicesRoute, portProtocolsRoute } from './kubernetes-services.ts'
+import { kubernetesServicesRoute, portProtocolsRoute, serviceLocationsRoute } from './kubernetes-services.ts'
 import { multiClusterServicesRoute } from './multi-cluster-services.ts'
 import { exceptionBypassesRoute, namespacePoliciesRoute } from './namespace-policies.ts'
 import {
@@ -68,6 +68,7 @@ export function catalogRoutes(context: RouteContext): Route[] {
     { pattern: '/v1/internal/service-virtual-ip', methods: { PUT: virtualIpHandler(context) } },
     kubernetesServicesRoute(context),
     portProtocolsRoute(context),
+    serviceLocationsRoute(context),
     catalogSyncRoute(context),
     namespacePoliciesRoute(context),
     exceptionBypassesRoute(context),

@@ -1,5 +1,5 @@
 /**
- * /v1/internal/kubernetes-services and port-protocols: the Kubernetes Services that the controller publishes.
+ * /v1/internal/kubernetes-services, port-protocols and service-locations: the Services that the controllers publish.
  */
 
 import {
@@ -7,6 +7,7 @@ import {
   KubernetesService,
   KubernetesServicesRequest,
   PortProtocol,
+  ServiceLocation,
   ServiceSpecificRequest,
 } from '#codec'
 import { catalog } from '#endpoints'
@@ -45,4 +46,15 @@ export function portProtocolsRoute(context: RouteContext): Route {
     present: (reply) => lazyJsonListContent(() => reply.Ports, PortProtocol.toJson),
   })
   return { pattern: '/v1/internal/port-protocols', methods: { GET } }
+}
+
+/** Lists the datacenters of each service. `?service=` selects one service. */
+export function serviceLocationsRoute(context: RouteContext): Route {
+  const GET = createReadHandler(context, {
+    operation: catalog.listServiceLocations,
+    format: 'service locations',
+    args: ({ query }, target) => ServiceSpecificRequest.of({ ...target, ServiceName: query.get('service') ?? '' }),
+    present: (reply) => lazyJsonListContent(() => reply.Services, ServiceLocation.toJson),
+  })
+  return { pattern: '/v1/internal/service-locations', methods: { GET } }
 }

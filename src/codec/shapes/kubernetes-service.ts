@@ -133,3 +133,21 @@ export type PortProtocol = ReturnType<typeof PortProtocol.of>
 /** Response with the protocols of ports. */
 export const IndexedPortProtocols = struct('IndexedPortProtocols', { Ports: list(PortProtocol), ...queryMeta })
 export type IndexedPortProtocols = ReturnType<typeof IndexedPortProtocols.of>
+
+/** Where a service exists. */
+export const ServiceLocation = struct('ServiceLocation', {
+  /** The case-folded name. */
+  Service: string,
+  /** The datacenters that have an instance or a Kubernetes Service. Other datacenters publish only their mesh services. */
+  Datacenters: list(string),
+  /** Whether it is a Destination, or behind a terminating gateway. */
+  IsExternal: bool,
+})
+export type ServiceLocation = ReturnType<typeof ServiceLocation.of>
+
+/** The reply of Hanse.ServiceLocations. */
+export const IndexedServiceLocations = struct('IndexedServiceLocations', {
+  Services: list(ServiceLocation),
+  ...queryMeta,
+})
+export type IndexedServiceLocations = ReturnType<typeof IndexedServiceLocations.of>

@@ -48,6 +48,7 @@ export { applyServiceExports, getServiceImport, listMultiClusterServices } from 
 export { applyNamespacePolicy, listNamespacePolicies } from './namespace-policies.ts'
 export { listPortProtocols } from './port-protocols.ts'
 export { listRouteBackends } from './route-backends.ts'
+export { listServiceLocations } from './service-locations.ts'
 export { virtualIpForService } from './virtual-ips.ts'
 export { listImplicitUpstreams } from './virtual-upstreams.ts'
 
