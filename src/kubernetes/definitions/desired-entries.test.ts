@@ -85,6 +85,23 @@ test("an intention's sources are in the destination's namespace, and wildcards c
   assert.match(String(warnings), /the chart's gateway instead, add "namespace: default"/)
 })
 
+test("names without a namespace in the release's namespace cause a warning", () => {
+  const warningsOf = (of: CustomResource, mode?: NamingMode) => review(of, mode).warnings.join('\n')
+  const denyAll = (from: string, namespace = '') => intentions(from, { name: '*', namespace }, [allow('*', '', 'deny')])
+  assert.match(
+    warningsOf(denyAll('mesh')),
+    /^"\*" in spec.destination, spec.sources\[0\] covers only the namespace "mesh"/,
+  )
+  assert.match(warningsOf(intentions('mesh', { name: 'ingress-gateway' }, [allow('*')])), /^"\*" in spec.sources/)
+  assert.match(warningsOf(intentions('mesh', { name: 'api' })), /"api" in spec.destination, "web" in .* "mesh"/)
+  const ingress = (service: SpecObject) =>
+    resource('IngressGateway', 'mesh/ingress-gateway', { listeners: [{ port: 80, services: [service] }] })
+  assert.match(warningsOf(ingress({ name: 'frontend' })), /"frontend" in spec.listeners\[0\].services\[0\]/)
+  const explicit = [denyAll('mesh', '*'), denyAll('mesh', 'mesh'), ingress({ name: 'frontend', namespace: 'mesh' })]
+  for (const each of [...explicit, denyAll('shop')]) assert.equal(warningsOf(each), '')
+  assert.equal(warningsOf(denyAll('mesh'), 'flat'), '')
+})
+
 test('a resource cannot configure anything outside its namespace, and the rejection gives the fix', () => {
   const services = [{ name: '*', namespace: 'shop' }]
   for (const [rejected, message] of [

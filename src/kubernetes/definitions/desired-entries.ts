@@ -14,6 +14,7 @@ import {
   SOURCE_RESOURCE_META_KEY,
 } from '#mesh'
 import { configEntryNameForResource, resourceToConfigEntry } from './custom-resources.ts'
+import { findImpliedReleaseNamespace, findNarrowWildcard } from './implied-namespaces.ts'
 import {
   type CustomResource,
   confinementOf,
@@ -96,7 +97,11 @@ export function buildDesiredConfigEntries(
   const qualifiedForm = (specOf: () => SpecObject) =>
     formOf(() => qualifiedEntryName(resource, naming), specOf, confinementOf(resource, naming))
   if (!naming.hasQualifiedNames) return onlyForm(flatForm(), [])
-  const warnings = referenceWarnings(resource, naming)
+  const warnings = [
+    findNarrowWildcard(resource, naming) ?? [],
+    findImpliedReleaseNamespace(resource, naming) ?? [],
+    referenceWarnings(resource, naming),
+  ].flat()
   if (!naming.hasFlatNames)
     return onlyForm(
       qualifiedForm(() => qualifiedSpec(resource, naming)),
