@@ -11,12 +11,51 @@ import { KubeServer } from '../../../../test/support/kube-api.ts'
 import { testServers } from '../../../../test/support/servers.ts'
 import { KubeApi } from '../../api/kube-api.ts'
 import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../../definitions/custom-resources.ts'
+import { FLAT_SERVICE_NAMING } from '../../definitions/naming.ts'
 import { MessageDeduplicator } from '../repeat-filter.ts'
-import { reconcileConfigEntries } from './config-entries.ts'
+import { ConfigEntrySync, reconcileConfigEntries } from './config-entries.ts'
 import { FINALIZER } from './entry-claims.ts'
 
 for (const generation of ['0.4', '0.5'])
   test(`config entries with namespaces and defaults ${generation}`, { timeout: 60_000 }, (t) => migrate(t, generation))
+
+test('an entry that returns after its deletion is deleted again, unless the controller is new', async (context) => {
+  const kube = await KubeServer.start(context)
+  const { client } = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
+  const api = new KubeApi(kube.optionsOf('controller'))
+  context.after(() => api.close())
+  const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === 'ServiceIntentions') ?? assert.fail()
+  const place = { datacenter: 'dc1', primaryDatacenter: 'dc1' }
+  const options = { defaults: resolveDefaults('0.5'), isInvited: false, needsGrants: true }
+  const dependencies = {
+    api,
+    clock: systemClock,
+    log: silentLogger,
+    repeatFilter: new MessageDeduplicator(systemClock),
+  }
+  const start = () => new ConfigEntrySync(kind, place, FLAT_SERVICE_NAMING, options, dependencies)
+  /** @returns the federation's entries, once the tombstones are gone */
+  async function reconcile(sync: ConfigEntrySync, ...objects: readonly CustomResourceObject[]) {
+    do {
+      await sync.syncLocally({ objects, client, keepsOrphans: false })
+      await sync.publish(async () => ({ client, place }))
+    } while (sync.hasTombstones)
+    return (await client.json('GET', '/v1/config/service-intentions')) as readonly object[]
+  }
+  const controller = start()
+  const spec = { destination: { name: 'api' }, sources: [{ name: 'web', action: 'allow' }] }
+  const object = { metadata: { name: 'api', namespace: 'shop', finalizers: [FINALIZER] }, spec }
+  await eventually('it is published', () => reconcile(controller, object))
+  const [saved] = await reconcile(controller, object)
+  assert.deepEqual(await reconcile(controller), [])
+  const restore = (more = {}) => client.expect('PUT', '/v1/config', { body: { ...saved, Hash: undefined, ...more } })
+
+  await restore()
+  assert.equal((await reconcile(start())).length, 1)
+  assert.deepEqual(await reconcile(controller), [])
+  await restore({ Meta: {} })
+  assert.equal((await reconcile(controller)).length, 1, 'an entry from another tool stays')
+})
 
 async function migrate(context: TestContext, generation: string): Promise<void> {
   const options = { defaults: resolveDefaults(generation), isInvited: false, needsGrants: true }

@@ -3,7 +3,7 @@
  * cluster's own servers, and publish-round.ts writes them to the primary. This file passes the results between the two.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { type Defaults, resolveDefaults } from '#base'
+import { BoundedMap, type Defaults, resolveDefaults } from '#base'
 import type { HttpClient } from '#client'
 import type { CustomResourceKind, CustomResourceObject } from '../../definitions/custom-resources.ts'
 import { ownerNameOf } from '../../definitions/entry-owners.ts'
@@ -47,6 +47,7 @@ interface SyncListener {
   onProgress?(): void
 }
 
+const MAX_REMEMBERED_WITHDRAWALS = 10_000
 const NO_FEEDBACK: PublishFeedback = { released: new Map(), flatNames: new Map(), superseded: new Map() }
 
 export class ConfigEntrySync {
@@ -57,7 +58,8 @@ export class ConfigEntrySync {
   /** Undefined while the records are unknown. */
   #latest: (LocalRunInputs & { readonly round: LocalRound }) | undefined
   #feedback = NO_FEEDBACK
-  #withdrawnHere: ReadonlySet<string> = new Set()
+  /** The entries whose resource this controller has seen go. They outlast their tombstones, for a restore of the primary. */
+  readonly #withdrawnHere = new BoundedMap<string, true>({ maxEntries: MAX_REMEMBERED_WITHDRAWALS })
 
   constructor(
     kind: CustomResourceKind,
@@ -70,6 +72,10 @@ export class ConfigEntrySync {
     this.#naming = naming
     this.#dependencies = dependencies
     this.#status = new ResourceStatusWriter(kind, options.defaults.localEntries, dependencies)
+  }
+
+  get status(): ResourceStatusWriter {
+    return this.#status
   }
 
   /** Whether the last local run could read the records, so that its failures are in the resources' status. */
@@ -108,8 +114,8 @@ export class ConfigEntrySync {
       return true
     })
     this.#latest = { ...inputs, round }
-    const withdrawn = [...this.#withdrawnHere, ...round.withdrawn]
-    this.#withdrawnHere = new Set(withdrawn.filter((key) => round.tombstones.has(key)))
+    for (const key of round.mode === 'entries' ? round.withdrawn : []) this.#withdrawnHere.set(key, true)
+    for (const key of this.#withdrawnHere.keys()) if (claims.ownerOf(key)) this.#withdrawnHere.delete(key)
     this.#dependencies.onStored?.()
     const failures = [...round.failures.values(), ...(round.mode === 'entries' ? round.errors.values() : [])]
     for (const { object } of reported) await status.write(object).catch((error: unknown) => failures.push(error))
@@ -136,7 +142,7 @@ export class ConfigEntrySync {
       status: this.#status,
       dependencies: this.#dependencies,
       isCurrent: (key) => indexIn(this.#latest?.round, key) === indexIn(local, key),
-      wasWithdrawnHere: (key) => this.#withdrawnHere.has(key),
+      withdrawnHere: this.#withdrawnHere,
       onProgress: () => this.#dependencies.onProgress?.(),
     }
     let writer: EntryWriter | undefined

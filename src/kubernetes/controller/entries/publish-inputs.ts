@@ -37,8 +37,8 @@ export interface PublishInputs {
   readonly dependencies: StatusDependencies
   /** Whether the local task has left a record unchanged since `local`. */
   isCurrent(key: string): boolean
-  /** Whether this controller has withdrawn an entry itself. */
-  wasWithdrawnHere(key: string): boolean
+  /** The entries that this controller has withdrawn itself, and that no resource has defined since. */
+  readonly withdrawnHere: ReadonlyMap<string, true>
   /** Called whenever the primary has responded. */
   onProgress(): void
 }
@@ -61,7 +61,7 @@ export async function readPrimary(inputs: PublishInputs, { client, place: given 
   const { kind, local, defaults, needsGrants } = inputs
   const place = { ...inputs.place, primaryDatacenter: given.primaryDatacenter }
   const isPrimary = place.datacenter === place.primaryDatacenter
-  const isIdle = local.claims.all.length === 0 && local.tombstones.size === 0 && !isPrimary
+  const isIdle = local.claims.all.length + local.tombstones.size + inputs.withdrawnHere.size === 0 && !isPrimary
   const held: EntriesByName = isIdle ? new Map() : await readEntriesIn(place.primaryDatacenter, kind, client)
   const clustersOf = (entry: ConfigEntry) => [ownerOfEntry(entry, place) ?? [], copiesOf(entry)].flat()
   const others = [...held.values()].flatMap(clustersOf).filter((each) => each !== ownerNameOf(place))

@@ -39,7 +39,7 @@ export class PublishRound {
   }
 
   async run(): Promise<void> {
-    const { local, onProgress, keepsOrphans } = this.#inputs
+    const { local, onProgress, keepsOrphans, withdrawnHere } = this.#inputs
     const { held, place } = this.#primary
     const { claims } = local
     // An entry with a local record is released through its tombstone.
@@ -51,8 +51,9 @@ export class PublishRound {
       onProgress()
     }
     const isListed = (entry: ConfigEntry) => copiesOf(entry).includes(ownerNameOf(place))
+    // Any other entry without a resource stays: in a rebuilt cluster, its resource may have yet to return.
     const leftovers = [
-      ...(abandoned.get(undefined) ?? []).filter(isListed),
+      ...(abandoned.get(undefined) ?? []).filter((entry) => isListed(entry) || withdrawnHere.has(entryKeyOf(entry))),
       ...stored.filter((entry) => isForfeited(entry, place) && !isListed(entry) && !claims.ownerOf(nameOf(entry))),
     ]
     // No resource is affected, and other entries may still depend on this one, so leave a failure to the next resync.
@@ -191,14 +192,14 @@ export class PublishRound {
   }
 
   async #releaseTombstones(keepsOrphans: boolean): Promise<void> {
-    const { kind, local, localClient, isCurrent, wasWithdrawnHere, onProgress } = this.#inputs
+    const { kind, local, localClient, isCurrent, withdrawnHere, onProgress } = this.#inputs
     const { held, place } = this.#primary
     const replicas = await readEntriesIn(place.datacenter, kind, localClient)
     for (const [key, { entry, index }] of local.tombstones) {
       const stored = held.get(key)
       // A restored tombstone may be older than the primary's entry, whose resource has yet to return.
       const mayBeStale =
-        keepsOrphans && stored && !wasWithdrawnHere(key) && contentDigest(stored) !== contentDigest(entry)
+        keepsOrphans && stored && !withdrawnHere.has(key) && contentDigest(stored) !== contentDigest(entry)
       if (mayBeStale || local.claims.ownerOf(key) || !isCurrent(key)) continue
       try {
         if (await this.#releaseTombstone(key, replicas)) this.#released.set(key, index)
