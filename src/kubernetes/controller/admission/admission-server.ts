@@ -72,6 +72,7 @@ export class AdmissionServer {
       hasLocalEntries: resolveDefaults(settings.defaults).localEntries,
       defaults: resolveDefaults(settings.defaults),
       isSecondary: isInstalledAsSecondary(settings),
+      needsGrants: settings.acls.manage,
       readApplied: (...query) => readAppliedEntries(() => this.#servers.as('local'), ...query),
       naming: serviceNamingFromSettings(settings),
       gatewayClass: settings.apiGateways.className,

@@ -2,10 +2,19 @@
  * Looks up what the cluster's own servers apply in place of a custom resource, for the webhook's warnings. No request
  * leaves the datacenter, and a slow server costs only the warnings.
  */
-import { raceWithAbort, SECOND_MS } from '#base'
-import { effectiveEntriesResource, encodePathSegment, type HttpClient, lacksLocalEntries, nonNullList } from '#client'
+import { isWildcardName, raceWithAbort, SECOND_MS } from '#base'
+import {
+  effectiveEntriesResource,
+  encodePathSegment,
+  type HttpClient,
+  lacksLocalEntries,
+  nonNullList,
+  readControllers,
+  readServiceLocations,
+} from '#client'
 import { anyConfigEntry, type ConfigEntry, string } from '#codec'
 import { normalizeEntry } from '#mesh'
+import { type FederationMembersReply, readFederationMembers } from '../federation/trust-api.ts'
 
 const TIMEOUT_MS = SECOND_MS
 
@@ -15,11 +24,17 @@ export interface AppliedEntry {
   readonly federation: ConfigEntry | undefined
   /** Whether an entry that was written with `-local` hides the resource. */
   readonly isHidden: boolean
+  /** For intentions, the datacenters that have the destination; undefined if that is unknown. */
+  readonly datacenters: readonly string[] | undefined
 }
 
 /** What the servers have reported. */
 export interface AppliedEntries {
-  readonly hasOtherDatacenters: boolean
+  /** All datacenters, including this one and the members that are unreachable. */
+  readonly datacenters: readonly string[]
+  /** The names of the clusters that use this datacenter's servers. */
+  readonly clusters: readonly string[]
+  readonly members: FederationMembersReply | undefined
   readonly byName: ReadonlyMap<string, AppliedEntry>
   readonly proxyDefaults: ConfigEntry | undefined
   /** The entries of the further kind that was requested; empty if they could not be read. */
@@ -31,17 +46,22 @@ async function readEntry(client: HttpClient, kind: string, name: string, signal:
     if (!lacksLocalEntries(error)) throw error
     return undefined
   }
-  const [stored, listed] = await Promise.all([
+  const isDestination = kind === 'service-intentions' && !isWildcardName(name)
+  const [stored, listed, locations] = await Promise.all([
     client
       .get({ path: `/v1/config/${kind}/${encodePathSegment(name)}`, kind: anyConfigEntry }, { signal })
       .catch(absent),
     client.get(effectiveEntriesResource(kind, name), { signal }).catch(absent),
+    isDestination
+      ? readServiceLocations(client, { query: { service: name }, signal }).catch(() => undefined)
+      : undefined,
   ])
   const effective = listed ? listed[0]?.Entry : stored
   return {
     effective: effective && normalizeEntry(effective),
     federation: stored && normalizeEntry(stored),
     isHidden: listed?.[0]?.Origin === 'api',
+    datacenters: locations?.flatMap(({ Datacenters }) => Datacenters ?? []),
   }
 }
 
@@ -54,14 +74,20 @@ export async function readAppliedEntries(
 ): Promise<AppliedEntries | undefined> {
   const signal = AbortSignal.timeout(TIMEOUT_MS)
   const read = async (client: HttpClient) => {
-    const [datacenters, entries, inherited, related] = await Promise.all([
+    const [datacenters, entries, inherited, related, members, controllers] = await Promise.all([
       client.get({ path: '/v1/catalog/datacenters', kind: nonNullList(string) }, { signal }),
       Promise.all(names.map(async (name) => [name, await readEntry(client, kind, name, signal)] as const)),
       kind === 'service-defaults' ? readEntry(client, 'proxy-defaults', 'global', signal) : undefined,
       relatedKind ? client.get(effectiveEntriesResource(relatedKind), { signal }).catch(() => []) : [],
+      // A token without `operator:read` costs only the warnings that need these.
+      readFederationMembers(client).catch(() => undefined),
+      readControllers(client, { signal }).catch(() => undefined),
     ])
+    const active = members?.Members.flatMap(({ Datacenter, Status }) => (Status === 'active' ? Datacenter : []))
     return {
-      hasOtherDatacenters: datacenters.length > 1,
+      datacenters: [...new Set([...datacenters, ...(active ?? [])])].sort(),
+      clusters: controllers?.map(({ Cluster }) => Cluster) ?? [],
+      members,
       byName: new Map(entries),
       proxyDefaults: inherited?.effective,
       related: related.map(({ Entry }) => Entry),

@@ -5,9 +5,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { resolveDefaults } from '#base'
 import { eventually } from '../../../../test/support/eventually.ts'
+import { TestBed } from '../../../../test/support/federation.ts'
+import { startInvitedPair } from '../../../../test/support/invited.ts'
 import { testServers } from '../../../../test/support/servers.ts'
+import type { CustomResourceObject } from '../../definitions/custom-resources.ts'
 import { FLAT_SERVICE_NAMING } from '../../definitions/naming.ts'
-import { readAppliedEntries } from './applied-entries.ts'
+import { type AppliedEntries, readAppliedEntries } from './applied-entries.ts'
 import type { ReviewContext } from './change-warnings.ts'
 import { changeWarnings, findEntryChanges } from './resource-review.ts'
 
@@ -38,7 +41,7 @@ test('the warnings about a change compare it with what the servers apply', { tim
   assert.doesNotMatch(await warn('ServiceDefaults', http, grpc, { isSecondary: false }), /must be the same/)
   assert.match(
     await warn('ServiceDefaults', http, undefined),
-    /^The federation's .* "dc2" keeps, applies in this cluster/,
+    /^The federation's .* "dc2" keeps, applies in this cluster.*keep a resource here/,
   )
   assert.match(await warn('ServiceDefaults', http, undefined, { applied: undefined }), /^Changing the protocol/)
 
@@ -67,4 +70,65 @@ test('the warnings about a change compare it with what the servers apply', { tim
   assert.match(await warn('ServiceIntentions', intentions('allow'), intentions('deny')), /deny for "web" holds in all/)
   await put('dc2', { Kind: 'service-intentions', Sources: intentions('allow').sources })
   assert.equal(await warn('ServiceIntentions', intentions('allow'), intentions('deny')), '')
+})
+
+test('a new resource warns of the other clusters that it will govern', { timeout: 60_000 }, async (context) => {
+  const bed = new TestBed()
+  context.after(() => bed.stop())
+  const datacenters = await startInvitedPair(bed)
+  const { dc1, dc2 } = datacenters
+  const resource = (spec: NonNullable<Spec>, annotations = {}) => ({ metadata: { name: 'api', annotations }, spec })
+  async function warn(
+    datacenter: 'dc1' | 'dc2',
+    kind: string,
+    after: CustomResourceObject,
+    before?: CustomResourceObject,
+    known: Partial<AppliedEntries> = {},
+  ) {
+    const changes = findEntryChanges(kind, { before, after }, datacenter, FLAT_SERVICE_NAMING)
+    const read = await readAppliedEntries(() => datacenters[datacenter].client, changes[0]?.after?.Kind ?? 'mesh', [
+      'api',
+    ])
+    const applied = { ...(read ?? assert.fail('the servers did not respond in time')), ...known }
+    return changeWarnings(changes, { datacenter, hasLocalEntries: true, applied }).join('\n')
+  }
+  const spec = { connectTimeout: '3s' }
+  const [resolver, scoped] = [resource(spec), resource(spec, { 'hanse/scope': 'cluster' })]
+  const GOVERNS = /^Once it is published, .* "api" also governs the pods of "dc2", unless .* hanse\/scope: cluster$/
+
+  assert.match(await warn('dc1', 'ServiceResolver', resolver), GOVERNS)
+  assert.match(await warn('dc1', 'ServiceResolver', resolver, scoped), GOVERNS)
+  assert.equal(await warn('dc1', 'ServiceResolver', scoped), '')
+  assert.equal(await warn('dc1', 'ServiceResolver', resolver, resource({ connectTimeout: '1s' })), '')
+  assert.equal(await warn('dc1', 'ServiceResolver', resolver, undefined, { datacenters: ['dc1'] }), '')
+  assert.match(
+    await warn('dc1', 'ServiceResolver', scoped, undefined, { clusters: ['', 'blue'] }),
+    /^Clusters that share servers .* pods of "dc1\/blue", whatever/,
+  )
+
+  assert.equal(await warn('dc2', 'ServiceResolver', resolver), '', 'without a grant, it is not published')
+  await dc1.client.expect('PUT', '/v1/federation/grant', { body: { Datacenter: 'dc2', ConfigWritePrefixes: ['api'] } })
+  await eventually('dc2 has its grant', async () =>
+    assert.match(await warn('dc2', 'ServiceResolver', resolver), /"dc1"/),
+  )
+
+  await dc1.client.expect('PUT', '/v1/config', { body: { Kind: 'service-resolver', Name: 'api' } })
+  assert.equal(await warn('dc1', 'ServiceResolver', resolver), '', "the federation's entry stays")
+  const adopting = resource(spec, { 'consul.hashicorp.com/migrate-entry': 'true' })
+  assert.match(await warn('dc1', 'ServiceResolver', adopting, resolver), GOVERNS)
+
+  const intentions = resource({ destination: { name: 'api' }, sources: [{ name: 'web', action: 'allow' }] })
+  assert.equal(await warn('dc1', 'ServiceIntentions', intentions), '', 'dc2 does not have the destination')
+  const Service = { Kind: 'connect-proxy', Service: 'proxy', Port: 20_000, Proxy: { DestinationServiceName: 'api' } }
+  await dc2.client.expect('PUT', '/v1/catalog/register', { body: { Node: 'n1', Address: '127.0.0.1', Service } })
+  await eventually('dc1 knows the service', async () =>
+    assert.match(await warn('dc1', 'ServiceIntentions', intentions), GOVERNS),
+  )
+})
+
+test("a router is not offered to the federation if the release's default scope keeps it local", () => {
+  const naming = { ...FLAT_SERVICE_NAMING, clusterScopedKinds: ['service-router'] as const }
+  const isNew = (annotations: Record<string, string>) =>
+    findEntryChanges('ServiceRouter', { after: { metadata: { name: 'api', annotations } } }, 'dc1', naming)[0]?.isNew
+  assert.deepEqual([isNew({}), isNew({ 'hanse/scope': 'federation' })], [false, true])
 })

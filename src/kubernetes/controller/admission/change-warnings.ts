@@ -2,7 +2,7 @@
  * The webhook's warnings about what a change of a custom resource does to open connections, to calls that leave the mesh,
  * and to other clusters. No I/O.
  */
-import { foldCase } from '#base'
+import { foldCase, isWildcardName } from '#base'
 import type { ConfigEntry } from '#codec'
 import {
   copiesOf,
@@ -12,8 +12,16 @@ import {
   LOCAL_KINDS,
   mergeLocalIntentions,
 } from '#mesh'
+import { SCOPE_ANNOTATION } from '../../definitions/custom-resources.ts'
 import { ownerNameOf } from '../../definitions/entry-owners.ts'
-import { guardsOf, hasPartIn, isManagedByThisCluster, ownerOfEntry } from '../entries/entry-copies.ts'
+import {
+  guardsOf,
+  hasPartIn,
+  hasSameContent,
+  isManagedByThisCluster,
+  missingGrantOf,
+  ownerOfEntry,
+} from '../entries/entry-copies.ts'
 import type { LocalPlace } from '../entries/local-stores.ts'
 import type { AppliedEntries } from './applied-entries.ts'
 
@@ -21,6 +29,8 @@ import type { AppliedEntries } from './applied-entries.ts'
 export interface ReviewContext extends LocalPlace {
   readonly hasLocalEntries?: boolean
   readonly isSecondary?: boolean
+  /** False without ACLs, when an invited datacenter needs no grant. */
+  readonly needsGrants?: boolean
   readonly defaults?: EgressDefaults
   /** Undefined if the servers did not respond. The warnings then rest on the manifests alone. */
   readonly applied?: AppliedEntries | undefined
@@ -32,9 +42,15 @@ export interface EntryChange {
   readonly before: ConfigEntry | undefined
   readonly after: ConfigEntry | undefined
   readonly isPublished: boolean
+  /** Whether the resource starts to offer the entry to the federation. */
+  readonly isNew: boolean
+  /** Whether the resource asks to replace another cluster's entry. */
+  readonly adopts: boolean
 }
 
 type Entry = ConfigEntry | undefined
+
+const MAX_NAMED = 3
 
 function protocolOf(entry: ConfigEntry): string {
   if (entry.Kind === 'proxy-defaults') return foldCase(String(entry.Config?.['protocol'] || 'tcp'))
@@ -68,7 +84,7 @@ function otherKeeperOf(federation: Entry, place: LocalPlace): string | undefined
 export function findChangeWarnings(change: EntryChange, context: ReviewContext): readonly string[] {
   const { name, before, after } = change
   const known = context.applied?.byName.get(name)
-  const { proxyDefaults, hasOtherDatacenters } = context.applied ?? {}
+  const { proxyDefaults, datacenters = [] } = context.applied ?? {}
   const kind = (after ?? before)?.Kind
   const isLocal = context.hasLocalEntries === true && kind !== undefined && LOCAL_KINDS.includes(kind)
   const federation = known?.federation
@@ -82,8 +98,11 @@ export function findChangeWarnings(change: EntryChange, context: ReviewContext):
   if (after && context.defaults)
     warnings.push(...findEgressWarnings(after, context.applied?.related ?? [], context.defaults))
   if (isLocal && keeper && !after && !known?.isHidden)
-    warnings.push(`The federation's ${kind} "${name}", ${keeper}, applies in this cluster once the resource is deleted`)
-  if (!hasOtherDatacenters && !context.isSecondary) return warnings
+    warnings.push(
+      `The federation's ${kind} "${name}", ${keeper}, applies in this cluster once the resource is deleted. To override it, keep a resource here with the content that you want, and annotate it with ${SCOPE_ANNOTATION}: cluster`,
+    )
+  if (context.hasLocalEntries) warnings.push(...findReachWarnings(change, context))
+  if (datacenters.length < 2 && !context.isSecondary) return warnings
   if (isLocal) return [...warnings, ...findRolloutWarnings(change, old, federation, context)]
   const losesGuards = !after && federation && !keeper && guardsOf(federation) !== undefined
   if (!losesGuards) return warnings
@@ -97,6 +116,50 @@ export function findChangeWarnings(change: EntryChange, context: ReviewContext):
     ...warnings,
     `This deletion removes the ${guards} of "${name}" ${where}, so calls there may no longer be checked`,
   ]
+}
+
+function listed(names: readonly string[]): string {
+  const more = names.length > MAX_NAMED ? ` and ${names.length - MAX_NAMED} more` : ''
+  return `${names
+    .slice(0, MAX_NAMED)
+    .map((name) => `"${name}"`)
+    .join(', ')}${more}`
+}
+
+/** Warns of the other clusters that a new resource will govern. */
+function findReachWarnings(
+  { name, before, after, isNew, adopts }: EntryChange,
+  context: ReviewContext,
+): readonly string[] {
+  const { applied, datacenter, needsGrants = true } = context
+  const known = applied?.byName.get(name)
+  if (!after || !applied || !known) return []
+  const { federation, effective, datacenters } = known
+  const subject = `the new ${after.Kind} "${name}"`
+  const siblings = applied.clusters.map((cluster) => ownerNameOf({ datacenter, cluster }))
+  const others = siblings.filter((each) => each !== ownerNameOf(context))
+  const warnings =
+    !before && !effective && others.length > 0
+      ? [
+          `Clusters that share servers share their entries, so ${subject} also governs the pods of ${listed(others)}, whatever its ${SCOPE_ANNOTATION}`,
+        ]
+      : []
+  const view = {
+    datacenter,
+    primaryDatacenter: applied.members?.Primary ?? '',
+    members: applied.members?.Members ?? [],
+    needsGrants,
+  }
+  const replaces = !federation || (adopts && !hasSameContent(federation, after))
+  if (!isNew || !replaces || missingGrantOf(datacenter, after, view) !== undefined) return warnings
+  // Intentions govern only the destination's pods. The other kinds also govern callers, which any cluster may have.
+  const hosts = after.Kind === 'service-intentions' && !isWildcardName(name) ? datacenters : undefined
+  const reached = applied.datacenters.filter((each) => each !== datacenter && (hosts?.includes(each) ?? true))
+  if (reached.length === 0) return warnings
+  const remedy = LOCAL_KINDS.includes(after.Kind)
+    ? `, unless a resource there overrides it. To keep it in this cluster, annotate it with ${SCOPE_ANNOTATION}: cluster`
+    : ': this kind always applies to the whole federation'
+  return [...warnings, `Once it is published, ${subject} also governs the pods of ${listed(reached)}${remedy}`]
 }
 
 /** Warns of the edits of a local entry that other clusters notice. @param old - the entry that applied so far */

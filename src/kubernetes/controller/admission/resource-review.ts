@@ -12,7 +12,7 @@ import {
 import { buildDesiredConfigEntries, type DesiredConfigEntries } from '../../definitions/desired-entries.ts'
 import type { ServiceNaming } from '../../definitions/naming.ts'
 import { PORT_EXCEPTIONS } from '../../definitions/port-exceptions.ts'
-import { hasFinalizer } from '../entries/entry-claims.ts'
+import { hasFinalizer, takesOver } from '../entries/entry-claims.ts'
 import { isSameEntry } from '../entries/entry-copies.ts'
 import { type EntryChange, findChangeWarnings, type ReviewContext } from './change-warnings.ts'
 
@@ -86,11 +86,16 @@ export function findEntryChanges(
   const [old = [], next = []] = [versions.before, versions.after].map((object) =>
     kind && object ? buildDesiredConfigEntries({ kind, object }, datacenter, naming).entries : [],
   )
-  const isPublished = !!kind && !!versions.after && !isClusterScoped(versions.after, kind, naming)
+  const [wasPublished = false, isPublished = false] = [versions.before, versions.after].map(
+    (object) => !!kind && !!object && !isClusterScoped(object, kind, naming),
+  )
+  const adopts = !!versions.after && takesOver(versions.after)
+  const isOffered = isPublished && (!wasPublished || (adopts && !!versions.before && !takesOver(versions.before)))
   return [...new Set([...old, ...next].map(({ name }) => name))].flatMap((name) => {
     const [before, after] = [old, next].map((entries) => entries.find((each) => each.name === name)?.entry)
     const isSame = before && after ? isSameEntry(before, after) : before === after
-    return isSame ? [] : { name, before, after, isPublished }
+    const isNew = after !== undefined && (isOffered || (isPublished && before === undefined))
+    return isSame && !isNew ? [] : { name, before, after, isPublished, isNew, adopts }
   })
 }
 
