@@ -32,6 +32,10 @@ const REASONS = [
     'It has the scope `cluster`, from the annotation `hanse/scope` or the Helm value `controller.routingScope`',
   ],
   ['`NotSynced`', "The cluster's own servers have not accepted this version, so it is not published"],
+  [
+    '`PodsWithoutSidecar`, `NarrowWildcard`, `DestinationNotFound`, `NotObserved`',
+    'A ServiceIntentions [may protect nothing](../guides/gitops.md#rules-that-protect-nothing). These are the reasons of its condition `Enforceable`',
+  ],
 ]
 
 /** The subset of OpenAPI that the CRDs use. */

@@ -157,6 +157,9 @@ export const DEFAULTS_CHANGES: Readonly<Record<keyof Defaults, DefaultsChange>> 
     'a few unread HTTP/2 streams no longer block their connection; HTTP/2 bodies over 4 MiB, instead of 16, are not retried, and fail with Lua or Lambda',
     DENIES,
   ),
+  strictIntentionCheck: release(
+    '"hanse k8s check" fails if intentions name pods without a sidecar, or their "*" covers only the release\'s namespace',
+  ),
 }
 
 /** Returns the options that differ, those with a risk first. */

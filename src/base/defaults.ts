@@ -188,6 +188,8 @@ export function resolveDefaults(generation = '') {
     readsServerNames: since('0.5'),
     /** A few streams that are not read leave their HTTP/2 connection usable. Envoy then buffers less of each stream. */
     isolatesHttp2Streams: since('0.5'),
+    /** A ServiceIntentions that protects nothing fails `hanse k8s check`, instead of causing a warning. */
+    strictIntentionCheck: since('0.6'),
   } as const
 }
 /** The options of a generation. */

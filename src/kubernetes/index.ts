@@ -22,7 +22,9 @@ export { egressModeOf, findEgressLabelProblem, isAudited } from './audit/policy-
 export { accessAuthMethod, accessServiceAccount } from './controller/acl/access-roles.ts'
 export { createReleaseReviewer, GUARDED_REQUESTS } from './controller/admission/release-review.ts'
 export { runController } from './controller/controller.ts'
-export { FINALIZER, hasFinalizer } from './controller/entries/entry-claims.ts'
+export { ConfigEntryOwnership, FINALIZER, hasFinalizer } from './controller/entries/entry-claims.ts'
+export { isLeftBehind } from './controller/entries/entry-copies.ts'
+export { type EndpointPod, IntentionCoverage, surveySidecars } from './controller/entries/intention-coverage.ts'
 export { parseEventMessage } from './controller/events.ts'
 export {
   expectedFederationSettings,
@@ -30,7 +32,11 @@ export {
   parseFederationKubeSecret,
   probePrimaryTls,
 } from './controller/federation/received-secret.ts'
-export { FederationMembersReply, hasFederationManagedServerCA } from './controller/federation/trust-api.ts'
+export {
+  FederationMembersReply,
+  hasFederationManagedServerCA,
+  readFederationMembers,
+} from './controller/federation/trust-api.ts'
 export { LEASE_DURATION_SECONDS } from './controller/leader.ts'
 export { currentTermOf } from './controller/lease-terms.ts'
 export { reservedServiceNames } from './controller/pod-release.ts'
@@ -68,6 +74,7 @@ export { crdManifest, portExceptionManifest } from './definitions/crd-manifests.
 export {
   CONSUL_API_GROUP,
   CUSTOM_RESOURCE_KINDS,
+  type CustomResourceKind,
   type CustomResourceObject,
   SCOPE_ANNOTATION,
 } from './definitions/custom-resources.ts'
@@ -212,5 +219,6 @@ export {
   type ServicePortSpec,
   type TrimmedKubeService,
   trimEndpointSlice,
+  trimService,
   trimServiceAccount,
 } from './registration/trimmed-objects.ts'

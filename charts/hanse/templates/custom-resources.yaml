@@ -1203,6 +1203,10 @@ spec:
           type: string
           description: Whether the config entry is in the primary datacenter
           jsonPath: .status.conditions[?(@.type=="Published")].status
+        - name: Enforceable
+          type: string
+          description: Whether the destination's pods have sidecars
+          jsonPath: .status.conditions[?(@.type=="Enforceable")].status
       schema:
         openAPIV3Schema:
           type: object

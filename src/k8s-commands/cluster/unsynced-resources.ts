@@ -58,7 +58,8 @@ export async function checkCustomResources(
   const obstacles = objects.flatMap((object) => {
     const { metadata, status } = object
     const isRejected = status?.conditions?.some(
-      (each) => each.status === 'False' && each.observedGeneration === metadata.generation,
+      (each) =>
+        each.type !== 'Enforceable' && each.status === 'False' && each.observedGeneration === metadata.generation,
     )
     if (isOthers(object) && isRejected) return []
     const unpublished = isLocal || staysLocal(object) ? undefined : unpublishedConditionOf(object)

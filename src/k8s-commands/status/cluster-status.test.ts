@@ -118,7 +118,7 @@ test('neither the status nor the check passes for a user who may not list their 
       return super.kubectl(args)
     }
   })()
-  cluster.api = async () => ({})
+  cluster.api = async ({ path }) => (path.includes('effective-config') ? [] : {})
   const problems = async (pods: boolean) =>
     (await checkClusterStatus(cluster, undefined, 0, { pods }))
       .filter(({ level, code }) => level === 'problem' && code !== 'NO_CONTROLLER_LEADER')

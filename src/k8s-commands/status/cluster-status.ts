@@ -48,6 +48,7 @@ import { checkEgressLabels } from './egress-status.ts'
 import { checkDnsProxy, describeExternalServers } from './external-status.ts'
 import { kubernetesHintOf } from './federation-hints.ts'
 import { checkGatewayServices } from './gateway-status.ts'
+import { checkIntentions } from './intention-checks.ts'
 import { checkQualifiedNameMigration } from './migration-checks.ts'
 import { checkMeshPods } from './pod-checks.ts'
 import { checkPodsAndWorkloads, type KubeEvent, type Workload } from './pod-status.ts'
@@ -189,6 +190,7 @@ async function checkRelease(
       serviceNamingFromSettings(settings).isMigrating &&
       runOnPods('namespace migration', () => checkQualifiedNameMigration(connection)),
     hasPods && runOnPods('pods in the mesh', () => checkMeshPods(connection, nowMs)),
+    hasPods && customResources && runWithServers('intentions', () => checkIntentions(connection)),
   ]
   return (await Promise.all(parts)).flatMap((findings) => findings || [])
 }

@@ -243,7 +243,7 @@ class Leader {
     if (informers) this.#startNamespacePolicyTask()
     startCatalogSyncTasks(this.#tasks, informers)
     startMultiClusterTasks(this.#tasks)
-    if (settings.customResources) this.#startCustomResourceTasks()
+    if (settings.customResources) this.#startCustomResourceTasks(informers)
     else startLocalEntryCleanup(this.#tasks)
   }
 
@@ -514,8 +514,8 @@ class Leader {
     this.#tasks.startTokenCleanup('injected pods', APPLICATION_AUTH_METHOD, () => pods.pods())
   }
 
-  #startCustomResourceTasks(): void {
+  #startCustomResourceTasks(informers: RegistrationInformers | undefined): void {
     const naming = serviceNamingFromSettings(this.#options.settings)
-    for (const kind of CUSTOM_RESOURCE_KINDS) startConfigEntryTasks(this.#tasks, kind, naming)
+    for (const kind of CUSTOM_RESOURCE_KINDS) startConfigEntryTasks(this.#tasks, kind, naming, informers)
   }
 }

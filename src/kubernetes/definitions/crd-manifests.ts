@@ -117,6 +117,13 @@ const CONDITION = {
   },
 }
 
+const ENFORCEABLE_COLUMN = {
+  name: 'Enforceable',
+  type: 'string',
+  description: "Whether the destination's pods have sidecars",
+  jsonPath: '.status.conditions[?(@.type=="Enforceable")].status',
+}
+
 /** Returns the CRD of one kind. */
 export function crdManifest(kind: CustomResourceKind): object {
   return manifestOf(kind, {
@@ -144,6 +151,7 @@ export function crdManifest(kind: CustomResourceKind): object {
         description: 'Whether the config entry is in the primary datacenter',
         jsonPath: '.status.conditions[?(@.type=="Published")].status',
       },
+      ...(kind.entryKind === 'service-intentions' ? [ENFORCEABLE_COLUMN] : []),
     ],
   })
 }

@@ -20,7 +20,8 @@ const PODS_PER_PAGE = 200
 export class RegistrationInformers {
   readonly pods: Informer<MeshPod>
   readonly services: ServiceInformers
-  readonly #includes: (namespace: string) => boolean
+  /** Whether the Services of a namespace are cached, because its pods may join the mesh. */
+  readonly includes: (namespace: string) => boolean
   readonly #all: { readonly informer: { readonly ready: Promise<void> }; replay(model: DesiredCatalogModel): void }[] =
     []
   #subscriber: { readonly model: DesiredCatalogModel; readonly onChange: () => void } | undefined
@@ -47,11 +48,11 @@ export class RegistrationInformers {
       this.#all.push({ informer, replay })
       return informer
     }
-    this.#includes = (namespace) => isNamespaceAllowed(namespace, settings)
-    const filter = ({ metadata }: KubeObject) => this.#includes(metadata.namespace ?? '')
+    this.includes = (namespace) => isNamespaceAllowed(namespace, settings)
+    const filter = ({ metadata }: KubeObject) => this.includes(metadata.namespace ?? '')
     const pods = { resource: PODS, labelSelector: INJECTED_PODS_SELECTOR, pageSize: PODS_PER_PAGE, trim: trimPod }
     this.pods = watch(pods, ({ onPod }) => onPod)
-    this.services = new ServiceInformers(this.#includes, sync, dependencies)
+    this.services = new ServiceInformers(this.includes, sync, dependencies)
     if (hasAcls) watch({ filter, resource: SERVICE_ACCOUNTS, trim: trimServiceAccount }, ({ onAccount }) => onAccount)
   }
 
@@ -64,7 +65,7 @@ export class RegistrationInformers {
   subscribe(model: DesiredCatalogModel, onChange: () => void, signal: AbortSignal): void {
     for (const { replay } of this.#all) replay(model)
     const { onService, onSlice } = model
-    this.services.subscribe({ includes: this.#includes, onService, onSlice, onChange }, signal)
+    this.services.subscribe({ includes: this.includes, onService, onSlice, onChange }, signal)
     this.#subscriber = { model, onChange }
     signal.addEventListener('abort', () => {
       if (this.#subscriber?.model === model) this.#subscriber = undefined

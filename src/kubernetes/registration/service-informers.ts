@@ -59,6 +59,14 @@ export class ServiceInformers {
     return Promise.all([this.#services.ready, this.#slices.ready])
   }
 
+  get all(): readonly TrimmedKubeService[] {
+    return this.#services.all
+  }
+
+  get slices(): readonly EndpointSlice[] {
+    return this.#slices.all
+  }
+
   /** Gives a subscriber the cached objects, and then each change until the signal aborts. */
   subscribe(subscriber: Subscriber, signal: AbortSignal): void {
     if (signal.aborted) return

@@ -121,6 +121,7 @@ function trimInitContainer(container: Container): readonly Container[] {
   return [{ name, command: flags, ...(identity && { env: [identity] }) }]
 }
 
+/** Keeps the fields of a Service that registration and the commands read. */
 export const trimService = ({ metadata, spec = {}, status }: TrimmedKubeService): TrimmedKubeService => ({
   metadata: {
     ...pick(metadata, ['name', 'namespace', 'uid', 'creationTimestamp']),

@@ -41,6 +41,7 @@ function byAge(a: CustomResourceObject, b: CustomResourceObject): number {
   return keyOf(a) < keyOf(b) ? -1 : 1
 }
 
+/** Matches the resources of one kind with their config entries. */
 export class ConfigEntryOwnership {
   /** All claims, oldest resource first. Terminating resources are sorted to the end. */
   readonly all: readonly ConfigEntryClaim[]

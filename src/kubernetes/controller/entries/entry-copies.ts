@@ -21,7 +21,7 @@ import {
   SOURCE_DATACENTER_META_KEY,
   SOURCE_RESOURCE_META_KEY,
 } from '#mesh'
-import { datacenterOfOwner, ownerNameOf, vacantOwnerIn } from '../../definitions/entry-owners.ts'
+import { datacenterOfOwner, isVacantOwner, ownerNameOf, vacantOwnerIn } from '../../definitions/entry-owners.ts'
 import type { FederationMembersReply } from '../federation/trust-api.ts'
 import { onlyRestrictionsOf } from './rejected-edits.ts'
 
@@ -94,9 +94,19 @@ export function missingGrantOf(datacenter: string, entry: ConfigEntry, view: Fed
 /** Whether a cluster's datacenter is known to have left the federation, or to lack the grant for an entry. */
 export function isBarred(owner: string, entry: ConfigEntry, view: FederationView): boolean {
   const datacenter = datacenterOfOwner(owner)
-  const records = view.members.filter((each) => each.Datacenter === datacenter)
-  const hasLeft = records.length > 0 && records.every(({ Status }) => Status !== 'active')
-  return hasLeft || missingGrantOf(datacenter, entry, view) !== undefined
+  return hasLeft(datacenter, view.members) || missingGrantOf(datacenter, entry, view) !== undefined
+}
+
+function hasLeft(datacenter: string, members: FederationView['members']): boolean {
+  const records = members.filter((each) => each.Datacenter === datacenter)
+  return records.length > 0 && records.every(({ Status }) => Status !== 'active')
+}
+
+/** Whether an entry comes from a resource that no other cluster can have: it names only this one, and ones that are gone. */
+export function isLeftBehind(entry: ConfigEntry, place: Cluster, members: FederationView['members']): boolean {
+  const owner = ownerOfEntry(entry, place)
+  const isGone = (each: string) => isVacantOwner(each) || hasLeft(datacenterOfOwner(each), members)
+  return owner !== undefined && [owner, ...copiesOf(entry)].every((each) => each === ownerNameOf(place) || isGone(each))
 }
 
 /** Whether a cluster shares this one's servers, and its lease has expired. It blocks no edit, and keeps no allow alive. */

@@ -7,17 +7,22 @@ import { type SendQuery, watchBlockingQuery, watchWithRetry } from '#client'
 import { LOCAL_KINDS } from '#mesh'
 import { Informer } from '../../api/informer.ts'
 import type { CustomResourceKind, CustomResourceObject } from '../../definitions/custom-resources.ts'
+import { isServiceIntentionsKind } from '../../definitions/namespace-rules.ts'
 import type { ServiceNaming } from '../../definitions/naming.ts'
+import type { RegistrationInformers } from '../../registration/registration-informers.ts'
 import type { LeaderTasks } from '../leader-tasks.ts'
 import type { Reconciler } from '../reconciler.ts'
 import { MessageDeduplicator } from '../repeat-filter.ts'
 import { hasExternalServers, joinsByInvitation, meetsFederationPrerequisites } from '../settings.ts'
 import { ConfigEntrySync } from './config-entries.ts'
+import { CoverageReporter } from './coverage-task.ts'
 import { localEntriesQuery, localEntryStore } from './local-stores.ts'
 import { wantsLocalEntries } from './local-sync.ts'
 import type { EntryWriter } from './publish-inputs.ts'
 
 const RESYNC_MS = 30 * SECOND_MS
+/** Polling keeps the cost of the condition `Enforceable` independent of how often pods change. */
+const COVERAGE_RESYNC_MS = 10 * SECOND_MS
 const RECHECK_MS = 3 * SECOND_MS
 /** Limits how often changes of other clusters trigger a run, which reads all entries of its kind from the primary. */
 const WATCH_PAUSE_MS = 2 * SECOND_MS
@@ -26,8 +31,13 @@ const PRIMARY_PATIENCE_MS = 5 * SECOND_MS
 /** After this long without a login at the primary, the resources report it as unreachable. */
 const LOGIN_PATIENCE_MS = 10 * SECOND_MS
 
-/** Starts the tasks that sync the custom resources of one kind. */
-export function startConfigEntryTasks(tasks: LeaderTasks, kind: CustomResourceKind, naming: ServiceNaming): void {
+/** Starts the tasks that sync the custom resources of one kind. @param informers - undefined if injection is disabled */
+export function startConfigEntryTasks(
+  tasks: LeaderTasks,
+  kind: CustomResourceKind,
+  naming: ServiceNaming,
+  informers?: RegistrationInformers,
+): void {
   const { settings, dependencies } = tasks
   const { clock, log } = dependencies
   const defaults = resolveDefaults(settings.defaults)
@@ -94,6 +104,15 @@ export function startConfigEntryTasks(tasks: LeaderTasks, kind: CustomResourceKi
   const publisher = tasks.start(`config entries of kind ${kind.entryKind}`, RESYNC_MS, publish)
   const isStalled = () => silentSinceMs !== undefined && clock.nowMs() - silentSinceMs >= PRIMARY_PATIENCE_MS
   tasks.publishers.push({ task: publisher, isReportedOnObject: () => true, isStalled })
+
+  if (!isServiceIntentionsKind(kind)) return
+  const reporter = new CoverageReporter(kind, naming, informers, sync.status)
+  const recheckCoverage = recheck(tasks, () => coverage)
+  const reportCoverage = async () => {
+    await tasks.localAclReady.promise
+    if (sync.knowsRecords && (await reporter.report(objects.all, tasks.servers.as('local')))) recheckCoverage()
+  }
+  const coverage = tasks.start('the coverage of intentions', COVERAGE_RESYNC_MS, reportCoverage, COVERAGE_RESYNC_MS)
 }
 
 /** Starts the task for a release without custom resources, whose earlier local entries would hide the federation's. */

@@ -1,8 +1,8 @@
 /**
  * Writes the finalizer and the conditions of custom resources.
  *
- * Kubernetes replaces the list of conditions as a whole, so the local task and the publish task share one writer, which
- * remembers the verdicts of both.
+ * Kubernetes replaces the list of conditions as a whole, so the tasks of a kind share one writer, which remembers the
+ * verdicts of all.
  */
 import { type Clock, errorMessageOf, type Logger } from '#base'
 import type { KubeApi, KubeObject } from '../../api/kube-api.ts'
@@ -40,7 +40,7 @@ export class NotSyncedError extends Error {
 /** What a task has found out about a resource. */
 export type Verdict = Pick<Condition, 'status' | 'reason' | 'message'>
 
-type ConditionType = 'Synced' | 'Published'
+type ConditionType = 'Synced' | 'Published' | 'Enforceable'
 export type Verdicts = Partial<Record<ConditionType, Verdict>>
 
 const PENDING: Verdict = { status: 'Unknown', reason: 'Pending', message: 'the primary has not responded yet' }
@@ -114,11 +114,12 @@ export class ResourceStatusWriter {
   }
 
   /** Records verdicts on one version of a resource, for the next `write()`. */
-  note(object: CustomResourceObject, { Synced, Published }: Verdicts): void {
+  note(object: CustomResourceObject, { Synced, Published, Enforceable }: Verdicts): void {
     const { verdicts } = this.#find(object) ?? {}
     const { generation } = object.metadata
     if (verdicts && Synced) verdicts.Synced = { ...Synced, generation }
     if (verdicts && Published) verdicts.Published = { ...Published, generation }
+    if (verdicts && Enforceable) verdicts.Enforceable = { ...Enforceable, generation }
   }
 
   /** Writes a resource's status, if it has changed. @throws the Kubernetes API's errors */
@@ -159,7 +160,7 @@ export class ResourceStatusWriter {
     const now = formatKubeTimestamp(clock.wallMs())
     const types = this.#hasPublished ? (['Synced', 'Published'] as const) : (['Synced'] as const)
     const before = object.status?.conditions ?? []
-    const conditions = types.flatMap((type) => this.#conditionOf(tracked, type, now) ?? [])
+    const conditions = [...types, 'Enforceable' as const].flatMap((type) => this.#conditionOf(tracked, type, now) ?? [])
     const changed = conditions.filter((each) => !before.includes(each))
     if (changed.length === 0 && before.some(({ type }) => type === 'Published') === this.#hasPublished) return
     for (const { type, status, message: reason } of changed) {

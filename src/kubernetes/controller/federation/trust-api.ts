@@ -72,6 +72,7 @@ export const readServerCAs = (client: HttpClient): Promise<ServerCAs | undefined
 export const hasFederationManagedServerCA = (members: FederationMembersReply | undefined): boolean =>
   members?.ServerCAs.some(({ Source }) => Source !== 'tls') === true
 
+/** Returns the federation's members; undefined if the servers keep no list. */
 export const readFederationMembers = (client: HttpClient): Promise<FederationMembersReply | undefined> =>
   readIfSupported(client, MEMBERS)
 
