@@ -176,7 +176,14 @@ function Texts() {
         onChange={setValues}
       />
       <MissingPermissionBanner right="key:write" on="app/colour" />
-      <ManagedByKubernetesNotice kind="service-resolver" name="web" meta={{ 'external-source': 'kubernetes' }} />
+      <ManagedByKubernetesNotice
+        undone={{
+          Reason: 'service-resolver/shop_web comes from the ServiceResolver shop/web in cluster "dc1"',
+          Owner: 'dc1',
+          Command: 'kubectl edit serviceresolver --namespace shop web',
+          IsConfirmed: true,
+        }}
+      />
     </section>
   )
 }

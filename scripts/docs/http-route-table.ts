@@ -122,6 +122,10 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'service:read, intention:read, mesh:read or none, [by kind](custom-resources.md)',
       'index',
     ],
+    'GET /v1/internal/entry-ownership/:kind/:name': [
+      "Lists the Kubernetes resources behind the federation's entry, and whether [a controller would undo an edit](../guides/gitops.md#edits-by-command).",
+      'service:read, intention:read, mesh:read or none, [by kind](custom-resources.md)',
+    ],
     'GET /v1/discovery-chain/:service': [
       "Compiles a service's routers, splitters and resolvers into its discovery chain.",
       'service:read',

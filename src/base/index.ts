@@ -78,6 +78,7 @@ export { type RetryDependencies, type RetryFailure, RetryLoop, type RetryPolicy 
 export { credentialHash, tokenLookupHash } from './secret-hashes.ts'
 export { FairMemoryBudget } from './shared-bytes.ts'
 export { shareEqualFields } from './shared-fields.ts'
+export * from './shell-quote.ts'
 export * from './sidecar-ports.ts'
 export { trustSystemCas } from './system-trust.ts'
 export { PerTickTaskLimiter } from './tick-budget.ts'

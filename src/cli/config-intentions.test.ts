@@ -230,13 +230,26 @@ test('on an agent without source datacenter support, the intention for all datac
   assert.match(ran.stderr, /the agent does not support intentions with a source datacenter/)
   assert.deepEqual(
     ran.asked.map(({ line }) => line),
-    [`GET ${exact}`],
+    ['GET /v1/internal/entry-ownership/service-intentions/db', `GET ${exact}`],
   )
   for (const command of ['create', 'check']) {
     const { status, asked } = await runCommand(['intention', command, ...words.slice(2)], { answers: {} })
-    assert.deepEqual([status, asked.length], [1, 1], command)
+    assert.deepEqual([status, asked.filter(({ line }) => !line.startsWith('GET'))], [1, []], command)
   }
   const path = file('all.json', JSON.stringify({ SourceName: 'web', DestinationName: 'db', Action: 'allow' }))
   const files = await runCommand(['intention', 'create', '-source-datacenter=dc2', '-file', path])
   assert.match(files.stderr, /with -file: set SourceDatacenter in the files/)
+})
+
+test("with Consul or an earlier release, an entry's Meta stops an edit", async () => {
+  const Meta = { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc2' }
+  const entry = { Kind: 'service-intentions', Name: 'db', Meta, Sources: [{ Name: 'web', Action: 'allow' }] }
+  const answers: CannedResponses = {
+    'GET /v1/internal/entry-ownership/service-intentions/db': { status: 404, body: '' },
+    'GET /v1/config/service-intentions/db': { body: JSON.stringify(entry) },
+  }
+  const ran = await runCommand('intention create -deny -source-datacenter dc1 web db'.split(' '), { answers })
+  assert.equal(ran.status, 1)
+  assert.match(ran.stderr, /cluster "dc2".*kubectl get serviceintentions.*block -source-datacenter dc1 web db\n/s)
+  assert.ok(ran.asked.every(({ line }) => line.startsWith('GET')))
 })

@@ -107,6 +107,7 @@ export const allRpcOperations: readonly AnyOperation[] = [
   configEntry.applyLocalEntry,
   configEntry.listLocalEntries,
   configEntry.listEffectiveEntries,
+  configEntry.listEntryResources,
   configEntry.applyLocalIntentions,
   configEntry.listLocalIntentions,
   configEntry.resolveServiceConfig,

@@ -289,6 +289,12 @@ export const kubernetesError = errorTable({
       `The mesh gateway has no WAN address from Service "${service}": ${reason}`,
     hint: () => 'the address is configured by meshGateway.wanAddress and meshGateway.service',
   },
+  ENTRY_OVERWRITTEN: {
+    status: 409,
+    message: ({ entry, change }: { entry: string; change: string }) =>
+      `Config entry "${entry}" was ${change} outside this cluster's resource, and the controller has restored it`,
+    hint: () => 'edit the resource instead, or shut a caller out with "hanse intention block"',
+  },
   ENTRY_TAKEN: {
     status: 409,
     message: ({ entry }: { entry: string }) =>

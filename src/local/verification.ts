@@ -18,7 +18,8 @@ const MAX_OUTPUT_BYTES = 1024 * 1024
 const POLL_MS = 50
 /** The CLI exits with the same status for every error, so specific errors are recognized by their messages. */
 const NO_INTENTION = /Intention not found/
-const INTENTIONS_IN_CONFIG_ENTRY = /cannot use legacy intention API/
+/** Only `intention create` gives the sources of an entry an ID. */
+const SOURCE_WITH_ID = /"LegacyID": "[^"]/
 const INTENTION_EXISTS = /defines ".*" more than once/
 
 export interface VerifyOptions {
@@ -192,6 +193,13 @@ export async function verifyCrossDatacenterCall(
     return false
   }
   if (!(await callUntil(at, 'answered', options))) return false
+  const entry = await command(at, ['config', 'read', '-kind=service-intentions', `-name=${pair[1]}`], options)
+  if (entry.code === 0 && !SOURCE_WITH_ID.test(entry.output)) {
+    options.print(
+      `\nSkipping the call from ${pair.join(' to ')}: you have written a config entry for the intentions of ${pair[1]}.`,
+    )
+    return true
+  }
   writeFileSync(denial, '')
   const created = await runAndPrint(at, ['intention', 'create', '-deny', ...pair], options)
   if (created.code !== 0 && INTENTION_EXISTS.test(created.output)) {
@@ -199,13 +207,6 @@ export async function verifyCrossDatacenterCall(
     // later run does not delete the user's intention.
     rmSync(denial)
     return false
-  }
-  if (created.code !== 0 && INTENTIONS_IN_CONFIG_ENTRY.test(created.output)) {
-    rmSync(denial)
-    options.print(
-      `\nSkipping the call from ${pair.join(' to ')}: you have written a config entry for the intentions of ${pair[1]}.`,
-    )
-    return true
   }
   const denied = created.code === 0 && (await callUntil(at, 'refused', options))
   const deleted = await runAndPrint(at, ['intention', 'delete', ...pair], options)

@@ -207,8 +207,16 @@ export {
   SOURCE_RESOURCE_META_KEY,
   withoutOrigin,
 } from './local/origin.ts'
+export * from './local/owners.ts'
 export { namesOnPort, type PodSidecars } from './local/pod-names.ts'
 export { API_WRITER, earlierVersionsAfter, enforcedRecord, LOCAL_KINDS } from './local/records.ts'
+export {
+  type EditedEntry,
+  entryAfterIntention,
+  findUndoneEdit,
+  kubernetesOwnerOf,
+  presumedResourcesOf,
+} from './local/undone-edits.ts'
 export { mergeExportsOfClusters, withConflictsOfClusters } from './multi-cluster/cluster-exports.ts'
 export {
   CLUSTER_SET_DOMAIN,

@@ -74,10 +74,7 @@ export const observed = (hop: HopDiagnosis): HopDiagnosis => ({ ...hop, Evidence
 export const doubted = (hop: HopDiagnosis, Doubt: string): HopDiagnosis =>
   hop.State === 'broken' && hop.Doubt === '' ? { ...hop, Doubt } : hop
 
-/** Quotes a name as a single shell word. */
-export function shellQuote(text: string): string {
-  return /^[\w.,:@%+=/-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`
-}
+export { shellQuote } from '#base'
 
 /** Formats a count: "1 instance", "2 instances". */
 export function pluralize(count: number, what: string): string {

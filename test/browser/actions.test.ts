@@ -110,16 +110,33 @@ test('L7 permissions are saved in the order set with the keyboard', async () => 
   await client.expect('DELETE', '/v1/connect/intentions/exact', { query })
 })
 
-test('an intention managed by a custom resource is read-only and shows where to edit it', async () => {
-  const Meta = { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc2' }
-  const body = { Kind: 'service-intentions', Name: 'billing', Meta, Sources: [{ Name: 'web', Action: 'deny' }] }
-  await federation.client.expect('PUT', '/v1/config', { body })
+test('intentions from a custom resource are read-only, and show what works instead, until it is gone', async () => {
+  const { client } = federation
+  const Meta = {
+    'external-source': 'kubernetes',
+    'consul.hashicorp.com/source-datacenter': 'dc2',
+    'hanse/kubernetes-resource': 'default/billing',
+  }
+  const body = { Kind: 'service-intentions', Name: 'billing', Meta, Sources: [{ Name: 'web', Action: 'allow' }] }
+  await client.expect('PUT', '/v1/internal/local-entries', { body, query: { dc: 'dc2', published: true } })
+  await client.expect('PUT', '/v1/config', { body })
   const page = await federation.open('/ui/dc1/intentions')
   await page.getByRole('link', { name: /web.*billing.*Managed by Kubernetes/ }).click()
-  await shows(page, 'kubectl get serviceintentions --all-namespaces')
+  await shows(page, 'kubectl edit serviceintentions --namespace default billing')
+  await shows(page, 'hanse intention block web billing')
   assert.equal(await page.getByLabel('allowed').isDisabled(), true)
   for (const name of ['Save', 'Delete']) assert.equal(await button(page, name).count(), 0)
   await assertUsable(page, 'an intention managed by Kubernetes')
+
+  await page.goto('/ui/dc1/intentions/create?source=job&destination=billing')
+  await page.getByLabel('denied').check()
+  await button(page, 'Create').click()
+  await shows(page, /Not saved: .*ServiceIntentions default\/billing in cluster "dc2".*intention block job billing/)
+  assert.doesNotMatch(String((await client.expect('GET', '/v1/config/service-intentions/billing')).body), /job/)
+
+  await client.expect('DELETE', '/v1/internal/local-entries/service-intentions/billing', { query: { dc: 'dc2' } })
+  await page.goto('/ui/dc1/intentions/web/billing')
+  await button(page, 'Delete').waitFor()
 })
 
 test('a config entry is updated and deleted in a secondary, whose replicas have their own indexes', async () => {
@@ -228,9 +245,13 @@ test('every config entry kind has an example that the server accepts', async () 
   assert.match(await entry.inputValue(), /"Kind": "mesh"/)
   await page.goto('/ui/dc1/config?kind=mesh')
   await shows(page, /^1 of \d+ config entries$/)
-  const body = { Kind: 'mesh', Meta: { 'external-source': 'kubernetes' } }
+  const cluster = { Name: 'blue', UID: 'blue', Release: 'consul/consul' }
+  await client.expect('PUT', '/v1/internal/kubernetes-clusters', { body: cluster })
+  const Meta = { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc1/blue' }
+  const body = { Kind: 'mesh', Meta }
   await client.expect('PUT', '/v1/config', { body })
   await page.getByRole('link', { name: /Managed by Kubernetes/ }).click()
+  await shows(page, 'hanse config delete -force')
   await shows(page, 'kubectl get mesh --all-namespaces')
   assert.equal(await button(page, 'Save').count(), 0)
   await assertUsable(page, 'a config entry managed by Kubernetes')

@@ -79,7 +79,7 @@ const INTENTIONS = [
 const MANAGED = {
   Kind: 'service-intentions',
   Name: 'recommend',
-  Meta: { 'external-source': 'kubernetes' },
+  Meta: { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc1/shop' },
   Sources: [{ Name: 'web', Action: 'deny' }],
 }
 
@@ -128,6 +128,8 @@ export async function openShop(client: HttpClient): Promise<void> {
   for (const example of SERVICES) {
     for (const [index, node] of example.nodes.entries()) await registerInstance(client, example, node, index)
   }
+  const cluster = { Name: 'shop', UID: 'shop', Release: 'consul/consul' }
+  await client.expect('PUT', '/v1/internal/kubernetes-clusters', { body: cluster })
   for (const body of [...ENTRIES, FRONT]) await client.expect('PUT', '/v1/config', { body })
   for (const { source, destination, ...body } of INTENTIONS) {
     await client.expect('PUT', '/v1/connect/intentions/exact', { query: { source, destination }, body })

@@ -60,7 +60,9 @@ before(async () => {
 
   const Service = { Service: 'my_db', Port: 5432 }
   await dc1.expect('PUT', '/v1/catalog/register', { body: { Node: 'machine', Address: '127.0.0.1', Service } })
-  const Meta = { 'external-source': 'kubernetes' }
+  const cluster = { Name: 'bank', UID: 'bank', Release: 'consul/consul' }
+  await dc1.expect('PUT', '/v1/internal/kubernetes-clusters', { body: cluster })
+  const Meta = { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc1/bank' }
   const Sources = [{ Name: 'bank_payments', Action: 'allow' }]
   await dc1.expect('PUT', '/v1/config', { body: { Kind: 'service-intentions', Name: 'bank_ledger', Meta, Sources } })
   await report(dc1, 'ingress', [http('shop_web', 3_600, 12)])

@@ -354,6 +354,11 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
     shows: /true/,
   },
   'GET /v1/effective-config/': { needs: [service('read')], path: 'service-defaults/payroll' },
+  'GET /v1/internal/entry-ownership/': {
+    needs: [service('read')],
+    path: 'service-defaults/payroll',
+    shows: /PrimaryDatacenter/,
+  },
   'PUT /v1/local-config': { needs: [mesh('write'), service('write')], body: LOCAL_RESOLVER, shows: /true/ },
   'GET /v1/local-config/': { needs: [service('read')], path: 'service-resolver' },
   'DELETE /v1/local-config/': {

@@ -146,6 +146,11 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Hanse.PortProtocols': { needs: [service('read')], args: { ServiceName: 'payroll' }, shows: DONE },
   'Hanse.KubernetesServiceList': { needs: [mesh('read')], shows: DONE },
   'Hanse.EffectiveEntryList': { needs: [service('read')], args: { Kind: 'service-defaults' } },
+  'Hanse.EntryResources': {
+    needs: [service('read')],
+    args: { Entry: { Kind: 'service-resolver', Name: 'payroll' } },
+    shows: DONE,
+  },
   'Hanse.IntentionBlockApply': {
     needs: [ALL_INTENTIONS],
     args: { Op: 'unblock', Block: { SourceName: 'hr', DestinationName: 'payroll' } },

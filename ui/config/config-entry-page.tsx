@@ -4,7 +4,7 @@
  */
 import { useState } from 'preact/hooks'
 import { CodeBlock, CodeField } from '../parts/code-field.tsx'
-import { isManagedByKubernetes, ManagedByKubernetesNotice } from '../parts/kubernetes.tsx'
+import { ManagedByKubernetesNotice, useUndoneEdit } from '../parts/kubernetes.tsx'
 import { OwnEntryNotice, useOwnEntries } from '../parts/own-entries.tsx'
 import { Page, QueryResultView } from '../parts/parts.tsx'
 import { MissingPermissionBanner, usePermission } from '../parts/permissions.tsx'
@@ -66,14 +66,15 @@ export function ConfigEntryPage({ datacenter, kind, name }: EntryProps) {
 function FederationEntry({ datacenter, kind, name }: EntryProps) {
   const path = apiPath(datacenter, CONFIG_ENTRIES_PATH, kind, name)
   const live = useLiveQuery<ConfigEntry>(path)
+  const undone = useUndoneEdit(datacenter, kind, name, live.value?.Meta)
   const needed = requiredWritePermission(kind, name)
   const mayWrite = usePermission({ datacenter, ...needed })
   return (
     <QueryResultView live={live} needs={CONFIG_READ_PERMISSIONS}>
       {(entry) =>
-        isManagedByKubernetes(entry.Meta) ? (
+        undone ? (
           <>
-            <ManagedByKubernetesNotice kind={kind} name={name} meta={entry.Meta} />
+            <ManagedByKubernetesNotice undone={undone} />
             <CodeBlock text={formatEntryJson(entry)} language="json" />
           </>
         ) : (

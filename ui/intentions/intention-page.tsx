@@ -6,7 +6,12 @@ import { useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.tsx'
 import { useRecordEditor } from '../parts/edit.ts'
 import { ConflictBanner, EditorButtons, SAVING_STATUS_TEXT } from '../parts/editor.tsx'
-import { isManagedByKubernetes, ManagedByKubernetesNotice } from '../parts/kubernetes.tsx'
+import {
+  isManagedByKubernetes,
+  ManagedByKubernetesNotice,
+  requireLastingIntention,
+  useUndoneEdit,
+} from '../parts/kubernetes.tsx'
 import { OwnEntryNotice, useOwnEntries } from '../parts/own-entries.tsx'
 import { Page, QueryResultView } from '../parts/parts.tsx'
 import { MissingPermissionBanner, usePermission } from '../parts/permissions.tsx'
@@ -22,6 +27,7 @@ import {
   intentionRequestBody,
   intentionServiceLabel,
   intentionSourceLabel,
+  requireLastingDraft,
   toIntentionDraft,
 } from './intention.ts'
 import { IntentionFields } from './intention-fields.tsx'
@@ -80,8 +86,10 @@ function Editor({ datacenter, intention, isNew }: EditorProps) {
   const [own] = useOwnEntries(datacenter, 'service-intentions').filter(
     ({ Entry }) => Entry.Name?.toLowerCase() === destination.toLowerCase(),
   )
+  const undone = useUndoneEdit(datacenter, 'service-intentions', destination, intention.Meta)
   // The form would show the datacenter's own intention, but write the federation's.
-  const isManaged = isManagedByKubernetes(intention.Meta) || (own !== undefined && !own.IsOverlay && !isNew)
+  const isOwn = own !== undefined && !isNew && (!own.IsOverlay || isManagedByKubernetes(intention.Meta))
+  const isManaged = undone !== undefined || isOwn
   const all = pageUrl(datacenter, 'intentions')
 
   const save = async (event: SubmitEvent) => {
@@ -92,6 +100,7 @@ function Editor({ datacenter, intention, isNew }: EditorProps) {
         await createIntention(datacenter, draft)
         return navigateTo(all)
       }
+      await requireLastingDraft(datacenter, draft)
       await edit.save(intentionRequestBody)
       setStatusText('Saved.')
     } catch (thrown) {
@@ -99,15 +108,14 @@ function Editor({ datacenter, intention, isNew }: EditorProps) {
     }
   }
   const remove = async () => {
+    await requireLastingIntention(datacenter, destination, draft.action === 'deny' ? undefined : draft)
     await apiRequest(intentionApiPath(datacenter, draft), { method: 'DELETE' })
     navigateTo(all)
   }
   return (
     <>
       {own && <OwnEntryNotice datacenter={datacenter} own={own} />}
-      {isManaged && !own && (
-        <ManagedByKubernetesNotice kind="service-intentions" name={destination} meta={intention.Meta} />
-      )}
+      {undone && <ManagedByKubernetesNotice undone={undone} call={draft.action === 'deny' ? undefined : draft} />}
       {!mayWrite && !isManaged && <MissingPermissionBanner right="intention:write" on={destination} />}
       {!isNew && statusText !== SAVING_STATUS_TEXT && edit.hasConflict && <ConflictBanner onMerge={edit.mergeTheirs} />}
       <form onSubmit={save}>

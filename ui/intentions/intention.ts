@@ -1,6 +1,7 @@
 /**
  * The draft type that the intention editor uses, and helpers to read and write intentions.
  */
+import { requireLastingIntention } from '../parts/kubernetes.tsx'
 import { pageUrl } from '../parts/router.ts'
 import { apiObjectExists, apiPath, apiRequest, withQueryParams } from '../server/request.ts'
 import type { Intention, IntentionPermission } from '../server/responses.ts'
@@ -77,13 +78,18 @@ export function intentionPageUrl(datacenter: string, intention: Intention): stri
   )
 }
 
+/** @throws Error if a Kubernetes controller would undo the write of a draft */
+export const requireLastingDraft = (datacenter: string, draft: IntentionDraft): Promise<void> =>
+  requireLastingIntention(datacenter, draft.destination, draft.action === 'deny' ? draft : undefined)
+
 /**
  * Creates an intention.
- * @throws Error if it already exists or is invalid
+ * @throws Error if it already exists, is invalid, or would not last
  */
 export async function createIntention(datacenter: string, draft: IntentionDraft): Promise<void> {
   const path = intentionApiPath(datacenter, draft)
   const body = JSON.stringify(intentionRequestBody(draft))
+  await requireLastingDraft(datacenter, draft)
   if (await apiObjectExists(path)) throw new Error('This intention already exists: edit it instead')
   await apiRequest(withQueryParams(path, { cas: 0 }), { method: 'PUT', body })
 }

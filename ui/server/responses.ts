@@ -253,6 +253,21 @@ export interface EffectiveEntry {
   readonly Problems?: readonly string[] | null
 }
 
+/** Why a Kubernetes controller would undo an edit of a config entry, and the command for its resource. */
+export interface UndoneEdit {
+  readonly Reason: string
+  /** The resource's cluster. */
+  readonly Owner: string
+  /** Empty if the resource no longer publishes the entry. */
+  readonly Command: string
+  /** False if only the entry's Meta suggests that the resource exists. */
+  readonly IsConfirmed: boolean
+}
+
+export interface EntryOwnership {
+  readonly Edit?: UndoneEdit | null
+}
+
 /** A service's discovery chain, compiled from its config entries. */
 export interface DiscoveryChain {
   /** True if no config entry affects the chain. */

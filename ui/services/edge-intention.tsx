@@ -12,10 +12,11 @@ import {
   intentionServiceLabel,
   intentionSourceLabel,
   isSameName,
+  requireLastingDraft,
   toIntentionDraft,
 } from '../intentions/intention.ts'
 import { Dialog } from '../parts/dialog.tsx'
-import { ManagedByKubernetesNotice } from '../parts/kubernetes.tsx'
+import { ManagedByKubernetesNotice, useUndoneEdit } from '../parts/kubernetes.tsx'
 import { OwnEntryNotice, useOwnEntries } from '../parts/own-entries.tsx'
 import { serverInfo } from '../server/facts.ts'
 import { EditConflictError, writeIfUnchanged } from '../server/overwrite.ts'
@@ -59,7 +60,9 @@ export function EdgeIntentionDialog({
     isSameName(intention.SourceName, source) &&
     isSameName(intention.DestinationName, destination)
   const exact = isExact ? intention : undefined
-  const isPlain = managed === undefined && (exact === undefined || verdict !== 'per request')
+  const undone = useUndoneEdit(datacenter, 'service-intentions', destination, managed?.Meta)
+  const isManaged = undone !== undefined || (managed !== undefined && own !== undefined)
+  const isPlain = !isManaged && (exact === undefined || verdict !== 'per request')
   // Freeze the intention as it was when the dialog opened, so that the fields do not change while the user edits them.
   const [opened] = useState(exact)
   const [isForAll, setForAll] = useState(false)
@@ -76,6 +79,7 @@ export function EdgeIntentionDialog({
     const action = form.get('action') === 'deny' ? 'deny' : 'allow'
     const draft = { ...shown, action, description: String(form.get('description') ?? '') } as const
     if (begun === undefined) return createIntention(datacenter, draft)
+    await requireLastingDraft(datacenter, draft)
     const path = intentionApiPath(serverInfo.primaryDatacenter, shown)
     await writeIfUnchanged({ path, draftOf: toIntentionDraft, shown, body: intentionRequestBody(draft) })
   }
@@ -87,10 +91,8 @@ export function EdgeIntentionDialog({
       onClose={onClose}
     >
       <p class="soft">{reasonOf(decision)}</p>
-      {own && !managed && <OwnEntryNotice datacenter={datacenter} own={own} />}
-      {managed !== undefined && (
-        <ManagedByKubernetesNotice kind="service-intentions" name={destination} meta={managed.Meta} />
-      )}
+      {own && !undone && <OwnEntryNotice datacenter={datacenter} own={own} />}
+      {undone && <ManagedByKubernetesNotice undone={undone} call={verdict === 'denied' ? undefined : pair} />}
       {children}
       {isPlain && (
         <>

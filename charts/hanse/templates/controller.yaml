@@ -81,6 +81,10 @@ rules:
   - apiGroups: [consul.hashicorp.com]
     resources: ["*"]
     verbs: [list, watch, patch]
+  # An Event on a resource reports that the controller has overwritten another client's version of its config entry.
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [get, create, patch]
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingwebhookconfigurations]
     resourceNames: [{{ $name }}-controller]

@@ -10,20 +10,22 @@ import {
   ConfigEntryQuery,
   ConfigEntryRequest,
   configEntryFromJson,
+  configEntryName,
   configEntryToJson,
   isConfigEntryKind,
 } from '#codec'
 import { configEntry } from '#endpoints'
-import { decodeEntryJson, meshError } from '#mesh'
+import { decodeEntryJson, meshError, normalizeEntry } from '#mesh'
 import { apiError } from '../errors.ts'
 import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
 import { MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { type ReadPlanRequest, type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
+import type { ReadPlanRequest, Route, RouteHandler } from '../http/route.ts'
 import { accessWriteHandler } from './access-writes.ts'
 import { parseCasIndex } from './cas-parameter.ts'
 import { kindAndName, missingEntry } from './config-paths.ts'
 import { findWriteWarnings } from './config-warnings.ts'
+import { entryOwnershipRoute, findUndoWarnings } from './entry-ownership.ts'
 import { localEntryRoutes } from './local-entries.ts'
 import { localIntentionsRoute } from './local-intentions.ts'
 import { createReadHandler, type RouteContext } from './read-route.ts'
@@ -38,6 +40,7 @@ export function configEntryRoutes(context: RouteContext): Route[] {
     },
     ...localEntryRoutes(context),
     localIntentionsRoute(context),
+    entryOwnershipRoute(context),
   ]
 }
 
@@ -48,6 +51,8 @@ function putHandler(context: RouteContext): RouteHandler {
     const body = await request.body(MAX_JSON_BODY_BYTES)
     const entry = decodeEntryJson(body.toString())
     await check(body, CONFIG_ENTRY_SCHEMAS[entry.Kind])
+    const named = { Kind: entry.Kind, Name: configEntryName(entry) }
+    const undone = await findUndoWarnings(context, request, named, () => normalizeEntry(entry))
     const written = await context.endpoints.call(
       configEntry.apply,
       {
@@ -57,7 +62,7 @@ function putHandler(context: RouteContext): RouteHandler {
       },
       request,
     )
-    if (written) warn(await findWriteWarnings(context, request, entry))
+    if (written) warn([...undone, ...(await findWriteWarnings(context, request, entry))])
     return jsonResponse(written, request.pretty)
   })
 }
@@ -132,13 +137,14 @@ function allEntries(context: RouteContext) {
 }
 
 function deleteHandler(context: RouteContext): RouteHandler {
-  return uncachedHandler(async (request) => {
+  return accessWriteHandler(context, 'Config entry', async (request, _, warn) => {
     const { kind, name } = kindAndName(request)
     if (kind === '' || name === '') throw apiError('CONFIG_ENTRY_UNNAMED', {})
     const conditional = request.query.has('cas')
     const ModifyIndex = parseCasIndex(request.query)
     if (!isConfigEntryKind(kind)) throw meshError('ENTRY_KIND', { kind })
     const { entry } = configEntryFromJson(kind, { Name: name })
+    const undone = await findUndoWarnings(context, request, { Kind: kind, Name: name }, () => undefined)
     const reply = await context.endpoints.call(
       configEntry.destroy,
       {
@@ -148,6 +154,7 @@ function deleteHandler(context: RouteContext): RouteHandler {
       },
       request,
     )
+    if (reply.Deleted) warn(undone)
     return jsonResponse(conditional ? reply.Deleted : {}, request.pretty)
   })
 }

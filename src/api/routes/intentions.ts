@@ -13,7 +13,7 @@ import {
   pointer,
 } from '#codec'
 import { intention as intentions } from '#endpoints'
-import { matchBlocks, withBlockDenies } from '#mesh'
+import { entryAfterIntention, matchBlocks, withBlockDenies } from '#mesh'
 import { apiError } from '../errors.ts'
 import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
 import { type ApiRequest, decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
@@ -21,6 +21,7 @@ import { jsonResponse } from '../http/response.ts'
 import { type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
 import { accessWriteHandler, type CheckBody } from './access-writes.ts'
 import { withCasParameter } from './cas-parameter.ts'
+import { findUndoWarnings } from './entry-ownership.ts'
 import { intentionBlocksRoute } from './intention-blocks.ts'
 import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 
@@ -135,8 +136,14 @@ function exactOf(pair: ReturnType<typeof pairOf>) {
   return { ...empty, SourceSamenessGroup: '', ...pair }
 }
 
+/** An entry from a resource has no intention with an ID, so only the routes by name can change one. */
+function undoWarningsOf(context: RouteContext, request: ApiRequest, intention: Intention, isDeletion: boolean) {
+  const named = { Kind: 'service-intentions', Name: intention.DestinationName }
+  return findUndoWarnings(context, request, named, (stored) => entryAfterIntention(stored, intention, isDeletion))
+}
+
 function putExact(context: RouteContext): RouteHandler {
-  return accessWriteHandler(context, 'Intention', async (request, check) => {
+  return accessWriteHandler(context, 'Intention', async (request, check, warn) => {
     const pair = pairOf(request)
     const given = await bodyOf(request, check)
     // Reject the request if the body and the query parameter specify different source datacenters. Using either value
@@ -150,14 +157,18 @@ function putExact(context: RouteContext): RouteHandler {
     if (given.SourcePeer !== '' && given.SourcePeer !== SourcePeer) {
       throw apiError('BAD_PARAMETER', { text: 'SourcePeer in the body and the peer in ?source must be the same' })
     }
-    await write(context, request, 'upsert', { ...given, ...pair, SourcePeer })
+    const intention = { ...given, ...pair, SourcePeer }
+    warn(await undoWarningsOf(context, request, intention, false))
+    await write(context, request, 'upsert', intention)
     return jsonResponse(true, request.pretty)
   })
 }
 
 function deleteExact(context: RouteContext): RouteHandler {
-  return uncachedHandler(async (request) => {
-    await apply(context, request, 'delete', Intention.of(pairOf(request)))
+  return accessWriteHandler(context, 'Intention', async (request, _, warn) => {
+    const intention = Intention.of(pairOf(request))
+    warn(await undoWarningsOf(context, request, intention, true))
+    await apply(context, request, 'delete', intention)
     return jsonResponse(true, request.pretty)
   })
 }

@@ -18,6 +18,7 @@ import {
   kindAndNameFromFlags,
 } from './entry-name.ts'
 import { describeOrigin, findAppliedEntry, LOCAL_FLAG, warnIfHidden, withLocalHints } from './local.ts'
+import { requireLastingEdit } from './owned-entries.ts'
 
 /** Identifies the entry from -kind and -name, or from -filename. @throws ARGUMENTS */
 async function entryOf(context: CommandContext): Promise<ConfigEntryKindAndName> {
@@ -48,6 +49,7 @@ export const command: Command = {
     ...CONFIG_ENTRY_FLAGS,
     ...CAS_FLAGS,
     ...LOCAL_FLAG,
+    force: { kind: 'bool', help: 'Delete the entry even if a Kubernetes controller may write it again' },
     filename: {
       kind: 'string',
       value: 'file',
@@ -60,10 +62,13 @@ export const command: Command = {
     const entry = await entryOf(context)
     const label = `${entry.kind}/${entry.name}`
     return withAgentApi(context, async (agent) => {
+      const doing = `Error deleting config entry ${label}`
+      if (!flags.bool('force'))
+        await requireLastingEdit(context, agent, { ...entry, doing, after: () => undefined, ifGone: 'add -force' })
       await warnOfDrains(context, agent, entry)
       const isLocal = flags.bool('local')
       const { body } = await withLocalHints(flags, entry.kind, () =>
-        agent.send(`Error deleting config entry ${label}`, 'DELETE', configEntryApiPath(entry, isLocal), { query }),
+        agent.send(doing, 'DELETE', configEntryApiPath(entry, isLocal), { query }),
       )
       const deleted = query.cas === undefined || body.toString('utf8').trim() === 'true'
       if (deleted) print(`Config entry deleted: ${label}`)

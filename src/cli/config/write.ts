@@ -12,6 +12,7 @@ import { callersThatMayGain, changedSources, deniedCallers, effectOfWrite, readS
 import { warnOfDrains } from './drain-warnings.ts'
 import { CAS_FLAGS, casQueryFromFlags, configApiRoot, configEntryNameOrDefault } from './entry-name.ts'
 import { finishChanges, LOCAL_FLAG, noteOwnEntry, withLocalHints } from './local.ts'
+import { requireLastingWrite } from './owned-entries.ts'
 
 export const command: Command = {
   name: 'config write',
@@ -38,9 +39,10 @@ federation's entry, whose denies still hold.`,
       // Other entries can outrank a deny to a wildcard, which deserves a warning also without -wait.
       const readsSources = kind === 'service-intentions' && (timeoutMs !== undefined || isWildcardName(name))
       const sourcesOf = () => (readsSources ? readSources(agent, name, isLocal) : [])
+      const doing = `Error writing config entry ${label}`
+      await requireLastingWrite(context, agent, { doing, kind, name }, entry)
       await warnOfDrains(context, agent, { kind, name }, entry)
       const sourcesBefore = await sourcesOf()
-      const doing = `Error writing config entry ${label}`
       const { body } = await withLocalHints(flags, kind, () =>
         agent.send(doing, 'PUT', configApiRoot(isLocal), { query, body: entry }),
       )

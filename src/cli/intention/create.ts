@@ -1,6 +1,7 @@
 /**
  * `hanse intention create`: creates intentions from arguments or from files.
  */
+import { foldCase } from '#base'
 import { INTENTIONS_RESOURCE, isOwnEntry } from '#client'
 import { findRepeatedKeys, Intention, ServiceIntentions } from '#codec'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
@@ -8,7 +9,15 @@ import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { effectOfIntention, namedCallers } from '../config/changed-sources.ts'
 import { configEntryApiPath } from '../config/entry-name.ts'
-import { findAppliedEntry, finishChanges, isMissingEntry, LOCAL_FLAG, withLocalHints } from '../config/local.ts'
+import {
+  bodyOfFailure,
+  findAppliedEntry,
+  finishChanges,
+  isMissingEntry,
+  LOCAL_FLAG,
+  withLocalHints,
+} from '../config/local.ts'
+import { requireLastingIntention } from '../config/owned-entries.ts'
 import { type Change, WAIT_EXITS, WAIT_FLAGS, waitTimeoutMs } from '../connect/acknowledgements.ts'
 import { readHclOrJsonFile } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
@@ -84,9 +93,11 @@ async function intentionsOf(context: CommandContext): Promise<{ intentions: Inte
   return { intentions, repeatedKeys }
 }
 
+const errorPrefixOf = (intention: Intention): string => `Error creating intention "${formatIntention(intention)}"`
+
 /** Converts a source or destination written as `<namespace>/<service>` to its catalog name, such as `prod_api`. */
 async function qualified(agent: AgentApi, given: Intention): Promise<Intention> {
-  const doing = `Error creating intention "${formatIntention(given)}"`
+  const doing = errorPrefixOf(given)
   const names = [given.SourceName, given.DestinationName]
   const [SourceName = '', DestinationName = ''] = await resolveServiceArguments(agent, doing, names, true)
   return { ...given, SourceName, DestinationName }
@@ -125,36 +136,57 @@ async function federationIntentions(agent: AgentApi, doing: string, name: string
   })
 }
 
+/** Looks up the intention with the same source and destination in the primary, because a secondary may not have it yet. */
+async function findExisting(agent: AgentApi, doing: string, intention: Intention): Promise<Intention | undefined> {
+  const { SourceName, SourceDatacenter, DestinationName } = intention
+  return (await federationIntentions(agent, doing, DestinationName)).find(
+    (each) =>
+      foldCase(each.SourceName) === foldCase(SourceName) &&
+      each.SourceDatacenter === SourceDatacenter.toLowerCase() &&
+      foldCase(each.DestinationName) === foldCase(DestinationName) &&
+      each.SourcePeer === '',
+  )
+}
+
+/** Writes an intention that has no ID. */
+async function putByName(agent: AgentApi, doing: string, intention: Intention): Promise<void> {
+  const { SourceName, SourceDatacenter, DestinationName } = intention
+  const ofDatacenter = SourceDatacenter === '' ? {} : { 'source-datacenter': SourceDatacenter }
+  const query = { source: SourceName, destination: DestinationName, ...ofDatacenter }
+  await agent.send(doing, 'PUT', EXACT_INTENTION_PATH, { query, body: bodyOf(intention) })
+}
+
 /**
  * Replaces the existing intention with the same source and destination, if there is one. All fields are overwritten, so
- * no check-and-set is needed. The existing intention is looked up in the primary datacenter, because a secondary may
- * not have replicated it yet.
+ * no check-and-set is needed.
  *
  * @returns the replaced intention
  */
 async function replace(agent: AgentApi, doing: string, intention: Intention): Promise<Intention | undefined> {
-  const { SourceName, SourceDatacenter, DestinationName } = intention
-  const known = await federationIntentions(
-    agent,
-    `${doing}: failed to look up the intention to replace`,
-    DestinationName,
-  )
-  const old = known.find(
-    (each) =>
-      each.SourceName === SourceName &&
-      each.SourceDatacenter === SourceDatacenter.toLowerCase() &&
-      each.DestinationName === DestinationName &&
-      each.SourcePeer === '',
-  )
+  const old = await findExisting(agent, `${doing}: failed to look up the intention to replace`, intention)
   if (!old) return undefined
-  if (old.ID !== '') {
-    await agent.send(doing, 'PUT', `${INTENTIONS_RESOURCE.path}/${old.ID}`, { body: bodyOf(intention) })
-    return old
-  }
-  const ofDatacenter = SourceDatacenter === '' ? {} : { 'source-datacenter': SourceDatacenter }
-  const query = { source: SourceName, destination: DestinationName, ...ofDatacenter }
-  await agent.send(doing, 'PUT', EXACT_INTENTION_PATH, { query, body: bodyOf(intention) })
+  if (old.ID === '') await putByName(agent, doing, intention)
+  else await agent.send(doing, 'PUT', `${INTENTIONS_RESOURCE.path}/${old.ID}`, { body: bodyOf(intention) })
   return old
+}
+
+/** Adds an intention with an ID, as Consul's CLI does. The servers refuse that for an entry whose sources have none. */
+async function add(agent: AgentApi, doing: string, intention: Intention): Promise<void> {
+  try {
+    await agent.send(doing, 'POST', INTENTIONS_RESOURCE.path, { body: bodyOf(intention) })
+    return
+  } catch (error) {
+    if (!bodyOfFailure(error, 500)?.includes('cannot use legacy intention API')) throw error
+  }
+  if (Object.keys(intention.Meta ?? {}).length > 0) {
+    const reason = 'the intentions of this destination were written as a config entry, whose sources have no metadata'
+    throw cliError('REQUEST_FAILED', { doing, reason, hint: 'leave out the metadata' })
+  }
+  if (await findExisting(agent, doing, intention)) {
+    const reason = 'an intention with this source and destination already exists'
+    throw cliError('REQUEST_FAILED', { doing, reason, hint: 'add -replace' })
+  }
+  await putByName(agent, doing, intention)
 }
 
 /** Writes an intention to the federation's entry. */
@@ -167,7 +199,7 @@ async function create(
   const { SourceDatacenter } = intention
   if (SourceDatacenter !== '') await requireSourceDatacenterSupport(agent, doing, SourceDatacenter)
   const replaced = flags.bool('replace') ? await replace(agent, doing, intention) : undefined
-  if (!replaced) await agent.send(doing, 'POST', INTENTIONS_RESOURCE.path, { body: bodyOf(intention) })
+  if (!replaced) await add(agent, doing, intention)
   return effectOfIntention(intention, replaced)
 }
 
@@ -195,9 +227,11 @@ export const command: Command = {
     return withAgentApi(context, async (agent) => {
       agent.reportRepeatedKeys(repeatedKeys)
       const changes: Change[] = []
-      for (const given of intentions) {
-        const intention = flags.bool('file') ? given : await qualified(agent, given)
-        const doing = `Error creating intention "${formatIntention(intention)}"`
+      const all = flags.bool('file') ? intentions : await Promise.all(intentions.map((each) => qualified(agent, each)))
+      // All are checked first, so that a refusal changes nothing.
+      for (const intention of all) await requireLastingIntention(context, agent, errorPrefixOf(intention), intention)
+      for (const intention of all) {
+        const doing = errorPrefixOf(intention)
         const write = flags.bool('local') ? createLocally : create
         const effect = await withLocalHints(flags, 'service-intentions', () => write(context, agent, doing, intention))
         print(`Created: ${formatIntention(intention)}`)

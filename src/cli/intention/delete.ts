@@ -2,11 +2,13 @@
  * `hanse intention delete`: deletes an intention.
  */
 import { isOwnEntry } from '#client'
+import { Intention } from '#codec'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { namedCallers } from '../config/changed-sources.ts'
 import { bodyOfFailure, findAppliedEntry, finishChanges, LOCAL_FLAG, withLocalHints } from '../config/local.ts'
+import { requireLastingIntention } from '../config/owned-entries.ts'
 import { type Change, WAIT_EXITS, WAIT_FLAGS, waitTimeoutMs } from '../connect/acknowledgements.ts'
 import { deleteLocally } from './local.ts'
 import {
@@ -71,10 +73,17 @@ the intentions for DESTINATION, and only that changes. The copy stays when its l
     const timeoutMs = waitTimeoutMs(flags)
     return withAgentApi(context, async (agent) => {
       const named = await qualifyIntentionArguments(agent, ERROR_PREFIX, context)
+      const [SourceName, DestinationName] = named.args
+      const SourceDatacenter = (flags.string('source-datacenter') ?? '').toLowerCase()
+      // An entry from a resource has no intention with an ID.
+      if (SourceName && DestinationName) {
+        const [, SourcePeer = '', name = SourceName] = /^peer:([^/]+)\/(.+)$/.exec(SourceName) ?? []
+        const intention = Intention.of({ SourceName: name, SourcePeer, SourceDatacenter, DestinationName })
+        await requireLastingIntention(context, agent, ERROR_PREFIX, intention, true)
+      }
       const change = await withLocalHints(flags, kind, () => {
         if (!flags.bool('local')) return remove(agent, named, timeoutMs !== undefined)
         const { source: SourceName, destination: DestinationName } = parseSourceAndDestination(named.args)
-        const SourceDatacenter = flags.string('source-datacenter') ?? ''
         return deleteLocally(context, agent, ERROR_PREFIX, { SourceName, SourceDatacenter, DestinationName })
       })
       context.print('Intention deleted.')

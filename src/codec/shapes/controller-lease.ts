@@ -35,6 +35,8 @@ export const ControllerRenewal = struct('ControllerRenewal', {
   /** The last `CatchUp` that the controller has completed, and what delays the next. */
   CaughtUp: string,
   Obstacle: string,
+  /** Whether each of the cluster's resources of a local kind has a local entry. */
+  StoresResources: bool,
 })
 export type ControllerRenewal = ReturnType<typeof ControllerRenewal.of>
 

@@ -2,7 +2,7 @@
  * Schemas of local entries: config entries that apply only in the datacenter that stores them.
  */
 import { type Kind, throwJsonTypeError } from '../schema/kind.ts'
-import { bool, bytes, clampedInt, int, list, string, struct } from '../schema/schema.ts'
+import { bool, bytes, clampedInt, int, list, pointer, string, struct } from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
 import {
   type ConfigEntry,
@@ -92,6 +92,8 @@ export const LocalEntryStatus = struct('LocalEntryStatus', {
   IsHidden: bool,
   /** The parts of the applied entry that are not in effect, and why. */
   Problems: list(string),
+  /** As in `LocalEntry`. Earlier releases leave it null. */
+  EarlierVersions: list(string),
   ModifyIndex: clampedInt,
 })
 export type LocalEntryStatus = ReturnType<typeof LocalEntryStatus.of>
@@ -123,3 +125,54 @@ export const IndexedEffectiveEntries = struct('IndexedEffectiveEntries', {
   Entries: list(EffectiveEntry),
   ...queryMeta,
 })
+
+/** A cluster's Kubernetes resource for one of the federation's entries. */
+export const EntryResource = struct('EntryResource', {
+  /** The cluster: `dc1`, or `dc1/blue` with external servers. */
+  Owner: string,
+  /** `namespace/name`; empty with flat names. */
+  Resource: string,
+  /** "present", "silent" (the controller's lease has expired), "withdrawn" (deleted, or of cluster scope) or "unknown". */
+  State: string,
+  /** The digest of the resource's content; empty if the servers do not store it. */
+  Digest: string,
+  TakesOver: bool,
+})
+export type EntryResource = ReturnType<typeof EntryResource.of>
+
+/** Asks for the resources behind an entry. */
+export const EntryResourcesRequest = struct('EntryResourcesRequest', {
+  Datacenter: string,
+  Entry: anyConfigEntry,
+  /** Set by the server that asks the other datacenters, which then report only their own clusters. */
+  IsRelayed: bool,
+  ...queryOptions,
+})
+export type EntryResourcesRequest = ReturnType<typeof EntryResourcesRequest.of>
+
+export const EntryResourcesReply = struct('EntryResourcesReply', { Resources: list(EntryResource) })
+
+/** Why a controller would undo an edit, and what works instead. */
+export const UndoneEdit = struct('UndoneEdit', {
+  Reason: string,
+  Owner: string,
+  /** The `kubectl` command for the resource; empty if the resource is withdrawn. */
+  Command: string,
+  /** The changes of the resource that equal the edit. */
+  Changes: list(string),
+  /** The arguments of `hanse intention block` for each caller that the edit shuts out. */
+  Blocks: list(string),
+  /** False if only the entry's Meta suggests that the resource exists. */
+  IsConfirmed: bool,
+})
+export type UndoneEdit = ReturnType<typeof UndoneEdit.of>
+
+/** One of the federation's entries with the resources behind it. `Entry` is null if no cluster owns it. */
+export const EntryOwnership = struct('EntryOwnership', {
+  Entry: pointer(anyConfigEntry),
+  PrimaryDatacenter: string,
+  Resources: list(EntryResource),
+  /** What becomes of an edit that keeps the entry's Meta; null if it lasts. */
+  Edit: pointer(UndoneEdit),
+})
+export type EntryOwnership = ReturnType<typeof EntryOwnership.of>

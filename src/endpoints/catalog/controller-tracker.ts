@@ -94,6 +94,11 @@ export class ControllerTracker {
     this.#observed.delete(cluster)
   }
 
+  /** Whether the holder has reported that each of its cluster's resources of a local kind has a local entry. */
+  storesResources(lease: ControllerLease): boolean {
+    return this.#lastOf(lease)?.renewal.StoresResources === true
+  }
+
   statusOf(lease: ControllerLease): ControllerStatus {
     const { renewal } = this.#lastOf(lease) ?? {}
     const silentMs = Math.ceil(this.#silentMs(lease))

@@ -46,6 +46,7 @@ import { configEntrySourceForReads, configEntrySourceForWrites } from './entry-s
 import { validateResolverSubsets } from './subset-checks.ts'
 import { hasCurrentDefaults, keepHashIfUnchanged, resolveDefaults } from './unchanged-defaults.ts'
 
+export { listEntryResources } from './entry-resources.ts'
 export { applyLocalEntry, listEffectiveEntries, listLocalEntries } from './local-entries.ts'
 export { applyLocalIntentions, listLocalIntentions } from './local-intentions.ts'
 

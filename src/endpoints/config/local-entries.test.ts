@@ -9,18 +9,28 @@ import {
   ConnectProxyConfig,
   ControllerRenewal,
   ControllerRenewalRequest,
+  EntryOwnership,
+  EntryResourcesRequest,
   FederationState,
   LocalEntryQuery,
   LocalEntryRequest,
   Node,
   NodeService,
 } from '#codec'
-import { API_WRITER, checkIntention, compileServiceChain, decodeEntryValue, normalizeAndHashEntry } from '#mesh'
+import {
+  API_WRITER,
+  checkIntention,
+  compileServiceChain,
+  decodeEntryValue,
+  findUndoneEdit,
+  normalizeAndHashEntry,
+} from '#mesh'
 import { renewControllerLease } from '../catalog/controller-leases.ts'
 import { ControllerTracker } from '../catalog/controller-tracker.ts'
 import { federation } from '../testing/fixture.ts'
 import { summarizeLocalAllows } from './callable-destinations.ts'
 import { compileWithFallback } from './chain-fallback.ts'
+import { listEntryResources } from './entry-resources.ts'
 import { configEntrySourceForReads } from './entry-source.ts'
 import { applyLocalEntry, listLocalEntries } from './local-entries.ts'
 
@@ -58,11 +68,12 @@ async function datacenter(t: TestContext) {
     read,
     put: (Entry: ConfigEntry, more?: Partial<LocalEntryRequest>) => apply('upsert', Entry, more),
     replicate: (Entry: ConfigEntry) => state.write((tx) => tx.putConfigEntry(Entry)),
-    renew: (Name: string) => {
+    renew: (Name: string, StoresResources = false) => {
       const { Cluster } = ControllerRenewal.of()
       const Renewal = ControllerRenewal.of({
         Cluster: { ...Cluster, Name },
         Pod: Name,
+        StoresResources,
         Terms: [{ ID: Name, RenewedMs: 0 }],
       })
       return endpoints.call(renewControllerLease, ControllerRenewalRequest.of({ Renewal }))
@@ -344,4 +355,27 @@ test('the first local entry waits until all servers of the datacenter support it
   const { all, put } = await datacenter(t)
   all.unaware.push({ node: 'old', datacenter: 'dc2', isHanse: true, build: '' })
   await assert.rejects(put(intentions({ web: 'deny' })), { code: 'LOCAL_ENTRIES_UNSUPPORTED' })
+})
+
+test('a lease and a record decide which edits a controller would undo', async (t) => {
+  const { all, put, apply, renew, clock } = await datacenter(t)
+  const [Entry, east] = [intentions({ web: 'allow' }, 'dc2/east'), { Cluster: 'east', IsPublished: true }]
+  const undone = async () => {
+    const { Resources } = await all.of('dc2').endpoints.call(listEntryResources, EntryResourcesRequest.of({ Entry }))
+    const ownership = EntryOwnership.of({ Entry, Resources, PrimaryDatacenter: 'dc2' })
+    const edits = { edit: 'changed', deletion: undefined } as const
+    return Object.entries(edits).flatMap(([name, edited]) => (findUndoneEdit(ownership, edited) ? name : []))
+  }
+  assert.deepEqual(await undone(), [])
+  await renew('east')
+  assert.deepEqual(await undone(), ['edit', 'deletion'])
+  await renew('east', true)
+  assert.deepEqual(await undone(), [])
+  await put(Entry, east)
+  assert.deepEqual(await undone(), ['edit', 'deletion'])
+  await clock.advance(46_000)
+  assert.deepEqual(await undone(), ['edit'])
+  await renew('east', true)
+  await apply('withdraw', Entry, east)
+  assert.deepEqual(await undone(), ['edit'])
 })

@@ -94,7 +94,8 @@ function statusOf(tx: ReadTx, layers: EntryLayers, record: LocalEntry): LocalEnt
   const IsHidden = !IsWithdrawn && contentDigest(enforced.Entry) !== contentDigest(Entry)
   const Problems = resolved && !IsWithdrawn && !IsHidden ? problemsOf(tx, layers, resolved) : []
   const EnforcedCluster = enforced.Cluster
-  return { Entry, Cluster, IsPublished, TakesOver, IsWithdrawn, EnforcedCluster, IsHidden, Problems, ModifyIndex }
+  const written = { Entry, Cluster, IsPublished, TakesOver, EarlierVersions: record.EarlierVersions ?? [] }
+  return { ...written, IsWithdrawn, EnforcedCluster, IsHidden, Problems, ModifyIndex }
 }
 
 /** Lists the local entries of one writer or of `ALL_CLUSTERS`, without overlays. */

@@ -68,7 +68,7 @@ const FORWARDED: ReadonlySet<string> = new Set(
     Hanse.ACLPreview Hanse.FederationStatus Hanse.GatewayTraffic Hanse.KubernetesServiceList Hanse.Proxies
     Hanse.ExceptionBypassList
     Hanse.GatewayAPIList Hanse.LocalIntentionsList Hanse.NamespacePolicyList Hanse.PortProtocols Hanse.RouteBackends
-    Hanse.EffectiveEntryList Hanse.LocalEntryList Hanse.ServiceLocations
+    Hanse.EffectiveEntryList Hanse.EntryResources Hanse.LocalEntryList Hanse.ServiceLocations
     Hanse.ControllerList Hanse.DatacenterTraffic Hanse.KubernetesClusterList Hanse.RoutableInstances
     Hanse.VirtualUpstreams Health.ChecksInState Health.NodeChecks Health.ServiceChecks Health.ServiceNodes
     Intention.Check Intention.Get Intention.List Intention.Match

@@ -3,7 +3,7 @@
  * watches, and fetches the requests of `-wait`. With external servers, the controller writes only while it holds the lease.
  */
 import { setMaxListeners } from 'node:events'
-import { errorMessageOf, MINUTE_MS, SECOND_MS } from '#base'
+import { errorMessageOf, MINUTE_MS, resolveDefaults, SECOND_MS } from '#base'
 import { CONTROLLER_RENEWAL_RESOURCE, clientError, type HttpClient, lacksControllerLeases } from '#client'
 import { ControllerGrant, ControllerRenewal, type ControllerTerm, type KubernetesCluster } from '#codec'
 import { CONTROLLER_LEASE } from '#mesh'
@@ -127,7 +127,9 @@ export class ServerLease {
   #renewal(): ControllerRenewal {
     const { claim, pod, terms } = this.#holder
     const { ageMs = 0, failures = [] } = this.#tasks.dependencies.watches ?? {}
+    const { defaults, customResources } = this.#tasks.settings
     return ControllerRenewal.of({
+      StoresResources: !customResources || resolveDefaults(defaults).localEntries,
       Cluster: claim,
       Pod: pod,
       Terms: terms(),

@@ -1,29 +1,4 @@
 /**
- * The names under which clusters own and share config entries: `dc1` for the cluster that runs the servers, and `dc1/blue`
- * for a named one. The controllers of Consul and of earlier releases take the latter for another datacenter, and so leave
- * its entries alone.
+ * The names under which clusters own config entries. The servers use the same ones.
  */
-
-/** Stands for the cluster of an entry that an uninstall has kept. No cluster can have this name. */
-const NOBODY = '(none)'
-
-/** Returns the name of a cluster as an owner. */
-export const ownerNameOf = ({
-  datacenter,
-  cluster,
-}: {
-  readonly datacenter: string
-  readonly cluster?: string
-}): string => (cluster ? `${datacenter}/${cluster}` : datacenter)
-
-/** Returns the datacenter of an owner. Membership and grants apply to all of its clusters. */
-export const datacenterOfOwner = (owner: string): string => owner.split('/', 1)[0] ?? owner
-
-/** Whether an owner is a cluster with external servers. */
-export const isNamedOwner = (owner: string): boolean => owner.includes('/')
-
-/** Returns the owner of the entries that an uninstall in a datacenter has kept. */
-export const vacantOwnerIn = (datacenter: string): string => ownerNameOf({ datacenter, cluster: NOBODY })
-
-/** Whether an owner is one of `vacantOwnerIn()`. */
-export const isVacantOwner = (owner: string): boolean => owner === vacantOwnerIn(datacenterOfOwner(owner))
+export { datacenterOfOwner, isNamedOwner, isVacantOwner, ownerNameOf, vacantOwnerIn } from '#mesh'

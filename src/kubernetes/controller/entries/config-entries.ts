@@ -13,6 +13,7 @@ import type { FederationView, LocalAndPrimaryDatacenters } from './entry-copies.
 import type { LocalPlace } from './local-stores.ts'
 import { type LocalRound, type PublishFeedback, syncLocalRecords, wantsLocalEntries } from './local-sync.ts'
 import { localVerdictOf } from './local-verdicts.ts'
+import { OverwriteReporter } from './overwrite-events.ts'
 import { type EntryWriter, type PublishInputs, readPrimary, reportOutage } from './publish-inputs.ts'
 import { PublishRound } from './publish-round.ts'
 import {
@@ -55,6 +56,7 @@ export class ConfigEntrySync {
   readonly #naming: ServiceNaming
   readonly #dependencies: StatusDependencies & SyncListener
   readonly #status: ResourceStatusWriter
+  readonly #overwrites: OverwriteReporter
   /** Undefined while the records are unknown. */
   #latest: (LocalRunInputs & { readonly round: LocalRound }) | undefined
   #feedback = NO_FEEDBACK
@@ -72,6 +74,7 @@ export class ConfigEntrySync {
     this.#naming = naming
     this.#dependencies = dependencies
     this.#status = new ResourceStatusWriter(kind, options.defaults.localEntries, dependencies)
+    this.#overwrites = new OverwriteReporter(kind, dependencies)
   }
 
   get status(): ResourceStatusWriter {
@@ -100,6 +103,10 @@ export class ConfigEntrySync {
     const [status, feedback] = [this.#status, this.#feedback]
     const claims = new ConfigEntryOwnership(kind, objects, ownerNameOf(place), this.#naming, keepsOrphans)
     status.track(objects)
+    this.#overwrites.retain((key) => {
+      const owner = claims.ownerOf(key)
+      return owner !== undefined && !claims.isClusterScoped(owner)
+    })
     const round = await syncLocalRecords({ ...this.#scope, claims, client, status, feedback }).catch(
       async (error: unknown) => {
         this.#latest = undefined
@@ -140,6 +147,7 @@ export class ConfigEntrySync {
       localClient,
       keepsOrphans,
       status: this.#status,
+      overwrites: this.#overwrites,
       dependencies: this.#dependencies,
       isCurrent: (key) => indexIn(this.#latest?.round, key) === indexIn(local, key),
       withdrawnHere: this.#withdrawnHere,

@@ -17,6 +17,7 @@ import {
   entryHash,
   findMissingGrant,
   INHERITED_META_KEY,
+  rankOf,
   remainsOfSilentCluster,
   SOURCE_DATACENTER_META_KEY,
   SOURCE_RESOURCE_META_KEY,
@@ -120,13 +121,6 @@ export const guardsOf = (entry: ConfigEntry): ConfigEntry | undefined =>
 /** Returns another cluster's entry with this cluster listed in it. */
 export const withOwnCopy = (stored: ConfigEntry, view: FederationView): ConfigEntry =>
   withCopies(stored, [...copiesOf(stored), ownerNameOf(view)])
-
-/**
- * Ranks a cluster: first the one that runs the primary's servers, then the primary's other clusters. A cluster's edit
- * replaces a shared entry only if the owner has a lower rank, so two clusters never undo each other's writes.
- */
-export const rankOf = (owner: string, { primaryDatacenter }: LocalAndPrimaryDatacenters): number =>
-  Number(datacenterOfOwner(owner) === primaryDatacenter) + Number(owner === primaryDatacenter)
 
 /** Whether Consul's controller may have written an entry from this named cluster. It recorded only the datacenter. */
 export function mayPredateTakeover(stored: ConfigEntry, view: FederationView): boolean {

@@ -7,7 +7,7 @@
 import { type Defaults, HanseError } from '#base'
 import type { HttpClient } from '#client'
 import type { ConfigEntry } from '#codec'
-import { copiesOf } from '#mesh'
+import { copiesOf, rankOf, replacesForeignEntry } from '#mesh'
 import type { CustomResourceObject } from '../../definitions/custom-resources.ts'
 import { datacenterOfOwner, isNamedOwner, isVacantOwner, ownerNameOf } from '../../definitions/entry-owners.ts'
 import { MIGRATE_ANNOTATION, takesOver } from './entry-claims.ts'
@@ -21,7 +21,6 @@ import {
   mayPredateTakeover,
   missingGrantOf,
   ownerOfEntry,
-  rankOf,
   replacementFor,
   withOwnCopy,
   withoutOwnCopy,
@@ -52,6 +51,8 @@ interface Source {
   readonly object: CustomResourceObject
   /** Whether a controller has synced the resource to the same entries before. */
   readonly wasSynced: boolean
+  /** Called once the primary has a version of the resource, whether or not that took a write. */
+  onPublished?(version: ConfigEntry): Promise<void>
 }
 
 /** A write that the primary denied is not retried. If permission is granted later, the periodic resync writes the entry. */
@@ -78,14 +79,21 @@ const isAdoptable = (stored: ConfigEntry, desired: ConfigEntry, place: Federatio
   isVacantOwner(ownerOfEntry(stored, place) ?? '') ||
   (mayPredateTakeover(stored, place) && (wasSynced || hasSameContent(stored, desired)))
 
-/** Writes an entry over the one that the primary has. @returns a note for the status */
+/**
+ * Writes an entry over the one that the primary has. `findUndoneEdit()` predicts when it does.
+ * @returns a note for the status
+ */
 export async function publishEntry(
   entry: ConfigEntry,
   there: ConfigEntry | undefined,
-  { object, wasSynced }: Source,
+  { object, wasSynced, onPublished }: Source,
   { client, place, defaults, narrows }: PrimaryAccess,
 ): Promise<string | undefined> {
-  const write = (next: ConfigEntry) => writeConfigEntry(next, there, place, client)
+  const write = async (next: ConfigEntry) => {
+    await writeConfigEntry(next, there, place, client)
+    await onPublished?.(next)
+  }
+  if (there && hasSameContent(there, entry)) await onPublished?.(there)
   const missingGrant = missingGrantOf(place.datacenter, entry, place)
   const owner = there && ownerOfEntry(there, place)
   const adopts = takesOver(object)
@@ -98,11 +106,10 @@ export async function publishEntry(
       if (!isListed) await write(withOwnCopy(there, place))
       return undefined
     }
-    // Without a higher rank, a listed cluster does not adopt: it would undo every edit that has not reached it yet.
     const outranks = rankOf(self, place) > rankOf(owner ?? '', place)
-    const mayReplace = outranks
-      ? adopts || isListed || (owner !== undefined && defaults.localIntentions && isBarred(owner, there, place))
-      : adopts && !isListed
+    const mayReplace =
+      replacesForeignEntry({ outranks, adopts, isListed }) ||
+      (outranks && owner !== undefined && defaults.localIntentions && isBarred(owner, there, place))
     if (!mayReplace && !isSilent(owner, place))
       throw conflict(owner, place, outranks || (!isListed && place.datacenter === place.primaryDatacenter))
     // Listing the previous owner keeps it from adopting the entry back. Consul's controller would never leave the list.

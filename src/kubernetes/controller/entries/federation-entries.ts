@@ -13,6 +13,9 @@ export type EntriesByName = ReadonlyMap<string, ConfigEntry>
 
 type Kind = Pick<CustomResourceKind, 'entryKind'>
 
+/** Marks a write as a controller's, so that the agent does not warn that a controller will undo it. */
+const PUBLISH = { publish: true }
+
 /** Returns the key of an entry in `EntriesByName`. */
 export const entryKeyOf = (entry: ConfigEntry): string => foldCase(configEntryName(entry))
 
@@ -45,7 +48,7 @@ export async function writeConfigEntry(
   client: HttpClient,
 ): Promise<void> {
   // Use check-and-set, because another client may be writing the entry concurrently.
-  const query = { dc: primaryDatacenter, cas: there?.ModifyIndex ?? 0 }
+  const query = { dc: primaryDatacenter, cas: there?.ModifyIndex ?? 0, ...PUBLISH }
   const body = configEntryToJson(entry)
   const written = await client.send('PUT', { path: '/v1/config', kind: bool }, { query, body })
   if (!written) throw new Error('the config entry was modified concurrently')
@@ -58,6 +61,8 @@ export async function deleteConfigEntry(
 ): Promise<void> {
   // Use check-and-set, so that the entry is not deleted if it has changed since its owner was checked.
   const question = { path: `/v1/config/${entry.Kind}/${encodePathSegment(configEntryName(entry))}`, kind: bool }
-  const deleted = await client.send('DELETE', question, { query: { dc: primaryDatacenter, cas: entry.ModifyIndex } })
+  const deleted = await client.send('DELETE', question, {
+    query: { dc: primaryDatacenter, cas: entry.ModifyIndex, ...PUBLISH },
+  })
   if (!deleted) throw new Error('the config entry was modified concurrently')
 }

@@ -33,6 +33,8 @@ export interface LocalRecord extends LocalWrite {
   /** The writer whose different entry applies instead: a cluster, named as an owner, or `API_WRITER`. */
   readonly hiddenBy: string | undefined
   readonly problems: readonly string[]
+  /** The digests of the cluster's earlier versions, if the servers report them. */
+  readonly earlierVersions?: readonly string[] | null
 }
 
 /** A cluster's records of one kind, by case-folded name. */
@@ -78,6 +80,7 @@ export function localEntryStore(
       isWithdrawn: status.IsWithdrawn,
       hiddenBy: isHidden ? enforced : undefined,
       problems: status.Problems ?? [],
+      earlierVersions: status.EarlierVersions,
     }
   }
   return {

@@ -15,6 +15,7 @@ import { type EntriesByName, entryKeyOf, readEntriesIn } from './federation-entr
 import type { LocalPlace } from './local-stores.ts'
 import { type LocalRound, wantsLocalEntries } from './local-sync.ts'
 import { overlayProblemsOf } from './local-verdicts.ts'
+import type { OverwriteReporter } from './overwrite-events.ts'
 import {
   failed,
   NotSyncedError,
@@ -34,6 +35,7 @@ export interface PublishInputs {
   /** A client whose token works without the primary. */
   readonly localClient: HttpClient
   readonly status: ResourceStatusWriter
+  readonly overwrites: OverwriteReporter
   readonly dependencies: StatusDependencies
   /** Whether the local task has left a record unchanged since `local`. */
   isCurrent(key: string): boolean

@@ -128,8 +128,9 @@ export class PublishRound {
     const { mode, records, errors, failures } = this.#inputs.local
     const key = entryKeyOf(entry)
     const { held, place } = this.#primary
-    const publish = () => publishEntry(entry, held.get(key), { object: claim.object, wasSynced }, this.#primary)
-    const record = records.get(key)
+    const [{ object }, found, record] = [claim, held.get(key), records.get(key)]
+    const onPublished = (version: ConfigEntry) => this.#inputs.overwrites.published(version, { object, found, record })
+    const publish = () => publishEntry(entry, found, { object, wasSynced, onPublished }, this.#primary)
     // The local servers would take a version that they have never stored for another cluster's.
     if (mode === 'entries' && (!record || errors.has(key) || failures.has(claim)))
       throw new NotSyncedError('NotSynced', "this version is published once the cluster's own servers have stored it")

@@ -1,0 +1,8 @@
+/**
+ * Quoting for the commands that messages suggest.
+ */
+
+/** Quotes a name as a single shell word. */
+export function shellQuote(text: string): string {
+  return /^[\w.,:@%+=/-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`
+}
