@@ -5,6 +5,8 @@ import assert from 'node:assert/strict'
 import { isDeepStrictEqual } from 'node:util'
 import type { TestCluster } from './cluster.ts'
 import {
+  type Block,
+  blockKeyOf,
   type Call,
   callsTo,
   contentOf,
@@ -18,8 +20,10 @@ import {
 import * as model from './model.ts'
 
 interface Behavior {
-  /** In the order of `callsTo()`. */
+  /** What the intentions alone decide, in the order of `callsTo()`. */
   readonly decisions: readonly string[]
+  /** The same with the blocks. */
+  readonly enforced: readonly string[]
   readonly route: readonly string[]
   readonly subsets: object
   readonly defaults: ReturnType<typeof model.defaults>
@@ -35,6 +39,7 @@ export interface Observation extends model.Cluster {
 type Intention = Pick<Entry & Source, 'Action' | 'Permissions' | 'JWT'> & {
   SourceName: string
   SourceDatacenter?: string
+  Meta?: Readonly<Record<string, string>>
 }
 
 interface Chain {
@@ -69,8 +74,11 @@ async function behaviorOf(cluster: TestCluster, service: string, effective: read
   const entryOf = (kind: string) => effective.find((each) => keyOf(each) === `${kind}/${service}`)
   const { Config, Expose } = essentials(sidecar?.ServiceProxy ?? assert.fail(`${service} has no sidecar`))
   const guards = entryOf('service-defaults')?.EnvoyExtensions ?? []
+  const all = matched[service] ?? []
+  const intentions = all.filter(({ Meta }) => !Meta?.['hanse/block'])
   return {
-    decisions: callsTo(service).map((call) => decide(matched[service] ?? [], call)),
+    decisions: callsTo(service).map((call) => decide(intentions, call)),
+    enforced: callsTo(service).map((call) => decide(all, call)),
     route: targetsOf(Chain),
     subsets: entryOf('service-resolver')?.Subsets ?? {},
     defaults: { protocol: Config?.protocol, guards, isExposed: Expose !== undefined },
@@ -131,6 +139,28 @@ export function assertFollowsModel(seen: Observation): void {
       subsets: model.subsets(seen, service),
       defaults: { ...defaults, guards: essentials(defaults.guards) },
     })
+  }
+}
+
+/** Asserts that a datacenter has exactly these blocks. */
+export async function assertHasBlocks(cluster: TestCluster, blocks: readonly Block[]): Promise<void> {
+  const listed = await cluster.get<Block[]>('/v1/connect/intentions/blocks')
+  assertSame(`the blocks of ${cluster.name}`, listed.map(blockKeyOf).sort(), blocks.map(blockKeyOf).sort())
+}
+
+/** Asserts that blocks deny their calls whatever the intentions say, and change no other call. */
+export async function assertBlocksHold(cluster: TestCluster, seen: Observation, blocks: readonly Block[]) {
+  for (const [service, { decisions, enforced }] of seen.services) {
+    for (const [at, call] of callsTo(service).entries()) {
+      const isBlocked = model.isBlocked(blocks, call)
+      const what = `with its blocks, ${seen.name} decides ${JSON.stringify(call)}`
+      assertSame(what, enforced[at], isBlocked ? 'deny' : decisions[at])
+      // The check knows only the caller and the destination.
+      if (!isBlocked || decisions[at] !== 'allow' || call.path !== '/' || !call.hasToken) continue
+      const query = { source: call.source, 'source-datacenter': call.datacenter, destination: service }
+      const { Allowed } = await cluster.get<{ Allowed: boolean }>('/v1/connect/intentions/check', query)
+      assertSame(`${what}, in the intention check`, Allowed, false)
+    }
   }
 }
 

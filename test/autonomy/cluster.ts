@@ -135,6 +135,11 @@ export class TestCluster {
       if (replica.owner === this.name && !this.manifests.has(key)) this.#orphans.set(key, contentOf(replica))
   }
 
+  /** An orphan that a command has edited is still one. */
+  noteEdit(key: string, edited: Entry | undefined): void {
+    if (this.#orphans.has(key)) this.#orphans.set(key, contentOf(edited))
+  }
+
   /** Like `replicas()`, but the orphans have no owner. */
   async replicasForModel(): Promise<ReadonlyMap<string, Entry>> {
     const replicas = new Map(await this.replicas())

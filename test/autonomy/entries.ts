@@ -41,6 +41,14 @@ export interface Entry {
   readonly hasCopies?: boolean
 }
 
+/** A block, as `/v1/connect/intentions/blocks` lists it. */
+export interface Block {
+  readonly SourceName: string
+  readonly SourceDatacenter?: string
+  readonly DestinationName: string
+  readonly Local?: boolean
+}
+
 export interface Call {
   readonly source: string
   readonly datacenter: string
@@ -82,6 +90,8 @@ export const callsTo = (destination: string): readonly Call[] =>
   )
 
 export const keyOf = ({ Kind, Name }: Pick<Entry, 'Kind' | 'Name'>): string => `${Kind}/${Name}`
+export const blockKeyOf = ({ SourceName, SourceDatacenter, DestinationName, Local }: Block): string =>
+  `${SourceName}${SourceDatacenter ? ` of ${SourceDatacenter}` : ''} => ${DestinationName}${Local ? ' (local)' : ''}`
 export const pick = <T>(random: Random, items: readonly T[]): T => items[random.int(items.length)]!
 export const oneIn = (random: Random, n: number) => random.int(n) === 0
 const oneToThree = <T>(random: Random, draw: () => T): T[] => Array.from({ length: 1 + random.int(3) }, draw)

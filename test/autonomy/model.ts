@@ -1,8 +1,8 @@
 /**
  * A model of the rule, which shares no code with the product: a resource governs its own cluster; where a cluster has
- * none, the federation's entry applies; the federation's denies and JWT requirements always hold.
+ * none, the federation's entry applies; the federation's denies and JWT requirements always hold; a block outranks them all.
  */
-import type { Call, Entry, Permission, Source } from './entries.ts'
+import { type Block, blockKeyOf, type Call, type Entry, type Permission, type Source } from './entries.ts'
 
 /** One cluster's situation. Entries are keyed by `Kind/Name`. */
 export interface Cluster {
@@ -21,6 +21,12 @@ export function federation({ name, manifests, replicas, mayPublish }: Cluster, k
   if (replica && replica.owner !== name) return replica
   if (manifest && !manifest.isClusterScoped) return mayPublish(manifest) ? manifest : replica
   return replica && mayPublish(replica) && !replica.hasCopies ? undefined : replica
+}
+
+/** Whether a cluster publishes its manifest over every other version of the federation's entry. */
+export function undoesEdits({ name, manifests, mayPublish }: Cluster, replica: Entry, key: string): boolean {
+  const manifest = manifests.get(key)
+  return replica.owner === name && manifest !== undefined && !manifest.isClusterScoped && mayPublish(manifest)
 }
 
 const effective = (cluster: Cluster, key: string) => cluster.manifests.get(key) ?? federation(cluster, key)
@@ -81,6 +87,37 @@ export function decision(cluster: Cluster, call: Call): 'allow' | 'deny' | 'eith
   if (first.entry.Name === own.entry.Name) return 'allow'
   const isOmitted = patternsOf(first.entry.Name).includes(own.entry.Name)
   return first.entry.JWT || (isOmitted && binding.some(restricts)) ? 'either' : 'allow'
+}
+
+/** Whether a block denies a call, whatever `decision()` says. */
+export const isBlocked = (blocks: readonly Block[], { source, datacenter, destination }: Call): boolean =>
+  blocks.some(
+    ({ SourceName, SourceDatacenter = datacenter, DestinationName }) =>
+      patternsOf(source).includes(SourceName) &&
+      patternsOf(destination).includes(DestinationName) &&
+      SourceDatacenter === datacenter,
+  )
+
+/** The blocks of all datacenters. Only a command changes them: no controller, restart, restore or promotion does. */
+export class Blocks {
+  readonly #federation = new Map<string, Block>()
+  /** By datacenter: its own blocks, and the federation's as of its last contact with the primary. */
+  readonly #local = new Map<string, Map<string, Block>>()
+  readonly #replicated = new Map<string, readonly Block[]>()
+
+  set(datacenter: string, block: Block, isSet: boolean): void {
+    const own = this.#local.get(datacenter) ?? new Map<string, Block>()
+    this.#local.set(datacenter, own)
+    const blocks = block.Local ? own : this.#federation
+    if (isSet) blocks.set(blockKeyOf(block), block)
+    else blocks.delete(blockKeyOf(block))
+  }
+
+  /** Returns the blocks that a datacenter enforces. */
+  in(datacenter: string, reachesPrimary: boolean): readonly Block[] {
+    if (reachesPrimary) this.#replicated.set(datacenter, [...this.#federation.values()])
+    return [...(this.#replicated.get(datacenter) ?? []), ...(this.#local.get(datacenter)?.values() ?? [])]
+  }
 }
 
 /** A service's discovery chain, as the weight of each target. */

@@ -13,8 +13,10 @@ import type { World } from '../recovery/world.ts'
 import { KubeServer } from '../support/kube-api.ts'
 import * as checks from './checks.ts'
 import { KINDS, TestCluster } from './cluster.ts'
-import { BASELINE, contentOf, type Entry, keyOf } from './entries.ts'
-import type { Fault, Step } from './sequence.ts'
+import { runEdit } from './commands.ts'
+import { BASELINE, type Block, blockKeyOf, contentOf, type Entry, keyOf } from './entries.ts'
+import { Blocks } from './model.ts'
+import type { Command, Fault, Step } from './sequence.ts'
 
 /** Resources that depend on each other, and entries that change their owner, need several rounds. */
 const MAX_ROUNDS = 10
@@ -27,6 +29,7 @@ class Player {
   #seen = new Map<string, checks.Observation>()
   /** The datacenter that each running one follows. */
   #primaries = new Map<string, string>()
+  readonly #blocks = new Blocks()
   #hasLostPrimary = false
 
   constructor(world: World, clusters: readonly TestCluster[]) {
@@ -66,18 +69,24 @@ class Player {
     const edited = 'entries' in step ? step.entries : []
     const details =
       'prefixes' in step ? [JSON.stringify(step.prefixes)] : edited.map(step.verb === 'delete' ? keyOf : describe)
+    if (step.verb === 'command') details.push(JSON.stringify(step.command))
+    if ('block' in step) details.push(blockKeyOf(step.block))
     this.#world.note([`${step.cluster}: ${step.verb}`, ...details].join('\n    '))
     const isReturn = step.verb === 'start' || step.verb === 'reconnect'
     const isRollback = isReturn ? this.#hasLostPrimary : step.verb === 'restore' && step.cluster === this.#world.primary
-    await this.#act(step)
+    const assertLasts = step.verb === 'command' ? await this.#command(step.command) : await this.#act(step)
     // Intentions also decide the status of defaults.
     const kinds = new Set(edited.flatMap(({ Kind, Sources }) => (Sources ? [Kind, 'service-defaults'] : Kind)))
+    if (step.verb === 'command' || 'block' in step) kinds.add('service-intentions').add('service-defaults')
     await this.#settle(kinds.size > 0 ? [...kinds] : KINDS)
+    await assertLasts?.()
     if (isRollback) for (const cluster of this.#running) await cluster.noteOrphans()
+    const blocks = await this.#replicatedBlocks()
     const [before, all] = [this.#seen, await Promise.all(this.#running.map(checks.observe))]
     this.#seen = new Map(all.map((seen) => [seen.name, seen]))
     for (const seen of all) {
       checks.assertFollowsModel(seen)
+      await checks.assertBlocksHold(this.#cluster(seen.name), seen, blocks.get(seen.name) ?? [])
       checks.assertTrueStatus(this.#cluster(seen.name), seen)
       const old = before.get(seen.name)
       if (old && edited.length > 0 && seen.name !== step.cluster) checks.assertUnaffected(old, seen, edited)
@@ -96,18 +105,50 @@ class Player {
     return lines.join('\n')
   }
 
-  async #act(step: Step): Promise<void> {
+  /** @returns the check for after the controllers have run */
+  async #command(command: Command): Promise<() => Promise<void>> {
+    const primary = this.#cluster(this.#world.primary)
+    const token = await this.#world.globalToken(primary.machine)
+    const reachable = this.#connected.flatMap(({ name }) => this.#seen.get(name) ?? [])
+    const { key, edited, outcome, assertLasts } = await runEdit(primary, token, command, reachable)
+    this.#world.note(`    ${outcome}`)
+    for (const cluster of this.#clusters) cluster.noteEdit(key, edited)
+    return assertLasts
+  }
+
+  async #act(step: Exclude<Step, { verb: 'command' }>): Promise<void> {
     const cluster = this.#cluster(step.cluster)
     if (step.verb === 'grant') {
       await this.#inPrimary('/v1/federation/grant', { Datacenter: cluster.name, ConfigWritePrefixes: step.prefixes })
       return within(MINUTE_MS, async () => assert.deepEqual(await checks.grantsOf(cluster), step.prefixes))
     }
+    if ('block' in step) return this.#block(cluster, step.verb, step.block)
     if (!('entries' in step)) return this.#fault(step.verb, cluster)
     for (const entry of step.entries) {
       if (step.verb === 'write') await this.#inPrimary('/v1/config', entry)
       else if (step.verb === 'erase') await cluster.client.expect('DELETE', `/v1/config/${keyOf(entry)}`)
       else cluster[step.verb](entry)
     }
+  }
+
+  async #block({ name, machine }: TestCluster, verb: 'block' | 'unblock', block: Block): Promise<void> {
+    const { SourceName, SourceDatacenter, DestinationName, Local } = block
+    const token = await (Local ? this.#world.adminToken(machine) : this.#world.globalToken(machine))
+    const flags = [...(Local ? ['-local'] : []), ...(SourceDatacenter ? ['-source-datacenter', SourceDatacenter] : [])]
+    await machine.hanse(token, 'intention', verb, ...flags, SourceName, DestinationName)
+    this.#blocks.set(name, block, verb === 'block')
+  }
+
+  /** Waits until each running datacenter has the blocks that the model gives it. @returns those, by datacenter */
+  async #replicatedBlocks(): Promise<ReadonlyMap<string, readonly Block[]>> {
+    const isPrimaryUp = this.#connected.some(({ name }) => name === this.#world.primary)
+    const all = new Map<string, readonly Block[]>()
+    for (const cluster of this.#running) {
+      const blocks = this.#blocks.in(cluster.name, isPrimaryUp && this.#connected.includes(cluster))
+      await within(3 * MINUTE_MS, () => checks.assertHasBlocks(cluster, blocks))
+      all.set(cluster.name, blocks)
+    }
+    return all
   }
 
   async #inPrimary(path: string, body: object): Promise<void> {

@@ -3,14 +3,23 @@
  */
 import { type Random, seededRandom } from '#base'
 import { DATACENTERS } from '../recovery/sequence.ts'
-import { API, DB, drawIntentions, type Entry, GROUPS, oneIn, pick } from './entries.ts'
+import { API, type Block, blockKeyOf, DB, drawIntentions, type Entry, GROUPS, oneIn, pick } from './entries.ts'
 
 export type Fault = 'stop' | 'start' | 'partition' | 'reconnect' | 'restart' | 'backup' | 'restore' | 'promote'
+
+/** An edit of the federation's intentions with the CLI. `config write` keeps the entry's Meta. */
+export interface Command {
+  readonly words: 'intention create' | 'intention delete' | 'config write' | 'config delete'
+  readonly destination: string
+  readonly source: { readonly Name: string; readonly Action: string }
+}
 
 /** `write` and `erase` change the federation's entry over the API. */
 export type Step = { readonly cluster: string } & (
   | { readonly verb: 'apply' | 'delete' | 'write' | 'erase'; readonly entries: readonly Entry[] }
   | { readonly verb: 'grant'; readonly prefixes: readonly string[] }
+  | { readonly verb: 'command'; readonly command: Command }
+  | { readonly verb: 'block' | 'unblock'; readonly block: Block }
   | { readonly verb: Fault }
 )
 
@@ -20,10 +29,15 @@ class Sequence {
   /** Few groups, so that the clusters' edits meet. */
   readonly #groups: readonly string[]
   readonly #applied = new Map<string, Map<string, readonly Entry[]>>(DATACENTERS.map((name) => [name, new Map()]))
+  /** Separate, so that the operator's commands do not change a seed's other steps. */
+  readonly #operator: Random
+  /** The blocks that are set, with the datacenter of each local one. */
+  readonly #blocks = new Map<string, { readonly block: Block; readonly cluster: string }>()
   #primary = 'dc1'
 
-  constructor(random: Random) {
+  constructor(random: Random, operator: Random) {
     this.#random = random
+    this.#operator = operator
     const names = Object.keys(GROUPS)
     this.#groups = ['api intentions', ...Array.from({ length: 4 }, () => pick(random, names))]
   }
@@ -34,6 +48,8 @@ class Sequence {
     this.#rollOut()
     this.#grant()
     this.#rollOut()
+    // The restore must neither bring back a block that is lifted since, nor lift one that is set since.
+    this.#block([restored], true)
     this.#fault('backup', restored)
     const episodes = [
       () => this.#outage(this.#primary),
@@ -45,6 +61,8 @@ class Sequence {
     ]
     while (episodes.length > 0) {
       this.#edits(2)
+      this.#command()
+      this.#block(DATACENTERS, true)
       episodes.splice(random.int(episodes.length), 1)[0]?.()
     }
     this.#edits(2)
@@ -106,10 +124,47 @@ class Sequence {
       this.steps.push({ verb: 'grant', cluster, prefixes: pick(this.#random, [[''], [''], ['team_'], ['team_'], []]) })
   }
 
+  /** Edits by command in the primary, mostly intentions that some cluster has a resource for. */
+  #command(name?: string): void {
+    const random = this.#operator
+    const applied = [...this.#applied.values()].flatMap((groups) => [...groups.values()].flat())
+    const destination = name ?? pick(random, [API, ...applied.flatMap(({ Name, Sources }) => (Sources ? Name : []))])
+    const words = pick(random, ['intention create', 'intention delete', 'config write', 'config delete'] as const)
+    const source = {
+      Name: pick(random, ['team_web', 'team_job', '*']),
+      Action: pick(random, ['deny', 'deny', 'allow']),
+    }
+    this.steps.push({ verb: 'command', cluster: this.#primary, command: { words, destination, source } })
+  }
+
+  /** Sets or lifts a block. A local one needs only its own datacenter. */
+  #block(running: readonly string[], hasPrimary: boolean): void {
+    const random = this.#operator
+    const liftable = [...this.#blocks].filter(([, each]) =>
+      each.block.Local ? running.includes(each.cluster) : hasPrimary,
+    )
+    if (liftable.length > 0 && oneIn(random, 3)) {
+      const [key, { block, cluster }] = pick(random, liftable)
+      this.#blocks.delete(key)
+      this.steps.push({ verb: 'unblock', cluster: block.Local ? cluster : this.#primary, block })
+      return
+    }
+    const block = {
+      SourceName: pick(random, ['team_web', 'team_web', 'team_job', 'ops_cron', 'team_*']),
+      ...(oneIn(random, 4) && { SourceDatacenter: 'dc2' }),
+      DestinationName: pick(random, ['*', API, DB]),
+      Local: !hasPrimary || oneIn(random, 2),
+    }
+    const cluster = block.Local ? pick(random, running) : this.#primary
+    this.#blocks.set(`${blockKeyOf(block)} ${block.Local && cluster}`, { block, cluster })
+    this.steps.push({ verb: 'block', cluster, block })
+  }
+
   #operate(): void {
     const entries = [drawIntentions(this.#random, pick(this.#random, [API, DB, 'team_*', '*']))]
     this.steps.push({ verb: 'write', cluster: this.#primary, entries })
     this.#edits(2)
+    this.#command(entries[0]?.Name)
     if (oneIn(this.#random, 2)) this.steps.push({ verb: 'erase', cluster: this.#primary, entries })
   }
 
@@ -119,6 +174,11 @@ class Sequence {
     const among = oneIn(this.#random, 2) ? [this.#anyBut(cluster)] : DATACENTERS
     this.#fault(isStopped ? 'stop' : 'partition', cluster)
     this.#edits(3, among)
+    if (cluster !== this.#primary) this.#command()
+    this.#block(
+      DATACENTERS.filter((name) => name !== cluster || !isStopped),
+      cluster !== this.#primary,
+    )
     during()
     this.#edits(2, among)
     this.#fault(isStopped ? 'start' : 'reconnect', cluster)
@@ -136,7 +196,7 @@ class Sequence {
 
 /** Returns a seed's steps. At their end, no cluster has a resource. */
 export function drawSteps(seed: number): readonly Step[] {
-  const sequence = new Sequence(seededRandom(seed))
+  const sequence = new Sequence(seededRandom(seed), seededRandom(seed + 1_000_000))
   sequence.play()
   return sequence.steps
 }
