@@ -4,11 +4,13 @@ import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { after, test } from 'node:test'
+import { after, type TestContext, test } from 'node:test'
 import { eventually } from '../support/eventually.ts'
+import { startMockVault } from '../support/mock-vault.ts'
 import { HANSE, Programs } from '../support/programs.ts'
+import { assertRolesAreAdopted } from './cluster-data.ts'
 import { fill, shown } from './everything.ts'
-import { defaultsOf, RELEASES, type Release, releasedProgram, SINCE_0_3, supportsEnvoy } from './released.ts'
+import { defaultsOf, RELEASES, type Release, releasedProgram, SINCE_0_3, SINCE_0_5, supportsEnvoy } from './released.ts'
 import { Place } from './server.ts'
 import { missing } from './whole.ts'
 
@@ -30,9 +32,25 @@ const isWhole = (place: Place, release: Release, before: ReadonlyMap<string, unk
     },
   )
 
-for (const release of RELEASES) {
-  test(`all data of a ${release} server survives an upgrade to this release, and a restore from its snapshot`, async () => {
-    const place = await Place.make(join(folder, `data-${release}`), {}, defaultsOf(release))
+/** Pairs each release with each provider of the mesh CA that it has. */
+const withProviders = (releases: readonly Release[]) =>
+  releases.flatMap((release) =>
+    (SINCE_0_5.includes(release) ? ['consul', 'vault'] : ['consul']).map((provider) => ({ release, provider })),
+  )
+
+const caSettings = async (context: TestContext, provider: string) =>
+  provider === 'vault' ? { connect: (await startMockVault(context)).connect } : {}
+
+/** A stored intermediate is of use only if the server also has its key. */
+async function assertSigns({ client }: Place, Provider: string): Promise<void> {
+  assert.partialDeepStrictEqual(await client.json('GET', '/v1/connect/ca/configuration'), { Provider })
+  await eventually('the CA signs', () => client.expect('GET', '/v1/agent/connect/ca/leaf/shop'))
+}
+
+for (const { release, provider } of withProviders(RELEASES)) {
+  test(`all data of a ${release} server with the CA provider ${provider} survives an upgrade, and a restore from its snapshot`, async (context) => {
+    const settings = await caSettings(context, provider)
+    const place = await Place.make(join(folder, `data-${release}-${provider}`), settings, defaultsOf(release))
     const earlier = await place.start(programs, `a server of ${release}`, releasedProgram(release))
     await fill(place.client, release)
     const before = await shown(place.client, release)
@@ -42,6 +60,7 @@ for (const release of RELEASES) {
 
     const current = await place.start(programs, 'a server of this release', HANSE)
     await isWhole(place, release, before)
+    await assertSigns(place, provider)
     await current.stop()
     if (release === '77d8d88') {
       // The upgrade migrated the stored names, so the earlier release must reject the data directory.
@@ -63,16 +82,22 @@ for (const release of RELEASES) {
     const { status, body } = await place.client.request('PUT', '/v1/snapshot', { body: snapshot })
     assert.equal(status, 200, body.toString())
     await isWhole(place, release, before)
+    await assertSigns(place, provider)
+    if (SINCE_0_5.includes(release)) await assertRolesAreAdopted(place.client)
     await restored.stop()
   })
 }
 
-for (const release of SINCE_0_3) {
-  test(`this release rebuilds a lost ${release} server, with all its data and settings, from a scheduled backup`, async () => {
-    const at = (name: string) => join(folder, `backup-${release}-${name}`)
+for (const { release, provider } of withProviders(SINCE_0_3)) {
+  test(`this release rebuilds a lost ${release} server with the CA provider ${provider}, with all its data and settings, from a scheduled backup`, async (context) => {
+    const at = (name: string) => join(folder, `backup-${release}-${provider}-${name}`)
     const recipient = execFileSync(releasedProgram(release), ['snapshot', 'keygen', at('key')], { encoding: 'utf8' })
     const backup = { recipients: [recipient.trim()], interval: '1s', directory: at('backups') }
-    const place = await Place.make(at('server'), { backup }, defaultsOf(release))
+    const place = await Place.make(
+      at('server'),
+      { backup, ...(await caSettings(context, provider)) },
+      defaultsOf(release),
+    )
     const earlier = await place.start(programs, `a server of ${release}`, releasedProgram(release))
     await fill(place.client, release)
     const before = await shown(place.client, release)
@@ -87,5 +112,6 @@ for (const release of SINCE_0_3) {
     assert.equal(code, 0, output)
     await place.start(programs, 'the rebuilt server', HANSE, flags)
     await isWhole(place, release, before)
+    await assertSigns(place, provider)
   })
 }

@@ -5,8 +5,9 @@ import { generateKeyPairSync } from 'node:crypto'
 import { systemClock, systemRandom } from '#base'
 import type { HttpClient } from '#client'
 import { createCertificate, createCertificateAuthority } from '#codec'
+import { CLUSTER_PATHS, fillCluster } from './cluster-data.ts'
 import { fillMesh, MESH_PATHS } from './mesh-data.ts'
-import { type Release, supportsEnvoy } from './released.ts'
+import { type Release, SINCE_0_5, supportsEnvoy } from './released.ts'
 
 type Write = readonly [method: string, path: string, body: unknown]
 
@@ -201,6 +202,7 @@ export async function fill(client: HttpClient, release: Release): Promise<void> 
     if (status !== 200) throw new Error(`${release}: ${method} ${path} ${JSON.stringify(body)}: ${status} ${answer}`)
   }
   if (supportsEnvoy(release)) await fillMesh(client)
+  if (SINCE_0_5.includes(release)) await fillCluster(client)
   const session = { Name: 'lock', Node: 'n1', NodeChecks: SESSION_CHECKS, Behavior: 'release', LockDelay: '1s' }
   const { ID: id } = Object(await client.json('PUT', '/v1/session/create', { body: session }))
   await client.json('PUT', `/v1/kv/locks/leader?acquire=${id}`, { body: 'n1' })
@@ -239,7 +241,11 @@ export async function shown(client: HttpClient, release: Release): Promise<Map<s
     if (status === 200) answers.set(path, JSON.parse(body.toString()))
   }
   for (const path of LISTS) await ask(path)
-  for (const path of supportsEnvoy(release) ? MESH_PATHS : []) answers.set(path, await client.json('GET', path))
+  const required = [
+    ...(supportsEnvoy(release) ? MESH_PATHS : []),
+    ...(SINCE_0_5.includes(release) ? CLUSTER_PATHS : []),
+  ]
+  for (const path of required) answers.set(path, await client.json('GET', path))
   for (const name of Object.keys(Object(answers.get('/v1/catalog/services')))) {
     await ask(`/v1/health/service/${encodeURIComponent(name)}`)
   }

@@ -13,9 +13,9 @@ const MAX_ARCHIVE_BYTES = 268_435_456
 
 /**
  * The released commits, oldest first. The first three report version 0.1.0, `298de0fd` is 0.2.0, `65b1d807` is 0.3.0,
- * and `d6af859a0` is 0.4.0.
+ * `d6af859a0` is 0.4.0, and `e0f0cb121` is 0.5.0.
  */
-export const RELEASES = ['77d8d88', 'dcb3d7b', '1fa59881', '298de0fd', '65b1d807', 'd6af859a0'] as const
+export const RELEASES = ['77d8d88', 'dcb3d7b', '1fa59881', '298de0fd', '65b1d807', 'd6af859a0', 'e0f0cb121'] as const
 export type Release = (typeof RELEASES)[number]
 
 /** Checks whether a release supports Envoy, pods, and intentions that match on the caller's datacenter. */
@@ -27,7 +27,14 @@ export const SINCE_0_3: readonly Release[] = RELEASES.slice(RELEASES.indexOf('65
 /** The releases from 0.4.0 on, which have outbound-only members and can be a cluster's external servers. */
 export const SINCE_0_4: readonly Release[] = RELEASES.slice(RELEASES.indexOf('d6af859a0'))
 
-const GENERATIONS: Readonly<Partial<Record<Release, string>>> = { '65b1d807': '0.3', d6af859a0: '0.4' }
+/** The releases from 0.5.0 on, which have local entries, roles for people, egress control and Vault as the mesh CA. */
+export const SINCE_0_5: readonly Release[] = RELEASES.slice(RELEASES.indexOf('e0f0cb121'))
+
+const GENERATIONS: Readonly<Partial<Record<Release, string>>> = {
+  '65b1d807': '0.3',
+  d6af859a0: '0.4',
+  e0f0cb121: '0.5',
+}
 
 /** Returns the generation of defaults that a new installation of a release selects, and keeps in an upgrade. */
 export const defaultsOf = (release: Release): string => GENERATIONS[release] ?? NO_DEFAULTS

@@ -2,6 +2,7 @@
  * Compares the API responses of two releases for the same data. The later release must return everything that the earlier one
  * did, and may add fields.
  */
+import { inspect } from 'node:util'
 
 /** Store indexes, which may differ without a change to the record. */
 const OF_THE_STORE = new Set(['CreateIndex', 'ModifyIndex', 'LockIndex'])
@@ -14,12 +15,15 @@ export function missing(before: ReadonlyMap<string, unknown>, now: ReadonlyMap<s
 /** A check's first run has a random delay, so it may happen only after the upgrade. */
 const isUnprobed = (field: string, value: unknown): boolean => field === 'Output' && value === ''
 
+/** Not JSON, because a response can have a 64-bit integer. */
+const show = (value: unknown): string => inspect(value, { depth: null, breakLength: Infinity })
+
 function differences(place: string, before: unknown, now: unknown): string[] {
   if (typeof before !== 'object' || before === null) {
-    return before === now ? [] : [`${place}: ${JSON.stringify(before)} → ${JSON.stringify(now)}`]
+    return before === now ? [] : [`${place}: ${show(before)} → ${show(now)}`]
   }
   if (typeof now !== 'object' || now === null || Array.isArray(before) !== Array.isArray(now)) {
-    return [`${place}: ${JSON.stringify(before)} → ${JSON.stringify(now)}`]
+    return [`${place}: ${show(before)} → ${show(now)}`]
   }
   return Object.entries(before).flatMap(([field, value]) =>
     OF_THE_STORE.has(field) || isUnprobed(field, value)
