@@ -4,21 +4,23 @@
 import { NODE } from '../../src/proxy-watch/testing/watcher-fixture.ts'
 import type { EnvoySettings, Write } from '../xds-diff/scenario.ts'
 
-/** The writes that one Envoy sees, with a default policy of deny. */
+/** The writes that one Envoy sees. */
 export interface Story {
   readonly name: string
   readonly about: string
   readonly envoy: EnvoySettings
   readonly steps: readonly (readonly Write[])[]
+  /** By default, calls without an intention are denied. */
+  readonly defaultAllow?: boolean
   /** The golden file omits the resources that are equal in this other scenario. */
   readonly base?: string
 }
 
 /** Continues a story with updates that arrive while its Envoy is connected. */
 export const continued = (base: Story, name: string, about: string, ...steps: readonly Write[][]): Story => ({
+  ...base,
   name,
   about,
-  envoy: base.envoy,
   steps: [...base.steps, ...steps],
   base: base.name,
 })

@@ -15,7 +15,8 @@ import { digest, EnvoyState, isLane } from './envoy-state.ts'
 import { goldenScenarios } from './scenarios.ts'
 
 export const GOLDEN_FOLDER = join(import.meta.dirname, 'resources')
-const GENERATIONS = DEFAULTS_GENERATIONS.slice(DEFAULTS_GENERATIONS.indexOf('0.3'))
+/** The unset generation stands for `0.2`, which differs from it only in the HTTP API. */
+const GENERATIONS = ['', ...DEFAULTS_GENERATIONS.slice(1)]
 const WIDTH = 130
 
 /** Returns the text of each file by its path. A generation has a file only where it differs from the one before. */
@@ -24,7 +25,8 @@ export async function renderGoldenFiles(): Promise<Map<string, string>> {
   let earlier = new Map<string, string>()
   for (const generation of GENERATIONS) {
     const texts = await renderGeneration(generation)
-    for (const [name, text] of texts) if (text !== earlier.get(name)) files.set(`${generation}/${name}.yaml`, text)
+    for (const [name, text] of texts)
+      if (text !== earlier.get(name)) files.set(`${generation || 'unset'}/${name}.yaml`, text)
     earlier = texts
   }
   return files

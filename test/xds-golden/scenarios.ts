@@ -1,7 +1,7 @@
 /**
  * The scenarios that have golden files: the set-ups that users run, each as small as it can be.
  */
-import { resolveDefaults } from '#base'
+import { resolveDefaults, resolveWorkloadOptions } from '#base'
 import { MIGRATION_ALIAS_DESCRIPTION } from '#mesh'
 import { ENVOY_VERSIONS } from '#xds'
 import { NAMESPACE, type Workload } from '../../src/kubernetes/registration/testing/workloads-fixture.ts'
@@ -27,19 +27,14 @@ function pods(defaults: string, workloads: readonly [Workload, ...Workload[]], .
 }
 
 function tcpCallees(defaults: string): Story[] {
+  const { hasFixedIdentity } = resolveWorkloadOptions({ defaults, qualifiedNames: true })
   const withJobs = (shop_jobs: string) => intentions('shop_db', { shop_web: 'allow', shop_jobs })
   const pod = {
     name: 'pod-tcp',
-    about: 'A transparent pod with a fixed identity and a TCP port. Each allowed caller has a lane.',
+    about: `A transparent pod with ${hasFixedIdentity ? 'a fixed identity and ' : ''}a TCP port. Each allowed caller has a lane.`,
     ...pods(defaults, [DB, WEB], withJobs('allow')),
   }
-  return [
-    pod,
-    continued(pod, 'pod-tcp-deny', 'A deny closes the lanes of one caller.', [withJobs('deny')]),
-    continued(pod, 'pod-tcp-invitation', 'Issuer checks begin when dc2 joins by invitation.', [
-      ...federate(2),
-      INVITATION,
-    ]),
+  const withPlaintext = [
     continued(
       pod,
       'pod-audit-mode-ended',
@@ -59,10 +54,19 @@ function tcpCallees(defaults: string): Story[] {
         intentions('shop_db', { shop_web: 'deny', shop_jobs: 'allow' }),
       ],
     ),
+  ]
+  return [
+    pod,
+    continued(pod, 'pod-tcp-deny', 'A deny closes the lanes of one caller.', [withJobs('deny')]),
+    continued(pod, 'pod-tcp-invitation', 'Issuer checks begin when dc2 joins by invitation.', [
+      ...federate(2),
+      INVITATION,
+    ]),
+    ...(hasFixedIdentity ? withPlaintext : []),
     continued(
       pod,
       'pod-second-service',
-      'A second Service selects the pod, and inherits the allows of its port.',
+      `A second Service selects the pod, and ${hasFixedIdentity ? 'inherits the allows of its port' : 'has its own identity'}.`,
       new Deployed([{ ...DB, secondService: 'primary' }], { defaults }).writes(),
     ),
     {
@@ -161,6 +165,32 @@ function nameMigration(defaults: string): Story[] {
   ]
 }
 
+/** What the chart installs without a generation: flat names, and no ACLs, so that calls are allowed by default. */
+function flatNames(defaults: string): Story[] {
+  if (resolveDefaults(defaults).qualifiedNames) return []
+  const web = { ...WEB, ports: [{ name: 'http', port: 80 }] }
+  const deployed = new Deployed([web, API, DB], { defaults, qualifiedNames: false })
+  const writes = [...deployed.writes(), entry('service-defaults', 'api', { Protocol: 'http' })]
+  const pod = {
+    name: 'flat-pod',
+    about: 'A pod with a flat name has a TCP port, and may call all Services by default.',
+    envoy: deployed.sidecarOf(DB),
+    steps: [writes],
+    defaultAllow: true,
+  }
+  const deny = [intentions('db', { web: 'deny' })]
+  const earlier = continued(pod, 'flat-pod-earlier-bootstrap', 'A deny reaches a pod that 0.2.0 injected.', deny)
+  const http = continued(pod, 'flat-pod-http', 'A pod with an HTTP port gets a deny for one path.', [
+    intentions('api', { web: [{ Action: 'deny', HTTP: { PathPrefix: '/admin' } }] }),
+  ])
+  return [
+    pod,
+    continued(pod, 'flat-pod-deny', 'One caller is denied.', deny),
+    { ...earlier, envoy: withEarlierBootstrap(pod.envoy) },
+    { ...http, envoy: deployed.sidecarOf(API) },
+  ]
+}
+
 function gateways(defaults: string): Story[] {
   const backends = new Deployed([API], { defaults })
   const gateway = (Kind: string, about: string, ...writes: readonly Write[]): Story => ({
@@ -256,12 +286,12 @@ const startedUnder = (defaults: string, envoy: Story['envoy']): Story['envoy'] =
 
 /** Returns the scenarios for an installation with this generation of defaults. */
 export const goldenScenarios = (defaults: string): GoldenScenario[] =>
-  [tcpCallees, httpCallees, callers, nameMigration, gateways, machines]
+  [tcpCallees, httpCallees, callers, nameMigration, flatNames, gateways, machines]
     .flatMap((stories) => stories(defaults))
-    .map(({ envoy, ...story }) => ({
+    .map(({ envoy, defaultAllow = false, ...story }) => ({
       ...story,
       defaults,
-      defaultAllow: false,
+      defaultAllow,
       envoys: [startedUnder(defaults, envoy)],
       bootstraps: [],
     }))

@@ -1,0 +1,534 @@
+# A transparent pod with an HTTP port, its lanes, and a readiness probe.
+# "same" refers to the lane above. Written by `npm run xds:golden`.
+
+Cluster exposed_cluster_8080_http:
+  xds: {version: eeb8fd57e0a3, bytes: 0d5ebe80088a}
+  type: STATIC
+  connect_timeout: 5s
+  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
+  load_assignment:
+    cluster_name: exposed_cluster_8080_http
+    endpoints: [{lb_endpoints: [{endpoint.address.socket_address: {address: 10.1.0.2, port_value: 8080}}]}]
+  typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
+    common_http_protocol_options: {idle_timeout: 3600s, max_headers_count: 10000, max_requests_per_connection: 1, max_response_headers_kb: 1024}
+    explicit_http_config.http_protocol_options.enable_trailers: true
+    "@type": HttpProtocolOptions
+Cluster held_checks:
+  xds: {version: 11d00521043b, bytes: 7c1584850b98}
+  type: STATIC
+  circuit_breakers.thresholds: [{max_connections: 1, max_pending_requests: 1024, max_requests: 2147483647, max_retries: 2147483647}]
+  metadata.typed_filter_metadata.envoy.stats_matcher: {reject_all: true, "@type": StatsMatcher}
+  load_assignment:
+    cluster_name: held_checks
+    endpoints: [{lb_endpoints: [{endpoint.address.socket_address: {address: 127.193.18.104, port_value: 20700}}]}]
+Cluster lane:1:dc1/*:shop_api:
+  xds:
+    version: '["lanes:tcp:local_app_shop_api_8080_tcp","shop_api",false,"8q7pS6gp6S2x1PjJ","dc1","*","open",[["dc1",[]]]]'
+    bytes: 5c6731c0b309
+  type: STATIC
+  connect_timeout: 5s
+  per_connection_buffer_limit_bytes: 65536
+  health_checks:
+  - timeout: 130s
+    interval: 0.500s
+    unhealthy_threshold: 1000000
+    healthy_threshold: 1
+    http_health_check: {host: held_checks, path: /1}
+    no_traffic_interval: 0.500s
+  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
+  metadata.typed_filter_metadata.envoy.stats_matcher:
+    inclusion_list.patterns:
+    - {suffix: .upstream_cx_total}
+    - {suffix: .upstream_cx_active}
+    - {suffix: .upstream_cx_connect_fail}
+    - {suffix: .upstream_cx_connect_timeout}
+    "@type": StatsMatcher
+  alt_stat_name: lanes
+  close_connections_on_host_health_failure: true
+  ignore_health_on_host_removal: true
+  load_assignment:
+    cluster_name: lanes
+    endpoints:
+    - lb_endpoints:
+      - endpoint:
+          address.socket_address: {address: 10.1.0.2, port_value: 8080}
+          health_check_config.address.socket_address: {address: 127.193.18.104, port_value: 20700}
+Cluster lane:2:*/*:shop_api:
+  xds:
+    version: '["lanes:tcp:local_app_shop_api_8080_tcp","shop_api",false,"8q7pS6gp6S2x1PjJ","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: eb2945fef69f
+  same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
+  health_checks:
+  - timeout: 130s
+    interval: 0.500s
+    unhealthy_threshold: 1000000
+    healthy_threshold: 1
+    http_health_check: {host: held_checks, path: /2}
+    no_traffic_interval: 0.500s
+Cluster lane:3:dc1/shop_web:shop_api:
+  xds:
+    version: '["lanes:tcp:local_app_shop_api_8080_tcp","shop_api",false,"8q7pS6gp6S2x1PjJ","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: c42998904e16
+  same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
+  health_checks:
+  - timeout: 130s
+    interval: 0.500s
+    unhealthy_threshold: 1000000
+    healthy_threshold: 1
+    http_health_check: {host: held_checks, path: /3}
+    no_traffic_interval: 0.500s
+Cluster lanes:tcp:local_app_shop_api_8080_tcp:
+  xds: {version: ba8c133b6601, bytes: 876cd67160cd}
+  type: STATIC
+  connect_timeout: 5s
+  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
+  transport_socket:
+    name: envoy.transport_sockets.internal_upstream
+    typed_config:
+      transport_socket: {name: envoy.transport_sockets.raw_buffer, typed_config.@type: RawBuffer}
+      "@type": InternalUpstreamTransport
+  alt_stat_name: local_app_shop_api_8080_tcp
+  load_assignment:
+    cluster_name: lanes:tcp:local_app_shop_api_8080_tcp
+    endpoints:
+    - lb_endpoints:
+      - endpoint: {address.envoy_internal_address.server_listener_name: lanes:tcp:local_app_shop_api_8080_tcp, hostname: 10.1.0.2:8080}
+Cluster local_app_shop_api_8080_tcp:
+  xds: {version: a1055b66b818, bytes: acbfee36073d}
+  type: STATIC
+  connect_timeout: 5s
+  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
+  load_assignment:
+    cluster_name: local_app_shop_api_8080_tcp
+    endpoints: [{lb_endpoints: [{endpoint.address.socket_address: {address: 10.1.0.2, port_value: 8080}}]}]
+Cluster original-destination:
+  xds: {version: 8912e6acd8be, bytes: 03ae09286487}
+  type: ORIGINAL_DST
+  connect_timeout: 5s
+  lb_policy: CLUSTER_PROVIDED
+  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
+  upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
+  upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
+Listener exposed_path_ready:10.1.0.2:20400:
+  xds: {version: 1b41dab16aa8~plain.56cc923f801ff11ee881f4a1.4a16f10ca202, bytes: bd43a71c4eca}
+  address.socket_address: {address: 10.1.0.2, port_value: 20400}
+  filter_chains:
+  - filters:
+    - name: envoy.filters.network.http_connection_manager
+      typed_config:
+        stat_prefix: exposed_path_filter_request_20400
+        route_config:
+          name: exposed_path_filter_request_20400
+          virtual_hosts:
+          - name: exposed_path_filter_request_20400
+            domains: ["*"]
+            routes:
+            - match:
+                prefix: /
+                headers: [{name: :method, string_match.safe_regex.regex: GET|HEAD}, {name: :path, string_match.exact: /ready}]
+              route: {cluster: exposed_cluster_8080_http, timeout: 0s, idle_timeout: 0s}
+              request_headers_to_remove: [x-forwarded-proto]
+        http_filters:
+        - name: envoy.filters.http.lua
+          typed_config:
+            default_source_code.inline_string: |-
+              local ALLOWED = {[":method"] = true, [":path"] = true, [":authority"] = true, [":scheme"] = true, ["accept"] = true, ["user-agent"] = true}
+              local LISTENER_PORT, PORT, CLUSTER = "20400", "8080", "exposed_cluster_8080_http"
+              local SCHEME = "http"
+
+              local function drop_headers(headers)
+                local kept, dropped = {}, {}
+                for name, value in pairs(headers) do
+                  if ALLOWED[name] then kept[name] = value elseif name ~= "x-forwarded-proto" then dropped[#dropped + 1] = name end
+                end
+                for _, name in ipairs(dropped) do headers:remove(name) end
+                return kept
+              end
+
+              local REDIRECTS = {["301"] = true, ["302"] = true, ["303"] = true, ["307"] = true, ["308"] = true}
+
+              function envoy_on_request(handle)
+                local headers = handle:headers()
+                headers:replace(":authority", (headers:get(":authority"):gsub(":" .. LISTENER_PORT .. "$", ":" .. PORT)))
+                handle:streamInfo():dynamicMetadata():set("hanse.kubelet", "request", drop_headers(headers))
+              end
+
+              local function resolve(base, reference)
+                local path, query = reference:match("^([^?]*)(.*)$")
+                local base_path = base:match("^[^?]*")
+                if path == "" then return query == "" and base or base_path .. query end
+                if path:sub(1, 1) ~= "/" then path = base_path:match("^.*/") .. path end
+                local segments, last = {}, ""
+                for segment in path:gmatch("/([^/]*)") do
+                  if segment == ".." then table.remove(segments) elseif segment ~= "." then segments[#segments + 1] = segment end
+                  last = segment
+                end
+                if last == "." or last == ".." then segments[#segments + 1] = "" end
+                return "/" .. table.concat(segments, "/") .. query
+              end
+
+              -- Points the request at the location. Returns false if the location is not on the application's port.
+              local function redirect(request, location, pod_address)
+                location = location:match("^[^#]*"):gsub("[^!-~]", function(byte) return ("%%%02X"):format(byte:byte()) end)
+                if location:sub(1, 2) == "//" then location = SCHEME .. ":" .. location end
+                local scheme, authority, rest = location:match("^(%a[%w+.-]*)://([^/?]*)(.*)$")
+                if scheme == nil then
+                  request[":path"] = resolve(request[":path"], location)
+                  return true
+                end
+                local host, port = authority:match("^(.*):(%d+)$")
+                if host == nil then host, port = authority, SCHEME == "https" and "443" or "80" end
+                if scheme:lower() ~= SCHEME or host ~= pod_address or port ~= PORT then return false end
+                request[":authority"], request[":path"] = authority, resolve("/", rest)
+                return true
+              end
+
+              local function final_status(handle, status, location)
+                local request = handle:streamInfo():dynamicMetadata():get("hanse.kubelet")["request"]
+                local pod_address = handle:streamInfo():downstreamLocalAddress():match("^(.*):%d+$")
+                for _ = 1, 9 do
+                  -- The kubelet counts a redirect that it does not follow as a success.
+                  if not redirect(request, location, pod_address) then return "200" end
+                  local response = handle:httpCall(CLUSTER, request, "", 0)
+                  status, location = response[":status"], response["location"]
+                  if not REDIRECTS[status] or type(location) ~= "string" then return tonumber(status) < 400 and "200" or status end
+                end
+                return "508"
+              end
+
+              function envoy_on_response(handle)
+                local status, location = handle:headers():get(":status"), handle:headers():get("location")
+                if not REDIRECTS[status] or location == nil then return end
+                status = final_status(handle, status, location)
+                handle:headers():replace(":status", status)
+                handle:headers():remove("location")
+              end
+            "@type": Lua
+        - {name: envoy.filters.http.router, typed_config.@type: Router}
+        tracing.random_sampling: {}
+        http_protocol_options:
+          accept_http_10: true
+          default_host_for_http_10: unknown.invalid
+          enable_trailers: true
+          ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
+        http2_protocol_options.max_concurrent_streams: 1024
+        stream_idle_timeout: 300s
+        max_request_headers_kb: 60
+        common_http_protocol_options: {idle_timeout: 3600s, max_headers_count: 100}
+        request_headers_timeout: 10s
+        "@type": HttpConnectionManager
+    name: (other)
+  socket_options:
+  - {level: "1", name: "9", int_value: "1"}
+  - {level: "6", name: "4", int_value: "60"}
+  - {level: "6", name: "5", int_value: "15"}
+  - {level: "6", name: "6", int_value: "4"}
+  traffic_direction: INBOUND
+Listener lanes:tcp:local_app_shop_api_8080_tcp:
+  xds: {version: 08bf2a05254b~plain.df359f4143337feeb483f653.794e1853bc16, bytes: 582a1ba360f3}
+  filter_chains:
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config: {stat_prefix: lanes, cluster: lane:1:dc1/*:shop_api, idle_timeout: 0s, "@type": TcpProxy}
+    name: lane:1:dc1/*:shop_api
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config: {stat_prefix: lanes, cluster: lane:2:*/*:shop_api, idle_timeout: 0s, "@type": TcpProxy}
+    name: lane:2:*/*:shop_api
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config: {stat_prefix: lanes, cluster: lane:3:dc1/shop_web:shop_api, idle_timeout: 0s, "@type": TcpProxy}
+    name: lane:3:dc1/shop_web:shop_api
+  - {filters: [{name: envoy.filters.network.direct_response, typed_config.@type: Config}], name: closed}
+  per_connection_buffer_limit_bytes: 65536
+  internal_listener: {}
+  stat_prefix: lanes
+  filter_chain_matcher:
+    matcher_list.matchers:
+    - predicate.single_predicate:
+        input: {name: caller, typed_config: {key: hanse.lane_caller, "@type": FilterStateInput}}
+        value_match.safe_regex: {google_re2: {}, regex: "spiffe://[^/]+/ns/default/dc/(?i:dc1)/svc/(?:(?i:shop_web))"}
+      on_match.action: {name: lane:3:dc1/shop_web:shop_api, typed_config: {value: lane:3:dc1/shop_web:shop_api, "@type": StringValue}}
+    - predicate.single_predicate:
+        input: {name: caller, typed_config: {key: hanse.lane_caller, "@type": FilterStateInput}}
+        value_match.safe_regex: {google_re2: {}, regex: "spiffe://[^/]+/ns/default/dc/(?i:dc1)/svc/(?:[^/]+)"}
+      on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
+    - predicate.single_predicate:
+        input: {name: caller, typed_config: {key: hanse.lane_caller, "@type": FilterStateInput}}
+        value_match.safe_regex: {google_re2: {}, regex: "spiffe://[^/]+/ns/default/dc/[^/]+/svc/(?:(?i:shop_web))"}
+      on_match.action: {name: lane:2:*/*:shop_api, typed_config: {value: lane:2:*/*:shop_api, "@type": StringValue}}
+    - predicate.single_predicate:
+        input: {name: caller, typed_config: {key: hanse.lane_caller, "@type": FilterStateInput}}
+        value_match.safe_regex: {google_re2: {}, regex: "spiffe://[^/]+/ns/default/dc/[^/]+/svc/(?:[^/]+)"}
+      on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
+    on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
+Listener mesh_gateways:
+  xds: {version: 876a3c7c74a8~plain.708d60153b595921ea04da0b.b0bbeaef7c6c, bytes: d993a3d2bd79}
+  filter_chains:
+  - filters:
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection:
+        - object_key: envoy.tcp_proxy.cluster
+          format_string.text_format_source.inline_string: "%DYNAMIC_METADATA(hanse_mesh_gateways:cluster)%"
+        "@type": Config
+    - name: envoy.filters.network.tcp_proxy
+      typed_config: {stat_prefix: mesh_gateways, cluster: "", max_connect_attempts: 4, idle_timeout: 0s, "@type": TcpProxy}
+    name: (other)
+  internal_listener: {}
+  stat_prefix: mesh_gateways
+Listener named_destinations:
+  xds: {version: 9fc7fa0a9e5e~plain.2993e25384c0232843fab242.6f11ecfb7613, bytes: 81bbe3b357f9}
+  address.pipe.path: "@hanse-destinations-5c238f685ed7071e"
+  filter_chains:
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: upstream.original-destination
+        cluster: original-destination
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config: {expression: response.size <= 7, "@type": ExpressionFilter}
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: (default)
+  listener_filters:
+  - {name: envoy.filters.listener.proxy_protocol, typed_config.@type: ProxyProtocol}
+  - {name: envoy.filters.listener.tls_inspector, typed_config.@type: TlsInspector}
+  - {name: envoy.filters.listener.http_inspector, typed_config.@type: HttpInspector}
+  traffic_direction: OUTBOUND
+  access_log:
+  - name: hanse_denials
+    filter.response_flag_filter.flags: [NR]
+    typed_config:
+      common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+      "@type": TcpGrpcAccessLogConfig
+  stat_prefix: named_destinations
+  enable_reuse_port: false
+  filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
+Listener named_destinations_tls:
+  xds: {version: 4e4758f07712~plain.598ac4dd993983b9fdc01d74.7096aee0fc75, bytes: 5cf305685a50}
+  address.pipe.path: "@hanse-destinations-ea922e1b2fecf19e"
+  filter_chains:
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: upstream.original-destination
+        cluster: original-destination
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config: {expression: response.size <= 7, "@type": ExpressionFilter}
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: (default)
+  listener_filters:
+  - {name: envoy.filters.listener.proxy_protocol, typed_config.@type: ProxyProtocol}
+  - {name: envoy.filters.listener.tls_inspector, typed_config.@type: TlsInspector}
+  traffic_direction: OUTBOUND
+  access_log:
+  - name: hanse_denials
+    filter.response_flag_filter.flags: [NR]
+    typed_config:
+      common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+      "@type": TcpGrpcAccessLogConfig
+  stat_prefix: named_destinations_tls
+  enable_reuse_port: false
+  filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
+Listener open_connections:
+  xds: {version: 7c9823c2a5e6~plain.64ad03bd30b90b9c3b3d94c8.dd80f04790df, bytes: 5958a9925110}
+  address.socket_address: {address: 127.193.18.104, port_value: 20700}
+  filter_chains:
+  - filters:
+    - name: envoy.filters.network.http_connection_manager
+      typed_config:
+        stat_prefix: open_connections
+        rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: open_connections}
+        http_filters:
+        - {name: hanse_reconnect_b6073da3fed4, typed_config.@type: Lua, disabled: true}
+        - name: envoy.filters.http.lua
+          typed_config:
+            default_source_code.inline_string: |-
+              local lanes, count = {}, 0
+              function envoy_on_request(handle)
+                if not handle:metadata():get("hold") then return end
+                local client = handle:streamInfo():downstreamDirectRemoteAddress()
+                local lane = tonumber(handle:headers():get(":path"):sub(2)) or 0
+                if lanes[client] ~= lane then
+                  if count >= 2048 then lanes, count = {}, 0 end
+                  lanes[client], count = lane, count + 1
+                  return
+                end
+                local request = {[":method"] = "GET", [":path"] = "/queue", [":authority"] = "held_checks"}
+                pcall(handle.httpCall, handle, "held_checks", request, nil, 120000)
+              end
+            "@type": Lua
+        - {name: envoy.filters.http.fault, typed_config.@type: HTTPFault}
+        - {name: envoy.filters.http.router, typed_config.@type: Router}
+        tracing.random_sampling: {}
+        http_protocol_options:
+          accept_http_10: true
+          default_host_for_http_10: unknown.invalid
+          enable_trailers: true
+          ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
+        http2_protocol_options.max_concurrent_streams: 2147483647
+        upgrade_configs: [{upgrade_type: websocket}]
+        stream_idle_timeout: 0s
+        max_request_headers_kb: 1024
+        common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
+        request_headers_timeout: 0s
+        "@type": HttpConnectionManager
+    name: (other)
+  metadata.filter_metadata.hanse.cluster: held_checks
+Listener outbound_listener:127.0.0.1:15001:
+  xds: {version: c0a28873a62b~plain.e10f452cc499d6ccb998bf97.a0f72df42983, bytes: a37e0dd38d80}
+  address.socket_address: {address: 127.0.0.1, port_value: 15001}
+  filter_chains:
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config: {stat_prefix: named_destinations, cluster: named_destinations, idle_timeout: 0s, "@type": TcpProxy}
+    name: named_destinations
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config: {stat_prefix: named_destinations_tls, cluster: named_destinations_tls, idle_timeout: 0s, "@type": TcpProxy}
+    name: named_destinations_tls
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: upstream.original-destination
+        cluster: original-destination
+        access_log:
+        - name: hanse_denials
+          filter.extension_filter:
+            name: envoy.access_loggers.extension_filters.cel
+            typed_config: {expression: response.size <= 7, "@type": ExpressionFilter}
+          typed_config:
+            common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+            "@type": TcpGrpcAccessLogConfig
+        idle_timeout: 0s
+        "@type": TcpProxy
+    name: (default)
+  listener_filters: [{name: envoy.filters.listener.original_dst, typed_config.@type: OriginalDst}]
+  traffic_direction: OUTBOUND
+  access_log:
+  - name: hanse_denials
+    filter.response_flag_filter.flags: [NR]
+    typed_config:
+      common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+      "@type": TcpGrpcAccessLogConfig
+  filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
+Listener public_listener:10.1.0.2:20000:
+  xds: {version: 2230b8fae402~plain.51945a14379342f27dbf9770.b015ee1c0038, bytes: 2eddb650fece}
+  address.socket_address: {address: 10.1.0.2, port_value: 20000}
+  filter_chains:
+  - filters:
+    - name: hanse_lane_caller
+      typed_config:
+        on_downstream_tls_handshake:
+        - object_key: hanse.lane_caller
+          format_string.text_format_source.inline_string: "%DOWNSTREAM_PEER_URI_SAN%"
+          shared_with_upstream: ONCE
+          factory_key: envoy.hashable_string
+        "@type": Config
+    - {name: connect_authz:shop_api, config_discovery: {config_source: {ads: {}, resource_api_version: V3}, type_urls: [RBAC]}}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: public_listener
+        cluster: lanes:tcp:local_app_shop_api_8080_tcp
+        idle_timeout: 0s
+        upstream_connect_mode: ON_DOWNSTREAM_TLS_HANDSHAKE
+        max_early_data_bytes: 16384
+        "@type": TcpProxy
+    transport_socket:
+      name: tls
+      typed_config:
+        common_tls_context:
+          tls_params.ecdh_curves: [X25519MLKEM768, X25519, P-256]
+          tls_certificate_sds_secret_configs: [{name: leaf:shop_api, sds_config: {ads: {}, resource_api_version: V3}}]
+          combined_validation_context:
+            default_validation_context: {}
+            validation_context_sds_secret_config: {name: handshake:shop_api, sds_config: {ads: {}, resource_api_version: V3}}
+        require_client_certificate: true
+        "@type": DownstreamTlsContext
+    name: local_app_shop_api_8080_tcp
+    transport_socket_connect_timeout: 60s
+  - {filters: [{name: envoy.filters.network.direct_response, typed_config.@type: Config}], name: closed}
+  listener_filters:
+  - name: permissive_mtls
+    config_discovery: {config_source: {ads: {}, resource_api_version: V3}, type_urls: [OriginalDst, LocalRateLimit]}
+  - name: envoy.filters.listener.tls_inspector
+    typed_config.@type: TlsInspector
+    filter_disabled.not_match.destination_port_range: {start: 20000, end: 20001}
+  socket_options:
+  - {level: "1", name: "9", int_value: "1"}
+  - {level: "6", name: "4", int_value: "10"}
+  - {level: "6", name: "5", int_value: "3"}
+  - {level: "6", name: "6", int_value: "4"}
+  traffic_direction: INBOUND
+  access_log:
+  - name: hanse_denials
+    filter.extension_filter:
+      name: envoy.access_loggers.extension_filters.cel
+      typed_config:
+        expression: connection.transport_failure_reason.contains('CERTIFICATE_VERIFY_FAILED') || connection.termination_details.startsWith('rbac_access_denied')
+        "@type": ExpressionFilter
+    typed_config:
+      common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
+      "@type": TcpGrpcAccessLogConfig
+  filter_chain_matcher:
+    matcher_list.matchers:
+    - predicate.single_predicate:
+        input: {name: sni, typed_config.@type: ServerNameInput}
+        value_match.safe_regex: {google_re2: {}, regex: "(?i)(?:)(?:(?:[^.]+|api-0\\.pod)\\.)?shop_api\\.default\\.dc1\\.internal\\.ID\\.consul"}
+      on_match.action: {name: local_app_shop_api_8080_tcp, typed_config: {value: local_app_shop_api_8080_tcp, "@type": StringValue}}
+    - predicate.single_predicate:
+        input: {name: sni, typed_config.@type: ServerNameInput}
+        value_match.safe_regex: {google_re2: {}, regex: (?i).*\.internal\.ID\.consul}
+      on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
+    on_no_match.action: {name: local_app_shop_api_8080_tcp, typed_config: {value: local_app_shop_api_8080_tcp, "@type": StringValue}}
+RouteConfiguration open_connections:
+  xds: {version: aecf085cea34, bytes: 837b3b207561}
+  virtual_hosts:
+  - {name: lanes, domains: ["*"], routes: [{match.prefix: /, direct_response.status: 200}]}
+  - name: held_checks
+    domains: [held_checks]
+    routes:
+    - match.path: /queue
+      direct_response.status: 200
+      typed_per_filter_config.envoy.filters.http.fault: {delay: {fixed_delay: 4s, percentage.numerator: 100}, "@type": HTTPFault}
+    - {match.prefix: /, metadata.filter_metadata.envoy.filters.http.lua.hold: true, direct_response.status: 200}
+Secret handshake:shop_api:
+  xds: {version: 9f14bf279717, bytes: 825af4c56b16}
+  validation_context:
+    trusted_ca.inline_string: root certificate
+    match_typed_subject_alt_names:
+    - san_type: URI
+      matcher.safe_regex.regex: ^spiffe://11111111\-2222\-3333\-4444\-555555555555\.consul/ns/default/dc/(?i:[^/]*)/svc/(?i:shop_web)$
+Secret leaf:shop_api:
+  xds: {version: 1192b4f2fe4f, bytes: 606b65e62e0a}
+  tls_certificate: {certificate_chain.inline_string: of shop_api, private_key.inline_string: the key of the service}
+Secret roots: {xds: {version: bdf2ca7834cd, bytes: d6386a84d5da}, validation_context.trusted_ca.inline_string: root certificate}
+TypedExtensionConfig connect_authz:shop_api:
+  xds: {version: 8c43e9ca2e89, bytes: 4e7526322dca}
+  typed_config:
+    rules.policies.consul-intentions-layer4:
+      permissions: [{any: true}]
+      principals: [{authenticated.principal_name.safe_regex.regex: "^spiffe://ID.consul/ns/default/dc/[^/]+/svc/(?i:shop_web)$"}]
+    stat_prefix: connect_authz
+    "@type": RBAC
+TypedExtensionConfig permissive_mtls:
+  xds: {version: e1239b5c40ec, bytes: 8db695d1490c}
+  typed_config:
+    stat_prefix: unused
+    token_bucket: {max_tokens: 1, fill_interval: 3600s}
+    runtime_enabled: {default_value: false, runtime_key: hanse.unused}
+    "@type": LocalRateLimit

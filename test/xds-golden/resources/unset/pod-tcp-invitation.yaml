@@ -1,0 +1,215 @@
+# Issuer checks begin when dc2 joins by invitation.
+# Shows what differs from pod-tcp.yaml. "same" refers to that file, or else to the lane above. Written by `npm run xds:golden`.
+
+effects: []
+Cluster lane:2:*/*:shop_db:
+  xds:
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"u_2PNjFUPhqL660T","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]],["dc2",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 5859de9f4987
+  same: type connect_timeout per_connection_buffer_limit_bytes health_checks circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
+Cluster lane:5:dc2/*:shop_db:
+  xds:
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"u_2PNjFUPhqL660T","dc2","*","open",[["dc2",[]]]]'
+    bytes: "934355174e39"
+  same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
+  health_checks:
+  - timeout: 130s
+    interval: 0.500s
+    unhealthy_threshold: 1000000
+    healthy_threshold: 1
+    http_health_check: {host: held_checks, path: /5}
+    no_traffic_interval: 0.500s
+Cluster lane:6:dc2/shop_jobs:shop_db:
+  xds:
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"u_2PNjFUPhqL660T","dc2","shop_jobs","open",[["dc2",[["shop_jobs",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 837a42e22ce4
+  same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
+  health_checks:
+  - timeout: 130s
+    interval: 0.500s
+    unhealthy_threshold: 1000000
+    healthy_threshold: 1
+    http_health_check: {host: held_checks, path: /6}
+    no_traffic_interval: 0.500s
+Cluster lane:7:dc2/shop_web:shop_db:
+  xds:
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"u_2PNjFUPhqL660T","dc2","shop_web","open",[["dc2",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 9778b2f04e51
+  same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
+  health_checks:
+  - timeout: 130s
+    interval: 0.500s
+    unhealthy_threshold: 1000000
+    healthy_threshold: 1
+    http_health_check: {host: held_checks, path: /7}
+    no_traffic_interval: 0.500s
+Listener lanes:tcp:local_app_shop_db_5432_tcp:
+  xds: {version: 6c766ec7e49b~plain.85aba582cf6b980a9c4a1c08.9b7379e36f15, bytes: d03983d2ad3b}
+  same: per_connection_buffer_limit_bytes internal_listener stat_prefix
+  filter_chains:
+  - {same: lane:1:dc1/*:shop_db}
+  - {same: lane:2:*/*:shop_db}
+  - {same: lane:3:dc1/shop_jobs:shop_db}
+  - {same: lane:4:dc1/shop_web:shop_db}
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config: {stat_prefix: lanes, cluster: lane:5:dc2/*:shop_db, idle_timeout: 0s, "@type": TcpProxy}
+    name: lane:5:dc2/*:shop_db
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config: {stat_prefix: lanes, cluster: lane:6:dc2/shop_jobs:shop_db, idle_timeout: 0s, "@type": TcpProxy}
+    name: lane:6:dc2/shop_jobs:shop_db
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config: {stat_prefix: lanes, cluster: lane:7:dc2/shop_web:shop_db, idle_timeout: 0s, "@type": TcpProxy}
+    name: lane:7:dc2/shop_web:shop_db
+  - {same: closed}
+  filter_chain_matcher:
+    matcher_list.matchers:
+    - predicate.single_predicate:
+        input: {name: caller, typed_config: {key: hanse.lane_caller, "@type": FilterStateInput}}
+        value_match.safe_regex: {google_re2: {}, regex: "spiffe://[^/]+/ns/default/dc/(?i:dc1)/svc/(?:(?i:shop_web))"}
+      on_match.action: {name: lane:4:dc1/shop_web:shop_db, typed_config: {value: lane:4:dc1/shop_web:shop_db, "@type": StringValue}}
+    - predicate.single_predicate:
+        input: {name: caller, typed_config: {key: hanse.lane_caller, "@type": FilterStateInput}}
+        value_match.safe_regex: {google_re2: {}, regex: "spiffe://[^/]+/ns/default/dc/(?i:dc1)/svc/(?:(?i:shop_jobs))"}
+      on_match.action: {name: lane:3:dc1/shop_jobs:shop_db, typed_config: {value: lane:3:dc1/shop_jobs:shop_db, "@type": StringValue}}
+    - predicate.single_predicate:
+        input: {name: caller, typed_config: {key: hanse.lane_caller, "@type": FilterStateInput}}
+        value_match.safe_regex: {google_re2: {}, regex: "spiffe://[^/]+/ns/default/dc/(?i:dc1)/svc/(?:[^/]+)"}
+      on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
+    - predicate.single_predicate:
+        input: {name: caller, typed_config: {key: hanse.lane_caller, "@type": FilterStateInput}}
+        value_match.safe_regex: {google_re2: {}, regex: "spiffe://[^/]+/ns/default/dc/(?i:dc2)/svc/(?:(?i:shop_web))"}
+      on_match.action: {name: lane:7:dc2/shop_web:shop_db, typed_config: {value: lane:7:dc2/shop_web:shop_db, "@type": StringValue}}
+    - predicate.single_predicate:
+        input: {name: caller, typed_config: {key: hanse.lane_caller, "@type": FilterStateInput}}
+        value_match.safe_regex: {google_re2: {}, regex: "spiffe://[^/]+/ns/default/dc/(?i:dc2)/svc/(?:(?i:shop_jobs))"}
+      on_match.action: {name: lane:6:dc2/shop_jobs:shop_db, typed_config: {value: lane:6:dc2/shop_jobs:shop_db, "@type": StringValue}}
+    - predicate.single_predicate:
+        input: {name: caller, typed_config: {key: hanse.lane_caller, "@type": FilterStateInput}}
+        value_match.safe_regex: {google_re2: {}, regex: "spiffe://[^/]+/ns/default/dc/(?i:dc2)/svc/(?:[^/]+)"}
+      on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
+    - predicate.single_predicate:
+        input: {name: caller, typed_config: {key: hanse.lane_caller, "@type": FilterStateInput}}
+        value_match.safe_regex: {google_re2: {}, regex: "spiffe://[^/]+/ns/default/dc/[^/]+/svc/(?:(?i:shop_web)|(?i:shop_jobs))"}
+      on_match.action: {name: lane:2:*/*:shop_db, typed_config: {value: lane:2:*/*:shop_db, "@type": StringValue}}
+    - predicate.single_predicate:
+        input: {name: caller, typed_config: {key: hanse.lane_caller, "@type": FilterStateInput}}
+        value_match.safe_regex: {google_re2: {}, regex: "spiffe://[^/]+/ns/default/dc/[^/]+/svc/(?:[^/]+)"}
+      on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
+    on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
+Listener public_listener:10.1.0.3:20000:
+  xds: {version: 5a80227a52a1~switching.e6d7d546b978de67688677b6.3defc87acbf2, bytes: 16d1ada15d57}
+  same: address listener_filters socket_options traffic_direction access_log
+  filter_chains:
+  - filters:
+    - name: hanse_lane_caller
+      typed_config:
+        on_downstream_tls_handshake:
+        - object_key: hanse.lane_caller
+          format_string.text_format_source.inline_string: "%DOWNSTREAM_PEER_URI_SAN%"
+          shared_with_upstream: ONCE
+          factory_key: envoy.hashable_string
+        "@type": Config
+    - name: hanse_mesh_issuer
+      typed_config:
+        type_url: Config
+        value.on_downstream_tls_handshake:
+        - object_key: mesh_caller
+          factory_key: envoy.string
+          format_string.text_format_source.inline_string: issuer=%DOWNSTREAM_PEER_ISSUER% %DOWNSTREAM_PEER_URI_SAN% %DOWNSTREAM_PEER_DNS_SAN%
+        "@type": TypedStruct
+    - name: envoy.filters.network.rbac
+      typed_config:
+        type_url: RBAC
+        value:
+          stat_prefix: issuer
+          rules.policies.own_datacenter:
+            permissions: [{any: true}]
+            principals:
+            - filter_state:
+                key: mesh_caller
+                string_match.safe_regex.regex: issuer=CN=[\w.-]+ spiffe://ID\.consul/ns/default/dc/[\w.-]+/svc/[^/, ]+ [^/]*
+            condition:
+              id: 12
+              call_expr:
+                function: matches
+                args:
+                - id: 11
+                  call_expr:
+                    function: string
+                    args:
+                    - id: 10
+                      call_expr: {function: "_[_]", args: [{id: 8, ident_expr.name: filter_state}, {id: 9, const_expr.string_value: mesh_caller}]}
+                - id: 7
+                  call_expr:
+                    function: re.extract
+                    args:
+                    - id: 4
+                      call_expr:
+                        function: string
+                        args:
+                        - id: 3
+                          call_expr: {function: "_[_]", args: [{id: 1, ident_expr.name: filter_state}, {id: 2, const_expr.string_value: mesh_caller}]}
+                    - {id: 5, const_expr.string_value: "^issuer=CN=(\\S+)\\.\\d+ "}
+                    - {id: 6, const_expr.string_value: /ns/default/dc/(?i:\\Q\1\\E)/}
+            cel_config.enable_string_conversion: true
+        "@type": TypedStruct
+    - {name: connect_authz:shop_db, config_discovery: {config_source: {ads: {}, resource_api_version: V3}, type_urls: [RBAC]}}
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: public_listener
+        cluster: lanes:tcp:local_app_shop_db_5432_tcp
+        idle_timeout: 0s
+        upstream_connect_mode: ON_DOWNSTREAM_TLS_HANDSHAKE
+        max_early_data_bytes: 16384
+        "@type": TcpProxy
+    transport_socket:
+      name: tls
+      typed_config:
+        common_tls_context:
+          tls_params.ecdh_curves: [X25519MLKEM768, X25519, P-256]
+          tls_certificate_sds_secret_configs: [{name: leaf:shop_db, sds_config: {ads: {}, resource_api_version: V3}}]
+          combined_validation_context:
+            default_validation_context: {}
+            validation_context_sds_secret_config: {name: handshake:shop_db, sds_config: {ads: {}, resource_api_version: V3}}
+        require_client_certificate: true
+        "@type": DownstreamTlsContext
+    name: local_app_shop_db_5432_tcp#v2
+    transport_socket_connect_timeout: 60s
+  - {same: closed}
+  - {same: local_app_shop_db_5432_tcp}
+  filter_chain_matcher:
+    matcher_list.matchers:
+    - predicate.single_predicate:
+        input: {name: sni, typed_config.@type: ServerNameInput}
+        value_match.safe_regex: {google_re2: {}, regex: "(?i)(?:)(?:(?:[^.]+|db-0\\.pod)\\.)?shop_db\\.default\\.dc1\\.internal\\.ID\\.consul"}
+      on_match.action: {name: local_app_shop_db_5432_tcp, typed_config: {value: local_app_shop_db_5432_tcp#v2, "@type": StringValue}}
+    - predicate.single_predicate:
+        input: {name: sni, typed_config.@type: ServerNameInput}
+        value_match.safe_regex: {google_re2: {}, regex: (?i).*\.internal\.ID\.consul}
+      on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
+    on_no_match.action: {name: local_app_shop_db_5432_tcp, typed_config: {value: local_app_shop_db_5432_tcp#v2, "@type": StringValue}}
+Secret callers:shop_db:
+  xds: {version: 0a9bbf250af6, bytes: 855768373ee5}
+  validation_context: {trusted_ca.inline_string: "issuer of dc1\nissuer of dc2\n", max_verify_depth: 1}
+Secret handshake:shop_db:
+  xds: {version: 90991d540f0a, bytes: c39598c45a42}
+  validation_context:
+    trusted_ca.inline_string: |
+      issuer of dc1
+      issuer of dc2
+    match_typed_subject_alt_names:
+    - san_type: URI
+      matcher.safe_regex.regex: ^spiffe://11111111\-2222\-3333\-4444\-555555555555\.consul/ns/default/dc/(?i:[^/]*)/svc/(?i:shop_jobs|shop_web)$
+    max_verify_depth: 1
+Secret issuers:
+  xds: {version: c76a32e7c150, bytes: 1cc1d3c6fe67}
+  validation_context: {trusted_ca.inline_string: "issuer of dc1\nissuer of dc2\n", max_verify_depth: 1}
+Secret issuers:dc1:
+  xds: {version: 7bceb95d08d8, bytes: 7c1d95e67c0f}
+  validation_context: {trusted_ca.inline_string: "issuer of dc1\n", max_verify_depth: 1}
+Secret issuers:dc2:
+  xds: {version: fbdf0b3dedc5, bytes: afdb685d4c0e}
+  validation_context: {trusted_ca.inline_string: "issuer of dc2\n", max_verify_depth: 1}
