@@ -4,8 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { ManualClock } from '#base'
 import { ACLPolicy, ACLToken, Node } from '#codec'
 import { StoredRoots } from '#state'
+import { eventually } from '../../test/support/eventually.ts'
 import { type Datacenter, federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { KEY, NODE, proxyWatcherFor, registerSidecar, watchOptions } from './testing/watcher-fixture.ts'
 
@@ -124,6 +126,40 @@ test('a mesh gateway needs no write permission, and sees only the services that 
     proxyConfig.Services.map(({ SNI }) => SNI),
     ['payroll.default.dc1.internal.one.consul'],
   )
+})
+
+test("a sidecar's remote instances follow what its token may read there, although they have not changed", async (context) => {
+  const clock = new ManualClock()
+  const datacenters = await federation(['dc1', 'dc2'], { clock, acl: { enabled: true, defaultPolicy: 'deny' } })
+  const [dc1, dc2] = [datacenters.of('dc1'), datacenters.of('dc2')]
+  const { proxies } = proxyWatcherFor(dc1, clock)
+  context.after(() => {
+    proxies.close()
+    return datacenters.close()
+  })
+  const grant = ({ state }: Datacenter, reads: boolean) =>
+    state.write((tx) => {
+      tx.putAclPolicy(ACLPolicy.of({ ID: OWNER, Name: 'owner', Rules: `${RULES[OWNER]} ${reads ? RULES[EVIL] : ''}` }))
+      tx.putAclToken(ACLToken.of({ AccessorID: OWNER, SecretID: OWNER, Policies: [{ ID: OWNER, Name: '' }] }))
+    })
+  await Promise.all([grant(dc1, true), grant(dc2, false)])
+  await registerSidecar(dc1, 'payroll', { upstreams: ['db.dc2'] })
+  await registerSidecar(dc2, 'db')
+  const countInstances = async () => {
+    const { proxyConfig } = await proxies.get(PROXY_NAME, watchOptions(OWNER))
+    assert.ok(proxyConfig.Kind === 'connect-proxy')
+    return proxyConfig.Clusters.flatMap(({ Targets }) => Targets).flatMap(({ Endpoints }) => Endpoints).length
+  }
+  assert.equal(await countInstances(), 0)
+  const startMs = clock.nowMs()
+  for (const reads of [true, false]) {
+    await grant(dc2, reads)
+    await eventually('the config follows the permissions', async () => {
+      clock.advance(500)
+      assert.equal(await countInstances(), Number(reads))
+    })
+  }
+  assert.ok(clock.nowMs() - startMs < 30_000, 'a slow replication must not cost a whole blocking query')
 })
 
 test('the config of a sidecar with a local token lists the remote upstreams that the token cannot read', async (context) => {

@@ -5,6 +5,7 @@
  * - a view: all tokens that may read the same services and nodes. Such a watch has no token
  * - one token, for RPC operations
  */
+import { isDeepStrictEqual } from 'node:util'
 import { type Clock, countRecomputation, errorMessageOf, type Logger, NS_PER_MS } from '#base'
 import type { CompiledDiscoveryChain, QueryMeta } from '#codec'
 import {
@@ -31,6 +32,11 @@ import {
 
 /** Wait time of each blocking query. */
 const WAIT_MS = 300_000
+/**
+ * A query starts when a token's permissions change here, which another datacenter learns later. That does not end a
+ * blocking query, so the first ones there are short.
+ */
+const REMOTE_WAIT = { firstMs: 1_000, factor: 4 }
 
 /** The watches that all proxy configs on a server share. */
 export interface SharedWatchPools {
@@ -73,6 +79,10 @@ function viewOf({ token, rightsKey, allows }: WatchOwner, { endpoints }: ProxyWa
   const tokens = token === '' ? 'anonymous' : scope
   return { key: JSON.stringify([tokens, readsEverything || rightsKey]), readsEverything, tokens }
 }
+
+/** The index alone does not tell, because other permissions change a result without changing its index. */
+const isSameResult = (before: QueryMeta, now: QueryMeta): boolean =>
+  before.Index === now.Index && isDeepStrictEqual(before, { ...now, LastContact: before.LastContact })
 
 type Compile = (tx: ReadTx) => CompiledDiscoveryChain
 
@@ -301,11 +311,19 @@ export class WatchFactory {
     args: A,
   ): BlockingQueryFn<R> {
     const { token } = this.#owner
-    const { endpoints } = this.dependencies
-    return async (MinQueryIndex, signal) => {
-      const asked = { ...args, MinQueryIndex, MaxQueryTime: WAIT_MS * NS_PER_MS }
-      const value = await endpoints.call(operation, asked, { signal, token })
-      return { value, index: value.Index }
+    const { endpoints, clock } = this.dependencies
+    let waitMs = args.Datacenter === this.here.datacenter ? WAIT_MS : REMOTE_WAIT.firstMs
+    let last: { readonly value: R; readonly index: number } | undefined
+    return async (known, signal) => {
+      for (;;) {
+        const MinQueryIndex = known > 0 && last ? last.value.Index : 0
+        const asked = { ...args, MinQueryIndex, MaxQueryTime: waitMs * NS_PER_MS }
+        const timeoutAtMs = clock.nowMs() + waitMs
+        if (MinQueryIndex > 0) waitMs = Math.min(REMOTE_WAIT.factor * waitMs, WAIT_MS)
+        const value = await endpoints.call(operation, asked, { signal, token })
+        if (!last || !isSameResult(last.value, value)) last = { value, index: (last?.index ?? 0) + 1 }
+        if (last.index !== known || clock.nowMs() < timeoutAtMs) return last
+      }
     }
   }
 
