@@ -49,8 +49,9 @@ export interface FleetPod extends WorkloadPod {
 
 export const addressOf = (prefix: string, number: number) =>
   `${prefix}.${Math.floor(number / 250)}.${(number % 250) + 2}`
-const namespaceOf = (service: number) => `team${service % NAMESPACES}`
-const keyOf = (service: number) => `${namespaceOf(service)}/app${service}`
+export const namespaceOf = (service: number) => `team${service % NAMESPACES}`
+/** Returns a numbered Service's `namespace/name`. */
+export const keyOf = (service: number) => `${namespaceOf(service)}/app${service}`
 /** Returns the name that a numbered Service has in the mesh. */
 export const serviceName = (service: number): string => keyOf(service).replace('/', '_')
 export const clusterIpOf = (service: number): string => addressOf('10.96', service)
@@ -64,6 +65,21 @@ export async function inParallel<T>(items: Iterable<T>, work: (item: T) => Promi
       for (const item of queue) await work(item)
     }),
   )
+}
+
+/** Returns the pod with this number, in a cluster whose addresses begin with these prefixes. */
+export function podOf(service: number, number: number, node: number, { hosts = '10.7', pods = '10.8' } = {}): FleetPod {
+  return {
+    service,
+    namespace: namespaceOf(service),
+    account: `app${service}`,
+    name: `app${service}-7497b49d5-${String(number).padStart(5, '0')}`,
+    uid: randomUUID(),
+    node: `node-${node}`,
+    hostIP: addressOf(hosts, node),
+    ip: addressOf(pods, number),
+    localAddress: addressOf('127.8', number),
+  }
 }
 
 /** Has the node metadata that all injected Envoys have in common. */
@@ -188,17 +204,7 @@ export class Fleet {
   addPod(service: number, isReady = true): FleetPod {
     const number = this.#createdPods++
     const node = Math.floor(number / (this.#options.podsPerNode ?? PODS_PER_NODE))
-    const pod = {
-      service,
-      namespace: namespaceOf(service),
-      account: `app${service}`,
-      name: `app${service}-7497b49d5-${String(number).padStart(5, '0')}`,
-      uid: randomUUID(),
-      node: `node-${node}`,
-      hostIP: addressOf('10.7', node),
-      ip: addressOf('10.8', number),
-      localAddress: addressOf('127.8', number),
-    }
+    const pod = podOf(service, number, node)
     this.pods.add(pod)
     this.workloads.putPod(pod, isReady)
     return pod
@@ -261,6 +267,16 @@ export class Fleet {
       metadata,
     }
     return new SimulatedEnvoy({ node, target, pool, totals })
+  }
+
+  /** Starts an Envoy for a registered gateway. It stops with the fleet. */
+  startGateway(id: string, node_name: string, token: string): SimulatedEnvoy {
+    const { pool, totals } = this
+    const node = { id, metadata: { ...BOOTSTRAP.node?.metadata, node_name } }
+    const target = { port: this.grpcPort, localAddress: '127.0.0.1', metadata: { 'x-consul-token': token } }
+    const envoy = new SimulatedEnvoy({ node, target, pool, totals })
+    this.#cleanups.push(() => envoy.stop())
+    return envoy
   }
 
   /** Logs registered pods in, starts their Envoys, and waits until those are ready. */

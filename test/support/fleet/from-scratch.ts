@@ -1,19 +1,18 @@
 /**
- * Computes a proxy's resources from scratch: a new server, in another process than the fleet's, starts on a copy of the
- * data. It has seen no change, and so has no memoized value that could be stale or belong to another token.
+ * Computes a proxy's resources from scratch: new servers, in another process than the fleet's, start on copies of both
+ * datacenters' data. They have seen no change, and so have no memoized value that could be stale or belong to another token.
  */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { loadConfig, startServer } from '#agent'
-import { LogSink, systemClock, systemRandom } from '#base'
 import { findFreePorts } from '#local'
 import { loadXdsHandlers } from '#xds'
 import { eventually } from '../eventually.ts'
 import type { Fleet } from './fleet.ts'
-import { fieldOf } from './protobuf.ts'
+import { Fields, field, fieldOf } from './protobuf.ts'
 import { KINDS, type Resource, TYPE_URLS } from './resource-pool.ts'
+import { startInThisProcess, wanAddress } from './second-datacenter.ts'
 import { SimulatedEnvoy, XdsTotals } from './simulated-envoy.ts'
 
 const WAIT = { timeoutMs: 20_000, pollMs: 20 }
@@ -21,8 +20,9 @@ const { messages } = await (await loadXdsHandlers()).ResourceEncoder.load()
 
 /** Retained filter chains and lanes depend on what Envoy had before, which the versions of these resources record. */
 const historyOf = (envoy: SimulatedEnvoy) => [
-  // The probe's listener has no history. Leaving it out makes the server respond even if all others are up to date.
-  ...envoy.resources('listeners').filter(({ name }) => !name.text.startsWith('exposed_path')),
+  // The server must remove this listener, and so responds even if all others are up to date.
+  envoy.options.pool.acquire('listeners', new Fields(Buffer.concat([field(1, '1'), field(3, 'obsolete')]))),
+  ...envoy.resources('listeners'),
   ...envoy.resources('clusters').filter(({ name }) => name.text.startsWith('lane:')),
 ]
 
@@ -62,26 +62,31 @@ async function assertSameAt(port: number, envoy: SimulatedEnvoy): Promise<void> 
   await eventually(`${options.node.id} has what a new server gives it`, attempt, { ...WAIT, pollMs: 200 })
 }
 
+/** Copies a datacenter's data without its gossip members, so that the new server cannot find the original ones. */
+async function copyOf(original: string, folder: string, settings: object) {
+  const config = JSON.parse(readFileSync(join(original, 'server.json'), 'utf8'))
+  const data_dir = join(folder, basename(original))
+  cpSync(config.data_dir, data_dir, { recursive: true, filter: (path) => !/lock|serf/i.test(basename(path)) })
+  const [http, server, serf_lan, serf_wan = 0, grpc_tls = 0] = await findFreePorts(5)
+  const ports = { http, dns: -1, server, serf_lan, serf_wan, grpc_tls }
+  const file = `${data_dir}.json`
+  writeFileSync(file, JSON.stringify({ ...config, data_dir, ports, ...settings }), { mode: 0o600 })
+  return { file, ports }
+}
+
 /** Waits until these Envoys have what a new server, which serves only them, gives them. Writes must have ended. */
 export async function assertSameAsFromScratch({ bed }: Fleet, envoys: readonly SimulatedEnvoy[]): Promise<void> {
   const folder = mkdtempSync(join(bed.root, 'copy-'))
-  const config = JSON.parse(readFileSync(join(bed.root, 'dc1', 'server.json'), 'utf8'))
-  const data_dir = join(folder, 'data')
-  cpSync(config.data_dir, data_dir, { recursive: true, filter: (path) => !/lock|serf/i.test(basename(path)) })
-  const [http, server, serf_lan, serf_wan, grpc_tls = 0] = await findFreePorts(5)
-  const ports = { http, dns: -1, server, serf_lan, serf_wan, grpc_tls }
-  const file = join(folder, 'server.json')
-  writeFileSync(file, JSON.stringify({ ...config, data_dir, ports }), { mode: 0o600 })
-  const reloadConfig = () => loadConfig({ args: ['-config-file', file] })
-  const logSink = new LogSink({ level: 'error', json: false, write: () => undefined })
-  const agent = await startServer(
-    { config: reloadConfig().config, reloadConfig },
-    { logSink, clock: systemClock, random: systemRandom },
-  )
+  // In this order, the secondary cannot have replicated more than its primary has.
+  const dc2 = await copyOf(join(bed.root, 'dc2'), folder, { retry_join_wan: [] })
+  const joins = { retry_join_wan: [wanAddress(dc2)], retry_interval_wan: '100ms' }
+  const dc1 = await copyOf(join(bed.root, 'dc1'), folder, joins)
+  const starts = [dc2, dc1].map(({ file }) => startInThisProcess(file))
   try {
-    for (const envoy of envoys) await assertSameAt(grpc_tls, envoy)
+    await Promise.all(starts)
+    for (const envoy of envoys) await assertSameAt(dc1.ports.grpc_tls, envoy)
   } finally {
-    await agent.shutdown()
+    await Promise.allSettled(starts.map(async (agent) => (await agent).shutdown()))
     rmSync(folder, { recursive: true, force: true })
   }
 }
