@@ -24,6 +24,7 @@ import {
   decodeEntryValue,
   findUndoneEdit,
   normalizeAndHashEntry,
+  POD_MANAGED_BY_META_VALUE,
 } from '#mesh'
 import { renewControllerLease } from '../catalog/controller-leases.ts'
 import { ControllerTracker } from '../catalog/controller-tracker.ts'
@@ -189,6 +190,28 @@ test("defaults under another name of a pod are limited as far as they reach a re
   await register('runner', 0, { fixed_identity: true })
   await register('metrics', 90, { earlier_destinations: ['runner'] })
   assert.equal(modes(), 'permissive,strict', "an earlier name's restrictions still apply")
+})
+
+test("a registration that only repeats a pod's UID does not limit that pod's defaults", async (t) => {
+  const { put, replicate, state, defaults } = await datacenter(t)
+  const register = (ID: string, meta: Record<string, string>) =>
+    state.write((tx) => {
+      tx.putNode(Node.of({ Node: 'node-virtual' }))
+      const proxy = ConnectProxyConfig.of({ DestinationServiceName: ID, LocalServicePort: 80 })
+      const Meta = { 'pod-uid': 'one', ...meta }
+      tx.putService('node-virtual', NodeService.of({ Kind: 'connect-proxy', ID, Service: ID, Meta, Proxy: proxy }))
+    })
+  const managed = { 'managed-by': POD_MANAGED_BY_META_VALUE }
+  await replicate(normalizeAndHashEntry(decodeEntryValue({ Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true })))
+  await replicate(intentions({ web: 'deny' }, 'dc1', { Name: 'other' }))
+  await put(entry('service-defaults', { MutualTLSMode: 'permissive' }))
+  await register('api', managed)
+  await register('other', {})
+  assert.equal(defaults()?.MutualTLSMode, 'permissive')
+  await register('other', managed)
+  assert.equal(defaults()?.MutualTLSMode, 'strict')
+  await register('api', {})
+  assert.equal(defaults()?.MutualTLSMode, 'strict', 'dropping the meta lifts no limit')
 })
 
 test('a destination that the federation restricts cannot be claimed under another name', async (t) => {
