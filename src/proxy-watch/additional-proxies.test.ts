@@ -4,7 +4,16 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { ACLToken, ConnectProxyConfig, Node, NodeService, ProxyDefaults, ServiceDefaults, ServicePort } from '#codec'
+import {
+  ACLToken,
+  ConnectProxyConfig,
+  LocalEntry,
+  Node,
+  NodeService,
+  ProxyDefaults,
+  ServiceDefaults,
+  ServicePort,
+} from '#codec'
 import {
   decodeEntryValue,
   MAX_ADDITIONAL_PROXIES,
@@ -79,6 +88,25 @@ test('a missing, denied, misplaced or repeated registration is reported, and the
   assert.doesNotMatch(JSON.stringify(config), /payroll/)
   const reported = config.Unsupported.map((text) => /"(.*?)"/.exec(text)?.[1])
   assert.deepEqual(reported, ['missing', 'foreign', 'elsewhere', 'again'])
+})
+
+test("a local entry's limit follows the service's pods, and a further replica rebuilds nothing", async (context) => {
+  const { state, register, current, configure } = await pod(context)
+  const Entry = normalizeAndHashEntry(
+    decodeEntryValue({ Kind: 'service-defaults', Name: 'shop', MutualTLSMode: 'permissive' }),
+  )
+  await state.write((tx) => tx.putLocalEntry(LocalEntry.of({ Entry })))
+  await configure({ Kind: 'service-intentions', Name: 'admin', Sources: [{ Name: 'web', Action: 'deny' }] })
+  const Mode = 'transparent'
+  await register(sidecar('primary', 'api', { Mode, ...listing('own') }), sidecar('own', 'shop', { Mode }))
+  const before = await current()
+  assert.match(JSON.stringify(before), /"Permissive":true/)
+  await register(sidecar('replica', 'shop', {}, 'uid-2'))
+  assert.equal(await current(), before)
+  await register(sidecar('guarded', 'admin', {}, 'uid-2'))
+  await eventually('the port is strict', async () =>
+    assert.doesNotMatch(JSON.stringify(await current()), /"Permissive":true/),
+  )
 })
 
 test('the list is bounded, and is never taken from proxy-defaults', async (context) => {

@@ -3,9 +3,10 @@
  * intentions and leaf certificates.
  */
 import type { NodeService } from '#codec'
-import { configEntrySourceForReads, readSidecarIntentions } from '#endpoints'
-import { type InboundServiceInputs, type ProxyLeafCertificate, resolveServiceConfig } from '#mesh'
+import { readSidecarIntentions } from '#endpoints'
+import type { InboundServiceInputs, ProxyLeafCertificate } from '#mesh'
 import type { ReadTx } from '#state'
+import { InboundDefaultsWatch } from './inbound-defaults-watch.ts'
 import { LeafCertWatch } from './leaf-watch.ts'
 import { jwtProviderNames } from './shared-sidecar-inputs.ts'
 import type { WatchFactory } from './watch-factory.ts'
@@ -22,20 +23,18 @@ const LEAF_WAIT_MS = 2_000
  */
 const NO_LEAF: ProxyLeafCertificate = { CertPEM: '', PrivateKeyPEM: '', ValidBefore: '' }
 
-type Entries = Omit<InboundServiceInputs, 'leaf'>
-
-/** The protocol in a service's own service-defaults entry; empty if there is none. */
-export const readServiceDefaultsProtocol = (tx: ReadTx, { Proxy: own }: NodeService): string =>
-  configEntrySourceForReads(tx).get('service-defaults', own.DestinationServiceName)?.Protocol ?? ''
+type Entries = Omit<InboundServiceInputs, 'leaf' | 'defaults' | 'serviceProtocol'>
 
 /** The watches for the additional registrations of one sidecar. */
 export class AdditionalServicesWatch implements WatchHandle {
   readonly #factory: WatchFactory
   readonly #entries = new WatchMap<StateWatch<Entries>>()
+  readonly #defaults: InboundDefaultsWatch
   readonly #leafs: LeafCertWatch
 
   constructor(factory: WatchFactory) {
     this.#factory = factory
+    this.#defaults = new InboundDefaultsWatch(factory.urgent())
     this.#leafs = new LeafCertWatch(factory)
   }
 
@@ -56,28 +55,22 @@ export class AdditionalServicesWatch implements WatchHandle {
         .of(proxy.Proxy.DestinationServiceName, () => this.#factory.urgent().stateWatch())
         .get([proxy], (tx) => entriesOf(tx, proxy, this.#factory.here.defaultAllow)),
     )
-    const inputs = entries.map((each, index) => ({ ...each, leaf: leafs[index] ?? NO_LEAF }))
-    return { inputs, key: [...entries, ...leafs] }
+    const defaults = this.#defaults.get(services)
+    const inputs = entries.map((each, index) => ({ ...each, ...defaults[index]!, leaf: leafs[index] ?? NO_LEAF }))
+    return { inputs, key: [...entries, ...defaults, ...leafs] }
   }
 
   end(): void {
     this.#entries.end()
+    this.#defaults.end()
     this.#leafs.end()
   }
 }
 
 function entriesOf(tx: ReadTx, proxy: NodeService, defaultAllow: boolean): Entries {
-  const service = proxy.Proxy.DestinationServiceName
   const intentions = readSidecarIntentions(tx, proxy, defaultAllow)
   return {
     proxy,
-    defaults: resolveServiceConfig(configEntrySourceForReads(tx), {
-      service,
-      mode: '',
-      meshGatewayMode: '',
-      upstreams: [],
-    }),
-    serviceProtocol: readServiceDefaultsProtocol(tx, proxy),
     intentions,
     jwtProviders: jwtProviderNames(intentions).flatMap((name) => tx.federationEntries.get('jwt-provider', name) ?? []),
   }

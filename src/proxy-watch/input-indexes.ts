@@ -116,7 +116,12 @@ function readIntentions(tx: ReadTx, destination: string): number {
 function readInbound(tx: ReadTx, sidecar: NodeService): undefined {
   readSidecarIntentions(tx, sidecar, false)
   tx.intentionBlocks.all()
-  configEntrySourceForReads(tx).get('service-defaults', sidecar.Proxy.DestinationServiceName)
+}
+
+function inboundOf(factory: WatchFactory, sidecar: NodeService): Compute[] {
+  const name = sidecar.Proxy.DestinationServiceName
+  const defaults = queried(factory, (tx) => void configEntrySourceForReads(tx).get('service-defaults', name))
+  return [queried(factory, (tx) => readInbound(tx, sidecar)), shared(factory, `defaults ${foldCase(name)}`, defaults)]
 }
 
 function readUpstream(tx: ReadTx, name: string): undefined {
@@ -165,7 +170,7 @@ export function watchInputIndexes(factory: WatchFactory, { node, service, additi
         return shared(factory, `intentions ${name}`, query)
       }),
     ),
-    inbound: indexOf(connected, (sidecar) => queried(factory, (tx) => readInbound(tx, sidecar))),
+    inbound: indexOf(connected, (sidecar) => inboundOf(factory, sidecar)),
     upstreams: indexOf(connected, (sidecar) => upstreamsOf(factory, sidecar)),
   }
   const end = () => {

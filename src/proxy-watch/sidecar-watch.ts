@@ -33,7 +33,8 @@ import {
   withoutOwnAddresses,
 } from '#mesh'
 import type { AuthorizedProxy } from './additional-proxies.ts'
-import { AdditionalServicesWatch, readServiceDefaultsProtocol } from './additional-services-watch.ts'
+import { AdditionalServicesWatch } from './additional-services-watch.ts'
+import { InboundDefaultsWatch } from './inbound-defaults-watch.ts'
 import { listenerBudgetOf } from './listener-budget.ts'
 import { PlaintextWatch } from './plaintext-watch.ts'
 import { PreparedQueryWatch } from './prepared-query-watch.ts'
@@ -93,7 +94,7 @@ export class SidecarWatch {
   #collector: UpstreamWatch | undefined
   /** These watches are created only if the sidecar has additional registrations, or a port that declares a protocol. */
   #additional: AdditionalServicesWatch | undefined
-  #protocol: StateWatch<string> | undefined
+  #protocol: InboundDefaultsWatch | undefined
   #listenerRules: TransparentProxyRules | undefined
   #trackedListener: WatchHandle | undefined
 
@@ -232,8 +233,8 @@ export class SidecarWatch {
    */
   #protocolOf(proxy: NodeService): string {
     if (proxy.Proxy.LocalServicePorts?.some(({ Protocol }) => Protocol !== ''))
-      this.#protocol ??= this.#factory.stateWatch()
-    return this.#protocol?.get([proxy], (tx) => readServiceDefaultsProtocol(tx, proxy)) ?? ''
+      this.#protocol ??= new InboundDefaultsWatch(this.#factory)
+    return this.#protocol?.get([proxy.Proxy.DestinationServiceName])[0]?.serviceProtocol ?? ''
   }
 
   #checksOf(context: UpstreamContext, node: string): readonly HealthCheck[] {

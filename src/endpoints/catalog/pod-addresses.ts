@@ -68,14 +68,18 @@ const configuredMtlsMode = (tx: ReadTx, service: string) =>
   configEntrySourceForReads(tx).get('proxy-defaults', 'global')?.MutualTLSMode
 
 /** Whether a sidecar is in permissive mTLS mode. Its registration's own mode overrides the config entries. */
-export const isPermissiveSidecar = (tx: ReadTx, { Proxy: proxy }: NodeService): boolean =>
-  (proxy.MutualTLSMode || configuredMtlsMode(tx, proxy.DestinationServiceName)) === 'permissive'
+export const isPermissiveSidecar = (tx: ReadTx, sidecar: NodeService): boolean =>
+  isPermissiveWith(configuredMtlsMode(tx, sidecar.Proxy.DestinationServiceName), sidecar)
+
+const isPermissiveWith = (configured: string | undefined, { Proxy: proxy }: NodeService): boolean =>
+  (proxy.MutualTLSMode || configured) === 'permissive'
 
 /** Whether any sidecar of a service is in permissive mTLS mode or, if it has none, would be. */
 export function isPermissiveService(tx: ReadTx, name: string): boolean {
   const sidecars = tx.services.connectFor(name).filter(({ service }) => service.Kind === 'connect-proxy')
-  if (sidecars.length === 0) return configuredMtlsMode(tx, name) === 'permissive'
-  return sidecars.some(({ service }) => isPermissiveSidecar(tx, service))
+  const mode = configuredMtlsMode(tx, name)
+  if (sidecars.length === 0) return mode === 'permissive'
+  return sidecars.some(({ service }) => isPermissiveWith(mode, service))
 }
 
 /**
@@ -95,6 +99,7 @@ export function readServiceAddresses(tx: ReadTx, name: string): ServiceAddresses
   const first = registered[0]?.service
   if (!first) return undefined
   const pods = registered.filter(({ service }) => podSidecarsAt(tx, service.Address).includes(service))
+  const mode = configuredMtlsMode(tx, name)
   const portsOf = ({ node, service }: (typeof pods)[number]) =>
     redirectedPortsOf(service).map((port) => ({ node: node.Node, ...port }))
   return {
@@ -108,7 +113,7 @@ export function readServiceAddresses(tx: ReadTx, name: string): ServiceAddresses
     ports: pods.flatMap(portsOf),
     open: pods.flatMap((pod) => {
       const policy = readSidecarPolicy(tx, pod.service)
-      const isPermissive = isPermissiveSidecar(tx, pod.service)
+      const isPermissive = isPermissiveWith(mode, pod.service)
       return portsOf(pod).filter(({ port }) => acceptsPlaintext(policy, port, isPermissive))
     }),
     guarded: tx.kubernetesServices
