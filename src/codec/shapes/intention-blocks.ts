@@ -20,6 +20,7 @@ export const IntentionBlock = struct('IntentionBlock', {
 })
 export type IntentionBlock = ReturnType<typeof IntentionBlock.of>
 
+/** Sets or lifts a block. */
 export const IntentionBlockRequest = struct('IntentionBlockRequest', {
   Datacenter: string,
   /** `block` or `unblock`. */
@@ -29,6 +30,7 @@ export const IntentionBlockRequest = struct('IntentionBlockRequest', {
 })
 export type IntentionBlockRequest = ReturnType<typeof IntentionBlockRequest.of>
 
+/** The result of setting or lifting a block. */
 export const IntentionBlockReply = struct('IntentionBlockReply', {
   /** False if the block already existed, or did not exist to be lifted. */
   Changed: bool,
@@ -36,5 +38,6 @@ export const IntentionBlockReply = struct('IntentionBlockReply', {
 })
 export type IntentionBlockReply = ReturnType<typeof IntentionBlockReply.of>
 
+/** The blocks of a datacenter. */
 export const IndexedIntentionBlocks = struct('IndexedIntentionBlocks', { Blocks: list(IntentionBlock), ...queryMeta })
 export type IndexedIntentionBlocks = ReturnType<typeof IndexedIntentionBlocks.of>

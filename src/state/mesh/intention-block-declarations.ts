@@ -10,6 +10,7 @@ import type { TableDeclaration } from '../table.ts'
 /** The fields that identify a block. */
 export type IntentionBlockId = Pick<IntentionBlock, 'SourceName' | 'SourceDatacenter' | 'DestinationName' | 'Local'>
 
+/** Returns the key under which a block is stored. */
 export const intentionBlockKey = ({ SourceName, SourceDatacenter, DestinationName, Local }: IntentionBlockId): string =>
   joinKeyParts(
     'intention-blocks',
