@@ -100,6 +100,8 @@ test("names without a namespace in the release's namespace cause a warning", () 
   const explicit = [denyAll('mesh', '*'), denyAll('mesh', 'mesh'), ingress({ name: 'frontend', namespace: 'mesh' })]
   for (const each of [...explicit, denyAll('shop')]) assert.equal(warningsOf(each), '')
   assert.equal(warningsOf(denyAll('mesh'), 'flat'), '')
+  assert.match(warningsOf(denyAll('mesh'), 'prepare'), /will, after the migration, cover only/)
+  assert.doesNotMatch(warningsOf(ingress({ name: '*' }), 'prepare'), /if you mean that one/)
 })
 
 test('a resource cannot configure anything outside its namespace, and the rejection gives the fix', () => {

@@ -35,9 +35,10 @@ function listed(texts: readonly string[]): string {
 /** Describes the wildcards of a ServiceIntentions that cover only the release's namespace; undefined if it has none. */
 export function findNarrowWildcard(resource: CustomResource, naming: ServiceNaming): string | undefined {
   const fields = namesWithoutNamespace(resource, naming).flatMap(({ field, name }) => (name === '*' ? field : []))
-  if (fields.length === 0) return undefined
+  if (fields.length === 0 || !isServiceIntentionsKind(resource.kind)) return undefined
   const { releaseNamespace: release } = naming
-  return `"*" in ${listed(fields)} covers only the namespace "${release}": add namespace: "*" for all namespaces, or namespace: ${release} if you mean that one`
+  const covers = naming.hasFlatNames ? 'will, after the migration, cover' : 'covers'
+  return `"*" in ${listed(fields)} ${covers} only the namespace "${release}": add namespace: "*" for all namespaces, or namespace: ${release} if you mean that one`
 }
 
 /** Describes the references that denote a service in the release's namespace; undefined if there is none. */

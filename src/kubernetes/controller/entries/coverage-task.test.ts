@@ -88,6 +88,7 @@ test('the condition says whether anything enforces a ServiceIntentions', { timeo
   assert.match(await settled('unlabelled', { name: '*' }), /^False .* Service unlabelled\/db have/)
   assert.match(await settled('consul', { name: '*', namespace: '*' }), /^False .* Service shop\/cart have/)
   assert.match(await settled('consul', { name: '*' }), /^False NarrowWildcard/)
+  assert.match(await settled('consul', { name: '*' }, 'prepare'), /^False PodsWithoutSidecar .* shop\/cart have/)
   assert.match(await settled('shop', { name: 'typo' }), /^Unknown DestinationNotFound .*"shop_typo"/)
   assert.match(await settled('denied', { name: 'api' }), /^Unknown NotObserved/)
   assert.match(await settled('shop', { name: 'cart' }, 'flat'), /^False .*shop\/cart/)

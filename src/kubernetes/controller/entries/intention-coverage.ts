@@ -129,7 +129,8 @@ export class IntentionCoverage {
     seesAll: boolean,
     isSurveyed = (_namespace: string) => true,
   ): CoverageGap | undefined {
-    const narrow = findNarrowWildcard(resource, this.#naming)
+    // During a migration, the flat form of a wildcard still covers all namespaces.
+    const narrow = this.#naming.hasFlatNames ? undefined : findNarrowWildcard(resource, this.#naming)
     if (narrow !== undefined) return { reason: 'NarrowWildcard', message: narrow }
     const own = namespaceOf(resource.object)
     const names = destinationsOf(resource, this.#naming)
