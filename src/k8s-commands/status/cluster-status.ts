@@ -48,7 +48,7 @@ import { checkEgressLabels } from './egress-status.ts'
 import { checkDnsProxy, describeExternalServers } from './external-status.ts'
 import { kubernetesHintOf } from './federation-hints.ts'
 import { checkGatewayServices } from './gateway-status.ts'
-import { checkIntentions } from './intention-checks.ts'
+import { checkIntentions, SIDECAR_HINT } from './intention-checks.ts'
 import { checkQualifiedNameMigration } from './migration-checks.ts'
 import { checkMeshPods } from './pod-checks.ts'
 import { checkPodsAndWorkloads, type KubeEvent, type Workload } from './pod-status.ts'
@@ -214,8 +214,11 @@ function withRootCauses(findings: readonly Finding[]): readonly Finding[] {
 function withSafeRestartHints(findings: readonly Finding[]): readonly Finding[] {
   const injector = findings.find(({ code }) => code === INJECTOR_DIFFERS)
   if (injector === undefined) return findings
-  const hint = `first restore the ${injector.what}, and only then ${RESTART_HINT}`
-  return findings.map((each) => (each.hint === RESTART_HINT ? { ...each, hint } : each))
+  return findings.map((each) =>
+    each.hint === RESTART_HINT || each.hint === SIDECAR_HINT
+      ? { ...each, hint: `first restore the ${injector.what}, and only then ${each.hint}` }
+      : each,
+  )
 }
 
 /** The workloads tell, because "kubectl apply" leaves no Helm revision, and an upgrade can add the record. */

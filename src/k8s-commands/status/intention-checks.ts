@@ -34,7 +34,7 @@ import { quoteShellWord } from '../cluster/waiting-pods.ts'
 import { listUninjectedPods } from './uninjected-pods.ts'
 
 const KIND = 'service-intentions'
-const SIDECAR_HINT = `label the namespace ${CONNECT_INJECT_KEY}=true, remove any annotation ${CONNECT_INJECT_KEY}: "false" from the pods' template, and recreate the pods`
+export const SIDECAR_HINT = `label the namespace ${CONNECT_INJECT_KEY}=true, remove any annotation ${CONNECT_INJECT_KEY}: "false" from the pods' template, and recreate the pods`
 
 const listResources = ({ plural, group }: CustomResourceKind, tools: ClusterTools) =>
   listObjects<CustomResourceObject>(tools, `${plural}.${group}`, ...ALL_NAMESPACES_ARGS)

@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { testService, testSlice } from '../../kubernetes/registration/testing/cluster-fixture.ts'
 import { readReleaseSettings } from '../cluster/releases.ts'
 import { FakeCluster } from '../testing/fake-cluster.ts'
 import { checkClusterStatus } from './cluster-status.ts'
@@ -98,12 +99,20 @@ test('an injector without webhooks is a problem with any defaults', async () => 
 
 test("an earlier chart's missing injector is a problem, and must be restored before pods are recreated", async () => {
   const cluster = new FakeCluster()
-  cluster.api = async () => ({})
+  cluster.api = async ({ path }) => (/service-locations|effective/.test(path) ? [] : {})
   cluster.webhooks = []
   const annotations = { 'consul.hashicorp.com/connect-inject': 'true' }
   cluster.pods = [{ metadata: { name: 'web', namespace: 'shop', annotations }, spec: { containers: [] } }]
+  const spec = { destination: { name: 'web' }, sources: [{ name: '*', action: 'deny' }] }
+  const endpoints = [{ addresses: ['10.1.0.1'], targetRef: { name: 'web' } }]
+  const intentions = { metadata: { name: 'web', namespace: 'shop' }, spec }
+  const slice = { ...testSlice('shop/web', []), endpoints }
+  cluster.objects['serviceintentions.consul.hashicorp.com'] = [intentions]
+  cluster.objects['services'] = [testService('shop/web')]
+  cluster.objects['endpointslices'] = [slice]
   const findings = await checkClusterStatus(cluster, undefined, 0, { pods: true })
   const about = (subject: string) => findings.find(({ what }) => what === subject)
   assert.equal(about('MutatingWebhookConfiguration consul-connect-injector')?.level, 'problem')
-  assert.match(about('pod shop/web')?.hint ?? '', /^first restore the MutatingWebhookConfiguration/)
+  for (const subject of ['pod shop/web', 'ServiceIntentions shop/web'])
+    assert.match(about(subject)?.hint ?? '', /^first restore the MutatingWebhookConfiguration/, subject)
 })
