@@ -65,6 +65,8 @@ test('the declared member joins, is called across clusters, and may publish only
 
 test('applying everything again changes nothing', async () => {
   await assertHealthy()
+  // The controller writes this condition some seconds after the others.
+  clusters.sh('kubectl wait --for condition=Enforceable serviceintentions/server --context dc1 --namespace hello')
   const before = versions()
   assert.ok(before.some((line) => line.startsWith('dc1 Secret consul consul-invitation-dc2 ')))
   await applyEverything(clusters)
