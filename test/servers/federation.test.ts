@@ -157,7 +157,7 @@ test('only the leader replicates, and every server reports the replication statu
     }),
   )
   for (const replication of statuses) {
-    assert.deepEqual(Object.keys(replication ?? {}).sort(), ['config-entries', 'federation-state'])
+    assert.deepEqual(Object.keys(replication ?? {}).sort(), ['blocks', 'config-entries', 'federation-state'])
     assert.ok(Object.values(replication ?? {}).every(({ Running }) => Running))
   }
 })

@@ -390,7 +390,7 @@ test("a leader term that ends late does not stop the next term's replication", a
   endFirst()
   await both.of('dc1').state.write((tx) => tx.putConfigEntry(protocol('http', 1)))
   await eventually('the entry is replicated', () => state.read((tx) => tx.federationEntries.all()).value.length === 1)
-  assert.deepEqual(Object.keys(copies.status).sort(), ['config-entries', 'federation-state'])
+  assert.deepEqual(Object.keys(copies.status).sort(), ['blocks', 'config-entries', 'federation-state'])
   endSecond()
   assert.deepEqual(copies.status, {})
 })
