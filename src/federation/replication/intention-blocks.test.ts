@@ -4,9 +4,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { IntentionBlock } from '#codec'
+import { configEntry, federationState } from '#endpoints'
+import { eventually } from '../../../test/support/eventually.ts'
 import { federation } from '../../endpoints/testing/fixture.ts'
 import { blockReplicationSpec } from './intention-blocks.ts'
 import { ReplicationFence } from './replication-term.ts'
+import { createReplicators, dependencies } from './testing/replication-fixture.ts'
 
 const block = (SourceName: string, Local = false) => IntentionBlock.of({ SourceName, DestinationName: '*', Local })
 
@@ -37,4 +40,19 @@ test("replication follows the primary's blocks, and keeps those that this datace
     'shared',
   ])
   assert.deepEqual(await replicate(), ['alone (local)', 'own (local)'])
+})
+
+test('the rounds for a primary without blocks do not show that the gateways work', async (t) => {
+  const world = await federation(['dc1', 'dc2'])
+  const { state, endpoints } = world.of('dc2')
+  const locator = { replicationSucceeded: t.mock.fn(), replicationFailed() {} }
+  const copies = createReplicators(state, { ...dependencies, locator, primaryLacks: (each) => each === 'blocks' })
+  t.after(() => {
+    copies.stop()
+    return world.close()
+  })
+  for (const { name } of [configEntry.listAll, federationState.list]) world.failing.set(name, 'not now')
+  copies.start(endpoints)
+  await eventually('a round of blocks ends', () => copies.status['blocks']?.lastSuccessWallMs !== undefined)
+  assert.equal(locator.replicationSucceeded.mock.callCount(), 0)
 })

@@ -40,7 +40,7 @@ import {
 } from './acl-replication.ts'
 import { configEntryReplicationSpec } from './config-entries.ts'
 import { FederationStateReplication } from './federation-states.ts'
-import { blockReplicationSpec, readFederationBlocks } from './intention-blocks.ts'
+import { BLOCK_REPLICATION, blockReplicationSpec, readFederationBlocks } from './intention-blocks.ts'
 import { withLegacyIntentions } from './legacy-intentions.ts'
 import { globalTokenSource } from './primary-acl.ts'
 import type { PrimaryIdentityGuard } from './primary-identity.ts'
@@ -356,6 +356,8 @@ export class ReplicationManager {
       confirmPrimary: (signal) => identity.confirm(endpoints, signal),
       term,
       onRound: (error) => {
+        // With a primary that predates blocks, their rounds succeed without a request.
+        if (type.name === BLOCK_REPLICATION) return
         if (error === undefined) locator.replicationSucceeded()
         // Only network errors count as gateway failures. An ACL denial by the primary or a missing replication token
         // does not.

@@ -17,7 +17,7 @@ import { ReplicationManager, type ReplicationManagerDependencies } from '../repl
 export const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
 
 type ReplicationDependencies = Pick<ReplicationManagerDependencies, 'clock' | 'random' | 'log' | 'metrics'> &
-  Partial<Pick<ReplicationManagerDependencies, 'locator' | 'pushedStates'>>
+  Partial<Pick<ReplicationManagerDependencies, 'locator' | 'pushedStates' | 'primaryLacks'>>
 
 /** Creates the replicators for a datacenter; call start() to run them. */
 export const createReplicators = (state: State, parts: ReplicationDependencies, primary = 'dc1'): ReplicationManager =>
