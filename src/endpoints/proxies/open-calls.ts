@@ -2,7 +2,7 @@
  * Finds where a caller that a command has denied or blocked can still call. Proxies acknowledge a write, which says
  * nothing about the intentions that outrank it.
  */
-import { foldCase, intentionPatternCovers, isWildcardName, splitQualifiedName } from '#base'
+import { foldCase, intentionPatternCovers, isWildcardName, qualifiedName, splitQualifiedName } from '#base'
 import { type AcknowledgementsRequest, type DeniedCaller, type Intention, IntentionBlock } from '#codec'
 import {
   blocksOfDestinations,
@@ -13,12 +13,14 @@ import {
   POD_UID_META_KEY,
   podFactsOf,
   resolveServiceConfig,
+  sidecarPodNamespace,
 } from '#mesh'
 import type { ReadTx, ServiceInstance } from '#state'
 import { readSidecarPolicy } from '../config/audit-mode.ts'
 import { identityOfSidecar, readEnforcedIntentions } from '../config/enforced-intentions.ts'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { isKnownCaller } from '../config/intention-blocks.ts'
+import { registrationsOfProcess } from './proxy-states.ts'
 
 /** Only a token that may read the intentions of `service` may see the text. */
 export interface OpenCall {
@@ -112,7 +114,11 @@ function unauthenticatedAccess(tx: ReadTx, { node, service: proxy }: ServiceInst
 
 function findUnauthenticatedAccess(tx: ReadTx, destination: string): OpenCall[] {
   return coveredServices(tx, destination).flatMap((service) => {
-    const ways = tx.services.connectFor(service).flatMap((each) => unauthenticatedAccess(tx, each))
+    // A block covers all ports of a pod. A wildcard finds the pod's other services by their own names.
+    const ways = tx.services
+      .connectFor(service)
+      .flatMap((each) => (isWildcardName(destination) ? each : registrationsOfProcess(tx, each)))
+      .flatMap((each) => unauthenticatedAccess(tx, each))
     return [...new Set(ways)].map((way) => ({ service, text: `"${service}" ${way}` }))
   })
 }
@@ -140,14 +146,17 @@ function findOtherIdentities(
     return namesakesOf(tx, SourceName)
       .filter((service) => !isBlocked(service))
       .map((service) => ({ service, text: `no service is named "${SourceName}", and "${service}" is not blocked` }))
-  return coveredServices(tx, SourceName).flatMap((service) => {
-    const sidecars = tx.services
-      .connectFor(service)
-      .filter((each) => each.service.Kind === 'connect-proxy' && !podFactsOf(each.service).isStandby)
-    return [...new Set(sidecars.map((each) => identityOfSidecar(tx, each)))]
-      .filter((identity) => !isBlocked(identity))
-      .map((identity) => ({ service, text: `pods of "${service}" call as "${identity}", which is not blocked` }))
+  const calls = tx.services.ofKind('connect-proxy').flatMap((sidecar) => {
+    const service = sidecar.service.Proxy.DestinationServiceName
+    // With flat names, and during the migration from them, a pod's registration may lack its namespace.
+    const qualified = qualifiedName(service.includes('_') ? '' : sidecarPodNamespace(sidecar.service), service)
+    const meant = [service, qualified].find((each) => intentionPatternCovers(SourceName, each))
+    if (meant === undefined || podFactsOf(sidecar.service).isStandby) return []
+    const identity = identityOfSidecar(tx, sidecar)
+    if (isBlocked(identity)) return []
+    return { service, text: `pods of "${foldCase(meant)}" call as "${identity}", which is not blocked` }
   })
+  return [...new Map(calls.map((each) => [each.text, each])).values()]
 }
 
 /** Returns the ways in which the denied callers of a request can still reach its destination in this datacenter. */
