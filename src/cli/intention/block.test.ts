@@ -118,6 +118,8 @@ test('a block can name a destination, and the datacenter of its source', async (
   await assertPassing('into dc2')
   await expect(inDc1('intention unblock -wait -source-datacenter dc2 app app'), 0, /^Unblocked/)
   await expect(inDc1('intention unblock app db'), 0, /^Unblocked/)
+  await expect(inDc1('intention block -source-datacenter dc3 app'), 0, /Warning: No datacenter is named "dc3"/)
+  await expect(inDc1('intention unblock -source-datacenter dc3 app'), 0, /^Unblocked/)
   await assertPassing('into dc1', 'into dc2')
 })
 

@@ -2,7 +2,7 @@
  * RPC operations for blocks (mesh/intentions/blocks.ts). The primary stores the federation's, and secondaries replicate
  * them. A local block needs no primary. No member credential may write one, so an invited datacenter blocks only locally.
  */
-import { isWildcardName } from '#base'
+import { foldCase, isWildcardName } from '#base'
 import {
   DCSpecificRequest,
   IndexedIntentionBlocks,
@@ -53,10 +53,13 @@ export function describeServersWithoutBlocks(
   return servers.length === 0 ? [] : [`These servers ignore blocks, and so do their proxies: ${servers.join(', ')}`]
 }
 
-function warningsOf(context: CallContext, tx: ReadTx, { SourceName, Local }: IntentionBlock): readonly string[] {
+function warningsOf(context: CallContext, tx: ReadTx, block: IntentionBlock): readonly string[] {
+  const { SourceName, SourceDatacenter, Local } = block
+  const datacenters = (context.ports.expectedDatacenters?.() ?? [context.datacenter]).map(foldCase)
   const isUnknown = context.permissions.allows.serviceRead(SourceName) && !isKnownCaller(tx, SourceName)
   return [
     ...(isUnknown ? [`No datacenter is known to have a service named "${SourceName}"`] : []),
+    ...(['', ...datacenters].includes(SourceDatacenter) ? [] : [`No datacenter is named "${SourceDatacenter}"`]),
     ...describeServersWithoutBlocks(context, tx, Local),
   ]
 }
