@@ -260,7 +260,7 @@ export interface UndoneEdit {
   readonly Owner: string
   /** Empty if the resource no longer publishes the entry. */
   readonly Command: string
-  /** False if only the entry's Meta suggests that the resource exists. */
+  /** False if the resource or its cluster may be gone. */
   readonly IsConfirmed: boolean
 }
 

@@ -199,5 +199,10 @@ test('commands do not make an edit that a controller would undo', { timeout: 120
     })
     await dc2.server?.stop()
     await expect(1, 'intention delete shop_web shop_mail', /shop\/mail in cluster "dc2".*cannot confirm/s)
+    const line = 'intention create -deny shop_job shop_mail'
+    await expect(1, line, /without its Meta.*: hanse config read -kind service-intentions -name shop_mail\n$/)
+    await expect(0, 'config write -', /written/, { ...JSON.parse(await intentionsOf('mail')), Meta: undefined })
+    await expect(0, line, /^Created/)
+    assert.match(await intentionsOf('mail'), /shop_web.*shop_job/)
   })
 })

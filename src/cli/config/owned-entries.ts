@@ -39,18 +39,22 @@ async function readOwnership(agent: AgentApi, { doing, kind, name, owner }: Edit
   return EntryOwnership.of({ Entry: normalizeEntry(Entry), PrimaryDatacenter, Resources })
 }
 
-function hintFor({ flags }: CommandContext, undone: UndoneEdit, { ifGone }: Edit): string {
+function hintFor({ flags }: CommandContext, undone: UndoneEdit, edit: Edit): string {
   const { Owner, Command, Changes, Blocks, IsConfirmed } = undone
   const context = flags.has('context') ? `-context ${shellQuote(flags.string('context') ?? '')} ` : ''
   const action = Command.startsWith('kubectl get') ? 'find the resource, and change it' : 'change the resource'
   const blocks = (Blocks ?? []).map((each) => `  hanse intention block ${context}${each}`)
+  // Deleting the entry would also drop its other intentions or settings.
+  const read = `hanse config read ${context}-kind ${edit.kind} -name ${shellQuote(edit.name)}`
+  const ifGone = edit.ifGone ?? `write the entry without its Meta, with "hanse config write". To print it: ${read}`
+  const doubt = `The servers cannot confirm that the resource still exists. If it is gone, ${ifGone}`
   return [
     ...(Command === ''
       ? ['nothing has changed. Run the command again once the entry is gone']
       : [`nothing has changed. In cluster "${Owner}", ${action}:`, `  ${Command}`]),
     ...(Changes ?? []).map((each) => `  # ${each}`),
     ...(blocks.length > 0 ? ['To shut the caller out now, whatever the resources say:', ...blocks] : []),
-    ...(IsConfirmed ? [] : [`The servers cannot confirm that the resource still exists. If it is gone, ${ifGone}.`]),
+    ...(IsConfirmed ? [] : [doubt]),
   ].join('\n')
 }
 
@@ -71,8 +75,7 @@ export async function requireLastingEdit(context: CommandContext, agent: AgentAp
       context.warn(`Note: if the controller of ${JSON.stringify(silent.Owner)} returns, it writes the entry again.`)
     return
   }
-  const ifGone = `first run: hanse config delete -force -kind ${edit.kind} -name ${shellQuote(edit.name)}`
-  const hint = hintFor(context, undone, { ifGone, ...edit })
+  const hint = hintFor(context, undone, edit)
   throw cliError('REQUEST_FAILED', { doing: edit.doing, reason: undone.Reason, hint })
 }
 

@@ -162,7 +162,7 @@ export const UndoneEdit = struct('UndoneEdit', {
   Changes: list(string),
   /** The arguments of `hanse intention block` for each caller that the edit shuts out. */
   Blocks: list(string),
-  /** False if only the entry's Meta suggests that the resource exists. */
+  /** False if the resource or its cluster may be gone. */
   IsConfirmed: bool,
 })
 export type UndoneEdit = ReturnType<typeof UndoneEdit.of>

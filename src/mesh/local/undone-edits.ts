@@ -163,7 +163,7 @@ export function findUndoneEdit(ownership: EntryOwnership, edited: EditedEntry): 
     Command: isGone ? '' : oneLine(kubectlCommand(before, resource, edited === undefined)),
     Changes: isGone ? [] : lines(Changes),
     Blocks: lines(Blocks),
-    IsConfirmed: State !== 'unknown',
+    IsConfirmed: State === 'present' || isGone,
   }
 }
 
