@@ -3,7 +3,13 @@
  * nothing about the intentions that outrank it.
  */
 import { foldCase, intentionPatternCovers, isWildcardName, qualifiedName, splitQualifiedName } from '#base'
-import { type AcknowledgementsRequest, type DeniedCaller, type Intention, IntentionBlock } from '#codec'
+import {
+  type AcknowledgementsRequest,
+  type DeniedCaller,
+  type Intention,
+  IntentionBlock,
+  type ServiceConfigResponse,
+} from '#codec'
 import {
   blocksOfDestinations,
   evaluateIntentions,
@@ -40,7 +46,7 @@ export const requestedBlock = ({ Name, Denied, IsLocal }: AcknowledgementsReques
 const coveredServices = (tx: ReadTx, destination: string): readonly string[] => {
   if (!isWildcardName(destination)) return [destination]
   // A sidecar's service need not be registered itself.
-  const served = tx.services.all().map(({ service: { Kind, Service, Proxy: proxy, Connect } }) => {
+  const served = tx.services.records().map(({ Kind, Service, Proxy: proxy, Connect }) => {
     return Kind === 'connect-proxy' ? proxy.DestinationServiceName : Connect.Native ? Service : ''
   })
   return [...new Set(served.map(foldCase))].filter((each) => each !== '' && intentionPatternCovers(destination, each))
@@ -89,13 +95,27 @@ function findAllows(tx: ReadTx, { Name, Denied }: AcknowledgementsRequest, defau
   })
 }
 
+type DefaultsOf = (service: string) => ServiceConfigResponse
+
+/** A local entry can depend on all pods of its service, so reading it for each replica would take quadratic time. */
+function defaultsOncePerService(tx: ReadTx): DefaultsOf {
+  const known = new Map<string, ServiceConfigResponse>()
+  return (service) => {
+    const defaults =
+      known.get(service) ??
+      resolveServiceConfig(configEntrySourceForReads(tx), { service, mode: '', meshGatewayMode: '', upstreams: [] })
+    known.set(service, defaults)
+    return defaults
+  }
+}
+
 /** Describes how an instance accepts calls without a certificate, by which a block would recognize the caller. */
-function unauthenticatedAccess(tx: ReadTx, { node, service: proxy }: ServiceInstance): readonly string[] {
+function unauthenticatedAccess(tx: ReadTx, instance: ServiceInstance, defaultsOf: DefaultsOf): readonly string[] {
+  const { node, service: proxy } = instance
   if (proxy.Connect.Native) return ['authorizes its callers itself, and keeps its open connections']
   if (proxy.Kind !== 'connect-proxy') return []
   const service = proxy.Proxy.DestinationServiceName
-  const query = { service, mode: '', meshGatewayMode: '', upstreams: [] }
-  const defaults = resolveServiceConfig(configEntrySourceForReads(tx), query)
+  const defaults = defaultsOf(service)
   const policy = readSidecarPolicy(tx, proxy)
   const excepted = (policy?.Exceptions ?? []).filter(({ Service }) => foldCase(Service) === foldCase(service))
   // The paths in a pod's registration are those of the kubelet's probes and of metrics.
@@ -113,12 +133,13 @@ function unauthenticatedAccess(tx: ReadTx, { node, service: proxy }: ServiceInst
 }
 
 function findUnauthenticatedAccess(tx: ReadTx, destination: string): OpenCall[] {
+  const defaultsOf = defaultsOncePerService(tx)
   return coveredServices(tx, destination).flatMap((service) => {
     // A block covers all ports of a pod. A wildcard finds the pod's other services by their own names.
     const ways = tx.services
       .connectFor(service)
       .flatMap((each) => (isWildcardName(destination) ? each : registrationsOfProcess(tx, each)))
-      .flatMap((each) => unauthenticatedAccess(tx, each))
+      .flatMap((each) => unauthenticatedAccess(tx, each, defaultsOf))
     return [...new Set(ways)].map((way) => ({ service, text: `"${service}" ${way}` }))
   })
 }
