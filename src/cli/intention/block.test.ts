@@ -151,7 +151,12 @@ test('-wait names a plaintext port, and a name that no certificate has', async (
   await expect(inDc1('intention unblock shop/app'), 0, /Unblocked/)
   await expect(inDc1('config write -', { Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true }), 0, /written/)
   await expect(
-    inDc1('config write -', { Kind: 'service-defaults', Name: 'app', MutualTLSMode: 'permissive' }),
+    inDc1('config write -', {
+      Kind: 'service-defaults',
+      Name: 'app',
+      Mode: 'transparent',
+      MutualTLSMode: 'permissive',
+    }),
     0,
     /wri/,
   )

@@ -51,10 +51,19 @@ test('a block of a namespace or a qualified name does not cover the pods that st
 test("a block of one destination reports the plaintext ports of its pods' other services", async (context) => {
   const block = await blocking(
     context,
-    sidecar('api', 'default', 'api'),
+    sidecar('api', 'default', 'api', { Mode: 'transparent' }),
     sidecar('api', 'default', 'admin', { MutualTLSMode: 'permissive' }),
     sidecar('db', 'default', 'db'),
   )
   assert.deepEqual(await block('job', 'api'), ['"api" accepts plaintext on its ports: it is in permissive mode'])
   assert.deepEqual(await block('job', 'db'), [])
+})
+
+test('permissive mode has no effect without transparent proxy', async (context) => {
+  const block = await blocking(
+    context,
+    sidecar('api', 'default', 'api', { MutualTLSMode: 'permissive' }),
+    sidecar('db', 'default', 'db', { MutualTLSMode: 'permissive', Mode: 'transparent' }),
+  )
+  assert.deepEqual(await block('job'), ['"db" accepts plaintext on its ports: it is in permissive mode'])
 })

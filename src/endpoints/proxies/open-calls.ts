@@ -11,11 +11,13 @@ import {
   type ServiceConfigResponse,
 } from '#codec'
 import {
+  additionalProxyIds,
   blocksOfDestinations,
   evaluateIntentions,
   exposedPaths,
   type IntentionDecision,
   isPermissiveMtls,
+  isTransparentProxy,
   POD_UID_META_KEY,
   podFactsOf,
   resolveServiceConfig,
@@ -109,6 +111,17 @@ function defaultsOncePerService(tx: ReadTx): DefaultsOf {
   }
 }
 
+/** The registration that Envoy runs as sets the mode for all that share its listener. */
+function mayBeTransparent(tx: ReadTx, instance: ServiceInstance, defaultsOf: DefaultsOf): boolean {
+  const { node, service: own } = instance
+  const sharing = own.Meta?.[POD_UID_META_KEY]
+    ? registrationsOfProcess(tx, instance).map(({ service }) => service)
+    : [own, ...tx.services.ofNode(node.Node).filter((each) => additionalProxyIds(each)?.includes(own.ID))]
+  return sharing.some((proxy) =>
+    isTransparentProxy({ proxy, defaults: defaultsOf(proxy.Proxy.DestinationServiceName) }),
+  )
+}
+
 /** Describes how an instance accepts calls without a certificate, by which a block would recognize the caller. */
 function unauthenticatedAccess(tx: ReadTx, instance: ServiceInstance, defaultsOf: DefaultsOf): readonly string[] {
   const { node, service: proxy } = instance
@@ -116,6 +129,7 @@ function unauthenticatedAccess(tx: ReadTx, instance: ServiceInstance, defaultsOf
   if (proxy.Kind !== 'connect-proxy') return []
   const service = proxy.Proxy.DestinationServiceName
   const defaults = defaultsOf(service)
+  const isPermissive = isPermissiveMtls({ proxy, defaults }) && mayBeTransparent(tx, instance, defaultsOf)
   const policy = readSidecarPolicy(tx, proxy)
   const excepted = (policy?.Exceptions ?? []).filter(({ Service }) => foldCase(Service) === foldCase(service))
   // The paths in a pod's registration are those of the kubelet's probes and of metrics.
@@ -125,7 +139,7 @@ function unauthenticatedAccess(tx: ReadTx, instance: ServiceInstance, defaultsOf
   )
   return [
     ...(policy?.Audit ? ['on all ports: its namespace is in audit mode'] : []),
-    ...(isPermissiveMtls({ proxy, defaults }) ? ['on its ports: it is in permissive mode'] : []),
+    ...(isPermissive ? ['on its ports: it is in permissive mode'] : []),
     ...excepted.map(({ Port }) => `on port ${Port}: it has a PortException`),
     ...podFactsOf(proxy).excludedPorts.map((port) => `on port ${port}: it is excluded from the sidecar`),
     ...paths.map(({ Path, ListenerPort }) => `on port ${ListenerPort}: it exposes ${JSON.stringify(Path)}`),
