@@ -4,7 +4,15 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { ACLPolicy, ACLRole, ACLToken, FederationState, FollowPrimaryRequest, ServiceDefaults } from '#codec'
+import {
+  ACLPolicy,
+  ACLRole,
+  ACLToken,
+  FederationState,
+  FollowPrimaryRequest,
+  IntentionBlock,
+  ServiceDefaults,
+} from '#codec'
 import { followPrimary, seedAcls } from '#endpoints'
 import { type State, StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
@@ -37,6 +45,7 @@ async function fill(state: State, name: string): Promise<void> {
     tx.putAclRole(ACLRole.of({ ID, Name: name }))
     tx.putAclToken(ACLToken.of({ AccessorID: ID, SecretID: ID, Description: name }))
     tx.putFederationState(FederationState.of({ Datacenter: name }))
+    tx.putIntentionBlock(IntentionBlock.of({ SourceName: name, DestinationName: '*' }))
   })
 }
 
@@ -49,6 +58,7 @@ async function empty(state: State): Promise<void> {
     for (const { AccessorID, Description } of tx.aclTokens.all())
       if (/^(old|new)$/.test(Description)) tx.deleteAclToken(AccessorID)
     for (const { Datacenter } of tx.federationStates.all()) tx.deleteFederationState(Datacenter)
+    for (const block of tx.intentionBlocks.all()) tx.deleteIntentionBlock(block)
   })
 }
 
@@ -60,8 +70,16 @@ const held = () =>
     roles: tx.aclRoles.all().map(({ Name }) => Name),
     tokens: tx.aclTokens.all().flatMap(({ Description }) => (/^(old|new)$/.test(Description) ? [Description] : [])),
     states: tx.federationStates.all().map(({ Datacenter }) => Datacenter),
+    blocks: tx.intentionBlocks.all().map(({ SourceName }) => SourceName),
   })).value
-const allOf = (name: string) => ({ entries: [name], policies: [name], roles: [name], tokens: [name], states: [name] })
+const allOf = (name: string) => ({
+  entries: [name],
+  policies: [name],
+  roles: [name],
+  tokens: [name],
+  states: [name],
+  blocks: [name],
+})
 const errors = () => Object.values(copies.status).map(({ lastError }) => lastError)
 
 before(async () => {

@@ -22,6 +22,7 @@ for (const [when, status, words] of [
       methods.push(method)
       if (method === 'POST') response.writeHead(500).end('Sources[1] defines "hello-dc1" more than once')
       else if (method === 'GET' && url?.includes('/exact')) response.writeHead(status).end(words)
+      else if (url?.startsWith('/v1/config/')) response.writeHead(404).end('Config entry not found')
       else response.end('{"Allowed":true}')
     }).listen(0, '127.0.0.1')
     await once(agent, 'listening')
