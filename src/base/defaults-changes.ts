@@ -157,6 +157,9 @@ export const DEFAULTS_CHANGES: Readonly<Record<keyof Defaults, DefaultsChange>> 
     'a few unread HTTP/2 streams no longer block their connection; HTTP/2 bodies over 4 MiB, instead of 16, are not retried, and fail with Lua or Lambda',
     DENIES,
   ),
+  refusesUncheckedEdits: server(
+    "commands refuse to edit or delete a controller's config entry even if the servers cannot check its resource",
+  ),
   strictIntentionCheck: release(
     '"hanse k8s check" fails if intentions name pods without a sidecar, or their "*" covers only the release\'s namespace',
   ),

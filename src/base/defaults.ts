@@ -190,6 +190,8 @@ export function resolveDefaults(generation = '') {
     isolatesHttp2Streams: since('0.5'),
     /** A ServiceIntentions that protects nothing fails `hanse k8s check`, instead of causing a warning. */
     strictIntentionCheck: since('0.6'),
+    /** Commands also refuse to edit a controller's entry if its resource cannot be checked, instead of warning. */
+    refusesUncheckedEdits: since('0.6'),
   } as const
 }
 /** The options of a generation. */

@@ -89,10 +89,13 @@ export const GLOBAL_MANAGEMENT = '610ba100-7c4f-4a52-8d8e-5e2f8a1b7d90'
  * Starts the primary dc1 and the invited dc2 with the ACLs of the quick start: default deny, and an anonymous token that
  * reads the catalog. Each datacenter's `client` has the token that `-context` uses in its cluster.
  */
-export async function startInvitedPair(bed: TestBed): Promise<{ readonly dc1: Datacenter; readonly dc2: Datacenter }> {
+export async function startInvitedPair(
+  bed: TestBed,
+  primarySettings: object = {},
+): Promise<{ readonly dc1: Datacenter; readonly dc2: Datacenter }> {
   const token = GLOBAL_MANAGEMENT
   const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: token, agent: token } }
-  const dc1 = await bed.make({ name: 'dc1', token, settings: { acl } })
+  const dc1 = await bed.make({ name: 'dc1', token, settings: { acl, ...primarySettings } })
   dc1.startServer()
   await dc1.ready()
   const policy = {

@@ -176,6 +176,7 @@ function createEndpoints(context: ClientContext): ForwardingEndpoints {
       RejectsCARoots: false,
       ResolvesDestinations: false,
       VerifiesOriginatedTLS: false,
+      RefusesUncheckedEdits: false,
     },
     waits: {
       defaultMs: config.defaultQueryTimeMs,

@@ -73,6 +73,7 @@ export function createServerRpcEndpoints(
       RejectsCARoots: config.defaults.consulResponses && !config.connect.enabled,
       ResolvesDestinations: config.defaults.resolvesDestinations,
       VerifiesOriginatedTLS: config.defaults.verifiesOriginatedTls,
+      RefusesUncheckedEdits: config.defaults.refusesUncheckedEdits,
     },
     bootstrapDefaults: {
       ...(!config.collectsTraffic && { [TRAFFIC_REPORTS_CONFIG_KEY]: false }),

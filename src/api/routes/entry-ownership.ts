@@ -56,7 +56,8 @@ export function entryOwnershipRoute(context: RouteContext): Route {
     const entry = await read(true).catch((error: unknown) => unlessHanseError(error) ?? read(false))
     const ownership = await ownershipOf(context, request, entry, request.query.get('owner') ?? '')
     const Edit = findUndoneEdit(ownership, 'changed') ?? null
-    return jsonResponse(EntryOwnership.toJson({ ...ownership, Edit }), request.pretty)
+    const RefusesUnchecked = context.endpoints.responses.RefusesUncheckedEdits
+    return jsonResponse(EntryOwnership.toJson({ ...ownership, Edit, RefusesUnchecked }), request.pretty)
   })
   return { pattern: '/v1/internal/entry-ownership/', methods: { GET } }
 }

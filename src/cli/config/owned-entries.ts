@@ -75,6 +75,10 @@ export async function requireLastingEdit(context: CommandContext, agent: AgentAp
       context.warn(`Note: if the controller of ${JSON.stringify(silent.Owner)} returns, it writes the entry again.`)
     return
   }
+  if (!undone.IsConfirmed && !ownership.RefusesUnchecked) {
+    const blocks = (undone.Blocks ?? []).map((each) => `\nTo shut the caller out: hanse intention block ${each}`)
+    return context.warn(`Warning: this lasts only if the entry's Kubernetes resource is gone.${blocks.join('')}`)
+  }
   const hint = hintFor(context, undone, edit)
   throw cliError('REQUEST_FAILED', { doing: edit.doing, reason: undone.Reason, hint })
 }

@@ -11,6 +11,7 @@ export const ResponseOptions = struct('ResponseOptions', {
   /** The options of the generation on which warnings about Destinations and terminating gateways depend. */
   ResolvesDestinations: bool,
   VerifiesOriginatedTLS: bool,
+  RefusesUncheckedEdits: bool,
 })
 export type ResponseOptions = ReturnType<typeof ResponseOptions.of>
 

@@ -174,5 +174,7 @@ export const EntryOwnership = struct('EntryOwnership', {
   Resources: list(EntryResource),
   /** What becomes of an edit that keeps the entry's Meta; null if it lasts. */
   Edit: pointer(UndoneEdit),
+  /** Whether commands also refuse an edit because of a resource that may be gone. */
+  RefusesUnchecked: bool,
 })
 export type EntryOwnership = ReturnType<typeof EntryOwnership.of>
