@@ -21,6 +21,11 @@ export interface RequestDestination extends Omit<RequestRoute, 'cluster'> {
   readonly dial: (signal: AbortSignal) => Promise<Socket>
   /** Whether the endpoint of a pooled connection would still be chosen for a new connection. */
   readonly isCurrent: (socket: Duplex) => boolean
+  /**
+   * Reports that the sidecar behind a connection has marked a request as refused, and returns whether a new connection
+   * may reach another instance. Unset for an application, whose marker means nothing.
+   */
+  readonly onRefused?: (socket: Duplex) => boolean
   /** Records the request in the traffic metrics. Set only for outbound requests to an upstream. */
   readonly timer?: RequestTimer
 }

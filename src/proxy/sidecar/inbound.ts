@@ -8,6 +8,7 @@
  * - the downstream service's intention has L7 permissions
  * - requests have a timeout
  * - the `mesh` config entry enables request normalization or XFCC sanitizing
+ * - the application has not accepted the connection, so that the caller learns that it can try another instance
  */
 import type { Socket } from 'node:net'
 import { createServer, type TLSSocket, type Server as TlsServer } from 'node:tls'
@@ -33,7 +34,7 @@ import {
 import { ConnectionRelay, type Drainable, delayDrainWhileConnecting } from '../relay.ts'
 import { readPeerIdentity } from './caller.ts'
 import type { SidecarComponentDependencies } from './dependencies.ts'
-import { APP_UNREACHABLE_REPLY, appAddress, appDestination, dialApp } from './local-app.ts'
+import { APP_REFUSED_REPLY, APP_UNREACHABLE_REPLY, appAddress, appDestination, dialApp } from './local-app.ts'
 import { configForServerName } from './named-port.ts'
 import { IssuerPolicyEnforcer } from './peer-connections.ts'
 import { Http1Proxy, type L7Connection, type L7ProxyContext, type LocalReply } from './requests.ts'
@@ -211,10 +212,11 @@ export class InboundListener {
     this.#track(call)
     this.#dependencies.metrics.count('hanse.sidecar.inbound')
     if (mode === 'requests') this.#forwardRequests(call, proxyConfig)
-    else void this.#forwardBytes(socket, proxyConfig)
+    else void this.#forwardBytes(call, proxyConfig)
   }
 
-  async #forwardBytes(socket: TLSSocket, { Public }: BuiltInSidecarConfig): Promise<void> {
+  async #forwardBytes(call: InboundConnection, proxyConfig: BuiltInSidecarConfig): Promise<void> {
+    const [{ socket }, { Public }] = [call, proxyConfig]
     const { clock, refused } = this.#dependencies
     try {
       const left = new AbortController()
@@ -229,8 +231,10 @@ export class InboundListener {
       if (socket.destroyed) return void local.destroy()
       this.#trackDrainable(socket, new ConnectionRelay(socket, local, clock))
     } catch (error) {
-      if (!socket.destroyed) refused('application', errorMessageOf(error))
-      socket.destroy()
+      if (socket.destroyed) return
+      refused('application', errorMessageOf(error))
+      if (isL7Protocol(Public.Protocol) && socket.readable) this.#forwardRequests(call, proxyConfig)
+      else socket.destroy()
     }
   }
 
@@ -258,6 +262,7 @@ export class InboundListener {
       denial: DENIAL,
       onDenied: () => this.#dependencies.traffic.denied(call.caller, 'request'),
       failure: APP_UNREACHABLE_REPLY,
+      refusal: APP_REFUSED_REPLY,
       allows: (request) => {
         const rules = current()
         if (rules && authorizeRequest(rules, call.caller, normalized(request).request)) return true

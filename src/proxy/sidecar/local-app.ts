@@ -4,7 +4,7 @@
 import type { Socket } from 'node:net'
 import { type Clock, hostAddresses, ObjectIdentityMemo } from '#base'
 import { HeaderModifiers } from '#codec'
-import { type LocalApp, localSourceAddress } from '#mesh'
+import { type LocalApp, localSourceAddress, REFUSED_HEADER } from '#mesh'
 import { type DialOptions, dialTcp, dialUnixSocket } from '#net'
 import { DESTINATION_DEFAULTS, type RequestDestination } from './destination.ts'
 
@@ -18,6 +18,8 @@ export interface AppTimeouts {
 
 /** The response to a downstream client when the application is unreachable. */
 export const APP_UNREACHABLE_REPLY = { status: 502, text: 'the application is not responding' }
+/** The response to a caller's sidecar if the application has not accepted the request's connection. */
+export const APP_REFUSED_REPLY = { ...APP_UNREACHABLE_REPLY, headers: { [REFUSED_HEADER]: 'unreachable' } }
 
 /** Listing the host's addresses is too slow for each request. */
 const addresses = new ObjectIdentityMemo<AppAddress>()

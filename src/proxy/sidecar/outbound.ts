@@ -73,6 +73,8 @@ export class OutboundListeners {
   readonly #peers: IssuerPolicyEnforcer
   /** The endpoint of each dialed socket. */
   readonly #endpointOf = new WeakMap<object, DialAttempt & { readonly cluster: string }>()
+  /** The sockets that take no more requests, because their instance has refused one. */
+  readonly #refusing = new WeakSet<object>()
   #current: CurrentConfig | undefined
 
   constructor(dependencies: SidecarComponentDependencies) {
@@ -214,7 +216,8 @@ export class OutboundListeners {
         const { cluster, ...route } = routeRequest(open.upstream, request, random)
         const dial = (signal: AbortSignal) => this.#connect(open.upstream, cluster, { signal, allowHalfOpen: false })
         const timer = timerFor(cluster)
-        return { ...route, name: cluster, dial, isCurrent: (dialled) => this.#isCurrent(dialled), timer }
+        const onRefused = (dialled: object) => this.#avoid(dialled)
+        return { ...route, name: cluster, dial, isCurrent: (dialled) => this.#isCurrent(dialled), onRefused, timer }
       },
       failure: NO_HEALTHY_UPSTREAM_REPLY,
       onError: (error) => refused('upstream', errorMessageOf(error)),
@@ -267,6 +270,22 @@ export class OutboundListeners {
     return parseServiceSpiffeId(this.#firstCalleeOf(upstream.Splits[0]?.Cluster ?? cluster))?.service
   }
 
+  /** Treats a refused request as a failed connect. Returns whether a new connection may reach another instance. */
+  #avoid(socket: object): boolean {
+    const to = this.#endpointOf.get(socket)
+    if (!to) return false
+    this.#unreachable.failed(to)
+    const targets = this.#current?.proxyConfig.Clusters.find(({ Name }) => Name === to.cluster)?.Targets ?? []
+    // A gateway chooses an instance for each connection.
+    const hasOther =
+      to.target.Gateway !== 'none' ||
+      targets.some((target) =>
+        target.Endpoints.some((endpoint) => endpoint.Healthy && !this.#unreachable.isAvoided({ target, endpoint })),
+      )
+    if (hasOther) this.#refusing.add(socket)
+    return hasOther
+  }
+
   /**
    * Whether a new connection would use this socket's endpoint, that is, the endpoint is healthy and no higher-priority
    * target has recovered.
@@ -274,7 +293,7 @@ export class OutboundListeners {
   #isCurrent(socket: object): boolean {
     const to = this.#endpointOf.get(socket)
     const cluster = this.#current?.proxyConfig.Clusters.find(({ Name }) => Name === to?.cluster)
-    if (!to || !cluster) return false
+    if (!to || !cluster || this.#refusing.has(socket)) return false
     for (const target of cluster.Targets) {
       if (target.SNI === to.target.SNI && target.Endpoints.some((each) => each.Healthy && isSame(each, to.endpoint)))
         return true

@@ -15,7 +15,7 @@ import {
 import type { Socket } from 'node:net'
 import type { Clock } from '#base'
 import type { HeaderModifiers } from '#codec'
-import type { MatchableRequest } from '#mesh'
+import { type MatchableRequest, REFUSED_HEADER } from '#mesh'
 import type { RequestDestination } from './destination.ts'
 import { applyHeaderModifiers, groupHeaders, headersForMatching } from './headers.ts'
 import { Http2Sessions } from './http2-sessions.ts'
@@ -48,11 +48,11 @@ export function serveHttp2(socket: Socket, context: L7ProxyContext): L7Connectio
     stream.once('close', over)
     const destination = context.destination(call)
     limitTime(stream, destination, context.clock)
-    const onFailure = (error: unknown) => {
+    const onFailure = (error: unknown, isRefused = false) => {
       if (stream.destroyed) return
       if (!stream.closed) destination.timer?.failed()
       context.onError(error)
-      sendLocalReply(stream, context.failure)
+      sendLocalReply(stream, (isRefused && context.refusal) || context.failure)
     }
     void forwardStream(stream, headers, { destination, sessions, onFailure }).catch(onFailure)
   })
@@ -62,8 +62,8 @@ export function serveHttp2(socket: Socket, context: L7ProxyContext): L7Connectio
 interface StreamTarget {
   readonly destination: RequestDestination
   readonly sessions: Http2Sessions
-  /** Sends an error response if the destination fails. */
-  readonly onFailure: (error: unknown) => void
+  /** Sends an error response if the destination fails. `isRefused` means that the request was never sent. */
+  readonly onFailure: (error: unknown, isRefused?: boolean) => void
 }
 
 async function forwardStream(
@@ -82,8 +82,10 @@ async function forwardStream(
       if (stream.rstCode === constants.NGHTTP2_NO_ERROR) timer.completed()
     })
   }
-  const session = await sessions.to(destination)
-  timer?.attempted(sessions.socketOf(session))
+  const session = await sessions.to(destination).catch((error) => onFailure(error, true))
+  if (!session) return
+  const socket = sessions.socketOf(session)
+  timer?.attempted(socket)
   if (stream.destroyed) return
   const requestHeaders = { ...headers, ':path': destination.target }
   const forwarded = session.request(outgoing(requestHeaders, destination.requestHeaders), {
@@ -94,8 +96,9 @@ async function forwardStream(
     // Errors are handled by the 'close' event that follows.
   })
   let hasResponse = false
-  forwarded.on('response', (response) => {
+  forwarded.on('response', ({ [REFUSED_HEADER]: marker, ...response }) => {
     hasResponse = true
+    if (marker !== undefined && socket) destination.onRefused?.(socket)
     if (stream.destroyed || stream.headersSent) return
     try {
       stream.respond(outgoing(response, destination.responseHeaders), { waitForTrailers: true })

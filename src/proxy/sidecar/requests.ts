@@ -15,12 +15,14 @@ import {
 } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Clock } from '#base'
-import type { MatchableRequest } from '#mesh'
+import { type MatchableRequest, REFUSED_HEADER } from '#mesh'
 import type { Drainable } from '../relay.ts'
 import { Http1ConnectionPool, MAX_PIPELINED_REQUESTS, type RequestDestination } from './destination.ts'
 import { applyHeaderModifiers, headersForMatching, toHeaderPairs, withoutHopByHopHeaders } from './headers.ts'
 
 const MAX_HEADER_BYTES = 64 * 1024
+/** How often a refused request goes to another instance, apart from its route's retries. */
+const MAX_REFUSAL_RETRIES = 3
 /** Methods for which Node assumes that there is no body. */
 const WITHOUT_BODY: ReadonlySet<string> = new Set(['GET', 'HEAD', 'DELETE', 'OPTIONS', 'TRACE', 'CONNECT'])
 
@@ -51,6 +53,8 @@ export interface L7ProxyContext {
   readonly destination: (request: MatchableRequest) => RequestDestination
   /** The response to requests whose destination is unreachable. */
   readonly failure: LocalReply
+  /** Replaces `failure` if the request never had a connection to its destination. */
+  readonly refusal?: LocalReply
   /** Called with errors that occur while forwarding. */
   readonly onError: (error: unknown) => void
 }
@@ -184,7 +188,8 @@ export class Http1Proxy {
       if (hasBody(request)) request.once('end', timer.sent)
       response.once('finish', timer.completed)
     }
-    proxyRequest(request, response, { served, destination, retries: hasBody(request) ? 0 : destination.retries })
+    const [retries, refusalRetries] = hasBody(request) ? [0, 0] : [destination.retries, MAX_REFUSAL_RETRIES]
+    proxyRequest(request, response, { served, destination, retries, refusalRetries })
   }
 
   /** Handles a WebSocket upgrade. Bytes are relayed once the application accepts the upgrade. */
@@ -241,20 +246,29 @@ function proxyRequest(
     readonly served: ConnectionState
     readonly destination: RequestDestination
     readonly retries: number
+    readonly refusalRetries: number
   },
 ): void {
-  const { served, destination, retries } = way
+  const { served, destination, retries, refusalRetries } = way
   const { timer } = destination
   const { context } = served.connection
   const forwarded = forward(request, served, destination, framingOf(request))
   response.once('close', () => forwarded.destroy())
-  const retry = (status: number | undefined): boolean => {
-    const isAgain = retries > 0 && destination.isRetried(status)
-    if (isAgain) proxyRequest(request, response, { ...way, retries: retries - 1 })
-    return isAgain
+  let [hasConnected, isRetried] = [false, false]
+  forwarded.once('socket', () => {
+    hasConnected = true
+  })
+  const retry = (status: number | undefined, hasOtherInstance = false): boolean => {
+    const isRefusalRetry = hasOtherInstance && refusalRetries > 0
+    isRetried = isRefusalRetry || (retries > 0 && destination.isRetried(status))
+    const left = isRefusalRetry ? { refusalRetries: refusalRetries - 1 } : { retries: retries - 1 }
+    if (isRetried) proxyRequest(request, response, { ...way, ...left })
+    return isRetried
   }
   forwarded.on('response', (upstreamResponse) => {
-    if (retry(upstreamResponse.statusCode)) return void upstreamResponse.resume()
+    const hasOtherInstance =
+      REFUSED_HEADER in upstreamResponse.headers && destination.onRefused?.(upstreamResponse.socket)
+    if (retry(upstreamResponse.statusCode, hasOtherInstance)) return void upstreamResponse.resume()
     const own = withoutHopByHopHeaders(upstreamResponse.rawHeaders, mayHaveTrailers(request, upstreamResponse))
     const headers = applyHeaderModifiers(own, destination.responseHeaders)
     try {
@@ -274,14 +288,14 @@ function proxyRequest(
     upstreamResponse.pipe(response)
   })
   forwarded.on('error', (error) => {
-    if (response.destroyed || response.writableEnded) return
+    if (isRetried || response.destroyed || response.writableEnded) return
     if (!response.headersSent && retry(undefined)) return
     if (!response.headersSent) timer?.failed()
     context.onError(error)
     // The request may have failed because a reused keep-alive connection to the destination had just closed. Close the
     // downstream connection too, so that the client may retry as it would without a proxy.
     if (response.headersSent || forwarded.reusedSocket) request.socket.destroy()
-    else sendLocalReply(response, context.failure)
+    else sendLocalReply(response, (!hasConnected && context.refusal) || context.failure)
   })
   if (hasBody(request)) {
     request.pipe(forwarded)

@@ -1,5 +1,6 @@
 /**
- * Passive health tracking: upstream endpoints that failed to connect although the catalog reports them as healthy.
+ * Passive health tracking: upstream endpoints that failed to connect, or whose sidecar refused a request, although the
+ * catalog reports them as healthy. No response of an application counts.
  *
  * New connections try these endpoints last for a while. Pooled connections that have failed over to another target stay
  * there until a higher-priority endpoint is reachable again.
