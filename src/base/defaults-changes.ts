@@ -157,6 +157,10 @@ export const DEFAULTS_CHANGES: Readonly<Record<keyof Defaults, DefaultsChange>> 
     'a few unread HTTP/2 streams no longer block their connection; HTTP/2 bodies over 4 MiB, instead of 16, are not retried, and fail with Lua or Lambda',
     DENIES,
   ),
+  closesVirtualIps: mesh(
+    'a call to a virtual IP that no intention allows fails at once; so does one to an address outside the mesh in the allocated part of 240.0.0.0/12',
+    DENIES,
+  ),
   refusesUncheckedEdits: server(
     "commands refuse to edit or delete a controller's config entry even if the servers cannot check its resource",
   ),

@@ -192,6 +192,8 @@ export function resolveDefaults(generation = '') {
     strictIntentionCheck: since('0.6'),
     /** Commands also refuse to edit a controller's entry if its resource cannot be checked, instead of warning. */
     refusesUncheckedEdits: since('0.6'),
+    /** Sidecars close connections to unlisted addresses among the virtual IPs, where a cluster may have real ones. */
+    closesVirtualIps: since('0.6'),
   } as const
 }
 /** The options of a generation. */

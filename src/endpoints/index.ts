@@ -83,7 +83,7 @@ export { logicalServiceName } from './catalog/service-topology.ts'
 export { serveSubscription } from './catalog/subscribe.ts'
 export { isUnusedVirtualIp } from './catalog/unused-virtual-ips.ts'
 export { countCatalogUsage } from './catalog/usage.ts'
-export { readVirtualIpPool, skipVirtualIps } from './catalog/virtual-ip-pool.ts'
+export { readVirtualIpPool, readVirtualIpRanges, skipVirtualIps } from './catalog/virtual-ip-pool.ts'
 export { withoutVirtualIpTags } from './catalog/virtual-ip-tags.ts'
 export {
   listLinkedServiceNames,

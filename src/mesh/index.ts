@@ -438,6 +438,7 @@ export {
   IPV4_VIRTUAL_IPS,
   isReservedForVirtualIps,
   serviceImportIps,
+  VIRTUAL_IPV6_RANGE,
   virtualIpsIn,
   withVirtualIpv6,
 } from './virtual-ipv6.ts'

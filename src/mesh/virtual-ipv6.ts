@@ -6,6 +6,8 @@ import type { ServiceImport, VirtualIpFamilies } from '#codec'
 
 /** A unique local prefix (RFC 4193). */
 const PREFIX = 'fd68:616e:7365::'
+/** The network of all IPv6 forms. */
+export const VIRTUAL_IPV6_RANGE = `${PREFIX}/96`
 const IPV4 = /^240\.(\d|1[0-5])\.(\d+)\.(\d+)$/
 
 /**

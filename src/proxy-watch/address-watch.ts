@@ -3,13 +3,14 @@
  */
 import { foldCase } from '#base'
 import type { ImplicitUpstream } from '#codec'
-import type { ServiceAddresses } from '#endpoints'
+import { readVirtualIpRanges, type ServiceAddresses } from '#endpoints'
 import { ANY_NODE, type CallerAddresses } from '#mesh'
 import { ADDRESS_LIMITS, withinLimits } from './address-limits.ts'
 import { ADDRESS_TOPICS, AddressTable } from './address-table.ts'
 import { type ListenerBudget, listenerBudgetOf, type Pace, PacedUpdate, TABLE_PACE } from './listener-budget.ts'
+import type { WatchRef } from './shared-watches.ts'
 import type { WatchFactory } from './watch-factory.ts'
-import { reuseIfEqual, type WatchHandle } from './watches.ts'
+import { DistinctStateWatch, reuseIfEqual, type WatchHandle } from './watches.ts'
 
 /** A subscription to the server's address table. The first change is passed on at once, and further ones in batches. */
 export class AddressSubscription implements WatchHandle {
@@ -54,6 +55,7 @@ export class CallerAddressesWatch implements WatchHandle {
   readonly #subscription: AddressSubscription
   /** With address tables, only a new node changes the listener, so nodes have their own pace. */
   #nodeSubscription: AddressSubscription | undefined
+  readonly #virtualRanges: WatchRef<DistinctStateWatch<readonly string[]>> | undefined
   readonly #cluster: string
   readonly #budget: ListenerBudget
   #last: { readonly services: CallableServices; readonly addresses: CallerAddresses } | undefined
@@ -67,6 +69,11 @@ export class CallerAddressesWatch implements WatchHandle {
     this.#budget = listenerBudgetOf(factory.dependencies, dialsPods)
     const pace = this.#hasTables ? TABLE_PACE : this.#budget
     this.#subscription = new AddressSubscription(factory, pace, () => this.#update())
+    if (factory.here.defaults?.closesVirtualIps) {
+      const { state } = factory.dependencies
+      const make = (onChange: () => void) => new DistinctStateWatch(state, readVirtualIpRanges, onChange)
+      this.#virtualRanges = factory.serverWatch('virtual IP ranges', make)
+    }
   }
 
   get #hasTables(): boolean {
@@ -85,6 +92,7 @@ export class CallerAddressesWatch implements WatchHandle {
     this.#hasEnded = true
     this.#subscription.end()
     this.#nodeSubscription?.end()
+    this.#virtualRanges?.end()
   }
 
   #select(services: CallableServices, readsNodes = !this.#hasTables): CallerAddresses {
@@ -104,7 +112,14 @@ export class CallerAddressesWatch implements WatchHandle {
     if (!this.#hasEnded) this.#watch([...names.map(foldCase), ADDRESS_TOPICS.guarded], hasNodePorts)
     this.#guardedChanges = table.guardedChanges
     const nodes = hasNodePorts && ((!readsNodes && this.#last?.addresses.nodes) || this.#nodes())
-    const found = { pods: this.#podsOf(names), denied, ...(nodes && { nodes }) }
+    // Reading an ended watch would start it again.
+    const virtualRanges = !this.#hasEnded && this.#virtualRanges?.part.get()
+    const found = {
+      pods: this.#podsOf(names),
+      denied,
+      ...(nodes && { nodes }),
+      ...(virtualRanges && { virtualRanges }),
+    }
     this.#last = { services, addresses: reuseIfEqual(this.#last?.addresses, found) }
     return this.#last.addresses
   }

@@ -2,7 +2,7 @@
  * Maps the destination address of a denied connection to the service that a transparent proxy tried to reach. The proxy
  * itself knows only the address, because it has no upstream for a service that intentions deny.
  */
-import { canonicalHost, type Defaults } from '#base'
+import { canonicalHost, createCidrMatcher, type Defaults } from '#base'
 import {
   ANY_NODE,
   CLUSTER_SET_DOMAIN,
@@ -15,6 +15,7 @@ import type { ReadTx, State, StateReadResult } from '#state'
 import { callableDestinationPredicate } from '../config/callable-destinations.ts'
 import { isPermissiveService, podSidecarsAt, redirectedPortsOf } from './pod-addresses.ts'
 import { findClusterSetService } from './service-imports.ts'
+import { readVirtualIpRanges } from './virtual-ip-pool.ts'
 
 /** A service in one datacenter. */
 export interface ServiceInDatacenter {
@@ -90,10 +91,13 @@ export class DeniedDestinationResolver {
   readonly #state: State
   readonly #defaultAllow: boolean
   readonly #hasMeshAddresses: boolean
+  readonly #closesVirtualIps: boolean
+  #virtualIps: StateReadResult<ReturnType<typeof createCidrMatcher>> | undefined
   #owners: StateReadResult<Owners> | undefined
 
   constructor(state: State, defaultAllow: boolean, defaults?: Defaults) {
     this.#hasMeshAddresses = defaults?.meshAddresses ?? false
+    this.#closesVirtualIps = defaults?.closesVirtualIps ?? false
     this.#state = state
     this.#defaultAllow = defaultAllow
   }
@@ -116,13 +120,20 @@ export class DeniedDestinationResolver {
     }).value
   }
 
-  /** Whether a canonical address belongs to a mesh service or to one of its pods. */
+  /** Whether a canonical address belongs to a mesh service or to one of its pods, or is closed as a virtual IP. */
   isMeshAddress(cluster: string, ip: string, port: number): boolean {
     const known = this.#known()
-    if (known.has(`${cluster} ${ip}`)) return true
+    if (known.has(`${cluster} ${ip}`) || this.#isClosedVirtualIp(ip)) return true
     return this.#state.read(
       (tx) => podSidecarsAt(tx, ip).length > 0 || this.#ownersAt(tx, known, cluster, ip, port).length > 0,
     ).value
+  }
+
+  #isClosedVirtualIp(ip: string): boolean {
+    if (!this.#closesVirtualIps) return false
+    if (!this.#virtualIps || this.#virtualIps.watch.fired)
+      this.#virtualIps = this.#state.read((tx) => createCidrMatcher(readVirtualIpRanges(tx)))
+    return this.#virtualIps.value?.(ip) === true
   }
 
   #known(): Owners {

@@ -5,6 +5,7 @@
  */
 import { HOUR_MS } from '#base'
 import { ReservedVirtualIps, ServiceVirtualIp } from '#codec'
+import { VIRTUAL_IPV6_RANGE } from '#mesh'
 import type { ReadTx, WriteTx } from '#state'
 
 const BASE = 0xf000_0000
@@ -25,6 +26,26 @@ const prefixOf = (block: number): string =>
 export function readVirtualIpPool(tx: ReadTx): ReservedVirtualIps {
   const highest = () => tx.virtualAddresses.all().reduce((most, { Address }) => Math.max(most, offsetOf(Address)), 0)
   return tx.reservedVirtualIps() ?? ReservedVirtualIps.of({ LastOffset: highest() })
+}
+
+/**
+ * Returns the CIDRs that allocation has reached, and the next /24, which sidecars thus know before DNS gives it out. A
+ * cluster may use the rest of the pool for its own addresses.
+ */
+export function readVirtualIpRanges(tx: ReadTx): readonly string[] {
+  const { LastOffset, Released } = readVirtualIpPool(tx)
+  const offsets = [LastOffset, ...tx.virtualAddresses.all().map(({ Address }) => offsetOf(Address))]
+  const highest = [...offsets.map(blockOf), ...(Released ?? []).map(({ Block }) => Block)]
+    .filter((block) => block < VIRTUAL_IP_BLOCKS)
+    .reduce((most, block) => Math.max(most, block), 0)
+  const end = Math.min(highest + 2, VIRTUAL_IP_BLOCKS)
+  const ranges = []
+  for (let block = 0; block < end; ) {
+    const bits = 31 - Math.clz32(end - block)
+    ranges.push(`${prefixOf(block)}.0/${24 - bits}`)
+    block += 2 ** bits
+  }
+  return [...ranges, VIRTUAL_IPV6_RANGE]
 }
 
 /** Yields the offsets that may be allocated, in order. */

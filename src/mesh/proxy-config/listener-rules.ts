@@ -4,6 +4,7 @@
  */
 import { hash } from 'node:crypto'
 import { createCidrMatcher, ObjectIdentityMemo, WeakValueMap } from '#base'
+import { isReservedForVirtualIps } from '../virtual-ipv6.ts'
 import { ANY_NODE } from './implicit-routes.ts'
 import type { AddressPort, DirectlyDialedPods, TransparentProxyRules } from './types.ts'
 
@@ -26,7 +27,7 @@ const sortKeyOf = ({ Service, PortName, SidecarPort }: DirectlyDialedPods) => `$
 
 /** The listener's matcher comes before the tables, so it must keep the pod ports that it would give to another chain. */
 function contestedIn(rules: TransparentProxyRules): (pod: AddressPort) => boolean {
-  const { Upstreams, Denied = [], Destinations, RefusedPorts, NodeAddresses } = rules
+  const { Upstreams, Denied = [], Destinations, RefusedPorts, NodeAddresses, VirtualRanges = [] } = rules
   const addresses = new Set([
     ...Upstreams.flatMap(({ InstanceAddresses }) => InstanceAddresses),
     ...Destinations.map(({ Address }) => Address),
@@ -46,10 +47,13 @@ function contestedIn(rules: TransparentProxyRules): (pod: AddressPort) => boolea
   const inRanges = new Map(
     Array.from(byPort, ([port, same]) => [port, createCidrMatcher(same.flatMap(({ Ranges = [] }) => Ranges))]),
   )
+  const isVirtual = createCidrMatcher(VirtualRanges)
   return ({ Address, Port }) =>
     addresses.has(Address) ||
     isListed(Address, Port) ||
     (nodes.has(Address) && isListed(ANY_NODE, Port)) ||
+    // Matching a CIDR is too slow for every pod of a large mesh.
+    (isReservedForVirtualIps(Address) && isVirtual?.(Address) === true) ||
     inRanges.get(Port)?.(Address) === true
 }
 

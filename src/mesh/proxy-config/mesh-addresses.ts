@@ -15,6 +15,8 @@ export interface CallerAddresses {
   readonly denied: readonly DeniedAddress[]
   /** The addresses of the nodes, if one of these services has a node port. */
   readonly nodes?: readonly string[]
+  /** The CIDRs of the datacenter's virtual IPs. Set with the option `closesVirtualIps`. */
+  readonly virtualRanges?: readonly string[]
 }
 
 /** Returns the destinations at which kube-proxy would lead a connection to a Service's sidecars. */

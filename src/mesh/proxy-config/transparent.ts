@@ -148,6 +148,7 @@ export function buildTransparentProxyRules(
     ...inMesh,
     RefusedPorts: [...inMesh.RefusedPorts, ...ambiguous],
     ...(inputs.addresses?.nodes && { NodeAddresses: inputs.addresses.nodes }),
+    ...(inputs.addresses?.virtualRanges && { VirtualRanges: inputs.addresses.virtualRanges }),
     Destinations,
   })
 }

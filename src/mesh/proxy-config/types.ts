@@ -336,6 +336,8 @@ export interface TransparentProxyRules {
   readonly Pods: readonly DirectlyDialedPods[]
   /** The addresses of denied services, which are closed instead of passed through. Port 0 matches any port. */
   readonly Denied?: readonly DeniedAddress[]
+  /** The CIDRs of virtual IPs. An address in them that no rule lists is closed, even if a Destination's range has it. */
+  readonly VirtualRanges?: readonly string[]
   /** The addresses that ANY_NODE stands for. */
   readonly NodeAddresses?: readonly string[]
   /** Set by listenerRulesOf(): address tables have the pods' addresses that these rules omit. */

@@ -30,12 +30,13 @@ export interface FilterChainWithAddresses {
   readonly addressPorts: readonly AddressPort[]
 }
 
-/** A filter chain that CIDRs or IPs select on one port, unless another chain lists the address. */
+/** A filter chain that CIDRs or IPs select, unless another chain lists the address. */
 export interface FilterChainWithRanges extends Pick<FilterChainWithAddresses, 'name' | 'filters'> {
   readonly ranges: readonly string[]
   /** The networks within `ranges` that do not select it. */
   readonly except: readonly string[]
-  readonly port: number
+  /** Unset for any port. */
+  readonly port?: number
 }
 
 export type FilterChainsWithMatcher = Pick<Listener, 'filter_chains' | 'filter_chain_matcher'>
@@ -64,7 +65,9 @@ export function buildOriginalDstChainMatcher(
   })
   const byName = outside.filter(({ addressPorts }) => addressPorts.length === 0)
   const byAddress = [...inMesh, ...outside].filter((each) => each.addresses.length + each.addressPorts.length > 0)
-  const filter_chains = [...byAddress, ...ranged, ...byName].map(({ name, filters }) => ({ name, filters }))
+  // Addresses and ranges can select the same chain.
+  const onlyRanged = ranged.filter(({ name }) => !byAddress.some((each) => each.name === name))
+  const filter_chains = [...byAddress, ...onlyRanged, ...byName].map(({ name, filters }) => ({ name, filters }))
   const otherwise = rangeMatch(ranged, exactMatch('DestinationPort', actionsByName(byName), tables))
   const actions = actionsByAddress(byAddress)
   const atNodes = nodePortMatch(nodes, actions.get(ANY_NODE), otherwise)
@@ -112,10 +115,14 @@ function rangeMatch(chains: readonly FilterChainWithRanges[], otherwise: OnMatch
     .filter(({ ranges }) => ranges.length > 0)
     .map(({ name, ranges, except, port }) => {
       const predicate = [
-        matches('DestinationPort', { exact: String(port) }),
+        ...(port === undefined ? [] : [matches('DestinationPort', { exact: String(port) })]),
         ...destinationIsIn(ranges, except, 'destination'),
       ]
-      return { predicate: { and_matcher: { predicate } }, on_match: select(name) }
+      // Envoy rejects an `and_matcher` with one predicate.
+      return {
+        predicate: predicate.length > 1 ? { and_matcher: { predicate } } : predicate[0]!,
+        on_match: select(name),
+      }
     })
   if (matchers.length === 0) return otherwise
   return { matcher: { matcher_list: { matchers }, ...(otherwise && { on_no_match: otherwise }) } }

@@ -23,6 +23,7 @@ import type { ClusterSettings, OutboundConfig, OutboundSettings, UpstreamSet } f
 import { upstreamMtlsSocket } from '../tls/tls.ts'
 import {
   buildEnvoyAddress,
+  cidrRange,
   hostRange,
   ORIGINAL_DST_FILTER,
   originalDstOverride,
@@ -48,6 +49,11 @@ const ADDRESS = '127.0.0.1'
 
 /** The filter chain that closes connections to services that intentions deny. */
 export const DENIED_CHAIN = 'denied'
+
+const deniedChain = () => ({
+  name: DENIED_CHAIN,
+  filters: [tcpProxyFilter('passthrough', DENIED_CHAIN, { cluster: NO_CLUSTER.denied })],
+})
 
 /** The chain and cluster for what passes through although only mesh destinations are allowed. */
 const EXEMPT = 'exempt'
@@ -96,9 +102,13 @@ export function transparentProxyListeners(proxyConfig: OutboundConfig, { retains
 
 /** Returns filter chains that each have their own `filter_chain_match`, as in Consul. */
 function chainsByAddress(proxyConfig: OutboundConfig): FilterChain[] {
-  const inMesh = proxyConfig.Transparent.Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)).map(
+  const { Upstreams, VirtualRanges } = proxyConfig.Transparent
+  const inMesh: FilterChain[] = Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)).map(
     ({ addresses, filters }) => ({ filter_chain_match: { prefix_ranges: addresses.map(hostRange) }, filters }),
   )
+  // Envoy prefers the longest prefix.
+  if (VirtualRanges)
+    inMesh.push({ ...deniedChain(), filter_chain_match: { prefix_ranges: VirtualRanges.map(cidrRange) } })
   const outside = externalDestinationFilterChains(proxyConfig)
   return [...inMesh, ...repeatedAtPorts(inMesh, outside), ...outside]
 }
@@ -128,8 +138,7 @@ function routingByMatcher(proxyConfig: OutboundConfig, retainsChains: boolean): 
     addressPorts: RefusedPorts,
   }
   const denied = {
-    name: DENIED_CHAIN,
-    filters: [tcpProxyFilter('passthrough', DENIED_CHAIN, { cluster: NO_CLUSTER.denied })],
+    ...deniedChain(),
     addresses: Denied.flatMap(({ Address, Port }) => (Port === 0 ? Address : [])),
     addressPorts: Denied.filter(({ Port }) => Port !== 0),
   }
@@ -142,7 +151,9 @@ function routingByMatcher(proxyConfig: OutboundConfig, retainsChains: boolean): 
   const inMesh = [...Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)), ...pods, refused, denied, exempt]
   const chains = isDualStack(proxyConfig) ? inMesh.map(withIpv6VirtualIps) : inMesh
   const external = externalDestinationFilterChains(proxyConfig)
-  const [tables, ranged] = [tableMatcher(proxyConfig.Transparent), externalRangeChains(proxyConfig)]
+  const { VirtualRanges } = proxyConfig.Transparent
+  const virtual = VirtualRanges ? [{ ...deniedChain(), ranges: VirtualRanges, except: [] }] : []
+  const [tables, ranged] = [tableMatcher(proxyConfig.Transparent), [...virtual, ...externalRangeChains(proxyConfig)]]
   const listed = buildOriginalDstChainMatcher(chains, external, NodeAddresses, tables, ranged)
   const routing = {
     ...listed,
