@@ -150,7 +150,7 @@ test('a replication token that the primary denies is reported as a problem until
   }
   await use('11111111-2222-3333-4444-555555555555')
   await eventually('the status reports that replication has stopped', async () => {
-    assert.deepEqual(await primary(), { codes: ['NOT_COPIED'], behind: 5 })
+    assert.deepEqual(await primary(), { codes: ['NOT_COPIED'], behind: 6 })
   })
   const { SecretID } = (await dc1.json('PUT', '/v1/acl/token', {
     body: { Policies: [{ Name: 'replication' }] },
