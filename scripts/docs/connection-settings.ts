@@ -7,6 +7,7 @@ import {
   type HopSettings,
   HTTP2_WINDOWS,
   type PeerSettings,
+  REPLACEABLE,
   type ServerSettings,
   TLS_HANDSHAKE_TIMEOUT_MS,
   UNLIMITED,
@@ -60,17 +61,19 @@ const clientTable = () =>
     ],
   )
 
+const times = ({ afterMs, timeoutMs }: NonNullable<ServerSettings['ping']>) => `${time(afterMs)}; ${time(timeoutMs)}`
+
 const serverTable = () =>
   groupedTable(
     [...PEER_COLUMNS, 'Limits retransmission', 'Idle in the pool: HTTP/1.1; HTTP/2', 'HTTP/2 PING; timeout'],
     ({ server }) => {
-      const { ping, idleTimeoutMs, http1IdleTimeoutMs = idleTimeoutMs } = server
+      const { ping, quickPing, idleTimeoutMs, http1IdleTimeoutMs = idleTimeoutMs } = server
       const when = ping?.isPeriodic ? 'every' : 'with a request, if silent for'
       return [
         ...peerCells(server),
         yes(server.limitsRetransmission),
         `${time(http1IdleTimeoutMs)}; ${time(idleTimeoutMs)}`,
-        ping ? `${when} ${time(ping.afterMs)}; ${time(ping.timeoutMs)}` : 'none',
+        ping ? `${when} ${quickPing ? `${times(quickPing)}. Before defaults \`0.6\`, ` : ''}${times(ping)}` : 'none',
       ]
     },
   )
@@ -94,9 +97,23 @@ const EVERY_HOP = `## On every hop
 - Envoy **buffers a body** up to the stream's window, or 1 MiB with HTTP/1.1. It does not retry a larger request. An extension that needs the whole body responds with 413, or with 500 for a response.
 - A client must complete its **TLS handshake** within ${time(TLS_HANDSHAKE_TIMEOUT_MS)}.`
 
-const RETRIES = `A *safe request* (GET, HEAD, OPTIONS or TRACE) is retried once if the connection closes before the response starts. Callers do not retry the resulting 503 by default.
-Ingress and API gateways retry up to three times, unless the route's retry policy differs from the default or its backend is a ServiceImport.
-A *refused request* has not reached the application, for example because the pod is terminating, and is retried with any method.`
+const RETRIES = `## When the next hop fails
+
+**A request that has not reached an application goes to another instance. One that may have reached it is repeated only if that is safe.**
+
+| Event | HTTP and gRPC | A new TCP connection |
+|---|---|---|
+| A sidecar or gateway refuses the connection | The caller retries | The caller retries |
+| The application refuses the connection or an HTTP/2 stream, or its pod is terminating | Its sidecar marks the request as *refused*, and the caller retries it with any method | Closes, until the instance fails its checks. The caller cannot tell that from the application's own close |
+| The application closes the connection before it responds | Its sidecar repeats a *safe request* (GET, HEAD, OPTIONS or TRACE) once, and that attempt can be refused. Others get status 503 | Closes |
+| A sidecar or gateway dies during the request | Status 503. Ingress and API gateways retry a safe request, unless the route has its own policy or leads to a ServiceImport | Closes |
+| An instance or gateway drops all packets | The caller retries after 3 s, or ${time(REPLACEABLE.http2.connectTimeoutMs)} for HTTP/2. Requests on its open connections wait until those [close](#dead-peers) | The caller retries after 3 s |
+
+- A call has four attempts. With zones or failover targets, a request has eight, and moves on to the next of them after every second attempt.
+- The only healthy instance of a service without failover gets the whole connect timeout of 5 s. So does every instance if you configure another timeout.
+- Concurrent retries are limited to the number of running requests, but at least 1,000. Within a datacenter, that needs defaults \`0.6\`.
+- A terminating gateway retries the other instances of a service itself.
+- A sidecar marks refusals if 0.6.0 or later has started it, except in a pod that [tries loopback before its IP](applications.md#listeners-on-loopback), or with an escape hatch for its listener.`
 
 const DEAD_PEERS = `## Dead peers
 
@@ -104,7 +121,7 @@ TCP keepalive detects a dead peer on an idle connection. While data is unacknowl
 
 | Connection | Socket option | Closed after |
 |---|---|---|
-| HTTP/2 and gRPC | \`TCP_USER_TIMEOUT\` | ${time(HTTP2_USER_TIMEOUT_MS)} |
+| HTTP/2 and gRPC | \`TCP_USER_TIMEOUT\` | ${time(HTTP2_USER_TIMEOUT_MS)}. With defaults \`0.6\`, ${time(REPLACEABLE.http2.userTimeoutMs)} if another instance can take the calls; the keepalive is then ${probes(REPLACEABLE.http2.keepalive)} |
 | Others, on Linux 6.15 or later | \`TCP_RTO_MAX_MS\` | About 22 s |
 | Others, on older kernels or with \`hanse connect envoy -bootstrap\` | None | About 15 minutes, as without the mesh |
 

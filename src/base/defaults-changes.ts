@@ -161,6 +161,10 @@ export const DEFAULTS_CHANGES: Readonly<Record<keyof Defaults, DefaultsChange>> 
     'a call to a virtual IP that no intention allows fails at once; so does one to an address outside the mesh in the allocated part of 240.0.0.0/12',
     DENIES,
   ),
+  leavesSilentPeers: mesh(
+    "Envoy closes an HTTP/2 connection after 7 s without an answer instead of 20, and ejects up to half of a service's instances",
+  ),
+  budgetsRetries: mesh('Envoy limits concurrent retries also within a datacenter'),
   refusesUncheckedEdits: server(
     "commands refuse to edit or delete a controller's config entry even if the servers cannot check its resource",
   ),

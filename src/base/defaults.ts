@@ -194,6 +194,10 @@ export function resolveDefaults(generation = '') {
     refusesUncheckedEdits: since('0.6'),
     /** Sidecars close connections to unlisted addresses among the virtual IPs, where a cluster may have real ones. */
     closesVirtualIps: since('0.6'),
+    /** Envoy closes an HTTP/2 connection that is silent for 7 seconds, and ejects up to half of a service's instances. */
+    leavesSilentPeers: since('0.6'),
+    /** Concurrent retries have a limit also within a datacenter. */
+    budgetsRetries: since('0.6'),
   } as const
 }
 /** The options of a generation. */

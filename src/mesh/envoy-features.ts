@@ -20,6 +20,8 @@ export interface EnvoyBuild {
   readonly stableListeners?: boolean
   /** Whether Envoy has the filters that hold health checks, and a bootstrap after 0.3.0, whose lanes must not change. */
   readonly longPolls?: boolean
+  /** Whether the bootstrap is of 0.6.0 or later, and asks for the listeners that retries need. */
+  readonly retries?: boolean
   /** Whether the bootstrap asks for an outbound listener that can get a TLS inspector. */
   readonly serverNames?: boolean
   /** The lowest version of Linux that Envoy may be running on, such as `6.8`. Unset for other and unknown systems. */
@@ -76,6 +78,8 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
     remoteInstances: stableListeners,
     /** Inbound routes take part in the graceful shutdown of a pod. */
     gracefulTermination: stableListeners,
+    /** A sidecar marks the requests that its application has refused, and TCP proxies pause between attempts. */
+    retryListeners: stableListeners && build.retries === true,
     /** A sidecar can admit plaintext, for audit mode and port exceptions. */
     plaintextPorts: stableListeners,
     /** Ingress and API gateways detect the client's address, also without a `ClientAddress` setting. */
@@ -130,6 +134,13 @@ export interface EnvoyProfile {
 export const ENVOY_PROFILES: readonly EnvoyProfile[] = [true, false].flatMap((stableListeners) =>
   ENVOY_VERSIONS.map((version) => ({
     name: `${version.split('.', 2).join('.')}${stableListeners ? '' : '-earlier-bootstrap'}`,
-    build: { version, tls: 'BoringSSL', reports: true, stableListeners, longPolls: stableListeners },
+    build: {
+      version,
+      tls: 'BoringSSL',
+      reports: true,
+      stableListeners,
+      longPolls: stableListeners,
+      retries: stableListeners,
+    },
   })),
 )

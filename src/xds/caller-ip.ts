@@ -13,6 +13,7 @@ import type { Message } from './messages.ts'
 import { buildCluster, type ClusterOptions } from './resources/cluster.ts'
 import { tcpProxyFilter } from './resources/http-manager.ts'
 import { PERMISSIVE_STAT_PREFIX } from './resources/inbound/inbound.ts'
+import { unsentListeners } from './resources/inbound/unsent-requests.ts'
 import { type Cluster, distinctByName, type Filter, type FilterChain, type ProxyResources } from './resources/kinds.ts'
 import { mapFilterChains, mapTerminalFilters } from './resources/listener-settings.ts'
 import { BIND_TO_LOOPBACK_OPTION, LATE_PORT_OPTION, socketMark } from './resources/socket-options.ts'
@@ -111,5 +112,10 @@ export function withCallerIP(config: ProxyConfig, resources: ProxyResources): Pr
     tcpProxyFilter('internal', CALLER_IP_EXIT, { cluster: '(per connection)' }),
   ]
   const exit = { name: CALLER_IP_EXIT, internal_listener: {}, ...INTERNAL_BUFFERS, filter_chains: [{ filters }] }
-  return { ...resources, clusters: [...resources.clusters, ...distinctByName(added)], listeners: [exit, ...listeners] }
+  const clusters = [...resources.clusters, ...distinctByName(added)]
+  return {
+    ...resources,
+    clusters,
+    listeners: [exit, ...unsentListeners(resources.clusters), ...listeners],
+  }
 }

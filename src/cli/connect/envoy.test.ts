@@ -38,6 +38,7 @@ const HANSE_METADATA = {
   hanse_reports: 'true',
   hanse_stable_listeners: 'true',
   hanse_long_polls: 'true',
+  hanse_retries: 'true',
   ...(process.platform === 'linux' && { hanse_linux: '3.0' }),
 }
 

@@ -7,7 +7,7 @@ import { resolveTextMatch, type StringMatchCondition } from '../calls/text-match
 import { getClusterSetLbPolicy } from '../proxy-config/cluster-set.ts'
 import type { ResolvedUpstream } from '../proxy-config/types.ts'
 import type { ForwardingPolicy, HeaderChanges, RequestMatch, ResolvedRoute, RetryPolicy, ValueMatch } from './model.ts'
-import { DEFAULT_RETRY, resolveRetry, resolveTimeout, SERVICE_IMPORT_RETRY } from './policies.ts'
+import { defaultRetryOf, resolveRetry, resolveTimeout, SERVICE_IMPORT_RETRY } from './policies.ts'
 
 /** The weight that equals 100%. Config entries use percentages with two decimals. */
 const TOTAL_WEIGHT = 10_000
@@ -28,7 +28,7 @@ function routeTo(upstream: ResolvedUpstream, node: string, route: ServiceRoute |
   const routeHeaders = resolveHeaderModifiers(route?.Destination)
   const branches = chainClusters(upstream, node).map(({ name, percent, headers, resolver, destination }) => {
     const weight = Math.round(percent * (TOTAL_WEIGHT / 100))
-    const action = { forward: forwardingOf(resolver, destination ?? route?.Destination), ...routeHeaders }
+    const action = { forward: forwardingOf(upstream, resolver, destination ?? route?.Destination), ...routeHeaders }
     return { fraction: weight / TOTAL_WEIGHT, cluster: { name, weight, ...headers }, action }
   })
   return { match, branches, poolsBranches: upstream.Chain.Nodes?.[node]?.Type === 'splitter' }
@@ -78,19 +78,26 @@ export const resolveMethodMatch = (methods: readonly string[]): ValueMatch => ({
 })
 
 /** The settings of a route to a resolver node. The route's own RequestTimeout overrides the resolver's. */
-const forwardingOf = (node: DiscoveryGraphNode, destination?: RouteDestination | null): ForwardingPolicy => ({
+const forwardingOf = (
+  { Chain }: ResolvedUpstream,
+  node: DiscoveryGraphNode,
+  destination?: RouteDestination | null,
+): ForwardingPolicy => ({
   hashPolicies: node.LoadBalancer?.HashPolicies,
   pathRewrite: destination?.PrefixRewrite ? { type: 'prefix', value: destination.PrefixRewrite } : undefined,
   timeoutMs: resolveTimeout(Number(destination?.RequestTimeout || node.Resolver?.RequestTimeout || 0) / NS_PER_MS),
   idleTimeoutMs: resolveTimeout(Number(destination?.IdleTimeout ?? 0) / NS_PER_MS),
-  retry: getClusterSetLbPolicy(node) ? SERVICE_IMPORT_RETRY : retryOf(destination),
+  retry: getClusterSetLbPolicy(node) ? SERVICE_IMPORT_RETRY : retryOf(defaultRetryOf(Chain, node), destination),
 })
 
-function retryOf(destination?: RouteDestination | null): RetryPolicy {
-  if (!destination) return DEFAULT_RETRY
+function retryOf(byDefault: RetryPolicy, destination?: RouteDestination | null): RetryPolicy {
+  if (!destination) return byDefault
   const { NumRetries, RetryOnConnectFailure, RetryOn, RetryOnStatusCodes: codes } = destination
   const on = [...(RetryOn ?? []), ...(RetryOnConnectFailure ? ['connect-failure'] : [])]
-  return on.length === 0 && !codes?.length && NumRetries === 0 ? DEFAULT_RETRY : resolveRetry(on, NumRetries, codes)
+  if (on.length === 0 && !codes?.length && NumRetries === 0) return byDefault
+  const own = resolveRetry(on, NumRetries, codes)
+  // An error of one page must not send its retries to another datacenter.
+  return own.conditions === byDefault.conditions ? { ...own, attemptsPerPriority: byDefault.attemptsPerPriority } : own
 }
 
 type Modifiers = Pick<RouteDestination, 'RequestHeaders' | 'ResponseHeaders'>

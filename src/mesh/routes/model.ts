@@ -78,6 +78,8 @@ export interface RetryPolicy {
   /** Values of a service-router's `RetryOn`, separated by commas. */
   readonly conditions: string
   readonly prefersOtherInstance: boolean
+  /** The number of attempts after which a request moves on to the next zone or failover target. */
+  readonly attemptsPerPriority?: number
   readonly retries?: number
   readonly statusCodes?: readonly number[] | null
   readonly perTryTimeoutMs?: number

@@ -10,8 +10,16 @@ import { firstChainNodeAfterRouter } from '../proxy-config/api-gateway-chain.ts'
 import { isServiceImportUpstream } from '../proxy-config/cluster-set.ts'
 import type { ResolvedUpstream } from '../proxy-config/types.ts'
 import { chainClusters, resolveChainRoutes } from './chain-routes.ts'
-import type { AddedHeader, PathRewrite, RequestMatch, ResolvedRoute, RouteBranch, ValueMatch } from './model.ts'
-import { DEFAULT_RETRY, resolveRetry, resolveTimeout, SERVICE_IMPORT_RETRY } from './policies.ts'
+import type {
+  AddedHeader,
+  PathRewrite,
+  RequestMatch,
+  ResolvedRoute,
+  RetryPolicy,
+  RouteBranch,
+  ValueMatch,
+} from './model.ts'
+import { defaultRetryOf, resolveRetry, resolveTimeout, SERVICE_IMPORT_RETRY } from './policies.ts'
 
 type Backend = RouteTableEntry['Backends'][number]
 /** A table's settings, and the upstreams of its backends by ID. */
@@ -70,19 +78,20 @@ function branchesOf(entry: RouteTableEntry, table: Table, fraction: number, back
   const shared = {
     hostRewrite: own?.Rewrite?.Hostname || rule.Rewrite?.Hostname || undefined,
     pathRewrite: pathRewriteOf(own?.Rewrite?.Path ?? rule.Rewrite?.Path, entry),
-    retry: retryOf(entry, table),
     // A mirror has a single cluster, so if the service has a service-splitter, its largest split gets the copies.
     mirrors: [...rule.Mirrors, ...(own?.Mirrors ?? [])].flatMap((mirror) => {
       const [largest] = clustersOf(mirror, entry, table).sort((a, b) => b.percent - a.percent)
       return largest ? { cluster: largest.name, percent: mirror.Percent } : []
     }),
   }
-  return clusters.map(({ name, percent, headers, resolver: { LoadBalancer, Resolver } }) => {
+  return clusters.map(({ name, percent, headers, resolver }) => {
+    const { LoadBalancer, Resolver } = resolver
+    const retry = retryOf(entry, table, defaultRetryOf(table.upstreams.get(backend!.Upstream)!.Chain, resolver))
     const share = fraction * (percent / 100)
     const cluster = { name, ...headers, weight: Math.max(1, Math.round(share * TOTAL_WEIGHT)) }
     const hashPolicies = backend?.TLS ? null : LoadBalancer?.HashPolicies
     const timeouts = timeoutsOf(entry, table, Number(Resolver?.RequestTimeout ?? 0) / NS_PER_MS)
-    return { fraction: share, cluster, action: { ...common, forward: { ...shared, hashPolicies, ...timeouts } } }
+    return { fraction: share, cluster, action: { ...common, forward: { ...shared, retry, hashPolicies, ...timeouts } } }
   })
 }
 
@@ -149,9 +158,9 @@ function timeoutsOf(entry: RouteTableEntry, { Untimed }: Table, resolverMs: numb
   return { timeoutMs, idleTimeoutMs: longest > DEFAULT_IDLE_TIMEOUT_MS ? longest : undefined }
 }
 
-function retryOf({ Retry, BackendTimeoutMs, Backends }: RouteTableEntry, { upstreams }: Table) {
+function retryOf({ Retry, BackendTimeoutMs, Backends }: RouteTableEntry, { upstreams }: Table, byDefault: RetryPolicy) {
   const isImport = ({ Upstream }: Backend) => isServiceImportUpstream(upstreams.get(Upstream))
-  if (!Retry) return Backends.some(isImport) ? SERVICE_IMPORT_RETRY : DEFAULT_RETRY
+  if (!Retry) return Backends.some(isImport) ? SERVICE_IMPORT_RETRY : byDefault
   return {
     ...resolveRetry(['connect-failure', 'refused-stream', 'reset'], Retry.Attempts, Retry.Codes),
     perTryTimeoutMs: BackendTimeoutMs > 0 ? BackendTimeoutMs : undefined,

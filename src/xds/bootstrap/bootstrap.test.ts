@@ -73,8 +73,13 @@ function ours(options: BootstrapOptions): Json {
   const ads_config = { ...ads, grpc_services }
   const static_resources = { ...fixed, clusters: [plainServer, ...clusters] }
   assert.equal(extensions?.[0]?.name, 'envoy.bootstrap.internal_listener')
-  const { hanse_stable_listeners: stable, hanse_long_polls: longPolls, ...metadata } = node?.metadata ?? {}
-  assert.deepEqual([stable, longPolls], ['true', 'true'])
+  const {
+    hanse_stable_listeners: stable,
+    hanse_long_polls: longPolls,
+    hanse_retries: retries,
+    ...metadata
+  } = node?.metadata ?? {}
+  assert.deepEqual([stable, longPolls, retries], ['true', 'true', 'true'])
   const layers = rest.layered_runtime?.layers?.map(({ static_layer = {}, ...layer }) => ({
     ...layer,
     static_layer: Object.fromEntries(Object.entries(static_layer).filter(([key]) => !key.includes('_rst_'))),

@@ -22,6 +22,7 @@ import {
   IPV6_ONLY_METADATA_KEY,
   LINUX_METADATA_KEY,
   LONG_POLLS_METADATA_KEY,
+  RETRIES_METADATA_KEY,
   SERVER_NAMES_METADATA_KEY,
   STABLE_LISTENERS_METADATA_KEY,
 } from '../resources/render-context.ts'
@@ -173,6 +174,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
         partition: 'default',
         [STABLE_LISTENERS_METADATA_KEY]: 'true',
         [LONG_POLLS_METADATA_KEY]: 'true',
+        [RETRIES_METADATA_KEY]: 'true',
         ...(settings.flag(SERVER_NAMES_CONFIG_KEY) && { [SERVER_NAMES_METADATA_KEY]: 'true' }),
         ...(options.linux && { [LINUX_METADATA_KEY]: options.linux }),
         ...(options.ipv6Only && { [IPV6_ONLY_METADATA_KEY]: 'true' }),

@@ -17,6 +17,7 @@ import {
   LINUX_METADATA_KEY,
   LONG_POLLS_METADATA_KEY,
   POD_RULES_METADATA_KEY,
+  RETRIES_METADATA_KEY,
   SERVER_NAMES_METADATA_KEY,
   STABLE_LISTENERS_METADATA_KEY,
 } from '../resources/render-context.ts'
@@ -207,6 +208,7 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
   let stableListeners = false
   let longPolls = false
   let serverNames = false
+  let retries = false
   readFields(bytes, {
     1: (reader) => (id = nodeText(reader, 'the node ID')),
     3: (reader) => {
@@ -219,6 +221,7 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
       stableListeners = structText(metadata, STABLE_LISTENERS_METADATA_KEY) === 'true'
       longPolls = structText(metadata, LONG_POLLS_METADATA_KEY) === 'true'
       serverNames = structText(metadata, SERVER_NAMES_METADATA_KEY) === 'true'
+      retries = structText(metadata, RETRIES_METADATA_KEY) === 'true'
       reports = structText(metadata, TRAFFIC_REPORTS_METADATA_KEY) === 'true'
     },
     8: (reader) =>
@@ -251,6 +254,7 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
     ...(stableListeners ? { stableListeners } : {}),
     ...(longPolls ? { longPolls } : {}),
     ...(serverNames ? { serverNames } : {}),
+    ...(retries ? { retries } : {}),
   }
 }
 

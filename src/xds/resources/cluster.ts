@@ -29,12 +29,14 @@ export interface ClusterOptions extends ClusterFields {
   readonly connectTimeoutMs?: number
   /** Defaults to `tcp`. */
   readonly protocol?: string
+  /** Whether Envoy may leave a silent endpoint early, because another one can take its calls. */
+  readonly isReplaceable?: boolean
   readonly http?: Message<typeof HTTP_OPTIONS>
 }
 
 /** @param trailing - fields that are serialized after the protocol options */
 export function buildCluster(hop: Hop, options: ClusterOptions, trailing: ClusterFields = {}): Cluster {
-  const { name, discovery, endpoints, connectTimeoutMs, protocol = 'tcp', http, ...fields } = options
+  const { name, discovery, endpoints, connectTimeoutMs, protocol = 'tcp', http, isReplaceable, ...fields } = options
   const { connectTimeoutMs: defaultMs = connectTimeoutMs, thresholds, upstreamHttp } = HOPS[hop]
   const timeoutMs = connectTimeoutMs || defaultMs
   const head: Cluster = {
@@ -53,7 +55,7 @@ export function buildCluster(hop: Hop, options: ClusterOptions, trailing: Cluste
   }
   return {
     ...head,
-    ...hopTag(hop, protocol),
+    ...hopTag(hop, protocol, isReplaceable),
     ...(Object.keys(httpOptions).length > 0 && {
       typed_extension_protocol_options: { [HTTP_OPTIONS]: packAny(HTTP_OPTIONS, httpOptions) },
     }),

@@ -6,10 +6,18 @@ import type { Defaults } from '#base'
 import { type EnvoyFeatures, isL7Protocol, type ProxyConfig, resolveEnvoyFeatures } from '#mesh'
 import { type Message, packAny } from '../messages.ts'
 import { HTTP_OPTIONS } from './cluster.ts'
-import { HOP_TAG, HOPS, HTTP2_WINDOWS, NO_CIRCUIT_BREAKERS, type ServerSettings, type Tagged } from './hops.ts'
+import {
+  HOP_TAG,
+  HOPS,
+  HTTP2_WINDOWS,
+  NO_CIRCUIT_BREAKERS,
+  REPLACEABLE,
+  type ServerSettings,
+  type Tagged,
+} from './hops.ts'
 import type { Cluster } from './kinds.ts'
 import { withIpv6Lookups } from './outbound/discovery.ts'
-import { HTTP2_USER_TIMEOUT_MS, retransmissionOptions } from './socket-options.ts'
+import { HTTP2_USER_TIMEOUT_MS, retransmissionOptions, synRetryOptions } from './socket-options.ts'
 import { msToProtoDuration, speaksHttp2 } from './values.ts'
 
 type Config = ProxyConfig['Config']
@@ -26,26 +34,38 @@ export function withServerSettings(
   tagged: Tagged<Cluster>,
   envoy: EnvoyFeatures = ANY_ENVOY,
   config: Config = {},
-  generation?: Pick<Defaults, 'toleratesLostProbes' | 'isolatesHttp2Streams'>,
+  generation?: Pick<Defaults, 'toleratesLostProbes' | 'isolatesHttp2Streams' | 'leavesSilentPeers'>,
 ): Cluster {
   const tag = tagged[HOP_TAG]
   if (!tag) return tagged
   const { [HOP_TAG]: _, ...untagged } = tagged
   const cluster = envoy.ipv6Lookups ? withIpv6Lookups(untagged) : untagged
-  const { hop, protocol } = tag
+  const { hop, protocol, isReplaceable } = tag
   const { server: defaults, isRevocable, hasKeepaliveKeys } = HOPS[hop]
   // A server upgrade must not replace this cluster: a later deny could not close the connections that are open now.
-  if (isRevocable && !isL7Protocol(protocol) && !envoy.inboundTcpSettings) return cluster
+  const isClosedByDeny = isRevocable && !isL7Protocol(protocol)
+  if (isClosedByDeny && !envoy.inboundTcpSettings) return cluster
   const server = hasKeepaliveKeys ? withConfiguredKeepalive(defaults, config) : defaults
   const [configured, ...otherPriorities] = cluster.circuit_breakers?.thresholds ?? []
   const thresholds = [{ ...NO_CIRCUIT_BREAKERS, ...configured }, ...otherPriorities]
+  const isQuick =
+    isReplaceable && generation?.leavesSilentPeers && server.limitsRetransmission && envoy.linuxSocketOptions
+  const quick = isQuick && speaksHttp2(protocol) ? REPLACEABLE.http2 : undefined
   const keepalive =
-    (server === defaults && generation?.toleratesLostProbes && server.lossTolerantKeepalive) || server.keepalive
+    quick?.keepalive ||
+    (server === defaults && generation?.toleratesLostProbes && server.lossTolerantKeepalive) ||
+    server.keepalive
   // TCP_USER_TIMEOUT would override the number of keepalive probes that the user has configured.
   const userTimeoutMs =
     positiveInteger(config['envoy_tcp_user_timeout_ms'], MAX_USER_TIMEOUT_MS) ??
+    quick?.userTimeoutMs ??
     (speaksHttp2(protocol) && server === defaults ? HTTP2_USER_TIMEOUT_MS : 0)
-  const socket_options = retransmissionOptions(server, envoy, userTimeoutMs)
+  const socket_options = [
+    ...retransmissionOptions(server, envoy, userTimeoutMs),
+    ...(isReplaceable && server.limitsRetransmission ? synRetryOptions(envoy, REPLACEABLE.synRetries) : []),
+  ]
+  const ping = (generation?.leavesSilentPeers && server.quickPing) || server.ping
+  const isBalanced = cluster.outlier_detection !== undefined || cluster.common_lb_config !== undefined
   const address = cluster.load_assignment?.endpoints?.[0]?.lb_endpoints?.[0]?.endpoint?.address
   const usesTcp = address === undefined || address.socket_address !== undefined
   const http = cluster.typed_extension_protocol_options?.[HTTP_OPTIONS] as HttpOptions | undefined
@@ -53,10 +73,16 @@ export function withServerSettings(
   return {
     ...cluster,
     circuit_breakers: { ...cluster.circuit_breakers, thresholds },
+    ...(quick && { connect_timeout: msToProtoDuration(quick.connectTimeoutMs) }),
+    // By default, Envoy holds an ejection or another change of health back for up to a second.
+    ...(isBalanced &&
+      !isClosedByDeny && { common_lb_config: { ...cluster.common_lb_config, update_merge_window: '0s' } }),
     ...(usesTcp && keepalive && { upstream_connection_options: { tcp_keepalive: keepalive } }),
     ...(usesTcp && socket_options[0] && { upstream_bind_config: { socket_options, ...cluster.upstream_bind_config } }),
     ...(isL7Protocol(protocol) && {
-      typed_extension_protocol_options: { [HTTP_OPTIONS]: packAny(HTTP_OPTIONS, httpOptions(server, windows, http)) },
+      typed_extension_protocol_options: {
+        [HTTP_OPTIONS]: packAny(HTTP_OPTIONS, httpOptions({ ...server, ping }, windows, http)),
+      },
     }),
   }
 }

@@ -9,13 +9,14 @@ import type { AnyMessage } from '../messages.ts'
 import { withServerSettings } from './hop-clusters.ts'
 import { type ClientSettings, HOP_TAG, HOPS, type Hop, type Tagged, TLS_HANDSHAKE_TIMEOUT_MS } from './hops.ts'
 import { isExposedPathListener } from './inbound/pod-listeners.ts'
+import { UNSENT_REPLIES } from './inbound/unsent-requests.ts'
 import type { Filter, FilterChain, Listener, ProxyResources, RouteConfiguration } from './kinds.ts'
 import { connectionManagerOf, type HttpConnectionManagerConfig, mapFilterChains } from './listener-settings.ts'
 import type { RenderContext } from './render-context.ts'
 import { withRefusalRetries, withRouteSettings } from './routes/hop-routes.ts'
 import { listenerSocketOptions } from './socket-options.ts'
 import { memoized } from './stage-memo.ts'
-import { msToProtoDuration } from './values.ts'
+import { msToProtoDuration, TCP_RETRY_BACKOFF } from './values.ts'
 
 /** Returns the hop with which a terminal filter is tagged. */
 export const hopOf = (filter?: { readonly typed_config?: Tagged<AnyMessage> }) => filter?.typed_config?.[HOP_TAG]?.hop
@@ -35,7 +36,10 @@ export function withHopSettings(
     return {
       ...(transport_socket && { transport_socket_connect_timeout: msToProtoDuration(TLS_HANDSHAKE_TIMEOUT_MS) }),
       ...chain,
-      filters: filters.with(-1, withClientSettings(terminal, defaults)),
+      filters: filters.with(
+        -1,
+        withClientSettings(envoy.retryListeners ? withRetryFields(terminal) : terminal, defaults),
+      ),
     }
   })
   const change = (chain: FilterChain): FilterChain => {
@@ -70,6 +74,15 @@ export function withClientSettings(filter: Filter, defaults?: RenderContext['def
     ...managerFields(client, manager, defaults),
     ...(manager.route_config && { route_config: withRouteSettings(manager.route_config, HOPS[hop], defaults) }),
   })
+}
+
+/** Adds the fields of a tagged terminal filter that retries need. */
+function withRetryFields(filter: Filter): Filter {
+  const { marksRefusals, retriesRefusals } = HOPS[hopOf(filter)!]
+  const fields = connectionManagerOf(filter)
+    ? marksRefusals && { local_reply_config: UNSENT_REPLIES }
+    : retriesRefusals && TCP_RETRY_BACKOFF
+  return { ...filter, typed_config: { ...filter.typed_config!, ...fields } }
 }
 
 function untagged(filter: Filter, fields: object = {}): Filter {

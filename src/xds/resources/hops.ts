@@ -48,6 +48,8 @@ export interface ServerSettings extends PeerSettings {
   readonly http1IdleTimeoutMs?: number
   /** HTTP/2 PINGs: periodic, or only with a request that follows `afterMs` of silence. */
   readonly ping?: { readonly afterMs: number; readonly timeoutMs: number; readonly isPeriodic: boolean }
+  /** Replaces `ping` if the generation of defaults has `leavesSilentPeers`. */
+  readonly quickPing?: ServerSettings['ping']
 }
 
 /** One row of the table. */
@@ -58,6 +60,8 @@ export interface HopSettings {
   readonly retriesSafeRequests?: boolean
   /** Whether any request is retried that the next proxy refused without passing it to the application. */
   readonly retriesRefusals?: boolean
+  /** Whether the listener tells its client which requests the application has refused. */
+  readonly marksRefusals?: boolean
   /** Whether revocation closes TCP connections through the cluster, which is impossible once it was replaced. */
   readonly isRevocable?: boolean
   /** Whether Consul's `envoy_gateway_remote_tcp_*` keys configure the cluster's keepalive. */
@@ -90,6 +94,26 @@ export const NO_CIRCUIT_BREAKERS: Thresholds = {
  * gRPC's default limit of a message. A larger window for the connection would let slow readers exhaust Envoy's memory.
  */
 export const HTTP2_WINDOWS = { initial_stream_window_size: 4 << 20, initial_connection_window_size: 64 << 20 }
+
+/**
+ * How much sooner Envoy leaves a silent server if another endpoint can take the call. The kernel acknowledges packets
+ * even while the server is starved of CPU, so these limits spare a slow server. Envoy's connect timeout does not,
+ * because it includes the TLS handshake.
+ */
+export const REPLACEABLE = {
+  /** TCP_SYNCNT, with which connecting fails after 3 s. */
+  synRetries: 1,
+  /** A mesh gateway's timeout has no handshake. All of its attempts must end before the caller's timeout does. */
+  gatewayConnectTimeoutMs: 750,
+  /** If the generation of defaults has `leavesSilentPeers`. One HTTP/2 connection has all calls to an endpoint. */
+  http2: {
+    userTimeoutMs: 7_000,
+    /** TCP_USER_TIMEOUT replaces the number of probes, so they must be frequent enough to tolerate a lost one. */
+    keepalive: { keepalive_time: 2, keepalive_interval: 1, keepalive_probes: 5 },
+    /** Since Linux 6.5, TCP_USER_TIMEOUT also replaces TCP_SYNCNT. */
+    connectTimeoutMs: 4_000,
+  },
+}
 
 /** Without an idle timeout, only this stops an unauthenticated client from holding a connection forever. */
 export const TLS_HANDSHAKE_TIMEOUT_MS = 60_000
@@ -139,6 +163,10 @@ const NETWORK_SERVER: ServerSettings = { ...LOCAL_SERVER, ...PROBED }
  * reaches the application behind a sidecar that forwards TCP, and gRPC servers disconnect clients that ping often.
  */
 const PING_WITH_REQUEST = { afterMs: 10_000, timeoutMs: 10_000, isPeriodic: false }
+const PINGED_SERVER = {
+  ping: PING_WITH_REQUEST,
+  quickPing: { ...PING_WITH_REQUEST, afterMs: 1_000, timeoutMs: REPLACEABLE.http2.userTimeoutMs },
+}
 /** Gives up sooner, because another datacenter can take the calls. */
 const EXPORTER_PING = { ...PING_WITH_REQUEST, afterMs: 1_000, timeoutMs: 5_000 }
 
@@ -157,6 +185,7 @@ const TABLE = {
     client: PINGED_CLIENT,
     server: APPLICATION,
     retriesSafeRequests: true,
+    marksRefusals: true,
     isRevocable: true,
     manager: PROXIED,
   },
@@ -177,9 +206,9 @@ const TABLE = {
   /** To a mesh service. A sidecar's listeners use this row for remote targets too, because targets come and go. */
   upstream: { ...OUTBOUND, retriesRefusals: true, tcpProxy: RETRIES, manager: PROXIED },
   /** To a mesh service in another datacenter. */
-  remoteUpstream: { ...OUTBOUND, server: { ...NETWORK_SERVER, ping: PING_WITH_REQUEST }, thresholds: RETRY_BUDGET },
+  remoteUpstream: { ...OUTBOUND, server: { ...NETWORK_SERVER, ...PINGED_SERVER }, thresholds: RETRY_BUDGET },
   /** To one instance in another datacenter, through the internal listener of `toMeshGateway`. */
-  remoteInstance: { ...LOCAL, server: { ...LOCAL_SERVER, ping: PING_WITH_REQUEST }, thresholds: RETRY_BUDGET },
+  remoteInstance: { ...LOCAL, server: { ...LOCAL_SERVER, ...PINGED_SERVER }, thresholds: RETRY_BUDGET },
   /** Like `remoteUpstream`, for a ServiceImport. */
   importedUpstream: { ...OUTBOUND, server: { ...NETWORK_SERVER, ping: EXPORTER_PING }, thresholds: RETRY_BUDGET },
   /** Like `remoteInstance`, for a ServiceImport. */
@@ -277,7 +306,16 @@ export const HOPS: Readonly<Record<Hop, HopSettings>> = TABLE
 export const HOP_TAG = Symbol('hop')
 
 /** A cluster or a terminal filter's configuration, which has a tag until its hop's settings are applied. */
-export type Tagged<T> = T & { readonly [HOP_TAG]?: { readonly hop: Hop; readonly protocol: string } }
+export type Tagged<T> = T & { readonly [HOP_TAG]?: HopTag }
+
+interface HopTag {
+  readonly hop: Hop
+  readonly protocol: string
+  /** Whether another endpoint or target can take the calls of any one endpoint. */
+  readonly isReplaceable: boolean
+}
 
 /** Returns the tag to spread into a resource. */
-export const hopTag = (hop: Hop, protocol: string): object => ({ [HOP_TAG]: { hop, protocol } })
+export const hopTag = (hop: Hop, protocol: string, isReplaceable = false): object => ({
+  [HOP_TAG]: { hop, protocol, isReplaceable },
+})

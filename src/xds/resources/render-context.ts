@@ -15,6 +15,8 @@ export const STABLE_LISTENERS_METADATA_KEY = 'hanse_stable_listeners'
 export const SERVER_NAMES_METADATA_KEY = 'hanse_server_names'
 /** The node metadata key with which a bootstrap sets `EnvoyBuild.longPolls`. */
 export const LONG_POLLS_METADATA_KEY = 'hanse_long_polls'
+/** The node metadata key with which a bootstrap sets `EnvoyBuild.retries`. */
+export const RETRIES_METADATA_KEY = 'hanse_retries'
 /** The node metadata key with which a bootstrap sets `EnvoyBuild.linux`. */
 export const LINUX_METADATA_KEY = 'hanse_linux'
 /** The node metadata key with which a bootstrap sets `EnvoyBuild.ipv6Only`. */

@@ -13,6 +13,7 @@ const SO_KEEPALIVE = { level: 1, name: 9 }
 const TCP_KEEPIDLE = { level: 6, name: 4 }
 const TCP_KEEPINTVL = { level: 6, name: 5 }
 const TCP_KEEPCNT = { level: 6, name: 6 }
+const TCP_SYNCNT = { level: 6, name: 7 }
 const TCP_USER_TIMEOUT = { level: 6, name: 18 }
 const TCP_RTO_MAX_MS = { level: 6, name: 44 }
 const SO_PRIORITY = { level: 1, name: 12 }
@@ -41,6 +42,10 @@ export function retransmissionOptions(peer: ServerSettings, envoy: EnvoyFeatures
   if (!envoy.capsRetransmissionInterval) return []
   return [{ ...TCP_RTO_MAX_MS, int_value: MAX_RETRANSMISSION_INTERVAL_MS }]
 }
+
+/** Returns the option that limits how often the kernel repeats a SYN. */
+export const synRetryOptions = (envoy: EnvoyFeatures, int_value: number): SocketOption[] =>
+  envoy.linuxSocketOptions ? [{ ...TCP_SYNCNT, int_value }] : []
 
 /**
  * Returns the options of a listening socket, which accepted connections inherit. They do not limit retransmission: with

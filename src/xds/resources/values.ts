@@ -51,6 +51,12 @@ export const PANIC_MODE_DISABLED: Pick<Cluster, 'common_lb_config'> = {
   common_lb_config: { healthy_panic_threshold: {} },
 }
 
+/**
+ * Gives Envoy's main thread time to eject a failing endpoint. Without it, a worker could spend all attempts of a TCP
+ * proxy on endpoints that refuse connections immediately.
+ */
+export const TCP_RETRY_BACKOFF = { backoff_options: { base_interval: '0.025s', max_interval: '0.250s' } }
+
 /** Balances connections exactly across Envoy's worker threads, if configured. */
 export const connectionBalanceConfig = (setting: unknown): Pick<Listener, 'connection_balance_config'> =>
   setting === 'exact_balance' ? { connection_balance_config: { exact_balance: {} } } : {}

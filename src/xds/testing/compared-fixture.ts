@@ -8,7 +8,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { createFileRegistry, fromBinary, fromJson, type JsonValue, toJson } from '@bufbuild/protobuf'
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'
-import { DEFAULT_RETRY } from '#mesh'
+import { DEFAULT_RETRY, FAILOVER_RETRY } from '#mesh'
 import { DESCRIPTORS } from '../definitions/descriptors.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
 import { RETRY_BUDGET } from '../resources/outbound/upstream-limits.ts'
@@ -110,6 +110,8 @@ const isIdentityParser = (value: unknown) =>
   'name' in value &&
   value.name === 'envoy.filters.http.header_to_metadata'
 
+const DEFAULT_POLICIES = [DEFAULT_RETRY, FAILOVER_RETRY].map((retry) => renderForwarding({ retry }).retry_policy)
+
 function canonicalize(value: unknown): unknown {
   if (Array.isArray(value))
     return value
@@ -125,8 +127,10 @@ function canonicalize(value: unknown): unknown {
     if (key === 'max_ejection_percent' && each === 100) continue
     // By default Consul does not retry a request that failed to connect, and relies on the gateways of other
     // datacenters.
-    if (key === 'retry_policy' && isDeepStrictEqual(each, renderForwarding({ retry: DEFAULT_RETRY }).retry_policy))
-      continue
+    if (key === 'retry_policy' && DEFAULT_POLICIES.some((policy) => isDeepStrictEqual(each, policy))) continue
+    // Consul ejects an instance with sessions after five errors, as it does any other.
+    if (key === 'consecutive_5xx' && each === 20) continue
+    if (key === 'split_external_local_origin_errors' || key === 'consecutive_local_origin_failure') continue
     // Consul sets no condition for NumRetries alone, so Envoy retries nothing. Hanse retries connection failures.
     if (key === 'retry_policy' && isDeepStrictEqual(each, { num_retries: DEFAULT_RETRY.retries })) continue
     // Consul sets neither: its Envoys eject nothing from a small cluster, and fail over while a target still has healthy instances.
@@ -175,7 +179,7 @@ const hasNoLimits = (breakers: unknown): boolean =>
   isDeepStrictEqual(breakers, {}) || isDeepStrictEqual(breakers, { thresholds: [RETRY_BUDGET] })
 
 const isOfGateways = (value: unknown): boolean =>
-  typeof value === 'object' && value !== null && 'split_external_local_origin_errors' in value
+  typeof value === 'object' && value !== null && 'split_external_local_origin_errors' in value && 'interval' in value
 
 const withoutCallers = (context: unknown): unknown =>
   JSON.parse(JSON.stringify(canonicalize(context)), (key, value: unknown) =>

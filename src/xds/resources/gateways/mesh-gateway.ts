@@ -20,7 +20,7 @@ import {
 import { packAny } from '../../messages.ts'
 import { buildCluster } from '../cluster.ts'
 import { withServerSettings } from '../hop-clusters.ts'
-import type { Hop } from '../hops.ts'
+import { type Hop, REPLACEABLE } from '../hops.ts'
 import { CLOSE_CONNECTION_FILTER, type TcpDestination, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from '../kinds.ts'
 import {
@@ -30,7 +30,7 @@ import {
   edsResourcesOf,
   fastRefreshDnsClusterSettings,
 } from '../outbound/discovery.ts'
-import { instanceOutlierDetection } from '../outbound/outlier-detection.ts'
+import { healthyCount, instanceOutlierDetection } from '../outbound/outlier-detection.ts'
 import { buildEnvoyAddress, PANIC_MODE_DISABLED, TLS_INSPECTOR } from '../values.ts'
 import { instanceClusterFields, instanceSelectionFilters, keyedLoadAssignment } from './instance-selection.ts'
 
@@ -228,11 +228,15 @@ const sniChains = (hop: Hop, destinations: readonly NamedDestination[]): FilterC
       : [{ filter_chain_match: { server_names: [sniPattern, ...(expires ? [name] : [])] }, filters }]
   })
 
+/** Returns the configured timeout, or a short one if another instance can take the connection. */
+const localTimeoutMs = (configuredMs: number, endpoints: readonly ResolvedEndpoint[]): number =>
+  configuredMs || (healthyCount(endpoints) > 1 ? REPLACEABLE.gatewayConnectTimeoutMs : 0)
+
 const localCluster = ({ Config, ConnectTimeoutMs }: ClusterSettings, { name, endpoints }: Destination) =>
   buildCluster('gatewayToLocal', {
     name,
     discovery: clusterDiscoverySettings(name, endpoints, dnsDiscoveryType(Config, 'STRICT_DNS')),
-    connectTimeoutMs: ConnectTimeoutMs,
+    connectTimeoutMs: localTimeoutMs(ConnectTimeoutMs, endpoints),
     outlier_detection: instanceOutlierDetection(endpoints),
     ...PANIC_MODE_DISABLED,
   })
@@ -252,10 +256,9 @@ function instanceCluster(
     name,
     alt_stat_name: SNI.toLowerCase(),
     discovery: clusterDiscoverySettings(name, Endpoints, 'STRICT_DNS', (type) => dnsClusterSettings(type, assignment)),
-    connectTimeoutMs: ConnectTimeoutMs,
+    connectTimeoutMs: localTimeoutMs(ConnectTimeoutMs, Endpoints),
     ...instanceClusterFields(Endpoints.length, envoy),
-    // By default Envoy may hold a health change back for a second, while callers already select the instance.
-    common_lb_config: { ...PANIC_MODE_DISABLED.common_lb_config, update_merge_window: '0s' },
+    ...PANIC_MODE_DISABLED,
   })
   return { cluster, endpoints: cluster.type === 'EDS' ? [assignment] : [] }
 }

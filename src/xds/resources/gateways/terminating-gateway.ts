@@ -9,9 +9,11 @@
 
 import { isIP } from 'node:net'
 import {
+  DEFAULT_RETRY,
   isL7Protocol,
   type LinkedServiceConfig,
   type LinkedServiceTarget,
+  REFUSED_HEADER,
   resolveTimeout,
   type TerminatingGatewayConfig,
 } from '#mesh'
@@ -37,7 +39,7 @@ import {
   dnsDiscoveryType,
   edsResourcesOf,
 } from '../outbound/discovery.ts'
-import { instanceOutlierDetection } from '../outbound/outlier-detection.ts'
+import { healthyCount, instanceOutlierDetection, isHashed } from '../outbound/outlier-detection.ts'
 import type { RenderContext } from '../render-context.ts'
 import { renderForwarding } from '../routes/routes.ts'
 import { downstreamMtlsSocket, meshTlsSecrets } from '../tls/tls.ts'
@@ -101,7 +103,7 @@ export function terminatingGatewayResources(
       ),
     ],
     routes: targets.flatMap(({ service, target }) =>
-      isL7Protocol(service.Protocol) ? [routesTo(target.SNI, service)] : [],
+      isL7Protocol(service.Protocol) ? [routesTo(target, service)] : [],
     ),
   }
 }
@@ -158,15 +160,21 @@ function filtersOf(
  * Builds the route configuration for a linked service, with Envoy's default timeouts disabled. The downstream proxy
  * enforces the timeouts of its own route, and the gateway does not know those timeouts.
  */
-const routesTo = (cluster: string, service: LinkedServiceConfig): RouteConfiguration => ({
+const routesTo = (
+  { SNI: cluster, Endpoints }: LinkedServiceTarget,
+  service: LinkedServiceConfig,
+): RouteConfiguration => ({
   ...singleClusterRoutes(cluster, cluster, cluster, {
     ...renderForwarding({
       timeoutMs: resolveTimeout(service.RequestTimeoutMs) ?? 0,
       idleTimeoutMs: 0,
+      retry: Endpoints.length > 1 ? DEFAULT_RETRY : undefined,
       hashPolicies: service.LoadBalancer?.HashPolicies,
     }),
     ...(service.RewritesHost ? { auto_host_rewrite: true } : {}),
   }),
+  // Only a sidecar knows that its application has not received a request.
+  response_headers_to_remove: [REFUSED_HEADER],
   validate_clusters: true,
 })
 
@@ -190,7 +198,10 @@ function clusterOf(
     // A TCP cluster gets no outlier detection, because the outlier detection settings would change with the endpoints.
     // Envoy replaces a cluster whenever its settings change, and tcp-close.ts cannot close the connections of a
     // replaced cluster when a deny intention is added.
-    outlier_detection: isL7Protocol(service.Protocol) ? instanceOutlierDetection(Endpoints) : {},
+    outlier_detection: isL7Protocol(service.Protocol)
+      ? instanceOutlierDetection(Endpoints, isHashed(service.LoadBalancer))
+      : {},
+    isReplaceable: isL7Protocol(protocol) && !connectTimeoutMs && healthyCount(Endpoints) > 1,
     ...(tls && { transport_socket: tls }),
     protocol,
   })

@@ -5,7 +5,9 @@
 import { type ProxyConfig, podFactsIn, REFUSED_HEADER } from '#mesh'
 import { buildCluster } from '../cluster.ts'
 import type { ProxyResources, Route, RouteConfiguration } from '../kinds.ts'
+import type { RenderContext } from '../render-context.ts'
 import { inboundPortClusterName, servedInboundPorts } from './inbound-groups.ts'
+import { translatingUnsent, UNSENT_HEADER } from './unsent-requests.ts'
 
 /** Followed by an application port, this is the runtime key with the percentage of its requests that Envoy refuses. */
 export const REFUSAL_RUNTIME_PREFIX = 'termination.refused.'
@@ -28,17 +30,26 @@ const withoutMarker = (route: Route): Route => ({
 })
 
 /** Adds the refusal to each inbound route table of a sidecar, and the cluster that reports the termination. */
-export function withTermination(config: ProxyConfig, resources: ProxyResources): ProxyResources {
+export function withTermination(
+  config: ProxyConfig,
+  resources: ProxyResources,
+  { envoy }: RenderContext,
+): ProxyResources {
   if (config.Kind !== 'connect-proxy') return resources
   const ports = new Map(servedInboundPorts(config).map((each) => [inboundPortClusterName(each), each.port]))
   const withRefusal = (table: RouteConfiguration): RouteConfiguration => {
     const [host, ...others] = table.virtual_hosts ?? []
     const port = ports.get(host?.routes?.at(-1)?.route?.cluster ?? '')
     if (!port || !host?.routes) return table
-    return {
-      ...table,
-      virtual_hosts: [{ ...host, routes: [refusal(port), ...host.routes.map(withoutMarker)] }, ...others],
-    }
+    const own = host.routes.map(withoutMarker)
+    const changed =
+      envoy.retryListeners && envoy.preservesCallerIP
+        ? {
+            routes: [refusal(port), ...own.map(translatingUnsent)],
+            response_headers_to_remove: [...(host.response_headers_to_remove ?? []), UNSENT_HEADER],
+          }
+        : { routes: [refusal(port), ...own] }
+    return { ...table, virtual_hosts: [{ ...host, ...changed }, ...others] }
   }
   const routes = resources.routes.map(withRefusal)
   if (!podFactsIn(config.Config).isTerminating) return { ...resources, routes }

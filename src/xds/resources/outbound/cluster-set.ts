@@ -20,6 +20,7 @@ import {
 import { packAny } from '../../messages.ts'
 import type { TcpDestination } from '../http-manager.ts'
 import type { Cluster, LoadAssignment } from '../kinds.ts'
+import { TCP_RETRY_BACKOFF } from '../values.ts'
 
 type Caller = Pick<SidecarConfig, 'Node' | 'ProxyID'>
 type Member = Pick<ResolvedTarget, 'Name' | 'Datacenter' | 'Gateway'>
@@ -78,17 +79,10 @@ export const withOwnMemberOrder = (proxy: Caller, { aggregate, members }: Sticky
     ? { ...aggregate, cluster_type: aggregateOf(orderAggregateClusterMembers(proxy, members)) }
     : aggregate
 
-/**
- * Returns the retry settings of a TCP proxy if one of its upstreams is a ServiceImport. The backoff gives Envoy's main
- * thread time to eject a failing endpoint. Without it, a worker could spend all attempts on an exporter that refuses
- * connections immediately.
- */
+/** Returns the retry settings of a TCP proxy if one of its upstreams is a ServiceImport. */
 export const serviceImportTcpRetries = (upstreams: readonly (ResolvedUpstream | undefined)[]): TcpDestination =>
   upstreams.some(isServiceImportUpstream)
-    ? {
-        max_connect_attempts: SERVICE_IMPORT_CONNECT_ATTEMPTS,
-        backoff_options: { base_interval: '0.025s', max_interval: '0.250s' },
-      }
+    ? { max_connect_attempts: SERVICE_IMPORT_CONNECT_ATTEMPTS, ...TCP_RETRY_BACKOFF }
     : {}
 
 /**

@@ -1,9 +1,11 @@
 /**
  * Envoy clusters (CDS) and endpoints (EDS) for the targets of an upstream's discovery chain.
  */
-import { type Defaults, ObjectIdentityMemo } from '#base'
+import { type Defaults, NS_PER_MS, ObjectIdentityMemo } from '#base'
 import type { LoadBalancer } from '#codec'
 import {
+  DEFAULT_CONNECT_TIMEOUT_NS,
+  isL7Protocol,
   type ProxyConfig,
   type ResolvedCluster,
   type ResolvedTarget,
@@ -20,7 +22,7 @@ import { PANIC_MODE_DISABLED } from '../values.ts'
 import { aggregateOf, exportOverprovisioningFactor, PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
 import { clusterDiscoverySettings, edsResourcesOf, withLocalityPriorities } from './discovery.ts'
 import { renderedTargets } from './last-resort.ts'
-import { isInRemoteDatacenter, targetOutlierDetection } from './outlier-detection.ts'
+import { healthyCount, isHashed, isInRemoteDatacenter, targetOutlierDetection } from './outlier-detection.ts'
 import {
   choosingInstances,
   connectionRenewal,
@@ -74,7 +76,7 @@ export function renderUpstreamCluster(
 ): Cluster[] {
   const [node = ''] = Object.entries(owner.ClusterOfNode).find(([, name]) => name === cluster.Name) ?? []
   return clustersOf(caller, cluster, owner, owner.Chain.Nodes?.[node]?.LoadBalancer ?? null, context).map((each) => {
-    if (!isRetried || each.name !== cluster.Name) return each
+    if (!(isRetried || context.defaults?.budgetsRetries) || each.name !== cluster.Name) return each
     const thresholds = [{ ...each.circuit_breakers?.thresholds?.[0], ...RETRY_BUDGET }]
     return { ...each, circuit_breakers: { thresholds } }
   })
@@ -90,7 +92,12 @@ function clustersOf(
 ): Cluster[] {
   const hasInstances = envoy.remoteInstances ? hasInstanceEndpoints : undefined
   const all = renderedTargets(cluster)
-  const outliers = targetOutlierDetection(proxyConfig.Datacenter, cluster, upstream, hasInstances)
+  const outliers = targetOutlierDetection(proxyConfig.Datacenter, cluster, upstream, {
+    hasInstances,
+    hasSessions: isHashed(balancer),
+    ejectsHalf: defaults?.leavesSilentPeers,
+    isTcp: !isL7Protocol(upstream.Protocol),
+  })
   const { Service, Datacenter, TLS } = proxyConfig
   const thresholds = circuitBreakerThresholds(upstream)
   const instanceHop = cluster.ClusterSet ? 'importedInstance' : 'remoteInstance'
@@ -103,6 +110,11 @@ function clustersOf(
       discovery,
       ...(discovery.load_assignment && { load_assignment: ranked(discovery.load_assignment, target) }),
       connectTimeoutMs: ConnectTimeoutMs,
+      // A configured timeout is exact. A last resort has no outlier detection, and nothing replaces it.
+      isReplaceable:
+        ConnectTimeoutMs === DEFAULT_CONNECT_TIMEOUT_NS / NS_PER_MS &&
+        outliers[index] !== undefined &&
+        (healthyCount(Endpoints) > 1 || index < cluster.Targets.length - 1),
       ...loadBalancingConfig(balancer),
       circuit_breakers: Object.keys(thresholds).length === 0 ? {} : { thresholds: [thresholds] },
       ...(!target.IsPlaintext && { transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing) }),

@@ -7,6 +7,7 @@
  * requests (see last-resort.ts).
  */
 import { ChunkedListMemo } from '#base'
+import type { LoadBalancer } from '#codec'
 import type { ResolvedCluster, ResolvedEndpoint, ResolvedTarget, ResolvedUpstream } from '#mesh'
 import type { Cluster } from '../kinds.ts'
 import { hasLastResort } from './last-resort.ts'
@@ -17,6 +18,7 @@ type Endpoints = readonly ResolvedEndpoint[]
 
 const ENVOY_DEFAULT_PERCENT = 10
 const ALL = 100
+const HALF: OutlierDetection = { max_ejection_percent: ALL / 2 }
 
 /**
  * Ejects on connection failures only. A 5xx response comes from the application, so the response says nothing about the
@@ -44,12 +46,28 @@ const EJECT_FOR_FAILOVER: OutlierDetection = {
   max_ejection_time: '60s',
 }
 
+/** The threshold where an ejection moves sessions. Hashing sends all of a user's repeats of a page to one instance. */
+const TOLERATE_BROKEN_PAGE: OutlierDetection = { consecutive_5xx: 20 }
+
+/** The thresholds where ejections move traffic to another zone or datacenter: Envoy's five count only for 502 to 504. */
+const UNAVAILABLE_FIRST: OutlierDetection = { ...TOLERATE_BROKEN_PAGE, enforcing_consecutive_gateway_failure: ALL }
+
+/** For a `tcp` port, whose cluster may also get the requests of an HTTPRoute. */
+const TWO_CONNECT_FAILURES: OutlierDetection = {
+  split_external_local_origin_errors: true,
+  consecutive_local_origin_failure: 2,
+}
+
+/** Whether a load balancer keeps a session on one instance. */
+export const isHashed = (balancer: LoadBalancer | null | undefined): boolean =>
+  balancer?.Policy === 'ring_hash' || balancer?.Policy === 'maglev'
+
 /**
  * Outlier detection for a cluster of service instances. Ejects a failing instance even if the cluster has only two
  * instances.
  */
-export const instanceOutlierDetection = (endpoints: Endpoints): OutlierDetection =>
-  leavingOneHealthyEndpoint(endpoints, {})
+export const instanceOutlierDetection = (endpoints: Endpoints, hasSessions = false): OutlierDetection =>
+  leavingOneHealthyEndpoint(endpoints, hasSessions ? TOLERATE_BROKEN_PAGE : {})
 
 /**
  * Outlier detection for a cluster of gateways: ejects unreachable gateways, but always keeps one gateway. A gateway
@@ -75,7 +93,7 @@ const ALSO_FOR_5XX: OutlierDetection = { enforcing_consecutive_5xx: ALL }
 const EJECT_REMOTE_INSTANCES: OutlierDetection = {
   ...EJECT_FOR_FAILOVER,
   ...ALSO_FOR_5XX,
-  max_ejection_percent: ALL / 2,
+  ...HALF,
 }
 
 /**
@@ -92,7 +110,7 @@ const leavingDatacenter = (mayHaveSeveral: boolean): OutlierDetection => ({
  * instance, so it must be able to eject a whole zone. A higher limit would let 5xx responses push all calls onto a few
  * instances.
  */
-const zoneEjection = ({ Tiers }: ResolvedTarget): OutlierDetection => (Tiers ? { max_ejection_percent: ALL / 2 } : {})
+const zoneEjection = ({ Tiers }: ResolvedTarget): OutlierDetection => (Tiers ? HALF : {})
 
 /** Whether a target is in a different datacenter than the proxy. */
 export const isInRemoteDatacenter = (datacenter: string, { SNI }: ResolvedTarget): boolean =>
@@ -101,15 +119,24 @@ export const isInRemoteDatacenter = (datacenter: string, { SNI }: ResolvedTarget
 /**
  * The outlier detection of each target of an upstream's cluster, in failover order.
  *
- * @param hasInstances - whether remote instances replace a target's gateways as its endpoints
+ * @param options.hasInstances - whether remote instances replace a target's gateways as its endpoints
+ * @param options.hasSessions - whether the load balancer is hashed
+ * @param options.ejectsHalf - whether the limit is 50% also without zones, since a lost node can have several instances
  */
 export function targetOutlierDetection(
   datacenter: string,
   cluster: ResolvedCluster,
   upstream: Pick<ResolvedUpstream, 'Config'>,
-  hasInstances?: (target: ResolvedTarget) => boolean,
+  options: {
+    hasInstances?: (target: ResolvedTarget) => boolean
+    hasSessions?: boolean
+    ejectsHalf?: boolean
+    isTcp?: boolean
+  } = {},
 ): OutlierDetection[] {
   const { Targets, ClusterSet } = cluster
+  const { hasInstances, hasSessions, ejectsHalf, isTcp } = options
+  const sessions = hasSessions ? TOLERATE_BROKEN_PAGE : undefined
   const configured = configuredOutlierDetection(upstream)
   const isConfigured = Object.keys(configured).length > 0
   return Targets.map((target) => {
@@ -122,15 +149,18 @@ export function targetOutlierDetection(
     const canReturn = usable.length > 1 && usable.some((each) => hasLastResort(cluster, each))
     const canLeave = ClusterSet || (usable.includes(target) && (canReturn || target !== usable.at(-1)))
     if (!canLeave) {
-      if (instances) return isConfigured ? { ...ALWAYS_EJECT_ONE_HOST, ...configured } : EJECT_REMOTE_INSTANCES
+      if (instances)
+        return isConfigured ? { ...ALWAYS_EJECT_ONE_HOST, ...configured } : { ...EJECT_REMOTE_INSTANCES, ...sessions }
       if (remote && !isConfigured) return gatewayOutlierDetection(Endpoints)
-      return leavingOneHealthyEndpoint(Endpoints, { ...zoneEjection(target), ...configured })
+      if (isConfigured) return leavingOneHealthyEndpoint(Endpoints, { ...zoneEjection(target), ...configured })
+      const thresholds = { ...(sessions ?? (target.Tiers && UNAVAILABLE_FIRST)), ...(isTcp && TWO_CONNECT_FAILURES) }
+      return leavingOneHealthyEndpoint(Endpoints, { ...(ejectsHalf ? HALF : zoneEjection(target)), ...thresholds })
     }
     if (isConfigured) return { max_ejection_percent: ALL, ...ALWAYS_EJECT_ONE_HOST, ...configured }
     if (ClusterSet && !remote) return EJECT_UNREACHABLE
     return {
       ...(remote ? leavingDatacenter(instances || healthyCount(Endpoints) > 1) : EJECT_FOR_FAILOVER),
-      ...(canReturn && ALSO_FOR_5XX),
+      ...(canReturn && { ...ALSO_FOR_5XX, ...(sessions ?? UNAVAILABLE_FIRST) }),
     }
   })
 }
@@ -154,7 +184,8 @@ function leavingOneHealthyEndpoint(endpoints: Endpoints, detection: OutlierDetec
 const safePercent = (endpoints: Endpoints): number =>
   Math.ceil((ALL * Math.max(healthyCount(endpoints), 1)) / Math.max(hostCounts(endpoints).all, 1)) - 1
 
-const healthyCount = (endpoints: Endpoints): number => hostCounts(endpoints).healthy
+/** The number of healthy endpoints that Envoy sees. */
+export const healthyCount = (endpoints: Endpoints): number => hostCounts(endpoints).healthy
 
 interface HostCounts {
   readonly all: number

@@ -34,10 +34,12 @@ export function configuredOutlierDetection({ Config }: Configured): NonNullable<
 }
 
 /**
- * Raises the limit on concurrent retries. When a gateway fails, all requests are retried at once, but by default Envoy
- * allows only three retries at a time.
+ * Limits concurrent retries to the number of running requests. The minimum is high, because all requests that have
+ * waited for a silent instance or gateway are retried at once.
  */
-export const RETRY_BUDGET: Thresholds = { retry_budget: { budget_percent: { value: 100 }, min_retry_concurrency: 100 } }
+export const RETRY_BUDGET: Thresholds = {
+  retry_budget: { budget_percent: { value: 100 }, min_retry_concurrency: 1_000 },
+}
 
 /** Returns `{ [field]: value }` if `value` is a non-negative integer, including 0; otherwise an empty object. */
 function number<F extends string>(field: F, value: unknown): { readonly [K in F]?: number } {

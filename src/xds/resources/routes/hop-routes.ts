@@ -3,7 +3,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Defaults } from '#base'
-import { DEFAULT_RETRY, REFUSED_HEADER } from '#mesh'
+import { DEFAULT_RETRY, FAILOVER_RETRY, REFUSED_HEADER } from '#mesh'
 import type { HopSettings } from '../hops.ts'
 import type { Route, RouteConfiguration } from '../kinds.ts'
 import { renderForwarding } from './routes.ts'
@@ -15,7 +15,7 @@ import { renderForwarding } from './routes.ts'
 const SAFE_METHOD = { name: ':method', string_match: { safe_regex: { regex: 'GET|HEAD|OPTIONS|TRACE' } } }
 /** Retries only once (RFC 9110 §9.2.2), because a caller's own retry policy multiplies the attempts. */
 const SAFE_RETRY = { retry_on: 'reset', num_retries: 1, retriable_request_headers: [SAFE_METHOD] }
-const CONNECT_RETRY = renderForwarding({ retry: DEFAULT_RETRY }).retry_policy
+const DEFAULT_POLICIES = [DEFAULT_RETRY, FAILOVER_RETRY].map((retry) => renderForwarding({ retry }).retry_policy)
 const REFUSED = [{ name: REFUSED_HEADER, present_match: true }]
 /** The conditions that {@link withRefusalRetries} appends to `retry_on`. */
 export const REFUSAL_CONDITIONS = 'refused-stream,retriable-headers'
@@ -37,14 +37,15 @@ export function withRouteSettings(
 }
 
 /**
- * Extends every retry policy to the requests that a terminating sidecar, or an HTTP/2 connection that is closing, has
- * refused. No application has processed them, so their method does not matter.
+ * Extends every retry policy to the requests that could not connect, or that a sidecar or a closing HTTP/2 connection
+ * has refused. No application has processed them, so their method does not matter.
  */
 export const withRefusalRetries = (table: RouteConfiguration): RouteConfiguration => ({
   ...mapRoutes(table, (each) => {
     const policy = each.route?.retry_policy
     if (!policy) return [each]
-    const retry_on = `${policy.retry_on},${REFUSAL_CONDITIONS}`
+    const missing = policy.retry_on?.includes(DEFAULT_RETRY.conditions) ? [] : [DEFAULT_RETRY.conditions]
+    const retry_on = [policy.retry_on, REFUSAL_CONDITIONS, ...missing].join()
     return [{ ...each, route: { ...each.route, retry_policy: { ...policy, retry_on, retriable_headers: REFUSED } } }]
   }),
   // An application that proxies the response would otherwise pass the marker on, and have its own request repeated.
@@ -56,10 +57,11 @@ function mapRoutes(table: RouteConfiguration, change: (route: Route) => Route[])
   return { ...table, virtual_hosts: hosts.map((host) => ({ ...host, routes: (host.routes ?? []).flatMap(change) })) }
 }
 
-function withSafeRetry(each: Route): Route[] {
+/** Returns the routes that also retry a safe request after a reset, unless the route has a configured policy. */
+export function withSafeRetry(each: Route): Route[] {
   const policy = each.route?.retry_policy
   if (!policy) return [{ ...each, route: { ...each.route, retry_policy: SAFE_RETRY } }]
-  if (!isDeepStrictEqual(policy, CONNECT_RETRY)) return [each]
+  if (!DEFAULT_POLICIES.some((other) => isDeepStrictEqual(policy, other))) return [each]
   // A route has one policy, and the other methods must keep their retries after a failure to connect.
   const match = { ...each.match, headers: [...(each.match?.headers ?? []), SAFE_METHOD] }
   return [

@@ -93,7 +93,16 @@ const PREVIOUS_HOSTS = {
 
 const renderRetry = fieldRenderer<RetryPolicy, NonNullable<Action['retry_policy']>>({
   conditions: (conditions) => ({ retry_on: conditions }),
-  prefersOtherInstance: () => ({ retry_host_predicate: [PREVIOUS_HOSTS], host_selection_retry_max_attempts: 5 }),
+  // With a hash policy, Envoy walks along the ring, where one instance can have many points in a row.
+  prefersOtherInstance: () => ({ retry_host_predicate: [PREVIOUS_HOSTS], host_selection_retry_max_attempts: 20 }),
+  attemptsPerPriority: (update_frequency) => ({
+    retry_priority: {
+      name: 'envoy.retry_priorities.previous_priorities',
+      typed_config: packAny('envoy.extensions.retry.priority.previous_priorities.v3.PreviousPrioritiesConfig', {
+        update_frequency,
+      }),
+    },
+  }),
   retries: (retries) => ({ num_retries: retries }),
   statusCodes: (codes) => ({ retriable_status_codes: codes }),
   perTryTimeoutMs: (ms) => ({ per_try_timeout: msToProtoDuration(ms) }),

@@ -9,8 +9,10 @@ import { packAny } from '../../messages.ts'
 import { buildCluster, inlineEndpoints, internalUpstreamSocket } from '../../resources/cluster.ts'
 import { withServerSettings } from '../../resources/hop-clusters.ts'
 import { httpConnectionManager, tcpProxyFilter } from '../../resources/http-manager.ts'
+import { UNSENT_LISTENER } from '../../resources/inbound/unsent-requests.ts'
 import type { Cluster, Filter, Listener, Route, RouteConfiguration } from '../../resources/kinds.ts'
 import type { RenderContext } from '../../resources/render-context.ts'
+import { withSafeRetry } from '../../resources/routes/hop-routes.ts'
 import { INTERNAL_BUFFERS, NO_TIMEOUTS } from '../../resources/values.ts'
 import type { EnforcingConfig } from '../enforcing-config.ts'
 import { withRevocationCheck } from '../health-checks.ts'
@@ -72,8 +74,10 @@ const pick = (cluster: Cluster, ...fields: readonly (keyof Cluster)[]): Cluster 
   Object.fromEntries(fields.flatMap((field) => (field in cluster ? [[field, cluster[field]]] : [])))
 
 /** The fields of a lane's cluster that connects to this port of the application from the caller's IP. */
-const asCaller = (port: number, connector: string): Cluster => ({
-  load_assignment: inlineEndpoints(LANE_STATS, atListener(CALLER_IP_EXIT)),
+const asCaller = (port: number, connector: string, marksUnsent: boolean): Cluster => ({
+  load_assignment: inlineEndpoints(LANE_STATS, [
+    { ...atListener(CALLER_IP_EXIT)[0], ...(marksUnsent && { additional_addresses: atListener(UNSENT_LISTENER) }) },
+  ]),
   metadata: { ...FEW_STATISTICS, filter_metadata: exitMetadata(port, connector) },
   transport_socket: {
     ...INTERNAL_SOCKET,
@@ -105,7 +109,7 @@ export function lanePort(
   service: string,
   destination: Cluster,
   route: Route | undefined,
-  { envoy: { preservesCallerIP, longPollsLanes }, defaults }: Pick<RenderContext, 'envoy' | 'defaults'>,
+  { envoy: { preservesCallerIP, longPollsLanes, retryListeners }, defaults }: Pick<RenderContext, 'envoy' | 'defaults'>,
 ): LanePort {
   const { name: cluster = '', load_assignment, transport_socket } = destination
   const isL7 = route !== undefined
@@ -134,7 +138,9 @@ export function lanePort(
   const connector = connectorName(name)
   // A destination that leads to an internal listener needs the filter state of the public chain.
   const passing = transport_socket?.name === INTERNAL_SOCKET.name && { transport_socket: INTERNAL_SOCKET }
-  const target = podPort ? asCaller(podPort, connector) : { ...connecting, ...passing, metadata: FEW_STATISTICS }
+  const target = podPort
+    ? asCaller(podPort, connector, isL7 && retryListeners)
+    : { ...connecting, ...passing, metadata: FEW_STATISTICS }
   const polling = withRevocationCheck(config, { ...lane, ...INTERNAL_BUFFERS, ...target })
   const template = longPollsLanes ? withHeldCheck(polling) : polling
   const port = { name, service, isL7, cluster, template, backend: digest([template, NAMESPACE_CHECK]) }
@@ -178,7 +184,17 @@ function exitOf(name: string, cluster: string, route: Route | undefined): NonNul
     route: { cluster, ...balancingOf(route).balancing, ...NO_TIMEOUTS },
     request_headers_to_remove: [SOURCE_HEADER],
   }
-  return { listener, routes: [{ name, virtual_hosts: [{ name, domains: ['*'], routes: [forward] }] }] }
+  return {
+    listener,
+    routes: [
+      {
+        name,
+        virtual_hosts: [
+          { name, domains: ['*'], routes: forward.route.retry_policy ? withSafeRetry(forward) : [forward] },
+        ],
+      },
+    ],
+  }
 }
 
 /** Forwards requests unchanged. The public listener has already applied every limit and policy. */

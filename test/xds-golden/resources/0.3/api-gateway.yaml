@@ -2,7 +2,7 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 81373638f3fe, bytes: edd32c6a26ea}
+  xds: {version: 80f5d5509bfa, bytes: 23b53fb85891}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -21,7 +21,7 @@ Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
       sni: shop_api.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: AnyHTTP~shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
@@ -101,7 +101,7 @@ Listener mesh_gateways:
   internal_listener: {}
   stat_prefix: mesh_gateways
 RouteConfiguration 443:
-  xds: {version: 797a7fd75fa5, bytes: 113d15285e43}
+  xds: {version: bb274ee28bee, bytes: beb21633f711}
   virtual_hosts:
   - name: shop.test
     domains: [shop.test]
@@ -114,7 +114,7 @@ RouteConfiguration 443:
           retry_on: connect-failure,reset,refused-stream,retriable-headers
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
-          host_selection_retry_max_attempts: "5"
+          host_selection_retry_max_attempts: "20"
           retriable_headers: [{name: x-hanse-refused, present_match: true}]
     - match.path_separated_prefix: /items
       route:
@@ -124,7 +124,7 @@ RouteConfiguration 443:
           retry_on: connect-failure,refused-stream,retriable-headers
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
-          host_selection_retry_max_attempts: "5"
+          host_selection_retry_max_attempts: "20"
           retriable_headers: [{name: x-hanse-refused, present_match: true}]
   response_headers_to_remove: [x-hanse-refused]
   validate_clusters: true

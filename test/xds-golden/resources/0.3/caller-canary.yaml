@@ -4,7 +4,7 @@
 effects: []
 Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul: absent
 Cluster canary.shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 3338e27fe024, bytes: d53d846912c1}
+  xds: {version: b3242542a521, bytes: 9933580155f8}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -23,7 +23,7 @@ Cluster canary.shop_api.default.dc1.internal.ID.consul:
       sni: canary.shop_api.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: canary.shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
@@ -31,7 +31,7 @@ Cluster canary.shop_api.default.dc1.internal.ID.consul:
     explicit_http_config.http_protocol_options.enable_trailers: true
     "@type": HttpProtocolOptions
 Cluster shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 671edf53e814, bytes: 49bf9c41bdb6}
+  xds: {version: 043990a3de2e, bytes: 47f3e5a26aa8}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -50,7 +50,7 @@ Cluster shop_api.default.dc1.internal.ID.consul:
       sni: shop_api.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
@@ -65,7 +65,7 @@ ClusterLoadAssignment shop_api.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 RouteConfiguration shop_api?protocol=http:
-  xds: {version: 6a1749c9e31c, bytes: 6590ee88ebf2}
+  xds: {version: 395b5255115e, bytes: c487c59600dd}
   same: response_headers_to_remove validate_clusters
   virtual_hosts:
   - name: shop_api
@@ -83,7 +83,7 @@ RouteConfiguration shop_api?protocol=http:
           retry_on: connect-failure,refused-stream,retriable-headers
           num_retries: 2
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
-          host_selection_retry_max_attempts: "5"
+          host_selection_retry_max_attempts: "20"
           retriable_headers: [{name: x-hanse-refused, present_match: true}]
         idle_timeout: 0s
     - match.prefix: /
@@ -98,6 +98,6 @@ RouteConfiguration shop_api?protocol=http:
           retry_on: connect-failure,refused-stream,retriable-headers
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
-          host_selection_retry_max_attempts: "5"
+          host_selection_retry_max_attempts: "20"
           retriable_headers: [{name: x-hanse-refused, present_match: true}]
         idle_timeout: 0s

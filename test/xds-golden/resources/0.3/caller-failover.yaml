@@ -3,7 +3,7 @@
 
 effects: []
 Cluster c225dc1c~shop_db.default.dc2.internal.ID.consul:
-  xds: {version: ff17c06334f6, bytes: 20345d95b3b7}
+  xds: {version: 26404802d40f, bytes: 792baf45005c}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -12,7 +12,7 @@ Cluster c225dc1c~shop_db.default.dc2.internal.ID.consul:
     max_pending_requests: 2147483647
     max_requests: 2147483647
     max_retries: 2147483647
-    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 100}
+    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
   outlier_detection:
     interval: 1s
     base_ejection_time: 1s
@@ -34,11 +34,11 @@ Cluster c225dc1c~shop_db.default.dc2.internal.ID.consul:
       sni: shop_db.default.dc2.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: c225dc1c~shop_db.default.dc2.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~00~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: c042504fe4c6, bytes: 9bdc0ccbcc20}
+  xds: {version: 83bceb42eaa8, bytes: bd16dfb221d7}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -56,24 +56,26 @@ Cluster failover-target~00~shop_db.default.dc1.internal.ID.consul:
       sni: shop_db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: failover-target~00~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: "971e13807912", bytes: e585f82d11f8}
+  xds: {version: 38a4d9ea7d96, bytes: fb19354f68be}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   outlier_detection:
+    consecutive_5xx: 20
     interval: 1s
     base_ejection_time: 10s
     max_ejection_percent: 100
     enforcing_consecutive_5xx: 100
+    enforcing_consecutive_gateway_failure: 100
     split_external_local_origin_errors: true
     consecutive_local_origin_failure: 2
     max_ejection_time: 60s
-  upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
+  upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}, {level: "6", name: "7", int_value: "1"}]
   transport_socket:
     name: tls
     typed_config:
@@ -86,11 +88,11 @@ Cluster failover-target~0~shop_db.default.dc1.internal.ID.consul:
       sni: shop_db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: failover-target~0~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~1~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: ead6b465b895, bytes: 9c3aeb5ddbdb}
+  xds: {version: 9935bafb67c3, bytes: 9522bfedfe25}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -99,12 +101,14 @@ Cluster failover-target~1~shop_db.default.dc1.internal.ID.consul:
     max_pending_requests: 2147483647
     max_requests: 2147483647
     max_retries: 2147483647
-    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 100}
+    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
   outlier_detection:
+    consecutive_5xx: 20
     interval: 1s
     base_ejection_time: 10s
     max_ejection_percent: 100
     enforcing_consecutive_5xx: 100
+    enforcing_consecutive_gateway_failure: 100
     split_external_local_origin_errors: true
     consecutive_local_origin_failure: 2
     max_ejection_time: 60s
@@ -121,11 +125,11 @@ Cluster failover-target~1~shop_db.default.dc1.internal.ID.consul:
       sni: shop_db.default.dc2.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: failover-target~1~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
-  xds: {version: f0961d63761c, bytes: c369495cd229}
+  xds: {version: 89425f5a6d0f, bytes: 754bd6af7c48}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -134,7 +138,7 @@ Cluster pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
     max_pending_requests: 2147483647
     max_requests: 2147483647
     max_retries: 2147483647
-    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 100}
+    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
   outlier_detection:
     interval: 1s
     base_ejection_time: 1s
@@ -156,11 +160,11 @@ Cluster pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
       sni: db-0.pod.shop_db.default.dc2.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 2c0eab444e4b, bytes: 2a2e63578e7e}
+  xds: {version: 0c5681d93b47, bytes: a4d701dbb2f4}
   same: connect_timeout alt_stat_name
   lb_policy: CLUSTER_PROVIDED
   circuit_breakers.thresholds:
@@ -168,7 +172,7 @@ Cluster shop_db.default.dc1.internal.ID.consul:
     max_pending_requests: 2147483647
     max_requests: 2147483647
     max_retries: 2147483647
-    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 100}
+    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
   cluster_type:
     name: envoy.clusters.aggregate
     typed_config:
@@ -207,7 +211,7 @@ ClusterLoadAssignment pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
   - lb_endpoints: [{endpoint.address.socket_address: {address: 10.1.9.1, port_value: 8443}, health_status: HEALTHY, load_balancing_weight: 1}]
 ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul: absent
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 81e33cadc753~plain.403d93a2d71527a33a668d01.7932eaab6a54, bytes: eea4ab0e2260}
+  xds: {version: 3604d1521f6e~plain.9871d0ecfb72adea4955c374.9a4594e8a1d6, bytes: 9bfb9d45a49a}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - {same: upstream~shop_api?protocol=http}
@@ -220,6 +224,7 @@ Listener outbound_listener:127.0.0.1:15001:
         cluster: c225dc1c~shop_db.default.dc2.internal.ID.consul
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_db?dc=dc2
   - {same: upstream~shop_db?host=db-0}
@@ -230,6 +235,7 @@ Listener outbound_listener:127.0.0.1:15001:
         cluster: pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_db?host=db-0?dc=dc2
   - {same: pods_20000~shop_api.default.dc1.internal.ID.consul}

@@ -7,7 +7,7 @@ Cluster pods_20000~shop_api.default.dc1.internal.ID.consul: absent
 ClusterLoadAssignment AnyHTTP~shop_api.default.dc1.internal.ID.consul: absent
 ClusterLoadAssignment pod_api-0~shop_api.default.dc1.internal.ID.consul: absent
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 792975413f04~plain.ea0810b5167a57140e45b585.e44aa0ed9427, bytes: 6b5542a3698a}
+  xds: {version: 94a478bf4ee7~plain.5385a821e568cced81a19d46.04b697deaba5, bytes: c87334e50f75}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - {same: upstream~shop_db}

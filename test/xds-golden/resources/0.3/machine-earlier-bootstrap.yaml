@@ -26,7 +26,7 @@ Cluster local_app:
           address.socket_address: {address: 127.0.0.1, port_value: 8080}
           health_check_config.address.socket_address: {address: 127.120.139.50, port_value: 20700}
 Cluster rates.default.dc1.internal.ID.consul:
-  xds: {version: 426e052dcaa6, bytes: b102ffde9973}
+  xds: {version: 0c8f383a1d9e, bytes: cb71e94ac1e9}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection transport_socket common_lb_config alt_stat_name upstream_connection_options typed_extension_protocol_options
 Listener lanes:tcp:local_app: absent
 Listener mesh_gateways: absent
@@ -93,7 +93,7 @@ RouteConfiguration open_connections:
     domains: ["*"]
     routes: [{match.prefix: /, direct_response.status: 200}]
 RouteConfiguration rates:
-  xds: {version: 76904640112d, bytes: 7279e34fc443}
+  xds: {version: 14afc15a698c, bytes: bd291c7fb344}
   same: response_headers_to_remove validate_clusters
   virtual_hosts:
   - name: rates.default.default.dc1
@@ -106,7 +106,7 @@ RouteConfiguration rates:
           retry_on: connect-failure,refused-stream,retriable-headers
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
-          host_selection_retry_max_attempts: "5"
+          host_selection_retry_max_attempts: "20"
           retriable_headers: [{name: x-hanse-refused, present_match: true}]
 Secret handshake:ledger: absent
 TypedExtensionConfig connect_authz:ledger: absent

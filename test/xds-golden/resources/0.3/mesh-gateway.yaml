@@ -2,43 +2,44 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster a1.server.dc1.consul:
-  xds: {version: f5d545f52169, bytes: d85675c2fe80}
+  xds: {version: cdfecefa8042, bytes: 0c0034e1a039}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   outlier_detection: {}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster api-0.pod.shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 4754f21029d8, bytes: 4d26bee6332e}
+  xds: {version: 099107f47c5a, bytes: f55dbae0bff7}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   outlier_detection: {}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster dc2.internal.ID.consul:
-  xds: {version: c4b266f904db, bytes: 39db2a921db5}
+  xds: {version: 8c80a1d557ab, bytes: b247647b0442}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 1s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   outlier_detection: {consecutive_5xx: 2, interval: 1s, base_ejection_time: 1s, max_ejection_percent: 100, max_ejection_time: 30s}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
+  common_lb_config.update_merge_window: 0s
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 3, keepalive_time: 5, keepalive_interval: 1}
 Cluster http.port.api-0.pod.shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 30c084e48c24, bytes: 620bbdb296ed}
+  xds: {version: 585bac7f6dc9, bytes: abab13cb1a7b}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   outlier_detection: {}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster http.port.i--*.shop_api.default.dc1.internal.ID.consul:
   xds: {version: aa2a21f0321c, bytes: bacee54c07c8}
@@ -62,14 +63,14 @@ Cluster http.port.i--*.shop_api.default.dc1.internal.ID.consul:
   alt_stat_name: http.port.shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster http.port.shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 02ddcc3549a6, bytes: 91ca9d694701}
+  xds: {version: d1eb4e2077e7, bytes: 9db144a055f0}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   outlier_detection: {}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster i--*.shop_api.default.dc1.internal.ID.consul:
   xds: {version: 69b5a5ad075d, bytes: e328ae59afc1}
@@ -93,33 +94,34 @@ Cluster i--*.shop_api.default.dc1.internal.ID.consul:
   alt_stat_name: shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster server.dc1.consul:
-  xds: {version: 09abb27efdad, bytes: 71581dac77a4}
+  xds: {version: cce68c1fe090, bytes: 1775e8a5373b}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   outlier_detection: {}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster server.dc2.consul:
-  xds: {version: b6e121a706e7, bytes: 37670eb471dd}
+  xds: {version: d93f1e2d568f, bytes: 2d0e0d9fb905}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 1s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   outlier_detection: {consecutive_5xx: 2, interval: 1s, base_ejection_time: 1s, max_ejection_percent: 100, max_ejection_time: 30s}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
+  common_lb_config.update_merge_window: 0s
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 3, keepalive_time: 5, keepalive_interval: 1}
 Cluster shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 652b0020e295, bytes: 90e8bcb18b0b}
+  xds: {version: "00237484e232", bytes: e909326f197c}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   outlier_detection: {}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 ClusterLoadAssignment a1.server.dc1.consul:
   xds: {version: 6bc1b8fa8c20, bytes: 6bc1b8fa8c20}

@@ -46,12 +46,12 @@ Cluster plaintext:
     use_downstream_protocol_config: {http_protocol_options.enable_trailers: true, http2_protocol_options: {}}
     "@type": HttpProtocolOptions
 Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 0a4375d0bacc, bytes: c3e62beafc66}
+  xds: {version: 5a06099f2af7, bytes: acb47e007f52}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -65,7 +65,7 @@ Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
       sni: db-0.pod.shop_db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: pod_db-0~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pods_20000~shop_db.default.dc1.internal.ID.consul:
@@ -90,12 +90,12 @@ Cluster pods_20000~shop_db.default.dc1.internal.ID.consul:
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   original_dst_lb_config.upstream_port_override: 20000
 Cluster shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 72c58c1e09b0, bytes: fd8f945b4082}
+  xds: {version: 600d4093f13b, bytes: d74b309c39d5}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -109,7 +109,7 @@ Cluster shop_db.default.dc1.internal.ID.consul:
       sni: shop_db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster syn_filter:
@@ -173,7 +173,7 @@ Listener lanes:tcp:local_app_shop_db_5432_tcp:
       on_match.action: {name: lane:2:*/*:shop_db:5432, typed_config: {value: lane:2:*/*:shop_db:5432, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 7a2e0a43c354~plain.e411650f5cd1dc6daf1e6f5a.29e21c9ea8c7, bytes: ed38bef8943d}
+  xds: {version: cf9f50550b30~plain.90279fb04c97d803e3ed36a5.fa0826187133, bytes: 3db52cd219f3}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - filters:
@@ -183,6 +183,7 @@ Listener outbound_listener:127.0.0.1:15001:
         cluster: shop_db.default.dc1.internal.ID.consul
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_db
   - filters:
@@ -192,6 +193,7 @@ Listener outbound_listener:127.0.0.1:15001:
         cluster: pod_db-0~shop_db.default.dc1.internal.ID.consul
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_db?host=db-0
   - filters:
@@ -242,7 +244,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.5432.action: {name: chain, typed_config: {value: pods_20000~shop_db.default.dc1.internal.ID.consul, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
-  xds: {version: 31b725467cd6~plain.47ac92bd0681af4775c78183.e1df85facbaf, bytes: 72918efe4eac}
+  xds: {version: c21f8b6c6787~plain.f108efe6902046ff5626c5ad.ce6fe0c0e56f, bytes: 5f4822244c5a}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - {same: local_app_shop_db_5432_tcp}
@@ -315,6 +317,11 @@ Listener public_listener:10.1.0.3:20000:
         stream_idle_timeout: 0s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000, max_requests_per_connection: 1}
+        local_reply_config.mappers:
+        - {filter.response_flag_filter.flags: [UF], headers_to_add: [{header: {key: x-hanse-refused, value: connection}}]}
+        - filter.response_flag_filter.flags: [UR]
+          headers_to_add:
+          - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}
         request_headers_timeout: 0s
         access_log_options: {access_log_flush_interval: 30s, flush_access_log_on_new_request: true}
         "@type": HttpConnectionManager

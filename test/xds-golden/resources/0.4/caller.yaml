@@ -2,7 +2,7 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
-  xds: {version: a3680c75ef70, bytes: 11876d179400}
+  xds: {version: 32762d354015, bytes: 282b694b8aab}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -21,7 +21,7 @@ Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
       sni: shop_api.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: AnyHTTP~shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
@@ -37,12 +37,12 @@ Cluster original-destination:
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_api-0~shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 9671ab20fe43, bytes: 633ad96799d8}
+  xds: {version: d4f70ea2aac0, bytes: d329459c2a1d}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -56,16 +56,16 @@ Cluster pod_api-0~shop_api.default.dc1.internal.ID.consul:
       sni: api-0.pod.shop_api.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: pod_api-0~shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 0a4375d0bacc, bytes: c3e62beafc66}
+  xds: {version: 5a06099f2af7, bytes: acb47e007f52}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -79,7 +79,7 @@ Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
       sni: db-0.pod.shop_db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: pod_db-0~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pods_20000~shop_api.default.dc1.internal.ID.consul:
@@ -157,12 +157,12 @@ Cluster restored_addresses:
   upstream_bind_config.socket_options: [{level: "1", name: "12", int_value: "3"}]
   ignore_health_on_host_removal: true
 Cluster shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 72c58c1e09b0, bytes: fd8f945b4082}
+  xds: {version: 600d4093f13b, bytes: d74b309c39d5}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -176,7 +176,7 @@ Cluster shop_db.default.dc1.internal.ID.consul:
       sni: shop_db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster syn_filter:
@@ -322,7 +322,7 @@ Listener named_destinations_tls:
   enable_reuse_port: false
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 773400bc14e9~plain.768f336a996e76b83bb2176f.e66e41c0db59, bytes: c65bab7ebda2}
+  xds: {version: 8c3fa2ab2e7f~plain.100771b1bc404f7492b36058.b8fec9a3774c, bytes: 94c01e0dc95f}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
   filter_chains:
   - filters:
@@ -354,6 +354,7 @@ Listener outbound_listener:127.0.0.1:15001:
         cluster: pod_api-0~shop_api.default.dc1.internal.ID.consul
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_api?host=api-0
   - filters:
@@ -363,6 +364,7 @@ Listener outbound_listener:127.0.0.1:15001:
         cluster: shop_db.default.dc1.internal.ID.consul
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_db
   - filters:
@@ -372,6 +374,7 @@ Listener outbound_listener:127.0.0.1:15001:
         cluster: pod_db-0~shop_db.default.dc1.internal.ID.consul
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_db?host=db-0
   - filters:
@@ -526,7 +529,7 @@ Listener public_listener:10.1.0.1:20000:
       on_match.action: {name: plaintext:refused, typed_config: {value: plaintext:refused, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 RouteConfiguration shop_api?protocol=http:
-  xds: {version: f14644fbb6d1, bytes: 2cd456df2549}
+  xds: {version: ea5e0c5ee632, bytes: f6b0466d30f1}
   virtual_hosts:
   - name: shop_api.default.default.dc1
     domains: ["*"]
@@ -539,7 +542,7 @@ RouteConfiguration shop_api?protocol=http:
           retry_on: connect-failure,refused-stream,retriable-headers
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
-          host_selection_retry_max_attempts: "5"
+          host_selection_retry_max_attempts: "20"
           retriable_headers: [{name: x-hanse-refused, present_match: true}]
         idle_timeout: 0s
   response_headers_to_remove: [x-hanse-refused]

@@ -4,13 +4,13 @@
 effects: []
 Cluster lane:2:*/*:shop_api:8080:
   xds:
-    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"Ah3puuG3WUgeKC6c","*","*","open",[["*",[["shop_jobs",["rule",[[false,"/items/all ",[],[]],[true,"/items",["GET"],["30S0FbvlVZHnvV1p"]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: a92257831d3e
+    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"NyNBCIn_boB6AYUC","*","*","open",[["*",[["shop_jobs",["rule",[[false,"/items/all ",[],[]],[true,"/items",["GET"],["30S0FbvlVZHnvV1p"]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: 968c64a9a282
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:4:dc1/shop_jobs:shop_api:8080:
   xds:
-    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"Ah3puuG3WUgeKC6c","dc1","shop_jobs","open",[["dc1",[["shop_jobs",["rule",[[false,"/items/all ",[],[]],[true,"/items",["GET"],["30S0FbvlVZHnvV1p"]]]]]]]]]'
-    bytes: 4906886f4dc8
+    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"NyNBCIn_boB6AYUC","dc1","shop_jobs","open",[["dc1",[["shop_jobs",["rule",[[false,"/items/all ",[],[]],[true,"/items",["GET"],["30S0FbvlVZHnvV1p"]]]]]]]]]'
+    bytes: dab72f6c6c67
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 130s
@@ -59,7 +59,7 @@ Listener lanes:http:local_app_shop_api_8080_http:
       on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: a41d435828c8, bytes: b37166c170a3}
+  xds: {version: e903c3e817ad, bytes: f11867ad5ebf}
   virtual_hosts:
   - name: public_listener
     domains: ["*"]
@@ -76,7 +76,9 @@ RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
           num_retries: 1
           retriable_request_headers: [{name: :method, string_match.safe_regex.regex: GET|HEAD|OPTIONS|TRACE}]
         idle_timeout: 0s
+      response_headers_to_add: [{header: {key: x-hanse-refused, value: "%RESP(x-hanse-unsent)%"}}]
       response_headers_to_remove: [x-hanse-refused]
+    response_headers_to_remove: [x-hanse-unsent]
     typed_per_filter_config:
       hanse.request_readings:
         source_code.inline_string: |

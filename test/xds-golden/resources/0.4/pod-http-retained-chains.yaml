@@ -3,12 +3,12 @@
 
 effects: []
 Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 0a4375d0bacc, bytes: c3e62beafc66}
+  xds: {version: 5a06099f2af7, bytes: acb47e007f52}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -22,7 +22,7 @@ Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
       sni: db-0.pod.shop_db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: pod_db-0~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pods_20000~shop_db.default.dc1.internal.ID.consul:
@@ -47,12 +47,12 @@ Cluster pods_20000~shop_db.default.dc1.internal.ID.consul:
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   original_dst_lb_config.upstream_port_override: 20000
 Cluster shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 72c58c1e09b0, bytes: fd8f945b4082}
+  xds: {version: 600d4093f13b, bytes: d74b309c39d5}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -66,7 +66,7 @@ Cluster shop_db.default.dc1.internal.ID.consul:
       sni: shop_db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 ClusterLoadAssignment pod_db-0~shop_db.default.dc1.internal.ID.consul:
@@ -242,7 +242,7 @@ Listener named_destinations_tls:
   - {same: (default)}
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: d82f8050c8c1~retaining.a7c3658585efee9609ff3a30.83c1622bd96c, bytes: 84c702b59b0a}
+  xds: {version: 8e17056cdf45~retaining.426b55538516889e970660a5.ebe0aaa97fac, bytes: 83f9e2513c64}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - filters:
@@ -255,6 +255,7 @@ Listener outbound_listener:127.0.0.1:15001:
           typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_db
   - filters:
@@ -267,6 +268,7 @@ Listener outbound_listener:127.0.0.1:15001:
           typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_db?host=db-0
   - filters:
@@ -358,7 +360,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.8080.action: {name: chain, typed_config: {value: denied#v2, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: b710bc92d908~switching.2b58cbb248290eb14bd1496d.84a09a1eabba, bytes: 9c787dd96da0}
+  xds: {version: e0d70129a673~switching.99e20fd062f305b88d989d48.c3776be8c549, bytes: ae379a1d2de8}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - filters:
@@ -410,7 +412,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_3b1d62506683, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_65b2d21b1ef2, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -438,6 +440,11 @@ Listener public_listener:10.1.0.2:20000:
         max_request_headers_kb: 1024
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
+        local_reply_config.mappers:
+        - {filter.response_flag_filter.flags: [UF], headers_to_add: [{header: {key: x-hanse-refused, value: connection}}]}
+        - filter.response_flag_filter.flags: [UR]
+          headers_to_add:
+          - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}
         request_headers_timeout: 0s
         "@type": HttpConnectionManager
     transport_socket:
@@ -475,8 +482,8 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: 2ef7e5ef5bbc, bytes: fac249c2c286}
+  xds: {version: f57a866c37d1, bytes: 6f9f7ff7d751}
   same: virtual_hosts
-  typed_per_filter_config.hanse_reconnect_60a6e159b284:
+  typed_per_filter_config.hanse_reconnect_4854d9b29bdf:
     source_code.inline_string: function envoy_on_request(h) h:streamInfo():drainConnectionUponCompletion() end
     "@type": LuaPerRoute

@@ -2,7 +2,7 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 4f70607619a1, bytes: 9bb89496377d}
+  xds: {version: fe83a24a091a, bytes: 353a05d1cb03}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -21,7 +21,7 @@ Cluster shop_api.default.dc1.internal.ID.consul:
       sni: shop_api.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
@@ -89,7 +89,7 @@ Listener mesh_gateways:
   internal_listener: {}
   stat_prefix: mesh_gateways
 RouteConfiguration 8080:
-  xds: {version: 0599dd39cbe1, bytes: 36a3cda3991c}
+  xds: {version: 6216f8393f28, bytes: af630e28cd1d}
   virtual_hosts:
   - name: shop_api
     domains: [shop.test, shop.test:8080]
@@ -102,7 +102,7 @@ RouteConfiguration 8080:
           retry_on: connect-failure,reset,refused-stream,retriable-headers
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
-          host_selection_retry_max_attempts: "5"
+          host_selection_retry_max_attempts: "20"
           retriable_headers: [{name: x-hanse-refused, present_match: true}]
         idle_timeout: 0s
     - match.prefix: /
@@ -113,7 +113,7 @@ RouteConfiguration 8080:
           retry_on: connect-failure,refused-stream,retriable-headers
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
-          host_selection_retry_max_attempts: "5"
+          host_selection_retry_max_attempts: "20"
           retriable_headers: [{name: x-hanse-refused, present_match: true}]
         idle_timeout: 0s
   response_headers_to_remove: [x-hanse-refused]

@@ -91,7 +91,7 @@ Cluster local_app:
     cluster_name: local_app
     endpoints: [{lb_endpoints: [{endpoint.address.socket_address: {address: 127.0.0.1, port_value: 8080}}]}]
 Cluster rates.default.dc1.internal.ID.consul:
-  xds: {version: 53a97932cda9, bytes: 7601dbd61c78}
+  xds: {version: adfb226f976e, bytes: 55bc2fc73d92}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -110,7 +110,7 @@ Cluster rates.default.dc1.internal.ID.consul:
       sni: rates.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: rates.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
@@ -324,7 +324,7 @@ RouteConfiguration open_connections:
       typed_per_filter_config.envoy.filters.http.fault: {delay: {fixed_delay: 4s, percentage.numerator: 100}, "@type": HTTPFault}
     - {match.prefix: /, metadata.filter_metadata.envoy.filters.http.lua.hold: true, direct_response.status: 200}
 RouteConfiguration rates:
-  xds: {version: dfa80201a9aa, bytes: 025bd6f3daf3}
+  xds: {version: 61a1ad7cf36e, bytes: 414125f8cf49}
   virtual_hosts:
   - name: rates.default.default.dc1
     domains: ["*"]
@@ -337,7 +337,7 @@ RouteConfiguration rates:
           retry_on: connect-failure,refused-stream,retriable-headers
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
-          host_selection_retry_max_attempts: "5"
+          host_selection_retry_max_attempts: "20"
           retriable_headers: [{name: x-hanse-refused, present_match: true}]
   response_headers_to_remove: [x-hanse-refused]
   validate_clusters: true

@@ -23,8 +23,8 @@ Cluster held_checks:
     endpoints: [{lb_endpoints: [{endpoint.address.socket_address: {address: 127.193.18.104, port_value: 20700}}]}]
 Cluster lane:1:dc1/*:shop_api:8080:
   xds:
-    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"Ah3puuG3WUgeKC6c","dc1","*","open",[["dc1",[]]]]'
-    bytes: 25dea350dc84
+    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"NyNBCIn_boB6AYUC","dc1","*","open",[["dc1",[]]]]'
+    bytes: b4eaf21c55a5
   type: STATIC
   per_connection_buffer_limit_bytes: 65536
   health_checks:
@@ -60,14 +60,15 @@ Cluster lane:1:dc1/*:shop_api:8080:
       - endpoint:
           address.envoy_internal_address.server_listener_name: caller_ip
           health_check_config.address.socket_address: {address: 127.193.18.104, port_value: 20700}
+          additional_addresses: [{address.envoy_internal_address.server_listener_name: unsent_requests}]
   transport_socket_matches:
   - name: plain
     match.plain: true
     transport_socket: {name: envoy.transport_sockets.raw_buffer, typed_config.@type: RawBuffer}
 Cluster lane:2:*/*:shop_api:8080:
   xds:
-    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"Ah3puuG3WUgeKC6c","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: a92257831d3e
+    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"NyNBCIn_boB6AYUC","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: 968c64a9a282
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 130s
@@ -78,8 +79,8 @@ Cluster lane:2:*/*:shop_api:8080:
     no_traffic_interval: 0.500s
 Cluster lane:3:dc1/shop_web:shop_api:8080:
   xds:
-    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"Ah3puuG3WUgeKC6c","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: b67b55d2329c
+    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"NyNBCIn_boB6AYUC","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 7867db6e7bed
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 130s
@@ -905,7 +906,7 @@ Listener outbound_listener:127.0.0.1:15001:
           on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
         on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 5d4e94010ad8~plain.92707dbd44cda95b295e23c6.101ac90114cd, bytes: bab344ee1344}
+  xds: {version: 96a89b354387~plain.78ffdbf4796f077bff5e1533.38aac2d736ca, bytes: 49e2e3432da7}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -957,7 +958,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_1c2cf1644d63, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_c2c320ffcd9a, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -987,6 +988,11 @@ Listener public_listener:10.1.0.2:20000:
         max_request_headers_kb: 1024
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
+        local_reply_config.mappers:
+        - {filter.response_flag_filter.flags: [UF], headers_to_add: [{header: {key: x-hanse-refused, value: connection}}]}
+        - filter.response_flag_filter.flags: [UR]
+          headers_to_add:
+          - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}
         request_headers_timeout: 0s
         "@type": HttpConnectionManager
     transport_socket:
@@ -1060,6 +1066,37 @@ Listener public_listener:10.1.0.2:20000:
     - predicate.single_predicate: {input: {name: port, typed_config.@type: DestinationPortInput}, value_match.exact: "8080"}
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
+Listener unsent_requests:
+  xds: {version: a9d96fbd0aea~plain.1c74eef38b72743b3c447b56.2a3ea21f4714, bytes: 8718225101b2}
+  filter_chains:
+  - filters:
+    - name: envoy.filters.network.http_connection_manager
+      typed_config:
+        stat_prefix: unsent_requests
+        route_config:
+          name: unsent_requests
+          virtual_hosts:
+          - name: unsent_requests
+            domains: ["*"]
+            routes:
+            - match.prefix: /
+              direct_response: {status: 503, body.inline_string: the application refused the connection}
+              response_headers_to_add: [{header: {key: x-hanse-unsent, value: connection}}]
+        http_filters: [{name: envoy.filters.http.router, typed_config.@type: Router}]
+        http_protocol_options:
+          accept_http_10: true
+          default_host_for_http_10: unknown.invalid
+          enable_trailers: true
+          ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
+        http2_protocol_options: {max_concurrent_streams: 2147483647, initial_stream_window_size: 4194304, initial_connection_window_size: 67108864}
+        upgrade_configs: [{upgrade_type: websocket}]
+        stream_idle_timeout: 0s
+        max_request_headers_kb: 1024
+        common_http_protocol_options: {idle_timeout: 1s, max_headers_count: 10000, max_requests_per_connection: 1}
+        request_headers_timeout: 0s
+        "@type": HttpConnectionManager
+    name: (other)
+  internal_listener: {}
 RouteConfiguration open_connections:
   xds: {version: aecf085cea34, bytes: 837b3b207561}
   virtual_hosts:
@@ -1072,7 +1109,7 @@ RouteConfiguration open_connections:
       typed_per_filter_config.envoy.filters.http.fault: {delay: {fixed_delay: 4s, percentage.numerator: 100}, "@type": HTTPFault}
     - {match.prefix: /, metadata.filter_metadata.envoy.filters.http.lua.hold: true, direct_response.status: 200}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: 75ef55a18a23, bytes: d01cbe2b9254}
+  xds: {version: bbb2d0439f15, bytes: 05459bccb45f}
   virtual_hosts:
   - name: public_listener
     domains: ["*"]
@@ -1089,7 +1126,9 @@ RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
           num_retries: 1
           retriable_request_headers: [{name: :method, string_match.safe_regex.regex: GET|HEAD|OPTIONS|TRACE}]
         idle_timeout: 0s
+      response_headers_to_add: [{header: {key: x-hanse-refused, value: "%RESP(x-hanse-unsent)%"}}]
       response_headers_to_remove: [x-hanse-refused]
+    response_headers_to_remove: [x-hanse-unsent]
     typed_per_filter_config.envoy.filters.http.rbac:
       rbac.rules.policies.consul-intentions-layer4:
         permissions: [{any: true}]

@@ -7,7 +7,7 @@ Cluster pods_20000~shop_api.default.dc1.internal.ID.consul: absent
 ClusterLoadAssignment AnyHTTP~shop_api.default.dc1.internal.ID.consul: absent
 ClusterLoadAssignment pod_api-0~shop_api.default.dc1.internal.ID.consul: absent
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 2587ee2e51a2~plain.262b68f8e72492be5d724dfa.1b0e082953a9, bytes: 1a25574e6f58}
+  xds: {version: 00f2b6235da5~plain.ed6c2777f2136b1bbad0ae45.b96c32d5e9bb, bytes: 2c238874f780}
   same: address listener_filters listener_filters_timeout traffic_direction continue_on_listener_filters_timeout access_log
   filter_chains:
   - {same: upstream~shop_db}

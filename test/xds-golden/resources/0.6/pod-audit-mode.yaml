@@ -53,12 +53,17 @@ Cluster plaintext:
     use_downstream_protocol_config: {http_protocol_options.enable_trailers: true, http2_protocol_options: {}}
     "@type": HttpProtocolOptions
 Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 0a4375d0bacc, bytes: c3e62beafc66}
+  xds: {version: a3105f8cf2c6, bytes: 1ecb84994d18}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
-  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  circuit_breakers.thresholds:
+  - max_connections: 2147483647
+    max_pending_requests: 2147483647
+    max_requests: 2147483647
+    max_retries: 2147483647
+    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
+  outlier_detection: {max_ejection_percent: 50, split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -72,7 +77,7 @@ Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
       sni: db-0.pod.shop_db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: pod_db-0~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pods_20000~shop_db.default.dc1.internal.ID.consul:
@@ -97,12 +102,17 @@ Cluster pods_20000~shop_db.default.dc1.internal.ID.consul:
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   original_dst_lb_config.upstream_port_override: 20000
 Cluster shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 72c58c1e09b0, bytes: fd8f945b4082}
+  xds: {version: 689b612e6ef7, bytes: d12e236bcf79}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
-  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  circuit_breakers.thresholds:
+  - max_connections: 2147483647
+    max_pending_requests: 2147483647
+    max_requests: 2147483647
+    max_retries: 2147483647
+    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
+  outlier_detection: {max_ejection_percent: 50, split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -116,7 +126,7 @@ Cluster shop_db.default.dc1.internal.ID.consul:
       sni: shop_db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster syn_filter:
@@ -180,7 +190,7 @@ Listener lanes:tcp:local_app_shop_db_5432_tcp:
       on_match.action: {name: lane:2:*/*:shop_db:5432, typed_config: {value: lane:2:*/*:shop_db:5432, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: dcdd22c86f0a~plain.262b68f8e72492be5d724dfa.1b0e082953a9, bytes: b4f60d52c9ae}
+  xds: {version: d949ae9ce1c5~plain.ed6c2777f2136b1bbad0ae45.b96c32d5e9bb, bytes: 6971f5299b04}
   same: address listener_filters listener_filters_timeout traffic_direction continue_on_listener_filters_timeout access_log
   filter_chains:
   - filters:
@@ -190,6 +200,7 @@ Listener outbound_listener:127.0.0.1:15001:
         cluster: shop_db.default.dc1.internal.ID.consul
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_db
   - filters:
@@ -199,6 +210,7 @@ Listener outbound_listener:127.0.0.1:15001:
         cluster: pod_db-0~shop_db.default.dc1.internal.ID.consul
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_db?host=db-0
   - {filters: [{name: envoy.filters.network.direct_response, typed_config.@type: Config}], name: refused}
@@ -302,7 +314,7 @@ Listener outbound_listener:127.0.0.1:15001:
             on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
           on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
-  xds: {version: c31ffc3264fb~plain.b04511c549fc46a1318d3f3e.88f6b6e9b179, bytes: e00eb9bd72b8}
+  xds: {version: 18b5ce87482f~plain.63e4db99b740c966ab883cad.60653a0e9612, bytes: 559c342064b6}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - {same: local_app_shop_db_5432_tcp}
@@ -403,6 +415,11 @@ Listener public_listener:10.1.0.3:20000:
         stream_idle_timeout: 0s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000, max_requests_per_connection: 1}
+        local_reply_config.mappers:
+        - {filter.response_flag_filter.flags: [UF], headers_to_add: [{header: {key: x-hanse-refused, value: connection}}]}
+        - filter.response_flag_filter.flags: [UR]
+          headers_to_add:
+          - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}
         request_headers_timeout: 0s
         access_log_options: {access_log_flush_interval: 30s, flush_access_log_on_new_request: true}
         "@type": HttpConnectionManager

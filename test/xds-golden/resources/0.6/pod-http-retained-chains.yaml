@@ -3,12 +3,17 @@
 
 effects: []
 Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 0a4375d0bacc, bytes: c3e62beafc66}
+  xds: {version: a3105f8cf2c6, bytes: 1ecb84994d18}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
-  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  circuit_breakers.thresholds:
+  - max_connections: 2147483647
+    max_pending_requests: 2147483647
+    max_requests: 2147483647
+    max_retries: 2147483647
+    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
+  outlier_detection: {max_ejection_percent: 50, split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -22,7 +27,7 @@ Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
       sni: db-0.pod.shop_db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: pod_db-0~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pods_20000~shop_db.default.dc1.internal.ID.consul:
@@ -47,12 +52,17 @@ Cluster pods_20000~shop_db.default.dc1.internal.ID.consul:
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   original_dst_lb_config.upstream_port_override: 20000
 Cluster shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 72c58c1e09b0, bytes: fd8f945b4082}
+  xds: {version: 689b612e6ef7, bytes: d12e236bcf79}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
-  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  circuit_breakers.thresholds:
+  - max_connections: 2147483647
+    max_pending_requests: 2147483647
+    max_requests: 2147483647
+    max_retries: 2147483647
+    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
+  outlier_detection: {max_ejection_percent: 50, split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -66,7 +76,7 @@ Cluster shop_db.default.dc1.internal.ID.consul:
       sni: shop_db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 ClusterLoadAssignment pod_db-0~shop_db.default.dc1.internal.ID.consul:
@@ -266,7 +276,7 @@ Listener named_destinations_tls:
   - {same: (default)}
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: b4acb8bc63b6~retaining.a3cfd38668fbd4f56e0a1f47.220c2c3d6662, bytes: b2575a3f802c}
+  xds: {version: a18393d09d21~retaining.cb15379f626de70a6301ca3b.6676919ed122, bytes: 3106fb933ca0}
   same: address listener_filters listener_filters_timeout traffic_direction continue_on_listener_filters_timeout access_log
   filter_chains:
   - filters:
@@ -279,6 +289,7 @@ Listener outbound_listener:127.0.0.1:15001:
           typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_db
   - filters:
@@ -291,6 +302,7 @@ Listener outbound_listener:127.0.0.1:15001:
           typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_db?host=db-0
   - {filters: [{name: envoy.filters.network.direct_response, typed_config.@type: Config}], name: refused}
@@ -688,7 +700,7 @@ Listener outbound_listener:127.0.0.1:15001:
             on_match.action: {name: addresses~9, typed_config: {value: addresses~9#v2, "@type": StringValue}}
           on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: a16a3b0c2c93~switching.25e55f5e5b4073777eb3c0e0.d44d5bd7b8ba, bytes: f4d30f7b10e7}
+  xds: {version: 91f9805a4cb7~switching.11de1fc6d3b852ffec7c0ba7.e0c924db77a9, bytes: 09ceb2c007db}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - filters:
@@ -740,7 +752,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_11b514aa33f0, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_af42ea158149, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -772,6 +784,11 @@ Listener public_listener:10.1.0.2:20000:
         max_request_headers_kb: 1024
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
+        local_reply_config.mappers:
+        - {filter.response_flag_filter.flags: [UF], headers_to_add: [{header: {key: x-hanse-refused, value: connection}}]}
+        - filter.response_flag_filter.flags: [UR]
+          headers_to_add:
+          - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}
         request_headers_timeout: 0s
         "@type": HttpConnectionManager
     transport_socket:
@@ -809,9 +826,9 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: dc0f603cbf3f, bytes: 8c18e00b1fd2}
+  xds: {version: e82e6e5015fa, bytes: ee18c541bf53}
   same: virtual_hosts
-  typed_per_filter_config.hanse_reconnect_1c2cf1644d63:
+  typed_per_filter_config.hanse_reconnect_c2c320ffcd9a:
     source_code.inline_string: function envoy_on_request(h) h:streamInfo():drainConnectionUponCompletion() end
     "@type": LuaPerRoute
 TypedExtensionConfig addresses~3:

@@ -3,7 +3,7 @@
 
 effects: []
 Cluster canary.shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 7c91173541c2, bytes: 3e2f747a67d1}
+  xds: {version: a298d37fffb8, bytes: 96476809cb0c}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -21,7 +21,7 @@ Cluster canary.shop_api.default.dc1.internal.ID.consul:
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: canary.shop_api.default.dc1.internal.ID.consul
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: canary.shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
@@ -29,15 +29,16 @@ Cluster canary.shop_api.default.dc1.internal.ID.consul:
     explicit_http_config.http_protocol_options.enable_trailers: true
     "@type": HttpProtocolOptions
 Cluster shop_api.default.dc1.internal.ID.consul:
-  xds: {version: d02960cab0d8, bytes: ebdb35d92b77}
-  same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection upstream_bind_config transport_socket common_lb_config alt_stat_name upstream_connection_options
+  xds: {version: bf6961dc71ff, bytes: f425f363b1b1}
+  same: type eds_cluster_config connect_timeout circuit_breakers upstream_bind_config transport_socket common_lb_config alt_stat_name upstream_connection_options
+  outlier_detection: {}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
     common_http_protocol_options: {idle_timeout: 3600s, max_headers_count: 10000, max_response_headers_kb: 1024}
     explicit_http_config.http_protocol_options.enable_trailers: true
     "@type": HttpProtocolOptions
 ClusterLoadAssignment canary.shop_api.default.dc1.internal.ID.consul: {xds: {version: d9865a7652ca, bytes: d9865a7652ca}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: f3242b8d79e9~switching.38fe7911b628f77eb7218804.752132dd0602, bytes: e4a302af057f}
+  xds: {version: f45c15722dfd~switching.e69010a6f432794c1379f894.0deaaf58c645, bytes: c07da743ff5f}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - filters:
@@ -90,7 +91,7 @@ Listener outbound_listener:127.0.0.1:15001:
           on_no_match.action: {name: chain, typed_config: {value: refused, "@type": StringValue}}
     on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 RouteConfiguration shop_api:
-  xds: {version: d7567cd40826, bytes: 0b45dad28e4e}
+  xds: {version: 79d0dc92b281, bytes: c68fdb13eea4}
   virtual_hosts:
   - name: shop_api
     domains: ["*"]
@@ -107,7 +108,7 @@ RouteConfiguration shop_api:
           retry_on: connect-failure,refused-stream,retriable-headers
           num_retries: 2
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
-          host_selection_retry_max_attempts: "5"
+          host_selection_retry_max_attempts: "20"
           retriable_headers: [{name: x-hanse-refused, present_match: true}]
     - match.prefix: /
       route:
@@ -120,7 +121,7 @@ RouteConfiguration shop_api:
           retry_on: connect-failure,refused-stream,retriable-headers
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
-          host_selection_retry_max_attempts: "5"
+          host_selection_retry_max_attempts: "20"
           retriable_headers: [{name: x-hanse-refused, present_match: true}]
   response_headers_to_remove: [x-hanse-refused]
   validate_clusters: true

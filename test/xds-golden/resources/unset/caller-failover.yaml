@@ -3,7 +3,7 @@
 
 effects: []
 Cluster c225dc1c~shop_db.default.dc2.internal.ID.consul:
-  xds: {version: f86921b20ae5, bytes: b5bb53216f7f}
+  xds: {version: 79a7fe4e715f, bytes: a841cd83ae43}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -12,7 +12,7 @@ Cluster c225dc1c~shop_db.default.dc2.internal.ID.consul:
     max_pending_requests: 2147483647
     max_requests: 2147483647
     max_retries: 2147483647
-    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 100}
+    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
   outlier_detection:
     interval: 1s
     base_ejection_time: 1s
@@ -33,11 +33,11 @@ Cluster c225dc1c~shop_db.default.dc2.internal.ID.consul:
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: shop_db.default.dc2.internal.ID.consul
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: c225dc1c~shop_db.default.dc2.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~00~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 6b07b8349b08, bytes: e1815c8c9b66}
+  xds: {version: e9cab96bc620, bytes: bddb0b1488cc}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -54,24 +54,26 @@ Cluster failover-target~00~shop_db.default.dc1.internal.ID.consul:
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: shop_db.default.dc1.internal.ID.consul
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: failover-target~00~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 81c00e343694, bytes: e4b1dcb2556e}
+  xds: {version: bf6791107b0e, bytes: a709c86f6cc6}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   outlier_detection:
+    consecutive_5xx: 20
     interval: 1s
     base_ejection_time: 10s
     max_ejection_percent: 100
     enforcing_consecutive_5xx: 100
+    enforcing_consecutive_gateway_failure: 100
     split_external_local_origin_errors: true
     consecutive_local_origin_failure: 2
     max_ejection_time: 60s
-  upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
+  upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}, {level: "6", name: "7", int_value: "1"}]
   transport_socket:
     name: tls
     typed_config:
@@ -83,11 +85,11 @@ Cluster failover-target~0~shop_db.default.dc1.internal.ID.consul:
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: shop_db.default.dc1.internal.ID.consul
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: failover-target~0~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~1~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 1f082e14e4cc, bytes: 35150f08623b}
+  xds: {version: a5e51e985e35, bytes: fb778bb0b587}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -96,12 +98,14 @@ Cluster failover-target~1~shop_db.default.dc1.internal.ID.consul:
     max_pending_requests: 2147483647
     max_requests: 2147483647
     max_retries: 2147483647
-    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 100}
+    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
   outlier_detection:
+    consecutive_5xx: 20
     interval: 1s
     base_ejection_time: 10s
     max_ejection_percent: 100
     enforcing_consecutive_5xx: 100
+    enforcing_consecutive_gateway_failure: 100
     split_external_local_origin_errors: true
     consecutive_local_origin_failure: 2
     max_ejection_time: 60s
@@ -117,11 +121,11 @@ Cluster failover-target~1~shop_db.default.dc1.internal.ID.consul:
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: shop_db.default.dc2.internal.ID.consul
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: failover-target~1~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
-  xds: {version: 20a91196ed3e, bytes: fcc0577dcdb8}
+  xds: {version: d0926a45f865, bytes: d146f1f722be}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -130,7 +134,7 @@ Cluster pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
     max_pending_requests: 2147483647
     max_requests: 2147483647
     max_retries: 2147483647
-    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 100}
+    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
   outlier_detection:
     interval: 1s
     base_ejection_time: 1s
@@ -151,11 +155,11 @@ Cluster pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: db-0.pod.shop_db.default.dc2.internal.ID.consul
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 2c0eab444e4b, bytes: 2a2e63578e7e}
+  xds: {version: 0c5681d93b47, bytes: a4d701dbb2f4}
   same: connect_timeout alt_stat_name
   lb_policy: CLUSTER_PROVIDED
   circuit_breakers.thresholds:
@@ -163,7 +167,7 @@ Cluster shop_db.default.dc1.internal.ID.consul:
     max_pending_requests: 2147483647
     max_requests: 2147483647
     max_retries: 2147483647
-    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 100}
+    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
   cluster_type:
     name: envoy.clusters.aggregate
     typed_config:
@@ -202,7 +206,7 @@ ClusterLoadAssignment pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
   - lb_endpoints: [{endpoint.address.socket_address: {address: 10.1.9.1, port_value: 8443}, health_status: HEALTHY, load_balancing_weight: 1}]
 ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul: absent
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: f02905d8f028~plain.f1ed90d4418e519dad2822e0.20050bc47dbc, bytes: 69ced2e8699a}
+  xds: {version: 9ab1b95d9e20~plain.250e14adc91f3aebd0d58fb1.d2a1463302ab, bytes: 9fbe54346945}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - {same: upstream~shop_api}
@@ -215,6 +219,7 @@ Listener outbound_listener:127.0.0.1:15001:
         cluster: c225dc1c~shop_db.default.dc2.internal.ID.consul
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_db?dc=dc2
   - {same: upstream~shop_db?host=db-0}
@@ -225,6 +230,7 @@ Listener outbound_listener:127.0.0.1:15001:
         cluster: pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_db?host=db-0?dc=dc2
   - {same: refused}

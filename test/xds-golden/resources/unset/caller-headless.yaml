@@ -26,7 +26,7 @@ Cluster shop_api.default.dc1.internal.ID.consul: absent
 ClusterLoadAssignment pod_api-0~shop_api.default.dc1.internal.ID.consul: absent
 ClusterLoadAssignment shop_api.default.dc1.internal.ID.consul: absent
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: ced6b28a7123~plain.1b5da0e16d30a8f5b8aa1d17.196a2c8e14ba, bytes: d06d3203f92f}
+  xds: {version: 5a9f0cfd3e7f~plain.8b2e3d5f681c1f71f7255801.805972832a4e, bytes: 20cdd50ac171}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - {same: upstream~shop_db}

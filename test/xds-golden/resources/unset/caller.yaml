@@ -10,12 +10,12 @@ Cluster original-destination:
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_api-0~shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 55eb790d775a, bytes: fe55cf56bb84}
+  xds: {version: 550d452d978e, bytes: eee5b6a32ca6}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -28,16 +28,16 @@ Cluster pod_api-0~shop_api.default.dc1.internal.ID.consul:
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: api-0.pod.shop_api.default.dc1.internal.ID.consul
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: pod_api-0~shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 37fad33ade45, bytes: 1955d7fc0c99}
+  xds: {version: a1837dc0445e, bytes: fb944a40fae2}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -50,16 +50,16 @@ Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: db-0.pod.shop_db.default.dc1.internal.ID.consul
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: pod_db-0~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 1f6e60f5dfa5, bytes: ba7bac099da4}
+  xds: {version: 14307ea72e62, bytes: 5dc1b8424212}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -72,16 +72,16 @@ Cluster shop_api.default.dc1.internal.ID.consul:
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: shop_api.default.dc1.internal.ID.consul
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 9be96e9db2a0, bytes: e4ec611e6e11}
+  xds: {version: 2ce73956cd4e, bytes: 9dd8c87da66f}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -94,7 +94,7 @@ Cluster shop_db.default.dc1.internal.ID.consul:
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: shop_db.default.dc1.internal.ID.consul
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 ClusterLoadAssignment pod_api-0~shop_api.default.dc1.internal.ID.consul:
@@ -200,7 +200,7 @@ Listener named_destinations_tls:
   enable_reuse_port: false
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: ceceec8108d4~plain.afa622258f5934062037491c.7f1ade55775e, bytes: fa39f76a9cd4}
+  xds: {version: 6b106f0634ec~plain.0c0d9c50d2d36708df3a2df6.1e54d26b7ab8, bytes: 0e28add3129f}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
   filter_chains:
   - filters:
@@ -210,6 +210,7 @@ Listener outbound_listener:127.0.0.1:15001:
         cluster: shop_api.default.dc1.internal.ID.consul
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_api
   - filters:
@@ -219,6 +220,7 @@ Listener outbound_listener:127.0.0.1:15001:
         cluster: pod_api-0~shop_api.default.dc1.internal.ID.consul
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_api?host=api-0
   - filters:
@@ -228,6 +230,7 @@ Listener outbound_listener:127.0.0.1:15001:
         cluster: shop_db.default.dc1.internal.ID.consul
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_db
   - filters:
@@ -237,6 +240,7 @@ Listener outbound_listener:127.0.0.1:15001:
         cluster: pod_db-0~shop_db.default.dc1.internal.ID.consul
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_db?host=db-0
   - {filters: [{name: envoy.filters.network.direct_response, typed_config.@type: Config}], name: refused}

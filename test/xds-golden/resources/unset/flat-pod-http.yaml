@@ -9,7 +9,7 @@ effects:
 - removes Cluster lane:2:*/*:api
 - removes Cluster lane:6:dc1/web:api
 Cluster api.default.dc1.internal.ID.consul:
-  xds: {version: c78f62af24b2, bytes: 658ee7852a87}
+  xds: {version: a69edf8f2814, bytes: de4d120301e9}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection upstream_bind_config common_lb_config alt_stat_name upstream_connection_options typed_extension_protocol_options
   transport_socket:
     name: tls
@@ -23,7 +23,7 @@ Cluster api.default.dc1.internal.ID.consul:
       sni: api.default.dc1.internal.ID.consul
       "@type": UpstreamTlsContext
 Cluster db.default.dc1.internal.ID.consul:
-  xds: {version: dd0ce5e2ca58, bytes: c9c11839c381}
+  xds: {version: 50a2d7e19964, bytes: 3842529c7450}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection upstream_bind_config common_lb_config alt_stat_name upstream_connection_options
   transport_socket:
     name: tls
@@ -261,7 +261,7 @@ Cluster local_app:
     explicit_http_config.http_protocol_options.enable_trailers: true
     "@type": HttpProtocolOptions
 Cluster web.default.dc1.internal.ID.consul:
-  xds: {version: 8c485b980ad8, bytes: 7136e812264a}
+  xds: {version: 6b66d9354767, bytes: 33d5ca04e96d}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection upstream_bind_config common_lb_config alt_stat_name upstream_connection_options
   transport_socket:
     name: tls
@@ -348,7 +348,7 @@ Listener open_connections:
   same: filter_chains metadata
   address.socket_address: {address: 127.193.18.104, port_value: 20700}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 1f5017628504~plain.2b2cafd4a0df0a4f43113f57.21557990fdc3, bytes: 11720c65003b}
+  xds: {version: 9498f7106a15~plain.7435482d03d94ebf25587f36.d66af5edea15, bytes: 73286ec7943c}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -365,7 +365,7 @@ Listener public_listener:10.1.0.2:20000:
         stat_prefix: public_listener
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: public_listener:10.1.0.2:20000#0}
         http_filters:
-        - {name: hanse_reconnect_c65d7dd2a321, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_15df19eb0f29, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -391,6 +391,11 @@ Listener public_listener:10.1.0.2:20000:
         max_request_headers_kb: 1024
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
+        local_reply_config.mappers:
+        - {filter.response_flag_filter.flags: [UF], headers_to_add: [{header: {key: x-hanse-refused, value: connection}}]}
+        - filter.response_flag_filter.flags: [UR]
+          headers_to_add:
+          - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}
         request_headers_timeout: 0s
         "@type": HttpConnectionManager
     transport_socket:

@@ -2,7 +2,7 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster api.default.dc1.internal.ID.consul:
-  xds: {version: 1a4db06c8d34, bytes: bf9b11ef1555}
+  xds: {version: f74e248fd243, bytes: 9c8828e7946d}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -20,7 +20,7 @@ Cluster api.default.dc1.internal.ID.consul:
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: api.default.dc1.internal.ID.consul
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
@@ -28,12 +28,12 @@ Cluster api.default.dc1.internal.ID.consul:
     explicit_http_config.http_protocol_options.enable_trailers: true
     "@type": HttpProtocolOptions
 Cluster db.default.dc1.internal.ID.consul:
-  xds: {version: b7dcfa621843, bytes: fba5ef4582da}
+  xds: {version: ef96eebe11bd, bytes: 02b58298392d}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -46,7 +46,7 @@ Cluster db.default.dc1.internal.ID.consul:
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: db.default.dc1.internal.ID.consul
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster held_checks:
@@ -186,12 +186,12 @@ Cluster original-destination:
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster web.default.dc1.internal.ID.consul:
-  xds: {version: ab3baa87cb69, bytes: ad842ec9802f}
+  xds: {version: ddf6850aa26b, bytes: 5737762b74f4}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -204,7 +204,7 @@ Cluster web.default.dc1.internal.ID.consul:
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: web.default.dc1.internal.ID.consul
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: web.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 ClusterLoadAssignment api.default.dc1.internal.ID.consul:
@@ -410,7 +410,7 @@ Listener open_connections:
     name: (other)
   metadata.filter_metadata.hanse.cluster: held_checks
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: e929b73b1ae2~plain.8b4a92c190ce25c9d34e4b6f.cc5bbb2cfc81, bytes: 38f15a5cf899}
+  xds: {version: ecd01d7a6b99~plain.f5b0cba388520d66be028657.ba8e9f9bc84c, bytes: 10646ef408a3}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
   filter_chains:
   - filters:
@@ -442,6 +442,7 @@ Listener outbound_listener:127.0.0.1:15001:
         cluster: db.default.dc1.internal.ID.consul
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~db
   - filters:
@@ -451,6 +452,7 @@ Listener outbound_listener:127.0.0.1:15001:
         cluster: web.default.dc1.internal.ID.consul
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~web
   - {filters: [{name: envoy.filters.network.direct_response, typed_config.@type: Config}], name: refused}
@@ -555,7 +557,7 @@ Listener public_listener:10.1.0.3:20000:
       common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
       "@type": TcpGrpcAccessLogConfig
 RouteConfiguration api:
-  xds: {version: 1e683d1dae14, bytes: 8f200b9eb431}
+  xds: {version: bc218767770d, bytes: cbab667b80fd}
   virtual_hosts:
   - name: api.default.default.dc1
     domains: ["*"]
@@ -567,7 +569,7 @@ RouteConfiguration api:
           retry_on: connect-failure,refused-stream,retriable-headers
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
-          host_selection_retry_max_attempts: "5"
+          host_selection_retry_max_attempts: "20"
           retriable_headers: [{name: x-hanse-refused, present_match: true}]
   response_headers_to_remove: [x-hanse-refused]
   validate_clusters: true

@@ -2,7 +2,7 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 6f937fcf338f, bytes: 50ec10a3c7ed}
+  xds: {version: 788d8080017c, bytes: 927ca050e346}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -20,7 +20,7 @@ Cluster shop_api.default.dc1.internal.ID.consul:
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: shop_api.default.dc1.internal.ID.consul
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
@@ -81,7 +81,7 @@ Listener mesh_gateways:
   internal_listener: {}
   stat_prefix: mesh_gateways
 RouteConfiguration 8080:
-  xds: {version: a010adbd9aae, bytes: 127ecbfd4357}
+  xds: {version: 5063bb09507a, bytes: 6dbfde5a29c3}
   virtual_hosts:
   - name: shop_api
     domains: [shop.test, shop.test:8080]
@@ -93,7 +93,7 @@ RouteConfiguration 8080:
           retry_on: connect-failure,reset,refused-stream,retriable-headers
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
-          host_selection_retry_max_attempts: "5"
+          host_selection_retry_max_attempts: "20"
           retriable_headers: [{name: x-hanse-refused, present_match: true}]
     - match.prefix: /
       route:
@@ -102,7 +102,7 @@ RouteConfiguration 8080:
           retry_on: connect-failure,refused-stream,retriable-headers
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
-          host_selection_retry_max_attempts: "5"
+          host_selection_retry_max_attempts: "20"
           retriable_headers: [{name: x-hanse-refused, present_match: true}]
   response_headers_to_remove: [x-hanse-refused]
   request_headers_to_add: [{header: {key: x-forwarded-for, value: "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"}, append_action: ADD_IF_ABSENT}]

@@ -3,12 +3,12 @@
 
 effects: []
 Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: ce9c0d131bf8, bytes: 742909c3ac8f}
+  xds: {version: f8bd1327a1d2, bytes: 1ab45cf9affa}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -21,16 +21,16 @@ Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: db-0.pod.shop_db.default.dc1.internal.ID.consul
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: pod_db-0~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster shop_db.default.dc1.internal.ID.consul:
-  xds: {version: e51b0405b1be, bytes: 6d634f309850}
+  xds: {version: 2dc4a5ca2c9b, bytes: 909d7075e024}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -43,7 +43,7 @@ Cluster shop_db.default.dc1.internal.ID.consul:
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: shop_db.default.dc1.internal.ID.consul
       "@type": UpstreamTlsContext
-  common_lb_config.healthy_panic_threshold: {}
+  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   alt_stat_name: shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 ClusterLoadAssignment pod_db-0~shop_db.default.dc1.internal.ID.consul:
@@ -219,7 +219,7 @@ Listener named_destinations_tls:
   - {same: (default)}
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: e23e18947504~retaining.329d219d5b81fe2a9e4ccbad.0b35ef7dedba, bytes: a7c0d0e29ec6}
+  xds: {version: 918be204a5b3~retaining.d49192e903b579e9e7b1079e.014ddf662f66, bytes: 38d6cec9eb19}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - filters:
@@ -232,6 +232,7 @@ Listener outbound_listener:127.0.0.1:15001:
           typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_db
   - filters:
@@ -244,6 +245,7 @@ Listener outbound_listener:127.0.0.1:15001:
           typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
         max_connect_attempts: 4
         idle_timeout: 0s
+        backoff_options: {base_interval: 0.025s, max_interval: 0.250s}
         "@type": TcpProxy
     name: upstream~shop_db?host=db-0
   - {filters: [{name: envoy.filters.network.direct_response, typed_config.@type: Config}], name: refused}
