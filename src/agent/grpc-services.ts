@@ -149,6 +149,7 @@ export function startGrpcServices(
     podDialers,
     clock,
     metrics,
+    log,
   })
   started.add(monitor, (running) => running.stop())
   return () => {

@@ -7,7 +7,7 @@ import { WorkerPool } from '#api'
 import { errorMessageOf, formatDuration, NS_PER_MS, openFileLimit, sleep } from '#base'
 import { withoutEmptyTunnels } from '#client'
 import { DCSpecificRequest } from '#codec'
-import { proxies, proxyAcknowledgements, requireTrustedTokens } from '#endpoints'
+import { hasLostStore, proxies, proxyAcknowledgements, requireTrustedTokens } from '#endpoints'
 import type { ProxyConfigWatcher } from '#proxy-watch'
 import type { AgentRole } from './agent-adapter.ts'
 import type { ProcessDependencies } from './assembly.ts'
@@ -125,10 +125,17 @@ export function serverReload(core: ServerCore, { logSink }: ProcessDependencies)
 
 export function serverShutdown(config: RuntimeConfig, core: ServerCore, { clock }: ProcessDependencies): ShutdownPlan {
   const { gossip, leadership, mustStop } = core
+  // This comes first, because the server needs the store, the pools and a known leader to keep serving meanwhile.
+  const handOver = () =>
+    core.proxies.monitor?.handOver(
+      config.performance.proxyHandoverTimeoutMs,
+      () => !mustStop.aborted && !hasLostStore(core.freshness),
+    )
   return {
     gossip,
     mustStop,
     leaveSteps: [
+      ['hand the proxies over', handOver],
       ['release leadership', () => leadership.stop()],
       ['leave the WAN pool', () => gossip.wan?.leave()],
       ['leave the LAN pool', () => gossip.lan.leave()],
@@ -140,7 +147,10 @@ export function serverShutdown(config: RuntimeConfig, core: ServerCore, { clock 
       ],
       ['leave etcd', () => core.store.etcd?.leave()],
     ],
-    // Release leadership first, so that another server takes over while this server is still stopping.
-    beforeStop: () => leadership.stop(),
+    async beforeStop(isRestart) {
+      if (isRestart) await handOver()
+      // Another server takes over while this server is still stopping.
+      await leadership.stop()
+    },
   }
 }

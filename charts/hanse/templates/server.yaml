@@ -133,8 +133,8 @@ spec:
       serviceAccountName: {{ $name }}-server
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Long enough to finish in-flight requests and to transfer etcd leadership.
-      terminationGracePeriodSeconds: 30
+      # Long enough to hand the proxies to other servers, to finish in-flight requests and to transfer etcd leadership.
+      terminationGracePeriodSeconds: {{ ternary 120 30 (gt $replicas 1) }}
       securityContext:
         {{- include "hanse.serverPodSecurity" . | nindent 8 }}
       {{- include "hanse.placement" $workload | nindent 6 }}

@@ -160,6 +160,7 @@ export function buildConfig(input: BuildConfigInput): RuntimeConfig {
       rpcHoldTimeoutMs: reader.durationMs('performance.rpc_hold_timeout'),
       leaveDrainTimeMs: reader.durationMs('performance.leave_drain_time'),
       rebalancesProxies: reader.bool('performance.rebalance_proxies'),
+      proxyHandoverTimeoutMs: reader.durationMs('performance.proxy_handover_timeout'),
       httpFastPath: reader.bool('performance.http_fast_path'),
       readerThreads: reader.has('performance.reader_threads') ? reader.number('performance.reader_threads') : undefined,
     },

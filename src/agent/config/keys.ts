@@ -353,6 +353,11 @@ const LIMIT_KEYS: ConfigKeyTable = {
     leave_drain_time: supportedKey('duration', 'How long in-flight requests may take to finish during a leave', {
       default: 5000,
     }),
+    proxy_handover_timeout: supportedKey(
+      'duration',
+      'Maximum time in which a stopping server moves its proxies to the other servers, a few at a time; 0 ends all streams at once. Keep it 20 seconds below the time after which the process is killed',
+      { default: 40_000 },
+    ),
     rebalance_proxies: supportedKey(
       'bool',
       'Whether a server with more than its share of proxies makes some of them reconnect',

@@ -341,6 +341,7 @@ export interface RuntimeConfig {
     readonly readerThreads: number | undefined
     readonly httpFastPath: boolean
     readonly rebalancesProxies: boolean
+    readonly proxyHandoverTimeoutMs: number
   }
 
   readonly tls: TlsConfig

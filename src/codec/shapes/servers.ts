@@ -87,13 +87,15 @@ export const UNKNOWN_DATA_ORIGIN = 'unknown'
 export const ProxyLoad = struct('ProxyLoad', {
   Streams: int,
   Reports: int,
-  /** The number of xDS streams that the server admits. */
+  /** The number of xDS streams that the server admits; 0 once it is stopping. */
   Capacity: int,
   IsRefusing: bool,
   /** Identifies the server's release and defaults. */
   Build: string,
   /** Hashes of the services whose sidecars have reported calls to pod IPs to this server. */
   PodDialers: list(string),
+  /** The number of xDS streams that the server has admitted since it started. Servers before 0.6 omit it. */
+  Started: int,
 })
 export type ProxyLoad = ReturnType<typeof ProxyLoad.of>
 

@@ -30,7 +30,9 @@ interface Dependencies {
 
 /** An admitted stream. */
 interface Admitted extends MovableStream {
-  readonly isMovable: boolean
+  readonly isGateway: boolean
+  /** No other server knows a proxy of this server's agent by its ID alone. */
+  readonly isOwn: boolean
   /** What the stream adds to the connection limit of its address. */
   readonly connections: number
 }
@@ -52,6 +54,7 @@ export class StreamAdmission {
   readonly #streamsOfProxy = new Map<string, number>()
   readonly #streamsOfAddress = new Map<string, number>()
   #fullAtMs = Number.NEGATIVE_INFINITY
+  #total = 0
 
   constructor(nodeName: string, limits: StreamLimits, dependencies: Dependencies) {
     this.limits = limits
@@ -72,6 +75,11 @@ export class StreamAdmission {
     return this.#admitted.size
   }
 
+  /** The number of streams that the server has admitted since it started. */
+  get total(): number {
+    return this.#total
+  }
+
   /** The number of streams that the server admits now. */
   get capacity(): number {
     return Math.min(this.limits.streams, this.#dependencies.memory?.check(this.count).streams ?? Infinity)
@@ -87,8 +95,8 @@ export class StreamAdmission {
   }
 
   /** Lists the streams that another server could take over. */
-  movable(): readonly MovableStream[] {
-    return [...this.#admitted.values()].filter(({ isMovable }) => isMovable)
+  movable({ withGateways = false } = {}): readonly MovableStream[] {
+    return [...this.#admitted.values()].filter(({ isOwn, isGateway }) => !isOwn && (withGateways || !isGateway))
   }
 
   /** Releases a stream's start slot, or its place in the queue. */
@@ -124,11 +132,11 @@ export class StreamAdmission {
       call.drainConnection?.(refusal)
       throw refusal
     }
-    // No other server knows a proxy of this server's agent by its ID alone.
-    const isMovable = !isGateway && foldCase(node.Node) !== foldCase(this.#nodeName)
+    const isOwn = foldCase(node.Node) === foldCase(this.#nodeName)
     const connections = own < MAX_STREAMS_PER_PROXY && !isReadOnly ? CONNECTIONS_PER_PROXY : 0
     call.adjustConnectionLimit?.(connections)
-    this.#admitted.set(call, { call, client, isMovable, connections })
+    this.#admitted.set(call, { call, client, isGateway, isOwn, connections })
+    this.#total++
     addTo(this.#streamsOfProxy, client, 1)
     addTo(this.#streamsOfAddress, call.remote.address, 1)
   }

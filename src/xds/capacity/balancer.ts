@@ -47,12 +47,23 @@ export class StreamBalancer {
     this.#isShedding = own.streams > (this.#isShedding ? share : share * TOLERANCE.factor + TOLERANCE.streams)
     if (!this.#isShedding) return []
     const count = Math.min(own.streams - share, room, Math.ceil(own.streams * MAX_SHED_SHARE), MAX_SHED_PER_ROUND)
-    const attemptsOf = ({ client }: T) => this.#attempts.get(client) ?? 0
-    const selected = movable()
-      .filter((stream) => attemptsOf(stream) < MAX_ATTEMPTS)
-      .sort((a, b) => attemptsOf(a) - attemptsOf(b))
-      .slice(0, count)
-    for (const stream of selected) this.#attempts.set(stream.client, attemptsOf(stream) + 1)
-    return selected
+    return this.attempt(this.candidates(movable()).slice(0, count))
+  }
+
+  /** Returns the streams whose clients may still be tried, those with the fewest attempts first. */
+  candidates<T extends MovableStream>(streams: readonly T[]): T[] {
+    return streams
+      .filter((stream) => this.#attemptsOf(stream) < MAX_ATTEMPTS)
+      .sort((a, b) => this.#attemptsOf(a) - this.#attemptsOf(b))
+  }
+
+  /** Counts an attempt for each stream's client, and returns the streams. */
+  attempt<T extends MovableStream>(streams: T[]): T[] {
+    for (const stream of streams) this.#attempts.set(stream.client, this.#attemptsOf(stream) + 1)
+    return streams
+  }
+
+  #attemptsOf({ client }: MovableStream): number {
+    return this.#attempts.get(client) ?? 0
   }
 }

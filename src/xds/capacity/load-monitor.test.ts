@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { ManualClock, Metrics, MINUTE_MS, seededRandom } from '#base'
+import { ManualClock, Metrics, MINUTE_MS, seededRandom, silentLogger } from '#base'
 import { RaftStats } from '#codec'
 import type { DatacenterServer } from '#endpoints'
 import { ProxyLoadMonitor, ROUND_MS } from './load-monitor.ts'
@@ -29,6 +29,7 @@ function datacenter(reachable: number, builds = ['a', 'a', 'a'], lastContacts = 
     const movable = () => proxies.filter(({ server }) => server === at)
     const admission = {
       capacity: PROXIES,
+      total: 0,
       movable,
       get count() {
         return movable().length
@@ -46,7 +47,10 @@ function datacenter(reachable: number, builds = ['a', 'a', 'a'], lastContacts = 
     }
     const podDialers = { keys: () => [`of ${at}`], merge: (keys: readonly string[]) => merged[at]?.push(...keys) }
     const dependencies = { podDialers, admission, servers, reportCalls: () => [], clock, metrics: new Metrics() }
-    return new ProxyLoadMonitor({ nodeName: String(at), build, rebalances: true }, dependencies)
+    return new ProxyLoadMonitor(
+      { nodeName: String(at), build, rebalances: true },
+      { ...dependencies, log: silentLogger },
+    )
   })
   /** Lets time pass. @returns the number of reconnects in that time */
   const run = async (minutes: number) => {

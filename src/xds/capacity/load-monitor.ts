@@ -1,7 +1,8 @@
 /**
  * Compares this server's load with the other servers' loads, sheds the streams above its share, and reports full servers.
+ * Before the server stops, it sheds them all (departure.ts).
  */
-import { type Clock, credentialHash, type Metrics, SECOND_MS, type Timer } from '#base'
+import { type Clock, credentialHash, type Logger, type Metrics, SECOND_MS, type Timer } from '#base'
 import type { ProxyLoad } from '#codec'
 import { reportsLostStore, type ServerCluster } from '#endpoints'
 import type { FederationProblem } from '#federation'
@@ -10,6 +11,7 @@ import type { PodDialers } from '#proxy-watch'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import type { StreamAdmission } from './admission.ts'
 import { type MovableStream, StreamBalancer } from './balancer.ts'
+import { depart, WINDOW_PER_PEER } from './departure.ts'
 
 /** The interval at which a server with streams polls the other servers. */
 export const ROUND_MS = 5 * SECOND_MS
@@ -24,7 +26,7 @@ interface Options {
 }
 
 interface Dependencies {
-  readonly admission: Pick<StreamAdmission, 'count' | 'capacity' | 'isRefusing' | 'movable'>
+  readonly admission: Pick<StreamAdmission, 'count' | 'total' | 'capacity' | 'isRefusing' | 'movable'>
   /** Lists the calls in which proxies report their traffic, except those that move with an xDS stream. */
   readonly reportCalls: () => readonly GrpcCall[]
   readonly servers: Pick<ServerCluster, 'now' | 'isOwn' | 'stats'>
@@ -32,6 +34,7 @@ interface Dependencies {
   readonly podDialers?: Pick<PodDialers, 'keys' | 'merge'> | undefined
   readonly clock: Clock
   readonly metrics: Metrics
+  readonly log: Logger
 }
 
 const reportStreamOf = (call: GrpcCall): MovableStream => ({
@@ -48,6 +51,7 @@ export class ProxyLoadMonitor {
   /** The loads of the other live servers, by name; null for a server that has reported none, or has lost its store. */
   #peers: ReadonlyMap<string, ProxyLoad | null> = new Map()
   #stableRounds = 0
+  #phase: 'serving' | 'departing' | 'stopped' = 'serving'
 
   constructor(options: Options, dependencies: Dependencies) {
     this.#options = options
@@ -56,17 +60,43 @@ export class ProxyLoadMonitor {
   }
 
   stop(): void {
+    this.#phase = 'stopped'
     this.#timer.cancel()
+  }
+
+  /**
+   * Moves the proxies to the other servers before this one stops. From now on, this server reports a capacity of 0.
+   *
+   * @param canServe - whether the proxies that wait for their turn still get current configuration
+   */
+  async handOver(timeoutMs: number, canServe: () => boolean): Promise<void> {
+    const { admission, reportCalls, clock, log } = this.#dependencies
+    if (this.#phase !== 'serving') return
+    this.#phase = 'departing'
+    const streams = () => admission.movable({ withGateways: true })
+    if (timeoutMs <= 0 || streams().length <= WINDOW_PER_PEER || this.#otherServers().length === 0) return
+    log.info('handing proxies over to the other servers', { proxies: streams().length })
+    const outcome = await depart(timeoutMs, {
+      streams,
+      reportCalls,
+      started: () => admission.total,
+      fetchPeers: () => this.#fetchPeers(),
+      mayContinue: () => this.#phase === 'departing' && canServe(),
+      clock,
+    })
+    log[outcome === 'done' ? 'info' : 'warn']('the handover has ended', { outcome, remaining: streams().length })
   }
 
   /** Returns this server's load. */
   load(): ProxyLoad {
     const { admission, reportCalls } = this.#dependencies
+    const isServing = this.#phase === 'serving'
     return {
       Streams: admission.count,
       Reports: reportCalls().length,
-      Capacity: admission.capacity,
-      IsRefusing: admission.isRefusing,
+      Capacity: isServing ? admission.capacity : 0,
+      Started: admission.total,
+      IsRefusing: isServing && admission.isRefusing,
       Build: this.#options.build,
       PodDialers: this.#dependencies.podDialers?.keys() ?? null,
     }
@@ -89,7 +119,9 @@ export class ProxyLoadMonitor {
     const before = this.#peers
     this.#peers = await this.#fetchPeers()
     for (const load of this.#peers.values()) this.#dependencies.podDialers?.merge(load?.PodDialers ?? [])
-    const peers = [...this.#peers.values()].flatMap((load) => (load?.Build === this.#options.build ? load : []))
+    const peers = [...this.#peers.values()].flatMap((load) =>
+      load?.Build === this.#options.build && load.Capacity > 0 ? load : [],
+    )
     // A server that restarts between two rounds shows only in its number of streams.
     const hasNewPeer = [...this.#peers].some(([name, load]) => {
       const earlier = before.get(name)
@@ -97,16 +129,21 @@ export class ProxyLoadMonitor {
     })
     if (hasNewPeer) for (const balancer of Object.values(this.#balancers)) balancer.reset()
     this.#stableRounds = hasNewPeer || peers.length < this.#peers.size ? 0 : this.#stableRounds + 1
+    if (this.#phase !== 'serving') return
     if (!this.#options.rebalances || peers.length === 0 || this.#stableRounds < STABLE_ROUNDS) return
     this.#shed('Streams', peers, () => admission.movable())
     this.#shed('Reports', peers, () => reportCalls().map(reportStreamOf))
   }
 
+  #otherServers() {
+    const { servers } = this.#dependencies
+    return servers.now().filter((server) => server.status === 'alive' && !servers.isOwn(server))
+  }
+
   async #fetchPeers(): Promise<ReadonlyMap<string, ProxyLoad | null>> {
     const { servers, admission, reportCalls } = this.#dependencies
     if (admission.count === 0 && reportCalls().length === 0) return new Map()
-    const others = servers.now().filter((server) => server.status === 'alive' && !servers.isOwn(server))
-    const loads = others.map(async (server) => {
+    const loads = this.#otherServers().map(async (server) => {
       const stats = await servers.stats(server)
       return [server.name, stats && !reportsLostStore(stats) ? stats.ProxyLoad : null] as const
     })
