@@ -44,6 +44,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   'idle-sidecar': () => import('./idle-sidecar.ts'),
   'caller-ip': () => import('./caller-ip.ts'),
   'egress-audit': () => import('./egress-audit.ts'),
+  failures: () => import('./failures.ts'),
   gateway: () => import('./gateway.ts'),
   'gateway-connections': () => import('./gateway-connections.ts'),
   federation: () => import('./federation.ts'),

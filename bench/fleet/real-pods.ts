@@ -30,14 +30,25 @@ export function setUpNetwork(): void {
   shell(`ip link set lo up; ip address add ${HOST}/32 dev lo; echo 1 > /proc/sys/net/ipv4/ip_forward`)
 }
 
+/** The command prefix that enters a process's network namespace. */
+export const insideOf = ({ pid }: Program): string[] => ['nsenter', `--net=/proc/${pid}/ns/net`]
+
+/** Gives a process's new network namespace an address, and routes it through the fleet's namespace. */
+export function connectNamespace(owner: Program, ip: string): void {
+  const link = `pod${owner.pid}`
+  shell(`ip link add ${link} type veth peer name eth0 netns ${owner.pid}
+    ip link set ${link} up; ip route add ${ip} dev ${link} src ${HOST}
+    ${insideOf(owner).join(' ')} sh -ec 'ip link set lo up; ip link set eth0 up
+      ip address add ${ip}/32 dev eth0; ip route add default via ${HOST} dev eth0 onlink'`)
+}
+
 /** Starts a registered pod, and returns its containers. */
 export async function startPod(
   fleet: Fleet,
   pod: FleetPod,
   hanse: string,
 ): Promise<Record<'application' | 'envoy', Program>> {
-  const { programs, root, ca } = fleet.bed
-  const application = programs.start(pod.name, [
+  const application = fleet.bed.programs.start(pod.name, [
     'unshare',
     '--net',
     process.execPath,
@@ -45,12 +56,19 @@ export async function startPod(
     `${APPLICATION_PORT}`,
   ])
   await application.says('listening')
-  const inside = ['nsenter', `--net=/proc/${application.pid}/ns/net`]
-  const link = `pod${pod.service}`
-  shell(`ip link add ${link} type veth peer name eth0 netns ${application.pid}
-    ip link set ${link} up; ip route add ${pod.ip} dev ${link} src ${HOST}
-    ${inside.join(' ')} sh -ec 'ip link set lo up; ip link set eth0 up
-      ip address add ${pod.ip}/32 dev eth0; ip route add default via ${HOST} dev eth0 onlink'`)
+  connectNamespace(application, pod.ip)
+  const startEnvoy = await initializePod(fleet, pod, hanse, insideOf(application))
+  return { application, envoy: startEnvoy() }
+}
+
+/** Runs a registered pod's init container. @returns a function that starts the pod's Envoy */
+export async function initializePod(
+  fleet: Fleet,
+  pod: FleetPod,
+  hanse: string,
+  inside: readonly string[],
+): Promise<() => Program> {
+  const { programs, root, ca } = fleet.bed
   const folder = join(root, pod.name)
   mkdirSync(folder)
   writeFileSync(join(folder, 'token'), fleet.reviewer.issue(pod))
@@ -79,7 +97,7 @@ export async function startPod(
   const asProxy = ['setpriv', `--reuid=${PROXY_UID}`, `--regid=${PROXY_UID}`, '--clear-groups', '--pdeathsig=KILL']
   const options = ['--concurrency', '1', '--disable-hot-restart', '--log-level', 'warning']
   const envoy = [join(folder, 'envoy'), '-c', join(folder, 'envoy-bootstrap.json'), ...options]
-  return { application, envoy: programs.start('Envoy', [...inside, ...asProxy, ...envoy]) }
+  return () => programs.start('Envoy', [...inside, ...asProxy, ...envoy])
 }
 
 export class RealPods {

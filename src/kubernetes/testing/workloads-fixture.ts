@@ -8,6 +8,7 @@ import { InjectionSettings } from '../injection/injection-settings.ts'
 import { PodCatalogCache } from '../registration/pod-catalog.ts'
 import { ServiceRecordSync } from '../registration/record-catalog.ts'
 import { TestCluster, testService, testSlice } from '../registration/testing/cluster-fixture.ts'
+import type { ServicePortSpec } from '../registration/trimmed-objects.ts'
 
 /** The port that every application listens on. Its Service has port 80. */
 export const APPLICATION_PORT = 8_080
@@ -53,7 +54,11 @@ export class Workloads {
   /** @param key - `namespace/name` */
   putService(key: string, clusterIP: string, protocol = 'http'): void {
     const port = { name: protocol, appProtocol: protocol, port: 80, targetPort: APPLICATION_PORT }
-    this.#cluster.put(testService(key, [port], { clusterIP }))
+    this.putServiceWithPorts(key, clusterIP, [port])
+  }
+
+  putServiceWithPorts(key: string, clusterIP: string, ports: readonly ServicePortSpec[]): void {
+    this.#cluster.put(testService(key, ports, { clusterIP }))
   }
 
   deleteService(key: string): void {

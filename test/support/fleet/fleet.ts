@@ -9,11 +9,12 @@ import { AccessLogsConfig } from '#codec'
 import { findFreePorts } from '#local'
 import { buildBootstrap, linuxVersion, withPodRules } from '#xds'
 import { type WorkloadPod, Workloads } from '../../../src/kubernetes/testing/workloads-fixture.ts'
-import type { Datacenter } from '../datacenter.ts'
+import type { Datacenter, DatacenterOptions } from '../datacenter.ts'
 import { etcdBinary } from '../etcd.ts'
 import { killAll } from '../etcd-datacenter.ts'
 import { eventually } from '../eventually.ts'
 import { TestBed } from '../federation.ts'
+import { makeInvited } from '../invited.ts'
 import { POD_METHOD, POD_RULE, tokenReviewer } from '../pod-logins.ts'
 import { ResourcePool } from './resource-pool.ts'
 import { SimulatedEnvoy, XdsTotals } from './simulated-envoy.ts'
@@ -33,6 +34,10 @@ export interface FleetOptions {
   readonly podsPerNode?: number
   /** Several servers use managed etcd, and need HANSE_ETCD. */
   readonly servers?: number
+  /** Makes the fleet the secondary dc2, with one server. */
+  readonly invitation?: string
+  /** The first two bytes of the addresses of nodes and pods, for fleets that share a network. */
+  readonly networks?: { readonly hosts: string; readonly pods: string }
 }
 
 export interface FleetPod extends WorkloadPod {
@@ -132,15 +137,19 @@ export class Fleet {
   }
 
   async #addServer(): Promise<void> {
-    const { defaults, program, serverPrefix, settings, servers = 1 } = this.#options
+    const { defaults, program, serverPrefix, settings, servers = 1, invitation } = this.#options
     const [http = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc_tls = 0, client_port, peer_port] =
       await findFreePorts(7)
     const ports = { http, dns: -1, server, serf_lan, serf_wan, grpc_tls }
-    const label = this.servers.length === 0 ? 'dc1' : `dc1-${this.servers.length}`
-    const file = (name: string) => join(this.bed.root, label, `${name}.pem`)
+    const name = invitation ? 'dc2' : 'dc1'
+    const label = this.servers.length === 0 ? name : `${name}-${this.servers.length}`
+    const file = (kind: string) => join(this.bed.root, label, `${kind}.pem`)
     const { token } = this
-    const made = await this.bed.make({
-      name: 'dc1',
+    const make = async (options: Partial<DatacenterOptions>) =>
+      invitation
+        ? (await makeInvited(this.bed, invitation, { ...options, name, ca: this.bed.ca })).datacenter
+        : this.bed.make({ ...options, name })
+    const made = await make({
       label,
       node: `server-${label}`,
       ports,
@@ -150,7 +159,7 @@ export class Fleet {
       defaults,
       settings: {
         connect: { enabled: true },
-        acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: token } },
+        ...(!invitation && { acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: token } } }),
         tls: {
           defaults: { ca_file: file('ca'), cert_file: file('cert'), key_file: file('key'), verify_outgoing: true },
           internal_rpc: { verify_incoming: true, verify_server_hostname: true },
@@ -204,7 +213,7 @@ export class Fleet {
   addPod(service: number, isReady = true): FleetPod {
     const number = this.#createdPods++
     const node = Math.floor(number / (this.#options.podsPerNode ?? PODS_PER_NODE))
-    const pod = podOf(service, number, node)
+    const pod = podOf(service, number, node, this.#options.networks)
     this.pods.add(pod)
     this.workloads.putPod(pod, isReady)
     return pod

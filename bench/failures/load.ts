@@ -1,0 +1,93 @@
+/**
+ * The load generator of the benchmark `failures`. It starts calls at a fixed rate, whether or not earlier ones have ended.
+ *
+ * Its argument is a `Load` in JSON. It prints `calling` after its warm-up. After a line on standard input, it waits for
+ * its open calls, writes all calls to a file, and exits.
+ */
+import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type Caller, callerOf } from './callers.ts'
+import { CALL_TIMEOUT_MS, type Kind } from './kinds.ts'
+
+/** The calls of one kind to one address. */
+export interface Flow {
+  /** Begins the ID of each call. */
+  readonly id: string
+  readonly host: string
+  readonly kind: Kind
+  /** The warm-up lasts until this many applications have responded. */
+  readonly instances: number
+}
+
+/** The work of one load generator. */
+export interface Load {
+  readonly flows: readonly Flow[]
+  /** Calls per second in each flow. */
+  readonly rate: number
+  /** The clients of a flow take turns. */
+  readonly clients: number
+  readonly file: string
+}
+
+/** A call after the warm-up, with wall-clock times. */
+export interface Call {
+  readonly flow: string
+  readonly id: string
+  readonly startMs: number
+  readonly endMs: number
+  readonly error?: string
+}
+
+const WARM_UP_PAUSE_MS = 200
+const { flows, rate, clients, file }: Load = JSON.parse(process.argv[2] ?? '')
+const calls: Promise<Call>[] = []
+
+async function attempt(caller: Caller, id: string): Promise<{ readonly name?: string; readonly error?: string }> {
+  const timeout = new AbortController()
+  const timer = setTimeout(() => timeout.abort(), CALL_TIMEOUT_MS)
+  try {
+    return { name: await caller(id, timeout.signal) }
+  } catch (error) {
+    return { error: timeout.signal.aborted ? 'timeout' : (error as Error).message.trim() }
+  } finally {
+    clearTimeout(timer)
+  }
+}
+
+/** Returns a flow's clients, once each has succeeded and all instances have responded. */
+async function warmUp({ id, host, kind, instances }: Flow): Promise<readonly Caller[]> {
+  const callers = Array.from({ length: clients }, () => callerOf(host, kind))
+  const names = new Set<string>()
+  for (let succeeded = 0; succeeded < clients || names.size < instances; ) {
+    // A pooled TCP connection stays with its instance, so only further clients can reach the others.
+    const { name, error } = await attempt(callers[succeeded] ?? callerOf(host, kind), 'warm-up')
+    if (name === undefined) process.stdout.write(`${id}: ${error}\n`)
+    else names.add(name)
+    if (name !== undefined) succeeded++
+    if (name === undefined || succeeded > 4 * clients) await sleep(WARM_UP_PAUSE_MS)
+  }
+  return callers
+}
+
+async function call(caller: Caller, flow: string, id: string): Promise<Call> {
+  const startMs = Date.now()
+  const { error } = await attempt(caller, id)
+  return { flow, id, startMs, endMs: Date.now(), ...(error !== undefined && { error }) }
+}
+
+const stopped = once(process.stdin, 'data')
+process.stdin.on('end', () => process.exit(1))
+const callers = await Promise.all(flows.map(warmUp))
+const timers = await Promise.all(
+  flows.map(async ({ id }, at) => {
+    await sleep((at * 1_000) / rate / flows.length)
+    let count = 0
+    return setInterval(() => calls.push(call(callers[at]![count % clients]!, id, `${id}/${count++}`)), 1_000 / rate)
+  }),
+)
+process.stdout.write('calling\n')
+await stopped
+for (const timer of timers) clearInterval(timer)
+writeFileSync(file, JSON.stringify(await Promise.all(calls)))
+process.exit()

@@ -1,0 +1,89 @@
+/**
+ * The command line of the benchmark `failures`, which bench/README.md describes. It runs the events, and the comparison
+ * of CPU time, each in a child process with a network namespace of its own.
+ */
+import { spawnSync } from 'node:child_process'
+import { appendFileSync } from 'node:fs'
+import { parseArgs } from 'node:util'
+import { NEWEST_DEFAULTS } from '#base'
+import { defaultsOf, releasedProgram } from '../../test/releases/released.ts'
+import { HANSE } from '../../test/support/programs.ts'
+import { asText } from '../report.ts'
+import type { BenchResult } from '../result.ts'
+import { compareCpu } from './cpu.ts'
+import { EVENTS } from './events.ts'
+import { KINDS } from './kinds.ts'
+import { play } from './play.ts'
+import { resultsOf, tableOf } from './report.ts'
+import { World } from './world.ts'
+
+const RELEASE_0_5_0 = 'e0f0cb121'
+const CPU = 'cpu'
+
+const { values: flags, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    kinds: { type: 'string', default: '' },
+    rate: { type: 'string', default: '6' },
+    clients: { type: 'string', default: '6' },
+    seconds: { type: 'string' },
+    short: { type: 'boolean', default: false },
+    errors: { type: 'boolean', default: false },
+    defaults: { type: 'string', default: NEWEST_DEFAULTS },
+    baseline: { type: 'string' },
+    'baseline-defaults': { type: 'string', default: defaultsOf(RELEASE_0_5_0) },
+    results: { type: 'string' },
+    part: { type: 'string' },
+  },
+})
+
+function positive(flag: 'rate' | 'clients' | 'seconds'): number {
+  const value = Number(flags[flag])
+  if (!Number.isInteger(value) || value < 1) throw new Error(`--${flag} must be a positive integer`)
+  return value
+}
+
+const known = [...Object.keys(EVENTS), CPU]
+const names = positionals.length > 0 ? positionals : known
+const unknown = names.find((name) => !known.includes(name))
+if (unknown) throw new Error(`unknown event "${unknown}"; available: ${known.join(', ')}`)
+const kinds = KINDS.filter(({ name }) => new RegExp(flags.kinds).test(name))
+if (kinds.length === 0) throw new Error(`--kinds matches none of ${KINDS.map(({ name }) => name).join(', ')}`)
+const load = { kinds, rate: positive('rate'), clients: positive('clients') }
+const seconds = flags.seconds === undefined ? undefined : positive('seconds')
+const events = names.filter((name) => name !== CPU).map((name) => ({ name, event: EVENTS[name]! }))
+const build = { program: HANSE, defaults: flags.defaults }
+
+async function playEvents(): Promise<BenchResult[]> {
+  const world = new World(build)
+  const results: BenchResult[] = []
+  try {
+    await world.start([...new Set(events.flatMap(({ event }) => event.targets))])
+    for (const { name, event } of events) {
+      const counts = await play(world, name, event, { ...load, seconds: seconds ?? event.seconds[flags.short ? 1 : 0] })
+      process.stdout.write(tableOf(event, counts))
+      for (const { path, kind, errors } of flags.errors ? counts : [])
+        if (path !== 'plain') for (const error of errors) process.stdout.write(`${path} ${kind.name} at ${error}\n`)
+      results.push(...resultsOf(event, counts))
+    }
+    return results
+  } finally {
+    await world.stop()
+  }
+}
+
+function measureCpu(): Promise<BenchResult[]> {
+  const program = flags.baseline ?? releasedProgram(RELEASE_0_5_0)
+  return compareCpu(build, { program, defaults: flags['baseline-defaults'] })
+}
+
+if (flags.part) {
+  const results = await (flags.part === CPU ? measureCpu() : playEvents())
+  if (flags.results) appendFileSync(flags.results, results.map((result) => `${JSON.stringify(result)}\n`).join(''))
+  else process.stdout.write(`\n${asText(results)}`)
+} else {
+  for (const part of new Set(names.map((name) => (name === CPU ? CPU : 'events')))) {
+    const command = [process.execPath, ...process.execArgv, ...process.argv.slice(1), '--part', part]
+    if (spawnSync('unshare', ['--net', ...command], { stdio: 'inherit' }).status !== 0) process.exitCode = 1
+  }
+}
