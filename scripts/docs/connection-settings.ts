@@ -105,7 +105,7 @@ const RETRIES = `## When the next hop fails
 |---|---|---|
 | A sidecar or gateway refuses the connection | The caller retries | The caller retries |
 | The application refuses the connection or an HTTP/2 stream, or its pod is terminating | Its sidecar marks the request as *refused*, and the caller retries it with any method | Closes, until the instance fails its checks. The caller cannot tell that from the application's own close |
-| The application closes the connection before it responds | Its sidecar repeats a *safe request* (GET, HEAD, OPTIONS or TRACE) once, and that attempt can be refused. Others get status 503 | Closes |
+| The application closes the connection before it responds | Its sidecar repeats a *safe request* (GET, HEAD, OPTIONS or TRACE) once. Otherwise the caller gets status 503, so a request that crashes one instance reaches no other | Closes |
 | A sidecar or gateway dies during the request | Status 503. Ingress and API gateways retry a safe request, unless the route has its own policy or leads to a ServiceImport | Closes |
 | An instance or gateway drops all packets | The caller retries after 3 s, or ${time(REPLACEABLE.http2.connectTimeoutMs)} for HTTP/2. Requests on its open connections wait until those [close](#dead-peers) | The caller retries after 3 s |
 

@@ -15,7 +15,7 @@ import {
 import type { Socket } from 'node:net'
 import type { Clock } from '#base'
 import type { HeaderModifiers } from '#codec'
-import { type MatchableRequest, REFUSED_HEADER } from '#mesh'
+import { isRefusalMark, type MatchableRequest, REFUSED_HEADER } from '#mesh'
 import type { RequestDestination } from './destination.ts'
 import { applyHeaderModifiers, groupHeaders, headersForMatching } from './headers.ts'
 import { Http2Sessions } from './http2-sessions.ts'
@@ -98,7 +98,7 @@ async function forwardStream(
   let hasResponse = false
   forwarded.on('response', ({ [REFUSED_HEADER]: marker, ...response }) => {
     hasResponse = true
-    if (marker !== undefined && socket) destination.onRefused?.(socket)
+    if (isRefusalMark(marker) && socket) destination.onRefused?.(socket)
     if (stream.destroyed || stream.headersSent) return
     try {
       stream.respond(outgoing(response, destination.responseHeaders), { waitForTrailers: true })

@@ -15,7 +15,7 @@ import {
 } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Clock } from '#base'
-import { type MatchableRequest, REFUSED_HEADER } from '#mesh'
+import { isRefusalMark, type MatchableRequest, REFUSED_HEADER } from '#mesh'
 import type { Drainable } from '../relay.ts'
 import { Http1ConnectionPool, MAX_PIPELINED_REQUESTS, type RequestDestination } from './destination.ts'
 import { applyHeaderModifiers, headersForMatching, toHeaderPairs, withoutHopByHopHeaders } from './headers.ts'
@@ -267,7 +267,7 @@ function proxyRequest(
   }
   forwarded.on('response', (upstreamResponse) => {
     const hasOtherInstance =
-      REFUSED_HEADER in upstreamResponse.headers && destination.onRefused?.(upstreamResponse.socket)
+      isRefusalMark(upstreamResponse.headers[REFUSED_HEADER]) && destination.onRefused?.(upstreamResponse.socket)
     if (retry(upstreamResponse.statusCode, hasOtherInstance)) return void upstreamResponse.resume()
     const own = withoutHopByHopHeaders(upstreamResponse.rawHeaders, mayHaveTrailers(request, upstreamResponse))
     const headers = applyHeaderModifiers(own, destination.responseHeaders)

@@ -117,6 +117,22 @@ test('a cluster gets only the socket options that suit its kernel, protocol and 
   }
 })
 
+test('Envoy leaves a silent endpoint early only if another can replace it, and closes HTTP/2 only with defaults 0.6', () => {
+  const limitsOf = (protocol: string, isReplaceable: boolean, generation: string) => {
+    const built = buildCluster('upstream', { name: 'a', protocol, isReplaceable, connectTimeoutMs: 5_000 })
+    const { connect_timeout, upstream_bind_config } = withServerSettings(built, NEW, {}, resolveDefaults(generation))
+    return [
+      connect_timeout,
+      ...(upstream_bind_config?.socket_options ?? []).map((each) => `${each.name}=${each.int_value}`),
+    ]
+  }
+  assert.deepEqual(limitsOf('tcp', true, '0.5'), ['5s', '44=1500', '7=1'])
+  assert.deepEqual(limitsOf('tcp', false, '0.6'), ['5s', '44=1500'])
+  assert.deepEqual(limitsOf('grpc', true, '0.5'), ['5s', '18=20000', '7=1'])
+  assert.deepEqual(limitsOf('grpc', true, '0.6'), ['4s', '18=7000', '7=1'])
+  assert.deepEqual(limitsOf('grpc', false, '0.6'), ['5s', '18=20000'])
+})
+
 test("gateways apply Consul's keepalive keys within the kernel's limits", () => {
   for (const hop of ['gatewayToRemote', 'externalService'] as const) {
     const keepaliveOf = (keys: object) => {

@@ -7,7 +7,7 @@ import { buildCluster } from '../cluster.ts'
 import type { ProxyResources, Route, RouteConfiguration } from '../kinds.ts'
 import type { RenderContext } from '../render-context.ts'
 import { inboundPortClusterName, servedInboundPorts } from './inbound-groups.ts'
-import { translatingUnsent, UNSENT_HEADER } from './unsent-requests.ts'
+import { translatingUnsent } from './unsent-requests.ts'
 
 /** Followed by an application port, this is the runtime key with the percentage of its requests that Envoy refuses. */
 export const REFUSAL_RUNTIME_PREFIX = 'termination.refused.'
@@ -41,15 +41,9 @@ export function withTermination(
     const [host, ...others] = table.virtual_hosts ?? []
     const port = ports.get(host?.routes?.at(-1)?.route?.cluster ?? '')
     if (!port || !host?.routes) return table
-    const own = host.routes.map(withoutMarker)
-    const changed =
-      envoy.retryListeners && envoy.preservesCallerIP
-        ? {
-            routes: [refusal(port), ...own.map(translatingUnsent)],
-            response_headers_to_remove: [...(host.response_headers_to_remove ?? []), UNSENT_HEADER],
-          }
-        : { routes: [refusal(port), ...own] }
-    return { ...table, virtual_hosts: [{ ...host, ...changed }, ...others] }
+    const own = { ...host, routes: [refusal(port), ...host.routes.map(withoutMarker)] }
+    const translates = envoy.retryListeners && envoy.preservesCallerIP
+    return { ...table, virtual_hosts: [translates ? translatingUnsent(own) : own, ...others] }
   }
   const routes = resources.routes.map(withRefusal)
   if (!podFactsIn(config.Config).isTerminating) return { ...resources, routes }

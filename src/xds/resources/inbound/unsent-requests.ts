@@ -4,7 +4,7 @@
  */
 import { REFUSED_HEADER } from '#mesh'
 import { httpConnectionManager } from '../http-manager.ts'
-import type { Cluster, Listener, Route } from '../kinds.ts'
+import type { Cluster, Listener, Route, RouteConfiguration } from '../kinds.ts'
 import type { HttpConnectionManagerConfig } from '../listener-settings.ts'
 
 const marking = (flag: string, value: string) => ({
@@ -18,7 +18,7 @@ const marking = (flag: string, value: string) => ({
  */
 export const UNSENT_REPLIES: HttpConnectionManagerConfig['local_reply_config'] = {
   mappers: [
-    marking('UF', 'connection'),
+    marking('UF', '%UPSTREAM_WIRE_BYTES_SENT%'),
     marking('UR', "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"),
   ],
 }
@@ -26,7 +26,7 @@ export const UNSENT_REPLIES: HttpConnectionManagerConfig['local_reply_config'] =
 /** The name of the internal listener that answers in place of an application that refuses connections. */
 export const UNSENT_LISTENER = 'unsent_requests'
 /** That listener's marker. It never leaves the sidecar, so no application can copy it from another response. */
-export const UNSENT_HEADER = 'x-hanse-unsent'
+const UNSENT_HEADER = 'x-hanse-unsent'
 
 /**
  * Builds that listener, if a cluster leads to it. Envoy notices a refusal behind one internal listener before it sends
@@ -54,11 +54,22 @@ export function unsentListeners(clusters: readonly Cluster[]): Listener[] {
   return [{ name: UNSENT_LISTENER, internal_listener: {}, filter_chains: [{ filters: [manager] }] }]
 }
 
-/** Makes an inbound route turn that listener's marker into the one for callers. Its virtual host removes the former. */
-export const translatingUnsent = (route: Route): Route => ({
-  ...route,
-  response_headers_to_add: [
-    ...(route.response_headers_to_add ?? []),
-    { header: { key: REFUSED_HEADER, value: `%RESP(${UNSENT_HEADER})%` } },
-  ],
+type VirtualHost = NonNullable<RouteConfiguration['virtual_hosts']>[number]
+
+const TRANSLATION = { header: { key: REFUSED_HEADER, value: `%RESP(${UNSENT_HEADER})%` } }
+const ATTEMPTS = {
+  header: { key: REFUSED_HEADER, value: '%UPSTREAM_REQUEST_ATTEMPT_COUNT%' },
+  append_action: 'OVERWRITE_IF_EXISTS',
+} as const
+
+/** Turns that listener's marker into the one for callers. Envoy applies a route's changes before its host's. */
+export const translatingUnsent = (host: VirtualHost): VirtualHost => ({
+  ...host,
+  routes: (host.routes ?? []).map((route) =>
+    route.route
+      ? { ...route, response_headers_to_add: [...(route.response_headers_to_add ?? []), TRANSLATION] }
+      : route,
+  ),
+  response_headers_to_add: [...(host.response_headers_to_add ?? []), ATTEMPTS],
+  response_headers_to_remove: [...(host.response_headers_to_remove ?? []), UNSENT_HEADER],
 })

@@ -3,7 +3,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Defaults } from '#base'
-import { DEFAULT_RETRY, FAILOVER_RETRY, REFUSED_HEADER } from '#mesh'
+import { ALREADY_SENT, DEFAULT_RETRY, FAILOVER_RETRY, REFUSED_HEADER } from '#mesh'
 import type { HopSettings } from '../hops.ts'
 import type { Route, RouteConfiguration } from '../kinds.ts'
 import { renderForwarding } from './routes.ts'
@@ -16,7 +16,8 @@ const SAFE_METHOD = { name: ':method', string_match: { safe_regex: { regex: 'GET
 /** Retries only once (RFC 9110 §9.2.2), because a caller's own retry policy multiplies the attempts. */
 const SAFE_RETRY = { retry_on: 'reset', num_retries: 1, retriable_request_headers: [SAFE_METHOD] }
 const DEFAULT_POLICIES = [DEFAULT_RETRY, FAILOVER_RETRY].map((retry) => renderForwarding({ retry }).retry_policy)
-const REFUSED = [{ name: REFUSED_HEADER, present_match: true }]
+/** An absent header does not match an inverted range either. */
+const REFUSED = [{ name: REFUSED_HEADER, range_match: ALREADY_SENT, invert_match: true }]
 /** The conditions that {@link withRefusalRetries} appends to `retry_on`. */
 export const REFUSAL_CONDITIONS = 'refused-stream,retriable-headers'
 

@@ -101,7 +101,7 @@ Listener mesh_gateways:
   internal_listener: {}
   stat_prefix: mesh_gateways
 RouteConfiguration 443:
-  xds: {version: bb274ee28bee, bytes: beb21633f711}
+  xds: {version: 3682c26ff6f5, bytes: 0e191474b3c1}
   virtual_hosts:
   - name: shop.test
     domains: [shop.test]
@@ -115,7 +115,7 @@ RouteConfiguration 443:
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
-          retriable_headers: [{name: x-hanse-refused, present_match: true}]
+          retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
     - match.path_separated_prefix: /items
       route:
         cluster: AnyHTTP~shop_api.default.dc1.internal.ID.consul
@@ -125,7 +125,7 @@ RouteConfiguration 443:
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
-          retriable_headers: [{name: x-hanse-refused, present_match: true}]
+          retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
   response_headers_to_remove: [x-hanse-refused]
   validate_clusters: true
   ignore_port_in_host_matching: true

@@ -93,7 +93,7 @@ RouteConfiguration open_connections:
     domains: ["*"]
     routes: [{match.prefix: /, direct_response.status: 200}]
 RouteConfiguration rates:
-  xds: {version: 14afc15a698c, bytes: bd291c7fb344}
+  xds: {version: c08a1270adb3, bytes: 52370b0a88b0}
   same: response_headers_to_remove validate_clusters
   virtual_hosts:
   - name: rates.default.default.dc1
@@ -107,7 +107,7 @@ RouteConfiguration rates:
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
-          retriable_headers: [{name: x-hanse-refused, present_match: true}]
+          retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
 Secret handshake:ledger: absent
 TypedExtensionConfig connect_authz:ledger: absent
 TypedExtensionConfig permissive_mtls: absent

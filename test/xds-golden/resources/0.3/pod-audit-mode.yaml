@@ -244,7 +244,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.5432.action: {name: chain, typed_config: {value: pods_20000~shop_db.default.dc1.internal.ID.consul, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
-  xds: {version: c21f8b6c6787~plain.f108efe6902046ff5626c5ad.ce6fe0c0e56f, bytes: 5f4822244c5a}
+  xds: {version: 649321f6b3b3~plain.df8e482fb592747d608775ee.8e97f651e573, bytes: 45ca4f720078}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - {same: local_app_shop_db_5432_tcp}
@@ -318,7 +318,8 @@ Listener public_listener:10.1.0.3:20000:
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000, max_requests_per_connection: 1}
         local_reply_config.mappers:
-        - {filter.response_flag_filter.flags: [UF], headers_to_add: [{header: {key: x-hanse-refused, value: connection}}]}
+        - filter.response_flag_filter.flags: [UF]
+          headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}]
         - filter.response_flag_filter.flags: [UR]
           headers_to_add:
           - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}

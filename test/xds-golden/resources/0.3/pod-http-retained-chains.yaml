@@ -360,7 +360,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.8080.action: {name: chain, typed_config: {value: denied#v2, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 6caefc483c13~switching.95955481051fd2085cbc5519.c4f46a991c7b, bytes: 4a28f221f7c6}
+  xds: {version: f9add8e0e1ef~switching.e1683c071b55ed6a3f6fe44c.35bbb043f510, bytes: 87fb49f08d6f}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - filters:
@@ -408,7 +408,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_f63b5e3d7bb6, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_63798bb16707, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -437,7 +437,8 @@ Listener public_listener:10.1.0.2:20000:
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         local_reply_config.mappers:
-        - {filter.response_flag_filter.flags: [UF], headers_to_add: [{header: {key: x-hanse-refused, value: connection}}]}
+        - filter.response_flag_filter.flags: [UF]
+          headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}]
         - filter.response_flag_filter.flags: [UR]
           headers_to_add:
           - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}
@@ -478,8 +479,8 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: 898b49fc02fa, bytes: 6db4b123f0a9}
+  xds: {version: bb11454b621b, bytes: ab063bed0976}
   same: virtual_hosts
-  typed_per_filter_config.hanse_reconnect_88b265691970:
+  typed_per_filter_config.hanse_reconnect_fb8c7cb58087:
     source_code.inline_string: function envoy_on_request(h) h:streamInfo():drainConnectionUponCompletion() end
     "@type": LuaPerRoute

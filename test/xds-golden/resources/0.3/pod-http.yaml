@@ -480,7 +480,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.8080.action: {name: chain, typed_config: {value: denied, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 06bdd4e26b5c~plain.bc9770e409a2455520cff8f9.3459050bed86, bytes: d34af39cce4b}
+  xds: {version: 6a44a228821f~plain.29d431ce1cc4c50bccf99512.df1ee37148c3, bytes: 004afe7e1153}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -528,7 +528,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_88b265691970, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_fb8c7cb58087, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -555,7 +555,8 @@ Listener public_listener:10.1.0.2:20000:
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         local_reply_config.mappers:
-        - {filter.response_flag_filter.flags: [UF], headers_to_add: [{header: {key: x-hanse-refused, value: connection}}]}
+        - filter.response_flag_filter.flags: [UF]
+          headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}]
         - filter.response_flag_filter.flags: [UR]
           headers_to_add:
           - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}

@@ -529,7 +529,7 @@ Listener public_listener:10.1.0.1:20000:
       on_match.action: {name: plaintext:refused, typed_config: {value: plaintext:refused, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 RouteConfiguration shop_api?protocol=http:
-  xds: {version: ea5e0c5ee632, bytes: f6b0466d30f1}
+  xds: {version: e1eb320f254c, bytes: 83f2db6c55c5}
   virtual_hosts:
   - name: shop_api.default.default.dc1
     domains: ["*"]
@@ -543,7 +543,7 @@ RouteConfiguration shop_api?protocol=http:
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
-          retriable_headers: [{name: x-hanse-refused, present_match: true}]
+          retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
         idle_timeout: 0s
   response_headers_to_remove: [x-hanse-refused]
   validate_clusters: true

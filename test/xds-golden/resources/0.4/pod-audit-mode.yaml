@@ -251,7 +251,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.5432.action: {name: chain, typed_config: {value: pods_20000~shop_db.default.dc1.internal.ID.consul, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
-  xds: {version: 14748c3011ea~plain.47b485fea51faf181695cda1.ccf79d385222, bytes: 5dd01dc18867}
+  xds: {version: 7af7cf343128~plain.8dcf0ac84daee8c0efaa377f.add04e5609f4, bytes: 8633ab11a759}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - {same: local_app_shop_db_5432_tcp}
@@ -349,7 +349,8 @@ Listener public_listener:10.1.0.3:20000:
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000, max_requests_per_connection: 1}
         local_reply_config.mappers:
-        - {filter.response_flag_filter.flags: [UF], headers_to_add: [{header: {key: x-hanse-refused, value: connection}}]}
+        - filter.response_flag_filter.flags: [UF]
+          headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}]
         - filter.response_flag_filter.flags: [UR]
           headers_to_add:
           - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}

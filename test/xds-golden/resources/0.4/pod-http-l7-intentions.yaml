@@ -59,7 +59,7 @@ Listener lanes:http:local_app_shop_api_8080_http:
       on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: e903c3e817ad, bytes: f11867ad5ebf}
+  xds: {version: 1fec9dccf9e0, bytes: 9f0ab70c01df}
   virtual_hosts:
   - name: public_listener
     domains: ["*"]
@@ -78,6 +78,7 @@ RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
         idle_timeout: 0s
       response_headers_to_add: [{header: {key: x-hanse-refused, value: "%RESP(x-hanse-unsent)%"}}]
       response_headers_to_remove: [x-hanse-refused]
+    response_headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_REQUEST_ATTEMPT_COUNT%"}, append_action: OVERWRITE_IF_EXISTS}]
     response_headers_to_remove: [x-hanse-unsent]
     typed_per_filter_config:
       hanse.request_readings:

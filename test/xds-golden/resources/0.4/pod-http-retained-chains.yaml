@@ -360,7 +360,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.8080.action: {name: chain, typed_config: {value: denied#v2, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: e0d70129a673~switching.99e20fd062f305b88d989d48.c3776be8c549, bytes: ae379a1d2de8}
+  xds: {version: ce3e96b59311~switching.324580ea0b9967f408c9acbf.92c3a04ee23c, bytes: d72cb4c92c31}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - filters:
@@ -412,7 +412,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_65b2d21b1ef2, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_0513c413343b, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -441,7 +441,8 @@ Listener public_listener:10.1.0.2:20000:
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         local_reply_config.mappers:
-        - {filter.response_flag_filter.flags: [UF], headers_to_add: [{header: {key: x-hanse-refused, value: connection}}]}
+        - filter.response_flag_filter.flags: [UF]
+          headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}]
         - filter.response_flag_filter.flags: [UR]
           headers_to_add:
           - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}
@@ -482,8 +483,8 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: f57a866c37d1, bytes: 6f9f7ff7d751}
+  xds: {version: a02620a38050, bytes: e57491038f5b}
   same: virtual_hosts
-  typed_per_filter_config.hanse_reconnect_4854d9b29bdf:
+  typed_per_filter_config.hanse_reconnect_1fa4fd5875fb:
     source_code.inline_string: function envoy_on_request(h) h:streamInfo():drainConnectionUponCompletion() end
     "@type": LuaPerRoute

@@ -564,7 +564,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.8080.action: {name: chain, typed_config: {value: denied, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: e8ba0822123f~plain.164ed030f23beb842dcdf3b5.3986478bcb0a, bytes: d2e1397c0943}
+  xds: {version: 4c242d4e91ad~plain.94c304439b49dbb79665fdc2.25ac78497d17, bytes: 18c1b18ed750}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -616,7 +616,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_4854d9b29bdf, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_1fa4fd5875fb, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -643,7 +643,8 @@ Listener public_listener:10.1.0.2:20000:
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         local_reply_config.mappers:
-        - {filter.response_flag_filter.flags: [UF], headers_to_add: [{header: {key: x-hanse-refused, value: connection}}]}
+        - filter.response_flag_filter.flags: [UF]
+          headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}]
         - filter.response_flag_filter.flags: [UR]
           headers_to_add:
           - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}
@@ -763,7 +764,7 @@ RouteConfiguration open_connections:
       typed_per_filter_config.envoy.filters.http.fault: {delay: {fixed_delay: 4s, percentage.numerator: 100}, "@type": HTTPFault}
     - {match.prefix: /, metadata.filter_metadata.envoy.filters.http.lua.hold: true, direct_response.status: 200}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: bbb2d0439f15, bytes: 05459bccb45f}
+  xds: {version: 7af1bfff979f, bytes: 142904a788e3}
   virtual_hosts:
   - name: public_listener
     domains: ["*"]
@@ -782,6 +783,7 @@ RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
         idle_timeout: 0s
       response_headers_to_add: [{header: {key: x-hanse-refused, value: "%RESP(x-hanse-unsent)%"}}]
       response_headers_to_remove: [x-hanse-refused]
+    response_headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_REQUEST_ATTEMPT_COUNT%"}, append_action: OVERWRITE_IF_EXISTS}]
     response_headers_to_remove: [x-hanse-unsent]
     typed_per_filter_config.envoy.filters.http.rbac:
       rbac.rules.policies.consul-intentions-layer4:

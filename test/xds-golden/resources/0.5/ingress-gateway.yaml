@@ -89,7 +89,7 @@ Listener mesh_gateways:
   internal_listener: {}
   stat_prefix: mesh_gateways
 RouteConfiguration 8080:
-  xds: {version: 6216f8393f28, bytes: af630e28cd1d}
+  xds: {version: 51688db32c1d, bytes: fb6ecb51708f}
   virtual_hosts:
   - name: shop_api
     domains: [shop.test, shop.test:8080]
@@ -103,7 +103,7 @@ RouteConfiguration 8080:
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
-          retriable_headers: [{name: x-hanse-refused, present_match: true}]
+          retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
         idle_timeout: 0s
     - match.prefix: /
       route:
@@ -114,7 +114,7 @@ RouteConfiguration 8080:
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
-          retriable_headers: [{name: x-hanse-refused, present_match: true}]
+          retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
         idle_timeout: 0s
   response_headers_to_remove: [x-hanse-refused]
   validate_clusters: true

@@ -324,7 +324,7 @@ RouteConfiguration open_connections:
       typed_per_filter_config.envoy.filters.http.fault: {delay: {fixed_delay: 4s, percentage.numerator: 100}, "@type": HTTPFault}
     - {match.prefix: /, metadata.filter_metadata.envoy.filters.http.lua.hold: true, direct_response.status: 200}
 RouteConfiguration rates:
-  xds: {version: 61a1ad7cf36e, bytes: 414125f8cf49}
+  xds: {version: 812ec8eaa4c3, bytes: "79e673739133"}
   virtual_hosts:
   - name: rates.default.default.dc1
     domains: ["*"]
@@ -338,7 +338,7 @@ RouteConfiguration rates:
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
-          retriable_headers: [{name: x-hanse-refused, present_match: true}]
+          retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
   response_headers_to_remove: [x-hanse-refused]
   validate_clusters: true
 Secret handshake:ledger:

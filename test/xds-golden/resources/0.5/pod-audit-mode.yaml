@@ -292,7 +292,7 @@ Listener outbound_listener:127.0.0.1:15001:
           on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
         on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
-  xds: {version: 18b5ce87482f~plain.63e4db99b740c966ab883cad.60653a0e9612, bytes: 559c342064b6}
+  xds: {version: ba7cf34803ed~plain.62542eb8ba5719118ff6e672.58a3785fc0e8, bytes: c05741d99d80}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - {same: local_app_shop_db_5432_tcp}
@@ -394,7 +394,8 @@ Listener public_listener:10.1.0.3:20000:
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000, max_requests_per_connection: 1}
         local_reply_config.mappers:
-        - {filter.response_flag_filter.flags: [UF], headers_to_add: [{header: {key: x-hanse-refused, value: connection}}]}
+        - filter.response_flag_filter.flags: [UF]
+          headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}]
         - filter.response_flag_filter.flags: [UR]
           headers_to_add:
           - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}

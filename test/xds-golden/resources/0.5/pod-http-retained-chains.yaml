@@ -679,7 +679,7 @@ Listener outbound_listener:127.0.0.1:15001:
           on_match.action: {name: addresses~9, typed_config: {value: addresses~9#v2, "@type": StringValue}}
         on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 91f9805a4cb7~switching.11de1fc6d3b852ffec7c0ba7.e0c924db77a9, bytes: 09ceb2c007db}
+  xds: {version: 27312a85b377~switching.d4b5b658976d5a12500daa94.573c8815b6bd, bytes: 7216b0b08ea6}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - filters:
@@ -731,7 +731,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_af42ea158149, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_3cea2488d47f, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -764,7 +764,8 @@ Listener public_listener:10.1.0.2:20000:
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         local_reply_config.mappers:
-        - {filter.response_flag_filter.flags: [UF], headers_to_add: [{header: {key: x-hanse-refused, value: connection}}]}
+        - filter.response_flag_filter.flags: [UF]
+          headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}]
         - filter.response_flag_filter.flags: [UR]
           headers_to_add:
           - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}
@@ -805,9 +806,9 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: e82e6e5015fa, bytes: ee18c541bf53}
+  xds: {version: e5254938ad2e, bytes: 1eb60529b785}
   same: virtual_hosts
-  typed_per_filter_config.hanse_reconnect_c2c320ffcd9a:
+  typed_per_filter_config.hanse_reconnect_89d45b250e22:
     source_code.inline_string: function envoy_on_request(h) h:streamInfo():drainConnectionUponCompletion() end
     "@type": LuaPerRoute
 TypedExtensionConfig addresses~3:

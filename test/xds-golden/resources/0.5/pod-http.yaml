@@ -906,7 +906,7 @@ Listener outbound_listener:127.0.0.1:15001:
           on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
         on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 96a89b354387~plain.78ffdbf4796f077bff5e1533.38aac2d736ca, bytes: 49e2e3432da7}
+  xds: {version: df3daace7ac4~plain.8dad40de367855ca3268aebd.f5b1e3c91b84, bytes: fb531c117398}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -958,7 +958,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_c2c320ffcd9a, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_89d45b250e22, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -989,7 +989,8 @@ Listener public_listener:10.1.0.2:20000:
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         local_reply_config.mappers:
-        - {filter.response_flag_filter.flags: [UF], headers_to_add: [{header: {key: x-hanse-refused, value: connection}}]}
+        - filter.response_flag_filter.flags: [UF]
+          headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}]
         - filter.response_flag_filter.flags: [UR]
           headers_to_add:
           - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}
@@ -1109,7 +1110,7 @@ RouteConfiguration open_connections:
       typed_per_filter_config.envoy.filters.http.fault: {delay: {fixed_delay: 4s, percentage.numerator: 100}, "@type": HTTPFault}
     - {match.prefix: /, metadata.filter_metadata.envoy.filters.http.lua.hold: true, direct_response.status: 200}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: bbb2d0439f15, bytes: 05459bccb45f}
+  xds: {version: 7af1bfff979f, bytes: 142904a788e3}
   virtual_hosts:
   - name: public_listener
     domains: ["*"]
@@ -1128,6 +1129,7 @@ RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
         idle_timeout: 0s
       response_headers_to_add: [{header: {key: x-hanse-refused, value: "%RESP(x-hanse-unsent)%"}}]
       response_headers_to_remove: [x-hanse-refused]
+    response_headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_REQUEST_ATTEMPT_COUNT%"}, append_action: OVERWRITE_IF_EXISTS}]
     response_headers_to_remove: [x-hanse-unsent]
     typed_per_filter_config.envoy.filters.http.rbac:
       rbac.rules.policies.consul-intentions-layer4:

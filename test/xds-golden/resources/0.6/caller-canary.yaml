@@ -75,7 +75,7 @@ ClusterLoadAssignment shop_api.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 RouteConfiguration shop_api?protocol=http:
-  xds: {version: 395b5255115e, bytes: c487c59600dd}
+  xds: {version: 77f045e59022, bytes: 1e0f65026db2}
   same: response_headers_to_remove validate_clusters
   virtual_hosts:
   - name: shop_api
@@ -94,7 +94,7 @@ RouteConfiguration shop_api?protocol=http:
           num_retries: 2
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
-          retriable_headers: [{name: x-hanse-refused, present_match: true}]
+          retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
         idle_timeout: 0s
     - match.prefix: /
       route:
@@ -109,5 +109,5 @@ RouteConfiguration shop_api?protocol=http:
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
-          retriable_headers: [{name: x-hanse-refused, present_match: true}]
+          retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
         idle_timeout: 0s

@@ -93,7 +93,7 @@ Listener mesh_gateways:
   internal_listener: {}
   stat_prefix: mesh_gateways
 RouteConfiguration 443:
-  xds: {version: 9431be39d64f, bytes: 97b7e1cb32c0}
+  xds: {version: d4d080cf05ae, bytes: 3c93e0c9954c}
   virtual_hosts:
   - name: shop.test
     domains: [shop.test]
@@ -106,7 +106,7 @@ RouteConfiguration 443:
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
-          retriable_headers: [{name: x-hanse-refused, present_match: true}]
+          retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
     - match.path_separated_prefix: /items
       route:
         cluster: shop_api.default.dc1.internal.ID.consul
@@ -115,7 +115,7 @@ RouteConfiguration 443:
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
-          retriable_headers: [{name: x-hanse-refused, present_match: true}]
+          retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
   response_headers_to_remove: [x-hanse-refused]
   request_headers_to_add: [{header: {key: x-forwarded-for, value: "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"}, append_action: ADD_IF_ABSENT}]
   validate_clusters: true

@@ -91,7 +91,7 @@ Listener outbound_listener:127.0.0.1:15001:
           on_no_match.action: {name: chain, typed_config: {value: refused, "@type": StringValue}}
     on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 RouteConfiguration shop_api:
-  xds: {version: 79d0dc92b281, bytes: c68fdb13eea4}
+  xds: {version: 8acb0f2e1d06, bytes: 993fe4fb3896}
   virtual_hosts:
   - name: shop_api
     domains: ["*"]
@@ -109,7 +109,7 @@ RouteConfiguration shop_api:
           num_retries: 2
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
-          retriable_headers: [{name: x-hanse-refused, present_match: true}]
+          retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
     - match.prefix: /
       route:
         weighted_clusters:
@@ -122,6 +122,6 @@ RouteConfiguration shop_api:
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
-          retriable_headers: [{name: x-hanse-refused, present_match: true}]
+          retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
   response_headers_to_remove: [x-hanse-refused]
   validate_clusters: true

@@ -348,7 +348,7 @@ Listener open_connections:
   same: filter_chains metadata
   address.socket_address: {address: 127.193.18.104, port_value: 20700}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 9498f7106a15~plain.7435482d03d94ebf25587f36.d66af5edea15, bytes: 73286ec7943c}
+  xds: {version: 02bd5317e8d7~plain.1e9cf545f56e2b6c0ce1f89a.aeb3db82ebb8, bytes: 18544d4041ff}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -365,7 +365,7 @@ Listener public_listener:10.1.0.2:20000:
         stat_prefix: public_listener
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: public_listener:10.1.0.2:20000#0}
         http_filters:
-        - {name: hanse_reconnect_15df19eb0f29, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_aa57732d745e, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -392,7 +392,8 @@ Listener public_listener:10.1.0.2:20000:
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         local_reply_config.mappers:
-        - {filter.response_flag_filter.flags: [UF], headers_to_add: [{header: {key: x-hanse-refused, value: connection}}]}
+        - filter.response_flag_filter.flags: [UF]
+          headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}]
         - filter.response_flag_filter.flags: [UR]
           headers_to_add:
           - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}

@@ -557,7 +557,7 @@ Listener public_listener:10.1.0.3:20000:
       common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
       "@type": TcpGrpcAccessLogConfig
 RouteConfiguration api:
-  xds: {version: bc218767770d, bytes: cbab667b80fd}
+  xds: {version: bb19a7982aa4, bytes: 049b2dc20c99}
   virtual_hosts:
   - name: api.default.default.dc1
     domains: ["*"]
@@ -570,7 +570,7 @@ RouteConfiguration api:
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
-          retriable_headers: [{name: x-hanse-refused, present_match: true}]
+          retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
   response_headers_to_remove: [x-hanse-refused]
   validate_clusters: true
 RouteConfiguration open_connections:

@@ -81,7 +81,7 @@ Listener mesh_gateways:
   internal_listener: {}
   stat_prefix: mesh_gateways
 RouteConfiguration 8080:
-  xds: {version: 5063bb09507a, bytes: 6dbfde5a29c3}
+  xds: {version: 0ef4685f2993, bytes: 91ffc49085b6}
   virtual_hosts:
   - name: shop_api
     domains: [shop.test, shop.test:8080]
@@ -94,7 +94,7 @@ RouteConfiguration 8080:
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
-          retriable_headers: [{name: x-hanse-refused, present_match: true}]
+          retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
     - match.prefix: /
       route:
         cluster: shop_api.default.dc1.internal.ID.consul
@@ -103,7 +103,7 @@ RouteConfiguration 8080:
           num_retries: 3
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
-          retriable_headers: [{name: x-hanse-refused, present_match: true}]
+          retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
   response_headers_to_remove: [x-hanse-refused]
   request_headers_to_add: [{header: {key: x-forwarded-for, value: "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"}, append_action: ADD_IF_ABSENT}]
   validate_clusters: true

@@ -155,7 +155,7 @@ Listener lanes:http:local_app_shop_api_8080_http:
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 Listener lanes:tcp:local_app_shop_api_8080_tcp: absent
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: e7264e2a347d~plain.897719de5a2dbe8bc5c958fe.9a607119d437, bytes: 8a3fd04dbe08}
+  xds: {version: ee7888adbac1~plain.7c065a56780c73fc1723edf7.45c21abfce15, bytes: 0f900075d0f5}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - filters:
@@ -174,7 +174,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_f407a92add4f, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_1806df7ec12b, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -201,7 +201,8 @@ Listener public_listener:10.1.0.2:20000:
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         local_reply_config.mappers:
-        - {filter.response_flag_filter.flags: [UF], headers_to_add: [{header: {key: x-hanse-refused, value: connection}}]}
+        - filter.response_flag_filter.flags: [UF]
+          headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}]
         - filter.response_flag_filter.flags: [UR]
           headers_to_add:
           - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}

@@ -1,0 +1,204 @@
+/**
+ * What real sidecars repeat and eject when applications fail: only what no application has received, and only instances
+ * that fail everything.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer, type IncomingMessage, request, type Server } from 'node:http'
+import { connect as connectHttp2, constants, createServer as createHttp2Server } from 'node:http2'
+import { type AddressInfo, connect, createServer as createTcpServer, type Server as TcpServer } from 'node:net'
+import { text } from 'node:stream/consumers'
+import { after, before, describe, test } from 'node:test'
+import { findFreePorts } from '#local'
+import { REFUSED_HEADER } from '#mesh'
+import type { Datacenter } from '../support/datacenter.ts'
+import { OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
+import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
+
+const Address = '127.0.0.1'
+const SERVICES = ['crashing', 'streams', 'sticky', 'local', 'spare', 'slow'] as const
+type Service = (typeof SERVICES)[number]
+/** Longer than the kernel waits for a silent instance, and shorter than the connect timeout. */
+const HANDSHAKE_DELAY_MS = 3_500
+
+const bed = new TestBed()
+const upstreams = new Map<Service, number>()
+/** The applications that have received each path. */
+const received = new Map<string, string[]>()
+let datacenter: Datacenter
+
+const put = (path: string, body: object) => datacenter.client.expect('PUT', `/v1/${path}`, { body })
+const write = (Kind: string, Name: string, body: object) => put('config', { Kind, Name, ...body })
+const record = (path: string, id: string) => received.set(path, [...(received.get(path) ?? []), id])
+
+async function listen(server: TcpServer): Promise<number> {
+  await once(server.listen(0, Address).unref(), 'listening')
+  return (server.address() as AddressInfo).port
+}
+
+/** Answers with its ID, and with a marker as if it had copied one. A path such as `/500` sets the status. */
+function application(id: string): Server {
+  const server = createServer(({ url = '' }, response) => {
+    record(url, id)
+    if (url.startsWith('/crash')) return void server.close().closeAllConnections()
+    response.writeHead(Number(url.slice(1)) || 200, { [REFUSED_HEADER]: 'copied' }).end(id)
+  })
+  return server
+}
+
+const register = (ID: string, DestinationServiceName: string, Port: number, proxy: object) =>
+  put('agent/service/register', {
+    ...{ Kind: 'connect-proxy', ID, Name: `${DestinationServiceName}-proxy`, Address, Port },
+    Proxy: { DestinationServiceName, ...proxy },
+  })
+
+/** @param front - returns the port that callers dial instead of the sidecar's */
+async function startInstance(
+  service: Service,
+  id: string,
+  app: TcpServer,
+  { binary, front }: { binary?: string; front?: (port: number) => Promise<number> } = {},
+): Promise<void> {
+  const [bind_port = 0] = await findFreePorts(1)
+  const proxy = { LocalServicePort: await listen(app), Config: { bind_port } }
+  await register(id, service, (await front?.(bind_port)) ?? bind_port, proxy)
+  await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, ...(binary && { binary }) })
+}
+
+async function call(service: Service, path = '/', method = 'GET', headers = {}): Promise<string> {
+  const sent = request({ host: Address, port: upstreams.get(service), path, method, headers, agent: false })
+  const [response] = (await once(sent.end(), 'response')) as [IncomingMessage]
+  assert.equal(response.headers[REFUSED_HEADER], undefined)
+  return `${response.statusCode} ${await text(response)}`
+}
+
+async function distinct(count: number, send: (at: number) => Promise<string>): Promise<string[]> {
+  const results = new Set<string>()
+  for (let at = 0; at < count; at++) results.add(await send(at))
+  return [...results].sort()
+}
+
+const reaches = (service: Service, ids: readonly string[]) =>
+  eventually(`${ids} answer`, async () =>
+    assert.deepEqual(
+      await distinct(24, (at) => call(service, '/', 'GET', { 'x-user': at })),
+      ids.map((id) => `200 ${id}`),
+    ),
+  )
+
+before(async () => {
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, port = 0, ...free] = await findFreePorts(
+    7 + SERVICES.length,
+  )
+  datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc } })
+  datacenter.startServer()
+  await datacenter.ready()
+  for (const name of SERVICES)
+    await write('service-defaults', name, { Protocol: name === 'streams' ? 'http2' : 'http' })
+  const HashPolicies = [{ Field: 'header', FieldValue: 'x-user' }]
+  await write('service-resolver', 'sticky', { LoadBalancer: { Policy: 'ring_hash', HashPolicies } })
+  await write('service-resolver', 'local', { Failover: { '*': { Service: 'spare' } } })
+  for (const name of SERVICES) upstreams.set(name, free.pop()!)
+  const Upstreams = [...upstreams].map(([DestinationName, LocalBindPort]) => ({ DestinationName, LocalBindPort }))
+  await register('web', 'web', port, { Upstreams })
+  await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'web' })
+})
+
+after(() => bed.stop())
+
+describe('failing applications', { concurrency: true }, () => {
+  test('a request that crashes an instance reaches no other, and later requests pass it over', async () => {
+    const ids = ['crashing-a', 'crashing-b', 'crashing-c']
+    await Promise.all(
+      ids.map((id, at) => startInstance('crashing', id, application(id), at ? {} : { binary: OLD_ENVOY })),
+    )
+    await reaches('crashing', ids)
+    for (const method of ['GET', 'POST']) {
+      assert.match(await call('crashing', `/crash-${method}`, method), /^503/)
+      assert.equal(received.get(`/crash-${method}`)?.length, 1)
+    }
+    for (const method of ['GET', 'POST']) {
+      const [only, ...others] = await distinct(4, (at) => call('crashing', `/${method}-${at}`, method))
+      assert.deepEqual([only?.slice(0, 3), others], ['200', []])
+      for (let at = 0; at < 4; at++) assert.equal(received.get(`/${method}-${at}`)?.length, 1)
+    }
+  })
+
+  test('a POST whose HTTP/2 stream was refused goes to another instance, and one that was reset does not', async () => {
+    const codes = new Map([
+      ['/refused', constants.NGHTTP2_REFUSED_STREAM],
+      ['/reset', constants.NGHTTP2_INTERNAL_ERROR],
+    ])
+    const app = (id: string) =>
+      createHttp2Server().on('stream', (stream, { ':path': path = '' }) => {
+        stream.on('error', () => undefined)
+        record(path, id)
+        if (codes.has(path) && received.get(path)?.length === 1) return stream.close(codes.get(path))
+        stream.respond()
+        stream.end(id)
+      })
+    const ids = ['streams-a', 'streams-b']
+    await Promise.all(ids.map((id, at) => startInstance('streams', id, app(id), at ? {} : { binary: OLD_ENVOY })))
+    await reaches('streams', ids)
+    const session = connectHttp2(`http://${Address}:${upstreams.get('streams')}`)
+    const post = async (path: string) =>
+      (await once(session.request({ ':method': 'POST', ':path': path }).end('body').resume(), 'response'))[0][':status']
+    // Each sidecar gets a turn.
+    for (const _ of ids) {
+      for (const path of codes.keys()) received.delete(path)
+      assert.deepEqual([await post('/refused'), await post('/reset')], [200, 503])
+      assert.deepEqual([received.get('/refused')?.toSorted(), received.get('/reset')?.length], [ids, 1])
+    }
+    session.close()
+  })
+
+  test('a broken page moves no session, and an instance that fails everything is ejected', async () => {
+    const ids = ['sticky-a', 'sticky-b']
+    await Promise.all(ids.map((id) => startInstance('sticky', id, application(id))))
+    await reaches('sticky', ids)
+    const asUser = (path: string) => call('sticky', path, 'GET', { 'x-user': 'ada' })
+    const home = await asUser('/')
+    for (const path of ['/500', '/503']) {
+      await distinct(12, () => asUser(path))
+      assert.equal(await asUser('/'), home)
+    }
+    await distinct(20, () => asUser('/500'))
+    await eventually('the user has moved', async () => assert.notEqual(await asUser('/'), home))
+  })
+
+  test('a broken page starts no failover, and no request fails if all instances refuse connections', async () => {
+    const ids = ['local-a', 'local-b', 'local-c']
+    const apps = ids.map(application)
+    await Promise.all([
+      startInstance('spare', 'spare', application('spare')),
+      ...ids.map((id, at) => startInstance('local', id, apps[at]!)),
+    ])
+    await reaches('spare', ['spare'])
+    await reaches('local', ids)
+    assert.deepEqual(
+      await distinct(36, () => call('local', '/500')),
+      ids.map((id) => `500 ${id}`),
+    )
+    await Promise.all(apps.map((app) => once(app.close(), 'close')))
+    assert.deepEqual(await distinct(20, () => call('local', '/', 'POST')), ['200 spare'])
+  })
+
+  test('instances whose TLS handshakes are all slow still answer', async () => {
+    const front = (port: number) =>
+      listen(
+        createTcpServer((client) => {
+          client.on('error', () => undefined)
+          setTimeout(
+            () => client.pipe(connect(port, Address).on('error', () => client.destroy())).pipe(client),
+            HANDSHAKE_DELAY_MS,
+          )
+        }),
+      )
+    await Promise.all(['slow-a', 'slow-b'].map((id) => startInstance('slow', id, application(id), { front })))
+    await eventually('both instances answer', async () => {
+      const results = await Promise.all([call('slow'), call('slow')])
+      assert.deepEqual(results.sort(), ['200 slow-a', '200 slow-b'])
+    })
+  })
+})
