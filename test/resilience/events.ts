@@ -46,6 +46,8 @@ export interface MeshEvent {
   readonly steps: readonly Step[]
   /** Calls may fail, but hardly more than without the mesh. */
   readonly isOutage?: boolean
+  /** Whether the outage leaves some routes no instance at all. */
+  readonly stopsAllCalls?: boolean
   readonly killsContainers?: boolean
   /** How many filter chains of one Envoy may come and go within a step. */
   readonly briefChains?: number
@@ -256,8 +258,9 @@ export const EVENTS: Readonly<Record<string, MeshEvent>> = {
   upgrade: { title: 'A Helm upgrade replaces all servers, controllers and gateways', steps: [upgrade] },
   'server-crash': { title: 'A server crashes in each cluster', steps: [killServers], killsContainers: true },
   'power-loss': {
-    title: 'A node with a mesh gateway loses power for a minute',
-    steps: [losePower],
+    title: 'A node with a mesh gateway loses power for a minute, three times',
+    // Which pooled connections lead to the node is luck, so only a sum is comparable.
+    steps: [losePower, losePower, losePower],
     isOutage: true,
     killsContainers: true,
   },
@@ -265,6 +268,7 @@ export const EVENTS: Readonly<Record<string, MeshEvent>> = {
     title: `The link between the clusters is cut for ${OUTAGE_MS / 1000} seconds`,
     steps: [cutLink],
     isOutage: true,
+    stopsAllCalls: true,
   },
   'server-partition': { title: 'A server is cut off from the other servers', steps: [partitionServer] },
 }

@@ -81,6 +81,7 @@ export class Experiment {
       await attempt(`step ${at + 1}`, () => this.#observe(outcome, () => step(this.#federation, random, checkDeny)))
       await attempt('connect to every pod', () => this.#holdConnections())
     }
+    outcome.compare()
     await attempt('deny guest', () => this.#deny(outcome))
     await attempt('check the other callers', async () => {
       await this.#collect(outcome, [])

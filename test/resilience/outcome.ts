@@ -44,6 +44,7 @@ export class Outcome {
   denyMs: number | undefined
   readonly #mesh = { calls: 0, failed: 0, closed: 0 }
   readonly #plain = { calls: 0, failed: 0, closed: 0 }
+  #margin = 0
 
   constructor(event: MeshEvent) {
     this.event = event
@@ -86,12 +87,15 @@ export class Outcome {
       const list = isOutage ? this.timeline : this.problems
       list.push(...describe('failed', failed))
     }
-    // A route and its twin call at different moments of each second, so an outage can hit one more round of calls.
+    // A route and its twin call at different moments of each second, so a cut can hit one more round of calls.
     const oneRound = observed.filter(({ mode, failed }) => mode === 'transparent' && failed.length > 0)
-    const margin = oneRound.flatMap(({ calls }) => calls).length
-    if (isOutage && this.#mesh.failed > this.#plain.failed + margin) {
-      this.problems.push(`${this.#mesh.failed} calls failed in the mesh, but only ${this.#plain.failed} without it`)
-    }
+    if (this.event.stopsAllCalls) this.#margin += oneRound.flatMap(({ calls }) => calls).length
+  }
+
+  /** Compares the failures of all steps of an outage with those without the mesh. */
+  compare(): void {
+    if (!this.event.isOutage || this.#mesh.failed <= this.#plain.failed + this.#margin) return
+    this.problems.push(`${this.#mesh.failed} calls failed in the mesh, but only ${this.#plain.failed} without it`)
   }
 
   /** The event's row in the table. It counts the routes that have a twin, and in planned events also the tunnel's. */
