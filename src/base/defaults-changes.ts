@@ -162,7 +162,7 @@ export const DEFAULTS_CHANGES: Readonly<Record<keyof Defaults, DefaultsChange>> 
     DENIES,
   ),
   leavesSilentPeers: mesh(
-    "Envoy closes an HTTP/2 connection after 7 s without an answer instead of 20, and ejects up to half of a service's instances",
+    "Envoy balances HTTP/2 and gRPC by least request, closes their connections after 7 s without an answer instead of 20, and ejects up to half of a service's instances",
   ),
   budgetsRetries: mesh('Envoy limits concurrent retries also within a datacenter'),
   refusesUncheckedEdits: server(

@@ -194,7 +194,7 @@ export function resolveDefaults(generation = '') {
     refusesUncheckedEdits: since('0.6'),
     /** Sidecars close connections to unlisted addresses among the virtual IPs, where a cluster may have real ones. */
     closesVirtualIps: since('0.6'),
-    /** Envoy closes an HTTP/2 connection that is silent for 7 seconds, and ejects up to half of a service's instances. */
+    /** Envoy balances HTTP/2 by least request, closes it after 7 silent seconds, and ejects up to half of the instances. */
     leavesSilentPeers: since('0.6'),
     /** Concurrent retries have a limit also within a datacenter. */
     budgetsRetries: since('0.6'),

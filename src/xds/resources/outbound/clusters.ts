@@ -18,7 +18,7 @@ import type { Cluster, LoadAssignment } from '../kinds.ts'
 import type { RenderContext } from '../render-context.ts'
 import type { ClusterUse } from '../sidecar-parts.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
-import { PANIC_MODE_DISABLED } from '../values.ts'
+import { PANIC_MODE_DISABLED, speaksHttp2 } from '../values.ts'
 import { aggregateOf, exportOverprovisioningFactor, PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
 import { clusterDiscoverySettings, edsResourcesOf, withLocalityPriorities } from './discovery.ts'
 import { renderedTargets } from './last-resort.ts'
@@ -102,6 +102,8 @@ function clustersOf(
   const thresholds = circuitBreakerThresholds(upstream)
   const instanceHop = cluster.ClusterSet ? 'importedInstance' : 'remoteInstance'
   const remoteHop = cluster.ClusterSet ? 'importedUpstream' : 'remoteUpstream'
+  // One HTTP/2 connection takes any number of requests, so round robin would keep feeding a silent instance.
+  const avoidsStuck = defaults?.leavesSilentPeers && speaksHttp2(upstream.Protocol) && !balancer?.Policy
   const built = all.map((target, index) => {
     const { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } = target
     const discovery = clusterDiscoverySettings(Name, Endpoints)
@@ -115,7 +117,7 @@ function clustersOf(
         ConnectTimeoutMs === DEFAULT_CONNECT_TIMEOUT_NS / NS_PER_MS &&
         outliers[index] !== undefined &&
         (healthyCount(Endpoints) > 1 || index < cluster.Targets.length - 1),
-      ...loadBalancingConfig(balancer),
+      ...(avoidsStuck ? { lb_policy: 'LEAST_REQUEST' as const } : loadBalancingConfig(balancer)),
       circuit_breakers: Object.keys(thresholds).length === 0 ? {} : { thresholds: [thresholds] },
       ...(!target.IsPlaintext && { transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing) }),
       ...(cluster.ClusterSet ? PANIC_IF_ALL_EJECTED : PANIC_MODE_DISABLED),
