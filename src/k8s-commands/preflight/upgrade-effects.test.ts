@@ -32,7 +32,7 @@ test("describeUpgradeEffects() reports a single server's downtime, and what clie
 test('describeUpgradeEffects() reports a rolling restart for several servers, or that there is no restart', () => {
   assert.match(
     describeUpgradeEffects(installed(3, true), installed(3, true), true),
-    /one at a time.* the others continue to serve requests$/,
+    /one at a time.*up to 40 more to hand over.* the others continue to serve requests$/,
   )
   assert.equal(describeUpgradeEffects(installed(3, true), installed(3, true), false), 'the servers are not restarted')
 })

@@ -12,6 +12,8 @@ export interface ReleaseSnapshot {
 
 /** Typical duration of a server restart, measured from the server's shutdown until its new pod is ready. */
 const RESTART_DURATION = '5 to 15 seconds'
+/** The default of `performance.proxy_handover_timeout`. */
+const HANDOVER_DURATION = 'up to 40 more to hand over many proxies'
 
 /**
  * Describes the user-visible effects of an upgrade.
@@ -23,7 +25,7 @@ export function describeUpgradeEffects(before: ReleaseSnapshot, after: ReleaseSn
   const effects = [
     before.servers === 1
       ? `the only server restarts, so its API is unavailable for ${RESTART_DURATION}; mesh traffic is not interrupted`
-      : `the servers restart one at a time, ${RESTART_DURATION} each, while the others continue to serve requests`,
+      : `the servers restart one at a time, ${RESTART_DURATION} each (${HANDOVER_DURATION}), while the others continue to serve requests`,
   ]
   const [old, next] = [before.settings, after.settings]
   if (old.servers.port !== next.servers.port) {
