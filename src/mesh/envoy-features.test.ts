@@ -9,12 +9,13 @@ const optionsOf = (build: EnvoyBuild) =>
   Object.entries(resolveEnvoyFeatures(build)).flatMap(([name, value]) => (value === true ? name : []))
 
 test('each option begins with its Envoy version', () => {
-  const at = (version: string) => optionsOf({ version, tls: 'BoringSSL', stableListeners: true })
+  const at = (version: string) => optionsOf({ version, tls: 'BoringSSL', stableListeners: true, retries: true })
   const added = (before: string, version: string) => at(version).filter((name) => !at(before).includes(name))
   assert.deepEqual(added('1.35.9', '1.36.0'), [
     'isSupported',
     'addressTables',
     'dialsCallersAddress',
+    'retryListeners',
     'acceptsInstanceSni',
   ])
   assert.deepEqual(added('1.36.1', '1.36.2'), ['hybridKeyExchange'])

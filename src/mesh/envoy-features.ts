@@ -78,8 +78,8 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
     remoteInstances: stableListeners,
     /** Inbound routes take part in the graceful shutdown of a pod. */
     gracefulTermination: stableListeners,
-    /** A sidecar marks the requests that its application has refused, and TCP proxies pause between attempts. */
-    retryListeners: stableListeners && build.retries === true,
+    /** A sidecar marks refused requests, which needs CEL in format strings, and TCP proxies pause between attempts. */
+    retryListeners: stableListeners && build.retries === true && since(1, 36),
     /** A sidecar can admit plaintext, for audit mode and port exceptions. */
     plaintextPorts: stableListeners,
     /** Ingress and API gateways detect the client's address, also without a `ClientAddress` setting. */
