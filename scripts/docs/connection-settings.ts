@@ -110,9 +110,10 @@ const RETRIES = `## When the next hop fails
 | An instance or gateway drops all packets | The caller retries after 3 s, or ${time(REPLACEABLE.http2.connectTimeoutMs)} for HTTP/2. Requests on its open connections wait until those [close](#dead-peers) | The caller retries after 3 s |
 
 - A call has four attempts. With zones or failover targets, a request has eight, and moves on to the next of them after every second attempt.
-- The only healthy instance of a service without failover gets the whole connect timeout of 5 s. So does every instance if you configure another timeout.
+  A route with its own retry conditions uses its own number, and moves on only after ejections.
+- The only healthy instance of a service without failover gets the whole connect timeout of 5 s. Any other timeout that you configure applies to every instance.
 - Concurrent retries are limited to the number of running requests, but at least 1,000. Within a datacenter, that needs defaults \`0.6\`.
-- A terminating gateway retries the other instances of a service itself.
+- A terminating gateway retries the other instances of a service itself, a safe request also after a reset. It marks no refusal, so a failover waits for an ejection.
 - A sidecar marks refusals if 0.6.0 or later has started it, except in a pod that [tries loopback before its IP](applications.md#listeners-on-loopback), or with an escape hatch for its listener.`
 
 const DEAD_PEERS = `## Dead peers
