@@ -173,7 +173,8 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
       'prioritizeByLocality.mode':
         '`failover` makes callers prefer instances in their own zone, then in their own region. `none` turns that off. Overrides ProxyDefaults.',
       ...under('loadBalancer', {
-        policy: '`round_robin` (default), `random`, `least_request`, `ring_hash` or `maglev`.',
+        policy:
+          '`round_robin`, `random`, `least_request`, `ring_hash` or `maglev`. See [the default](../guides/traffic-management.md#load-balancing).',
         'ringHashConfig.minimumRingSize': 'The minimum ring size for `ring_hash`. Default 1024.',
         'ringHashConfig.maximumRingSize': 'The maximum ring size for `ring_hash`. Default and limit 8,388,608.',
         'leastRequestConfig.choiceCount': 'The number of instances that `least_request` compares, from 2 to 10,000.',
