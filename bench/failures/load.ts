@@ -16,8 +16,8 @@ export interface Flow {
   readonly id: string
   readonly host: string
   readonly kind: Kind
-  /** The warm-up lasts until this many applications have responded. */
-  readonly instances: number
+  /** The warm-up lasts until these applications have responded. */
+  readonly instances: readonly string[]
 }
 
 /** The work of one load generator. */
@@ -58,12 +58,12 @@ async function attempt(caller: Caller, id: string): Promise<{ readonly name?: st
 /** Returns a flow's clients, once each has succeeded and all instances have responded. */
 async function warmUp({ id, host, kind, instances }: Flow): Promise<readonly Caller[]> {
   const callers = Array.from({ length: clients }, () => callerOf(host, kind))
-  const names = new Set<string>()
-  for (let succeeded = 0; succeeded < clients || names.size < instances; ) {
+  const missing = new Set(instances)
+  for (let succeeded = 0; succeeded < clients || missing.size > 0; ) {
     // A pooled TCP connection stays with its instance, so only further clients can reach the others.
     const { name, error } = await attempt(callers[succeeded] ?? callerOf(host, kind), 'warm-up')
     if (name === undefined) process.stdout.write(`${id}: ${error}\n`)
-    else names.add(name)
+    else missing.delete(name)
     if (name !== undefined) succeeded++
     if (name === undefined || succeeded > 4 * clients) await sleep(WARM_UP_PAUSE_MS)
   }

@@ -73,7 +73,7 @@ export async function play(world: World, name: string, event: FailureEvent, opti
   const flows = paths.flatMap((path) =>
     kinds.map((kind): Flow & { path: Path } => ({
       ...{ id: `${name}/${path}/${kind.name}`, path, kind, host: world.addressOf(path) },
-      instances: world.pods[path === 'gateway' ? edgeTarget : path].length,
+      instances: world.pods[path === 'gateway' ? edgeTarget : path].map(({ ip }) => ip),
     })),
   )
   writeFileSync(world.arrivalsFile, '')

@@ -195,7 +195,7 @@ export class World {
   /** Routes the API gateway to a Service, and undoes the previous event: no proxy may remember its failures. */
   async reset(edgeTarget: Target): Promise<void> {
     const { number } = SERVICES[edgeTarget]
-    const Namespace = namespaceOf(number)
+    const Namespace = namespaceOf(CALLER)
     const Listeners = KINDS.map(({ name, port, protocol }) => ({
       ...{ Name: name, Port: port },
       Protocol: protocol === 'tcp' ? 'TCP' : 'HTTP',
