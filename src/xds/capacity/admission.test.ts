@@ -60,12 +60,16 @@ test('the capacity follows the memory, but falls below the earlier limit only wi
   assert.equal(deriveStreamLimits(0, 1024 ** 3).streams, 5_000)
 })
 
-test('a full server still admits a gateway, and never moves one or a proxy of its own agent', () => {
+test('a full server still admits a gateway, moves one only to stop, and never moves a proxy of its own agent', () => {
   const { clock, admission, admit } = server(2)
   const web = admit('web')
   admit('local', 'connect-proxy', 's1')
   assert.throws(() => admit('api'), EXHAUSTED)
-  admit('edge', 'api-gateway')
+  const edge = admit('edge', 'api-gateway')
+  assert.deepEqual(
+    admission.movable({ withGateways: true }).map(({ call }) => call),
+    [web, edge],
+  )
   assert.deepEqual(
     admission.movable().map(({ call }) => call === web),
     [true],
