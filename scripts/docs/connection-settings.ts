@@ -123,6 +123,7 @@ TCP keepalive detects a dead peer on an idle connection. While data is unacknowl
 | Connection | Socket option | Closed after |
 |---|---|---|
 | HTTP/2 and gRPC | \`TCP_USER_TIMEOUT\` | ${time(HTTP2_USER_TIMEOUT_MS)}. With defaults \`0.6\`, ${time(REPLACEABLE.http2.userTimeoutMs)} if another instance can take the calls; the keepalive is then ${probes(REPLACEABLE.http2.keepalive)} |
+| To the xDS server, with a bootstrap of 0.6 or later | \`TCP_USER_TIMEOUT\` | As long as its keepalive takes |
 | Others, on Linux 6.15 or later | \`TCP_RTO_MAX_MS\` | About 22 s |
 | Others, on older kernels or with \`hanse connect envoy -bootstrap\` | None | About 15 minutes, as without the mesh |
 

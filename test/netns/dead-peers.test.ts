@@ -9,6 +9,10 @@ test('sidecars close the connections of a dead peer, and keep those of a slow on
   context.diagnostic(await runScenario('dead-peers-scenario.ts', context.signal))
 })
 
+test('Envoy leaves a silent xDS server, and stays through an interruption', async (context) => {
+  context.diagnostic(await runScenario('silent-server-scenario.ts', context.signal))
+})
+
 if (LONG) {
   test('the built-in proxies close the connections of a dead peer, and keep idle and slow ones', async (context) => {
     context.diagnostic(await runScenario('built-in-dead-peers-scenario.ts', context.signal))

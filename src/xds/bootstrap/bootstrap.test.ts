@@ -232,6 +232,18 @@ test('an xDS server with TLS is verified by its SANs, and a hostname is resolved
   assert.match(JSON.stringify(socket.static_resources?.clusters), /"address":\{"pipe":\{"path":"\/run\/grpc.sock"/)
 })
 
+test('Envoy leaves a silent xDS server after 7 seconds, with a socket option only for TCP on Linux', () => {
+  const serverOf = (options: Partial<BootstrapOptions>) =>
+    buildBootstrap({ ...FRONT, ...options }).static_resources?.clusters?.[0]
+  const tcp_keepalive = { keepalive_time: 2, keepalive_interval: 1, keepalive_probes: 5 }
+  assert.deepEqual(serverOf({})?.upstream_connection_options, { tcp_keepalive })
+  assert.deepEqual(serverOf({ linux: '3.0' })?.upstream_bind_config, {
+    socket_options: [{ level: 6, name: 18, int_value: 7_000 }],
+  })
+  assert.equal(serverOf({})?.upstream_bind_config, undefined)
+  assert.equal(serverOf({ linux: '3.0', server: { at: '/run/grpc.sock', token: '' } })?.upstream_bind_config, undefined)
+})
+
 test('deprecated labels can be left out', () => {
   const tags = buildBootstrap({ ...FRONT, omitDeprecatedTags: true }).stats_config?.stats_tags ?? []
   const names = tags.map(({ tag_name: name = '' }) => name)

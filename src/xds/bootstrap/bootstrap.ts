@@ -361,6 +361,7 @@ function serverCluster(options: BootstrapOptions, reports: boolean, sharesConnec
     name: XDS_SERVER_CLUSTER,
     discovery: DISCOVERY,
     protocol: 'grpc',
+    linux: options.linux,
     http: {
       ...(reports && !sharesConnection && CONNECTION_PER_STREAM),
       ...(filters.length > 0 && { http_filters: [...filters, UPSTREAM_CODEC] }),

@@ -2,12 +2,13 @@
  * Static clusters and listeners in Envoy's bootstrap configuration, for the xDS server and the admin interface.
  */
 import { isIP } from 'node:net'
-import type { HostPort } from '#base'
+import { type HostPort, SECOND_MS } from '#base'
+import { resolveEnvoyFeatures } from '#mesh'
 import type { Message } from '../messages.ts'
 import { buildCluster, type ClusterOptions, inlineEndpoints } from '../resources/cluster.ts'
 import { withServerSettings } from '../resources/hop-clusters.ts'
 import { withClientSettings } from '../resources/hop-settings.ts'
-import type { Hop } from '../resources/hops.ts'
+import { HOPS, type Hop } from '../resources/hops.ts'
 import { httpConnectionManager } from '../resources/http-manager.ts'
 import type { Cluster, HttpFilter, Listener, Route } from '../resources/kinds.ts'
 import { buildEnvoyAddress } from '../resources/values.ts'
@@ -18,13 +19,14 @@ export const toEnvoyAddress = ({ host, port }: HostPort): Address => buildEnvoyA
 
 /**
  * Returns a single-endpoint cluster. If the address is a host name, Envoy resolves it with DNS.
+ * Without `linux`, the cluster has no socket options.
  *
  * @param fallback - tried if `address` refuses the connection; both must be IP addresses
  */
 export function singleEndpointCluster(
   hop: Hop,
   address: Address,
-  { discovery, transport_socket, ...options }: ClusterOptions,
+  { discovery, transport_socket, linux, ...options }: ClusterOptions & { readonly linux?: string | undefined },
   fallback?: Address,
 ): Cluster {
   const endpoint = { address, ...(fallback ? { additional_addresses: [{ address: fallback }] } : {}) }
@@ -32,7 +34,19 @@ export function singleEndpointCluster(
   const type = host === undefined || isIP(host) !== 0 ? 'STATIC' : 'STRICT_DNS'
   const load_assignment = inlineEndpoints(options.name, [endpoint])
   const trailing = { ...(transport_socket && { transport_socket }), load_assignment }
-  return withServerSettings(buildCluster(hop, { ...options, discovery: { type, ...discovery } }, trailing))
+  return withServerSettings(
+    buildCluster(hop, { ...options, discovery: { type, ...discovery } }, trailing),
+    resolveEnvoyFeatures({ version: '', linux }),
+    userTimeoutOf(hop),
+  )
+}
+
+/** Unacknowledged data suspends the keepalive probes, so it gets as long as they would take. */
+function userTimeoutOf(hop: Hop) {
+  const { keepalive } = HOPS[hop].server
+  if (!keepalive) return {}
+  const { keepalive_time, keepalive_interval, keepalive_probes } = keepalive
+  return { envoy_tcp_user_timeout_ms: (keepalive_time + keepalive_interval * keepalive_probes) * SECOND_MS }
 }
 
 /** A listener that exposes one path of a local cluster. */

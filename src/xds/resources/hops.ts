@@ -274,7 +274,10 @@ const TABLE = {
     ...LOCAL,
     server: {
       ...LOCAL_SERVER,
-      keepalive: PROBED.keepalive,
+      // Short, because a deny waits meanwhile. At 1% loss, five probes in a row get lost on one of 1,000 idle
+      // connections in a week. The kernel answers them, so a busy server keeps its proxies.
+      keepalive: { keepalive_time: 2, keepalive_interval: 1, keepalive_probes: 5 },
+      limitsRetransmission: true,
       // gRPC servers disconnect clients that ping too often, and a busy server needs time to respond.
       ping: { afterMs: 16_000, timeoutMs: 10_000, isPeriodic: true },
     },
