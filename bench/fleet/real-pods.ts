@@ -116,6 +116,9 @@ export class RealPods {
     for (const service of [CALLER, CALLEE]) fleet.putService(service)
     const [from, to] = [fleet.addPod(CALLER), fleet.addPod(CALLEE)]
     await fleet.write()
+    // Stands in for kube-proxy. In a large mesh, a sidecar passes a denied ClusterIP through, and the call would hang.
+    shell(`iptables -t nat -A PREROUTING -d ${clusterIpOf(CALLEE)} -p tcp --dport 80 \\
+      -j DNAT --to-destination ${to.ip}:${APPLICATION_PORT}`)
     const [{ application: caller, envoy }] = await Promise.all([
       startPod(fleet, from, hanse),
       startPod(fleet, to, hanse),
