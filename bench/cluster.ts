@@ -5,7 +5,8 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { NO_WORSE } from './baseline.ts'
+import { baselineCheckout, checkoutRelease, NO_WORSE } from './baseline.ts'
+import { median } from './child.ts'
 import { compareFleets, type FleetProcess, type FleetSize, runFleet } from './fleet/fleet-process.ts'
 import { type BenchResult, benchResult, type Goal } from './result.ts'
 
@@ -72,6 +73,24 @@ function afterCrash(run: FleetProcess, released: FleetProcess, step: string, eve
   ]
 }
 
+/** Returns the CPU time of the busiest server's main thread in a step, and how long that thread waited for a CPU. */
+function cpuAndWaits(run: FleetProcess, released: FleetProcess, step: string, label: (what: string) => string) {
+  const ofBusiest = (fleet: FleetProcess, name: string) =>
+    median(
+      fleet.figures(step, 'wallS').map((_, turn) => {
+        const of = (server: number, figure: string) => fleet.figures(step, `server${server}.${figure}`)[turn] ?? 0
+        const [busiest = 1] = [1, 2, 3].sort((a, b) => of(b, 'mainCpuS') - of(a, 'mainCpuS'))
+        return of(busiest, name)
+      }),
+    )
+  const result = (what: string, name: string) =>
+    benchResult(label(what), 's', ofBusiest(run, name), ofBusiest(released, name))
+  return [
+    result("CPU time of the busiest server's main thread", 'mainCpuS'),
+    result("that thread's waits for a CPU", 'mainWaitS'),
+  ]
+}
+
 function failedCalls(run: FleetProcess, step: string): BenchResult {
   const failed = Math.max(...run.figures(step, 'failedCalls'))
   return benchResult(`${run.label}, ${step}: failed calls and closed streams`, 'calls', failed, undefined, {
@@ -125,9 +144,38 @@ export async function runEtcd(): Promise<readonly BenchResult[]> {
   return [
     result('memory of the largest of three servers, with its etcd member', 'MiB', 'reports', 'containerMib', NO_WORSE),
     ...afterCrash(run, released, 'restart', 'crash of one server', 0.5),
+    ...cpuAndWaits(run, released, 'restart', (what) => `${run.label}, crash of one server: ${what}; baseline: 0.4.0`),
     result('memory of the largest server after that, with its etcd member', 'MiB', 'restart', 'containerMib', {
       valueAtMost: LIMIT_MIB,
     }),
+  ]
+}
+
+/** One of three servers stops or crashes, and another takes all its proxies, on the own-core clock. Requires HANSE_ETCD. */
+export async function runHandover(): Promise<readonly BenchResult[]> {
+  const checkout = baselineCheckout()
+  const { version } = checkoutRelease(checkout)
+  const size: FleetSize = { pods: 400, services: 200, upstreams: 10 }
+  const { run, released } = await compareFleets(size, '--servers=3 --one-receiver --own-core', {
+    first: ['reports'],
+    alternating: ['stop', 'crash'],
+    baseline: `--checkout=${checkout}`,
+  })
+  const resultsOfLoss = (step: string, event: string, goals: Readonly<Record<string, Goal>> = {}) => {
+    const label = (what: string) => `${run.label}, ${event}: ${what}; baseline: ${version}`
+    const result = (what: string, name: string) =>
+      benchResult(label(`${what}, own core`), 's', run.figure(step, name), released.figure(step, name), goals[name])
+    return [
+      result('median gap', 'medianGapS'),
+      result('longest gap', 'longestGapS'),
+      result('slowest deny', 'denyS'),
+      result('until all proxies have moved', 'servedS'),
+      ...cpuAndWaits(run, released, step, label),
+    ]
+  }
+  return [
+    ...resultsOfLoss('stop', 'planned stop', { medianGapS: { ratioAtMost: 0.15 }, denyS: { ratioAtMost: 0.35 } }),
+    ...resultsOfLoss('crash', 'crash'),
   ]
 }
 

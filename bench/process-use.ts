@@ -18,15 +18,13 @@ export function withChildren(pid: number): readonly number[] {
 
 const sum = (values: readonly number[]) => values.reduce((total, value) => total + value, 0)
 
+/** Returns the fields after the process name, which may contain spaces, and ends at the last parenthesis. */
+const statFields = (stat: string) => stat.replace(/^.*\) /s, '').split(' ')
+const cpuTicks = (fields: readonly string[]) => Number(fields[11]) + Number(fields[12])
+
 /** CPU time of all threads since the start, in microseconds. */
 export function cpuUsOf(pid: number): number {
-  const ticks = withChildren(pid).map((each) => {
-    // The process name may contain spaces; it ends at the last parenthesis.
-    const fields = readFileSync(`/proc/${each}/stat`, 'latin1')
-      .replace(/^.*\) /s, '')
-      .split(' ')
-    return Number(fields[11]) + Number(fields[12])
-  })
+  const ticks = withChildren(pid).map((each) => cpuTicks(statFields(readFileSync(`/proc/${each}/stat`, 'latin1'))))
   return sum(ticks) * TICK_US
 }
 
@@ -34,6 +32,36 @@ export function cpuUsOf(pid: number): number {
 export function scheduledUsOf(pid: number): number {
   const files = readdirSync(`/proc/${pid}/task`).map((task) => `/proc/${pid}/task/${task}/schedstat`)
   return sum(files.map((file) => Number.parseInt(readFileSync(file, 'latin1'), 10))) / 1_000
+}
+
+/** The scheduler's figures for a process's main thread, since its start. */
+export interface MainThread {
+  readonly pid: number
+  readonly cpuMs: number
+  /** The time for which the thread was runnable, but had no CPU. */
+  readonly waitMs: number
+  /** Whether it is running or waiting for a CPU now. */
+  readonly isRunnable: boolean
+  /** The CPU time of all the process's threads, without its children. */
+  readonly processCpuMs: number
+}
+
+/** Returns undefined if the process has exited. */
+export function mainThreadOf(pid: number): MainThread | undefined {
+  const [cpuNs, waitNs] = readProcessFile(pid, 'schedstat').split(' ')
+  const stat = statFields(readProcessFile(pid, 'stat'))
+  if (waitNs === undefined || stat.length === 1) return undefined
+  const processCpuMs = (cpuTicks(stat) * TICK_US) / 1_000
+  return { pid, cpuMs: Number(cpuNs) / 1e6, waitMs: Number(waitNs) / 1e6, isRunnable: stat[0] === 'R', processCpuMs }
+}
+
+/** Reads a file in a process's directory in /proc. The text is empty if the process or the thread has exited. */
+export function readProcessFile(pid: number, file: string): string {
+  try {
+    return readFileSync(`/proc/${pid}/${file}`, 'latin1')
+  } catch {
+    return ''
+  }
 }
 
 /** Anonymous memory (neither file-backed nor shared), in bytes. */

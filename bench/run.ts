@@ -35,6 +35,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   'cluster-events': async () => ({ run: (await import('./cluster.ts')).runEvents }),
   'cluster-rollout': async () => ({ run: (await import('./cluster.ts')).runRollout }),
   'cluster-etcd': async () => ({ run: (await import('./cluster.ts')).runEtcd }),
+  'cluster-handover': async () => ({ run: (await import('./cluster.ts')).runHandover }),
   'cluster-status': async () => ({ run: (await import('./cluster.ts')).runStatus }),
   'cluster-large': async () => ({ run: (await import('./cluster.ts')).runLarge }),
   envoy: () => import('./envoy.ts'),

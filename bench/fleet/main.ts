@@ -9,12 +9,13 @@ import { parseArgs } from 'node:util'
 import { Fleet, inParallel } from '../../test/support/fleet/fleet.ts'
 import { KINDS } from '../../test/support/fleet/resource-pool.ts'
 import { HANSE } from '../../test/support/programs.ts'
-import { baselineRelease } from '../baseline.ts'
+import { baselineRelease, checkoutRelease } from '../baseline.ts'
 import { INSPECTED } from './inspector.ts'
 import { MemoryLimit } from './memory-limit.ts'
 import { type Figures, Meter } from './meter.ts'
 import { RealPods, setUpNetwork } from './real-pods.ts'
 import { crash } from './restart.ts'
+import { ONE_RECEIVER, pinToLastServer, restartLostServers } from './server-loss.ts'
 import { type Scenario, STEPS } from './steps.ts'
 
 const { values, positionals } = parseArgs({
@@ -34,6 +35,9 @@ const { values, positionals } = parseArgs({
     memory: { type: 'string' },
     neighbor: { type: 'string', default: '0' },
     released: { type: 'boolean' },
+    checkout: { type: 'string' },
+    'own-core': { type: 'boolean', default: false },
+    'one-receiver': { type: 'boolean', default: false },
     real: { type: 'boolean' },
     isolated: { type: 'boolean' },
     stdin: { type: 'boolean' },
@@ -58,7 +62,9 @@ if (values.real && !values.isolated) {
 if (values.real) setUpNetwork()
 if (values.profile) mkdirSync(values.profile, { recursive: true })
 
-const baseline = values.released ? baselineRelease() : undefined
+const released = values.released ? baselineRelease() : undefined
+const baseline = values.checkout ? checkoutRelease(values.checkout) : released
+const layout = values['one-receiver'] ? ONE_RECEIVER : undefined
 const program = baseline?.program ?? HANSE
 const limit = values.memory ? new MemoryLimit(Number(values.memory), Number(values.neighbor)) : undefined
 const isInspected = values['live-heap'] || Boolean(values.profile)
@@ -67,7 +73,8 @@ const fleet = new Fleet({
   servers: Number(values.servers),
   ...(values.defaults && { defaults: values.defaults }),
   ...baseline,
-  settings: { ...(values.real && { client_addr: '0.0.0.0' }), ...JSON.parse(values.settings) },
+  ...layout,
+  settings: { ...layout?.settings, ...(values.real && { client_addr: '0.0.0.0' }), ...JSON.parse(values.settings) },
   serverPrefix: [...(limit?.prefix ?? []), ...(isInspected ? INSPECTED : [])],
 })
 const meter = new Meter(fleet, isInspected, values.profile)
@@ -79,12 +86,17 @@ const scenario: Scenario = {
   rounds: Number(values.rounds),
   warmUpRounds: Number(values['warm-up']),
   windowMs: Number(values.window),
+  hasOwnCores: values['own-core'],
+  hasOneReceiver: values['one-receiver'],
   readinessChanges: 0,
+  denies: 0,
   rollingPods: Number(values.rolling),
 }
 
 async function report(step: string, work: () => Promise<Figures | undefined>): Promise<void> {
   const figures = await meter.measure(step, work)
+  // Before the line, which starts the other fleet's turn.
+  if (step === 'stop' || step === 'crash') await restartLostServers(fleet)
   const rounded = Object.entries(figures).map(([name, value]) => [name, Number(value.toPrecision(4))])
   process.stdout.write(`${JSON.stringify({ step, ...Object.fromEntries(rounded) })}\n`)
   for (const [reason, count] of [...fleet.totals.closed].slice(0, 5))
@@ -115,6 +127,7 @@ try {
     await inParallel(fleet.pods, (pod) => fleet.login(pod))
     return undefined
   })
+  if (layout) pinToLastServer(fleet)
   if (values.real) scenario.real = await RealPods.start(fleet, program)
   await report('connect', async () => {
     await fleet.connect([...fleet.pods].slice(0, Number(values.connected ?? values.pods)))

@@ -1,13 +1,14 @@
 /**
  * Measures what a step costs the fleet's server: CPU time, memory, xDS bytes and recomputations.
  */
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import type { Fleet } from '../../test/support/fleet/fleet.ts'
 import type { Program } from '../../test/support/programs.ts'
-import { memoryOf } from '../process-use.ts'
+import { memoryOf, readProcessFile } from '../process-use.ts'
 import { Inspector } from './inspector.ts'
+import { ServerUse } from './server-use.ts'
 
 export const MIB = 2 ** 20
 const MEMORY_POLL_MS = 100
@@ -51,7 +52,7 @@ export class Meter {
   /** The anonymous resident memory of the largest server. */
   get memoryMib(): number {
     const sizes = this.#fleet.servers.map(({ server }) => {
-      const status = server?.running ? readFileSync(`/proc/${server.pid}/status`, 'latin1') : ''
+      const status = server?.running ? readProcessFile(server.pid, 'status') : ''
       return Number(/^RssAnon:\s+(\d+)/m.exec(status)?.[1] ?? 0) / 1_024
     })
     return Math.max(...sizes)
@@ -75,13 +76,7 @@ export class Meter {
   }
 
   #read(thread: string, file: string): string {
-    const { pid } = this.server
-    try {
-      return readFileSync(`/proc/${pid}/task/${thread}/${file}`, 'latin1')
-    } catch {
-      // The thread has exited.
-      return ''
-    }
+    return readProcessFile(this.server.pid, `task/${thread}/${file}`)
   }
 
   /** Waits for `minMs`, and further until the server's main thread is idle and sends nothing. */
@@ -105,7 +100,9 @@ export class Meter {
     if (this.#profiles) await inspector?.startProfile()
     const [cpuMs, bytes, startMs] = [this.cpuMs, totals.bytes, performance.now()]
     let peakMib = this.memoryMib
+    const use = new ServerUse(this.#fleet)
     const poll = setInterval(() => {
+      use.sample()
       if (this.#fleet.datacenter.server?.running) peakMib = Math.max(peakMib, this.memoryMib)
     }, MEMORY_POLL_MS)
     const own = await step().finally(() => clearInterval(poll))
@@ -117,6 +114,7 @@ export class Meter {
       memoryMib: this.memoryMib,
       peakMib,
       ...(this.#fleet.servers.length > 1 && { containerMib: this.#containerMib }),
+      ...use.figures(),
     }
     if (inspector === undefined) return figures
     if (this.#profiles) await inspector.saveProfile(join(this.#profiles, name))

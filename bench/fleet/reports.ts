@@ -28,7 +28,7 @@ export class Reports {
       (service) => new EnvoyReport(numbers(BUSY_UPSTREAMS).map((at) => serviceName((service + at + 1) % services))),
     )
     const tickMs = TRAFFIC_REPORT_INTERVAL_MS / TICKS
-    const currentTick = () => Math.floor(performance.now() / tickMs)
+    const currentTick = () => Math.floor(fleet.clock.nowMs() / tickMs)
     let [last, turn] = [currentTick(), 0]
     this.#timer = setInterval(() => {
       // A busy process fires its timers late. Real Envoys would not report less often for that.

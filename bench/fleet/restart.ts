@@ -17,7 +17,8 @@ const CHANGES_AFTER_MS = 1_000
 const QUIET_RESPONSES = 10
 const SURVEY_MS = 500
 
-interface Scenario {
+/** The fleet, and who may call whom in it. */
+export interface DenyScenario {
   readonly fleet: Fleet
   readonly services: number
   readonly upstreams: number | 'all'
@@ -26,7 +27,7 @@ interface Scenario {
 const podsOf = ({ pods }: Fleet, services: readonly number[]) =>
   [...pods].filter(({ service, envoy }) => envoy && services.includes(service))
 
-const callersOf = ({ services, upstreams }: Scenario, service: number) =>
+const callersOf = ({ services, upstreams }: DenyScenario, service: number) =>
   numbers(upstreams === 'all' ? services - 1 : upstreams).map((at) => (service + services - at - 1) % services)
 
 /** Waits until each pod's Envoy has received a resource that contains a text. */
@@ -37,15 +38,23 @@ export async function received(pods: readonly FleetPod[], kinds: readonly Kind[]
   }
 }
 
-/** Denies a service's first caller. The same write names two callers that do not exist, by which it is recognized. */
-async function deny(scenario: Scenario, service: number): Promise<void> {
+/** Denies a service's first caller. The same write names two callers that do not exist, after `marker`, by which it is recognized. */
+export async function writeDeny(scenario: DenyScenario, service: number, marker: string): Promise<void> {
   const { fleet, upstreams } = scenario
   const [denied = '', ...others] = callersOf(scenario, service).map(serviceName)
-  const marker = `marker${fleet.pods.size}`
   const allowed = upstreams === 'all' ? [] : [...others, `team0_${marker}`]
   const write = () => fleet.setIntentions(serviceName(service), allowed, [denied, `team1_${marker}`])
   await eventually('the deny is written', write, WAIT)
-  await received(podsOf(fleet, [service]), ['listeners', 'extensionConfigs', 'routes'], marker)
+}
+
+/** Waits until all of a service's proxies have the deny with this marker. */
+export const receivedDeny = (fleet: Fleet, service: number, marker: string): Promise<void> =>
+  received(podsOf(fleet, [service]), ['listeners', 'extensionConfigs', 'routes'], marker)
+
+async function deny(scenario: DenyScenario, service: number): Promise<void> {
+  const marker = `marker${scenario.fleet.pods.size}`
+  await writeDeny(scenario, service, marker)
+  await receivedDeny(scenario.fleet, service, marker)
 }
 
 async function allCurrent({ totals, datacenter, pods }: Fleet): Promise<void> {
@@ -61,7 +70,7 @@ async function allCurrent({ totals, datacenter, pods }: Fleet): Promise<void> {
 }
 
 /** The changes concern proxies that have lost their server. `currentS` counts from the crash, the others from the writes. */
-export async function restart(scenario: Scenario, lost: readonly FleetPod[]): Promise<Figures> {
+export async function restart(scenario: DenyScenario, lost: readonly FleetPod[]): Promise<Figures> {
   const { fleet } = scenario
   const crashMs = performance.now()
   await eventually('a server accepts writes', () => fleet.put('/v1/kv/restarted', { crashMs }), WAIT)

@@ -12,6 +12,7 @@ import type { Figures, Meter } from './meter.ts'
 import type { RealPods } from './real-pods.ts'
 import { Reports } from './reports.ts'
 import { received, restart, returnProxies } from './restart.ts'
+import { loseServer } from './server-loss.ts'
 
 /** A Deployment replaces a quarter of its pods at a time. */
 const ROLL_WAVES = 4
@@ -34,7 +35,11 @@ export interface Scenario {
   /** A change is measured for at least this long. */
   readonly windowMs: number
   readonly rollingPods: number
+  /** Whether `stop` and `crash` use the own-core clock. */
+  readonly hasOwnCores: boolean
+  readonly hasOneReceiver: boolean
   readinessChanges: number
+  denies: number
   reports?: Reports
   real?: RealPods
   /** The pods of the server that crashed last. */
@@ -307,6 +312,8 @@ export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<Figu
   deny,
   restart: afterCrash,
   upgrade: afterCrash,
+  stop: (scenario) => loseServer(scenario, 'SIGTERM'),
+  crash: (scenario) => loseServer(scenario, 'SIGKILL'),
   status,
   entries,
   edit,

@@ -16,6 +16,7 @@ import { eventually } from '../eventually.ts'
 import { TestBed } from '../federation.ts'
 import { makeInvited } from '../invited.ts'
 import { POD_METHOD, POD_RULE, tokenReviewer } from '../pod-logins.ts'
+import { REAL_TIME } from './envoy-clock.ts'
 import { ResourcePool } from './resource-pool.ts'
 import { SimulatedEnvoy, XdsTotals } from './simulated-envoy.ts'
 
@@ -30,6 +31,8 @@ export interface FleetOptions {
   /** The generation of defaults; by default the newest. */
   readonly defaults?: string
   readonly settings?: Readonly<Record<string, unknown>>
+  /** Further settings for the first server. */
+  readonly firstServerSettings?: Readonly<Record<string, unknown>>
   readonly serverPrefix?: readonly string[]
   readonly podsPerNode?: number
   /** Several servers use managed etcd, and need HANSE_ETCD. */
@@ -47,8 +50,8 @@ export interface FleetPod extends WorkloadPod {
   /** The ID of the pod's sidecar, if a controller process has registered it. */
   proxyId?: string
   token?: string
-  /** Makes the pod's new connections go to one server. */
-  grpcPort?: number | undefined
+  /** Makes the pod's new connections go to one server, or chooses the server of each. */
+  grpcPort?: number | (() => number) | undefined
   envoy?: SimulatedEnvoy
 }
 
@@ -113,6 +116,8 @@ export class Fleet {
   readonly servers: Datacenter[] = []
   reviewer!: Awaited<ReturnType<typeof tokenReviewer>>
   readonly grpcPorts: number[] = []
+  /** The time of the pods' Envoys. */
+  clock = REAL_TIME
   readonly #options: FleetOptions
   readonly #cleanups: (() => void)[] = []
   #createdPods = 0
@@ -137,7 +142,7 @@ export class Fleet {
   }
 
   async #addServer(): Promise<void> {
-    const { defaults, program, serverPrefix, settings, servers = 1, invitation } = this.#options
+    const { defaults, program, serverPrefix, settings, firstServerSettings, servers = 1, invitation } = this.#options
     const [http = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc_tls = 0, client_port, peer_port] =
       await findFreePorts(7)
     const ports = { http, dns: -1, server, serf_lan, serf_wan, grpc_tls }
@@ -172,6 +177,7 @@ export class Fleet {
           store: { etcd: { binary: etcdBinary(), client_port, peer_port } },
         }),
         ...settings,
+        ...(this.servers.length === 0 && firstServerSettings),
       },
     })
     this.servers.push(made)
@@ -270,8 +276,10 @@ export class Fleet {
     const target = {
       // Like kube-proxy, picks a server for each connection.
       get port() {
+        if (typeof pod.grpcPort === 'function') return pod.grpcPort()
         return pod.grpcPort ?? ports[randomInt(ports.length)]!
       },
+      clock: () => this.clock,
       localAddress: pod.localAddress,
       metadata,
     }

@@ -7,12 +7,15 @@ import { type ClientHttp2Session, type ClientHttp2Stream, connect, type Incoming
 import { connect as connectTcp, type Socket } from 'node:net'
 import { connect as connectTls, createSecureContext } from 'node:tls'
 import { errorMessageOf } from '#base'
+import { type EnvoyClock, REAL_TIME } from './envoy-clock.ts'
 
 const LOOPBACK = '127.0.0.1'
 const ignore = () => undefined
 const HEADER_BYTES = 5
 /** The timeout in the bootstrap of every release, which includes the TLS handshake. */
 const CONNECT_TIMEOUT_MS = 1_000
+/** The kernel repeats a dropped SYN after a second of real time. */
+const SYN_REPEATED_MS = 990
 /** Envoy's default flow control windows. */
 const STREAM_WINDOW_BYTES = 16 * 2 ** 20
 const CONNECTION_WINDOW_BYTES = 24 * 2 ** 20
@@ -35,6 +38,8 @@ export interface GrpcTarget {
   /** Each pod has its own address, because the server limits connections by client. */
   readonly localAddress: string
   readonly metadata: Readonly<Record<string, string>>
+  /** Returns the client's current clock; by default real time. */
+  readonly clock?: () => EnvoyClock
 }
 
 export interface GrpcListener {
@@ -44,20 +49,27 @@ export interface GrpcListener {
 }
 
 /** TLS and HTTP/2 are set up only when needed, so that the attempts of thousands of waiting Envoys cost little. */
-async function openSession(tcp: Socket): Promise<ClientHttp2Session> {
+async function openSession(tcp: Socket, clock: EnvoyClock): Promise<ClientHttp2Session> {
   const failed = once(tcp, 'close').then(() => Promise.reject(CLOSED))
-  const timer = setTimeout(() => tcp.destroy(TIMED_OUT), CONNECT_TIMEOUT_MS)
+  const { promise: timedOut, reject } = Promise.withResolvers<never>()
+  const cancel = clock.after(CONNECT_TIMEOUT_MS, () => reject(TIMED_OUT))
+  const startMs = performance.now()
   try {
-    await Promise.race([once(tcp, 'connect'), failed])
+    await Promise.race([once(tcp, 'connect'), failed, timedOut])
+    // On a slower clock, the second SYN arrives before the timeout, where a real Envoy's would not.
+    if (performance.now() - startMs > SYN_REPEATED_MS) {
+      tcp.destroy()
+      await timedOut
+    }
     // The streams report later errors.
     const tls = connectTls({ socket: tcp, ...TLS }).on('error', ignore)
-    await Promise.race([once(tls, 'secureConnect'), failed])
+    await Promise.race([once(tls, 'secureConnect'), failed, timedOut])
     const settings = { initialWindowSize: STREAM_WINDOW_BYTES }
     const session = connect('https://localhost', { createConnection: () => tls, settings }).on('error', ignore)
     session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
     return session
   } finally {
-    clearTimeout(timer)
+    cancel()
   }
 }
 
@@ -104,7 +116,7 @@ export class GrpcStream {
   #dial(target: GrpcTarget): Promise<ClientHttp2Session> {
     this.#port = target.port
     this.#socket = connectTcp({ host: LOOPBACK, port: this.#port, localAddress: target.localAddress, noDelay: true })
-    return openSession(this.#socket)
+    return openSession(this.#socket, target.clock?.() ?? REAL_TIME)
   }
 
   /** The port of the server that this stream has dialed. */

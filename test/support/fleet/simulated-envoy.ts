@@ -3,6 +3,7 @@
  * reference, ACKs everything, requests listeners once its clusters are warm, and reconnects with its resource versions.
  */
 import { DELTA_ADS_METHOD_PATH } from '#xds'
+import { type EnvoyClock, REAL_TIME } from './envoy-clock.ts'
 import { GrpcStream, type GrpcTarget } from './grpc-stream.ts'
 import { Fields, field, fieldOf, integerField } from './protobuf.ts'
 import { KINDS, type Kind, type Resource, type ResourceName, type ResourcePool, TYPE_URLS } from './resource-pool.ts'
@@ -62,9 +63,12 @@ export class SimulatedEnvoy {
   responses = 0
   /** Why the last stream closed; empty once the next one is open. */
   closeReason = ''
+  /** The total time without a server: from the end of each stream until the first response on a later one. */
+  gapMs = 0
+  #lostAtMs: number | undefined
   readonly #of = Object.fromEntries(KINDS.map((kind) => [kind, new Subscription()])) as Record<Kind, Subscription>
   #stream: GrpcStream | undefined
-  #retry: NodeJS.Timeout | undefined
+  #cancelRetry: (() => void) | undefined
   #backoffMs = BACKOFF_MS.base
   #wantsListeners = false
 
@@ -100,6 +104,11 @@ export class SimulatedEnvoy {
     return this.closeReason || `Envoy waits for ${awaited.slice(0, 5).join(', ')}`
   }
 
+  /** The port of the server that has responded since the last stream closed, if any has. */
+  get servingPort(): number | undefined {
+    return this.responses > 0 && this.#lostAtMs === undefined ? this.#stream?.port : undefined
+  }
+
   get stream(): GrpcStream | undefined {
     return this.#stream
   }
@@ -118,23 +127,29 @@ export class SimulatedEnvoy {
     return field(1, field(1, id), field(3, ...structOf(metadata)), BUILD)
   }
 
-  /**
-   * Closes the connection, as a network failure would. Envoy reconnects after its backoff. It forgets its leafs, because
-   * the server would not respond at all to an Envoy that is up to date.
-   */
-  interrupt(): void {
+  /** Makes the next stream get a response. The server that issued the leafs would send nothing to an Envoy that is up to date. */
+  forgetLeafs(): void {
     for (const { name } of this.resources('secrets')) if (name.text.startsWith('leaf:')) this.#delete(name)
+  }
+
+  /** Closes the connection, as a network failure would. Envoy reconnects after its backoff, and gets a response. */
+  interrupt(): void {
+    this.forgetLeafs()
     this.#stream?.close()
   }
 
   stop(): void {
-    clearTimeout(this.#retry)
+    this.#cancelRetry?.()
     this.#stream?.close()
     this.#stream = undefined
     for (const { resources } of Object.values(this.#of)) {
       for (const resource of resources.values()) this.options.pool.release(resource)
       resources.clear()
     }
+  }
+
+  get #clock(): EnvoyClock {
+    return this.options.target.clock?.() ?? REAL_TIME
   }
 
   #connect(): void {
@@ -153,7 +168,8 @@ export class SimulatedEnvoy {
     const { closed } = this.options.totals
     closed.set(reason, (closed.get(reason) ?? 0) + 1)
     this.closeReason = reason
-    this.#retry = setTimeout(() => this.#connect(), Math.random() * this.#backoffMs)
+    this.#lostAtMs ??= this.#clock.nowMs()
+    this.#cancelRetry = this.#clock.after(Math.random() * this.#backoffMs, () => this.#connect())
     this.#backoffMs = Math.min(2 * this.#backoffMs, BACKOFF_MS.max)
   }
 
@@ -171,6 +187,8 @@ export class SimulatedEnvoy {
     }
     this.#of[kind].isAnswered = true
     this.responses++
+    if (this.#lostAtMs !== undefined) this.gapMs += this.#clock.nowMs() - this.#lostAtMs
+    this.#lostAtMs = undefined
     totals.responses++
     totals.bytes += response.length
     this.#backoffMs = BACKOFF_MS.base
