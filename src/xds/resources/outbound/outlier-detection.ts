@@ -52,10 +52,10 @@ const TOLERATE_BROKEN_PAGE: OutlierDetection = { consecutive_5xx: 20 }
 /** The thresholds where ejections move traffic to another zone or datacenter: Envoy's five count only for 502 to 504. */
 const UNAVAILABLE_FIRST: OutlierDetection = { ...TOLERATE_BROKEN_PAGE, enforcing_consecutive_gateway_failure: ALL }
 
-/** For a `tcp` port, whose cluster may also get the requests of an HTTPRoute. */
-const TWO_CONNECT_FAILURES: OutlierDetection = {
+/** A TCP proxy's retry does not avoid the endpoint that has just failed, unless Envoy has ejected it. */
+const ONE_CONNECT_FAILURE: OutlierDetection = {
   split_external_local_origin_errors: true,
-  consecutive_local_origin_failure: 2,
+  consecutive_local_origin_failure: 1,
 }
 
 /** Whether a load balancer keeps a session on one instance. */
@@ -137,6 +137,7 @@ export function targetOutlierDetection(
   const { Targets, ClusterSet } = cluster
   const { hasInstances, hasSessions, ejectsHalf, isTcp } = options
   const sessions = hasSessions ? TOLERATE_BROKEN_PAGE : undefined
+  const tcp = isTcp ? ONE_CONNECT_FAILURE : undefined
   const configured = configuredOutlierDetection(upstream)
   const isConfigured = Object.keys(configured).length > 0
   return Targets.map((target) => {
@@ -151,15 +152,16 @@ export function targetOutlierDetection(
     if (!canLeave) {
       if (instances)
         return isConfigured ? { ...ALWAYS_EJECT_ONE_HOST, ...configured } : { ...EJECT_REMOTE_INSTANCES, ...sessions }
-      if (remote && !isConfigured) return gatewayOutlierDetection(Endpoints)
+      if (remote && !isConfigured) return { ...gatewayOutlierDetection(Endpoints), ...tcp }
       if (isConfigured) return leavingOneHealthyEndpoint(Endpoints, { ...zoneEjection(target), ...configured })
-      const thresholds = { ...(sessions ?? (target.Tiers && UNAVAILABLE_FIRST)), ...(isTcp && TWO_CONNECT_FAILURES) }
+      const thresholds = { ...(sessions ?? (target.Tiers && UNAVAILABLE_FIRST)), ...tcp }
       return leavingOneHealthyEndpoint(Endpoints, { ...(ejectsHalf ? HALF : zoneEjection(target)), ...thresholds })
     }
     if (isConfigured) return { max_ejection_percent: ALL, ...ALWAYS_EJECT_ONE_HOST, ...configured }
     if (ClusterSet && !remote) return EJECT_UNREACHABLE
     return {
       ...(remote ? leavingDatacenter(instances || healthyCount(Endpoints) > 1) : EJECT_FOR_FAILOVER),
+      ...tcp,
       ...(canReturn && { ...ALSO_FOR_5XX, ...(sessions ?? UNAVAILABLE_FIRST) }),
     }
   })

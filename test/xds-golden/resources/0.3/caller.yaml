@@ -37,12 +37,12 @@ Cluster original-destination:
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_api-0~shop_api.default.dc1.internal.ID.consul:
-  xds: {version: d4f70ea2aac0, bytes: d329459c2a1d}
+  xds: {version: cb969c2dcbaf, bytes: f8ba95f620cf}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -60,12 +60,12 @@ Cluster pod_api-0~shop_api.default.dc1.internal.ID.consul:
   alt_stat_name: pod_api-0~shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 5a06099f2af7, bytes: acb47e007f52}
+  xds: {version: 14857b310923, bytes: 70ddeb26d2d9}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -125,12 +125,12 @@ Cluster pods_20000~shop_db.default.dc1.internal.ID.consul:
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   original_dst_lb_config.upstream_port_override: 20000
 Cluster shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 600d4093f13b, bytes: d74b309c39d5}
+  xds: {version: ec0d6a294326, bytes: a6330c338a7a}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls

@@ -53,12 +53,12 @@ Cluster plaintext:
     use_downstream_protocol_config: {http_protocol_options.enable_trailers: true, http2_protocol_options: {}}
     "@type": HttpProtocolOptions
 Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 5a06099f2af7, bytes: acb47e007f52}
+  xds: {version: 14857b310923, bytes: 70ddeb26d2d9}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -97,12 +97,12 @@ Cluster pods_20000~shop_db.default.dc1.internal.ID.consul:
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   original_dst_lb_config.upstream_port_override: 20000
 Cluster shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 600d4093f13b, bytes: d74b309c39d5}
+  xds: {version: ec0d6a294326, bytes: a6330c338a7a}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls

@@ -3,7 +3,7 @@
 
 effects: []
 Cluster c225dc1c~shop_db.default.dc2.internal.ID.consul:
-  xds: {version: 26404802d40f, bytes: 792baf45005c}
+  xds: {version: 9751a86744cf, bytes: aaf6f0a5d3e8}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -19,7 +19,7 @@ Cluster c225dc1c~shop_db.default.dc2.internal.ID.consul:
     max_ejection_percent: 99
     enforcing_consecutive_5xx: 0
     split_external_local_origin_errors: true
-    consecutive_local_origin_failure: 2
+    consecutive_local_origin_failure: 1
     max_ejection_time: 30s
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
@@ -60,7 +60,7 @@ Cluster failover-target~00~shop_db.default.dc1.internal.ID.consul:
   alt_stat_name: failover-target~00~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 38a4d9ea7d96, bytes: fb19354f68be}
+  xds: {version: 586ec77653bd, bytes: 747151e85d26}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -73,7 +73,7 @@ Cluster failover-target~0~shop_db.default.dc1.internal.ID.consul:
     enforcing_consecutive_5xx: 100
     enforcing_consecutive_gateway_failure: 100
     split_external_local_origin_errors: true
-    consecutive_local_origin_failure: 2
+    consecutive_local_origin_failure: 1
     max_ejection_time: 60s
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}, {level: "6", name: "7", int_value: "1"}]
   transport_socket:
@@ -92,7 +92,7 @@ Cluster failover-target~0~shop_db.default.dc1.internal.ID.consul:
   alt_stat_name: failover-target~0~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~1~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 9935bafb67c3, bytes: 9522bfedfe25}
+  xds: {version: 7236d8182087, bytes: 78fddfbb4b75}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -110,7 +110,7 @@ Cluster failover-target~1~shop_db.default.dc1.internal.ID.consul:
     enforcing_consecutive_5xx: 100
     enforcing_consecutive_gateway_failure: 100
     split_external_local_origin_errors: true
-    consecutive_local_origin_failure: 2
+    consecutive_local_origin_failure: 1
     max_ejection_time: 60s
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
@@ -129,7 +129,7 @@ Cluster failover-target~1~shop_db.default.dc1.internal.ID.consul:
   alt_stat_name: failover-target~1~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
-  xds: {version: 89425f5a6d0f, bytes: 754bd6af7c48}
+  xds: {version: c60fd11c1f81, bytes: 5651995c2ad4}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -145,7 +145,7 @@ Cluster pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
     max_ejection_percent: 99
     enforcing_consecutive_5xx: 0
     split_external_local_origin_errors: true
-    consecutive_local_origin_failure: 2
+    consecutive_local_origin_failure: 1
     max_ejection_time: 30s
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:

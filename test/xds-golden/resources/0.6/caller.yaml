@@ -44,7 +44,7 @@ Cluster original-destination:
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_api-0~shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 28fb1a32c4ea, bytes: 93fcf6be71cf}
+  xds: {version: 5461c15af775, bytes: 65561ea644ba}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -54,7 +54,7 @@ Cluster pod_api-0~shop_api.default.dc1.internal.ID.consul:
     max_requests: 2147483647
     max_retries: 2147483647
     retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
-  outlier_detection: {max_ejection_percent: 50, split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
+  outlier_detection: {max_ejection_percent: 50, split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -72,7 +72,7 @@ Cluster pod_api-0~shop_api.default.dc1.internal.ID.consul:
   alt_stat_name: pod_api-0~shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: a3105f8cf2c6, bytes: 1ecb84994d18}
+  xds: {version: e155b82dcdda, bytes: b95c6f18e49c}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -82,7 +82,7 @@ Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
     max_requests: 2147483647
     max_retries: 2147483647
     retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
-  outlier_detection: {max_ejection_percent: 50, split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
+  outlier_detection: {max_ejection_percent: 50, split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -174,7 +174,7 @@ Cluster restored_addresses:
   upstream_bind_config.socket_options: [{level: "1", name: "12", int_value: "3"}]
   ignore_health_on_host_removal: true
 Cluster shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 689b612e6ef7, bytes: d12e236bcf79}
+  xds: {version: 5db2b0b52a19, bytes: c12912a762c4}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -184,7 +184,7 @@ Cluster shop_db.default.dc1.internal.ID.consul:
     max_requests: 2147483647
     max_retries: 2147483647
     retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
-  outlier_detection: {max_ejection_percent: 50, split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
+  outlier_detection: {max_ejection_percent: 50, split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls

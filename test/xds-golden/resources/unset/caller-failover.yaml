@@ -3,7 +3,7 @@
 
 effects: []
 Cluster c225dc1c~shop_db.default.dc2.internal.ID.consul:
-  xds: {version: 79a7fe4e715f, bytes: a841cd83ae43}
+  xds: {version: 64bbd82cb985, bytes: 24cbd0d79e11}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -19,7 +19,7 @@ Cluster c225dc1c~shop_db.default.dc2.internal.ID.consul:
     max_ejection_percent: 99
     enforcing_consecutive_5xx: 0
     split_external_local_origin_errors: true
-    consecutive_local_origin_failure: 2
+    consecutive_local_origin_failure: 1
     max_ejection_time: 30s
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
@@ -58,7 +58,7 @@ Cluster failover-target~00~shop_db.default.dc1.internal.ID.consul:
   alt_stat_name: failover-target~00~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: bf6791107b0e, bytes: a709c86f6cc6}
+  xds: {version: 74a2f24590d2, bytes: 1e4fed791a2f}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -71,7 +71,7 @@ Cluster failover-target~0~shop_db.default.dc1.internal.ID.consul:
     enforcing_consecutive_5xx: 100
     enforcing_consecutive_gateway_failure: 100
     split_external_local_origin_errors: true
-    consecutive_local_origin_failure: 2
+    consecutive_local_origin_failure: 1
     max_ejection_time: 60s
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}, {level: "6", name: "7", int_value: "1"}]
   transport_socket:
@@ -89,7 +89,7 @@ Cluster failover-target~0~shop_db.default.dc1.internal.ID.consul:
   alt_stat_name: failover-target~0~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~1~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: a5e51e985e35, bytes: fb778bb0b587}
+  xds: {version: 0d943a8ed5e2, bytes: ddbe4e0574c4}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -107,7 +107,7 @@ Cluster failover-target~1~shop_db.default.dc1.internal.ID.consul:
     enforcing_consecutive_5xx: 100
     enforcing_consecutive_gateway_failure: 100
     split_external_local_origin_errors: true
-    consecutive_local_origin_failure: 2
+    consecutive_local_origin_failure: 1
     max_ejection_time: 60s
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
@@ -125,7 +125,7 @@ Cluster failover-target~1~shop_db.default.dc1.internal.ID.consul:
   alt_stat_name: failover-target~1~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
-  xds: {version: d0926a45f865, bytes: d146f1f722be}
+  xds: {version: 75630d4e7361, bytes: eb014b7435a1}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -141,7 +141,7 @@ Cluster pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
     max_ejection_percent: 99
     enforcing_consecutive_5xx: 0
     split_external_local_origin_errors: true
-    consecutive_local_origin_failure: 2
+    consecutive_local_origin_failure: 1
     max_ejection_time: 30s
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:

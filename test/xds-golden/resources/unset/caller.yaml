@@ -10,12 +10,12 @@ Cluster original-destination:
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_api-0~shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 550d452d978e, bytes: eee5b6a32ca6}
+  xds: {version: 942a62a72f9f, bytes: fa4620b38c0f}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -32,12 +32,12 @@ Cluster pod_api-0~shop_api.default.dc1.internal.ID.consul:
   alt_stat_name: pod_api-0~shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: a1837dc0445e, bytes: fb944a40fae2}
+  xds: {version: 52cd11a9d2f8, bytes: be6e877615d9}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -54,12 +54,12 @@ Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
   alt_stat_name: pod_db-0~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 14307ea72e62, bytes: 5dc1b8424212}
+  xds: {version: 9a775dd5ee6d, bytes: 76a6ae704104}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -76,12 +76,12 @@ Cluster shop_api.default.dc1.internal.ID.consul:
   alt_stat_name: shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 2ce73956cd4e, bytes: 9dd8c87da66f}
+  xds: {version: d98aef47d1c8, bytes: 2cf971974c8f}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls

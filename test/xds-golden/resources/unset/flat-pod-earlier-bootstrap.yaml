@@ -6,7 +6,7 @@ Cluster api.default.dc1.internal.ID.consul:
   xds: {version: 4adbd5160c46, bytes: 55cdd3fa7eae}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection transport_socket common_lb_config alt_stat_name upstream_connection_options typed_extension_protocol_options
 Cluster db.default.dc1.internal.ID.consul:
-  xds: {version: 5f0e69f3e708, bytes: 86de6d064365}
+  xds: {version: 52d38f69793b, bytes: a59e19b9ed84}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection transport_socket common_lb_config alt_stat_name upstream_connection_options
 Cluster held_checks: absent
 Cluster lane:1:dc1/*:db: absent
@@ -40,7 +40,7 @@ Cluster original-destination:
   xds: {version: 02b4db9e81b4, bytes: 3f09a39dd2ef}
   same: type connect_timeout lb_policy circuit_breakers upstream_connection_options
 Cluster web.default.dc1.internal.ID.consul:
-  xds: {version: f1f07fae2f64, bytes: d249035f48f3}
+  xds: {version: 9e00cb5b559d, bytes: 6aeb90a648a8}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection transport_socket common_lb_config alt_stat_name upstream_connection_options
 Listener lanes:tcp:local_app: absent
 Listener mesh_gateways: absent

@@ -23,7 +23,7 @@ Cluster api.default.dc1.internal.ID.consul:
       sni: api.default.dc1.internal.ID.consul
       "@type": UpstreamTlsContext
 Cluster db.default.dc1.internal.ID.consul:
-  xds: {version: 50a2d7e19964, bytes: 3842529c7450}
+  xds: {version: fcf20c4c41f8, bytes: 14f76a0a2ab7}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection upstream_bind_config common_lb_config alt_stat_name upstream_connection_options
   transport_socket:
     name: tls
@@ -261,7 +261,7 @@ Cluster local_app:
     explicit_http_config.http_protocol_options.enable_trailers: true
     "@type": HttpProtocolOptions
 Cluster web.default.dc1.internal.ID.consul:
-  xds: {version: 6b66d9354767, bytes: 33d5ca04e96d}
+  xds: {version: 44da5f9e4181, bytes: 61815189dbd5}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection upstream_bind_config common_lb_config alt_stat_name upstream_connection_options
   transport_socket:
     name: tls

@@ -28,12 +28,12 @@ Cluster api.default.dc1.internal.ID.consul:
     explicit_http_config.http_protocol_options.enable_trailers: true
     "@type": HttpProtocolOptions
 Cluster db.default.dc1.internal.ID.consul:
-  xds: {version: ef96eebe11bd, bytes: 02b58298392d}
+  xds: {version: ba1061c25c56, bytes: e09ac172697e}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -186,12 +186,12 @@ Cluster original-destination:
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster web.default.dc1.internal.ID.consul:
-  xds: {version: ddf6850aa26b, bytes: 5737762b74f4}
+  xds: {version: 1eef15088351, bytes: 59d9a5de2f7b}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls

@@ -3,12 +3,12 @@
 
 effects: []
 Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: f8bd1327a1d2, bytes: 1ab45cf9affa}
+  xds: {version: 972aa6739b1f, bytes: 0bebcef5ebc1}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -25,12 +25,12 @@ Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
   alt_stat_name: pod_db-0~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 2dc4a5ca2c9b, bytes: 909d7075e024}
+  xds: {version: 532b2b303246, bytes: e880daec2c54}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 2}
+  outlier_detection: {split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
