@@ -98,6 +98,7 @@ before(async () => {
     await write('service-defaults', name, { Protocol: name === 'streams' ? 'http2' : 'http' })
   const HashPolicies = [{ Field: 'header', FieldValue: 'x-user' }]
   await write('service-resolver', 'sticky', { LoadBalancer: { Policy: 'ring_hash', HashPolicies } })
+  await write('service-resolver', 'streams', { LoadBalancer: { Policy: 'round_robin' } })
   await write('service-resolver', 'local', { Failover: { '*': { Service: 'spare' } } })
   for (const name of SERVICES) upstreams.set(name, free.pop()!)
   const Upstreams = [...upstreams].map(([DestinationName, LocalBindPort]) => ({ DestinationName, LocalBindPort }))

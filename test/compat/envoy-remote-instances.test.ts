@@ -41,8 +41,15 @@ const put = ({ client }: Datacenter, path: string, body?: object) => client.expe
 const extraStats = ['*.init_fetch_timeout', '*.upstream_cx_max_duration_reached']
 const start = (datacenter: Datacenter, id: string, more: object = {}) =>
   startEnvoy(bed.programs, { folder: bed.root, datacenter, id, extraStats, ...more })
+/** Only round robin gives the exact shares that show which instances Envoy knows. */
 const writeResolver = (more: object = {}) =>
-  put(dc1, 'config', { Kind: 'service-resolver', Name: 'api', Failover: { '*': { Datacenters: ['dc2'] } }, ...more })
+  put(dc1, 'config', {
+    Kind: 'service-resolver',
+    Name: 'api',
+    Failover: { '*': { Datacenters: ['dc2'] } },
+    LoadBalancer: { Policy: 'round_robin' },
+    ...more,
+  })
 
 async function startDatacenter(name: string, more: object = {}): Promise<Datacenter> {
   const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
