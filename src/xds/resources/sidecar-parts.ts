@@ -55,6 +55,8 @@ export interface ClusterDestinations extends Pick<ResolvedCluster, 'Name'> {
 export interface ClusterUse {
   /** The upstream whose settings apply: the first that routes to the cluster. It may be a route's backend. */
   readonly owner: ResolvedUpstream
+  /** Whether a Gateway API route sends it requests, whatever the port's protocol is. */
+  readonly isRouted: boolean
   /** Whether a Gateway API route retries the cluster's requests. */
   readonly isRetried: boolean
   /** The upstreams that route to the cluster, without the backends of routes. */

@@ -53,12 +53,14 @@ export function clusterUses(
   routes = upstreams.flatMap(({ Routing }) => Routing?.Table.Routes ?? []),
 ): ReadonlyMap<string, ClusterUse> {
   const retried = new Set(routes.flatMap(({ Retry, Backends }) => (Retry ? Backends.map((each) => each.Upstream) : [])))
+  const routed = new Set(routes.flatMap(({ Backends }) => Backends.map((each) => each.Upstream)))
   const uses = new Map<string, ClusterUse>()
   for (const [index, upstream] of withRouteBackends(upstreams).entries()) {
     for (const name of Object.values(upstream.ClusterOfNode)) {
       const known = uses.get(name)
       uses.set(name, {
         owner: known?.owner ?? upstream,
+        isRouted: known?.isRouted || routed.has(upstream.ID),
         isRetried: known?.isRetried || retried.has(upstream.ID),
         upstreams: [...(known?.upstreams ?? []), ...(index < upstreams.length ? [upstream] : [])],
       })
@@ -71,11 +73,12 @@ export function clusterUses(
 export function renderUpstreamCluster(
   caller: Caller,
   cluster: ResolvedCluster,
-  { owner, isRetried }: ClusterUse,
+  use: ClusterUse,
   context: RenderContext,
 ): Cluster[] {
+  const { owner, isRetried } = use
   const [node = ''] = Object.entries(owner.ClusterOfNode).find(([, name]) => name === cluster.Name) ?? []
-  return clustersOf(caller, cluster, owner, owner.Chain.Nodes?.[node]?.LoadBalancer ?? null, context).map((each) => {
+  return clustersOf(caller, cluster, use, owner.Chain.Nodes?.[node]?.LoadBalancer ?? null, context).map((each) => {
     if (!(isRetried || context.defaults?.budgetsRetries) || each.name !== cluster.Name) return each
     const thresholds = [{ ...each.circuit_breakers?.thresholds?.[0], ...RETRY_BUDGET }]
     return { ...each, circuit_breakers: { thresholds } }
@@ -86,7 +89,7 @@ export function renderUpstreamCluster(
 function clustersOf(
   proxyConfig: Caller,
   cluster: ResolvedCluster,
-  upstream: ResolvedUpstream,
+  { owner: upstream, isRouted }: ClusterUse,
   balancer: LoadBalancer | null,
   { envoy, defaults }: RenderContext,
 ): Cluster[] {
@@ -96,7 +99,7 @@ function clustersOf(
     hasInstances,
     hasSessions: isHashed(balancer),
     ejectsHalf: defaults?.leavesSilentPeers,
-    isTcp: !isL7Protocol(upstream.Protocol),
+    isTcp: !isL7Protocol(upstream.Protocol) && !isRouted,
   })
   const { Service, Datacenter, TLS } = proxyConfig
   const thresholds = circuitBreakerThresholds(upstream)
