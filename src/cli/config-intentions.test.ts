@@ -241,15 +241,15 @@ test('on an agent without source datacenter support, the intention for all datac
   assert.match(files.stderr, /with -file: set SourceDatacenter in the files/)
 })
 
-test("with Consul or an earlier release, an entry's Meta stops an edit", async () => {
+test("with Consul or an earlier release, an entry's Meta causes a warning", async () => {
   const Meta = { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc2' }
   const entry = { Kind: 'service-intentions', Name: 'db', Meta, Sources: [{ Name: 'web', Action: 'allow' }] }
   const answers: CannedResponses = {
     'GET /v1/internal/entry-ownership/service-intentions/db': { status: 404, body: '' },
     'GET /v1/config/service-intentions/db': { body: JSON.stringify(entry) },
+    'DELETE /v1/config/service-intentions/db': { body: '{}' },
   }
-  const ran = await runCommand('intention create -deny -source-datacenter dc1 web db'.split(' '), { answers })
-  assert.equal(ran.status, 1)
-  assert.match(ran.stderr, /cluster "dc2".*kubectl get serviceintentions.*block -source-datacenter dc1 web db\n/s)
-  assert.ok(ran.asked.every(({ line }) => line.startsWith('GET')))
+  const ran = await runCommand('config delete -kind service-intentions -name db'.split(' '), { answers })
+  assert.match(ran.stderr, /cluster "dc2".*lasts only if.*block web db\n/s)
+  assert.equal(ran.status, 0, ran.stderr)
 })

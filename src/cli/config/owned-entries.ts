@@ -77,6 +77,8 @@ export async function requireLastingEdit(context: CommandContext, agent: AgentAp
   }
   if (!undone.IsConfirmed && !ownership.RefusesUnchecked) {
     const blocks = (undone.Blocks ?? []).map((each) => `\nTo shut the caller out: hanse intention block ${each}`)
+    // A server that has the route names the resource in the write's own warning.
+    if (!ownership.Edit) context.warn(`Warning: ${undone.Reason}`)
     return context.warn(`Warning: this lasts only if the entry's Kubernetes resource is gone.${blocks.join('')}`)
   }
   const hint = hintFor(context, undone, edit)
