@@ -37,12 +37,15 @@ async function listen(server: TcpServer): Promise<number> {
   return (server.address() as AddressInfo).port
 }
 
-/** Answers with its ID, and with a marker as if it had copied one. A path such as `/500` sets the status. */
+/**
+ * Answers with its ID, and with a marker as if it had copied one. A path such as `/500` sets the status. It keeps no
+ * connection open, because a POST that meets the close of an idle one may have arrived, and rightly fails.
+ */
 function application(id: string): Server {
   const server = createServer(({ url = '' }, response) => {
     record(url, id)
     if (url.startsWith('/crash')) return void server.close().closeAllConnections()
-    response.writeHead(Number(url.slice(1)) || 200, { [REFUSED_HEADER]: 'copied' }).end(id)
+    response.writeHead(Number(url.slice(1)) || 200, { [REFUSED_HEADER]: 'copied', connection: 'close' }).end(id)
   })
   return server
 }

@@ -321,9 +321,10 @@ test("a terminating gateway applies the resolver's timeout and load balancer, to
   const timeouts = (expected: string) =>
     eventually(`the routes have the timeout ${expected}`, async () => {
       const routes = await admin('exit', '/config_dump?resource=dynamic_route_configs')
-      // Each target has a public route, and an untimed one behind its lanes.
-      assert.deepEqual(routes.match(/(?<="timeout": ")[^"]+/g)?.sort(), [expected, expected, '0s', '0s'].sort())
-      assert.deepEqual(routes.match(/(?<="idle_timeout": ")[^"]+/g), ['0s', '0s', '0s', '0s'])
+      // Both targets have public routes for safe and for other methods, and untimed ones behind their lanes.
+      const four = (timeout: string) => Array(4).fill(timeout)
+      assert.deepEqual(routes.match(/(?<="timeout": ")[^"]+/g)?.sort(), [...four(expected), ...four('0s')].sort())
+      assert.deepEqual(routes.match(/(?<="idle_timeout": ")[^"]+/g), [...four('0s'), ...four('0s')])
     })
   await resolve({ RequestTimeout: '50ms' })
   await timeouts('0.050s')
