@@ -8,11 +8,11 @@
 import { isDeepStrictEqual } from 'node:util'
 import { createFileRegistry, fromBinary, fromJson, type JsonValue, toJson } from '@bufbuild/protobuf'
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'
-import { DEFAULT_RETRY, FAILOVER_RETRY } from '#mesh'
+import { DEFAULT_RETRY } from '#mesh'
 import { DESCRIPTORS } from '../definitions/descriptors.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
 import { RETRY_BUDGET } from '../resources/outbound/upstream-limits.ts'
-import { renderForwarding } from '../resources/routes/routes.ts'
+import { DEFAULT_POLICIES } from '../resources/routes/hop-routes.ts'
 import { withoutReadings } from '../resources/testing/readings-fixture.ts'
 import { PASSTHROUGH_CLUSTER } from '../resources/values.ts'
 import { withoutRefusalRetries, withoutServerSettings } from './hop-fixture.ts'
@@ -109,8 +109,6 @@ const isIdentityParser = (value: unknown) =>
   value !== null &&
   'name' in value &&
   value.name === 'envoy.filters.http.header_to_metadata'
-
-const DEFAULT_POLICIES = [DEFAULT_RETRY, FAILOVER_RETRY].map((retry) => renderForwarding({ retry }).retry_policy)
 
 function canonicalize(value: unknown): unknown {
   if (Array.isArray(value))

@@ -15,7 +15,8 @@ import { renderForwarding } from './routes.ts'
 const SAFE_METHOD = { name: ':method', string_match: { safe_regex: { regex: 'GET|HEAD|OPTIONS|TRACE' } } }
 /** Retries only once (RFC 9110 §9.2.2), because a caller's own retry policy multiplies the attempts. */
 const SAFE_RETRY = { retry_on: 'reset', num_retries: 1, retriable_request_headers: [SAFE_METHOD] }
-const DEFAULT_POLICIES = [DEFAULT_RETRY, FAILOVER_RETRY].map((retry) => renderForwarding({ retry }).retry_policy)
+/** The retry policies of routes that configure none. */
+export const DEFAULT_POLICIES = [DEFAULT_RETRY, FAILOVER_RETRY].map((retry) => renderForwarding({ retry }).retry_policy)
 /** An absent header does not match an inverted range either. */
 const REFUSED = [{ name: REFUSED_HEADER, range_match: ALREADY_SENT, invert_match: true }]
 /** The conditions that {@link withRefusalRetries} appends to `retry_on`. */
