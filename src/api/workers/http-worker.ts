@@ -136,8 +136,9 @@ export class HttpWorker {
       return false
     }
     const [before, after] = known.head
-    this.#raw.write(socket, after === undefined ? before : `${before}${Math.round(ageMs)}${after}`, known.body)
+    // Counted first, so that the count includes every response that a client has received.
     this.#generations.used(handle)
+    this.#raw.write(socket, after === undefined ? before : `${before}${Math.round(ageMs)}${after}`, known.body)
     // A small body was copied and can be unpinned now. A large body stays pinned until it has been handed to the
     // kernel.
     if (known.body.length <= MAX_SINGLE_WRITE_BYTES || socket.writableLength === 0) this.#pins.unpin(handle)
