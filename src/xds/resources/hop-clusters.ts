@@ -6,15 +6,8 @@ import type { Defaults } from '#base'
 import { type EnvoyFeatures, isL7Protocol, type ProxyConfig, resolveEnvoyFeatures } from '#mesh'
 import { type Message, packAny } from '../messages.ts'
 import { HTTP_OPTIONS } from './cluster.ts'
-import {
-  HOP_TAG,
-  HOPS,
-  HTTP2_WINDOWS,
-  NO_CIRCUIT_BREAKERS,
-  REPLACEABLE,
-  type ServerSettings,
-  type Tagged,
-} from './hops.ts'
+import { serverFlowControl } from './flow-control.ts'
+import { HOP_TAG, HOPS, NO_CIRCUIT_BREAKERS, REPLACEABLE, type ServerSettings, type Tagged } from './hops.ts'
 import type { Cluster } from './kinds.ts'
 import { withIpv6Lookups } from './outbound/discovery.ts'
 import { HTTP2_USER_TIMEOUT_MS, retransmissionOptions, synRetryOptions } from './socket-options.ts'
@@ -34,7 +27,8 @@ export function withServerSettings(
   tagged: Tagged<Cluster>,
   envoy: EnvoyFeatures = ANY_ENVOY,
   config: Config = {},
-  generation?: Pick<Defaults, 'toleratesLostProbes' | 'isolatesHttp2Streams' | 'leavesSilentPeers'>,
+  generation?: Defaults,
+  kind?: ProxyConfig['Kind'],
 ): Cluster {
   const tag = tagged[HOP_TAG]
   if (!tag) return tagged
@@ -69,8 +63,9 @@ export function withServerSettings(
   const address = cluster.load_assignment?.endpoints?.[0]?.lb_endpoints?.[0]?.endpoint?.address
   const usesTcp = address === undefined || address.socket_address !== undefined
   const http = cluster.typed_extension_protocol_options?.[HTTP_OPTIONS] as HttpOptions | undefined
-  const windows = generation?.isolatesHttp2Streams ? HTTP2_WINDOWS : {}
+  const flow = serverFlowControl(hop, cluster, { kind, envoy, defaults: generation })
   return {
+    ...flow.buffers,
     ...cluster,
     circuit_breakers: { ...cluster.circuit_breakers, thresholds },
     ...(quick && { connect_timeout: msToProtoDuration(quick.connectTimeoutMs) }),
@@ -81,7 +76,7 @@ export function withServerSettings(
     ...(usesTcp && socket_options[0] && { upstream_bind_config: { socket_options, ...cluster.upstream_bind_config } }),
     ...(isL7Protocol(protocol) && {
       typed_extension_protocol_options: {
-        [HTTP_OPTIONS]: packAny(HTTP_OPTIONS, httpOptions({ ...server, ping }, windows, http)),
+        [HTTP_OPTIONS]: packAny(HTTP_OPTIONS, httpOptions({ ...server, ping }, flow.http2, http)),
       },
     }),
   }

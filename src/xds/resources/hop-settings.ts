@@ -6,8 +6,9 @@
  */
 import type { ProxyConfig } from '#mesh'
 import type { AnyMessage } from '../messages.ts'
+import { clientFlowControl, type FlowScope } from './flow-control.ts'
 import { withServerSettings } from './hop-clusters.ts'
-import { type ClientSettings, HOP_TAG, HOPS, type Hop, type Tagged, TLS_HANDSHAKE_TIMEOUT_MS } from './hops.ts'
+import { HOP_TAG, HOPS, type Hop, type Tagged, TLS_HANDSHAKE_TIMEOUT_MS } from './hops.ts'
 import { isExposedPathListener } from './inbound/pod-listeners.ts'
 import { UNSENT_REPLIES } from './inbound/unsent-requests.ts'
 import type { Filter, FilterChain, Listener, ProxyResources, RouteConfiguration } from './kinds.ts'
@@ -23,7 +24,7 @@ export const hopOf = (filter?: { readonly typed_config?: Tagged<AnyMessage> }) =
 
 /** Applies the settings of every tagged resource and removes its tag, so that a second run affects only new resources. */
 export function withHopSettings(
-  config: Pick<ProxyConfig, 'Config'>,
+  config: Pick<ProxyConfig, 'Config' | 'Kind'>,
   resources: ProxyResources,
   context: RenderContext,
 ): ProxyResources {
@@ -38,7 +39,7 @@ export function withHopSettings(
       ...chain,
       filters: filters.with(
         -1,
-        withClientSettings(envoy.retryListeners ? withRetryFields(terminal) : terminal, defaults),
+        withClientSettings(envoy.retryListeners ? withRetryFields(terminal) : terminal, context),
       ),
     }
   })
@@ -59,19 +60,21 @@ export function withHopSettings(
       return HOPS[hop].retriesRefusals ? withRefusalRetries(own) : own
     })(table)
   })
-  const clusters = resources.clusters.map((cluster) => withServerSettings(cluster, envoy, config.Config, defaults))
+  const clusters = resources.clusters.map((cluster) =>
+    withServerSettings(cluster, envoy, config.Config, defaults, config.Kind),
+  )
   return { ...resources, clusters, listeners, routes }
 }
 
 /** Applies the settings of a tagged terminal filter's hop, and removes the tag. Its own fields take precedence. */
-export function withClientSettings(filter: Filter, defaults?: RenderContext['defaults']): Filter {
+export function withClientSettings(filter: Filter, scope: FlowScope = {}): Filter {
   const hop = hopOf(filter)
   if (!hop) return filter
-  const { client } = HOPS[hop]
+  const { defaults } = scope
   const manager = connectionManagerOf(filter)
   if (!manager) return untagged(filter, { idle_timeout: filter.typed_config?.['idle_timeout'] ?? '0s' })
   return untagged(filter, {
-    ...managerFields(client, manager, defaults),
+    ...managerFields(hop, manager, scope),
     ...(manager.route_config && { route_config: withRouteSettings(manager.route_config, HOPS[hop], defaults) }),
   })
 }
@@ -100,44 +103,45 @@ const HTTP1: HttpConnectionManagerConfig['http_protocol_options'] = {
   ignore_http_11_upgrade: [{ safe_regex: { regex: '[^wW].*' } }],
 }
 
-const managerFields = (
-  client: ClientSettings,
-  own: HttpConnectionManagerConfig,
-  defaults?: RenderContext['defaults'],
-): HttpConnectionManagerConfig => ({
-  stream_idle_timeout: own.stream_idle_timeout ?? msToProtoDuration(client.streamIdleTimeoutMs),
-  request_headers_timeout: own.request_headers_timeout ?? msToProtoDuration(client.headersTimeoutMs),
-  max_request_headers_kb: own.max_request_headers_kb ?? client.headers.kilobytes,
-  common_http_protocol_options: {
-    idle_timeout: msToProtoDuration(client.idleTimeoutMs),
-    max_headers_count: client.headers.count,
-    ...own.common_http_protocol_options,
-  },
-  http_protocol_options: { ...HTTP1, ...own.http_protocol_options },
-  http2_protocol_options: {
-    max_concurrent_streams: client.http2Streams,
-    ...(defaults?.isolatesHttp2Streams && client.http2Windows),
-    ...(defaults?.pingsQuietConnections &&
-      client.ping && {
-        connection_keepalive: {
-          interval: msToProtoDuration(client.ping.intervalMs),
-          timeout: msToProtoDuration(client.ping.timeoutMs),
-        },
-      }),
-    ...own.http2_protocol_options,
-  },
-})
+function managerFields(hop: Hop, own: HttpConnectionManagerConfig, scope: FlowScope): HttpConnectionManagerConfig {
+  const { client } = HOPS[hop]
+  return {
+    stream_idle_timeout: own.stream_idle_timeout ?? msToProtoDuration(client.streamIdleTimeoutMs),
+    request_headers_timeout: own.request_headers_timeout ?? msToProtoDuration(client.headersTimeoutMs),
+    max_request_headers_kb: own.max_request_headers_kb ?? client.headers.kilobytes,
+    common_http_protocol_options: {
+      idle_timeout: msToProtoDuration(client.idleTimeoutMs),
+      max_headers_count: client.headers.count,
+      ...own.common_http_protocol_options,
+    },
+    http_protocol_options: { ...HTTP1, ...own.http_protocol_options },
+    http2_protocol_options: {
+      ...clientFlowControl(hop, scope).http2,
+      ...(scope.defaults?.pingsQuietConnections &&
+        client.ping && {
+          connection_keepalive: {
+            interval: msToProtoDuration(client.ping.intervalMs),
+            timeout: msToProtoDuration(client.ping.timeoutMs),
+          },
+        }),
+      ...own.http2_protocol_options,
+    },
+  }
+}
 
-/** Adds dead peer detection to the listeners that accept connections from the network. */
+/** Adds dead peer detection and buffer limits to the listeners that accept connections from the network. */
 export function withListenerSockets(
   config: Pick<ProxyConfig, 'Kind'>,
   resources: ProxyResources,
-  { envoy }: RenderContext,
+  { envoy, defaults }: RenderContext,
 ): ProxyResources {
   if (!envoy.clientSettings) return resources
   const listeners = resources.listeners.map((listener) => {
-    const socket_options = listenerSocketOptions(HOPS[hopOfSocket(config, listener)].client, envoy)
-    return socket_options.length === 0 ? listener : { socket_options, ...listener }
+    const hop = hopOfSocket(config, listener)
+    const socket_options = listenerSocketOptions(HOPS[hop].client, envoy)
+    const { buffers } = clientFlowControl(hop, { envoy, defaults })
+    if (socket_options.length === 0 && !buffers) return listener
+    return { ...(socket_options[0] && { socket_options }), ...buffers, ...listener }
   })
   return { ...resources, listeners }
 }
