@@ -165,6 +165,9 @@ export const DEFAULTS_CHANGES: Readonly<Record<keyof Defaults, DefaultsChange>> 
     "Envoy balances HTTP/2 and gRPC by least request, closes their connections after 7 s without an answer instead of 20, and ejects up to half of a service's instances",
   ),
   budgetsRetries: mesh('Envoy limits concurrent retries also within a datacenter'),
+  preservesHttp: mesh(
+    'restarted proxies keep the spelling of header names, forward "Expect" and interim responses, and add no "server", "x-request-id" or "x-envoy-" header',
+  ),
   refusesUncheckedEdits: server(
     "commands refuse to edit or delete a controller's config entry even if the servers cannot check its resource",
   ),

@@ -198,6 +198,8 @@ export function resolveDefaults(generation = '') {
     leavesSilentPeers: since('0.6'),
     /** Concurrent retries have a limit also within a datacenter. */
     budgetsRetries: since('0.6'),
+    /** Envoy forwards HTTP as the client and the application wrote it, where applications may rely on its changes. */
+    preservesHttp: since('0.6'),
   } as const
 }
 /** The options of a generation. */

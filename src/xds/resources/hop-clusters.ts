@@ -6,6 +6,7 @@ import type { Defaults } from '#base'
 import { type EnvoyFeatures, isL7Protocol, type ProxyConfig, resolveEnvoyFeatures } from '#mesh'
 import { type Message, packAny } from '../messages.ts'
 import { HTTP_OPTIONS } from './cluster.ts'
+import { faithfulHttp1 } from './faithful-http.ts'
 import { serverFlowControl } from './flow-control.ts'
 import { HOP_TAG, HOPS, NO_CIRCUIT_BREAKERS, REPLACEABLE, type ServerSettings, type Tagged } from './hops.ts'
 import type { Cluster } from './kinds.ts'
@@ -76,16 +77,19 @@ export function withServerSettings(
     ...(usesTcp && socket_options[0] && { upstream_bind_config: { socket_options, ...cluster.upstream_bind_config } }),
     ...(isL7Protocol(protocol) && {
       typed_extension_protocol_options: {
-        [HTTP_OPTIONS]: packAny(HTTP_OPTIONS, httpOptions({ ...server, ping }, flow.http2, http)),
+        [HTTP_OPTIONS]: packAny(
+          HTTP_OPTIONS,
+          httpOptions({ ...server, ping }, faithfulHttp1(hop, generation), flow.http2, http),
+        ),
       },
     }),
   }
 }
 
-function httpOptions(server: ServerSettings, windows: object, own: HttpOptions = {}): HttpOptions {
+function httpOptions(server: ServerSettings, spelling: object, windows: object, own: HttpOptions = {}): HttpOptions {
   const { idleTimeoutMs, http1IdleTimeoutMs = idleTimeoutMs, headers, ping } = server
   const { http_protocol_options: http1, http2_protocol_options: http2 } = own.explicit_http_config ?? {}
-  const http_protocol_options = { enable_trailers: true, ...http1 }
+  const http_protocol_options = { enable_trailers: true, ...spelling, ...http1 }
   const http2_protocol_options = { ...windows, ...(ping && { connection_keepalive: pingSettings(ping) }), ...http2 }
   return {
     ...own,

@@ -6,6 +6,7 @@
  */
 import type { ProxyConfig } from '#mesh'
 import type { AnyMessage } from '../messages.ts'
+import { faithfulManagerFields } from './faithful-http.ts'
 import { clientFlowControl, type FlowScope } from './flow-control.ts'
 import { withServerSettings } from './hop-clusters.ts'
 import { HOP_TAG, HOPS, type Hop, type Tagged, TLS_HANDSHAKE_TIMEOUT_MS } from './hops.ts'
@@ -39,7 +40,7 @@ export function withHopSettings(
       ...chain,
       filters: filters.with(
         -1,
-        withClientSettings(envoy.retryListeners ? withRetryFields(terminal) : terminal, context),
+        withClientSettings(envoy.retryListeners ? withNewerFields(terminal, context) : terminal, context),
       ),
     }
   })
@@ -79,11 +80,14 @@ export function withClientSettings(filter: Filter, scope: FlowScope = {}): Filte
   })
 }
 
-/** Adds the fields of a tagged terminal filter that retries need. */
-function withRetryFields(filter: Filter): Filter {
-  const { marksRefusals, retriesRefusals } = HOPS[hopOf(filter)!]
-  const fields = connectionManagerOf(filter)
-    ? marksRefusals && { local_reply_config: UNSENT_REPLIES }
+/** Adds the fields of a tagged terminal filter that only an Envoy with `retryListeners` gets. */
+function withNewerFields(filter: Filter, context: RenderContext): Filter {
+  const hop = hopOf(filter)!
+  const { marksRefusals, retriesRefusals } = HOPS[hop]
+  const manager = connectionManagerOf(filter)
+  const marking = manager && { ...manager, ...(marksRefusals && { local_reply_config: UNSENT_REPLIES }) }
+  const fields = marking
+    ? { ...marking, ...faithfulManagerFields(hop, marking, context) }
     : retriesRefusals && TCP_RETRY_BACKOFF
   return { ...filter, typed_config: { ...filter.typed_config!, ...fields } }
 }

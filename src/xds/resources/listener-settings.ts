@@ -30,6 +30,8 @@ export interface ProxyTelemetry {
   readonly meshTracing?: HttpConnectionManagerConfig['tracing'] | undefined
   /** The cluster that `meshTracing` sends spans to. */
   readonly collector?: Cluster
+  /** Whether the bootstrap has the user's own tracer. */
+  readonly hasBootstrapTracer?: true
 }
 
 /** Returns a copy of the listener with `change` applied to each filter chain, including the default chain. */

@@ -52,7 +52,10 @@ export function resolveTelemetry(
   }
   const accessLogs = defaults?.accessLogs && !own.Enabled ? AccessLogs.of({ Enabled: true }) : own
   const tracing = Config['envoy_listener_tracing_json']
-  if (typeof tracing !== 'string' || tracing === '') return { accessLogs, ...buildDefaultTracing(config, defaults) }
+  if (typeof tracing !== 'string' || tracing === '') {
+    const tracer = Config['envoy_tracing_json'] ? { hasBootstrapTracer: true as const } : {}
+    return { accessLogs, ...tracer, ...buildDefaultTracing(config, defaults) }
+  }
   try {
     return { accessLogs, tracing: messages.read(TRACING, tracing) }
   } catch (error) {

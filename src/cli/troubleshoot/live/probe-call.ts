@@ -23,7 +23,7 @@ export interface ProbedCall {
 
 /** A proxy sends these when it gets no response from the next hop. */
 const PROXY_FAILURES = [502, 503, 504]
-/** Envoy adds this header only to a response that it has received. */
+/** If Envoy adds this header, then only to a response that it has received. */
 const UPSTREAM_HEADER = 'x-envoy-upstream-service-time'
 const REFUSED_HINT = "the destination has no usable endpoint, or the caller's sidecar does not run"
 
@@ -86,7 +86,8 @@ export async function observeCall(
 function isFromDestination({ isHttp }: ProbedCall, answer: Answer): boolean {
   if (answer.kind !== 'response') return answer.kind === 'data'
   if (!isHttp || UPSTREAM_HEADER in answer.headers) return true
-  return answer.headers['server'] !== 'envoy' && !PROXY_FAILURES.includes(answer.status)
+  const { server } = answer.headers
+  return server === undefined ? !PROXY_FAILURES.includes(answer.status) : server !== 'envoy'
 }
 
 function mtlsHop(call: ProbedCall, answer: Answer, activity: SidecarActivity | undefined): CallDiagnosisHop {
