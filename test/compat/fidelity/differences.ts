@@ -13,8 +13,110 @@ export interface Difference {
   readonly remedy: string
 }
 
+const TCP_PORT = 'Give the port the protocol `tcp`'
+
 export const DIFFERENCES = {
   // HTTP and HTTP/1.1
+  forwardingHeaders: {
+    protocol: 'HTTP',
+    cause: 'security',
+    difference: 'A request gets `x-forwarded-client-cert`, and `x-forwarded-proto` if it has none',
+    reason:
+      "Intentions and applications read the caller's identity from the first. Envoy cannot route without the second",
+    remedy:
+      'The `mesh` entry can [remove the first](../guides/intentions.md#the-callers-identity-x-forwarded-client-cert)',
+  },
+  clientAddress: {
+    protocol: 'HTTP',
+    cause: 'security',
+    difference: "A gateway replaces `X-Forwarded-*` and `Forwarded` with the client's address",
+    reason: 'An outside client could claim any address',
+    remedy: 'Name your load balancers as [trusted proxies](../guides/gateway-api.md#trusted-proxies)',
+  },
+  envoyHeaders: {
+    protocol: 'HTTP',
+    cause: 'security',
+    difference: "Proxies remove a client's `x-envoy-` headers that control Envoy, and its `x-forwarded-client-cert`",
+    reason: 'A client could change retries and timeouts, or pose as another service',
+    remedy: 'Configure retries and timeouts in a route',
+  },
+  paths: {
+    protocol: 'HTTP',
+    cause: 'security',
+    difference:
+      'The destination resolves `.` and `..` in a path, decodes escaped letters and digits, and rejects `%00`',
+    reason: 'Otherwise another spelling of a path could pass an intention that denies it',
+    remedy: 'Set `http.incoming.requestNormalization.insecureDisablePathNormalization` in the `mesh` entry',
+  },
+  tunnels: {
+    protocol: 'HTTP',
+    cause: 'security',
+    difference:
+      'WebSocket is the only upgrade. Proxies remove offers such as `h2c` and `SPDY/3.1`, and reject `CONNECT`',
+    reason: 'Requests inside the tunnel would bypass L7 intentions',
+    remedy: TCP_PORT,
+  },
+  gatewayLimits: {
+    protocol: 'HTTP',
+    cause: 'security',
+    difference:
+      'A gateway [limits](connection-settings.md#towards-clients-listeners) headers to 60 KiB and 100 lines, a request to 15 s, and silence to 5 minutes',
+    reason: "Outside clients could exhaust the gateway's memory and connections",
+    remedy: 'Set `max_request_headers_kb`, or [a timeout](../guides/traffic-management.md#timeouts) in the route',
+  },
+  invalidMessages: {
+    protocol: 'HTTP/1.1',
+    cause: 'security',
+    difference:
+      'Proxies reject a message with both a length and chunks, or with another transfer coding. Envoy 1.40 rejects a `QUERY` without a content type',
+    reason: 'Ambiguous framing lets a client smuggle a second request past intentions',
+    remedy: 'Correct the sender, and compress with `Content-Encoding`',
+  },
+  date: {
+    protocol: 'HTTP',
+    cause: 'envoy',
+    difference: 'A response gets `date` if it has none',
+    reason: 'Envoy always adds it, as RFC 9110 requires of a proxy',
+    remedy: 'Let the application set it',
+  },
+  asterisk: {
+    protocol: 'HTTP',
+    cause: 'envoy',
+    difference: '`OPTIONS *` gets status 404',
+    reason: 'Envoy routes only paths that start with a slash',
+    remedy: 'Send `OPTIONS /`',
+  },
+  interimResponses: {
+    protocol: 'HTTP',
+    cause: 'envoy',
+    difference: 'A client gets only the first interim response, and none with an unregistered status',
+    reason: 'Envoy forwards one for each request',
+    remedy: 'Put all early hints into one response',
+  },
+  framing: {
+    protocol: 'HTTP/1.1',
+    cause: 'envoy',
+    difference:
+      'Each proxy has its own connections and framing. It drops `Connection`, `Keep-Alive` and chunk extensions, and may add `content-length: 0`',
+    reason: 'They apply to one connection, and Envoy pools connections',
+    remedy: `${TCP_PORT}, also for NTLM and other logins that belong to a connection`,
+  },
+  version: {
+    protocol: 'HTTP/1.1',
+    cause: 'envoy',
+    difference:
+      'Each side sees its own HTTP version. An absolute target becomes a path, and a missing host `unknown.invalid`',
+    reason: 'Envoy sends only HTTP/1.1 requests with a path and a host',
+    remedy: TCP_PORT,
+  },
+  spelling: {
+    protocol: 'HTTP/1.1',
+    cause: 'envoy',
+    difference:
+      '`Host` comes first, and repeated or folded lines of some headers are joined. Trailers are in lower case. An empty reason phrase gets the standard one',
+    reason: 'Envoy remembers one spelling for each header name, and nothing else of the form',
+    remedy: TCP_PORT,
+  },
 
   // HTTP/2 and gRPC
 

@@ -60,7 +60,7 @@ export const inProcess = (name: string, protocol: Application['protocol'], serve
 
 const fits = (value: Value, wanted: Value | RegExp) =>
   wanted instanceof RegExp ? wanted.test(String(value)) : value === wanted
-const shown = (value: unknown) => inspect(value, { maxStringLength: 400 })
+const shown = (value: unknown) => inspect(value, { maxStringLength: 400, breakLength: Number.POSITIVE_INFINITY })
 
 /** Lists the fields of a direct call that are not as the exchange says. */
 export const directProblems = ({ shows }: Exchange, direct: Observation): string[] =>
