@@ -217,7 +217,8 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
         requestTimeout: `The timeout for the whole request, including retries. Overrides the resolver's \`requestTimeout\`. ${TIMEOUT}`,
         idleTimeout:
           'How long a request may go without sending or receiving data. Default 5 minutes on ingress and API gateways, and none on sidecars. A negative value turns the timeout off.',
-        prefixRewrite: 'Replaces the matched `pathPrefix` or `pathExact`.',
+        prefixRewrite:
+          'Replaces the matched `pathPrefix` or `pathExact`, as text. To strip `/v1`, replace `/v1/` with `/`: replacing `/v1` leaves two slashes.',
         numRetries: 'The maximum number of retries. Without a retry condition, connection failures are retried.',
         retryOnConnectFailure: 'Retries when the connection fails.',
         retryOn: "Envoy's retry conditions, such as `5xx`, `gateway-error`, `reset` or `unavailable`.",

@@ -164,6 +164,10 @@ export const DEFAULTS_CHANGES: Readonly<Record<keyof Defaults, DefaultsChange>> 
   leavesSilentPeers: mesh(
     "Envoy balances HTTP/2 and gRPC by least request, closes their connections after 7 s without an answer instead of 20, and ejects up to half of a service's instances",
   ),
+  rewritesWholeSegments: mesh(
+    'an http-route rule with a URLRewrite matches and replaces whole path segments: the prefix /v1 no longer takes /v1beta',
+    DENIES,
+  ),
   budgetsRetries: mesh('Envoy limits concurrent retries also within a datacenter'),
   preservesHttp: mesh(
     'restarted proxies keep the spelling of header names, forward "Expect" and interim responses, and add no "server", "x-request-id" or "x-envoy-" header',

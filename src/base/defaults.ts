@@ -196,6 +196,8 @@ export function resolveDefaults(generation = '') {
     closesVirtualIps: since('0.6'),
     /** Envoy balances HTTP/2 by least request, closes it after 7 silent seconds, and ejects up to half of the instances. */
     leavesSilentPeers: since('0.6'),
+    /** An `http-route` rule with a URLRewrite treats its prefix as whole path segments, instead of as text. */
+    rewritesWholeSegments: since('0.6'),
     /** Concurrent retries have a limit also within a datacenter. */
     budgetsRetries: since('0.6'),
     /** Envoy forwards HTTP as the client and the application wrote it, where applications may rely on its changes. */

@@ -64,6 +64,7 @@ export function buildVirtualHostUpstream(
     Splits: [],
     Limits: { MaxConnections: 0, MaxPendingRequests: 0, MaxConcurrentRequests: 0 },
     Config: {},
+    IsHttpRoute: true,
   }
 }
 

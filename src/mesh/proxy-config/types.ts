@@ -301,6 +301,8 @@ export interface ResolvedUpstream {
   readonly Config: Readonly<Record<string, unknown>>
   /** Set for a route's backend that has no sidecars, and that the proxy may not call. Envoy only. */
   readonly IsDenied?: boolean
+  /** Set if `Chain` is compiled from `http-route` entries, whose PrefixRewrite is a URLRewrite filter. Envoy only. */
+  readonly IsHttpRoute?: boolean
   /** Gateway API routes that replace the routing of `Chain`, and the upstreams that they refer to. Envoy only. */
   readonly Routing?: { readonly Table: RouteTable; readonly Upstreams: readonly ResolvedUpstream[] }
 }

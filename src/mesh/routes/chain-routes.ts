@@ -1,12 +1,21 @@
 /**
  * Compiles an upstream's discovery chain to the route model.
  */
-import { escapeRegex, NS_PER_MS } from '#base'
+import { type Defaults, escapeRegex, NS_PER_MS } from '#base'
 import type { DiscoveryGraphNode, HeaderModifiers, RouteDestination, RouteHttpMatch, ServiceRoute } from '#codec'
 import { resolveTextMatch, type StringMatchCondition } from '../calls/text-match.ts'
 import { getClusterSetLbPolicy } from '../proxy-config/cluster-set.ts'
 import type { ResolvedUpstream } from '../proxy-config/types.ts'
-import type { ForwardingPolicy, HeaderChanges, RequestMatch, ResolvedRoute, RetryPolicy, ValueMatch } from './model.ts'
+import type {
+  ForwardingPolicy,
+  HeaderChanges,
+  PathRewrite,
+  RequestMatch,
+  ResolvedRoute,
+  RetryPolicy,
+  ValueMatch,
+} from './model.ts'
+import { asWholeSegments, resolvePathRewrite } from './path-rewrite.ts'
 import { defaultRetryOf, resolveRetry, resolveTimeout, SERVICE_IMPORT_RETRY } from './policies.ts'
 
 /** The weight that equals 100%. Config entries use percentages with two decimals. */
@@ -14,21 +23,38 @@ const TOTAL_WEIGHT = 10_000
 const ANY_PATH = { type: 'prefix', value: '/' } as const
 
 /** Returns a chain's routes in match order. */
-export function resolveChainRoutes(upstream: ResolvedUpstream): ResolvedRoute[] {
+export function resolveChainRoutes(upstream: ResolvedUpstream, defaults?: Defaults): ResolvedRoute[] {
   const start = upstream.Chain.Nodes?.[upstream.Chain.StartNode]
   if (!start) return []
   if (start.Type !== 'router') return [routeTo(upstream, upstream.Chain.StartNode, null)]
-  return (start.Routes ?? []).flatMap((route) => (route ? routeTo(upstream, route.NextNode, route.Definition) : []))
+  return (start.Routes ?? []).flatMap((route) =>
+    route ? routeTo(upstream, route.NextNode, route.Definition, defaults) : [],
+  )
 }
 
-function routeTo(upstream: ResolvedUpstream, node: string, route: ServiceRoute | null): ResolvedRoute {
-  const match = route?.Match?.HTTP ? matchOf(route.Match.HTTP) : { path: ANY_PATH }
+function routeTo(
+  upstream: ResolvedUpstream,
+  node: string,
+  route: ServiceRoute | null,
+  defaults?: Defaults,
+): ResolvedRoute {
+  const clusters = chainClusters(upstream, node)
+  const written = route?.Match?.HTTP ? matchOf(route.Match.HTTP) : { path: ANY_PATH }
+  const rewrites = [route?.Destination, ...clusters.map((each) => each.destination)].some((each) => each?.PrefixRewrite)
+  const bySegments = upstream.IsHttpRoute && rewrites && defaults?.rewritesWholeSegments
+  const match = bySegments ? { ...written, path: asWholeSegments(written.path) } : written
+  const rewriteTo = (value = ''): PathRewrite | undefined => {
+    if (value === '') return undefined
+    return upstream.IsHttpRoute ? resolvePathRewrite(match.path, value, !bySegments) : { type: 'prefix', value }
+  }
   // An API gateway rule without backends responds with 500, so that its requests do not fall through to the next rule.
   if (node === '') return { match, branches: [{ fraction: 1, action: { status: 500 } }] }
   const routeHeaders = resolveHeaderModifiers(route?.Destination)
-  const branches = chainClusters(upstream, node).map(({ name, percent, headers, resolver, destination }) => {
+  const branches = clusters.map(({ name, percent, headers, resolver, destination: own }) => {
     const weight = Math.round(percent * (TOTAL_WEIGHT / 100))
-    const action = { forward: forwardingOf(upstream, resolver, destination ?? route?.Destination), ...routeHeaders }
+    const destination = own ?? route?.Destination
+    const forward = forwardingOf(upstream, resolver, destination, rewriteTo(destination?.PrefixRewrite))
+    const action = { forward, ...routeHeaders }
     return { fraction: weight / TOTAL_WEIGHT, cluster: { name, weight, ...headers }, action }
   })
   return { match, branches, poolsBranches: upstream.Chain.Nodes?.[node]?.Type === 'splitter' }
@@ -81,10 +107,11 @@ export const resolveMethodMatch = (methods: readonly string[]): ValueMatch => ({
 const forwardingOf = (
   { Chain }: ResolvedUpstream,
   node: DiscoveryGraphNode,
-  destination?: RouteDestination | null,
+  destination: RouteDestination | null | undefined,
+  pathRewrite: PathRewrite | undefined,
 ): ForwardingPolicy => ({
   hashPolicies: node.LoadBalancer?.HashPolicies,
-  pathRewrite: destination?.PrefixRewrite ? { type: 'prefix', value: destination.PrefixRewrite } : undefined,
+  pathRewrite,
   timeoutMs: resolveTimeout(Number(destination?.RequestTimeout || node.Resolver?.RequestTimeout || 0) / NS_PER_MS),
   idleTimeoutMs: resolveTimeout(Number(destination?.IdleTimeout ?? 0) / NS_PER_MS),
   retry: getClusterSetLbPolicy(node) ? SERVICE_IMPORT_RETRY : retryOf(defaultRetryOf(Chain, node), destination),

@@ -70,8 +70,13 @@ export interface ForwardingPolicy {
   readonly mirrors?: readonly { readonly cluster: string; readonly percent: number }[]
 }
 
-/** Replaces the `full` path or the matched `prefix` with `value`, or `strip`s the prefix `value`. Keeps the query. */
-export type PathRewrite = { readonly type: 'full' | 'prefix' | 'strip'; readonly value: string }
+/**
+ * Replaces the `full` path or the matched `prefix` with `value`, and keeps the query. A `directory` ends in a slash, so
+ * it also replaces a slash that follows the prefix.
+ */
+export type PathRewrite =
+  | { readonly type: 'full' | 'prefix'; readonly value: string }
+  | { readonly type: 'directory'; readonly value: string; readonly prefix: string }
 
 /** The failures after which a request is retried, and the limits on retries. */
 export interface RetryPolicy {

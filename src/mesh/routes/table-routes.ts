@@ -2,9 +2,8 @@
  * Compiles the entries of a Gateway API route table to the route model. A backend's filters win over its rule's.
  */
 import { hash } from 'node:crypto'
-import { NS_PER_MS } from '#base'
+import { type Defaults, NS_PER_MS } from '#base'
 import type { GatewayHeaderFilter, GatewayPathChange, GatewayRedirect, GatewayValueMatch } from '#codec'
-import { withoutTrailingSlashes } from '../gateway-api/route-table.ts'
 import type { RouteTable, RouteTableEntry, RouteTableTarget } from '../gateway-api/route-table-types.ts'
 import { firstChainNodeAfterRouter } from '../proxy-config/api-gateway-chain.ts'
 import { isServiceImportUpstream } from '../proxy-config/cluster-set.ts'
@@ -19,6 +18,7 @@ import type {
   RouteBranch,
   ValueMatch,
 } from './model.ts'
+import { resolvePathRewrite } from './path-rewrite.ts'
 import { defaultRetryOf, resolveRetry, resolveTimeout, SERVICE_IMPORT_RETRY } from './policies.ts'
 
 type Backend = RouteTableEntry['Backends'][number]
@@ -31,9 +31,9 @@ const CORS_MAX_AGE_SECONDS = 5
 const DEFAULT_IDLE_TIMEOUT_MS = 300_000
 
 /** Returns an upstream's routes in match order: from its route table if it has one, and otherwise from its chain. */
-export function resolveUpstreamRoutes(upstream: ResolvedUpstream): ResolvedRoute[] {
+export function resolveUpstreamRoutes(upstream: ResolvedUpstream, defaults?: Defaults): ResolvedRoute[] {
   const { Routing } = upstream
-  if (!Routing) return resolveChainRoutes(upstream)
+  if (!Routing) return resolveChainRoutes(upstream, defaults)
   const table = { ...Routing.Table, upstreams: new Map(Routing.Upstreams.map((each) => [each.ID, each])) }
   return table.Routes.map((entry) => resolveTableRoute(entry, table))
 }
@@ -126,11 +126,8 @@ function mergeHeaderFilters(filters: readonly (GatewayHeaderFilter | null | unde
 
 function pathRewriteOf(change: GatewayPathChange | null | undefined, entry: RouteTableEntry): PathRewrite | undefined {
   if (!change) return undefined
-  const path = change.Value.startsWith('/') ? change.Value : `/${change.Value}`
-  if (change.Type === 'full') return { type: 'full', value: path }
-  const [matched, prefix] = [entry.Match.Path.Value, withoutTrailingSlashes(path)]
-  if (prefix !== '') return { type: 'prefix', value: matched === '/' ? `${prefix}/` : prefix }
-  return matched === '/' ? undefined : { type: 'strip', value: matched }
+  if (change.Type !== 'full') return resolvePathRewrite(matchOf(entry).path, change.Value)
+  return { type: 'full', value: change.Value.startsWith('/') ? change.Value : `/${change.Value}` }
 }
 
 function redirectOf(filter: GatewayRedirect, entry: RouteTableEntry, table: Table) {

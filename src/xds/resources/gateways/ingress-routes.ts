@@ -1,6 +1,7 @@
 /**
  * The route configurations (RDS) of an ingress or API gateway: one per port, and one per hostname that an SNI selects.
  */
+import type { Defaults } from '#base'
 import {
   type IngressListenerConfig,
   type IngressVirtualHost,
@@ -31,7 +32,11 @@ export const ingressRouteConfigNames = (listener: IngressListenerConfig): readon
 const MISDIRECTED: Route = { match: { prefix: '/' }, direct_response: { status: 421 } }
 
 /** Returns the route configurations of an L7 listener. */
-export function ingressRoutes(listener: IngressListenerConfig, upstreams: Upstreams): RouteConfiguration[] {
+export function ingressRoutes(
+  listener: IngressListenerConfig,
+  upstreams: Upstreams,
+  defaults?: Defaults,
+): RouteConfiguration[] {
   const { Port, TLS, Servers = [] } = listener
   const table = { Port, IsTls: TLS.Enabled, Untimed: false, upstreams }
   // Cache rendered routes, because many virtual hosts can share a route.
@@ -40,7 +45,7 @@ export function ingressRoutes(listener: IngressListenerConfig, upstreams: Upstre
     (host.Routes ?? [host]).flatMap((route) => {
       if (!('Backends' in route)) {
         const upstream = upstreams.get(route.Upstream)
-        return upstream ? resolveUpstreamRoutes(upstream).flatMap(renderRoute) : []
+        return upstream ? resolveUpstreamRoutes(upstream, defaults).flatMap(renderRoute) : []
       }
       if (!rendered.has(route)) rendered.set(route, renderRoute(resolveTableRoute(route, table)))
       return rendered.get(route) ?? []

@@ -66,7 +66,9 @@ export function ingressResources(proxyConfig: IngressConfig, context: RenderCont
       ...backendTls.listeners,
     ],
     routes: Listeners.filter(({ Protocol }) => isL7Protocol(Protocol)).flatMap((each) =>
-      ingressRoutes(each, upstreams).map((routes) => withClientAddressHeader(proxyConfig, routes, context)),
+      ingressRoutes(each, upstreams, context.defaults).map((routes) =>
+        withClientAddressHeader(proxyConfig, routes, context),
+      ),
     ),
   }
 }

@@ -26,10 +26,10 @@ const headerOption = ({ name, value, append }: AddedHeader): Message<'envoy.conf
 const WHOLE_PATH = '^\\C*$'
 
 /** Returns the fields that rewrite the path of a forwarded or redirected request. */
-export function pathRewriteFields({ type, value }: PathRewrite): Pick<Redirect, 'prefix_rewrite' | 'regex_rewrite'> {
-  if (type === 'prefix') return { prefix_rewrite: value }
-  const [regex, text] = type === 'full' ? [WHOLE_PATH, value] : [`^${escapeRegex(value)}/?`, '/']
-  return { regex_rewrite: { pattern: { regex }, substitution: text.replaceAll('\\', '\\\\') } }
+export function pathRewriteFields(rewrite: PathRewrite): Pick<Redirect, 'prefix_rewrite' | 'regex_rewrite'> {
+  if (rewrite.type === 'prefix') return { prefix_rewrite: rewrite.value }
+  const regex = rewrite.type === 'directory' ? `^${escapeRegex(rewrite.prefix)}/?` : WHOLE_PATH
+  return { regex_rewrite: { pattern: { regex }, substitution: rewrite.value.replaceAll('\\', '\\\\') } }
 }
 
 const STATUS_CODES: Readonly<Record<number, Redirect['response_code']>> = {
