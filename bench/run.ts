@@ -42,6 +42,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   traffic: () => import('./traffic.ts'),
   'traffic-scale': () => import('./traffic-scale.ts'),
   'sidecar-cost': () => import('./sidecar-cost.ts'),
+  'request-cost': () => import('./request-cost.ts'),
   'idle-sidecar': () => import('./idle-sidecar.ts'),
   'caller-ip': () => import('./caller-ip.ts'),
   'egress-audit': () => import('./egress-audit.ts'),

@@ -27,12 +27,14 @@ const LOADS = { http: { connections: 1, requests: 200 }, tcp: { connections: 20,
 type Protocol = keyof typeof LOADS
 
 /** Two sidecars, and the port that leads through both. */
-interface Pair {
+export interface Pair {
   readonly port: number
   readonly envoys: readonly Program[]
 }
 
-const cpuUsOf = (programs: readonly Program[]): number => programs.reduce((sum, { pid }) => sum + scheduledUsOf(pid), 0)
+/** Returns the CPU time of all the programs so far, in microseconds. */
+export const cpuUsOf = (programs: readonly Program[]): number =>
+  programs.reduce((sum, { pid }) => sum + scheduledUsOf(pid), 0)
 
 const measureStart = (options: FleetOptions) =>
   withFleet(options, async (fleet) => {
@@ -52,7 +54,8 @@ async function startCost(): Promise<BenchResult[]> {
   ]
 }
 
-async function meshPair(fleet: Fleet, protocol: Protocol, applicationPort: number): Promise<Pair> {
+/** Starts the sidecars of two new Services, in a fleet that has invited another datacenter. */
+export async function meshPair(fleet: Fleet, protocol: Protocol | 'grpc', applicationPort: number): Promise<Pair> {
   const [port = 0] = await findFreePorts(1)
   const [callee, caller] = [fleet.addPod(fleet.pods.size), fleet.addPod(fleet.pods.size)]
   for (const { service } of [callee, caller]) fleet.putService(service, protocol)
