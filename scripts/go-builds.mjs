@@ -14,6 +14,8 @@ export const UNOPTIMIZED = ['-gcflags', 'all=-N -l -dwarf=false']
 export const NEWEST_ETCD = { from: 'test/etcd/newest', package: 'go.etcd.io/etcd/server/v3', variable: 'HANSE_ETCD' }
 /** The Porcupine linearizability checker. */
 export const PORCUPINE = { from: 'test/etcd/porcupine', package: '.', variable: 'HANSE_PORCUPINE' }
+/** gRPC's interop test cases and net/http, as clients and servers. */
+export const GO_PEER = { from: 'test/compat/fidelity/go', package: '.', variable: 'HANSE_GO_PEER' }
 /** cert-manager's controllers. The first build takes several minutes, so it waits until the file `onlyFor` runs. */
 export const CERT_MANAGER = {
   from: 'test/kube/cert-manager',
