@@ -56,6 +56,8 @@ const NEWER_FIELDS = {
     'google.protobuf.UInt32Value max_response_headers_kb = 7;',
     'message Http1ProtocolOptions {',
     'repeated type.matcher.v3.StringMatcher ignore_http_11_upgrade = 11;',
+    'message Http2ProtocolOptions {',
+    'google.protobuf.UInt32Value max_header_field_size_kb = 19; google.protobuf.UInt64Value stream_reset_burst = 21; google.protobuf.UInt64Value stream_reset_rate = 22;',
   ],
   'envoy/config/rbac/v3/rbac.proto': [
     'message Permission {',

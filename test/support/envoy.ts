@@ -63,28 +63,30 @@ export interface EnvoyOptions {
 const Registration = struct('Registration', { ID: string, Proxy: ConnectProxyConfig })
 
 /** Reads a proxy's `Config` as `hanse connect envoy` does: merged with config entries and the server's defaults. */
-export async function bootstrapConfigOf(client: HttpClient, id: string, node?: string) {
-  if (node === undefined)
-    return (await client.get({ path: `/v1/agent/service/${id}`, kind: Registration })).Proxy.Config ?? {}
+export const bootstrapConfigOf = async (client: HttpClient, id: string, node?: string) =>
+  (await proxyOf(client, id, node)).Config ?? {}
+
+async function proxyOf(client: HttpClient, id: string, node?: string) {
+  if (node === undefined) return (await client.get({ path: `/v1/agent/service/${id}`, kind: Registration })).Proxy
   const { Services } = await client.get({
     path: `/v1/catalog/node-services/${node}?merge-central-config`,
     kind: struct('NodeServices', { Services: list(Registration) }),
   })
   const found = Services?.find(({ ID }) => ID === id)
   assert.ok(found, `${id} is not registered on ${node}`)
-  return found.Proxy.Config ?? {}
+  return found.Proxy
 }
 
 /** Builds the product's bootstrap, with a runtime that the admin API can change. */
 async function bootstrapOf(options: EnvoyOptions, adminPort: number): Promise<object> {
   const { datacenter, id, node, token = '', xdsCaPem, dnsPort, reports, extraStats, earlierBootstrap } = options
   const { client } = datacenter
-  const config = earlierBootstrap
-    ? { envoy_traffic_reports: false }
-    : client && (await bootstrapConfigOf(client, id, node))
+  const proxy = client && !earlierBootstrap ? await proxyOf(client, id, node) : undefined
+  const config = earlierBootstrap ? { envoy_traffic_reports: false } : proxy?.Config
   const built = buildBootstrap({
     proxyId: id,
     service: id,
+    isSidecar: Boolean(proxy?.DestinationServiceName),
     datacenter: datacenter.name,
     node,
     server: {

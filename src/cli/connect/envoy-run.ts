@@ -101,7 +101,7 @@ export async function generateEnvoyBootstrapJson(
   const bootstrap = buildBootstrap({
     linux: linuxVersion(),
     ipv6Only: isIpv6OnlyHost(),
-    ...(proxy.Kind === 'connect-proxy' && { hostAddresses: hostAddresses() }),
+    ...(proxy.Kind === 'connect-proxy' && { isSidecar: true, hostAddresses: hostAddresses() }),
     ...settings,
     proxyId: proxy.ID,
     service: DestinationServiceName || proxy.Service,

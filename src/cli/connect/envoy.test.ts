@@ -51,7 +51,7 @@ test('-bootstrap prints the settings of the registered sidecar, with the xDS por
     id: 'web-sidecar-proxy',
     metadata: { namespace: 'default', partition: 'default', ...HANSE_METADATA },
   })
-  for (const part of ['"port_value": 8502', '"value": "secret"', '"tag_name": "a"'])
+  for (const part of ['"port_value": 8502', '"value": "secret"', '"tag_name": "a"', 'overload.premature_reset'])
     assert.ok(ran.stdout.includes(part))
 })
 
@@ -119,6 +119,7 @@ test('a gateway is registered with its addresses, and gets a readiness listener'
   const words = ['-gateway=ingress', '-register', '-service', 'in', '-address', '10.0.0.7:8888']
   const more = ['-deregister-after-critical', '1h', '-bind-address', 'public=0.0.0.0:80']
   const ran = await bootstrap([...words, ...more], answers)
+  assert.doesNotMatch(ran.stdout, /premature_reset/, 'it keeps the protection against rapid resets')
   const body = JSON.parse(ran.asked[0]?.body ?? '')
   assert.deepEqual([body.Kind, body.Name, body.Address, body.Port], ['ingress-gateway', 'in', '10.0.0.7', 8888])
   assert.deepEqual(body.Check, {

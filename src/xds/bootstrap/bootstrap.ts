@@ -16,6 +16,7 @@ import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import { type Message, packAny } from '../messages.ts'
 import { networkFilterAccessLogs } from '../resources/access-logs.ts'
 import { upstreamTlsSocket } from '../resources/cluster.ts'
+import { SIDECAR_RUNTIME } from '../resources/faithful-http2.ts'
 import type { Cluster, Listener, Route } from '../resources/kinds.ts'
 import {
   HOST_ADDRESSES_METADATA_KEY,
@@ -64,6 +65,8 @@ export interface BootstrapOptions {
   readonly proxyId: string
   /** The service that the proxy represents; for a gateway, the gateway's own name. */
   readonly service: string
+  /** A gateway keeps Envoy's protection against HTTP/2 rapid resets. */
+  readonly isSidecar?: boolean
   readonly datacenter: string
   /** The catalog node that the proxy is registered on, if that node is not the xDS server's own node. */
   readonly node?: string
@@ -185,7 +188,14 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
     bootstrap_extensions: [INTERNAL_LISTENERS],
     layered_runtime: {
       layers: [
-        { name: 'base', static_layer: { 're2.max_program_size.error_level': 1_048_576, ...FLUSH_AFTER_RESET } },
+        {
+          name: 'base',
+          static_layer: {
+            're2.max_program_size.error_level': 1_048_576,
+            ...FLUSH_AFTER_RESET,
+            ...(options.isSidecar && SIDECAR_RUNTIME),
+          },
+        },
         // The preStop hook changes the runtime through the admin interface.
         ...(options.servesLifecycle ? [{ name: 'admin', admin_layer: {} }] : []),
       ],

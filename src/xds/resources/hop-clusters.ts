@@ -7,6 +7,7 @@ import { type EnvoyFeatures, isL7Protocol, type ProxyConfig, resolveEnvoyFeature
 import { type Message, packAny } from '../messages.ts'
 import { HTTP_OPTIONS } from './cluster.ts'
 import { faithfulHttp1 } from './faithful-http.ts'
+import { faithfulHttp2 } from './faithful-http2.ts'
 import { serverFlowControl } from './flow-control.ts'
 import { HOP_TAG, HOPS, NO_CIRCUIT_BREAKERS, REPLACEABLE, type ServerSettings, type Tagged } from './hops.ts'
 import type { Cluster } from './kinds.ts'
@@ -79,7 +80,12 @@ export function withServerSettings(
       typed_extension_protocol_options: {
         [HTTP_OPTIONS]: packAny(
           HTTP_OPTIONS,
-          httpOptions({ ...server, ping }, faithfulHttp1(hop, generation), flow.http2, http),
+          httpOptions(
+            { ...server, ping },
+            faithfulHttp1(hop, generation),
+            { ...faithfulHttp2(hop, { envoy }), ...flow.http2 },
+            http,
+          ),
         ),
       },
     }),

@@ -7,6 +7,7 @@
 import type { ProxyConfig } from '#mesh'
 import type { AnyMessage } from '../messages.ts'
 import { faithfulManagerFields } from './faithful-http.ts'
+import { withFaithfulHttp2 } from './faithful-http2.ts'
 import { clientFlowControl, type FlowScope } from './flow-control.ts'
 import { withServerSettings } from './hop-clusters.ts'
 import { HOP_TAG, HOPS, type Hop, type Tagged, TLS_HANDSHAKE_TIMEOUT_MS } from './hops.ts'
@@ -87,7 +88,7 @@ function withNewerFields(filter: Filter, context: RenderContext): Filter {
   const manager = connectionManagerOf(filter)
   const marking = manager && { ...manager, ...(marksRefusals && { local_reply_config: UNSENT_REPLIES }) }
   const fields = marking
-    ? { ...marking, ...faithfulManagerFields(hop, marking, context) }
+    ? withFaithfulHttp2(hop, { ...marking, ...faithfulManagerFields(hop, marking, context) }, context)
     : retriesRefusals && TCP_RETRY_BACKOFF
   return { ...filter, typed_config: { ...filter.typed_config!, ...fields } }
 }

@@ -99,7 +99,12 @@ function filterEssence(filter: Filter, matters: (filter: Filter) => boolean, sco
     stat_prefix: null,
   }
   const table = scope.inheritsRoutes && manager?.rds && { rds: true }
-  const http2_protocol_options = { ...manager?.http2_protocol_options, ...HTTP2_WINDOWS, connection_keepalive: null }
+  const http2_protocol_options = {
+    ...manager?.http2_protocol_options,
+    ...HTTP2_WINDOWS,
+    connection_keepalive: null,
+    max_header_field_size_kb: null,
+  }
   return {
     ...settingsOf(filter),
     ...ignored,

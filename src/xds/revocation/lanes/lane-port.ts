@@ -109,8 +109,9 @@ export function lanePort(
   service: string,
   destination: Cluster,
   route: Route | undefined,
-  { envoy: { preservesCallerIP, longPollsLanes, retryListeners }, defaults }: Pick<RenderContext, 'envoy' | 'defaults'>,
+  { envoy, defaults }: Pick<RenderContext, 'envoy' | 'defaults'>,
 ): LanePort {
+  const { preservesCallerIP, longPollsLanes, retryListeners } = envoy
   const { name: cluster = '', load_assignment, transport_socket } = destination
   const isL7 = route !== undefined
   const name = `lanes:${isL7 ? 'http' : 'tcp'}:${cluster}`
@@ -123,7 +124,7 @@ export function lanePort(
       ...{ name, alt_stat_name: `${LANE_STATS}_entry`, endpoints: atListener(name), transport_socket: INTERNAL_SOCKET },
       protocol: !isL7 ? 'tcp' : usesHttp2 ? 'http2' : 'http',
     }),
-    undefined,
+    envoy,
     {},
     defaults,
   )

@@ -211,7 +211,7 @@ ClusterLoadAssignment pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
   - lb_endpoints: [{endpoint.address.socket_address: {address: 10.1.9.1, port_value: 8443}, health_status: HEALTHY, load_balancing_weight: 1}]
 ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul: absent
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 3604d1521f6e~plain.9871d0ecfb72adea4955c374.9a4594e8a1d6, bytes: 9bfb9d45a49a}
+  xds: {version: 6143dbfc18b7~plain.210c7d92002bde0bab8ebe39.03e7b3c00a12, bytes: 0d747dbacf7e}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - {same: upstream~shop_api?protocol=http}

@@ -2,7 +2,7 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 32762d354015, bytes: 282b694b8aab}
+  xds: {version: b7703c14f36e, bytes: e91cc459ce9b}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -26,7 +26,14 @@ Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
     common_http_protocol_options: {idle_timeout: 3600s, max_headers_count: 10000, max_response_headers_kb: 1024}
-    use_downstream_protocol_config: {http_protocol_options.enable_trailers: true, http2_protocol_options: {}}
+    use_downstream_protocol_config:
+      http_protocol_options.enable_trailers: true
+      http2_protocol_options:
+        max_outbound_frames: 250000
+        max_consecutive_inbound_frames_with_empty_payload: 1000
+        max_inbound_priority_frames_per_stream: 10000
+        override_stream_error_on_invalid_http_message: true
+        max_header_field_size_kb: 256
     "@type": HttpProtocolOptions
 Cluster original-destination:
   xds: {version: 8912e6acd8be, bytes: 03ae09286487}
@@ -266,7 +273,7 @@ Listener named_destinations_tls:
   enable_reuse_port: false
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 8c3fa2ab2e7f~plain.100771b1bc404f7492b36058.b8fec9a3774c, bytes: 94c01e0dc95f}
+  xds: {version: 097c0dc3deff~plain.784d0a4db1abfc85e4cec00c.2122888b5006, bytes: 73b470ca9776}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
   filter_chains:
   - filters:
@@ -275,7 +282,7 @@ Listener outbound_listener:127.0.0.1:15001:
         stat_prefix: upstream.shop_api.default.default.dc1
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: shop_api?protocol=http}
         http_filters:
-        - {name: hanse_reconnect_3f8dffdc9aaa, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_f294342261de, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -283,9 +290,18 @@ Listener outbound_listener:127.0.0.1:15001:
           default_host_for_http_10: unknown.invalid
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options.max_concurrent_streams: 2147483647
+        http2_protocol_options:
+          max_concurrent_streams: 2147483647
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         request_headers_timeout: 0s

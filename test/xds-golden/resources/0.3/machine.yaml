@@ -284,7 +284,7 @@ Listener public_listener:10.0.0.1:21000:
       common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
       "@type": TcpGrpcAccessLogConfig
 Listener rates:127.0.0.1:9000:
-  xds: {version: e0c6f5860d0e~plain.8e45294fddeac574fe56f9b0.a1d7ec289884, bytes: "229689697260"}
+  xds: {version: 11f2b53c8662~plain.6a5191ca9f7ddce521da1f98.753f0e38fa3e, bytes: 09dda85ba6b5}
   address.socket_address: {address: 127.0.0.1, port_value: 9000}
   filter_chains:
   - filters:
@@ -293,7 +293,7 @@ Listener rates:127.0.0.1:9000:
         stat_prefix: upstream.rates.default.default.dc1
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: rates}
         http_filters:
-        - {name: hanse_reconnect_369c2272dad6, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_60fc7d58e9b4, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -301,9 +301,18 @@ Listener rates:127.0.0.1:9000:
           default_host_for_http_10: unknown.invalid
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options.max_concurrent_streams: 2147483647
+        http2_protocol_options:
+          max_concurrent_streams: 2147483647
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         request_headers_timeout: 0s

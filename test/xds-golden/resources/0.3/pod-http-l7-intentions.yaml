@@ -20,7 +20,7 @@ Cluster lane:4:dc1/shop_jobs:shop_api:8080:
     http_health_check: {host: held_checks, path: /4}
     no_traffic_interval: 0.500s
 Cluster lanes:http:local_app_shop_api_8080_http:
-  xds: {version: 2791aabb7fd2, bytes: a183e0eb2366}
+  xds: {version: ca206a37d09b, bytes: 8051365bb85c}
   same: type connect_timeout circuit_breakers transport_socket alt_stat_name load_assignment typed_extension_protocol_options
   metadata.filter_metadata.hanse.lanes: 0I_K8w16PWzYsOU1
 Listener lanes:http:local_app_shop_api_8080_http:

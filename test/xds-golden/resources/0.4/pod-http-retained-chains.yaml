@@ -80,7 +80,7 @@ ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.3, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 Listener exposed_path_ready:10.1.0.2:20400:
-  xds: {version: 2f9fb3679e98~switching.7a0d7ef2d010b9b626352188.717deedb29c0, bytes: c056fcc26b90}
+  xds: {version: daf45b6d993f~switching.9e1d34c328b995dbecfef317.f7033f331876, bytes: 6e727395e5b1}
   same: address socket_options traffic_direction
   filter_chains:
   - filters:
@@ -360,7 +360,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.8080.action: {name: chain, typed_config: {value: denied#v2, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: ce3e96b59311~switching.324580ea0b9967f408c9acbf.92c3a04ee23c, bytes: d72cb4c92c31}
+  xds: {version: 62edef2effc7~switching.39d5ca467c2ddcd152dfe25b.367ebd20628c, bytes: 105a67cc796e}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - filters:
@@ -412,7 +412,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_0513c413343b, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_280001022b62, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -422,7 +422,16 @@ Listener public_listener:10.1.0.2:20000:
           default_host_for_http_10: unknown.invalid
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options: {max_concurrent_streams: 2147483647, connection_keepalive: {interval: 30s, timeout: 300s}}
+        http2_protocol_options:
+          max_concurrent_streams: 2147483647
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
+          connection_keepalive: {interval: 30s, timeout: 300s}
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
         access_log:
         - name: Consul Listener Filter Log
           typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
@@ -437,6 +446,7 @@ Listener public_listener:10.1.0.2:20000:
         set_current_client_cert_details: {subject: true, dns: true, uri: true}
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
@@ -483,8 +493,8 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: a02620a38050, bytes: e57491038f5b}
+  xds: {version: 58f575ced759, bytes: d19f437baf6a}
   same: virtual_hosts
-  typed_per_filter_config.hanse_reconnect_1fa4fd5875fb:
+  typed_per_filter_config.hanse_reconnect_331b8a5756dd:
     source_code.inline_string: function envoy_on_request(h) h:streamInfo():drainConnectionUponCompletion() end
     "@type": LuaPerRoute

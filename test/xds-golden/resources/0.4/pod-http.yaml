@@ -90,7 +90,7 @@ Cluster lane:3:dc1/shop_web:shop_api:8080:
     http_health_check: {host: held_checks, path: /3}
     no_traffic_interval: 0.500s
 Cluster lanes:http:local_app_shop_api_8080_http:
-  xds: {version: ed5fe68342e1, bytes: 53e24f7af846}
+  xds: {version: 20a676e0bfa2, bytes: 42ced75585cc}
   type: STATIC
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
@@ -108,7 +108,14 @@ Cluster lanes:http:local_app_shop_api_8080_http:
       - endpoint: {address.envoy_internal_address.server_listener_name: lanes:http:local_app_shop_api_8080_http, hostname: 10.1.0.2:8080}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
     common_http_protocol_options: {idle_timeout: 1.500s, max_headers_count: 10000, max_response_headers_kb: 1024}
-    use_downstream_protocol_config: {http_protocol_options.enable_trailers: true, http2_protocol_options: {}}
+    use_downstream_protocol_config:
+      http_protocol_options.enable_trailers: true
+      http2_protocol_options:
+        max_outbound_frames: 250000
+        max_consecutive_inbound_frames_with_empty_payload: 1000
+        max_inbound_priority_frames_per_stream: 10000
+        override_stream_error_on_invalid_http_message: true
+        max_header_field_size_kb: 256
     "@type": HttpProtocolOptions
 Cluster lanes:http:local_app_shop_api_8080_http:caller_ip:
   xds: {version: 4740ea13cbb9, bytes: da1321232a4c}
@@ -127,7 +134,7 @@ Cluster lanes:http:local_app_shop_api_8080_http:caller_ip:
   alt_stat_name: local_app_shop_api_8080_http
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 6, keepalive_time: 30, keepalive_interval: 10}
 Cluster local_app_shop_api_8080_http:
-  xds: {version: 8d95ed2f65be, bytes: bd00c0da0fb8}
+  xds: {version: 554cd6b0d362, bytes: eb1754cc488f}
   type: STATIC
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
@@ -136,7 +143,14 @@ Cluster local_app_shop_api_8080_http:
     endpoints: [{lb_endpoints: [{endpoint.address.socket_address: {address: 10.1.0.2, port_value: 8080}}]}]
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
     common_http_protocol_options: {idle_timeout: 1.500s, max_headers_count: 10000, max_response_headers_kb: 1024}
-    use_downstream_protocol_config: {http_protocol_options.enable_trailers: true, http2_protocol_options: {}}
+    use_downstream_protocol_config:
+      http_protocol_options.enable_trailers: true
+      http2_protocol_options:
+        max_outbound_frames: 250000
+        max_consecutive_inbound_frames_with_empty_payload: 1000
+        max_inbound_priority_frames_per_stream: 10000
+        override_stream_error_on_invalid_http_message: true
+        max_header_field_size_kb: 256
     "@type": HttpProtocolOptions
 Cluster original-destination:
   xds: {version: 8912e6acd8be, bytes: 03ae09286487}
@@ -219,7 +233,7 @@ Listener caller_ip:
   per_connection_buffer_limit_bytes: 65536
   internal_listener: {}
 Listener exposed_path_ready:10.1.0.2:20400:
-  xds: {version: 1b41dab16aa8~plain.56cc923f801ff11ee881f4a1.4a16f10ca202, bytes: bd43a71c4eca}
+  xds: {version: 8b0c9858b9a6~plain.b3780ed0ec49522d043796ae.550ceb7e2082, bytes: ff34d6a9b042}
   address.socket_address: {address: 10.1.0.2, port_value: 20400}
   filter_chains:
   - filters:
@@ -564,7 +578,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.8080.action: {name: chain, typed_config: {value: denied, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 4c242d4e91ad~plain.94c304439b49dbb79665fdc2.25ac78497d17, bytes: 18c1b18ed750}
+  xds: {version: 923e8858fb62~plain.f6f56c79a4277f9ffdcf381d.23d75f928cfd, bytes: 606d20801eff}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -616,7 +630,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_1fa4fd5875fb, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_331b8a5756dd, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -626,7 +640,16 @@ Listener public_listener:10.1.0.2:20000:
           default_host_for_http_10: unknown.invalid
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options: {max_concurrent_streams: 2147483647, connection_keepalive: {interval: 30s, timeout: 300s}}
+        http2_protocol_options:
+          max_concurrent_streams: 2147483647
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
+          connection_keepalive: {interval: 30s, timeout: 300s}
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
         access_log:
         - name: hanse_denials
           filter.metadata_filter:
@@ -639,6 +662,7 @@ Listener public_listener:10.1.0.2:20000:
         set_current_client_cert_details: {subject: true, dns: true, uri: true}
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
@@ -722,7 +746,7 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
 Listener unsent_requests:
-  xds: {version: a514e28e948a~plain.3e0dcf3a8cc554ae7db99ab9.a6e09cc37117, bytes: b9d40a6bdda7}
+  xds: {version: 291bcb291ddc~plain.c06218666b0416912f859407.f65f7e1b7e8b, bytes: eaedb0023597}
   filter_chains:
   - filters:
     - name: envoy.filters.network.http_connection_manager
@@ -743,9 +767,18 @@ Listener unsent_requests:
           default_host_for_http_10: unknown.invalid
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options.max_concurrent_streams: 2147483647
+        http2_protocol_options:
+          max_concurrent_streams: 2147483647
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 1s, max_headers_count: 10000, max_requests_per_connection: 1}
         request_headers_timeout: 0s

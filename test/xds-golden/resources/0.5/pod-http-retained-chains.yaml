@@ -80,7 +80,7 @@ ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.3, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 Listener exposed_path_ready:10.1.0.2:20400:
-  xds: {version: 2f9fb3679e98~switching.7a0d7ef2d010b9b626352188.717deedb29c0, bytes: c056fcc26b90}
+  xds: {version: daf45b6d993f~switching.9e1d34c328b995dbecfef317.f7033f331876, bytes: 6e727395e5b1}
   same: address socket_options traffic_direction
   filter_chains:
   - filters:
@@ -679,7 +679,7 @@ Listener outbound_listener:127.0.0.1:15001:
           on_match.action: {name: addresses~9, typed_config: {value: addresses~9#v2, "@type": StringValue}}
         on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 27312a85b377~switching.d4b5b658976d5a12500daa94.573c8815b6bd, bytes: 7216b0b08ea6}
+  xds: {version: ae5611c9b76c~switching.1ad007a1f4080688287b14d9.bc50f62fac8c, bytes: d834e27083f6}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - filters:
@@ -731,7 +731,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_3cea2488d47f, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_2d2db415e0c0, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -745,7 +745,14 @@ Listener public_listener:10.1.0.2:20000:
           max_concurrent_streams: 2147483647
           initial_stream_window_size: 4194304
           initial_connection_window_size: 67108864
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
           connection_keepalive: {interval: 30s, timeout: 300s}
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
         access_log:
         - name: Consul Listener Filter Log
           typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
@@ -760,6 +767,7 @@ Listener public_listener:10.1.0.2:20000:
         set_current_client_cert_details: {subject: true, dns: true, uri: true}
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
@@ -806,9 +814,9 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: e5254938ad2e, bytes: 1eb60529b785}
+  xds: {version: 1803998e8a84, bytes: 1ab7ee0e5f4f}
   same: virtual_hosts
-  typed_per_filter_config.hanse_reconnect_89d45b250e22:
+  typed_per_filter_config.hanse_reconnect_cc71a2c58863:
     source_code.inline_string: function envoy_on_request(h) h:streamInfo():drainConnectionUponCompletion() end
     "@type": LuaPerRoute
 TypedExtensionConfig addresses~3:

@@ -90,7 +90,7 @@ Cluster lane:3:dc1/shop_web:shop_api:8080:
     http_health_check: {host: held_checks, path: /3}
     no_traffic_interval: 0.500s
 Cluster lanes:http:local_app_shop_api_8080_http:
-  xds: {version: d583ea4dd1c2, bytes: cc53b0763c3f}
+  xds: {version: 4a2aa8f002a9, bytes: 16b6a6870fba}
   type: STATIC
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
@@ -110,7 +110,14 @@ Cluster lanes:http:local_app_shop_api_8080_http:
     common_http_protocol_options: {idle_timeout: 1.500s, max_headers_count: 10000, max_response_headers_kb: 1024}
     use_downstream_protocol_config:
       http_protocol_options.enable_trailers: true
-      http2_protocol_options: {initial_stream_window_size: 4194304, initial_connection_window_size: 67108864}
+      http2_protocol_options:
+        initial_stream_window_size: 4194304
+        initial_connection_window_size: 67108864
+        max_outbound_frames: 250000
+        max_consecutive_inbound_frames_with_empty_payload: 1000
+        max_inbound_priority_frames_per_stream: 10000
+        override_stream_error_on_invalid_http_message: true
+        max_header_field_size_kb: 256
     "@type": HttpProtocolOptions
 Cluster lanes:http:local_app_shop_api_8080_http:caller_ip:
   xds: {version: 4740ea13cbb9, bytes: da1321232a4c}
@@ -129,7 +136,7 @@ Cluster lanes:http:local_app_shop_api_8080_http:caller_ip:
   alt_stat_name: local_app_shop_api_8080_http
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 6, keepalive_time: 30, keepalive_interval: 10}
 Cluster local_app_shop_api_8080_http:
-  xds: {version: 55c8b5ed9e09, bytes: 015605eedc4a}
+  xds: {version: c4bd8714c8fc, bytes: c21026c163cb}
   type: STATIC
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
@@ -140,7 +147,14 @@ Cluster local_app_shop_api_8080_http:
     common_http_protocol_options: {idle_timeout: 1.500s, max_headers_count: 10000, max_response_headers_kb: 1024}
     use_downstream_protocol_config:
       http_protocol_options.enable_trailers: true
-      http2_protocol_options: {initial_stream_window_size: 4194304, initial_connection_window_size: 67108864}
+      http2_protocol_options:
+        initial_stream_window_size: 4194304
+        initial_connection_window_size: 67108864
+        max_outbound_frames: 250000
+        max_consecutive_inbound_frames_with_empty_payload: 1000
+        max_inbound_priority_frames_per_stream: 10000
+        override_stream_error_on_invalid_http_message: true
+        max_header_field_size_kb: 256
     "@type": HttpProtocolOptions
 Cluster original-destination:
   xds: {version: 8912e6acd8be, bytes: 03ae09286487}
@@ -223,7 +237,7 @@ Listener caller_ip:
   per_connection_buffer_limit_bytes: 65536
   internal_listener: {}
 Listener exposed_path_ready:10.1.0.2:20400:
-  xds: {version: 1b41dab16aa8~plain.56cc923f801ff11ee881f4a1.4a16f10ca202, bytes: bd43a71c4eca}
+  xds: {version: 8b0c9858b9a6~plain.b3780ed0ec49522d043796ae.550ceb7e2082, bytes: ff34d6a9b042}
   address.socket_address: {address: 10.1.0.2, port_value: 20400}
   filter_chains:
   - filters:
@@ -906,7 +920,7 @@ Listener outbound_listener:127.0.0.1:15001:
           on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
         on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: df3daace7ac4~plain.8dad40de367855ca3268aebd.f5b1e3c91b84, bytes: fb531c117398}
+  xds: {version: 9ecbbe363b3f~plain.4a0651e1c8fcbd355b867581.692e4ac06800, bytes: fb071ed47b1b}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -958,7 +972,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_89d45b250e22, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_cc71a2c58863, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -972,7 +986,14 @@ Listener public_listener:10.1.0.2:20000:
           max_concurrent_streams: 2147483647
           initial_stream_window_size: 4194304
           initial_connection_window_size: 67108864
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
           connection_keepalive: {interval: 30s, timeout: 300s}
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
         access_log:
         - name: hanse_denials
           filter.metadata_filter:
@@ -985,6 +1006,7 @@ Listener public_listener:10.1.0.2:20000:
         set_current_client_cert_details: {subject: true, dns: true, uri: true}
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
@@ -1068,7 +1090,7 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
 Listener unsent_requests:
-  xds: {version: a9d96fbd0aea~plain.1c74eef38b72743b3c447b56.2a3ea21f4714, bytes: 8718225101b2}
+  xds: {version: 04f1939c00ac~plain.c03584f2dbb8036590571071.50a6a8214016, bytes: 6cf65f0c14e8}
   filter_chains:
   - filters:
     - name: envoy.filters.network.http_connection_manager
@@ -1089,9 +1111,20 @@ Listener unsent_requests:
           default_host_for_http_10: unknown.invalid
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options: {max_concurrent_streams: 2147483647, initial_stream_window_size: 4194304, initial_connection_window_size: 67108864}
+        http2_protocol_options:
+          max_concurrent_streams: 2147483647
+          initial_stream_window_size: 4194304
+          initial_connection_window_size: 67108864
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 1s, max_headers_count: 10000, max_requests_per_connection: 1}
         request_headers_timeout: 0s

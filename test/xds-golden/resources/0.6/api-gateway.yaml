@@ -2,7 +2,7 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 65512f5e6612, bytes: 9456925b9980}
+  xds: {version: 187b3d1e9f39, bytes: 0542e9e35a3b}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -31,7 +31,9 @@ Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
     common_http_protocol_options: {idle_timeout: 3600s, max_headers_count: 10000, max_response_headers_kb: 1024}
-    explicit_http_config.http_protocol_options.enable_trailers: true
+    explicit_http_config.http_protocol_options:
+      header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
+      enable_trailers: true
     "@type": HttpProtocolOptions
 ClusterLoadAssignment AnyHTTP~shop_api.default.dc1.internal.ID.consul:
   xds: {version: 0b985247136f, bytes: 0b985247136f}
@@ -39,7 +41,7 @@ ClusterLoadAssignment AnyHTTP~shop_api.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 Listener http:10.1.9.1:443:
-  xds: {version: 179197f576f0~plain.fc905b08ff8a97f2b75810ee.20a763db7994, bytes: 8f945fda7b54}
+  xds: {version: 2f942ec11e89~plain.4b3337296b12f90167b648bd.405d112715ef, bytes: 857337bf7fbd}
   address.socket_address: {address: 10.1.9.1, port_value: 443}
   filter_chains:
   - filters:
@@ -48,23 +50,31 @@ Listener http:10.1.9.1:443:
         stat_prefix: ingress_upstream_443
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: "443"}
         http_filters:
-        - {name: hanse_reconnect_0e0b1a73d17f, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_af023d758e97, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.cors, typed_config.@type: Cors}
-        - {name: envoy.filters.http.router, typed_config.@type: Router}
+        - {name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}
         tracing.random_sampling: {}
         http_protocol_options:
           accept_http_10: true
           default_host_for_http_10: unknown.invalid
+          header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
         http2_protocol_options: {max_concurrent_streams: 1024, initial_stream_window_size: 4194304}
         use_remote_address: true
+        generate_request_id: false
+        proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 300s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 60
         normalize_path: true
         preserve_external_request_id: true
+        server_header_transformation: PASS_THROUGH
         common_http_protocol_options: {idle_timeout: 3600s, max_headers_count: 100}
+        local_reply_config.mappers:
+        - filter.status_code_filter.comparison: {op: GE, value.runtime_key: "-"}
+          headers_to_add: [{header: {key: server, value: envoy}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}]
         request_headers_timeout: 60s
         early_header_mutation_extensions:
         - name: envoy.http.early_header_mutation.header_mutation

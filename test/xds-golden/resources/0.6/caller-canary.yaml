@@ -4,7 +4,7 @@
 effects: []
 Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul: absent
 Cluster canary.shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 38972dc18132, bytes: 3625bcb8400c}
+  xds: {version: f12870878397, bytes: 9740dd0d83d7}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -33,10 +33,12 @@ Cluster canary.shop_api.default.dc1.internal.ID.consul:
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
     common_http_protocol_options: {idle_timeout: 3600s, max_headers_count: 10000, max_response_headers_kb: 1024}
-    explicit_http_config.http_protocol_options.enable_trailers: true
+    explicit_http_config.http_protocol_options:
+      header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
+      enable_trailers: true
     "@type": HttpProtocolOptions
 Cluster shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 65f8887c0202, bytes: d7c5ad8df96b}
+  xds: {version: d17a11a794d9, bytes: 6ae997a91cc4}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -65,7 +67,9 @@ Cluster shop_api.default.dc1.internal.ID.consul:
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
     common_http_protocol_options: {idle_timeout: 3600s, max_headers_count: 10000, max_response_headers_kb: 1024}
-    explicit_http_config.http_protocol_options.enable_trailers: true
+    explicit_http_config.http_protocol_options:
+      header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
+      enable_trailers: true
     "@type": HttpProtocolOptions
 ClusterLoadAssignment AnyHTTP~shop_api.default.dc1.internal.ID.consul: absent
 ClusterLoadAssignment canary.shop_api.default.dc1.internal.ID.consul: {xds: {version: d9865a7652ca, bytes: d9865a7652ca}}

@@ -205,7 +205,7 @@ ClusterLoadAssignment pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
   - lb_endpoints: [{endpoint.address.socket_address: {address: 10.1.9.1, port_value: 8443}, health_status: HEALTHY, load_balancing_weight: 1}]
 ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul: absent
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: e2ef9406219f~plain.e8b18db8f2a6c5a8c4db472d.6c10b0778980, bytes: 529dd1c7621a}
+  xds: {version: dd6f7d5a17e8~plain.921794dbc8a42b3364dcafdb.1fb91e77f612, bytes: 0113b20b9914}
   same: address listener_filters listener_filters_timeout traffic_direction continue_on_listener_filters_timeout access_log
   filter_chains:
   - {same: upstream~shop_api?protocol=http}

@@ -2,7 +2,7 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 7aa9ad1a38e4, bytes: 9d810e2c18b0}
+  xds: {version: dceccc5afc63, bytes: 8d535acff847}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -32,8 +32,17 @@ Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
     common_http_protocol_options: {idle_timeout: 3600s, max_headers_count: 10000, max_response_headers_kb: 1024}
     use_downstream_protocol_config:
-      http_protocol_options.enable_trailers: true
-      http2_protocol_options: {initial_stream_window_size: 4194304, initial_connection_window_size: 67108864}
+      http_protocol_options:
+        header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
+        enable_trailers: true
+      http2_protocol_options:
+        initial_stream_window_size: 4194304
+        initial_connection_window_size: 67108864
+        max_outbound_frames: 250000
+        max_consecutive_inbound_frames_with_empty_payload: 1000
+        max_inbound_priority_frames_per_stream: 10000
+        override_stream_error_on_invalid_http_message: true
+        max_header_field_size_kb: 256
     "@type": HttpProtocolOptions
 Cluster original-destination:
   xds: {version: 8912e6acd8be, bytes: 03ae09286487}
@@ -379,7 +388,7 @@ Listener named_destinations_tls:
   enable_reuse_port: false
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 9d50a81f73e6~plain.e5dd48c3b67f045812c44a64.5f008864fd59, bytes: 215754a851d3}
+  xds: {version: bbbccc1545dc~plain.ea609e4cf308e701dc05844b.02e442092d79, bytes: 539a740f9c62}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
   filter_chains:
   - filters:
@@ -388,19 +397,37 @@ Listener outbound_listener:127.0.0.1:15001:
         stat_prefix: upstream.shop_api.default.default.dc1
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: shop_api?protocol=http}
         http_filters:
-        - {name: hanse_reconnect_6e3577ccaa57, typed_config.@type: Lua, disabled: true}
-        - {name: envoy.filters.http.router, typed_config.@type: Router}
+        - {name: hanse_reconnect_083210ba2122, typed_config.@type: Lua, disabled: true}
+        - {name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}
         tracing.random_sampling: {}
         http_protocol_options:
           accept_http_10: true
           default_host_for_http_10: unknown.invalid
+          header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options: {max_concurrent_streams: 2147483647, initial_stream_window_size: 4194304, initial_connection_window_size: 67108864}
+        http2_protocol_options:
+          max_concurrent_streams: 2147483647
+          initial_stream_window_size: 4194304
+          initial_connection_window_size: 67108864
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
+        generate_request_id: false
+        proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
+        server_header_transformation: PASS_THROUGH
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
+        local_reply_config.mappers:
+        - filter.status_code_filter.comparison: {op: GE, value.runtime_key: "-"}
+          headers_to_add: [{header: {key: server, value: envoy}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}]
         request_headers_timeout: 0s
         "@type": HttpConnectionManager
     name: upstream~shop_api?protocol=http

@@ -2,7 +2,7 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster shop_api.default.dc1.internal.ID.consul:
-  xds: {version: f3a7a4014821, bytes: 6dd04a5f2520}
+  xds: {version: 946107b0f210, bytes: 8ab0d9537f4c}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -31,7 +31,9 @@ Cluster shop_api.default.dc1.internal.ID.consul:
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
     common_http_protocol_options: {idle_timeout: 3600s, max_headers_count: 10000, max_response_headers_kb: 1024}
-    explicit_http_config.http_protocol_options.enable_trailers: true
+    explicit_http_config.http_protocol_options:
+      header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
+      enable_trailers: true
     "@type": HttpProtocolOptions
 ClusterLoadAssignment shop_api.default.dc1.internal.ID.consul:
   xds: {version: bdd199c23a10, bytes: bdd199c23a10}
@@ -39,7 +41,7 @@ ClusterLoadAssignment shop_api.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 Listener http:10.1.9.1:8080:
-  xds: {version: 2ab755ef2b58~plain.07101ff58e4ab50f149eb134.dbb304431431, bytes: 811785ac4359}
+  xds: {version: 8b34a11103b1~plain.9a57ac909ed36e65f3bcf9a4.b16aa5e2f358, bytes: 9bd27b03813f}
   address.socket_address: {address: 10.1.9.1, port_value: 8080}
   filter_chains:
   - filters:
@@ -48,22 +50,30 @@ Listener http:10.1.9.1:8080:
         stat_prefix: ingress_upstream_8080
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: "8080"}
         http_filters:
-        - {name: hanse_reconnect_5a10cef6240a, typed_config.@type: Lua, disabled: true}
-        - {name: envoy.filters.http.router, typed_config.@type: Router}
+        - {name: hanse_reconnect_e513e6ceefc8, typed_config.@type: Lua, disabled: true}
+        - {name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}
         tracing.random_sampling: {}
         http_protocol_options:
           accept_http_10: true
           default_host_for_http_10: unknown.invalid
+          header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
         http2_protocol_options: {max_concurrent_streams: 1024, initial_stream_window_size: 4194304}
         use_remote_address: true
+        generate_request_id: false
+        proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 300s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 60
         normalize_path: true
         preserve_external_request_id: true
+        server_header_transformation: PASS_THROUGH
         common_http_protocol_options: {idle_timeout: 3600s, max_headers_count: 100}
+        local_reply_config.mappers:
+        - filter.status_code_filter.comparison: {op: GE, value.runtime_key: "-"}
+          headers_to_add: [{header: {key: server, value: envoy}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}]
         request_headers_timeout: 60s
         early_header_mutation_extensions:
         - name: envoy.http.early_header_mutation.header_mutation

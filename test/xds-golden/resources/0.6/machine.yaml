@@ -91,7 +91,7 @@ Cluster local_app:
     cluster_name: local_app
     endpoints: [{lb_endpoints: [{endpoint.address.socket_address: {address: 127.0.0.1, port_value: 8080}}]}]
 Cluster rates.default.dc1.internal.ID.consul:
-  xds: {version: f579259d32c5, bytes: 933a1abb0bbc}
+  xds: {version: 925f56ac59a5, bytes: 2938f0e78107}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -120,7 +120,9 @@ Cluster rates.default.dc1.internal.ID.consul:
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
     common_http_protocol_options: {idle_timeout: 3600s, max_headers_count: 10000, max_response_headers_kb: 1024}
-    explicit_http_config.http_protocol_options.enable_trailers: true
+    explicit_http_config.http_protocol_options:
+      header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
+      enable_trailers: true
     "@type": HttpProtocolOptions
 ClusterLoadAssignment rates.default.dc1.internal.ID.consul:
   xds: {version: 03369318721d, bytes: 03369318721d}
@@ -291,7 +293,7 @@ Listener public_listener:10.0.0.1:21000:
       common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
       "@type": TcpGrpcAccessLogConfig
 Listener rates:127.0.0.1:9000:
-  xds: {version: ef8035fc7094~plain.10146f3d5cfa6bc9b04ec71d.1d7dd7e9c7ed, bytes: bae9b365c92b}
+  xds: {version: fd9b244d6eb2~plain.6e9f73599a33cccf362ddb6c.0b08b96d00fd, bytes: 85a3db94a026}
   address.socket_address: {address: 127.0.0.1, port_value: 9000}
   filter_chains:
   - filters:
@@ -300,19 +302,37 @@ Listener rates:127.0.0.1:9000:
         stat_prefix: upstream.rates.default.default.dc1
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: rates}
         http_filters:
-        - {name: hanse_reconnect_8c09fec10db9, typed_config.@type: Lua, disabled: true}
-        - {name: envoy.filters.http.router, typed_config.@type: Router}
+        - {name: hanse_reconnect_9f021a4285bc, typed_config.@type: Lua, disabled: true}
+        - {name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}
         tracing.random_sampling: {}
         http_protocol_options:
           accept_http_10: true
           default_host_for_http_10: unknown.invalid
+          header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options: {max_concurrent_streams: 2147483647, initial_stream_window_size: 4194304, initial_connection_window_size: 67108864}
+        http2_protocol_options:
+          max_concurrent_streams: 2147483647
+          initial_stream_window_size: 4194304
+          initial_connection_window_size: 67108864
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
+        generate_request_id: false
+        proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
+        server_header_transformation: PASS_THROUGH
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
+        local_reply_config.mappers:
+        - filter.status_code_filter.comparison: {op: GE, value.runtime_key: "-"}
+          headers_to_add: [{header: {key: server, value: envoy}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}]
         request_headers_timeout: 0s
         "@type": HttpConnectionManager
     name: (other)

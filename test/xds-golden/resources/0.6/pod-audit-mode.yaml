@@ -314,7 +314,7 @@ Listener outbound_listener:127.0.0.1:15001:
             on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
           on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
-  xds: {version: ba7cf34803ed~plain.62542eb8ba5719118ff6e672.58a3785fc0e8, bytes: c05741d99d80}
+  xds: {version: 87c27bd30b9f~plain.73e254749f09c79c48ba7a7c.772279562906, bytes: 7bfac8919789}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - {same: local_app_shop_db_5432_tcp}
@@ -393,34 +393,51 @@ Listener public_listener:10.1.0.3:20000:
                   retriable_request_headers: [{name: :method, string_match.safe_regex.regex: GET|HEAD|OPTIONS|TRACE}]
                 idle_timeout: 0s
               name: plaintext
-        http_filters: [{name: envoy.filters.http.router, typed_config.@type: Router}]
+        http_filters: [{name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}]
         tracing.random_sampling: {}
         http_protocol_options:
           accept_http_10: true
           default_host_for_http_10: unknown.invalid
+          header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
         http2_protocol_options:
           max_concurrent_streams: 2147483647
           initial_stream_window_size: 4194304
           initial_connection_window_size: 67108864
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
           connection_keepalive: {interval: 30s, timeout: 300s}
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
         access_log:
         - name: hanse_denials
           filter.log_type_filter.types: [DownstreamStart, DownstreamPeriodic]
           typed_config:
             common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
             "@type": HttpGrpcAccessLogConfig
+        generate_request_id: false
+        proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
+        server_header_transformation: PASS_THROUGH
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000, max_requests_per_connection: 1}
         local_reply_config.mappers:
         - filter.response_flag_filter.flags: [UF]
-          headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}]
+          headers_to_add:
+          - {header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}
+          - {header: {key: server, value: envoy-destination}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}
         - filter.response_flag_filter.flags: [UR]
           headers_to_add:
           - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}
+          - {header: {key: server, value: envoy-destination}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}
+        - filter.status_code_filter.comparison: {op: GE, value.runtime_key: "-"}
+          headers_to_add: [{header: {key: server, value: envoy-destination}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}]
         request_headers_timeout: 0s
         access_log_options: {access_log_flush_interval: 30s, flush_access_log_on_new_request: true}
         "@type": HttpConnectionManager

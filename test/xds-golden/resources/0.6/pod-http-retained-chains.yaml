@@ -1,7 +1,9 @@
 # Access logs change the filter chains. The earlier ones stay, also when the pod gets an upstream.
 # Shows what differs from pod-http.yaml. "same" refers to that file, or else to the lane above. Written by `npm run xds:golden`.
 
-effects: []
+effects:
+- drains chain (other) of Listener unsent_requests
+- drains chain local_app_shop_api_8080_http of Listener public_listener:10.1.0.2:20000
 Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
   xds: {version: e155b82dcdda, bytes: b95c6f18e49c}
   type: EDS
@@ -90,7 +92,7 @@ ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.3, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 Listener exposed_path_ready:10.1.0.2:20400:
-  xds: {version: 2f9fb3679e98~switching.7a0d7ef2d010b9b626352188.717deedb29c0, bytes: c056fcc26b90}
+  xds: {version: daf45b6d993f~switching.9e1d34c328b995dbecfef317.f7033f331876, bytes: 6e727395e5b1}
   same: address socket_options traffic_direction
   filter_chains:
   - filters:
@@ -700,8 +702,8 @@ Listener outbound_listener:127.0.0.1:15001:
             on_match.action: {name: addresses~9, typed_config: {value: addresses~9#v2, "@type": StringValue}}
           on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 27312a85b377~switching.d4b5b658976d5a12500daa94.573c8815b6bd, bytes: 7216b0b08ea6}
-  same: address listener_filters socket_options traffic_direction access_log
+  xds: {version: e8afdfeeb919~plain.ca4cdeb32a15984f29657b35.59de7ff149fe, bytes: 10bd11ce832f}
+  same: address listener_filters socket_options traffic_direction access_log filter_chain_matcher
   filter_chains:
   - filters:
     - name: hanse_lane_caller
@@ -752,7 +754,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_3cea2488d47f, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_1d4d21ad435f, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -760,13 +762,21 @@ Listener public_listener:10.1.0.2:20000:
         http_protocol_options:
           accept_http_10: true
           default_host_for_http_10: unknown.invalid
+          header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
         http2_protocol_options:
           max_concurrent_streams: 2147483647
           initial_stream_window_size: 4194304
           initial_connection_window_size: 67108864
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
           connection_keepalive: {interval: 30s, timeout: 300s}
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
         access_log:
         - name: Consul Listener Filter Log
           typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
@@ -779,17 +789,25 @@ Listener public_listener:10.1.0.2:20000:
             "@type": HttpGrpcAccessLogConfig
         forward_client_cert_details: APPEND_FORWARD
         set_current_client_cert_details: {subject: true, dns: true, uri: true}
+        proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         normalize_path: true
+        server_header_transformation: PASS_THROUGH
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         local_reply_config.mappers:
         - filter.response_flag_filter.flags: [UF]
-          headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}]
+          headers_to_add:
+          - {header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}
+          - {header: {key: server, value: envoy-destination}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}
         - filter.response_flag_filter.flags: [UR]
           headers_to_add:
           - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}
+          - {header: {key: server, value: envoy-destination}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}
+        - filter.status_code_filter.comparison: {op: GE, value.runtime_key: "-"}
+          headers_to_add: [{header: {key: server, value: envoy-destination}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}]
         request_headers_timeout: 0s
         "@type": HttpConnectionManager
     transport_socket:
@@ -804,34 +822,59 @@ Listener public_listener:10.1.0.2:20000:
             validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
         require_client_certificate: true
         "@type": DownstreamTlsContext
-    name: local_app_shop_api_8080_http#v2
+    name: local_app_shop_api_8080_http
     transport_socket_connect_timeout: 60s
   - {same: closed}
   - {same: plaintext:refused}
-  - {same: local_app_shop_api_8080_http}
-  filter_chain_matcher:
-    matcher_list.matchers:
-    - predicate.single_predicate:
-        input: {name: sni, typed_config.@type: ServerNameInput}
-        value_match.safe_regex:
-          google_re2: {}
-          regex: (?i)(?:(?:http)\.port\.|)(?:(?:[^.]+|api-0\.pod)\.)?shop_api\.default\.dc1\.internal\.ID\.consul
-      on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
-    - predicate.single_predicate:
-        input: {name: sni, typed_config.@type: ServerNameInput}
-        value_match.safe_regex: {google_re2: {}, regex: (?i).*\.internal\.ID\.consul}
-      on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
-    - predicate.not_matcher.single_predicate: {input: {name: port, typed_config.@type: DestinationPortInput}, value_match.exact: "20000"}
-      on_match.action: {name: plaintext:refused, typed_config: {value: plaintext:refused, "@type": StringValue}}
-    - predicate.single_predicate: {input: {name: port, typed_config.@type: DestinationPortInput}, value_match.exact: "8080"}
-      on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
-    on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
-RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: e5254938ad2e, bytes: 1eb60529b785}
-  same: virtual_hosts
-  typed_per_filter_config.hanse_reconnect_89d45b250e22:
-    source_code.inline_string: function envoy_on_request(h) h:streamInfo():drainConnectionUponCompletion() end
-    "@type": LuaPerRoute
+Listener unsent_requests:
+  xds: {version: 82ad3d885f5a~plain.a15e7ff129d81d92578f17c4.96531fe5d511, bytes: 256797f75415}
+  same: internal_listener
+  filter_chains:
+  - filters:
+    - name: envoy.filters.network.http_connection_manager
+      typed_config:
+        stat_prefix: unsent_requests
+        route_config:
+          name: unsent_requests
+          virtual_hosts:
+          - name: unsent_requests
+            domains: ["*"]
+            routes:
+            - match.prefix: /
+              direct_response: {status: 503, body.inline_string: the application refused the connection}
+              response_headers_to_add: [{header: {key: x-hanse-unsent, value: connection}}]
+        http_filters: [{name: envoy.filters.http.router, typed_config.@type: Router}]
+        http_protocol_options:
+          accept_http_10: true
+          default_host_for_http_10: unknown.invalid
+          header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
+          enable_trailers: true
+          ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
+        http2_protocol_options:
+          max_concurrent_streams: 2147483647
+          initial_stream_window_size: 4194304
+          initial_connection_window_size: 67108864
+          allow_connect: true
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
+        proxy_100_continue: true
+        upgrade_configs: [{upgrade_type: websocket}]
+        stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
+        max_request_headers_kb: 1024
+        server_header_transformation: PASS_THROUGH
+        common_http_protocol_options: {idle_timeout: 1s, max_headers_count: 10000, max_requests_per_connection: 1}
+        local_reply_config.mappers:
+        - filter.status_code_filter.comparison: {op: GE, value.runtime_key: "-"}
+          headers_to_add: [{header: {key: server, value: envoy-destination}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}]
+        request_headers_timeout: 0s
+        "@type": HttpConnectionManager
+    name: (other)
 TypedExtensionConfig addresses~3:
   xds: {version: 03c245542128, bytes: b41f990afb5b}
   typed_config:

@@ -90,7 +90,7 @@ Cluster lane:3:dc1/shop_web:shop_api:8080:
     http_health_check: {host: held_checks, path: /3}
     no_traffic_interval: 0.500s
 Cluster lanes:http:local_app_shop_api_8080_http:
-  xds: {version: d583ea4dd1c2, bytes: cc53b0763c3f}
+  xds: {version: b1039eb90bfe, bytes: faac1c526075}
   type: STATIC
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
@@ -109,8 +109,17 @@ Cluster lanes:http:local_app_shop_api_8080_http:
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
     common_http_protocol_options: {idle_timeout: 1.500s, max_headers_count: 10000, max_response_headers_kb: 1024}
     use_downstream_protocol_config:
-      http_protocol_options.enable_trailers: true
-      http2_protocol_options: {initial_stream_window_size: 4194304, initial_connection_window_size: 67108864}
+      http_protocol_options:
+        header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
+        enable_trailers: true
+      http2_protocol_options:
+        initial_stream_window_size: 4194304
+        initial_connection_window_size: 67108864
+        max_outbound_frames: 250000
+        max_consecutive_inbound_frames_with_empty_payload: 1000
+        max_inbound_priority_frames_per_stream: 10000
+        override_stream_error_on_invalid_http_message: true
+        max_header_field_size_kb: 256
     "@type": HttpProtocolOptions
 Cluster lanes:http:local_app_shop_api_8080_http:caller_ip:
   xds: {version: 4740ea13cbb9, bytes: da1321232a4c}
@@ -129,7 +138,7 @@ Cluster lanes:http:local_app_shop_api_8080_http:caller_ip:
   alt_stat_name: local_app_shop_api_8080_http
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 6, keepalive_time: 30, keepalive_interval: 10}
 Cluster local_app_shop_api_8080_http:
-  xds: {version: 55c8b5ed9e09, bytes: 015605eedc4a}
+  xds: {version: 92d16b373725, bytes: caf745315191}
   type: STATIC
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
@@ -139,8 +148,17 @@ Cluster local_app_shop_api_8080_http:
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
     common_http_protocol_options: {idle_timeout: 1.500s, max_headers_count: 10000, max_response_headers_kb: 1024}
     use_downstream_protocol_config:
-      http_protocol_options.enable_trailers: true
-      http2_protocol_options: {initial_stream_window_size: 4194304, initial_connection_window_size: 67108864}
+      http_protocol_options:
+        header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
+        enable_trailers: true
+      http2_protocol_options:
+        initial_stream_window_size: 4194304
+        initial_connection_window_size: 67108864
+        max_outbound_frames: 250000
+        max_consecutive_inbound_frames_with_empty_payload: 1000
+        max_inbound_priority_frames_per_stream: 10000
+        override_stream_error_on_invalid_http_message: true
+        max_header_field_size_kb: 256
     "@type": HttpProtocolOptions
 Cluster original-destination:
   xds: {version: 8912e6acd8be, bytes: 03ae09286487}
@@ -223,7 +241,7 @@ Listener caller_ip:
   per_connection_buffer_limit_bytes: 65536
   internal_listener: {}
 Listener exposed_path_ready:10.1.0.2:20400:
-  xds: {version: 1b41dab16aa8~plain.56cc923f801ff11ee881f4a1.4a16f10ca202, bytes: bd43a71c4eca}
+  xds: {version: 8b0c9858b9a6~plain.b3780ed0ec49522d043796ae.550ceb7e2082, bytes: ff34d6a9b042}
   address.socket_address: {address: 10.1.0.2, port_value: 20400}
   filter_chains:
   - filters:
@@ -917,7 +935,7 @@ Listener outbound_listener:127.0.0.1:15001:
             on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
           on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: df3daace7ac4~plain.8dad40de367855ca3268aebd.f5b1e3c91b84, bytes: fb531c117398}
+  xds: {version: 81f9662602a9~plain.1e78c094d97b429063b61ed6.98c54569d453, bytes: 7ca75044510b}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -969,21 +987,29 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_89d45b250e22, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_4cf516b9dd01, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
-        - {name: envoy.filters.http.router, typed_config.@type: Router}
+        - {name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}
         tracing.random_sampling: {}
         http_protocol_options:
           accept_http_10: true
           default_host_for_http_10: unknown.invalid
+          header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
         http2_protocol_options:
           max_concurrent_streams: 2147483647
           initial_stream_window_size: 4194304
           initial_connection_window_size: 67108864
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
           connection_keepalive: {interval: 30s, timeout: 300s}
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
         access_log:
         - name: hanse_denials
           filter.metadata_filter:
@@ -992,19 +1018,28 @@ Listener public_listener:10.1.0.2:20000:
           typed_config:
             common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
             "@type": HttpGrpcAccessLogConfig
+        generate_request_id: false
         forward_client_cert_details: APPEND_FORWARD
         set_current_client_cert_details: {subject: true, dns: true, uri: true}
+        proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         normalize_path: true
+        server_header_transformation: PASS_THROUGH
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         local_reply_config.mappers:
         - filter.response_flag_filter.flags: [UF]
-          headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}]
+          headers_to_add:
+          - {header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}
+          - {header: {key: server, value: envoy-destination}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}
         - filter.response_flag_filter.flags: [UR]
           headers_to_add:
           - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}
+          - {header: {key: server, value: envoy-destination}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}
+        - filter.status_code_filter.comparison: {op: GE, value.runtime_key: "-"}
+          headers_to_add: [{header: {key: server, value: envoy-destination}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}]
         request_headers_timeout: 0s
         "@type": HttpConnectionManager
     transport_socket:
@@ -1079,7 +1114,7 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
 Listener unsent_requests:
-  xds: {version: a9d96fbd0aea~plain.1c74eef38b72743b3c447b56.2a3ea21f4714, bytes: 8718225101b2}
+  xds: {version: 5140eb52dd7a~plain.f153145b2398acf56a6f2c75.436adeee0680, bytes: a8758e18e933}
   filter_chains:
   - filters:
     - name: envoy.filters.network.http_connection_manager
@@ -1094,17 +1129,36 @@ Listener unsent_requests:
             - match.prefix: /
               direct_response: {status: 503, body.inline_string: the application refused the connection}
               response_headers_to_add: [{header: {key: x-hanse-unsent, value: connection}}]
-        http_filters: [{name: envoy.filters.http.router, typed_config.@type: Router}]
+        http_filters: [{name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}]
         http_protocol_options:
           accept_http_10: true
           default_host_for_http_10: unknown.invalid
+          header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options: {max_concurrent_streams: 2147483647, initial_stream_window_size: 4194304, initial_connection_window_size: 67108864}
+        http2_protocol_options:
+          max_concurrent_streams: 2147483647
+          initial_stream_window_size: 4194304
+          initial_connection_window_size: 67108864
+          allow_connect: true
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
+        generate_request_id: false
+        proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
+        server_header_transformation: PASS_THROUGH
         common_http_protocol_options: {idle_timeout: 1s, max_headers_count: 10000, max_requests_per_connection: 1}
+        local_reply_config.mappers:
+        - filter.status_code_filter.comparison: {op: GE, value.runtime_key: "-"}
+          headers_to_add: [{header: {key: server, value: envoy-destination}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}]
         request_headers_timeout: 0s
         "@type": HttpConnectionManager
     name: (other)

@@ -38,7 +38,7 @@ Cluster shop_api.default.dc1.internal.ID.consul:
     "@type": HttpProtocolOptions
 ClusterLoadAssignment canary.shop_api.default.dc1.internal.ID.consul: {xds: {version: d9865a7652ca, bytes: d9865a7652ca}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: f45c15722dfd~switching.e69010a6f432794c1379f894.0deaaf58c645, bytes: c07da743ff5f}
+  xds: {version: 441608f4134a~switching.34d5d43b7d72d3ad96916abf.90aaa83fdb99, bytes: ded9b608c866}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - filters:
@@ -47,7 +47,7 @@ Listener outbound_listener:127.0.0.1:15001:
         stat_prefix: upstream.shop_api.default.default.dc1
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: shop_api}
         http_filters:
-        - {name: hanse_reconnect_d526e41dfc59, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_b134b1080f23, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -55,9 +55,18 @@ Listener outbound_listener:127.0.0.1:15001:
           default_host_for_http_10: unknown.invalid
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options.max_concurrent_streams: 2147483647
+        http2_protocol_options:
+          max_concurrent_streams: 2147483647
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         request_headers_timeout: 0s

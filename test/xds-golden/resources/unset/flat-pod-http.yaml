@@ -348,7 +348,7 @@ Listener open_connections:
   same: filter_chains metadata
   address.socket_address: {address: 127.193.18.104, port_value: 20700}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 02bd5317e8d7~plain.1e9cf545f56e2b6c0ce1f89a.aeb3db82ebb8, bytes: 18544d4041ff}
+  xds: {version: 18cc4666f49a~plain.ac5aabfd1f1b337209f26b2f.76f42fc060e8, bytes: c0d11161a126}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -365,7 +365,7 @@ Listener public_listener:10.1.0.2:20000:
         stat_prefix: public_listener
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: public_listener:10.1.0.2:20000#0}
         http_filters:
-        - {name: hanse_reconnect_aa57732d745e, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_6b0914e54f6d, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -375,7 +375,15 @@ Listener public_listener:10.1.0.2:20000:
           default_host_for_http_10: unknown.invalid
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options.max_concurrent_streams: 2147483647
+        http2_protocol_options:
+          max_concurrent_streams: 2147483647
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
         access_log:
         - name: hanse_denials
           filter.metadata_filter:
@@ -388,6 +396,7 @@ Listener public_listener:10.1.0.2:20000:
         set_current_client_cert_details: {subject: true, cert: true, dns: true, uri: true, chain: true}
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}

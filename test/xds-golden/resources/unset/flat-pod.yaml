@@ -410,7 +410,7 @@ Listener open_connections:
     name: (other)
   metadata.filter_metadata.hanse.cluster: held_checks
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: ecd01d7a6b99~plain.f5b0cba388520d66be028657.ba8e9f9bc84c, bytes: 10646ef408a3}
+  xds: {version: e4fab1c9a85f~plain.c3a6435f4d2d968a691a4b6b.74f71908f53d, bytes: 07c73e3a6bd8}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
   filter_chains:
   - filters:
@@ -419,7 +419,7 @@ Listener outbound_listener:127.0.0.1:15001:
         stat_prefix: upstream.api.default.default.dc1
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: api}
         http_filters:
-        - {name: hanse_reconnect_61af26d98921, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_0001d9d37e35, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -427,9 +427,18 @@ Listener outbound_listener:127.0.0.1:15001:
           default_host_for_http_10: unknown.invalid
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options.max_concurrent_streams: 2147483647
+        http2_protocol_options:
+          max_concurrent_streams: 2147483647
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         request_headers_timeout: 0s

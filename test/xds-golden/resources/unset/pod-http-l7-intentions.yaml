@@ -155,7 +155,7 @@ Listener lanes:http:local_app_shop_api_8080_http:
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 Listener lanes:tcp:local_app_shop_api_8080_tcp: absent
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: ee7888adbac1~plain.7c065a56780c73fc1723edf7.45c21abfce15, bytes: 0f900075d0f5}
+  xds: {version: 0114904af644~plain.3ba9713709013bee44ade5dd.e64690777b6a, bytes: fb24a5ebb51c}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - filters:
@@ -174,7 +174,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_1806df7ec12b, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_b90252f374ca, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -184,7 +184,15 @@ Listener public_listener:10.1.0.2:20000:
           default_host_for_http_10: unknown.invalid
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options.max_concurrent_streams: 2147483647
+        http2_protocol_options:
+          max_concurrent_streams: 2147483647
+          max_outbound_frames: 250000
+          max_consecutive_inbound_frames_with_empty_payload: 1000
+          max_inbound_priority_frames_per_stream: 10000
+          override_stream_error_on_invalid_http_message: true
+          max_header_field_size_kb: 256
+          stream_reset_burst: "2147483647"
+          stream_reset_rate: "2147483647"
         access_log:
         - name: hanse_denials
           filter.metadata_filter:
@@ -197,6 +205,7 @@ Listener public_listener:10.1.0.2:20000:
         set_current_client_cert_details: {subject: true, cert: true, dns: true, uri: true, chain: true}
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
+        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}

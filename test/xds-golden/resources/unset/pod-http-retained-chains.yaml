@@ -57,7 +57,7 @@ ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.3, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 Listener exposed_path_ready:10.1.0.2:20400:
-  xds: {version: 2f9fb3679e98~switching.7a0d7ef2d010b9b626352188.717deedb29c0, bytes: c056fcc26b90}
+  xds: {version: daf45b6d993f~switching.9e1d34c328b995dbecfef317.f7033f331876, bytes: 6e727395e5b1}
   same: address socket_options traffic_direction
   filter_chains:
   - filters:

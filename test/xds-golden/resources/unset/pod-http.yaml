@@ -110,7 +110,7 @@ Cluster original-destination:
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Listener exposed_path_ready:10.1.0.2:20400:
-  xds: {version: 1b41dab16aa8~plain.56cc923f801ff11ee881f4a1.4a16f10ca202, bytes: bd43a71c4eca}
+  xds: {version: 8b0c9858b9a6~plain.b3780ed0ec49522d043796ae.550ceb7e2082, bytes: ff34d6a9b042}
   address.socket_address: {address: 10.1.0.2, port_value: 20400}
   filter_chains:
   - filters:
