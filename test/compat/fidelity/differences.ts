@@ -119,6 +119,60 @@ export const DIFFERENCES = {
   },
 
   // HTTP/2 and gRPC
+  floods: {
+    protocol: 'HTTP/2 and gRPC',
+    cause: 'security',
+    difference:
+      'A gateway closes a connection after a malformed request, 250 early cancellations, repeated empty or PRIORITY frames, or 10,000 unread frames. Every proxy does so after a flood of WINDOW_UPDATE frames, and with Envoy 1.37 to 1.39 after 1,000 cancellations, plus 33 for each second',
+    reason: 'These are known attacks on HTTP/2 servers',
+    remedy: 'Reconnect. Send a slow outside client fewer, larger messages',
+  },
+  resets: {
+    protocol: 'HTTP/2 and gRPC',
+    cause: 'envoy',
+    difference:
+      'A reset loses its code. Before the response it becomes status 503 or `UNAVAILABLE`, and later `INTERNAL_ERROR`. **A gRPC stream whose server dies ends with `INTERNAL`, not `UNAVAILABLE`.** Envoy 1.36 sends `NO_ERROR` instead, so **curl and Node can take a cut HTTP/2 body without a length for a whole one**',
+    reason: 'Once Envoy has sent the headers of a response, it can only reset the stream, with one code',
+    remedy: 'Reconnect a stream on `INTERNAL` too, and end a failed call with a status. Use Envoy 1.37 or later',
+  },
+  halfClose: {
+    protocol: 'HTTP/2 and gRPC',
+    cause: 'envoy',
+    difference:
+      'The end of a response also ends its request. An application that still reads gets a reset, and so does a client that still sends while it is more than a window behind with the response',
+    reason: "Envoy's switch for this is experimental, and can crash it if an HTTP/1.1 application responds early",
+    remedy: 'Let the client end its side of a stream before the application ends a large response',
+  },
+  connections: {
+    protocol: 'HTTP/2 and gRPC',
+    cause: 'envoy',
+    difference:
+      'PING, GOAWAY and SETTINGS end at the nearest proxy. There is no server push. Cookies are joined, and a header loses its mark "never indexed"',
+    reason: 'Envoy pools connections, and encodes each request again',
+    remedy: `${TCP_PORT}, or detect a dead server with deadlines or heartbeats`,
+  },
+  portVersion: {
+    protocol: 'HTTP/2 and gRPC',
+    cause: 'envoy',
+    difference:
+      'The application gets the HTTP version of its port, whichever the client uses. On a port of `http2`, an HTTP/1.1 client gets no WebSocket, and no trailers after a body with a length',
+    reason: 'Envoy does not translate the WebSocket handshake, and sends a body with a length without chunks',
+    remedy: 'Give a port with HTTP/1.1 clients the protocol `http`',
+  },
+  extendedConnect: {
+    protocol: 'HTTP/2 and gRPC',
+    cause: 'envoy',
+    difference: 'Gateways, and ports of `http`, do not offer WebSocket over HTTP/2',
+    reason: 'Envoy would send an HTTP/1.1 application a handshake without `Sec-WebSocket-Key`',
+    remedy: 'Use HTTP/1.1, as browsers then do by themselves',
+  },
+  headerSize: {
+    protocol: 'HTTP/2 and gRPC',
+    cause: 'envoy',
+    difference: 'One header of more than 256 KiB closes its connection. Before Envoy 1.40, the limit may be 64 KiB',
+    reason: 'Envoy allows no higher limit',
+    remedy: 'Split the header, or send it in the body',
+  },
 
   // WebSocket and TCP
 } satisfies Record<string, Difference>

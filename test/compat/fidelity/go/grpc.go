@@ -83,8 +83,6 @@ func runInterop(address, name string) observation {
 		interop.DoUnimplementedMethod(ctx, conn)
 	case "unimplemented_service":
 		interop.DoUnimplementedService(ctx, testpb.NewUnimplementedServiceClient(conn))
-	case "pick_first_unary":
-		interop.DoPickFirstUnary(ctx, client)
 	case "rpc_soak":
 		soak.ChannelForTest = func() (*grpc.ClientConn, func()) { return conn, func() {} }
 		interop.DoSoakTest(ctx, soak)

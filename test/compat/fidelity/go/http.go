@@ -10,6 +10,7 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -34,6 +35,27 @@ func serveHTTP(listener net.Listener) error {
 		w.Header().Set("Seen", fmt.Sprint(r.Method, r.ContentLength, len(body), err, r.Trailer))
 		w.Write([]byte("stored"))
 		w.Header().Set("Checksum", digest(body))
+	})
+	mux.HandleFunc("/header", func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Large", r.Header.Get("Large"))
+		w.Header().Set("Seen", fmt.Sprint(len(r.Header.Get("Large"))))
+	})
+	mux.HandleFunc("/test.Service/Fail", func(w http.ResponseWriter, r *http.Request) {
+		message, _ := io.ReadAll(r.Body)
+		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
+		w.Header().Set("Trailer", "Grpc-Status")
+		w.Write(message)
+		http.NewResponseController(w).Flush()
+		w.Header().Set("Grpc-Status", "5")
+	})
+	mux.HandleFunc("/upgrade", func(w http.ResponseWriter, r *http.Request) {
+		conn, _, err := http.NewResponseController(w).Hijack()
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+		conn.Close()
 	})
 	mux.Handle("/redirect", http.RedirectHandler("/upload", http.StatusTemporaryRedirect))
 	mux.HandleFunc("/duplex", func(w http.ResponseWriter, r *http.Request) {
@@ -67,13 +89,17 @@ func httpClient(isHTTP2 bool) func(address, name string) observation {
 		transport.Protocols.SetHTTP1(!isHTTP2)
 		transport.Protocols.SetUnencryptedHTTP2(isHTTP2)
 		request, afterHeaders := buildRequest("http://"+address, name)
-		response := must((&http.Client{Transport: transport, Timeout: timeout}).Do(request))
+		response, err := (&http.Client{Transport: transport, Timeout: timeout}).Do(request)
+		if err != nil {
+			return observation{"status": 0}
+		}
 		afterHeaders()
 		body, err := io.ReadAll(response.Body)
 		return observation{
 			"status": response.StatusCode, "length": response.ContentLength, "body": digest(body), "complete": err == nil,
 			"range": response.Header.Get("Content-Range"), "unzipped": response.Uncompressed,
 			"application": response.Header.Get("Seen"), "trailer": response.Trailer.Get("Checksum"),
+			"large": len(response.Header.Get("Large")), "grpc-status": response.Trailer.Get("Grpc-Status"),
 		}
 	}
 }
@@ -101,6 +127,15 @@ func buildRequest(base, name string) (request *http.Request, afterHeaders func()
 	case "trailers":
 		request = build("POST", "/upload", io.MultiReader(bytes.NewReader(content)))
 		request.Trailer = http.Header{"Checksum": {digest(content)}}
+	case "header-200k", "header-600k":
+		request = build("GET", "/header", nil)
+		request.Header.Set("Large", strings.Repeat("~", must(strconv.Atoi(name[7:10]))<<10))
+	case "grpc", "grpc-web":
+		request = build("POST", "/test.Service/Fail", bytes.NewReader(make([]byte, 5)))
+		request.Header.Set("Content-Type", "application/"+name)
+	case "websocket":
+		request = build("GET", "/upgrade", nil)
+		request.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}}
 	case "duplex", "abort":
 		reader, writer := io.Pipe()
 		request = build("POST", "/"+name, io.MultiReader(strings.NewReader("first"), reader))
