@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { createHmac, randomBytes } from 'node:crypto'
+import { once } from 'node:events'
 import { stat } from 'node:fs/promises'
 import { Agent } from 'node:https'
 import { join } from 'node:path'
@@ -212,6 +213,19 @@ test('no request smuggling gets a denied request to the application', async () =
     world.paths.filter((path) => path.includes('hidden')),
     [],
   )
+})
+
+test('a method deny applies to all spellings, and before the application is asked to continue', async () => {
+  await permit(deny({ Methods: ['DELETE'] }))
+  for (const to of [world.envoy, world.oldEnvoy, world.gateway]) {
+    for (const method of ['DELETE', 'delete', 'Delete']) {
+      const socket = connect({ host: LOOPBACK, port: to.port, ...tlsOptions(to, web) })
+      socket.write(`${method} / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n`)
+      const [response] = await once(socket, 'data')
+      socket.destroy()
+      assert.match(String(response), /^HTTP\/1.1 403 .*\nserver: envoy-destination\r/s, `${to.name}: ${method}`)
+    }
+  }
 })
 
 test('a deny of a service applies to all spellings of its name', async () => {

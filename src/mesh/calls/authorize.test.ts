@@ -86,6 +86,13 @@ test('authorizeRequest() applies the first matching permission, or else the defa
   }
 })
 
+test('a deny matches a method in every spelling, and an allow only as it is written', () => {
+  const permitting = (Action: string, allow: boolean) =>
+    proxyConfig([{ Action, HTTP: { Methods: ['PUT'] } }], { allow })
+  assert.equal(asks(permitting('deny', true), '/', 'put'), false)
+  assert.equal(asks(permitting('allow', false), '/', 'put'), false)
+})
+
 test('a deny matches the caller name case-insensitively, in the sidecar and in the intention check API', () => {
   const Sources = [SourceIntention.of({ Name: 'λόγος', Action: 'deny' })]
   const entries = new ConfigEntrySet([ServiceIntentions.of({ Name: 'api', Sources })])

@@ -90,8 +90,10 @@ function permissionMatches(permission: IntentionPermission, request: MatchableRe
   if (HTTP === null) return true
   const grants = allowsWithoutJwt(permission)
   const methods = HTTP.Methods ?? []
+  // Frameworks such as Django read `delete` as DELETE, so a deny matches every spelling.
+  const spelled = (method: string) => (grants ? method : method.toUpperCase())
   return (
-    (methods.length === 0 || methods.includes(request.method)) &&
+    (methods.length === 0 || methods.map(spelled).includes(spelled(request.method))) &&
     pathMatches(HTTP, paths, grants) &&
     (HTTP.Header ?? []).every((header) => headerMatches(header, headerValues(request, header.Name), grants))
   )

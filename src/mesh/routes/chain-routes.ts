@@ -98,9 +98,9 @@ export function resolveValueMatch(condition: StringMatchCondition & { Name: stri
 }
 
 /** Matches any of the methods. Config entries written by earlier Hanse versions can contain any string as a method. */
-export const resolveMethodMatch = (methods: readonly string[]): ValueMatch => ({
+export const resolveMethodMatch = (methods: readonly string[], ignoresCase = false): ValueMatch => ({
   name: ':method',
-  text: { type: 'regex', value: methods.map(escapeRegex).join('|') },
+  text: { type: 'regex', value: `${ignoresCase ? '(?i)' : ''}${methods.map(escapeRegex).join('|')}` },
 })
 
 /** The settings of a route to a resolver node. The route's own RequestTimeout overrides the resolver's. */

@@ -43,7 +43,7 @@ export function toRbacPermission(http: HttpPermission | null, grants: boolean, i
   const rules = [
     ...pathRules(http, grants, isNormalized),
     ...(http.Header ?? []).map((condition) => headerRule(resolveValueMatch(condition), grants)),
-    ...(http.Methods?.length ? [{ header: toHeaderMatcher(resolveMethodMatch(http.Methods)) }] : []),
+    ...(http.Methods?.length ? [{ header: toHeaderMatcher(resolveMethodMatch(http.Methods, !grants)) }] : []),
   ]
   return rules.length === 0 ? { any: true } : allOfPermissions(rules)
 }
