@@ -55,7 +55,7 @@ const clientTable = () =>
     ({ client }) => [
       ...peerCells(client),
       ...[client.idleTimeoutMs, client.streamIdleTimeoutMs, client.headersTimeoutMs].map(time),
-      client.isTimed ? '15 s' : '15 s; none with `0.3`',
+      client.isTimed ? '15 s; none with `0.6`' : '15 s; none with `0.3`',
       count(client.http2Streams),
       client.ping ? `every ${time(client.ping.intervalMs)} with \`0.4\`; ${time(client.ping.timeoutMs)}` : 'none',
     ],
@@ -85,12 +85,8 @@ const EVERY_HOP = `## On every hop
 
 - **Circuit breakers** are off unless you [configure a limit](limits.md). Each limit is independent: with only \`MaxConnections\`, any number of requests can wait.
 - **TCP connections** have no idle timeout in Envoy, except [those to servers](limits.md#clients-of-mesh-gateways). Between datacenters, [a load balancer may close them](../guides/mesh-gateways.md#idle-timeouts-of-load-balancers).
-- **HTTP/1.0** is accepted. A request without a \`Host\` header gets the host \`unknown.invalid\`.
 - **Trailers** are forwarded, also over HTTP/1.1. A route to a \`tcp\` port drops them, and accepts 100 response headers with 60 KiB.
-- **WebSocket** is the only upgrade. Envoy removes offers such as \`h2c\`, \`TLS/1.2\` and \`SPDY/3.1\` from the request, and rejects \`CONNECT\`, because such a
-  tunnel would bypass L7 intentions. Use the protocol \`tcp\` for a port that needs them.
-- Envoy **delays closing** an HTTP connection for 1 s, so that a client that is still uploading gets an early response. The same timer can cut off a response of
-  several MiB if the client sends \`Connection: close\` or uses HTTP/1.0, and reads slowly. Use keep-alive or the protocol \`tcp\` for such downloads.
+- **HTTP, gRPC and TCP** pass unchanged, apart from [the listed differences](protocol-differences.md).
 - With defaults \`0.5\`, the **HTTP/2 window** is ${STREAM_MIB} MiB for a stream and ${CONNECTION_MIB} MiB for a connection. A large stream that is not read fills its window, and takes up to ${2 * STREAM_MIB} MiB in each Envoy.
   A connection stays usable beside ${CONNECTION_MIB / STREAM_MIB / 2 - 1} such streams. More can block it, and a connection between two proxies carries the calls of many clients. With older defaults, the windows are 16 and 24 MiB, and one stream can block it.
   A gateway's connection to an outside client keeps the 24 MiB, and exposed paths keep both older windows.

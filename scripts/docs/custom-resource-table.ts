@@ -18,7 +18,8 @@ export interface ResourceDescription {
 const NO_EFFECT = 'Accepted for compatibility with Consul. Has no effect.'
 const ENTERPRISE = 'Not supported (Consul Enterprise). Setting this field is an error.'
 const PEER_TARGET = 'Cluster peering is not supported: a target that sets `peer` has no endpoints.'
-const TIMEOUT = 'Default 15 s; none on sidecars with defaults `0.3`. A negative value turns the timeout off.'
+const TIMEOUT =
+  'Default 15 s; none on sidecars with defaults `0.3`, and on gateways with `0.6`. A negative value turns the timeout off.'
 const SDS = 'Not supported: gateways do not load certificates from an external SDS server.'
 
 const under = (prefix: string, fields: FieldDescriptions): FieldDescriptions =>

@@ -8,11 +8,13 @@ import { ERRORS_PAGE, errorReference } from './error-page.ts'
 import { routeReference } from './http-routes.ts'
 import { metricReference } from './metrics.ts'
 import { REQUIREMENTS_PAGE, requirementsPage } from './platform-table.ts'
+import { protocolDifferenceReference } from './protocol-differences.ts'
 import type { ReferencePage } from './reference.ts'
 
 export const REFERENCES: Readonly<Record<string, () => ReferencePage | Promise<ReferencePage>>> = {
   [ERRORS_PAGE]: errorReference,
   'docs/reference/connection-settings.md': connectionSettingsReference,
+  'docs/reference/protocol-differences.md': protocolDifferenceReference,
   'docs/reference/annotations.md': annotationReference,
   'docs/reference/custom-resources.md': customResourceReference,
   'docs/reference/http-routes.md': routeReference,

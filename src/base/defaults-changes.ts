@@ -170,7 +170,7 @@ export const DEFAULTS_CHANGES: Readonly<Record<keyof Defaults, DefaultsChange>> 
   ),
   budgetsRetries: mesh('Envoy limits concurrent retries also within a datacenter'),
   preservesHttp: mesh(
-    'restarted proxies keep the spelling of header names, forward "Expect" and interim responses, and add no "server", "x-request-id" or "x-envoy-" header',
+    'restarted proxies keep the spelling of header names, forward "Expect" and interim responses, and add no "server", "x-request-id" or "x-envoy-" header; gateways have no default request timeout',
   ),
   refusesUncheckedEdits: server(
     "commands refuse to edit or delete a controller's config entry even if the servers cannot check its resource",

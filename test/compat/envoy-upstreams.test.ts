@@ -122,7 +122,9 @@ before(async () => {
   const [sidecar, ingress, gateway, ...free] = await findFreePorts(3 + entries.length)
   for (const [index, entry] of entries.entries()) ports.set(entry, free[index]!)
 
-  await write('proxy-defaults', 'global', { Config: { protocol: 'http' } })
+  // With access logs, Envoy announces its timeout to the instance.
+  const AccessLogs = { Enabled: true, Type: 'file', Path: '/dev/null' }
+  await write('proxy-defaults', 'global', { Config: { protocol: 'http' }, AccessLogs })
   for (const id of ['api-v1-a', 'api-v1-b', 'api-v2-a', 'api-v2-b']) await startInstance('api', id)
   await startInstance('spare', 'spare')
   const Services = [{ Name: 'api', Hosts: ['api.test'] }]

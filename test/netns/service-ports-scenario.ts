@@ -141,7 +141,13 @@ test('a port is found by name in a datacenter that has another main port, and an
 
 test('an explicit upstream uses appProtocol, and no route has a default timeout', async () => {
   const [response] = (await once(request(`http://127.0.0.1:${EXPLICIT_PORT}/`).end(), 'response')) as [IncomingMessage]
-  assert.deepEqual([await text(response), response.headers.server], ['api-a api', 'envoy'])
+  assert.equal(await text(response), 'api-a api')
+  // Only an HTTP listener answers this itself.
+  const [own] = await once(
+    request({ port: EXPLICIT_PORT, host: '127.0.0.1', method: 'OPTIONS', path: '*' }).end(),
+    'response',
+  )
+  assert.equal(own.resume().headers.server, 'envoy')
   const { configs } = JSON.parse(await admin(world.envoys[0]!, '/config_dump?resource=dynamic_route_configs'))
   const ofApi = configs.filter((each: { route_config: { name: string } }) => each.route_config.name.startsWith('api'))
   assert.ok(ofApi.length >= 3)

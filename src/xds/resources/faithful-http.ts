@@ -1,6 +1,6 @@
 /**
  * Replaces those of Envoy's defaults that change what HTTP clients and applications see. The differences that remain are
- * in test/compat/fidelity/differences.ts.
+ * in docs/reference/protocol-differences.md, and the reasons in docs/decisions/0052-http-fidelity.md.
  */
 import type { Defaults } from '#base'
 import { packAny } from '../messages.ts'
@@ -40,14 +40,15 @@ export function faithfulManagerFields(
 ): HttpConnectionManagerConfig {
   if (OWN_HOPS.includes(hop)) return {}
   const isDestination = DESTINATION_HOPS.includes(hop)
-  const closing = { delayed_close_timeout: '1s' }
+  // The timer discards what a slow client has not read. A calling proxy needs it, or would miss an early response.
+  const closing = isDestination ? {} : { delayed_close_timeout: '0s' }
   if (!defaults?.preservesHttp) return closing
   return {
     ...closing,
     proxy_100_continue: true,
     server_header_transformation: 'PASS_THROUGH',
     local_reply_config: namingServer(own, isDestination ? 'envoy-destination' : 'envoy'),
-    http_protocol_options: { ...PRESERVED_CASE, ...own.http_protocol_options },
+    http_protocol_options: { ...PRESERVED_CASE, allow_custom_methods: true, ...own.http_protocol_options },
     ...(!readsEnvoyHeaders(telemetry) && {
       generate_request_id: false,
       http_filters: own.http_filters?.with(-1, { ...own.http_filters.at(-1), typed_config: QUIET_ROUTER }),

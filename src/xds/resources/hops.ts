@@ -32,7 +32,7 @@ export interface ClientSettings extends PeerSettings {
   readonly http2Streams: number
   /** Replace Envoy's windows if the generation of defaults has `isolatesHttp2Streams`. */
   readonly http2Windows?: Partial<typeof HTTP2_WINDOWS>
-  /** Whether routes without a timeout keep Envoy's 15 seconds in every generation of defaults. */
+  /** Whether routes without a timeout keep Envoy's 15 seconds until `preservesHttp`, not only `untimedRequests`. */
   readonly isTimed: boolean
   /** Periodic HTTP/2 PINGs, if the generation of defaults has `pingsQuietConnections`. */
   readonly ping?: { readonly intervalMs: number; readonly timeoutMs: number }

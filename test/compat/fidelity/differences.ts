@@ -60,9 +60,9 @@ export const DIFFERENCES = {
     protocol: 'HTTP',
     cause: 'security',
     difference:
-      'A gateway [limits](connection-settings.md#towards-clients-listeners) headers to 60 KiB and 100 lines, a request to 15 s, and silence to 5 minutes',
+      'A gateway [limits](connection-settings.md#towards-clients-listeners) headers to 60 KiB and 100 lines, and ends a request after 5 minutes of silence',
     reason: "Outside clients could exhaust the gateway's memory and connections",
-    remedy: 'Set `max_request_headers_kb`, or [a timeout](../guides/traffic-management.md#timeouts) in the route',
+    remedy: 'Set `max_request_headers_kb`, or [an idle timeout](../guides/traffic-management.md#timeouts) in the route',
   },
   invalidMessages: {
     protocol: 'HTTP/1.1',
@@ -92,6 +92,39 @@ export const DIFFERENCES = {
     difference: 'A client gets only the first interim response, and none with an unregistered status',
     reason: 'Envoy forwards one for each request',
     remedy: 'Put all early hints into one response',
+  },
+  failures: {
+    protocol: 'HTTP',
+    cause: 'envoy',
+    difference:
+      'If the application closes its connection before it responds, the client gets status 503, or [a retry](connection-settings.md#when-the-next-hop-fails)',
+    reason:
+      'Envoy answers every request that it has accepted. Its own responses have `server: envoy`, or `envoy-destination`',
+    remedy: 'Treat 503 like a failed connection',
+  },
+  earlyResponses: {
+    protocol: 'HTTP/1.1',
+    cause: 'envoy',
+    difference:
+      'A response that ends before its request ends the upload. A client that is still sending may get a connection error in place of that response',
+    reason:
+      'Envoy cannot discard the rest of a request, and its timer for a delayed close would also cut off slow downloads',
+    remedy: 'Send `Expect: 100-continue` with large uploads, as curl does',
+  },
+  unframedResets: {
+    protocol: 'HTTP/1.1',
+    cause: 'envoy',
+    difference: 'A response without a length or chunks looks complete if the application resets the connection',
+    reason:
+      'Envoy takes a reset for a close. Such a response also looks complete without the mesh if the application crashes',
+    remedy: 'Send a length or chunks',
+  },
+  halfClosedClients: {
+    protocol: 'HTTP/1.1',
+    cause: 'envoy',
+    difference: 'A client that half-closes its connection gets no response',
+    reason: 'Envoy takes that for a cancellation, as nginx and Go do',
+    remedy: 'Keep the connection open until the response arrives',
   },
   framing: {
     protocol: 'HTTP/1.1',

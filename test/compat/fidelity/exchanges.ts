@@ -5,11 +5,15 @@ import type { Exchange } from './exchange.ts'
 import { GO_EXCHANGES } from './go-exchanges.ts'
 import { GRPC_EXCHANGES } from './grpc-calls.ts'
 import { MESSAGE_EXCHANGES } from './http1-messages.ts'
+import { PROGRAM_EXCHANGES } from './http1-programs.ts'
+import { TRANSFER_EXCHANGES } from './http1-streams.ts'
 import { FRAME_EXCHANGES } from './http2-frames.ts'
 import { STREAM_EXCHANGES } from './http2-streams.ts'
 
 export const EXCHANGES: readonly Exchange[] = [
   // HTTP/1.1
+  ...TRANSFER_EXCHANGES,
+  ...PROGRAM_EXCHANGES,
   ...MESSAGE_EXCHANGES,
   // HTTP/2 and gRPC
   ...STREAM_EXCHANGES,

@@ -110,6 +110,7 @@ const METHODS = [
     message(`${method} with a body`, { request: [`${method} / HTTP/1.1`, 'Content-Length: 4'], body: 'body' }),
   ),
   message('QUERY', { request: ['QUERY / HTTP/1.1', 'Content-Type: text/plain', 'Content-Length: 4'], body: 'body' }),
+  message('a method that is not registered', { request: ['BAN / HTTP/1.1', 'Content-Length: 0'] }),
   message('QUERY without a content type', {
     request: ['QUERY / HTTP/1.1'],
     differs: [

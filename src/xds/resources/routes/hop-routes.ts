@@ -28,7 +28,7 @@ export function withRouteSettings(
   row: HopSettings,
   defaults?: Defaults,
 ): RouteConfiguration {
-  const isUntimed = defaults?.untimedRequests && !row.client.isTimed
+  const isUntimed = row.client.isTimed ? defaults?.preservesHttp : defaults?.untimedRequests
   if (!isUntimed && !row.retriesSafeRequests) return table
   const change = (each: Route): Route[] => {
     if (!each.route) return [each]

@@ -34,7 +34,7 @@ ClusterLoadAssignment AnyHTTP~shop_api.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 Listener http:10.1.9.1:443:
-  xds: {version: d3986d77e263~plain.4e0961e2bc91170315fa33d5.09d3775e9fe8, bytes: 1ed2a469eedf}
+  xds: {version: d6b2dc9ecf58~plain.899b89ddcee0675ed861d1d8.83c6afc9e335, bytes: 3a84bf78195c}
   address.socket_address: {address: 10.1.9.1, port_value: 443}
   filter_chains:
   - filters:
@@ -43,7 +43,7 @@ Listener http:10.1.9.1:443:
         stat_prefix: ingress_upstream_443
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: "443"}
         http_filters:
-        - {name: hanse_reconnect_479f41b0c4fa, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_c1f747617a5f, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.cors, typed_config.@type: Cors}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
@@ -56,7 +56,7 @@ Listener http:10.1.9.1:443:
         use_remote_address: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 300s
-        delayed_close_timeout: 1s
+        delayed_close_timeout: 0s
         max_request_headers_kb: 60
         normalize_path: true
         preserve_external_request_id: true

@@ -211,7 +211,7 @@ ClusterLoadAssignment pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
   - lb_endpoints: [{endpoint.address.socket_address: {address: 10.1.9.1, port_value: 8443}, health_status: HEALTHY, load_balancing_weight: 1}]
 ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul: absent
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 6143dbfc18b7~plain.210c7d92002bde0bab8ebe39.03e7b3c00a12, bytes: 0d747dbacf7e}
+  xds: {version: aa01260f60e9~plain.f736c1da5ccfe5981e4e3a70.4dac1dad8628, bytes: 9943d4d2005c}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - {same: upstream~shop_api?protocol=http}

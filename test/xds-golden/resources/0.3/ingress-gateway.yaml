@@ -34,7 +34,7 @@ ClusterLoadAssignment shop_api.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 Listener http:10.1.9.1:8080:
-  xds: {version: 1574b9161fc1~plain.b243e42210f1a80bd4316f72.81be4be4cea2, bytes: 8009d41a966b}
+  xds: {version: 8bc33ad4316e~plain.b6bc84fcf7ce9333346d0702.53358c7a3ba3, bytes: 4c09b47a50c9}
   address.socket_address: {address: 10.1.9.1, port_value: 8080}
   filter_chains:
   - filters:
@@ -43,7 +43,7 @@ Listener http:10.1.9.1:8080:
         stat_prefix: ingress_upstream_8080
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: "8080"}
         http_filters:
-        - {name: hanse_reconnect_008298086a30, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_d30eb98c43a1, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -55,7 +55,7 @@ Listener http:10.1.9.1:8080:
         use_remote_address: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 300s
-        delayed_close_timeout: 1s
+        delayed_close_timeout: 0s
         max_request_headers_kb: 60
         normalize_path: true
         preserve_external_request_id: true

@@ -284,7 +284,7 @@ Listener public_listener:10.0.0.1:21000:
       common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
       "@type": TcpGrpcAccessLogConfig
 Listener rates:127.0.0.1:9000:
-  xds: {version: 11f2b53c8662~plain.6a5191ca9f7ddce521da1f98.753f0e38fa3e, bytes: 09dda85ba6b5}
+  xds: {version: 2ef80efc08e4~plain.23a65636bbaee10a25101331.2db3ed267aac, bytes: ac3182c6bbe9}
   address.socket_address: {address: 127.0.0.1, port_value: 9000}
   filter_chains:
   - filters:
@@ -293,7 +293,7 @@ Listener rates:127.0.0.1:9000:
         stat_prefix: upstream.rates.default.default.dc1
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: rates}
         http_filters:
-        - {name: hanse_reconnect_60fc7d58e9b4, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_8a8c234a60d2, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -312,7 +312,7 @@ Listener rates:127.0.0.1:9000:
           stream_reset_rate: "2147483647"
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
+        delayed_close_timeout: 0s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         request_headers_timeout: 0s

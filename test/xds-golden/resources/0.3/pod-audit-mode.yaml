@@ -244,7 +244,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.5432.action: {name: chain, typed_config: {value: pods_20000~shop_db.default.dc1.internal.ID.consul, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
-  xds: {version: a0ddc735786b~plain.c46d7a9e447bab33a1095f4f.54b6a6506e24, bytes: ff5a63f1978f}
+  xds: {version: e165cc9f4893~plain.6ca14eb39ec3a44ba8b104d1.f0e4938a2151, bytes: 3260d5c75993}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - {same: local_app_shop_db_5432_tcp}
@@ -323,7 +323,6 @@ Listener public_listener:10.1.0.3:20000:
             "@type": HttpGrpcAccessLogConfig
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000, max_requests_per_connection: 1}
         local_reply_config.mappers:

@@ -360,7 +360,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.8080.action: {name: chain, typed_config: {value: denied#v2, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 350be4f7f12b~switching.62bea90f135d42004de07d63.0a1ad58be880, bytes: f9a7a3177f80}
+  xds: {version: 5f7f0d5c5384~switching.ac77a3f429a4381c93728486.2d352aaa73ec, bytes: 8598b29af61c}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - filters:
@@ -408,7 +408,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_1b45b52be21e, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_5d532629875d, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -441,7 +441,6 @@ Listener public_listener:10.1.0.2:20000:
         set_current_client_cert_details: {subject: true, dns: true, uri: true}
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
@@ -488,8 +487,8 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: dcb71fa7a064, bytes: 8bdf9bf861ee}
+  xds: {version: 3489fedcb33f, bytes: aece856cb15b}
   same: virtual_hosts
-  typed_per_filter_config.hanse_reconnect_5658490021e3:
+  typed_per_filter_config.hanse_reconnect_d73af330bfd4:
     source_code.inline_string: function envoy_on_request(h) h:streamInfo():drainConnectionUponCompletion() end
     "@type": LuaPerRoute

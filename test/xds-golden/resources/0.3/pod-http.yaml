@@ -494,7 +494,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.8080.action: {name: chain, typed_config: {value: denied, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: eddf84ab3229~plain.1daf46a7984177685eaf73e2.5f70f134cb4e, bytes: e5ac93bb4c60}
+  xds: {version: df33a50a05da~plain.bd52989dd20abc4d3faa3ec2.0128d9000c25, bytes: 5963b94b0d93}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -542,7 +542,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_5658490021e3, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_d73af330bfd4, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -573,7 +573,6 @@ Listener public_listener:10.1.0.2:20000:
         set_current_client_cert_details: {subject: true, dns: true, uri: true}
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}

@@ -329,7 +329,7 @@ Listener named_destinations_tls:
   enable_reuse_port: false
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 097c0dc3deff~plain.784d0a4db1abfc85e4cec00c.2122888b5006, bytes: 73b470ca9776}
+  xds: {version: 76ebcb60a9a7~plain.987d7407299521c4089b1439.ae1ae74b9f8e, bytes: c8874d89b94f}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
   filter_chains:
   - filters:
@@ -338,7 +338,7 @@ Listener outbound_listener:127.0.0.1:15001:
         stat_prefix: upstream.shop_api.default.default.dc1
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: shop_api?protocol=http}
         http_filters:
-        - {name: hanse_reconnect_f294342261de, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_58d81a824646, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -357,7 +357,7 @@ Listener outbound_listener:127.0.0.1:15001:
           stream_reset_rate: "2147483647"
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
+        delayed_close_timeout: 0s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         request_headers_timeout: 0s

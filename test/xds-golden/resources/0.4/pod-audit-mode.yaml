@@ -251,7 +251,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.5432.action: {name: chain, typed_config: {value: pods_20000~shop_db.default.dc1.internal.ID.consul, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
-  xds: {version: 833d6510f317~plain.1c431d02265ca246607323f1.f123e239b34b, bytes: 6d7bbfb4af3a}
+  xds: {version: 3b56c589abe8~plain.5f5f85d40d68ecff852736ea.e54ee995c0e7, bytes: 5936a99a43d5}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - {same: local_app_shop_db_5432_tcp}
@@ -355,7 +355,6 @@ Listener public_listener:10.1.0.3:20000:
             "@type": HttpGrpcAccessLogConfig
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000, max_requests_per_connection: 1}
         local_reply_config.mappers:

@@ -360,7 +360,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.8080.action: {name: chain, typed_config: {value: denied#v2, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 62edef2effc7~switching.39d5ca467c2ddcd152dfe25b.367ebd20628c, bytes: 105a67cc796e}
+  xds: {version: e55171ef637a~switching.186af681a961ecb9417c0f26.391b4a3356af, bytes: 2cf63da7a578}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - filters:
@@ -412,7 +412,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_280001022b62, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_e2ace1340074, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -446,7 +446,6 @@ Listener public_listener:10.1.0.2:20000:
         set_current_client_cert_details: {subject: true, dns: true, uri: true}
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
@@ -493,8 +492,8 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: 58f575ced759, bytes: d19f437baf6a}
+  xds: {version: 17bc418cfdb4, bytes: 1cdd9ae4da6f}
   same: virtual_hosts
-  typed_per_filter_config.hanse_reconnect_331b8a5756dd:
+  typed_per_filter_config.hanse_reconnect_916eb741a613:
     source_code.inline_string: function envoy_on_request(h) h:streamInfo():drainConnectionUponCompletion() end
     "@type": LuaPerRoute

@@ -578,7 +578,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.8080.action: {name: chain, typed_config: {value: denied, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 923e8858fb62~plain.f6f56c79a4277f9ffdcf381d.23d75f928cfd, bytes: 606d20801eff}
+  xds: {version: 029d7249de92~plain.70e9978024ce225c4cdf1ad0.f835f286f6f8, bytes: df49f8725775}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -630,7 +630,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_331b8a5756dd, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_916eb741a613, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -662,7 +662,6 @@ Listener public_listener:10.1.0.2:20000:
         set_current_client_cert_details: {subject: true, dns: true, uri: true}
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
@@ -746,7 +745,7 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
 Listener unsent_requests:
-  xds: {version: 291bcb291ddc~plain.c06218666b0416912f859407.f65f7e1b7e8b, bytes: eaedb0023597}
+  xds: {version: 2e64fa8baa1a~plain.e283880678e0a06eac69b165.30a04688bd5a, bytes: bcc15074d6c4}
   filter_chains:
   - filters:
     - name: envoy.filters.network.http_connection_manager
@@ -778,7 +777,6 @@ Listener unsent_requests:
           stream_reset_rate: "2147483647"
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 1s, max_headers_count: 10000, max_requests_per_connection: 1}
         request_headers_timeout: 0s

@@ -34,7 +34,7 @@ ClusterLoadAssignment AnyHTTP~shop_api.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 Listener http:10.1.9.1:443:
-  xds: {version: a4741629c104~plain.e2ed6823a2ec3551fbbaf650.9e85e70f02fc, bytes: d0e0595d17b2}
+  xds: {version: 4cae2a030a80~plain.ebf9b91da578cf29ac88de03.868361d8c1c3, bytes: cc7af3282c7a}
   address.socket_address: {address: 10.1.9.1, port_value: 443}
   filter_chains:
   - filters:
@@ -43,7 +43,7 @@ Listener http:10.1.9.1:443:
         stat_prefix: ingress_upstream_443
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: "443"}
         http_filters:
-        - {name: hanse_reconnect_b0275cbdb25d, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_98cf02ff230b, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.cors, typed_config.@type: Cors}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
@@ -56,7 +56,7 @@ Listener http:10.1.9.1:443:
         use_remote_address: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 300s
-        delayed_close_timeout: 1s
+        delayed_close_timeout: 0s
         max_request_headers_kb: 60
         normalize_path: true
         preserve_external_request_id: true

@@ -211,7 +211,7 @@ ClusterLoadAssignment pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
   - lb_endpoints: [{endpoint.address.socket_address: {address: 10.1.9.1, port_value: 8443}, health_status: HEALTHY, load_balancing_weight: 1}]
 ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul: absent
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: b2fd6ca69840~plain.8f6e3c7a7758a870732c4792.25347561fd8b, bytes: 0c4db17b5f8a}
+  xds: {version: 137348db96a1~plain.ad382965d64fbf8b3f4fb9c1.8ecbcb28d17f, bytes: 3ffb668684e0}
   same: address listener_filters listener_filters_timeout traffic_direction continue_on_listener_filters_timeout access_log
   filter_chains:
   - {same: upstream~shop_api?protocol=http}

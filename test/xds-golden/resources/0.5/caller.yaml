@@ -366,7 +366,7 @@ Listener named_destinations_tls:
   enable_reuse_port: false
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 373b234e5987~plain.d385053080037eb0fd74acb2.29a441a3fbc5, bytes: 9ccc1fc3ac85}
+  xds: {version: bfdb98cd2427~plain.4e84943973be2ed5554ea046.0238892b1266, bytes: af75147a484a}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
   filter_chains:
   - filters:
@@ -375,7 +375,7 @@ Listener outbound_listener:127.0.0.1:15001:
         stat_prefix: upstream.shop_api.default.default.dc1
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: shop_api?protocol=http}
         http_filters:
-        - {name: hanse_reconnect_91be56e81c74, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_d0088b693f5d, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -396,7 +396,7 @@ Listener outbound_listener:127.0.0.1:15001:
           stream_reset_rate: "2147483647"
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
+        delayed_close_timeout: 0s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         request_headers_timeout: 0s

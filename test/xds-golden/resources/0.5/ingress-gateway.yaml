@@ -34,7 +34,7 @@ ClusterLoadAssignment shop_api.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 Listener http:10.1.9.1:8080:
-  xds: {version: 92f7da85b66c~plain.a1a2bf2a2bfaded0eb6e78ba.e3c8a9a4a76e, bytes: 51349211d6dc}
+  xds: {version: 1f79872e37a1~plain.e9a24d346c79fe16196a17df.45839ffe4870, bytes: e2c3748d5729}
   address.socket_address: {address: 10.1.9.1, port_value: 8080}
   filter_chains:
   - filters:
@@ -43,7 +43,7 @@ Listener http:10.1.9.1:8080:
         stat_prefix: ingress_upstream_8080
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: "8080"}
         http_filters:
-        - {name: hanse_reconnect_8c7750e3a575, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_0e9f9d739116, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -55,7 +55,7 @@ Listener http:10.1.9.1:8080:
         use_remote_address: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 300s
-        delayed_close_timeout: 1s
+        delayed_close_timeout: 0s
         max_request_headers_kb: 60
         normalize_path: true
         preserve_external_request_id: true

@@ -286,7 +286,7 @@ Listener public_listener:10.0.0.1:21000:
       common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
       "@type": TcpGrpcAccessLogConfig
 Listener rates:127.0.0.1:9000:
-  xds: {version: 697d34df4f22~plain.d6a95ece72cf585b282de355.3c1c8b250493, bytes: 789023f0479e}
+  xds: {version: effa12b884e0~plain.979b871a2a0ff95d69b4f278.4727c2e9bbc6, bytes: "353142441616"}
   address.socket_address: {address: 127.0.0.1, port_value: 9000}
   filter_chains:
   - filters:
@@ -295,7 +295,7 @@ Listener rates:127.0.0.1:9000:
         stat_prefix: upstream.rates.default.default.dc1
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: rates}
         http_filters:
-        - {name: hanse_reconnect_ed787a81bfed, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_52865cfe2dbd, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -316,7 +316,7 @@ Listener rates:127.0.0.1:9000:
           stream_reset_rate: "2147483647"
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
+        delayed_close_timeout: 0s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         request_headers_timeout: 0s

@@ -292,7 +292,7 @@ Listener outbound_listener:127.0.0.1:15001:
           on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
         on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
-  xds: {version: 28661f99de69~plain.e516f92e352b20cc78c3b712.eb36c501137a, bytes: 33d6079559ae}
+  xds: {version: 5e5f8766ea13~plain.955a201ac7e387d2fa8030d6.bc892c052e56, bytes: b5b55ecb5b34}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - {same: local_app_shop_db_5432_tcp}
@@ -398,7 +398,6 @@ Listener public_listener:10.1.0.3:20000:
             "@type": HttpGrpcAccessLogConfig
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000, max_requests_per_connection: 1}
         local_reply_config.mappers:

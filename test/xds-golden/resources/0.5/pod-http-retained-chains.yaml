@@ -679,7 +679,7 @@ Listener outbound_listener:127.0.0.1:15001:
           on_match.action: {name: addresses~9, typed_config: {value: addresses~9#v2, "@type": StringValue}}
         on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: ae5611c9b76c~switching.1ad007a1f4080688287b14d9.bc50f62fac8c, bytes: d834e27083f6}
+  xds: {version: af5fcfbb61c1~switching.77b55700262f700fc39bff1a.d7baa1958447, bytes: 4dd128735ac0}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - filters:
@@ -731,7 +731,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_2d2db415e0c0, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_76c3df5d5e9d, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -767,7 +767,6 @@ Listener public_listener:10.1.0.2:20000:
         set_current_client_cert_details: {subject: true, dns: true, uri: true}
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
@@ -814,9 +813,9 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: 1803998e8a84, bytes: 1ab7ee0e5f4f}
+  xds: {version: 7f8962419dee, bytes: b099a132c3a5}
   same: virtual_hosts
-  typed_per_filter_config.hanse_reconnect_cc71a2c58863:
+  typed_per_filter_config.hanse_reconnect_4cf8ca35cc3d:
     source_code.inline_string: function envoy_on_request(h) h:streamInfo():drainConnectionUponCompletion() end
     "@type": LuaPerRoute
 TypedExtensionConfig addresses~3:

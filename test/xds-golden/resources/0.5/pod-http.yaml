@@ -920,7 +920,7 @@ Listener outbound_listener:127.0.0.1:15001:
           on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
         on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 9ecbbe363b3f~plain.4a0651e1c8fcbd355b867581.692e4ac06800, bytes: fb071ed47b1b}
+  xds: {version: ed69afe6fc0a~plain.ca0c5f1a6fd8211867e76273.1f08fdc2c53e, bytes: 257af7894239}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -972,7 +972,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_cc71a2c58863, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_4cf8ca35cc3d, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -1006,7 +1006,6 @@ Listener public_listener:10.1.0.2:20000:
         set_current_client_cert_details: {subject: true, dns: true, uri: true}
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
@@ -1090,7 +1089,7 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
 Listener unsent_requests:
-  xds: {version: 04f1939c00ac~plain.c03584f2dbb8036590571071.50a6a8214016, bytes: 6cf65f0c14e8}
+  xds: {version: 2c4e9a16062b~plain.1647e0b7c5e5f63e95ef27fa.00d21f6f81b8, bytes: 223b11cbf579}
   filter_chains:
   - filters:
     - name: envoy.filters.network.http_connection_manager
@@ -1124,7 +1123,6 @@ Listener unsent_requests:
           stream_reset_rate: "2147483647"
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 1s, max_headers_count: 10000, max_requests_per_connection: 1}
         request_headers_timeout: 0s

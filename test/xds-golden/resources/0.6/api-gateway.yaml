@@ -41,7 +41,7 @@ ClusterLoadAssignment AnyHTTP~shop_api.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 Listener http:10.1.9.1:443:
-  xds: {version: 2f942ec11e89~plain.4b3337296b12f90167b648bd.405d112715ef, bytes: 857337bf7fbd}
+  xds: {version: 2a4855c9c834~plain.2216faa777530c9587d62fa7.033e8b27d549, bytes: 3105043f7010}
   address.socket_address: {address: 10.1.9.1, port_value: 443}
   filter_chains:
   - filters:
@@ -50,7 +50,7 @@ Listener http:10.1.9.1:443:
         stat_prefix: ingress_upstream_443
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: "443"}
         http_filters:
-        - {name: hanse_reconnect_af023d758e97, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_8c620c638fd4, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.cors, typed_config.@type: Cors}
         - {name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}
         tracing.random_sampling: {}
@@ -59,6 +59,7 @@ Listener http:10.1.9.1:443:
           default_host_for_http_10: unknown.invalid
           header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
           enable_trailers: true
+          allow_custom_methods: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
         http2_protocol_options: {max_concurrent_streams: 1024, initial_stream_window_size: 4194304}
         use_remote_address: true
@@ -66,7 +67,7 @@ Listener http:10.1.9.1:443:
         proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 300s
-        delayed_close_timeout: 1s
+        delayed_close_timeout: 0s
         max_request_headers_kb: 60
         normalize_path: true
         preserve_external_request_id: true

@@ -205,7 +205,7 @@ ClusterLoadAssignment pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
   - lb_endpoints: [{endpoint.address.socket_address: {address: 10.1.9.1, port_value: 8443}, health_status: HEALTHY, load_balancing_weight: 1}]
 ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul: absent
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: dd6f7d5a17e8~plain.921794dbc8a42b3364dcafdb.1fb91e77f612, bytes: 0113b20b9914}
+  xds: {version: 95628b4a7c9e~plain.811b0e260492a36e2f35acd5.8ebe6746f5cb, bytes: 61edd2617099}
   same: address listener_filters listener_filters_timeout traffic_direction continue_on_listener_filters_timeout access_log
   filter_chains:
   - {same: upstream~shop_api?protocol=http}

@@ -388,7 +388,7 @@ Listener named_destinations_tls:
   enable_reuse_port: false
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: bbbccc1545dc~plain.ea609e4cf308e701dc05844b.02e442092d79, bytes: 539a740f9c62}
+  xds: {version: ec5cdf2fd0af~plain.34825462047900d6a221bad0.0d6d878039b2, bytes: 250d6c5c2bf7}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
   filter_chains:
   - filters:
@@ -397,7 +397,7 @@ Listener outbound_listener:127.0.0.1:15001:
         stat_prefix: upstream.shop_api.default.default.dc1
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: shop_api?protocol=http}
         http_filters:
-        - {name: hanse_reconnect_083210ba2122, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_5348fa0e1d66, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -405,6 +405,7 @@ Listener outbound_listener:127.0.0.1:15001:
           default_host_for_http_10: unknown.invalid
           header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
           enable_trailers: true
+          allow_custom_methods: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
         http2_protocol_options:
           max_concurrent_streams: 2147483647
@@ -421,7 +422,7 @@ Listener outbound_listener:127.0.0.1:15001:
         proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
+        delayed_close_timeout: 0s
         max_request_headers_kb: 1024
         server_header_transformation: PASS_THROUGH
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}

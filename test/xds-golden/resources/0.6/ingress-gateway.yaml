@@ -41,7 +41,7 @@ ClusterLoadAssignment shop_api.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 Listener http:10.1.9.1:8080:
-  xds: {version: 8b34a11103b1~plain.9a57ac909ed36e65f3bcf9a4.b16aa5e2f358, bytes: 9bd27b03813f}
+  xds: {version: 9878bcab5009~plain.ffd74db6bbf156749d0afccf.8dc2965288fc, bytes: eac26fc54a64}
   address.socket_address: {address: 10.1.9.1, port_value: 8080}
   filter_chains:
   - filters:
@@ -50,7 +50,7 @@ Listener http:10.1.9.1:8080:
         stat_prefix: ingress_upstream_8080
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: "8080"}
         http_filters:
-        - {name: hanse_reconnect_e513e6ceefc8, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_ec8c9fe485c6, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -58,6 +58,7 @@ Listener http:10.1.9.1:8080:
           default_host_for_http_10: unknown.invalid
           header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
           enable_trailers: true
+          allow_custom_methods: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
         http2_protocol_options: {max_concurrent_streams: 1024, initial_stream_window_size: 4194304}
         use_remote_address: true
@@ -65,7 +66,7 @@ Listener http:10.1.9.1:8080:
         proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 300s
-        delayed_close_timeout: 1s
+        delayed_close_timeout: 0s
         max_request_headers_kb: 60
         normalize_path: true
         preserve_external_request_id: true

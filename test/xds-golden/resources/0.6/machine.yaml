@@ -293,7 +293,7 @@ Listener public_listener:10.0.0.1:21000:
       common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
       "@type": TcpGrpcAccessLogConfig
 Listener rates:127.0.0.1:9000:
-  xds: {version: fd9b244d6eb2~plain.6e9f73599a33cccf362ddb6c.0b08b96d00fd, bytes: 85a3db94a026}
+  xds: {version: 0d5b0ca12437~plain.3f524b90ae4672bb5a893aa8.8c39fc06d017, bytes: 9a7f9d5081bd}
   address.socket_address: {address: 127.0.0.1, port_value: 9000}
   filter_chains:
   - filters:
@@ -302,7 +302,7 @@ Listener rates:127.0.0.1:9000:
         stat_prefix: upstream.rates.default.default.dc1
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: rates}
         http_filters:
-        - {name: hanse_reconnect_9f021a4285bc, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_98acd280b5ff, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -310,6 +310,7 @@ Listener rates:127.0.0.1:9000:
           default_host_for_http_10: unknown.invalid
           header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
           enable_trailers: true
+          allow_custom_methods: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
         http2_protocol_options:
           max_concurrent_streams: 2147483647
@@ -326,7 +327,7 @@ Listener rates:127.0.0.1:9000:
         proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
+        delayed_close_timeout: 0s
         max_request_headers_kb: 1024
         server_header_transformation: PASS_THROUGH
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}

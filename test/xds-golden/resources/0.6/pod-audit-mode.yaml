@@ -314,7 +314,7 @@ Listener outbound_listener:127.0.0.1:15001:
             on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
           on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
-  xds: {version: 87c27bd30b9f~plain.73e254749f09c79c48ba7a7c.772279562906, bytes: 7bfac8919789}
+  xds: {version: 07601c4159fa~plain.02c1faa908b89af273c0ad05.7ac271a9a047, bytes: bf1fdf93ba5f}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - {same: local_app_shop_db_5432_tcp}
@@ -400,6 +400,7 @@ Listener public_listener:10.1.0.3:20000:
           default_host_for_http_10: unknown.invalid
           header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
           enable_trailers: true
+          allow_custom_methods: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
         http2_protocol_options:
           max_concurrent_streams: 2147483647
@@ -423,7 +424,6 @@ Listener public_listener:10.1.0.3:20000:
         proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         server_header_transformation: PASS_THROUGH
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000, max_requests_per_connection: 1}

@@ -702,7 +702,7 @@ Listener outbound_listener:127.0.0.1:15001:
             on_match.action: {name: addresses~9, typed_config: {value: addresses~9#v2, "@type": StringValue}}
           on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: e8afdfeeb919~plain.ca4cdeb32a15984f29657b35.59de7ff149fe, bytes: 10bd11ce832f}
+  xds: {version: 6a207f9aee83~plain.509370cca2be8f8be4d62b5a.4c030f97db52, bytes: d2ef9afc85bc}
   same: address listener_filters socket_options traffic_direction access_log filter_chain_matcher
   filter_chains:
   - filters:
@@ -754,7 +754,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_1d4d21ad435f, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_b9834852b5de, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -764,6 +764,7 @@ Listener public_listener:10.1.0.2:20000:
           default_host_for_http_10: unknown.invalid
           header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
           enable_trailers: true
+          allow_custom_methods: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
         http2_protocol_options:
           max_concurrent_streams: 2147483647
@@ -792,7 +793,6 @@ Listener public_listener:10.1.0.2:20000:
         proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         normalize_path: true
         server_header_transformation: PASS_THROUGH
@@ -827,7 +827,7 @@ Listener public_listener:10.1.0.2:20000:
   - {same: closed}
   - {same: plaintext:refused}
 Listener unsent_requests:
-  xds: {version: 82ad3d885f5a~plain.a15e7ff129d81d92578f17c4.96531fe5d511, bytes: 256797f75415}
+  xds: {version: 99ab3e0f6641~plain.0206c4af68b85d1cd100912d.145763f91486, bytes: 4e434f9a9601}
   same: internal_listener
   filter_chains:
   - filters:
@@ -849,6 +849,7 @@ Listener unsent_requests:
           default_host_for_http_10: unknown.invalid
           header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
           enable_trailers: true
+          allow_custom_methods: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
         http2_protocol_options:
           max_concurrent_streams: 2147483647
@@ -865,7 +866,6 @@ Listener unsent_requests:
         proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         server_header_transformation: PASS_THROUGH
         common_http_protocol_options: {idle_timeout: 1s, max_headers_count: 10000, max_requests_per_connection: 1}

@@ -935,7 +935,7 @@ Listener outbound_listener:127.0.0.1:15001:
             on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
           on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 81f9662602a9~plain.1e78c094d97b429063b61ed6.98c54569d453, bytes: 7ca75044510b}
+  xds: {version: 605183d259ce~plain.72397ed8fb193955177eea25.f04154261b51, bytes: eed211beda34}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -987,7 +987,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_4cf516b9dd01, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_83f51da26325, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}
@@ -997,6 +997,7 @@ Listener public_listener:10.1.0.2:20000:
           default_host_for_http_10: unknown.invalid
           header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
           enable_trailers: true
+          allow_custom_methods: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
         http2_protocol_options:
           max_concurrent_streams: 2147483647
@@ -1024,7 +1025,6 @@ Listener public_listener:10.1.0.2:20000:
         proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         normalize_path: true
         server_header_transformation: PASS_THROUGH
@@ -1114,7 +1114,7 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
 Listener unsent_requests:
-  xds: {version: 5140eb52dd7a~plain.f153145b2398acf56a6f2c75.436adeee0680, bytes: a8758e18e933}
+  xds: {version: 6bacb4945e3f~plain.d8f49c676837a0ad67611dc8.23102ae25009, bytes: 6d0f5b49d59d}
   filter_chains:
   - filters:
     - name: envoy.filters.network.http_connection_manager
@@ -1135,6 +1135,7 @@ Listener unsent_requests:
           default_host_for_http_10: unknown.invalid
           header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
           enable_trailers: true
+          allow_custom_methods: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
         http2_protocol_options:
           max_concurrent_streams: 2147483647
@@ -1152,7 +1153,6 @@ Listener unsent_requests:
         proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         server_header_transformation: PASS_THROUGH
         common_http_protocol_options: {idle_timeout: 1s, max_headers_count: 10000, max_requests_per_connection: 1}

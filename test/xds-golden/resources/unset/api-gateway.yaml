@@ -33,7 +33,7 @@ ClusterLoadAssignment shop_api.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 Listener http:10.1.9.1:443:
-  xds: {version: 17972e438c1d~plain.bb91a3a218affd9ffff67793.00710adba45c, bytes: f582913cd5bf}
+  xds: {version: 7b9e521285ec~plain.499e3d313fc4cbff4600e6e3.6278142cec79, bytes: f666efc19a98}
   address.socket_address: {address: 10.1.9.1, port_value: 443}
   filter_chains:
   - filters:
@@ -42,7 +42,7 @@ Listener http:10.1.9.1:443:
         stat_prefix: ingress_upstream_443
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: "443"}
         http_filters:
-        - {name: hanse_reconnect_6e4e3039f223, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_2eb20ce70320, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.cors, typed_config.@type: Cors}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
@@ -54,7 +54,7 @@ Listener http:10.1.9.1:443:
         http2_protocol_options.max_concurrent_streams: 1024
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 300s
-        delayed_close_timeout: 1s
+        delayed_close_timeout: 0s
         max_request_headers_kb: 60
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 3600s, max_headers_count: 100}

@@ -38,7 +38,7 @@ Cluster shop_api.default.dc1.internal.ID.consul:
     "@type": HttpProtocolOptions
 ClusterLoadAssignment canary.shop_api.default.dc1.internal.ID.consul: {xds: {version: d9865a7652ca, bytes: d9865a7652ca}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 441608f4134a~switching.34d5d43b7d72d3ad96916abf.90aaa83fdb99, bytes: ded9b608c866}
+  xds: {version: 0d524b7bb252~switching.f6943ad75c3debdd3f146009.34373e622477, bytes: 678cd3a7bdf4}
   same: address listener_filters traffic_direction access_log
   filter_chains:
   - filters:
@@ -47,7 +47,7 @@ Listener outbound_listener:127.0.0.1:15001:
         stat_prefix: upstream.shop_api.default.default.dc1
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: shop_api}
         http_filters:
-        - {name: hanse_reconnect_b134b1080f23, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_b8c388fef008, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -66,7 +66,7 @@ Listener outbound_listener:127.0.0.1:15001:
           stream_reset_rate: "2147483647"
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
+        delayed_close_timeout: 0s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         request_headers_timeout: 0s

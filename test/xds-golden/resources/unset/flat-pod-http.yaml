@@ -348,7 +348,7 @@ Listener open_connections:
   same: filter_chains metadata
   address.socket_address: {address: 127.193.18.104, port_value: 20700}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 18cc4666f49a~plain.ac5aabfd1f1b337209f26b2f.76f42fc060e8, bytes: c0d11161a126}
+  xds: {version: 59919cd23bb8~plain.bd7e1e8bb7b0d10a503335c6.1e01be2df27c, bytes: 02fa910bc274}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -365,7 +365,7 @@ Listener public_listener:10.1.0.2:20000:
         stat_prefix: public_listener
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: public_listener:10.1.0.2:20000#0}
         http_filters:
-        - {name: hanse_reconnect_6b0914e54f6d, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_c51e0fa0fdb8, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -396,7 +396,6 @@ Listener public_listener:10.1.0.2:20000:
         set_current_client_cert_details: {subject: true, cert: true, dns: true, uri: true, chain: true}
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}

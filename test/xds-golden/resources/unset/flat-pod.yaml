@@ -410,7 +410,7 @@ Listener open_connections:
     name: (other)
   metadata.filter_metadata.hanse.cluster: held_checks
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: e4fab1c9a85f~plain.c3a6435f4d2d968a691a4b6b.74f71908f53d, bytes: 07c73e3a6bd8}
+  xds: {version: b8c708691dbf~plain.c47d208e0fba8077913584e5.6cc6b54df550, bytes: f7899347803f}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
   filter_chains:
   - filters:
@@ -419,7 +419,7 @@ Listener outbound_listener:127.0.0.1:15001:
         stat_prefix: upstream.api.default.default.dc1
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: api}
         http_filters:
-        - {name: hanse_reconnect_0001d9d37e35, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_103ae53def8f, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -438,7 +438,7 @@ Listener outbound_listener:127.0.0.1:15001:
           stream_reset_rate: "2147483647"
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
+        delayed_close_timeout: 0s
         max_request_headers_kb: 1024
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         request_headers_timeout: 0s

@@ -33,7 +33,7 @@ ClusterLoadAssignment shop_api.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 Listener http:10.1.9.1:8080:
-  xds: {version: ef8efd51e073~plain.3fa492aa29dbb21f973e7521.4e4a14485eba, bytes: a3af065c9999}
+  xds: {version: f37bb463a0c0~plain.d4c9f474f1a7712cca482bfc.6a4dde37f768, bytes: 5b518ffad9b9}
   address.socket_address: {address: 10.1.9.1, port_value: 8080}
   filter_chains:
   - filters:
@@ -42,7 +42,7 @@ Listener http:10.1.9.1:8080:
         stat_prefix: ingress_upstream_8080
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: "8080"}
         http_filters:
-        - {name: hanse_reconnect_0ce9b9ccf65c, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_54c9dbc23e23, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -53,7 +53,7 @@ Listener http:10.1.9.1:8080:
         http2_protocol_options.max_concurrent_streams: 1024
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 300s
-        delayed_close_timeout: 1s
+        delayed_close_timeout: 0s
         max_request_headers_kb: 60
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 3600s, max_headers_count: 100}

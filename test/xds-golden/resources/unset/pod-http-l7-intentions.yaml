@@ -155,7 +155,7 @@ Listener lanes:http:local_app_shop_api_8080_http:
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 Listener lanes:tcp:local_app_shop_api_8080_tcp: absent
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 0114904af644~plain.3ba9713709013bee44ade5dd.e64690777b6a, bytes: fb24a5ebb51c}
+  xds: {version: 04b8d4d7e61b~plain.b7ef7484493bedda97b06f54.9290b397da15, bytes: 9f7a8b7d3bdc}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - filters:
@@ -174,7 +174,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_b90252f374ca, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_c148504a9545, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -205,7 +205,6 @@ Listener public_listener:10.1.0.2:20000:
         set_current_client_cert_details: {subject: true, cert: true, dns: true, uri: true, chain: true}
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
-        delayed_close_timeout: 1s
         max_request_headers_kb: 1024
         normalize_path: true
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
