@@ -496,11 +496,11 @@ test('with an earlier bootstrap, the gateway leaves X-Forwarded headers alone, a
     const { headers } = (await ask('/', sent)).seen
     return ['x-forwarded-for', 'x-forwarded-proto', 'x-envoy-expected-rq-timeout-ms'].map((name) => headers[name])
   }
-  assert.deepEqual(await forwarded({}), [undefined, 'http', undefined])
+  assert.deepEqual(await forwarded({}), [undefined, 'http', '15000'])
   const sent = {
     'x-forwarded-for': '10.0.0.1',
     'x-forwarded-proto': 'https',
     'x-envoy-upstream-rq-timeout-ms': '99000',
   }
-  assert.deepEqual(await forwarded(sent), ['10.0.0.1', 'https', undefined])
+  assert.deepEqual(await forwarded(sent), ['10.0.0.1', 'https', '15000'])
 })

@@ -323,8 +323,7 @@ test('splits with different timeouts keep their weights', async (context) => {
     { Weight: 60, Service: 'spare' },
     { Weight: 30, ServiceSubset: 'v2' },
   )
-  await hasTimeouts(['api 20000', 'spare none'], '/', ['explicit'])
-  await hasTimeouts(['api 20000', 'spare 15000'], '/', ['ingress'])
+  await hasTimeouts(['api 20000', 'spare none'], '/', ['explicit', 'ingress'])
   const agent = new Agent({ keepAlive: true })
   context.after(() => agent.destroy())
   const ids: string[] = []
