@@ -139,6 +139,14 @@ On other operating systems, Envoy uses only keepalive towards servers, and PINGs
 | \`envoy_gateway_remote_tcp_keepalive_time\`, \`…_interval\`, \`…_probes\` | Keepalive of \`gatewayToRemote\` and \`externalService\`. Times are in seconds |
 | \`envoy_gateway_remote_tcp_enable_keepalive\` | \`false\` turns that keepalive off |
 
+## TCP resets
+
+When one end resets a TCP connection, the other gets the bytes that the proxies have read, and then an orderly close. If only the close ends your protocol's data,
+set \`envoy_forwards_tcp_resets = true\` in the \`Config\` of every proxy on the path, or in \`proxy-defaults\`, and restart them. It needs Envoy 1.40.
+
+**Those proxies then discard the bytes that arrive just before a reset**, on all their ports. An application's last error message is usually lost,
+and an HTTP response that precedes a reset can become status 503.
+
 ## Older proxies
 
 An Envoy that was started by Hanse 0.2 or by consul-dataplane keeps Envoy's defaults towards clients, because changing a listener closes its connections.

@@ -127,6 +127,8 @@ const FLUSH_AFTER_RESET = {
   'envoy.reloadable_features.propagate_upstream_rst_through_tunneled_tcp_proxy': '0',
   'envoy.reloadable_features.propagate_downstream_rst_to_upstream': '0',
 }
+/** The config key for applications that need a reset more than those bytes, because only a close ends their data. */
+const FORWARDS_RESETS_CONFIG_KEY = 'envoy_forwards_tcp_resets'
 /** Keeps the list below the servers' limit for a value in the node metadata. */
 const MAX_HOST_ADDRESSES = 12
 const ADMIN_CLUSTER = 'self_admin'
@@ -162,6 +164,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
   ]
   const addresses = options.hostAddresses?.slice(0, MAX_HOST_ADDRESSES).join()
   const flush = settings.text('envoy_stats_flush_interval')
+  const resets = settings.flag(FORWARDS_RESETS_CONFIG_KEY) ? {} : FLUSH_AFTER_RESET
   const tracing = settings.message('envoy_tracing_json')
   return {
     admin: {
@@ -192,7 +195,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
           name: 'base',
           static_layer: {
             're2.max_program_size.error_level': 1_048_576,
-            ...FLUSH_AFTER_RESET,
+            ...resets,
             ...(options.isSidecar && SIDECAR_RUNTIME),
           },
         },
