@@ -208,6 +208,56 @@ export const DIFFERENCES = {
   },
 
   // WebSocket and TCP
+  websocketRefusal: {
+    protocol: 'WebSocket',
+    cause: 'envoy',
+    difference: 'A refused handshake closes the connection. With status 2xx or 3xx, the response has no body',
+    reason: 'Envoy replaces such a response, and cannot tell a next request from frames that the client sent early',
+    remedy: 'Refuse with status 4xx or 5xx',
+  },
+  websocketClose: {
+    protocol: 'WebSocket',
+    cause: 'envoy',
+    difference:
+      'A half-close ends both directions. If one end disconnects while the other has megabytes left to read, the other can miss the rest and the Close frame, which is close code 1006',
+    reason:
+      "Envoy ends the stream with either connection. A destination's sidecar then waits only 1 s for a caller that does not read",
+    remedy: "Wait for the peer's Close frame before disconnecting, as RFC 6455 asks and browsers do",
+  },
+  tcpEndsAtProxy: {
+    protocol: 'TCP',
+    cause: 'envoy',
+    difference:
+      "A connection to an application that is not listening opens, and then closes. The application does not see the client's port",
+    reason: 'Envoy accepts a connection before it opens its own',
+    remedy: 'Give the application a readiness check, and let clients retry after a close',
+  },
+  tcpReset: {
+    protocol: 'TCP',
+    cause: 'envoy',
+    difference:
+      '**A reset arrives as an orderly close**, so a protocol without its own end marker can take an aborted transfer for a complete one',
+    reason:
+      'Envoy can forward either a reset or the bytes just before it, such as an error message or a whole HTTP response. Hanse keeps the bytes',
+    remedy:
+      'Send a length or an end marker. Or [forward resets](connection-settings.md#tcp-resets), with `envoy_forwards_tcp_resets`',
+  },
+  tcpStalledUpload: {
+    protocol: 'TCP',
+    cause: 'envoy',
+    difference:
+      'On Linux 6.15 or later, **an application that half-closes and then does not read for 3 s can lose the end of a large upload**, and sees an orderly close',
+    reason:
+      'Envoy closes its socket once both directions have ended. The option that [detects a dead server](connection-settings.md#dead-peers) then makes Linux discard the unsent data',
+    remedy: 'Half-close after reading. Or set a high `envoy_tcp_user_timeout_ms` on the callers and gateways',
+  },
+  tcpUrgentData: {
+    protocol: 'TCP',
+    cause: 'envoy',
+    difference: 'An urgent byte (`MSG_OOB`) does not arrive',
+    reason: 'Envoy cannot send one, and forwarding it inline would corrupt the stream',
+    remedy: "Turn urgent data off, as with Oracle's `DISABLE_OOB`, or keep the port out of the mesh",
+  },
 } satisfies Record<string, Difference>
 
 export type DifferenceId = keyof typeof DIFFERENCES

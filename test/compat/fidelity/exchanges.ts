@@ -9,6 +9,8 @@ import { PROGRAM_EXCHANGES } from './http1-programs.ts'
 import { TRANSFER_EXCHANGES } from './http1-streams.ts'
 import { FRAME_EXCHANGES } from './http2-frames.ts'
 import { STREAM_EXCHANGES } from './http2-streams.ts'
+import { TCP_EXCHANGES } from './tcp.ts'
+import { WEBSOCKET_EXCHANGES } from './websockets.ts'
 
 export const EXCHANGES: readonly Exchange[] = [
   // HTTP/1.1
@@ -22,4 +24,6 @@ export const EXCHANGES: readonly Exchange[] = [
   ...GO_EXCHANGES,
 
   // WebSocket and TCP
+  ...WEBSOCKET_EXCHANGES,
+  ...TCP_EXCHANGES,
 ]

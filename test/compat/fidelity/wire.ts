@@ -121,7 +121,8 @@ export const MARK = 'Exchange'
 export type Script = (wire: Wire, head: Head) => Promise<Observation | undefined>
 const scripts = new Map<string | undefined, (wire: Wire, head: Head) => Promise<unknown>>()
 
-async function serve(socket: Socket): Promise<void> {
+/** Runs the script that each head on a connection names. */
+export async function serve(socket: Socket): Promise<void> {
   const wire = new Wire(socket)
   for (;;) {
     const head = await wire.head()
