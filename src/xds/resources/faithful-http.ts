@@ -49,7 +49,8 @@ export function faithfulManagerFields(
     server_header_transformation: 'PASS_THROUGH',
     local_reply_config: namingServer(own, isDestination ? 'envoy-destination' : 'envoy'),
     http_protocol_options: { ...PRESERVED_CASE, allow_custom_methods: true, ...own.http_protocol_options },
-    ...(!readsEnvoyHeaders(telemetry) && {
+    // An internal listener has neither logs nor traces.
+    ...((hop === 'internal' || !readsEnvoyHeaders(telemetry)) && {
       generate_request_id: false,
       http_filters: own.http_filters?.with(-1, { ...own.http_filters.at(-1), typed_config: QUIET_ROUTER }),
     }),

@@ -25,8 +25,9 @@ export interface ChangeScope {
 
 const TCP_PROXY = typeUrlOf('envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy')
 const CONNECTION_LIMIT = 'envoy.filters.network.connection_limit'
+const ROUTER = 'envoy.filters.http.router'
 const httpFilterNames = (...names: string[]) => names.map((name) => `envoy.filters.http.${name}`)
-const OPTIONAL_HTTP_FILTERS = httpFilterNames('cors', 'header_to_metadata')
+const OPTIONAL_HTTP_FILTERS = httpFilterNames('cors', 'header_to_metadata', 'grpc_http1_bridge')
 const ROUTING_HTTP_FILTERS = httpFilterNames('cors', 'router', 'grpc_stats', 'grpc_http1_bridge')
 
 /** Whether a chain checks the issuer of its callers' certificates in a filter. */
@@ -97,6 +98,12 @@ function filterEssence(filter: Filter, matters: (filter: Filter) => boolean, sco
     tracing: null,
     max_request_headers_kb: null,
     stat_prefix: null,
+    // These follow the generation of defaults, and the first also access logs and tracing.
+    generate_request_id: null,
+    proxy_100_continue: null,
+    server_header_transformation: null,
+    local_reply_config: null,
+    http_protocol_options: { ...manager?.http_protocol_options, header_key_format: null, allow_custom_methods: null },
   }
   const table = scope.inheritsRoutes && manager?.rds && { rds: true }
   const http2_protocol_options = {
@@ -104,15 +111,19 @@ function filterEssence(filter: Filter, matters: (filter: Filter) => boolean, sco
     ...HTTP2_WINDOWS,
     connection_keepalive: null,
     max_header_field_size_kb: null,
+    allow_connect: null,
   }
   return {
     ...settingsOf(filter),
     ...ignored,
     ...table,
     http2_protocol_options,
-    http_filters: manager?.http_filters?.filter(matters),
+    http_filters: manager?.http_filters?.filter(matters).map(httpFilterEssence),
   }
 }
+
+const httpFilterEssence = (filter: Filter): object =>
+  filter.name === ROUTER ? { ...filter, typed_config: { ...settingsOf(filter), suppress_envoy_headers: null } } : filter
 
 function socketEssence(socket: FilterChain['transport_socket'], isOutbound: boolean, ignoresIssuer: boolean) {
   if (!socket) return undefined

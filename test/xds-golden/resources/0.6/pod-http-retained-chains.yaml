@@ -1,9 +1,7 @@
 # Access logs change the filter chains. The earlier ones stay, also when the pod gets an upstream.
 # Shows what differs from pod-http.yaml. "same" refers to that file, or else to the lane above. Written by `npm run xds:golden`.
 
-effects:
-- drains chain (other) of Listener unsent_requests
-- drains chain local_app_shop_api_8080_http of Listener public_listener:10.1.0.2:20000
+effects: []
 Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
   xds: {version: e155b82dcdda, bytes: b95c6f18e49c}
   type: EDS
@@ -702,8 +700,8 @@ Listener outbound_listener:127.0.0.1:15001:
             on_match.action: {name: addresses~9, typed_config: {value: addresses~9#v2, "@type": StringValue}}
           on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 6a207f9aee83~plain.509370cca2be8f8be4d62b5a.4c030f97db52, bytes: d2ef9afc85bc}
-  same: address listener_filters socket_options traffic_direction access_log filter_chain_matcher
+  xds: {version: 677ee63091d6~switching.509370cca2be8f8be4d62b5a.200fd954e238, bytes: 152aecf03572}
+  same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - filters:
     - name: hanse_lane_caller
@@ -822,59 +820,34 @@ Listener public_listener:10.1.0.2:20000:
             validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
         require_client_certificate: true
         "@type": DownstreamTlsContext
-    name: local_app_shop_api_8080_http
+    name: local_app_shop_api_8080_http#v2
     transport_socket_connect_timeout: 60s
   - {same: closed}
   - {same: plaintext:refused}
-Listener unsent_requests:
-  xds: {version: 99ab3e0f6641~plain.0206c4af68b85d1cd100912d.145763f91486, bytes: 4e434f9a9601}
-  same: internal_listener
-  filter_chains:
-  - filters:
-    - name: envoy.filters.network.http_connection_manager
-      typed_config:
-        stat_prefix: unsent_requests
-        route_config:
-          name: unsent_requests
-          virtual_hosts:
-          - name: unsent_requests
-            domains: ["*"]
-            routes:
-            - match.prefix: /
-              direct_response: {status: 503, body.inline_string: the application refused the connection}
-              response_headers_to_add: [{header: {key: x-hanse-unsent, value: connection}}]
-        http_filters: [{name: envoy.filters.http.router, typed_config.@type: Router}]
-        http_protocol_options:
-          accept_http_10: true
-          default_host_for_http_10: unknown.invalid
-          header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
-          enable_trailers: true
-          allow_custom_methods: true
-          ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options:
-          max_concurrent_streams: 2147483647
-          initial_stream_window_size: 4194304
-          initial_connection_window_size: 67108864
-          allow_connect: true
-          max_outbound_frames: 250000
-          max_consecutive_inbound_frames_with_empty_payload: 1000
-          max_inbound_priority_frames_per_stream: 10000
-          override_stream_error_on_invalid_http_message: true
-          max_header_field_size_kb: 256
-          stream_reset_burst: "2147483647"
-          stream_reset_rate: "2147483647"
-        proxy_100_continue: true
-        upgrade_configs: [{upgrade_type: websocket}]
-        stream_idle_timeout: 0s
-        max_request_headers_kb: 1024
-        server_header_transformation: PASS_THROUGH
-        common_http_protocol_options: {idle_timeout: 1s, max_headers_count: 10000, max_requests_per_connection: 1}
-        local_reply_config.mappers:
-        - filter.status_code_filter.comparison: {op: GE, value.runtime_key: "-"}
-          headers_to_add: [{header: {key: server, value: envoy-destination}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}]
-        request_headers_timeout: 0s
-        "@type": HttpConnectionManager
-    name: (other)
+  - {same: local_app_shop_api_8080_http}
+  filter_chain_matcher:
+    matcher_list.matchers:
+    - predicate.single_predicate:
+        input: {name: sni, typed_config.@type: ServerNameInput}
+        value_match.safe_regex:
+          google_re2: {}
+          regex: (?i)(?:(?:http)\.port\.|)(?:(?:[^.]+|api-0\.pod)\.)?shop_api\.default\.dc1\.internal\.ID\.consul
+      on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
+    - predicate.single_predicate:
+        input: {name: sni, typed_config.@type: ServerNameInput}
+        value_match.safe_regex: {google_re2: {}, regex: (?i).*\.internal\.ID\.consul}
+      on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
+    - predicate.not_matcher.single_predicate: {input: {name: port, typed_config.@type: DestinationPortInput}, value_match.exact: "20000"}
+      on_match.action: {name: plaintext:refused, typed_config: {value: plaintext:refused, "@type": StringValue}}
+    - predicate.single_predicate: {input: {name: port, typed_config.@type: DestinationPortInput}, value_match.exact: "8080"}
+      on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
+    on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
+RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
+  xds: {version: 07c727f7e70d, bytes: f68116603db5}
+  same: virtual_hosts
+  typed_per_filter_config.hanse_reconnect_83f51da26325:
+    source_code.inline_string: function envoy_on_request(h) h:streamInfo():drainConnectionUponCompletion() end
+    "@type": LuaPerRoute
 TypedExtensionConfig addresses~3:
   xds: {version: 03c245542128, bytes: b41f990afb5b}
   typed_config:
