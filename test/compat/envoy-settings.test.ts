@@ -88,6 +88,19 @@ after(async () => {
   await bed.stop()
 })
 
+test('a client that expects 100 Continue gets it if an extension waits for the body', async () => {
+  await extend(lua('function envoy_on_request(h) h:respond({[":status"] = "200"}, h:body() and "read" or "none") end'))
+  await answers(/^200 none/)
+  const headers = { expect: '100-continue', 'content-length': 4 }
+  const signal = AbortSignal.timeout(10_000)
+  const upload = request({ host: LOOPBACK, port: upstream, method: 'POST', headers, agent: false, signal })
+  await once(upload, 'continue')
+  const [answer] = await once(upload.end('body'), 'response')
+  assert.equal(await text(answer), 'read')
+  await extend()
+  await answers(/^200 from api/)
+})
+
 test('both Envoys negotiate a hybrid key exchange', async () => {
   const { body } = await api.admin.request('GET', '/stats?filter=ssl.curves')
   assert.match(String(body), /ssl\.curves\.X25519MLKEM768: [1-9]/)

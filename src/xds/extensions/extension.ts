@@ -89,8 +89,19 @@ export function updateHttpFilters(
 ): Listener {
   if (!listener.filter_chains?.some(isHttpChain) && !isHttpChain(listener.default_filter_chain)) return listener
   return mapFilterChains(listener, (chain) =>
-    mapTerminalFilters(chain, (manager) => ({ ...manager, http_filters: change(manager.http_filters ?? [], manager) })),
+    mapTerminalFilters(chain, (manager) => {
+      const http_filters = change(manager.http_filters ?? [], manager)
+      // The application cannot ask for a body while a filter holds the request back, so Envoy must ask for it.
+      const asksItself = manager.proxy_100_continue && http_filters.some(mayWaitForBody)
+      return { ...manager, http_filters, ...(asksItself && { proxy_100_continue: false }) }
+    }),
   )
+}
+
+function mayWaitForBody({ name, typed_config: config }: HttpFilter): boolean {
+  if (name === 'envoy.filters.http.lua') return JSON.stringify(config).includes('body')
+  if (name === 'envoy.filters.http.ext_authz') return config?.['with_request_body'] !== undefined
+  return name === 'envoy.filters.http.wasm' || name === 'envoy.filters.http.aws_lambda'
 }
 
 /** Adds an HTTP filter before the router of each of the listener's L7 filter chains. */
