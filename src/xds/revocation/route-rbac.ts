@@ -10,7 +10,7 @@ import type { ProxyConfig } from '#mesh'
 import { type AnyMessage, type Message, packAny, typeUrlOf } from '../messages.ts'
 import { rejectedIssuerPrincipal, requiresIssuerCheck } from '../resources/authorization/issuer-rbac.ts'
 import { INTENTION_LUA_FILTER_NAME } from '../resources/authorization/request-reader.ts'
-import type { FilterChain, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
+import type { FilterChain, HttpFilter, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import {
   type HttpConnectionManagerConfig,
   mapFilterChains,
@@ -21,6 +21,8 @@ import { ADS_CONFIG_SOURCE } from '../resources/values.ts'
 import { enforcesIntentions } from './enforcing-config.ts'
 
 const RBAC_TYPE_URL = typeUrlOf('envoy.extensions.filters.http.rbac.v3.RBAC')
+/** What precedes the regex of a method condition in JSON. */
+const METHOD_REGEX = '"name":":method","string_match":{"safe_regex":{"regex":"'
 
 type Principal = Message<'envoy.config.rbac.v3.Principal'>
 type Rbac = Message<'envoy.extensions.filters.http.rbac.v3.RBAC'>
@@ -40,8 +42,10 @@ export function withRouteRbac(config: ProxyConfig | OutboundSettings, resources:
     const toRds = (manager: AnyMessage & HttpConnectionManagerConfig, chain: FilterChain): AnyMessage => {
       const rules = rbacOverridesOf(manager, denied)
       if (manager.rds?.route_config_name && rules) rdsOverrides.set(manager.rds.route_config_name, rules)
-      if (!manager.route_config || !rules) return manager
-      const { route_config: inside, ...rest } = manager
+      if (!rules) return manager
+      const overridden = withExactMethods(manager)
+      const { route_config: inside, ...rest } = overridden
+      if (!inside) return overridden
       // Prefer the chain's name to its position. Positions shift when a chain is added or removed, so open connections
       // could get another service's route table.
       const name = `${listener.name}#${(listener.filter_chain_matcher && chain.name) || position++}`
@@ -58,6 +62,18 @@ export function withRouteRbac(config: ProxyConfig | OutboundSettings, resources:
     return rules ? withOverrides(each, rules) : each
   })
   return { ...resources, listeners, routes: [...updated, ...routes] }
+}
+
+/**
+ * Makes a listener's own policies match a method only as it is written, like those of releases before 0.6.0. The route
+ * table overrides them, and a server upgrade that changed them would drain the listener.
+ */
+function withExactMethods<T extends HttpConnectionManagerConfig>(manager: T): T {
+  const exact = (filter: HttpFilter): HttpFilter =>
+    filter.typed_config?.['@type'] === RBAC_TYPE_URL
+      ? JSON.parse(JSON.stringify(filter).replaceAll(`${METHOD_REGEX}(?i)`, METHOD_REGEX))
+      : filter
+  return { ...manager, http_filters: manager.http_filters?.map(exact) }
 }
 
 type PerFilter = NonNullable<RouteConfiguration['typed_per_filter_config']>
