@@ -206,7 +206,7 @@ for (const [version, binary] of [
       let isChanging = true
       const load = (async () => {
         while (isChanging) {
-          assert.doesNotMatch(await ask(), /connection: close/)
+          assert.doesNotMatch(await ask(), /connection: close/i)
           assert.equal(await pod.get(blue), '200 one')
         }
       })()

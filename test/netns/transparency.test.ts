@@ -100,7 +100,7 @@ test('the application sees plaintext callers in audit mode, on an excepted port 
   assert.equal(await call(outside, `[${db.ipv6}]:${TCP}`), 'fd00::5')
   // The sidecar's user bypasses it, like a pod that does not know of this one yet.
   await eventually('a pod of the mesh is asked to reconnect', async () =>
-    assert.match(await web.machine.run(`curl -si ${db.ip}:${HTTP}`), new RegExp(`connection: close.*${web.ip}`, 's')),
+    assert.match(await web.machine.run(`curl -si ${db.ip}:${HTTP}`), new RegExp(`connection: close.*${web.ip}`, 'is')),
   )
   await policy({ Exceptions: [{ Service: 'team_db', Port: UNDECLARED }] })
   await becomes(outside, `${db.ip}:${TCP}`, 'closed')

@@ -122,7 +122,8 @@ const HALF_CLOSES = [
     'a large early response to a slow reader',
     scripted((caller) => uploadEndlessly(caller, 500), earlyResponse(LARGE)),
     { body: /^1048576/ },
-    differing('halfClose', { body: /^/, reset: 2 }),
+    // On a busy machine, the pause can be over before the response's end has reached the proxy.
+    { differs: [{ row: 'halfClose', sees: { body: /^/, reset: 2 }, isOptional: true }] },
   ),
   exchange(
     'an upload that continues after the whole response',
