@@ -64,6 +64,7 @@ function workloadDefaults(generation: string): object {
     hostPortStrategy: highAvailability ? 'RollingUpdate' : 'Recreate',
     gatewayConcurrency: fixedGatewayConcurrency ? 2 : 0,
     selectsLinuxNodes,
+    passesMemoryLimit: resolveDefaults(generation).separatesSlowStreams,
     accessRoles: resolveDefaults(generation).accessRoles,
   }
 }

@@ -59,6 +59,10 @@ const NEWER_FIELDS = {
     'message Http2ProtocolOptions {',
     'google.protobuf.UInt32Value max_header_field_size_kb = 19; google.protobuf.UInt64Value stream_reset_burst = 21; google.protobuf.UInt64Value stream_reset_rate = 22;',
   ],
+  'envoy/config/route/v3/route_components.proto': [
+    'message VirtualHost {',
+    'google.protobuf.UInt64Value request_body_buffer_limit = 25;',
+  ],
   'envoy/config/rbac/v3/rbac.proto': [
     'message Permission {',
     'message SourcedMetadata { type.matcher.v3.MetadataMatcher metadata_matcher = 1; } SourcedMetadata sourced_metadata = 14;',

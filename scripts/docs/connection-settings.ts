@@ -2,6 +2,9 @@
  * Generates docs/reference/connection-settings.md from the table of hops and the comments of its rows.
  */
 import { readFileSync } from 'node:fs'
+import { ENVOY_MEMORY_LIMIT_VARIABLE } from '#mesh'
+import { HEAP_SHARES, SHORTEST_IDLE_SECONDS } from '../../src/xds/bootstrap/overload.ts'
+import { GATEWAY_BUFFERS, STREAMS_PER_CONNECTION } from '../../src/xds/resources/flow-control.ts'
 import {
   HOPS,
   type HopSettings,
@@ -9,6 +12,7 @@ import {
   type PeerSettings,
   REPLACEABLE,
   type ServerSettings,
+  STREAM_WINDOWS,
   TLS_HANDSHAKE_TIMEOUT_MS,
   UNLIMITED,
 } from '../../src/xds/resources/hops.ts'
@@ -78,20 +82,51 @@ const serverTable = () =>
     },
   )
 
-const STREAM_MIB = HTTP2_WINDOWS.initial_stream_window_size >> 20
-const CONNECTION_MIB = HTTP2_WINDOWS.initial_connection_window_size >> 20
-
 const EVERY_HOP = `## On every hop
 
 - **Circuit breakers** are off unless you [configure a limit](limits.md). Each limit is independent: with only \`MaxConnections\`, any number of requests can wait.
 - **TCP connections** have no idle timeout in Envoy, except [those to servers](limits.md#clients-of-mesh-gateways). Between datacenters, [a load balancer may close them](../guides/mesh-gateways.md#idle-timeouts-of-load-balancers).
 - **Trailers** are forwarded, also over HTTP/1.1. A route to a \`tcp\` port drops them, and accepts 100 response headers with 60 KiB.
 - **HTTP, gRPC and TCP** pass unchanged, apart from [the listed differences](protocol-differences.md).
-- With defaults \`0.5\`, the **HTTP/2 window** is ${STREAM_MIB} MiB for a stream and ${CONNECTION_MIB} MiB for a connection. A large stream that is not read fills its window, and takes up to ${2 * STREAM_MIB} MiB in each Envoy.
-  A connection stays usable beside ${CONNECTION_MIB / STREAM_MIB / 2 - 1} such streams. More can block it, and a connection between two proxies carries the calls of many clients. With older defaults, the windows are 16 and 24 MiB, and one stream can block it.
-  A gateway's connection to an outside client keeps the 24 MiB, and exposed paths keep both older windows.
-- Envoy **buffers a body** up to the stream's window, or 1 MiB with HTTP/1.1. It does not retry a larger request. An extension that needs the whole body responds with 413, or with 500 for a response.
 - A client must complete its **TLS handshake** within ${time(TLS_HANDSHAKE_TIMEOUT_MS)}.`
+
+const size = (bytes: number) => (bytes < 1 << 20 ? `${bytes >> 10} KiB` : `${bytes >> 20} MiB`)
+const [SMALL, NEAR, FAR] = [STREAM_WINDOWS.small, STREAM_WINDOWS.near, STREAM_WINDOWS.far].map(size)
+const percent = (share: number) => `${Math.round(100 * share)}%`
+
+const SLOW_READERS = `## Slow readers
+
+**With defaults \`0.6\`, an HTTP/2 connection's window holds the windows of all its streams, so a slow reader delays only itself.** Envoy puts at most ${STREAMS_PER_CONNECTION} streams
+on a connection, and then opens another. A stream carries at most one window in a round trip.
+
+| A stream's window | From callers in the mesh | From the application or outside clients | From servers in the datacenter | From other datacenters |
+|---|---|---|---|---|
+| Sidecar | ${FAR} | ${NEAR} | ${NEAR} | ${FAR} |
+| Sidecar with a memory limit | ${NEAR} | ${NEAR} | ${SMALL} | ${NEAR} |
+| Ingress, API or terminating gateway | ${SMALL} | ${NEAR} | ${SMALL} | ${NEAR} |
+
+- A stalled stream takes the windows of both its sides in each Envoy, and an upload also its copy for retries. So 100 stalled downloads take 500 MiB in a destination's sidecar
+  that has no memory limit, and 150 MiB in an ingress gateway.
+- Envoy **retries** a request of up to 1 MiB, or ${FAR} from an HTTP/2 upstream of a sidecar without a memory limit.
+- An **extension** that needs a whole body may get only the listener's window, or 1 MiB with HTTP/1.1. Beyond that, Envoy responds with 413, or with 500 for a response.
+- An upstream with \`MaxConnections\` keeps 1,024 streams on a connection, of which ${STREAMS_PER_CONNECTION} may stall.
+- Callers share the connections to an application, whose own connection window still applies. If it leaves uploads unread, give it a window that holds them all.
+- With defaults \`0.5\`, and in the listeners of a proxy that an earlier release started, the windows are ${size(HTTP2_WINDOWS.initial_stream_window_size)} for a stream and ${size(HTTP2_WINDOWS.initial_connection_window_size)} for a connection. Eight stalled streams can block that,
+  or three uploads to a gateway. With older defaults, and on exposed paths, the windows are 16 and 24 MiB, and one stream can.
+
+### Memory limits
+
+With defaults \`0.6\`, sidecars and ingress, API and terminating gateways on Kubernetes know their container's memory limit. Elsewhere, set \`${ENVOY_MEMORY_LIMIT_VARIABLE}\`
+to a number of bytes for \`hanse connect envoy\`. Such a gateway buffers ${size(GATEWAY_BUFFERS.per_connection_buffer_limit_bytes)} for a connection instead of 1 MiB. Envoy's overload manager then acts, and counts that in the statistics \`overload.*\`:
+
+| Share of the limit in Envoy's heap | Every such proxy | Ingress and API gateways also |
+|---|---|---|
+| From ${percent(HEAP_SHARES.shedding)} | Resets the HTTP/2 streams that buffer most, up to 50 at a time for each worker | Shorten their idle timeouts, down to ${SHORTEST_IDLE_SECONDS} s at ${percent(HEAP_SHARES.refusing)} |
+| From ${percent(HEAP_SHARES.refusing)} | | Refuse new connections and requests. Probes and metrics still work |
+| From ${percent(HEAP_SHARES.closing)} | | Close HTTP connections on which more data arrives |
+
+Choose a limit of at least twice the proxy's usual memory. Envoy frees the buffer of a stalled HTTP/1.1 download or TCP connection only when its client leaves, and does not see the kernel's socket buffers.
+With those, a stalled HTTP/1.1 download takes about 0.4 MiB in a gateway, so more than about 1,000 can exceed a limit of 500 MiB.`
 
 const RETRIES = `## When the next hop fails
 
@@ -177,12 +212,13 @@ export function connectionSettingsReference(): ReferencePage {
     table(['Hop', 'Path', 'Retries safe requests', 'Retries refused requests'], hops),
     RETRIES,
     EVERY_HOP,
+    SLOW_READERS,
     '## Towards clients (listeners)',
     clientTable(),
     'The [request timeout](../guides/traffic-management.md#timeouts) depends on the [generation of defaults](compatibility.md#generations-of-defaults). Probes, terminating gateways and ports with an L7 `appProtocol` have none.',
     '## Towards servers (clusters)',
     serverTable(),
-    'Envoy opens another HTTP/2 connection when all streams of a connection are in use. For a remote exporter of a ServiceImport, the PING follows 1 s of silence and times out after 5 s.',
+    'For a remote exporter of a ServiceImport, the PING follows 1 s of silence and times out after 5 s.',
     DEAD_PEERS,
   ])
   return { text, problems: findDocMismatches(Object.keys(HOPS), summaries.keys()) }

@@ -169,6 +169,10 @@ export const DEFAULTS_CHANGES: Readonly<Record<keyof Defaults, DefaultsChange>> 
     DENIES,
   ),
   budgetsRetries: mesh('Envoy limits concurrent retries also within a datacenter'),
+  separatesSlowStreams: mesh(
+    'slow HTTP/2 streams no longer delay others; most stream windows fall from 4 MiB to 1 or less, and Envoy resets streams near its memory limit',
+    DENIES,
+  ),
   preservesHttp: mesh(
     'restarted proxies keep the spelling of header names, forward "Expect" and interim responses, and add no "server", "x-request-id" or "x-envoy-" header; gateways have no default request timeout',
   ),

@@ -200,6 +200,8 @@ export function resolveDefaults(generation = '') {
     rewritesWholeSegments: since('0.6'),
     /** Concurrent retries have a limit also within a datacenter. */
     budgetsRetries: since('0.6'),
+    /** Slow streams do not block their HTTP/2 connection, and Envoy resets them before it exceeds its pod's limit. */
+    separatesSlowStreams: since('0.6'),
     /** Envoy forwards HTTP as the client and the application wrote it, where applications may rely on its changes. */
     preservesHttp: since('0.6'),
   } as const
@@ -300,6 +302,8 @@ export function resolveWorkloadOptions(settings: { readonly defaults: string; re
     refusesUnavailableServices: generation.refusesUnavailableServices,
     identityFromOwner: generation.identityFromOwner,
     fitsQuotas: generation.fitsQuotas,
+    /** A sidecar's bootstrap gets its memory limit. */
+    passesMemoryLimit: generation.separatesSlowStreams,
     keepsGuaranteedPods: generation.keepsGuaranteedPods,
     honorsDnsRedirection: generation.honorsDnsRedirection,
     /** Selects the rule that `hanse k8s dns` writes. */

@@ -5,6 +5,9 @@
 import type { PodRule } from '#base'
 import { ENVOY_VERSIONS, isVersionAtLeast } from './envoy-versions.ts'
 
+/** The environment variable with Envoy's memory limit in bytes, for the command that writes its bootstrap. */
+export const ENVOY_MEMORY_LIMIT_VARIABLE = 'HANSE_ENVOY_MEMORY_LIMIT'
+
 /** The facts that an Envoy reports in its xDS node. */
 export interface EnvoyBuild {
   /** Envoy's version, such as `1.40.0`; empty if unknown. */
@@ -28,6 +31,8 @@ export interface EnvoyBuild {
   readonly linux?: string
   /** Whether Envoy's pod or host has no IPv4 address. */
   readonly ipv6Only?: boolean
+  /** Whether the bootstrap has an overload manager for a memory limit. */
+  readonly memoryLimit?: boolean
   /** The optional packet rules that the pod's init container has installed. */
   readonly podRules?: readonly PodRule[]
 }
@@ -113,6 +118,8 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
     denialLogs: reports,
     /** Clusters look up IPv6 addresses in DNS. */
     ipv6Lookups: ipv6Only,
+    /** Envoy buffers less of each stream. */
+    hasMemoryLimit: build.memoryLimit === true,
     /** The kernel knows Linux's numbers for socket options. */
     linuxSocketOptions: Boolean(linux),
     /** Envoy can bind any address in 127.0.0.0/8. Only a current bootstrap shows that a system is not Linux. */
@@ -131,7 +138,7 @@ export interface EnvoyProfile {
   /** Such as `1.40` or `1.36-earlier-bootstrap`. */
   readonly name: string
   /** It leaves out the facts of the host and of the generation, which combine with every profile. */
-  readonly build: Required<Omit<EnvoyBuild, 'linux' | 'ipv6Only' | 'podRules' | 'serverNames'>>
+  readonly build: Required<Omit<EnvoyBuild, 'linux' | 'ipv6Only' | 'memoryLimit' | 'podRules' | 'serverNames'>>
 }
 
 /** Each supported version with the current bootstrap, newest first, and then each with the bootstrap of 0.2. */

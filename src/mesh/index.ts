@@ -75,6 +75,7 @@ export { entryHash, normalizeAndHashEntry, normalizeEntry } from './entries/norm
 export { findProxyTypeWarnings } from './entries/spellings.ts'
 export { MAX_ENTRY_LIST_ITEMS, validateEntry } from './entries/validate.ts'
 export {
+  ENVOY_MEMORY_LIMIT_VARIABLE,
   ENVOY_PROFILES,
   type EnvoyBuild,
   type EnvoyFeatures,

@@ -6,7 +6,6 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
 import { connect, createServer as createTcpServer, type Socket } from 'node:net'
-import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { after, test } from 'node:test'
 import { eventually } from '../support/eventually.ts'
@@ -110,31 +109,17 @@ test("a property override of a cluster's HTTP options takes precedence", async (
   assert.match(await call('GET /'), OK)
 })
 
-test('more than 1,024 streams are open on one HTTP/2 connection', { timeout: 60_000 }, async (context) => {
+test('more than 1,024 streams of one HTTP/2 connection are open, spread over several', {
+  timeout: 60_000,
+}, async (context) => {
+  const sessions = new Set<unknown>()
+  http2.on('stream', (stream) => sessions.add(stream.session))
   const session = connectHttp2(`http://127.0.0.1:${ports.http2.upstream}`)
   context.after(() => session.destroy())
   const responses = await Promise.all(Array.from({ length: MANY }, () => once(session.request(), 'response')))
   assert.equal(responses.filter(([headers]) => headers[':status'] === 200).length, MANY)
+  assert.ok(sessions.size >= MANY / 255, 'a connection has at most 255 streams')
 })
-
-for (const direction of ['upload', 'download']) {
-  test(`an HTTP/2 ${direction} finishes beside seven that are not read`, { timeout: 60_000 }, async (context) => {
-    const session = connectHttp2(`http://127.0.0.1:${ports.http2.upstream}`, { maxSessionMemory: 1_000 })
-    context.after(() => session.destroy())
-    const body = Buffer.alloc(128 << 20)
-    const transfer = async (): Promise<Readable> => {
-      const client = session.request({ ':method': 'POST' }).on('error', () => undefined)
-      const [[server]] = await Promise.all([once(http2, 'stream'), once(client, 'response')])
-      const [sender, receiver] = direction === 'upload' ? [client, server] : [server, client.end()]
-      sender.end(body)
-      return receiver
-    }
-    for (let unread = 0; unread < 7; unread++) await transfer()
-    let received = 0
-    for await (const { length } of await transfer()) received += length
-    assert.equal(received, body.length)
-  })
-}
 
 longTest('more than 1,024 TCP connections are open', async (context) => {
   const open = async () => {

@@ -72,10 +72,15 @@ export class GatewayWorld {
     return this.datacenter.client.get({ path: '/v1/connect/ca/roots', kind: IndexedCARoots })
   }
 
-  async sidecar(Name: string, Port: number, Upstreams: readonly object[] = []): Promise<void> {
+  async sidecar(
+    Name: string,
+    Port: number,
+    Upstreams: readonly object[] = [],
+    options: Partial<EnvoyOptions> = {},
+  ): Promise<void> {
     const Connect = { SidecarService: { Port: this.port(), Proxy: { Upstreams } } }
     await this.put('agent/service/register', { Name, Address: LOOPBACK, Port, Connect })
-    await this.#envoy(`${Name}-sidecar-proxy`)
+    await this.#envoy(`${Name}-sidecar-proxy`, options)
   }
 
   /** Starts a gateway, and returns its registered port. */

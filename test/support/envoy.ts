@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { HttpClient } from '#client'
 import { AccessLogsConfig, ConnectProxyConfig, list, string, struct } from '#codec'
 import { findFreePorts } from '#local'
+import { ENVOY_MEMORY_LIMIT_VARIABLE } from '#mesh'
 import { buildBootstrap, linuxVersion } from '#xds'
 import type { Datacenter } from './datacenter.ts'
 import { eventually } from './eventually.ts'
@@ -55,6 +56,8 @@ export interface EnvoyOptions {
   readonly extraStats?: readonly string[]
   /** Omits what 0.3.0 added to the bootstrap, like an Envoy that has been running since before that upgrade. */
   readonly earlierBootstrap?: boolean
+  /** The limit that a pod would pass to the bootstrap. `isPublic` is for ingress and API gateways. */
+  readonly memory?: { readonly limitMib: number; readonly isPublic?: boolean }
   readonly binary?: string
   readonly flags?: readonly string[]
   readonly env?: Readonly<Record<string, string>>
@@ -79,7 +82,7 @@ async function proxyOf(client: HttpClient, id: string, node?: string) {
 
 /** Builds the product's bootstrap, with a runtime that the admin API can change. */
 async function bootstrapOf(options: EnvoyOptions, adminPort: number): Promise<object> {
-  const { datacenter, id, node, token = '', xdsCaPem, dnsPort, reports, extraStats, earlierBootstrap } = options
+  const { datacenter, id, node, token = '', xdsCaPem, dnsPort, reports, extraStats, earlierBootstrap, memory } = options
   const { client } = datacenter
   const proxy = client && !earlierBootstrap ? await proxyOf(client, id, node) : undefined
   const config = earlierBootstrap ? { envoy_traffic_reports: false } : proxy?.Config
@@ -103,7 +106,8 @@ async function bootstrapOf(options: EnvoyOptions, adminPort: number): Promise<ob
     prometheus: { path: '/metrics' },
     omitDeprecatedTags: true,
     accessLogs: AccessLogsConfig.of(),
-    environment: {},
+    environment: memory ? { [ENVOY_MEMORY_LIMIT_VARIABLE]: String(memory.limitMib * 2 ** 20) } : {},
+    isPublic: memory?.isPublic,
     linux: linuxVersion(),
   })
   return {

@@ -203,6 +203,11 @@ all gateways share, including mesh gateways.
       valueFrom: { fieldRef: { fieldPath: metadata.uid } }
     - name: NODE_NAME
       valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
+    {{- if and (ne $component "mesh-gateway") (include "hanse.workloadDefaults" $root | fromJson).passesMemoryLimit }}
+    # Without a limit, the kubelet passes the node's allocatable memory.
+    - name: HANSE_ENVOY_MEMORY_LIMIT
+      valueFrom: { resourceFieldRef: { containerName: {{ $component }}, resource: limits.memory, divisor: "1" } }
+    {{- end }}
     {{- if include "hanse.usesCaSecret" $root }}
     - name: HANSE_CA_PEM
       valueFrom: { secretKeyRef: { name: {{ include "hanse.caCertSecret" $root }}, key: {{ include "hanse.caCertKey" $root }} } }

@@ -105,6 +105,7 @@ export async function generateEnvoyBootstrapJson(
     ...settings,
     proxyId: proxy.ID,
     service: DestinationServiceName || proxy.Service,
+    isPublic: LOAD_BALANCED_GATEWAYS.has(proxy.Kind),
     datacenter: proxy.Datacenter,
     server: await resolveXdsServer(context, agent, http, proxy.Datacenter),
     config: Config ?? {},

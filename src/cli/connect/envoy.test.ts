@@ -55,6 +55,18 @@ test('-bootstrap prints the settings of the registered sidecar, with the xDS por
     assert.ok(ran.stdout.includes(part))
 })
 
+test('a memory limit adds the overload manager, which refuses requests only in a gateway', async () => {
+  const env = { HANSE_ENVOY_MEMORY_LIMIT: '524288000' }
+  const { stdout } = await bootstrap(['-sidecar-for', 'web'], {}, env)
+  for (const part of [/"max_heap_size_bytes": 524288000/, /"hanse_memory_limit"/]) assert.match(stdout, part)
+  assert.doesNotMatch(stdout, /load_shed_points/)
+  const body = { Kind: 'api-gateway', ID: 'in', Service: 'in', Address: '10.0.0.7', Port: 8888, Proxy: {} }
+  const gateway = await bootstrap(['-proxy-id', 'in'], { 'GET /v1/agent/service/in': { body } }, env)
+  for (const part of [/load_shed_points/, /"bypass_overload_manager": true/]) assert.match(gateway.stdout, part)
+  const invalid = await bootstrap(['-sidecar-for', 'web'], {}, { HANSE_ENVOY_MEMORY_LIMIT: '500Mi' })
+  assert.match(invalid.stderr, /HANSE_ENVOY_MEMORY_LIMIT.*a number of bytes/)
+})
+
 test('a proxy on another node is read from the catalog', async () => {
   const line = 'GET /v1/catalog/node-services/k8s-1?merge-central-config'
   const answers = { [line]: { body: { Node: { Datacenter: 'dc2' }, Services: [proxy('api'), proxy('web')] } } }

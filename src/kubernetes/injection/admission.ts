@@ -5,7 +5,7 @@ import { errorMessageOf, HanseError, uuid } from '#base'
 import { adaptAddedContainers } from './added-containers.ts'
 import { AnnotationReader, CONNECT_INJECT_KEY, INJECTED_METADATA_KEYS } from './annotations.ts'
 import { injectSidecar, type PodServerConnection } from './injected-pod.ts'
-import { fitInjectedResources } from './injected-resources.ts'
+import { fitInjectedResources, withMemoryLimitVariable } from './injected-resources.ts'
 import { type Job, withJobOwner, withoutJobOwner } from './job-owner.ts'
 import { derivePodIdentity, recordsIdentity } from './pod-identity.ts'
 import { resolvePodMeshOptions, shouldInject } from './pod-options.ts'
@@ -81,7 +81,7 @@ export function inject(written: InjectablePod, context: InjectionContext) {
   const fitting = { written: pod, policies: options.fitsQuotas ? policies : { ...policies, quotas: [] } }
   const fitted = fitInjectedResources(injected, fitting, options.keepsGuaranteedPods)
   const warnings = [...injectedPodWarnings(withoutJobOwner(pod), options, context), ...fitted.warnings]
-  return { injected: fitted.pod, warnings }
+  return { injected: options.passesMemoryLimit ? withMemoryLimitVariable(fitted.pod, fitting) : fitted.pod, warnings }
 }
 
 /** The part of a workload from which its pods are created. */

@@ -11,6 +11,20 @@ import { NO_RESOURCE_POLICIES } from './resource-bounds.ts'
 const requests = { cpu: '100m', memory: '32Mi' }
 const metadata = { name: 'db' }
 
+test("with defaults 0.6, the init container learns the sidecar's memory limit, if it has one", () => {
+  const limitOf = (defaults: string, limits: Record<string, string>) => {
+    const settings = InjectionSettings.of({ defaults, nativeSidecars: true, sidecarResources: { requests, limits } })
+    const pod = { metadata, spec: { containers: [{ name: 'db' }] } }
+    const { injected } = inject(pod, { settings, servers: () => NO_SERVERS, labelsOf: () => ({}) })
+    return /"HANSE_ENVOY_MEMORY_LIMIT","value":"(\d+)"/.exec(JSON.stringify(injected.spec.initContainers?.[0]))?.[1]
+  }
+  const limits = { memory: '256Mi' }
+  assert.deepEqual(
+    [limitOf('0.6', limits), limitOf('0.6', {}), limitOf('0.5', limits)],
+    ['268435456', undefined, undefined],
+  )
+})
+
 function injectGuaranteedPod(defaults: string, resourcePolicies = NO_RESOURCE_POLICIES) {
   const settings = InjectionSettings.of({ defaults, nativeSidecars: true, sidecarResources: { requests } })
   const resources = { requests: { cpu: '1.1', memory: '0.5Gi' }, limits: { cpu: '1100m', memory: '512Mi' } }

@@ -3,6 +3,7 @@
  *
  * Except to keep a pod Guaranteed, an amount changes only if the API server would otherwise reject the pod.
  */
+import { ENVOY_MEMORY_LIMIT_VARIABLE } from '#mesh'
 import { AnnotationReader } from './annotations.ts'
 import { type Container, INIT_CONTAINER_NAME, type InjectablePod, isNativeSidecar } from './pods.ts'
 import { amountOf, formatAmount, MIB, type Quantities, RESOURCE_NAMES, type ResourceName } from './quantities.ts'
@@ -74,6 +75,19 @@ export function fitInjectedResources(injected: InjectablePod, fitting: Fitting, 
   if (pod.spec.resources !== injected.spec.resources)
     warnings.push("the pod's spec.resources leave no room for the sidecar's requests, so injection raises them")
   return { pod, warnings }
+}
+
+/** Passes the sidecars' memory limit, which may be a LimitRange's default, to the writer of their bootstraps. */
+export function withMemoryLimitVariable(pod: InjectablePod, { written, policies }: Fitting): InjectablePod {
+  const others = new Set([INIT_CONTAINER_NAME, ...containersOf(written).map(({ name }) => name)])
+  const sidecar = containersOf(pod).find(({ name }) => !others.has(name))
+  const { limit } = amountsOf(sidecar?.resources, 'memory', boundsOf(pod, policies, 'memory').defaults)
+  if (!limit) return pod
+  const variable = { name: ENVOY_MEMORY_LIMIT_VARIABLE, value: String(limit) }
+  const initContainers = (pod.spec.initContainers ?? []).map((each) =>
+    each.name === INIT_CONTAINER_NAME ? { ...each, env: [...(each.env ?? []), variable] } : each,
+  )
+  return { ...pod, spec: { ...pod.spec, initContainers } }
 }
 
 function fitPod(pod: InjectablePod, resource: ResourceName, fitting: Fitting, isReserved: boolean): InjectablePod {

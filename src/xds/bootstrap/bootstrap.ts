@@ -23,6 +23,7 @@ import {
   IPV6_ONLY_METADATA_KEY,
   LINUX_METADATA_KEY,
   LONG_POLLS_METADATA_KEY,
+  MEMORY_LIMIT_METADATA_KEY,
   RETRIES_METADATA_KEY,
   SERVER_NAMES_METADATA_KEY,
   STABLE_LISTENERS_METADATA_KEY,
@@ -38,6 +39,7 @@ import {
   type ProxyLoginSettings,
 } from './login.ts'
 import { type AppMetricsEndpoint, ENVOY_METRICS_PATH, mergedMetricsFilter } from './merged-metrics.ts'
+import { overloadManager } from './overload.ts'
 import { BootstrapSettings, type Environment, invalidSettingError } from './settings.ts'
 import { shortStatsMatcher } from './short-stats.ts'
 import { buildAdminPathListener, singleEndpointCluster, toEnvoyAddress } from './static-resources.ts'
@@ -67,6 +69,8 @@ export interface BootstrapOptions {
   readonly service: string
   /** A gateway keeps Envoy's protection against HTTP/2 rapid resets. */
   readonly isSidecar?: boolean
+  /** Whether the proxy is an ingress or API gateway, whose clients are outside the mesh. */
+  readonly isPublic?: boolean
   readonly datacenter: string
   /** The catalog node that the proxy is registered on, if that node is not the xDS server's own node. */
   readonly node?: string
@@ -158,8 +162,13 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
   const reports = settings.flag(TRAFFIC_REPORTS_CONFIG_KEY) ?? true
   const { sinks: ownSinks, clusters: sinkClusters } = buildStatsSinks(settings, proxyId)
   const sinks = reports ? [...ownSinks, trafficStatsSink(credentialsOf(options))] : ownSinks
+  const overload_manager = overloadManager(environment, options.isPublic ?? false)
   const listeners: readonly Listener[] = [
-    ...shown.map(buildAdminPathListener),
+    // Probes and metrics must work under overload.
+    ...shown.map((each) => ({
+      ...buildAdminPathListener(each),
+      ...(overload_manager && { bypass_overload_manager: true }),
+    })),
     ...settings.messages('envoy_extra_static_listeners_json'),
   ]
   const addresses = options.hostAddresses?.slice(0, MAX_HOST_ADDRESSES).join()
@@ -184,11 +193,13 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
         ...(settings.flag(SERVER_NAMES_CONFIG_KEY) && { [SERVER_NAMES_METADATA_KEY]: 'true' }),
         ...(options.linux && { [LINUX_METADATA_KEY]: options.linux }),
         ...(options.ipv6Only && { [IPV6_ONLY_METADATA_KEY]: 'true' }),
+        ...(overload_manager && { [MEMORY_LIMIT_METADATA_KEY]: 'true' }),
         ...(addresses && { [HOST_ADDRESSES_METADATA_KEY]: addresses }),
         ...(reports ? { [TRAFFIC_REPORTS_METADATA_KEY]: 'true' } : {}),
       },
     },
     bootstrap_extensions: [INTERNAL_LISTENERS],
+    ...(overload_manager && { overload_manager }),
     layered_runtime: {
       layers: [
         {

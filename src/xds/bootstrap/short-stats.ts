@@ -44,6 +44,7 @@ const SHORT_LIST = anyOf(
   String.raw`server\.(?:live|state|uptime|memory_allocated|total_connections|days_until_first_cert_expiring)`,
   String.raw`(?:control_plane|cluster_manager|listener_manager)\.[^.]+`,
   String.raw`.+\.update_rejected`,
+  String.raw`overload\..+\.(?:pressure|scale_percent|shed_load_count)|envoy\.overload_actions\..+`,
   ...[`cluster.${TERMINATING_CLUSTER}.membership_total`, ...Object.keys(INBOUND_LIMIT_STATS)].map(escapeRegex),
 )
 

@@ -16,6 +16,7 @@ import {
   IPV6_ONLY_METADATA_KEY,
   LINUX_METADATA_KEY,
   LONG_POLLS_METADATA_KEY,
+  MEMORY_LIMIT_METADATA_KEY,
   POD_RULES_METADATA_KEY,
   RETRIES_METADATA_KEY,
   SERVER_NAMES_METADATA_KEY,
@@ -203,6 +204,7 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
   let reports = false
   let linux = ''
   let ipv6Only = false
+  let memoryLimit = false
   let podRules = ''
   let addresses = ''
   let stableListeners = false
@@ -216,6 +218,7 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
       nodeName = structText(metadata, 'node_name')
       linux = structText(metadata, LINUX_METADATA_KEY)
       ipv6Only = structText(metadata, IPV6_ONLY_METADATA_KEY) === 'true'
+      memoryLimit = structText(metadata, MEMORY_LIMIT_METADATA_KEY) === 'true'
       podRules = structText(metadata, POD_RULES_METADATA_KEY)
       addresses = structText(metadata, HOST_ADDRESSES_METADATA_KEY)
       stableListeners = structText(metadata, STABLE_LISTENERS_METADATA_KEY) === 'true'
@@ -249,6 +252,7 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
     ...(reports ? { reports } : {}),
     ...(/^\d{1,3}\.\d{1,3}$/.test(linux) ? { linux } : {}),
     ...(ipv6Only ? { ipv6Only } : {}),
+    ...(memoryLimit ? { memoryLimit } : {}),
     ...(podRules ? { podRules: parsePodRules(podRules) } : {}),
     ...(addresses ? { hostAddresses: addresses.split(',') } : {}),
     ...(stableListeners ? { stableListeners } : {}),

@@ -8,21 +8,23 @@ import type { ProxyConfig } from '#mesh'
 import type { AnyMessage } from '../messages.ts'
 import { faithfulManagerFields } from './faithful-http.ts'
 import { withFaithfulHttp2 } from './faithful-http2.ts'
-import { clientFlowControl, type FlowScope } from './flow-control.ts'
+import { clientFlowControl, type FlowScope, retryBufferBytes } from './flow-control.ts'
 import { withServerSettings } from './hop-clusters.ts'
-import { HOP_TAG, HOPS, type Hop, type Tagged, TLS_HANDSHAKE_TIMEOUT_MS } from './hops.ts'
+import { HOP_TAG, HOPS, type Hop, type HopTag, type Tagged, TLS_HANDSHAKE_TIMEOUT_MS } from './hops.ts'
 import { isExposedPathListener } from './inbound/pod-listeners.ts'
 import { UNSENT_REPLIES } from './inbound/unsent-requests.ts'
 import type { Filter, FilterChain, Listener, ProxyResources, RouteConfiguration } from './kinds.ts'
 import { connectionManagerOf, type HttpConnectionManagerConfig, mapFilterChains } from './listener-settings.ts'
 import type { RenderContext } from './render-context.ts'
-import { withRefusalRetries, withRouteSettings } from './routes/hop-routes.ts'
-import { listenerSocketOptions } from './socket-options.ts'
+import { withRefusalRetries, withRetryBuffer, withRouteSettings } from './routes/hop-routes.ts'
+import { listenerSocketOptions, unsentDataOptions } from './socket-options.ts'
 import { memoized } from './stage-memo.ts'
 import { msToProtoDuration, TCP_RETRY_BACKOFF } from './values.ts'
 
+const tagOf = (filter?: { readonly typed_config?: Tagged<AnyMessage> }) => filter?.typed_config?.[HOP_TAG]
+
 /** Returns the hop with which a terminal filter is tagged. */
-export const hopOf = (filter?: { readonly typed_config?: Tagged<AnyMessage> }) => filter?.typed_config?.[HOP_TAG]?.hop
+export const hopOf = (filter?: Filter) => tagOf(filter)?.hop
 
 /** Applies the settings of every tagged resource and removes its tag, so that a second run affects only new resources. */
 export function withHopSettings(
@@ -31,7 +33,7 @@ export function withHopSettings(
   context: RenderContext,
 ): ProxyResources {
   const { envoy, defaults } = context
-  const hopOfRoutes = new Map<string | undefined, Hop>()
+  const hopOfRoutes = new Map<string | undefined, HopTag>()
   const withSettings = memoized(context, 'hop', (chain: FilterChain): FilterChain => {
     const { filters = [], transport_socket } = chain
     const terminal = filters.at(-1)!
@@ -47,19 +49,21 @@ export function withHopSettings(
   })
   const change = (chain: FilterChain): FilterChain => {
     const terminal = chain.filters?.at(-1)
-    const hop = hopOf(terminal)
-    if (!terminal || !hop) return chain
+    const tag = tagOf(terminal)
+    if (!terminal || !tag) return chain
     const rds = connectionManagerOf(terminal)?.rds
-    if (rds) hopOfRoutes.set(rds.route_config_name, hop)
+    if (rds) hopOfRoutes.set(rds.route_config_name, tag)
     return withSettings(chain)
   }
   const listeners = resources.listeners.map((listener) => mapFilterChains(listener, change))
   const routes = resources.routes.map((table) => {
-    const hop = hopOfRoutes.get(table.name)
-    if (!hop) return table
-    return memoized(context, `routes of ${hop}`, (each: RouteConfiguration) => {
+    const tag = hopOfRoutes.get(table.name)
+    if (!tag) return table
+    const { hop } = tag
+    const bufferBytes = retryBufferBytes(hop, tag.protocol, context)
+    return memoized(context, `routes of ${hop} ${bufferBytes}`, (each: RouteConfiguration) => {
       const own = envoy.clientSettings ? withRouteSettings(each, HOPS[hop], defaults) : each
-      return HOPS[hop].retriesRefusals ? withRefusalRetries(own) : own
+      return withRetryBuffer(HOPS[hop].retriesRefusals ? withRefusalRetries(own) : own, bufferBytes)
     })(table)
   })
   const clusters = resources.clusters.map((cluster) =>
@@ -143,8 +147,11 @@ export function withListenerSockets(
   if (!envoy.clientSettings) return resources
   const listeners = resources.listeners.map((listener) => {
     const hop = hopOfSocket(config, listener)
-    const socket_options = listenerSocketOptions(HOPS[hop].client, envoy)
     const { buffers } = clientFlowControl(hop, { envoy, defaults })
+    const socket_options = [
+      ...listenerSocketOptions(HOPS[hop].client, envoy),
+      ...unsentDataOptions(envoy, buffers?.per_connection_buffer_limit_bytes),
+    ]
     if (socket_options.length === 0 && !buffers) return listener
     return { ...(socket_options[0] && { socket_options }), ...buffers, ...listener }
   })

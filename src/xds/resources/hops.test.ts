@@ -187,11 +187,13 @@ async function listenersBy(option: keyof Defaults, scenario: string) {
   const config = await proxyConfigOf(readScenario(scenario))
   return [false, true].map((isEnabled) => {
     const defaults = { ...resolveDefaults('0.4'), [option]: isEnabled }
-    return renderResources(config, { envoy: NEW, defaults, messages, onProblem: () => {} }).listeners
+    return renderResources(config, { envoy: { ...NEW, retryListeners: true }, defaults, messages, onProblem: () => {} })
+      .listeners
   })
 }
 
 for (const [option, field] of [
+  ['separatesSlowStreams', /initial_connection_window_size/],
   ['pingsQuietConnections', /connection_keepalive/],
   ['isolatesHttp2Streams', /initial_stream_window_size/],
 ] as const) {
@@ -210,4 +212,13 @@ test('the HTTP/2 windows leave exposed checks alone, whose filter chains cannot 
   const [without = [], changed = []] = versions.map((listeners) => listeners.filter((each) => !supportsMatcher(each)))
   assert.ok(without.length > 0)
   assert.deepEqual(changed, without)
+})
+
+test('a cluster spreads its streams over more connections, unless their number is limited', () => {
+  const streamsOf = (thresholds: object[]) => {
+    const cluster = { ...buildCluster('upstream', { name: 'a', protocol: 'grpc' }), circuit_breakers: { thresholds } }
+    const rendered = JSON.stringify(withServerSettings(cluster, NEW, {}, resolveDefaults('0.6')))
+    return /"max_concurrent_streams":(\d+)/.exec(rendered)?.[1]
+  }
+  assert.deepEqual([streamsOf([]), streamsOf([{ max_connections: 1 }])], ['255', undefined])
 })

@@ -32,6 +32,8 @@ export interface ClientSettings extends PeerSettings {
   readonly http2Streams: number
   /** Replace Envoy's windows if the generation of defaults has `isolatesHttp2Streams`. */
   readonly http2Windows?: Partial<typeof HTTP2_WINDOWS>
+  /** Replaces `http2Windows` if the generation of defaults has `separatesSlowStreams`. */
+  readonly streamWindow?: keyof typeof STREAM_WINDOWS
   /** Whether routes without a timeout keep Envoy's 15 seconds until `preservesHttp`, not only `untimedRequests`. */
   readonly isTimed: boolean
   /** Periodic HTTP/2 PINGs, if the generation of defaults has `pingsQuietConnections`. */
@@ -50,6 +52,8 @@ export interface ServerSettings extends PeerSettings {
   readonly ping?: { readonly afterMs: number; readonly timeoutMs: number; readonly isPeriodic: boolean }
   /** Replaces `ping` if the generation of defaults has `leavesSilentPeers`. */
   readonly quickPing?: ServerSettings['ping']
+  /** Whether the server is in another datacenter, and so needs a larger one of {@link STREAM_WINDOWS}. */
+  readonly isFar?: boolean
 }
 
 /** One row of the table. */
@@ -96,6 +100,12 @@ export const NO_CIRCUIT_BREAKERS: Thresholds = {
 export const HTTP2_WINDOWS = { initial_stream_window_size: 4 << 20, initial_connection_window_size: 64 << 20 }
 
 /**
+ * A stream's window if the generation of defaults has `separatesSlowStreams`. A stream carries at most one window in a
+ * round trip, so only the hops that may cross a WAN have the largest. Gateways and proxies with a memory limit have less.
+ */
+export const STREAM_WINDOWS = { small: 512 << 10, near: 1 << 20, far: HTTP2_WINDOWS.initial_stream_window_size }
+
+/**
  * How much sooner Envoy leaves a silent server if another endpoint can take the call. The kernel acknowledges packets
  * even while the server is starved of CPU, so these limits spare a slow server. Envoy's connect timeout does not,
  * because it includes the TLS handshake.
@@ -133,9 +143,10 @@ const LOCAL_CLIENT: ClientSettings = {
   headers: LARGE_HEADERS,
   http2Streams: UNLIMITED,
   http2Windows: HTTP2_WINDOWS,
+  streamWindow: 'near',
   isTimed: false,
 }
-const MESH_CLIENT: ClientSettings = { ...LOCAL_CLIENT, keepalive: PROBED.keepalive }
+const MESH_CLIENT: ClientSettings = { ...LOCAL_CLIENT, keepalive: PROBED.keepalive, streamWindow: 'far' }
 /**
  * Load balancers between datacenters may close a connection after 60 s without payload. The destination sends the
  * PINGs, because a caller's could pass a proxy that forwards TCP, and gRPC servers disconnect clients that ping often.
@@ -164,11 +175,12 @@ const NETWORK_SERVER: ServerSettings = { ...LOCAL_SERVER, ...PROBED }
  */
 const PING_WITH_REQUEST = { afterMs: 10_000, timeoutMs: 10_000, isPeriodic: false }
 const PINGED_SERVER = {
+  isFar: true,
   ping: PING_WITH_REQUEST,
   quickPing: { ...PING_WITH_REQUEST, afterMs: 1_000, timeoutMs: REPLACEABLE.http2.userTimeoutMs },
 }
 /** Gives up sooner, because another datacenter can take the calls. */
-const EXPORTER_PING = { ...PING_WITH_REQUEST, afterMs: 1_000, timeoutMs: 5_000 }
+const EXPORTER = { isFar: true, ping: { ...PING_WITH_REQUEST, afterMs: 1_000, timeoutMs: 5_000 } }
 
 const LOCAL = { client: LOCAL_CLIENT, server: LOCAL_SERVER }
 const OUTBOUND = { client: LOCAL_CLIENT, server: NETWORK_SERVER }
@@ -210,9 +222,9 @@ const TABLE = {
   /** To one instance in another datacenter, through the internal listener of `toMeshGateway`. */
   remoteInstance: { ...LOCAL, server: { ...LOCAL_SERVER, ...PINGED_SERVER }, thresholds: RETRY_BUDGET },
   /** Like `remoteUpstream`, for a ServiceImport. */
-  importedUpstream: { ...OUTBOUND, server: { ...NETWORK_SERVER, ping: EXPORTER_PING }, thresholds: RETRY_BUDGET },
+  importedUpstream: { ...OUTBOUND, server: { ...NETWORK_SERVER, ...EXPORTER }, thresholds: RETRY_BUDGET },
   /** Like `remoteInstance`, for a ServiceImport. */
-  importedInstance: { ...LOCAL, server: { ...LOCAL_SERVER, ping: EXPORTER_PING }, thresholds: RETRY_BUDGET },
+  importedInstance: { ...LOCAL, server: { ...LOCAL_SERVER, ...EXPORTER }, thresholds: RETRY_BUDGET },
   /** From a proxy's internal listener to a mesh gateway, for the connections of `remoteInstance`. */
   toMeshGateway: { ...OUTBOUND, tcpProxy: RETRIES },
   /** To the members of an aggregate cluster. Envoy counts retries against the cluster that the route references. */
@@ -225,7 +237,7 @@ const TABLE = {
   externalDestination: { ...OUTBOUND, thresholds: RETRY_BUDGET, tcpProxy: RETRIES, manager: PROXIED },
   /** From a terminating gateway to a linked service, or from a proxy to AWS Lambda. */
   externalService: {
-    client: PINGED_CLIENT,
+    client: { ...PINGED_CLIENT, streamWindow: 'small' },
     // A new connection may need a TLS handshake, so this stays just below the 60 s of most load balancers.
     server: { ...NETWORK_SERVER, http1IdleTimeoutMs: 50_000 },
     retriesSafeRequests: true,
@@ -238,10 +250,10 @@ const TABLE = {
   /** From an external client into an ingress or API gateway. */
   ingress: {
     ...OUTBOUND,
-    // The stream's window limits the buffer of a download. The connection's stays small, because it limits uploads.
     client: {
       ...PUBLIC_CLIENT,
       http2Windows: { initial_stream_window_size: HTTP2_WINDOWS.initial_stream_window_size },
+      streamWindow: 'near',
     },
     retriesSafeRequests: true,
     retriesRefusals: true,
@@ -297,7 +309,7 @@ const TABLE = {
    * The health checks that Envoy sends to itself to close denied connections. They use HTTP/1.1, so windows would only
    * change this listener when the generation of defaults changes.
    */
-  revocation: { ...LOCAL, client: { ...LOCAL_CLIENT, http2Windows: {} }, manager: PROXIED },
+  revocation: { ...LOCAL, client: { ...LOCAL_CLIENT, http2Windows: {}, streamWindow: undefined }, manager: PROXIED },
   /** Resources that connect to nothing outside this Envoy. */
   internal: LOCAL,
 } satisfies Record<string, HopSettings>
@@ -311,7 +323,8 @@ export const HOP_TAG = Symbol('hop')
 /** A cluster or a terminal filter's configuration, which has a tag until its hop's settings are applied. */
 export type Tagged<T> = T & { readonly [HOP_TAG]?: HopTag }
 
-interface HopTag {
+/** What a builder records about a resource. */
+export interface HopTag {
   readonly hop: Hop
   readonly protocol: string
   /** Whether another endpoint or target can take the calls of any one endpoint. */

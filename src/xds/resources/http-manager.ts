@@ -61,7 +61,7 @@ export function httpConnectionManager(hop: Hop, options: HttpConnectionManagerOp
       ...(speaksHttp2(protocol) ? { http2_protocol_options: {} } : {}),
       ...settings,
       ...more,
-      ...hopTag(hop, 'http'),
+      ...hopTag(hop, speaksHttp2(protocol) ? 'http2' : 'http'),
     }),
   }
 }

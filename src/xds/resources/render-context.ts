@@ -21,6 +21,8 @@ export const RETRIES_METADATA_KEY = 'hanse_retries'
 export const LINUX_METADATA_KEY = 'hanse_linux'
 /** The node metadata key with which a bootstrap sets `EnvoyBuild.ipv6Only`. */
 export const IPV6_ONLY_METADATA_KEY = 'hanse_ipv6_only'
+/** The node metadata key with which a bootstrap sets `EnvoyBuild.memoryLimit`. */
+export const MEMORY_LIMIT_METADATA_KEY = 'hanse_memory_limit'
 /** The node metadata key with which a bootstrap sets `EnvoyBuild.podRules`, separated by commas. */
 export const POD_RULES_METADATA_KEY = 'hanse_pod_rules'
 /** The node metadata key with which a bootstrap sets `RenderContext.hostAddresses`, separated by commas. */

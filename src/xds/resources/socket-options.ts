@@ -15,6 +15,7 @@ const TCP_KEEPINTVL = { level: 6, name: 5 }
 const TCP_KEEPCNT = { level: 6, name: 6 }
 const TCP_SYNCNT = { level: 6, name: 7 }
 const TCP_USER_TIMEOUT = { level: 6, name: 18 }
+const TCP_NOTSENT_LOWAT = { level: 6, name: 25 }
 const TCP_RTO_MAX_MS = { level: 6, name: 44 }
 const SO_PRIORITY = { level: 1, name: 12 }
 
@@ -46,6 +47,10 @@ export function retransmissionOptions(peer: ServerSettings, envoy: EnvoyFeatures
 /** Returns the option that limits how often the kernel repeats a SYN. */
 export const synRetryOptions = (envoy: EnvoyFeatures, int_value: number): SocketOption[] =>
   envoy.linuxSocketOptions ? [{ ...TCP_SYNCNT, int_value }] : []
+
+/** Returns the option that limits the unsent data in the kernel, which counts against a container's memory limit. */
+export const unsentDataOptions = (envoy: EnvoyFeatures, int_value: number | undefined): SocketOption[] =>
+  envoy.linuxSocketOptions && int_value ? [{ ...TCP_NOTSENT_LOWAT, int_value }] : []
 
 /**
  * Returns the options of a listening socket, which accepted connections inherit. They do not limit retransmission: with

@@ -54,6 +54,12 @@ export const withRefusalRetries = (table: RouteConfiguration): RouteConfiguratio
   response_headers_to_remove: [...(table.response_headers_to_remove ?? []), REFUSED_HEADER],
 })
 
+/** Sets the size of the largest request that Envoy retries. Without it, the listener's window or buffer decides. */
+export const withRetryBuffer = (table: RouteConfiguration, bytes: number | undefined): RouteConfiguration =>
+  bytes === undefined
+    ? table
+    : { ...table, virtual_hosts: table.virtual_hosts?.map((host) => ({ request_body_buffer_limit: bytes, ...host })) }
+
 function mapRoutes(table: RouteConfiguration, change: (route: Route) => Route[]): RouteConfiguration {
   const hosts = table.virtual_hosts ?? []
   return { ...table, virtual_hosts: hosts.map((host) => ({ ...host, routes: (host.routes ?? []).flatMap(change) })) }

@@ -41,7 +41,7 @@ ClusterLoadAssignment AnyHTTP~shop_api.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 Listener http:10.1.9.1:443:
-  xds: {version: 2a4855c9c834~plain.2216faa777530c9587d62fa7.033e8b27d549, bytes: 3105043f7010}
+  xds: {version: 49b816822f00~plain.2b38524ab28390c6ba372a18.ae622b945160, bytes: e770d9320be9}
   address.socket_address: {address: 10.1.9.1, port_value: 443}
   filter_chains:
   - filters:
@@ -50,7 +50,7 @@ Listener http:10.1.9.1:443:
         stat_prefix: ingress_upstream_443
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: "443"}
         http_filters:
-        - {name: hanse_reconnect_8c620c638fd4, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_8dcb3a74be0a, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.cors, typed_config.@type: Cors}
         - {name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}
         tracing.random_sampling: {}
@@ -61,7 +61,7 @@ Listener http:10.1.9.1:443:
           enable_trailers: true
           allow_custom_methods: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options: {max_concurrent_streams: 1024, initial_stream_window_size: 4194304}
+        http2_protocol_options: {max_concurrent_streams: 1024, initial_stream_window_size: 1048576, initial_connection_window_size: 2147483647}
         use_remote_address: true
         generate_request_id: false
         proxy_100_continue: true

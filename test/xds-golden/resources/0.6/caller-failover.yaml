@@ -205,7 +205,7 @@ ClusterLoadAssignment pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
   - lb_endpoints: [{endpoint.address.socket_address: {address: 10.1.9.1, port_value: 8443}, health_status: HEALTHY, load_balancing_weight: 1}]
 ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul: absent
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 95628b4a7c9e~plain.811b0e260492a36e2f35acd5.8ebe6746f5cb, bytes: 61edd2617099}
+  xds: {version: c41e1a3dde13~plain.9a0da7016aa2f62c2e5885ac.340373dbe2bb, bytes: 2b1ac3b438bd}
   same: address listener_filters listener_filters_timeout traffic_direction continue_on_listener_filters_timeout access_log
   filter_chains:
   - {same: upstream~shop_api?protocol=http}

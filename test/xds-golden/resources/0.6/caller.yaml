@@ -2,7 +2,7 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
-  xds: {version: dceccc5afc63, bytes: 8d535acff847}
+  xds: {version: d48e3846c67e, bytes: cea21b3123ba}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -36,8 +36,9 @@ Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
         header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
         enable_trailers: true
       http2_protocol_options:
-        initial_stream_window_size: 4194304
-        initial_connection_window_size: 67108864
+        max_concurrent_streams: 255
+        initial_stream_window_size: 1048576
+        initial_connection_window_size: 2147483647
         max_outbound_frames: 250000
         max_consecutive_inbound_frames_with_empty_payload: 1000
         max_inbound_priority_frames_per_stream: 10000
@@ -388,7 +389,7 @@ Listener named_destinations_tls:
   enable_reuse_port: false
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: ec5cdf2fd0af~plain.34825462047900d6a221bad0.0d6d878039b2, bytes: 250d6c5c2bf7}
+  xds: {version: fbb56a1db052~plain.58c10c709ffc0b105205d72e.62250989264a, bytes: 455de758a399}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
   filter_chains:
   - filters:
@@ -397,7 +398,7 @@ Listener outbound_listener:127.0.0.1:15001:
         stat_prefix: upstream.shop_api.default.default.dc1
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: shop_api?protocol=http}
         http_filters:
-        - {name: hanse_reconnect_5348fa0e1d66, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_c96486fced55, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -409,8 +410,8 @@ Listener outbound_listener:127.0.0.1:15001:
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
         http2_protocol_options:
           max_concurrent_streams: 2147483647
-          initial_stream_window_size: 4194304
-          initial_connection_window_size: 67108864
+          initial_stream_window_size: 1048576
+          initial_connection_window_size: 2147483647
           max_outbound_frames: 250000
           max_consecutive_inbound_frames_with_empty_payload: 1000
           max_inbound_priority_frames_per_stream: 10000

@@ -41,7 +41,7 @@ ClusterLoadAssignment shop_api.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 Listener http:10.1.9.1:8080:
-  xds: {version: 9878bcab5009~plain.ffd74db6bbf156749d0afccf.8dc2965288fc, bytes: eac26fc54a64}
+  xds: {version: 2740181b6569~plain.298910487ccb3a75e2db46f9.f50c4a8f9709, bytes: b589aecd6407}
   address.socket_address: {address: 10.1.9.1, port_value: 8080}
   filter_chains:
   - filters:
@@ -50,7 +50,7 @@ Listener http:10.1.9.1:8080:
         stat_prefix: ingress_upstream_8080
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: "8080"}
         http_filters:
-        - {name: hanse_reconnect_ec8c9fe485c6, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_e9e3b9acccf1, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -60,7 +60,7 @@ Listener http:10.1.9.1:8080:
           enable_trailers: true
           allow_custom_methods: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options: {max_concurrent_streams: 1024, initial_stream_window_size: 4194304}
+        http2_protocol_options: {max_concurrent_streams: 1024, initial_stream_window_size: 1048576, initial_connection_window_size: 2147483647}
         use_remote_address: true
         generate_request_id: false
         proxy_100_continue: true

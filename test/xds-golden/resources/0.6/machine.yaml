@@ -293,7 +293,7 @@ Listener public_listener:10.0.0.1:21000:
       common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
       "@type": TcpGrpcAccessLogConfig
 Listener rates:127.0.0.1:9000:
-  xds: {version: 0d5b0ca12437~plain.3f524b90ae4672bb5a893aa8.8c39fc06d017, bytes: 9a7f9d5081bd}
+  xds: {version: 9d54491a37ef~plain.4a6245b366aa7b114b76c4b5.1684ed414c64, bytes: c34f31c0f926}
   address.socket_address: {address: 127.0.0.1, port_value: 9000}
   filter_chains:
   - filters:
@@ -302,7 +302,7 @@ Listener rates:127.0.0.1:9000:
         stat_prefix: upstream.rates.default.default.dc1
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: rates}
         http_filters:
-        - {name: hanse_reconnect_98acd280b5ff, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_0db902b542fb, typed_config.@type: Lua, disabled: true}
         - {name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -314,8 +314,8 @@ Listener rates:127.0.0.1:9000:
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
         http2_protocol_options:
           max_concurrent_streams: 2147483647
-          initial_stream_window_size: 4194304
-          initial_connection_window_size: 67108864
+          initial_stream_window_size: 1048576
+          initial_connection_window_size: 2147483647
           max_outbound_frames: 250000
           max_consecutive_inbound_frames_with_empty_payload: 1000
           max_inbound_priority_frames_per_stream: 10000

@@ -314,7 +314,7 @@ Listener outbound_listener:127.0.0.1:15001:
             on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
           on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
-  xds: {version: 07601c4159fa~plain.02c1faa908b89af273c0ad05.7ac271a9a047, bytes: bf1fdf93ba5f}
+  xds: {version: 9e96806c919b~plain.292964a2178f2c3cf8d3c165.49229be69371, bytes: a3a47671fc47}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - {same: local_app_shop_db_5432_tcp}
@@ -405,7 +405,7 @@ Listener public_listener:10.1.0.3:20000:
         http2_protocol_options:
           max_concurrent_streams: 2147483647
           initial_stream_window_size: 4194304
-          initial_connection_window_size: 67108864
+          initial_connection_window_size: 2147483647
           max_outbound_frames: 250000
           max_consecutive_inbound_frames_with_empty_payload: 1000
           max_inbound_priority_frames_per_stream: 10000

@@ -20,7 +20,7 @@ Cluster lane:4:dc1/shop_jobs:shop_api:8080:
     http_health_check: {host: held_checks, path: /4}
     no_traffic_interval: 0.500s
 Cluster lanes:http:local_app_shop_api_8080_http:
-  xds: {version: c73df11b9f75, bytes: d0e44567d5e4}
+  xds: {version: f6afcaee4d7d, bytes: bec0414ecd64}
   same: type connect_timeout circuit_breakers transport_socket alt_stat_name load_assignment typed_extension_protocol_options
   metadata.filter_metadata.hanse.lanes: 0I_K8w16PWzYsOU1
 Listener lanes:http:local_app_shop_api_8080_http:

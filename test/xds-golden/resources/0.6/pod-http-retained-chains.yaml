@@ -700,7 +700,7 @@ Listener outbound_listener:127.0.0.1:15001:
             on_match.action: {name: addresses~9, typed_config: {value: addresses~9#v2, "@type": StringValue}}
           on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 677ee63091d6~switching.509370cca2be8f8be4d62b5a.200fd954e238, bytes: 152aecf03572}
+  xds: {version: f02af72fbe20~switching.e74d35d99b541a1d1a72cda2.c6f323805c0b, bytes: 715aabd0a94d}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - filters:
@@ -752,7 +752,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_b9834852b5de, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_a87ff635163b, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -767,7 +767,7 @@ Listener public_listener:10.1.0.2:20000:
         http2_protocol_options:
           max_concurrent_streams: 2147483647
           initial_stream_window_size: 4194304
-          initial_connection_window_size: 67108864
+          initial_connection_window_size: 2147483647
           max_outbound_frames: 250000
           max_consecutive_inbound_frames_with_empty_payload: 1000
           max_inbound_priority_frames_per_stream: 10000
@@ -843,9 +843,9 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: 07c727f7e70d, bytes: f68116603db5}
+  xds: {version: ba46c941ed5a, bytes: 5eb58f2d9d3b}
   same: virtual_hosts
-  typed_per_filter_config.hanse_reconnect_83f51da26325:
+  typed_per_filter_config.hanse_reconnect_6912745ee8a6:
     source_code.inline_string: function envoy_on_request(h) h:streamInfo():drainConnectionUponCompletion() end
     "@type": LuaPerRoute
 TypedExtensionConfig addresses~3:

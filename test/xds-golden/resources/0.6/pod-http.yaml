@@ -90,7 +90,7 @@ Cluster lane:3:dc1/shop_web:shop_api:8080:
     http_health_check: {host: held_checks, path: /3}
     no_traffic_interval: 0.500s
 Cluster lanes:http:local_app_shop_api_8080_http:
-  xds: {version: b1039eb90bfe, bytes: faac1c526075}
+  xds: {version: a53de1e3a06a, bytes: 47f18326eb1a}
   type: STATIC
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
@@ -113,8 +113,9 @@ Cluster lanes:http:local_app_shop_api_8080_http:
         header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
         enable_trailers: true
       http2_protocol_options:
-        initial_stream_window_size: 4194304
-        initial_connection_window_size: 67108864
+        max_concurrent_streams: 255
+        initial_stream_window_size: 1048576
+        initial_connection_window_size: 2147483647
         max_outbound_frames: 250000
         max_consecutive_inbound_frames_with_empty_payload: 1000
         max_inbound_priority_frames_per_stream: 10000
@@ -138,7 +139,7 @@ Cluster lanes:http:local_app_shop_api_8080_http:caller_ip:
   alt_stat_name: local_app_shop_api_8080_http
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 6, keepalive_time: 30, keepalive_interval: 10}
 Cluster local_app_shop_api_8080_http:
-  xds: {version: 92d16b373725, bytes: caf745315191}
+  xds: {version: 1c281139bcc1, bytes: 8069f1873876}
   type: STATIC
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
@@ -152,8 +153,9 @@ Cluster local_app_shop_api_8080_http:
         header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
         enable_trailers: true
       http2_protocol_options:
-        initial_stream_window_size: 4194304
-        initial_connection_window_size: 67108864
+        max_concurrent_streams: 255
+        initial_stream_window_size: 1048576
+        initial_connection_window_size: 2147483647
         max_outbound_frames: 250000
         max_consecutive_inbound_frames_with_empty_payload: 1000
         max_inbound_priority_frames_per_stream: 10000
@@ -935,7 +937,7 @@ Listener outbound_listener:127.0.0.1:15001:
             on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
           on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 605183d259ce~plain.72397ed8fb193955177eea25.f04154261b51, bytes: eed211beda34}
+  xds: {version: 9e8ebf3c5408~plain.8d8cc22e236d5e6ccf46f776.bd6ec8566016, bytes: 2c28d45d6226}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -987,7 +989,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_83f51da26325, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_6912745ee8a6, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}
@@ -1002,7 +1004,7 @@ Listener public_listener:10.1.0.2:20000:
         http2_protocol_options:
           max_concurrent_streams: 2147483647
           initial_stream_window_size: 4194304
-          initial_connection_window_size: 67108864
+          initial_connection_window_size: 2147483647
           max_outbound_frames: 250000
           max_consecutive_inbound_frames_with_empty_payload: 1000
           max_inbound_priority_frames_per_stream: 10000
@@ -1114,7 +1116,7 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
 Listener unsent_requests:
-  xds: {version: 6bacb4945e3f~plain.d8f49c676837a0ad67611dc8.23102ae25009, bytes: 6d0f5b49d59d}
+  xds: {version: d13c55cec02b~plain.f0300ef4dbc288999b81fae7.f8f9fa6175eb, bytes: d0d5e4be303d}
   filter_chains:
   - filters:
     - name: envoy.filters.network.http_connection_manager
@@ -1139,8 +1141,8 @@ Listener unsent_requests:
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
         http2_protocol_options:
           max_concurrent_streams: 2147483647
-          initial_stream_window_size: 4194304
-          initial_connection_window_size: 67108864
+          initial_stream_window_size: 1048576
+          initial_connection_window_size: 2147483647
           allow_connect: true
           max_outbound_frames: 250000
           max_consecutive_inbound_frames_with_empty_payload: 1000
