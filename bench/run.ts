@@ -52,6 +52,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   federation: () => import('./federation.ts'),
   'local-entries': () => import('./local-entries.ts'),
   tunnel: () => import('./tunnel.ts'),
+  'stream-throughput': () => import('./stream-throughput.ts'),
   pods: () => import('./pods.ts'),
   'catalog-sync': () => import('./catalog-sync.ts'),
   'k8s-commands': () => import('./k8s-commands.ts'),

@@ -27,6 +27,8 @@ interface GatewayOptions {
 /** How a datacenter is connected and configured. */
 export interface SiteOptions {
   readonly link?: LinkOptions
+  /** The generation of defaults, if not the newest. */
+  readonly defaults?: string
   readonly outboundOnly?: boolean
   readonly acceptTunnels?: boolean
   /** For the first gateway. */

@@ -74,11 +74,11 @@ export class WanWorld {
     await this.bed.stop()
   }
 
-  async #startLink(name: string, { link: shape, env = {}, prepare }: SiteOptions) {
+  async #startLink(name: string, { link: shape, env = {}, prepare, defaults }: SiteOptions) {
     const link = await Link.start(this.bed.programs, shape)
     prepare?.(link)
     const serverPrefix = [...link.prefix, 'env', ...Object.entries(env).map((entry) => entry.join('='))]
-    return { link, place: { name, host: link.host, ports: PORTS, serverPrefix } }
+    return { link, place: { name, host: link.host, ports: PORTS, serverPrefix, ...(defaults && { defaults }) } }
   }
 
   async #startServer(datacenter: Datacenter, link: Link, options: SiteOptions): Promise<Site> {
