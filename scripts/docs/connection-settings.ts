@@ -215,7 +215,7 @@ export function connectionSettingsReference(): ReferencePage {
     SLOW_READERS,
     '## Towards clients (listeners)',
     clientTable(),
-    'The [request timeout](../guides/traffic-management.md#timeouts) depends on the [generation of defaults](compatibility.md#generations-of-defaults). Probes, terminating gateways and ports with an L7 `appProtocol` have none.',
+    'The [request timeout](../guides/traffic-management.md#timeouts) depends on the [generation of defaults](compatibility.md#generations-of-defaults). Probes, terminating gateways and ports with an L7 `appProtocol` have none, and `admin` always has 15 s.',
     '## Towards servers (clusters)',
     serverTable(),
     'For a remote exporter of a ServiceImport, the PING follows 1 s of silence and times out after 5 s.',

@@ -246,10 +246,10 @@ export const DIFFERENCES = {
     protocol: 'TCP',
     cause: 'envoy',
     difference:
-      'On Linux 6.15 or later, **an application that half-closes and then does not read for 3 s can lose the end of a large upload**, and sees an orderly close',
+      '**An application that half-closes before it has read a large upload can lose its end**, and sees an orderly close',
     reason:
-      'Envoy closes its socket once both directions have ended. The option that [detects a dead server](connection-settings.md#dead-peers) then makes Linux discard the unsent data',
-    remedy: 'Half-close after reading. Or set a high `envoy_tcp_user_timeout_ms` on the callers and gateways',
+      'If the client has already half-closed, Envoy discards what it has buffered for the application. On Linux 6.15 or later, the option that [detects a dead server](connection-settings.md#dead-peers) does the same after a pause of 3 s',
+    remedy: 'Half-close after reading',
   },
   tcpUrgentData: {
     protocol: 'TCP',

@@ -100,6 +100,12 @@ const sendAndRead: Part = async (wire) => {
   const [got] = await Promise.all([rest(wire), sent])
   return { got: digest(got), ending: wire.ending }
 }
+/** Sends and reads at once, but half-closes only when it has read everything. */
+const readAndSend: Part = async (wire) => {
+  const [got] = await Promise.all([rest(wire), wire.send(LARGE)])
+  wire.socket.end()
+  return { got: digest(got), ending: wire.ending }
+}
 const WHOLE = { got: digest(LARGE), ending: 'close' }
 
 /** Writes until a write fails. */
@@ -162,8 +168,15 @@ export const TCP_EXCHANGES: readonly Exchange[] = [
   {
     name: 'TCP: both ends send at once',
     application,
+    run: between(sendAndRead, readAndSend),
+    shows: { ...WHOLE, ...ofApplication(WHOLE) },
+  },
+  {
+    name: 'TCP: both ends send at once, and the application half-closes before it has read everything',
+    application,
     run: between(sendAndRead, sendAndRead),
     shows: { ...WHOLE, ...ofApplication(WHOLE) },
+    differs: [{ row: 'tcpStalledUpload', sees: { 'app got': /^\d+ bytes/ }, isOptional: true }],
   },
   {
     name: 'TCP: nothing listens',
