@@ -291,6 +291,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: () => import('./k8s/agent.ts'),
   },
   'k8s backup': { summary: 'Downloads the newest backup from a cluster', load: () => import('./k8s/backup.ts') },
+  'k8s chart': { summary: 'Prints the path of the bundled Helm chart', load: () => import('./k8s/chart.ts') },
   'k8s check': {
     summary: 'Checks that a datacenter on Kubernetes works, from the servers down to each pod',
     load: () => import('./k8s/check.ts'),

@@ -1,0 +1,20 @@
+/**
+ * `hanse k8s chart`: prints the path of the bundled Helm chart.
+ */
+import type { Command } from '../command.ts'
+import { BUNDLED_CHART_PATH } from '../k8s-flags.ts'
+
+export const command: Command = {
+  name: 'k8s chart',
+  help: `Prints the directory of the Helm chart that comes with this version of Hanse, for use with Helm:
+
+  hanse k8s values > values.yaml
+  helm install consul "$(hanse k8s chart)" --create-namespace --namespace consul --values values.yaml
+
+The chart itself chooses no generation of defaults. The values of "hanse k8s values" follow the newest.`,
+  flags: {},
+  async run({ print }) {
+    print(BUNDLED_CHART_PATH)
+    return 0
+  },
+}
