@@ -16,12 +16,15 @@ test("with defaults 0.6, the init container learns the sidecar's memory limit, i
     const settings = InjectionSettings.of({ defaults, nativeSidecars: true, sidecarResources: { requests, limits } })
     const pod = { metadata, spec: { containers: [{ name: 'db' }] } }
     const { injected } = inject(pod, { settings, servers: () => NO_SERVERS, labelsOf: () => ({}) })
-    return /"HANSE_ENVOY_MEMORY_LIMIT","value":"(\d+)"/.exec(JSON.stringify(injected.spec.initContainers?.[0]))?.[1]
+    const { initContainers = [] } = injected.spec
+    const reference = /"HANSE_ENVOY_MEMORY_LIMIT","valueFrom":\{"resourceFieldRef":\{"containerName":"([^"]+)"/
+    const source = reference.exec(JSON.stringify(initContainers[0]))?.[1]
+    return source && (initContainers.find(({ name }) => name === source)?.resources?.limits?.memory ?? 'of the node')
   }
   const limits = { memory: '256Mi' }
   assert.deepEqual(
     [limitOf('0.6', limits), limitOf('0.6', {}), limitOf('0.5', limits)],
-    ['268435456', undefined, undefined],
+    ['256Mi', undefined, undefined],
   )
 })
 

@@ -82,8 +82,10 @@ export function withMemoryLimitVariable(pod: InjectablePod, { written, policies 
   const others = new Set([INIT_CONTAINER_NAME, ...containersOf(written).map(({ name }) => name)])
   const sidecar = containersOf(pod).find(({ name }) => !others.has(name))
   const { limit } = amountsOf(sidecar?.resources, 'memory', boundsOf(pod, policies, 'memory').defaults)
-  if (!limit) return pod
-  const variable = { name: ENVOY_MEMORY_LIMIT_VARIABLE, value: String(limit) }
+  if (!sidecar || !limit) return pod
+  // A later webhook, such as the Vertical Pod Autoscaler's, may change the limit.
+  const resourceFieldRef = { containerName: sidecar.name, resource: 'limits.memory', divisor: '1' }
+  const variable = { name: ENVOY_MEMORY_LIMIT_VARIABLE, valueFrom: { resourceFieldRef } }
   const initContainers = (pod.spec.initContainers ?? []).map((each) =>
     each.name === INIT_CONTAINER_NAME ? { ...each, env: [...(each.env ?? []), variable] } : each,
   )
