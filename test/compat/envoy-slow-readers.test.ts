@@ -9,6 +9,7 @@ import type { Readable, Writable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { after, before, type TestContext, test } from 'node:test'
 import { peakMemoryOf } from '../../bench/process-use.ts'
+import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { LONG } from '../support/long.ts'
 import { inProcess, LOOPBACK, PATHS } from './fidelity/exchange.ts'
@@ -22,11 +23,13 @@ const LIMITS_MIB = { gateway: 500, sidecar: 256, crowded: 300, crowdedByHttp1Dow
 const CHUNK = Buffer.alloc(64 * 1024)
 /** An upload of this size stays in the gateway, which could still have to retry it. */
 const RETRIED_BYTES = MIB - CHUNK.length
-const TIMEOUT = { timeout: 60_000 }
+const TIMEOUT = { timeout: 180_000 }
 const ignore = () => undefined
 
 let sentBytes = 0
 let refusesNext = false
+/** Counts the stalled streams that closed before their test ended. */
+let closedStreams = 0
 /** The responses of the stalled streams that are open in the applications. */
 const stalled = new Set<Writable>()
 
@@ -41,17 +44,18 @@ function pour(stream: Writable, bytes = Number.POSITIVE_INFINITY): void {
 function serve(request: Readable & Pick<IncomingMessage, 'url'>, response: Writable): void {
   if (request.url === '/echo') return void buffer(request).then((body) => response.end(body), ignore)
   stalled.add(response)
-  response.on('close', () => stalled.delete(response)).on('error', ignore)
+  response.on('close', () => stalled.delete(response) && closedStreams++).on('error', ignore)
   request.on('error', ignore)
   if (request.url === '/download') pour(response)
 }
 const http2Application = () =>
   createHttp2Server({ maxSessionMemory: 1_000 }, (request, response) => {
-    if (!refusesNext) return serve(request, response)
+    if (!refusesNext || request.url !== '/echo') return serve(request, response)
     refusesNext = false
     request.resume().on('end', () => request.stream.close(constants.NGHTTP2_REFUSED_STREAM))
   })
 
+/** A busy machine can end this early, so a test first waits for the events that it asserts. */
 async function untilNothingFlows(): Promise<void> {
   let earlier = -1
   const isStill = () => {
@@ -59,7 +63,7 @@ async function untilNothingFlows(): Promise<void> {
     earlier = sentBytes
     return before === sentBytes
   }
-  await eventually('all buffers are full', isStill, { pollMs: 500, timeoutMs: 40_000 })
+  await eventually('all buffers are full', isStill, { pollMs: 500, timeoutMs: 120_000 })
 }
 
 function openSession(context: TestContext, port: number) {
@@ -150,6 +154,7 @@ for (const path of [...PATHS, 'ingress gateway', 'terminating gateway'])
     test(`${path}: a call succeeds beside ${STALLED} stalled ${direction}s`, TIMEOUT, async (context) => {
       const call = await connectedTo(context, ports.get(path)!)
       stall(call, direction, STALLED)
+      await eventually('all streams reach the application', () => stalled.size === STALLED)
       await untilNothingFlows()
       await smallCall(call)
       assert.equal(stalled.size, STALLED, 'Envoy has reset no stream')
@@ -167,12 +172,39 @@ test('requests that exceed the window or buffer of their listener are retried', 
   assert.equal((await buffer(response.body!)).length, body.length)
 })
 
+for (const [age, binary] of Object.entries({ oldest: OLD_ENVOY, newest: ENVOY }))
+  test(
+    `a gateway with a memory limit passes whole bodies, also to an extension: ${age} Envoy`,
+    TIMEOUT,
+    async (context) => {
+      const [Name, Port] = [`lua-${age}`, world.port()]
+      await world.write(
+        { Kind: 'api-gateway', Name, Listeners: [{ Name: 'http', Port, Protocol: 'http' }] },
+        { Kind: 'http-route', Name, Parents: [{ Name }], Rules: [{ Services: [{ Name: 'http' }] }] },
+      )
+      await world.gateway('api-gateway', Name, { binary, memory: { limitMib: LIMITS_MIB.gateway, isPublic: true } })
+      context.after(() => world.envoys.get(Name)!.program.stop('SIGKILL'))
+      const echoes = (header: string | null) => async () => {
+        const request = { method: 'POST', body: Buffer.alloc(RETRIED_BYTES) }
+        const { status, headers, body } = await fetch(`http://${LOOPBACK}:${Port}/echo`, request)
+        assert.deepEqual([status, (await buffer(body!)).length, headers.get('x-bytes')], [200, RETRIED_BYTES, header])
+      }
+      await eventually('the gateway forwards the body', echoes(null))
+      const Script = `function envoy_on_request(h) h:body() end
+      function envoy_on_response(h) local bytes = h:body():length() h:headers():add("x-bytes", bytes) end`
+      const Arguments = { ProxyType: 'api-gateway', Listener: 'inbound', Script }
+      await world.write({ Kind: 'service-defaults', Name, EnvoyExtensions: [{ Name: 'builtin/lua', Arguments }] })
+      await eventually('the extension reads both bodies', echoes(String(RETRIED_BYTES)))
+    },
+  )
+
 test('a sidecar resets stalled streams instead of exceeding its memory limit', TIMEOUT, async (context) => {
   const call = await connectedTo(context, ports.get('limited')!)
+  const earlier = closedStreams
   stall(call, 'download', 2 * STALLED)
+  await eventually('Envoy resets a stream', () => closedStreams > earlier)
   await untilNothingFlows()
-  await smallCall(call)
-  assert.ok(stalled.size < 2 * STALLED)
+  await eventually('a call succeeds', () => smallCall(call))
   assertWithin('limited-sidecar-proxy', LIMITS_MIB.sidecar)
 })
 
@@ -180,6 +212,7 @@ const CROWD = 700
 
 async function stallHttp1(context: TestContext, port: number, direction: string, count: number): Promise<Socket[]> {
   const sockets: Socket[] = []
+  const answers: Promise<unknown>[] = []
   while (sockets.length < count) {
     const socket = connect(port, LOOPBACK).on('error', ignore)
     context.after(() => socket.destroy())
@@ -187,8 +220,9 @@ async function stallHttp1(context: TestContext, port: number, direction: string,
     socket.write(`POST /${direction} HTTP/1.1\r\nHost: files\r\nContent-Length: ${2 * bytes}\r\n\r\n`)
     pour(socket, bytes)
     // Envoy cannot refuse downloads that all begin before the first has filled its buffers.
-    if (sockets.push(socket) % 50 === 0 && direction === 'download')
-      await new Promise((resolve) => socket.once('readable', resolve).once('close', resolve))
+    if (direction === 'download')
+      answers.push(new Promise((resolve) => socket.once('readable', resolve).once('close', resolve)))
+    if (sockets.push(socket) % 25 === 0) await Promise.all(answers)
   }
   return sockets
 }

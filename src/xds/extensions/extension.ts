@@ -6,6 +6,7 @@ import type { ExtensionGrpcService, ExtensionTarget } from '#codec'
 import type { ProxyExtension, ResolvedCluster, ResolvedUpstream } from '#mesh'
 import type { Message } from '../messages.ts'
 import { buildCluster } from '../resources/cluster.ts'
+import { GATEWAY_BUFFERS } from '../resources/flow-control.ts'
 import type { BaseResourceKind, Cluster, Filter, HttpFilter, Listener, ProxyResources } from '../resources/kinds.ts'
 import {
   type HttpConnectionManagerConfig,
@@ -88,14 +89,20 @@ export function updateHttpFilters(
   change: (filters: readonly HttpFilter[], manager: HttpConnectionManagerConfig) => readonly HttpFilter[],
 ): Listener {
   if (!listener.filter_chains?.some(isHttpChain) && !isHttpChain(listener.default_filter_chain)) return listener
-  return mapFilterChains(listener, (chain) =>
+  let needsBody = false
+  const changed = mapFilterChains(listener, (chain) =>
     mapTerminalFilters(chain, (manager) => {
       const http_filters = change(manager.http_filters ?? [], manager)
+      const waits = http_filters.some(mayWaitForBody)
+      needsBody ||= waits
       // The application cannot ask for a body while a filter holds the request back, so Envoy must ask for it.
-      const asksItself = manager.proxy_100_continue && http_filters.some(mayWaitForBody)
+      const asksItself = manager.proxy_100_continue && waits
       return { ...manager, http_filters, ...(asksItself && { proxy_100_continue: false }) }
     }),
   )
+  // In Envoy 1.36, a filter gets no more of an HTTP/1.1 body than the listener's buffer holds.
+  const { per_connection_buffer_limit_bytes: limit, ...withDefaultBuffer } = changed
+  return needsBody && limit === GATEWAY_BUFFERS.per_connection_buffer_limit_bytes ? withDefaultBuffer : changed
 }
 
 function mayWaitForBody({ name, typed_config: config }: HttpFilter): boolean {
