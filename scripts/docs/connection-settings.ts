@@ -117,7 +117,7 @@ on a connection, and then opens another. A stream carries at most one window in 
 ### Memory limits
 
 With defaults \`0.6\`, sidecars and ingress, API and terminating gateways on Kubernetes know their container's memory limit. Elsewhere, set \`${ENVOY_MEMORY_LIMIT_VARIABLE}\`
-to a number of bytes for \`hanse connect envoy\`. Such a gateway buffers ${size(GATEWAY_BUFFERS.per_connection_buffer_limit_bytes)} for a connection instead of 1 MiB. Envoy's overload manager then acts, and counts that in the statistics \`overload.*\`:
+to a number of bytes for \`hanse connect envoy\`. Such a gateway buffers ${size(GATEWAY_BUFFERS.per_connection_buffer_limit_bytes)} for a connection instead of 1 MiB, unless an extension may wait for a body. Envoy's overload manager then acts, and counts that in the statistics \`overload.*\`:
 
 | Share of the limit in Envoy's heap | Every such proxy | Ingress and API gateways also |
 |---|---|---|
@@ -125,7 +125,10 @@ to a number of bytes for \`hanse connect envoy\`. Such a gateway buffers ${size(
 | From ${percent(HEAP_SHARES.refusing)} | | Refuse new connections and requests. Probes and metrics still work |
 | From ${percent(HEAP_SHARES.closing)} | | Close HTTP connections on which more data arrives |
 
-Choose a limit of at least twice the proxy's usual memory. Envoy frees the buffer of a stalled HTTP/1.1 download or TCP connection only when its client leaves, and does not see the kernel's socket buffers.
+**Choose a limit of at least twice the proxy's usual memory**, because its configuration counts too. Envoy keeps the limit with which its pod started, also after a resize.
+
+Envoy frees the buffer of a stalled HTTP/1.1 download or TCP connection only when its client leaves. On Linux, an ingress or API gateway with a limit therefore resets a client that has read
+nothing for ${time(HOPS.ingress.client.streamIdleTimeoutMs)}, whatever the route's idle timeout, and takes as long to detect a dead client. That applies to its HTTP, HTTPS and TLS passthrough ports. Envoy does not see the kernel's socket buffers.
 With those, a stalled HTTP/1.1 download takes about 0.4 MiB in a gateway, so more than about 1,000 can exceed a limit of 500 MiB.`
 
 const RETRIES = `## When the next hop fails

@@ -170,7 +170,7 @@ export const DEFAULTS_CHANGES: Readonly<Record<keyof Defaults, DefaultsChange>> 
   ),
   budgetsRetries: mesh('Envoy limits concurrent retries also within a datacenter'),
   separatesSlowStreams: mesh(
-    'slow HTTP/2 streams no longer delay others; most stream windows fall from 4 MiB to 1 or less, and Envoy resets streams near its memory limit',
+    'slow HTTP/2 streams no longer delay others; most stream windows fall from 4 MiB to 1 or less, Envoy resets streams from 60% of its memory limit, and gateways refuse requests from 70%',
     DENIES,
   ),
   preservesHttp: mesh(

@@ -4,7 +4,7 @@
  * Only an Envoy with stable listeners gets the `client` settings. For any other Envoy, a server upgrade
  * would change the listeners and so close their connections.
  */
-import type { ProxyConfig } from '#mesh'
+import { isL7Protocol, type ProxyConfig } from '#mesh'
 import type { AnyMessage } from '../messages.ts'
 import { faithfulManagerFields } from './faithful-http.ts'
 import { withFaithfulHttp2 } from './faithful-http2.ts'
@@ -17,7 +17,7 @@ import type { Filter, FilterChain, Listener, ProxyResources, RouteConfiguration 
 import { connectionManagerOf, type HttpConnectionManagerConfig, mapFilterChains } from './listener-settings.ts'
 import type { RenderContext } from './render-context.ts'
 import { withRefusalRetries, withRetryBuffer, withRouteSettings } from './routes/hop-routes.ts'
-import { listenerSocketOptions, unsentDataOptions } from './socket-options.ts'
+import { listenerSocketOptions, unreadDataOptions, unsentDataOptions } from './socket-options.ts'
 import { memoized } from './stage-memo.ts'
 import { msToProtoDuration, TCP_RETRY_BACKOFF } from './values.ts'
 
@@ -148,9 +148,13 @@ export function withListenerSockets(
   const listeners = resources.listeners.map((listener) => {
     const hop = hopOfSocket(config, listener)
     const { buffers } = clientFlowControl(hop, { envoy, defaults })
+    // Envoy waits for its buffer to empty before it closes, so stalled clients would keep a gateway overloaded.
+    // An HTTP listener's name starts with its protocol, and stays the same when its filter chains change.
+    const dropsStalled = hop === 'ingress' && envoy.hasMemoryLimit && isL7Protocol(listener.name?.split(':')[0] ?? '')
     const socket_options = [
       ...listenerSocketOptions(HOPS[hop].client, envoy),
       ...unsentDataOptions(envoy, buffers?.per_connection_buffer_limit_bytes),
+      ...(dropsStalled ? unreadDataOptions(envoy, HOPS[hop].client.streamIdleTimeoutMs) : []),
     ]
     if (socket_options.length === 0 && !buffers) return listener
     return { ...(socket_options[0] && { socket_options }), ...buffers, ...listener }

@@ -222,3 +222,16 @@ test('a cluster spreads its streams over more connections, unless their number i
   }
   assert.deepEqual([streamsOf([]), streamsOf([{ max_connections: 1 }])], ['255', undefined])
 })
+
+test('the kernel drops a stalled client only at the HTTP listeners of a gateway with a memory limit', async () => {
+  const timeoutsOf = async (scenario: string, hasMemoryLimit: boolean) => {
+    const config = await proxyConfigOf(readScenario(scenario))
+    const { listeners } = renderResources(config, { envoy: { ...NEW, hasMemoryLimit }, messages, onProblem: () => {} })
+    const options = listeners.flatMap(({ socket_options = [] }) => socket_options)
+    return [...new Set(options.filter(({ name }) => name === 18).map(({ int_value }) => int_value))]
+  }
+  assert.deepEqual(await timeoutsOf('ingress-http', true), [300_000])
+  assert.deepEqual(await timeoutsOf('ingress-http', false), [])
+  for (const scenario of ['api-gateway-tcp', 'terminating-tls', 'inbound-expose-paths'])
+    assert.deepEqual(await timeoutsOf(scenario, true), [], scenario)
+})

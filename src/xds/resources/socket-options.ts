@@ -48,6 +48,10 @@ export function retransmissionOptions(peer: ServerSettings, envoy: EnvoyFeatures
 export const synRetryOptions = (envoy: EnvoyFeatures, int_value: number): SocketOption[] =>
   envoy.linuxSocketOptions ? [{ ...TCP_SYNCNT, int_value }] : []
 
+/** Returns the option with which the kernel aborts a connection whose client has read nothing for that long. */
+export const unreadDataOptions = (envoy: EnvoyFeatures, timeoutMs: number): SocketOption[] =>
+  envoy.linuxSocketOptions ? [{ ...TCP_USER_TIMEOUT, int_value: timeoutMs }] : []
+
 /** Returns the option that limits the unsent data in the kernel, which counts against a container's memory limit. */
 export const unsentDataOptions = (envoy: EnvoyFeatures, int_value: number | undefined): SocketOption[] =>
   envoy.linuxSocketOptions && int_value ? [{ ...TCP_NOTSENT_LOWAT, int_value }] : []
