@@ -314,6 +314,10 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Forwards DNS queries to external servers; the Helm chart runs this command',
     load: () => import('./k8s/dns-proxy.ts'),
   },
+  'k8s install': {
+    summary: 'Installs Hanse in Kubernetes clusters, and federates them',
+    load: () => import('./k8s/install.ts'),
+  },
   'k8s federate': { summary: 'Federates two Kubernetes clusters', load: () => import('./k8s/federate.ts') },
   'k8s pod-init': {
     needsLinux: true,

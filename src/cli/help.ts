@@ -9,7 +9,7 @@ import { COMMANDS } from './commands.ts'
 export const OVERVIEW = `Usage: hanse [-version] [-help] <command> [args]
 
   Try it on this host   up, example
-  Install, Kubernetes   k8s preflight, k8s federate, k8s verify, k8s uninstall
+  Install, Kubernetes   k8s install, k8s preflight, k8s verify, k8s uninstall
   Install, machines     agent, validate, tls, takeover
   Look around           k8s ui, traffic, catalog, members
   Find a fault          k8s status, k8s check, k8s troubleshoot,

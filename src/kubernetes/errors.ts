@@ -172,7 +172,8 @@ export const kubernetesError = errorTable({
   },
   VERIFY_FAILED: {
     status: 500,
-    message: () => 'Both datacenters are installed, but a check of the mesh failed',
+    message: ({ clusters }: { clusters: number }) =>
+      `${clusters === 2 ? 'Both datacenters are' : 'Hanse is'} installed, but a check of the mesh failed`,
     hint: () =>
       'apply the fixes above, and run the command again; -primary-set and -secondary-set pass a Helm value to one cluster. -verify=false omits the checks, so that you can run "hanse k8s verify" with its own flags',
   },

@@ -2,7 +2,8 @@
  * `hanse k8s federate`: federates two Kubernetes clusters with a single command.
  */
 import { systemClock, systemRandom } from '#base'
-import type { Command, CommandContext } from '../command.ts'
+import type { ClusterTools, VerifyOptions } from '#k8s-commands'
+import type { Command, CommandContext, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { BUNDLED_CHART_PATH, createKubectlAndHelm, KUBERNETES_CLUSTER_FLAGS } from '../k8s-flags.ts'
 import { verifyAndPrint } from './verify.ts'
@@ -21,9 +22,76 @@ async function sideOf(context: CommandContext, side: 'primary' | 'secondary', da
   }
 }
 
+/** The flags that `hanse k8s install` has too. */
+export const FEDERATION_FLAGS: FlagSpecs = {
+  invite: {
+    kind: 'bool',
+    help: "Join by invitation, so that the secondary gets neither the primary's CA key nor a global token. Also converts a secondary that joined with the federation secret",
+  },
+  'outbound-only': {
+    kind: 'bool',
+    help: 'Join a secondary that accepts no connections: it needs no load balancer, and opens tunnels to the primary. Implies -invite for a new member',
+  },
+  'config-write': {
+    kind: 'list',
+    value: 'prefix',
+    help: 'With an invitation: allow the secondary to write config entries for services whose names start with this prefix; repeatable',
+  },
+  'keep-data': {
+    kind: 'string',
+    value: 'digest',
+    help: 'With an invitation: merge the config entries and ACLs of a secondary that has run on its own. A run without this flag prints them, and their digest',
+  },
+  set: { kind: 'list', value: 'key=value', help: 'Helm value for every cluster, as with helm --set; repeatable' },
+  'primary-set': { kind: 'list', value: 'key=value', help: 'Like -set, for the primary only' },
+  'secondary-set': { kind: 'list', value: 'key=value', help: 'Like -set, for the secondary only' },
+  'allow-public-load-balancer': {
+    kind: 'bool',
+    help: 'With defaults 0.4 or later, on a cloud: give new mesh gateways a public load balancer, or with =false an internal one. Required there, unless your values choose',
+  },
+  'allow-privileged': {
+    kind: 'bool',
+    help: 'With defaults 0.4 or later: install the redirector, a privileged DaemonSet, in a cluster that rejects NET_ADMIN in application pods',
+  },
+  verify: {
+    kind: 'bool',
+    help: 'End with "hanse k8s verify", and fail if it fails (default: true with defaults 0.4 or later and transparent proxy)',
+  },
+  chart: { kind: 'string', value: 'directory', help: 'Path of the Helm chart (default: the bundled chart)' },
+  ...(namespace && { namespace }),
+  ...(release && { release }),
+}
+
+const explicit = (flags: Flags, name: string) => (flags.string(name) === undefined ? undefined : flags.bool(name))
+
+/** Reads `-defaults`, and those of FEDERATION_FLAGS that apply to all clusters. */
+export const federationOptionsOf = ({ flags }: CommandContext) => ({
+  defaults: flags.string('defaults') || undefined,
+  invite: explicit(flags, 'invite'),
+  outboundOnly: explicit(flags, 'outbound-only'),
+  configWrite: flags.list('config-write'),
+  keepData: flags.string('keep-data'),
+  allowPublicLoadBalancer: explicit(flags, 'allow-public-load-balancer'),
+  allowPrivileged: flags.bool('allow-privileged'),
+  verify: explicit(flags, 'verify'),
+  release: flags.string('release') ?? 'consul',
+  chart: flags.string('chart') ?? BUNDLED_CHART_PATH,
+})
+
+/** Connects an installation to the system and the terminal. */
+export const federationDependenciesOf = (context: CommandContext) => ({
+  clock: systemClock,
+  random: systemRandom,
+  signal: context.signal,
+  print: context.print,
+  warn: context.warn,
+  verify: (clusters: readonly ClusterTools[], given: VerifyOptions) => verifyAndPrint(clusters, given, context),
+})
+
 export const command: Command = {
   name: 'k8s federate',
-  help: `Installs the Helm chart in both clusters, copies an invitation or the federation secret from the primary to the
+  help: `For a new installation, use \`hanse k8s install\`, which also selects the newest generation of defaults.
+This command installs the Helm chart in both clusters, copies an invitation or the federation secret from the primary to the
 secondary (in memory, never through a file), and waits until each datacenter can query the other. If the command is interrupted, run
 it again to resume.
 An existing Helm release keeps its values, and therefore its Kubernetes object names. The values required for federation override
@@ -50,70 +118,17 @@ Prints the values that each cluster's platform needs. With defaults 0.4 or later
       kind: 'bool',
       help: "Make the Kubernetes namespace part of each service's name (global.enableConsulNamespaces). Fails if injected pods are already running without this setting",
     },
-    invite: {
-      kind: 'bool',
-      help: "Join by invitation, so that the secondary gets neither the primary's CA key nor a global token. Also converts a secondary that joined with the federation secret",
-    },
-    'outbound-only': {
-      kind: 'bool',
-      help: 'Join a secondary that accepts no connections: it needs no load balancer, and opens tunnels to the primary. Implies -invite for a new member',
-    },
-    'config-write': {
-      kind: 'list',
-      value: 'prefix',
-      help: 'With an invitation: allow the secondary to write config entries for services whose names start with this prefix; repeatable',
-    },
-    'keep-data': {
-      kind: 'string',
-      value: 'digest',
-      help: 'With an invitation: merge the config entries and ACLs of a secondary that has run on its own. A run without this flag prints them, and their digest',
-    },
-    set: { kind: 'list', value: 'key=value', help: 'Helm value for both clusters, as with helm --set; repeatable' },
-    'primary-set': { kind: 'list', value: 'key=value', help: 'Like -set, for the primary only' },
-    'secondary-set': { kind: 'list', value: 'key=value', help: 'Like -set, for the secondary only' },
-    'allow-public-load-balancer': {
-      kind: 'bool',
-      help: 'With defaults 0.4 or later, on a cloud: give new mesh gateways a public load balancer, or with =false an internal one. Required there, unless your values choose',
-    },
-    'allow-privileged': {
-      kind: 'bool',
-      help: 'With defaults 0.4 or later: install the redirector, a privileged DaemonSet, in a cluster that rejects NET_ADMIN in application pods',
-    },
-    verify: {
-      kind: 'bool',
-      help: 'End with "hanse k8s verify", and fail if it fails (default: true with defaults 0.4 or later and transparent proxy)',
-    },
-    chart: { kind: 'string', value: 'directory', help: 'Path of the Helm chart (default: the bundled chart)' },
-    ...(namespace && { namespace }),
-    ...(release && { release }),
+    ...FEDERATION_FLAGS,
   },
   async run(context) {
-    const { flags, print, warn, signal } = context
     const { federateClusters } = await import('#k8s-commands')
-    const explicit = (name: string) => (flags.string(name) === undefined ? undefined : flags.bool(name))
     const options = {
+      ...federationOptionsOf(context),
       primary: await sideOf(context, 'primary', 'dc1'),
       secondary: await sideOf(context, 'secondary', 'dc2'),
-      defaults: flags.string('defaults') || undefined,
-      enableNamespaces: explicit('enable-namespaces'),
-      invite: explicit('invite'),
-      outboundOnly: explicit('outbound-only'),
-      configWrite: flags.list('config-write'),
-      keepData: flags.string('keep-data'),
-      allowPublicLoadBalancer: explicit('allow-public-load-balancer'),
-      allowPrivileged: flags.bool('allow-privileged'),
-      verify: explicit('verify'),
-      release: flags.string('release') ?? 'consul',
-      chart: flags.string('chart') ?? BUNDLED_CHART_PATH,
+      enableNamespaces: explicit(context.flags, 'enable-namespaces'),
     }
-    await federateClusters(options, {
-      clock: systemClock,
-      random: systemRandom,
-      signal,
-      print,
-      warn,
-      verify: (clusters, given) => verifyAndPrint(clusters, given, context),
-    })
+    await federateClusters(options, federationDependenciesOf(context))
     return 0
   },
 }

@@ -12,7 +12,7 @@ import type { ClusterTools } from '../cluster/cluster-tools.ts'
 export const RECOVERY_TOKEN = '/consul/data/recovery.token'
 
 /** An installed release and its cluster. */
-interface InstalledRelease {
+export interface InstalledRelease {
   readonly settings: ControllerSettings
   readonly tools: ClusterTools
 }

@@ -22,6 +22,8 @@ export interface ClusterToFederate {
   readonly valuesFiles: readonly string[]
   /** Individual values in Helm's --set syntax. */
   readonly set: readonly string[]
+  /** The values from which a new release starts. An installed release does not get them. */
+  readonly initialValues?: HelmValues
 }
 
 /** The two clusters and the chart to install in both. */
@@ -54,6 +56,8 @@ export interface FederateOptions {
   readonly allowPrivileged?: boolean | undefined
   /** Whether the command ends with `hanse k8s verify`. If undefined, the generation decides. */
   readonly verify?: boolean | undefined
+  /** Refuses a new secondary that has a member's name. Otherwise it takes that member's place. */
+  readonly protectsMembers?: boolean
 }
 
 /** The options, after the installed releases and the values files have been taken into account. */
@@ -66,6 +70,33 @@ export interface FederatePlan extends FederateOptions {
   /** The values for each cluster's platform, which are known after the preflight checks. */
   readonly platformValues?: Readonly<Record<'primary' | 'secondary', HelmValues>>
 }
+
+/** What the preflight checks need to know about one cluster. */
+export interface ClusterPlan extends Omit<FederateOptions, 'primary' | 'secondary'> {
+  readonly cluster: ClusterToFederate
+  readonly role: 'primary' | 'secondary'
+  readonly generation: string
+  readonly present: HelmValues | undefined
+  /** The cluster with which it federates, if any. */
+  readonly peer?: ClusterTools
+}
+
+/** Selects one cluster's part of a plan. */
+export const clusterPlanOf = (plan: FederatePlan, role: ClusterPlan['role']): ClusterPlan => ({
+  ...plan,
+  cluster: plan[role],
+  role,
+  generation: plan.generations[role],
+  present: plan.present[role],
+  peer: plan[role === 'primary' ? 'secondary' : 'primary'].tools,
+})
+
+/** Adds the cluster's initial values if its release is new. */
+export const withInitialValues = (
+  values: HelmValues,
+  { initialValues = {} }: ClusterToFederate,
+  present: HelmValues | undefined,
+): HelmValues => (present === undefined ? merged(initialValues, values) : values)
 
 export function buildInvitationJoinOptions(
   datacenter: string,
@@ -84,7 +115,7 @@ export function plannedPrimaryValues(plan: FederatePlan, present: HelmValues | u
   const generation = plan.generations.primary
   const values = withGeneration(primaryHelmValues(present, plan.primary.datacenter, plan.invite), generation, present)
   const hub = plan.outboundOnly ? { meshGateway: { acceptTunnels: true } } : {}
-  const fitted = merged(values, hub, plan.platformValues?.primary ?? {})
+  const fitted = merged(withInitialValues(values, plan.primary, present), hub, plan.platformValues?.primary ?? {})
   return withConsulNamespaces(fitted, namespacesByFlag(plan, generation, present))
 }
 
@@ -105,7 +136,11 @@ export function plannedSecondaryValues(
   const values = withGeneration(inherited, generation, present, primary)
   const { outboundOnly } = plan
   const member = outboundOnly === undefined ? {} : { global: { federation: { outboundOnly } } }
-  const fitted = merged(values, member, plan.platformValues?.secondary ?? {})
+  const fitted = merged(
+    withInitialValues(values, plan.secondary, present),
+    member,
+    plan.platformValues?.secondary ?? {},
+  )
   return withConsulNamespaces(fitted, namespacesByFlag(plan, generation, present))
 }
 

@@ -4,6 +4,7 @@
  */
 import { errorMessageOf, HanseError, NEWEST_DEFAULTS, resolveDefaults } from '#base'
 import { type HelmValues, kubernetesError } from '#kubernetes'
+import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { readHelmValues } from '../cluster/releases.ts'
 import { readUserValues } from '../helm/user-values.ts'
 import type { ClusterToFederate, FederateOptions, FederatePlan } from './federate-options.ts'
@@ -21,7 +22,7 @@ const NEEDS_INVITATION = 'an outbound-only secondary cannot use the federation s
 
 /** @throws CLUSTERS_UNFIT, DEFAULTS_UNKNOWN, SERVERS_EXTERNAL */
 export async function planFederation(options: FederateOptions): Promise<FederatePlan> {
-  const [inPrimary, inSecondary] = await readBothReleases(options)
+  const [inPrimary, inSecondary] = await readReleases(options.release, [options.primary, options.secondary])
   await assertOwnServers(options.primary, inPrimary)
   await assertOwnServers(options.secondary, inSecondary)
   const primary = (await findGeneration(options.primary, options.defaults, inPrimary)) ?? ''
@@ -47,14 +48,16 @@ export async function planFederation(options: FederateOptions): Promise<Federate
   }
 }
 
-async function assertOwnServers(
+/** @throws SERVERS_EXTERNAL */
+export async function assertOwnServers(
   { tools, valuesFiles, set }: ClusterToFederate,
   present: HelmValues | undefined,
+  action = 'federate',
 ): Promise<void> {
   if (![present, await readUserValues(valuesFiles, set)].some(usesExternalServers)) return
   const instead =
     'run "hanse federation invite DATACENTER" on a server of the primary, and follow docs/guides/federate.md'
-  throw kubernetesError('SERVERS_EXTERNAL', { action: 'federate', cluster: tools.name, instead })
+  throw kubernetesError('SERVERS_EXTERNAL', { action, cluster: tools.name, instead })
 }
 
 /** Returns a warning if the plan installs a new release for which nobody has chosen a generation. */
@@ -66,22 +69,27 @@ export function missingDefaultsWarning(plan: FederatePlan): string | undefined {
   // The flag applies to both clusters, so it would also change a release that is running.
   const advice =
     fresh.length === 2
-      ? `Pass -defaults ${NEWEST_DEFAULTS} for the recommended ones;`
+      ? `Use "hanse k8s install", which selects the recommended ones, or pass -defaults ${NEWEST_DEFAULTS};`
       : `To move the federation to the recommended ${NEWEST_DEFAULTS},`
   return `Warning: without -defaults, ${names.join(' and ')} will get the oldest defaults, in which namespaces, invitations, high availability and metrics are off unless you turn them on. Raising them later can need a migration. ${advice} see docs/reference/compatibility.md#generations-of-defaults`
 }
 
-/** An unreadable release must not count as a new one, which would inherit a generation and a way of joining. */
-async function readBothReleases({ release, primary, secondary }: FederateOptions) {
+/**
+ * Returns each cluster's values, or undefined if it has no release. An unreadable release must not count as a new one,
+ * which would inherit a generation and a way of joining.
+ * @throws CLUSTERS_UNFIT
+ */
+export async function readReleases(release: string, clusters: readonly { readonly tools: ClusterTools }[]) {
   const problems: string[] = []
-  const read = ({ tools }: ClusterToFederate) =>
+  const read = (tools: ClusterTools) =>
     readHelmValues(release, tools).catch((error: unknown) => {
       tools.signal.throwIfAborted()
       const hint = error instanceof HanseError && error.hint ? `\n  hint: ${error.hint}` : ''
       problems.push(`${tools.name}: values of release "${release}": ${errorMessageOf(error)}${hint}`)
       return undefined
     })
-  const values = [await read(primary), await read(secondary)] as const
+  const values: (HelmValues | undefined)[] = []
+  for (const { tools } of clusters) values.push(await read(tools))
   if (problems.length > 0) throw kubernetesError('CLUSTERS_UNFIT', { problems })
   return values
 }
@@ -90,10 +98,10 @@ async function readBothReleases({ release, primary, secondary }: FederateOptions
  * Applies Helm's precedence: the release's values, the flag, the values files, and `-set`.
  * @returns undefined if none of them has a generation
  */
-async function findGeneration(
-  { valuesFiles, set }: ClusterToFederate,
+export async function findGeneration(
+  { valuesFiles, set, initialValues }: ClusterToFederate,
   flag: string | undefined,
   present: HelmValues | undefined,
 ): Promise<string | undefined> {
-  return generationIn(await readUserValues(valuesFiles, set)) ?? flag ?? generationIn(present)
+  return generationIn(await readUserValues(valuesFiles, set)) ?? flag ?? generationIn(present ?? initialValues)
 }

@@ -16,7 +16,7 @@ import {
   surveyPlatform,
 } from '../platforms/survey.ts'
 import { type FlatValues, type Need, SERVICE_ANNOTATIONS, SERVICE_TYPE } from '../platforms/table.ts'
-import type { FederatePlan } from './federate-options.ts'
+import type { ClusterPlan } from './federate-options.ts'
 import { at, merged, withValue } from './federation-values.ts'
 
 const what = PLATFORM_CHECK
@@ -46,16 +46,12 @@ const apply = (values: FlatValues, reason: string): Decision => ({
 })
 
 /** @throws TOOL_FAILED, TOOL_MISSING */
-export async function planPlatformValues(
-  plan: FederatePlan,
-  role: 'primary' | 'secondary',
-  settings: ControllerSettings,
-): Promise<Decision> {
-  const { tools, valuesFiles, set } = plan[role]
-  const present = plan.present[role]
+export async function planPlatformValues(plan: ClusterPlan, settings: ControllerSettings): Promise<Decision> {
+  const { role, present } = plan
+  const { tools, valuesFiles, set } = plan.cluster
   const given = await readUserValues(valuesFiles, set)
   const release = { settings, values: merged(present ?? {}, given), isInstalled: present !== undefined }
-  if (!resolveDefaults(plan.generations[role]).appliesPlatformValues) {
+  if (!resolveDefaults(plan.generation).appliesPlatformValues) {
     const advice = await checkPlatform(release, tools)
     if (!plan.allowPrivileged && plan.allowPublicLoadBalancer === undefined) return { values: {}, findings: advice }
     // Ignoring the flags could create a public load balancer for a user who has asked for an internal one.
@@ -64,10 +60,13 @@ export async function planPlatformValues(
     return { values: {}, findings: [...advice, { level: 'problem', what, text, hint }] }
   }
   const survey = await surveyPlatform(release, tools)
+  // A cluster on its own gets its gateways, and their values, when it federates.
+  const hasGateways = plan.peer !== undefined || settings.meshGateway.enabled
+  const needs = survey.needs.filter(({ part }) => hasGateways || part !== 'gateway')
   const decisions = [
     isOutboundOnly(settings) ? NOTHING : await decideIpFamilies(plan, release.values),
-    ...survey.needs.map((need) => decideNeed(need, release, plan.allowPrivileged, role)),
-    decideLoadBalancer(survey, release.values, given, plan.allowPublicLoadBalancer),
+    ...needs.map((need) => decideNeed(need, release, plan.allowPrivileged, role)),
+    hasGateways ? decideLoadBalancer(survey, release.values, given, plan.allowPublicLoadBalancer) : NOTHING,
   ]
   return {
     values: merged(...decisions.map(({ values }) => values)),
@@ -76,9 +75,9 @@ export async function planPlatformValues(
 }
 
 /** A Service has only its cluster's first IP family, which the other cluster may lack. A single-stack cluster ignores the value. */
-async function decideIpFamilies({ primary, secondary }: FederatePlan, values: HelmValues): Promise<Decision> {
-  if (at(values, SERVICE_SPEC) !== undefined) return NOTHING
-  const [one, other] = await Promise.all([primary, secondary].map(({ tools }) => readFirstIpFamily(tools)))
+async function decideIpFamilies({ cluster, peer }: ClusterPlan, values: HelmValues): Promise<Decision> {
+  if (peer === undefined || at(values, SERVICE_SPEC) !== undefined) return NOTHING
+  const [one, other] = await Promise.all([cluster.tools, peer].map((tools) => readFirstIpFamily(tools)))
   if (!one || !other || one === other) return NOTHING
   return apply({ [`${SERVICE_SPEC}.ipFamilyPolicy`]: 'PreferDualStack' }, "the clusters' first IP families differ")
 }

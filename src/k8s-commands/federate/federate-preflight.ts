@@ -1,5 +1,5 @@
 /**
- * The checks that `hanse k8s federate` runs on both clusters before it changes anything.
+ * The checks that `hanse k8s install` and `federate` run on all clusters before they change anything.
  */
 import { type Clock, resolveNaming } from '#base'
 import {
@@ -18,6 +18,8 @@ import { DEFAULTS_CHECK } from '../preflight/defaults-check.ts'
 import { renderChart, runClusterPreflightChecks } from '../preflight/preflight.ts'
 import {
   buildInvitationJoinOptions,
+  type ClusterPlan,
+  clusterPlanOf,
   type FederatePlan,
   plannedPrimaryValues,
   plannedSecondaryValues,
@@ -50,6 +52,66 @@ function describeMismatches(primary: ControllerSettings, secondary: ControllerSe
 }
 
 /**
+ * Checks one cluster with the values that it would get, and prints what is not a problem.
+ * @returns the settings, unless the chart rejects the values, the platform's values, and the problems
+ */
+export async function preflightCluster(
+  plan: ClusterPlan,
+  values: HelmValues,
+  print: (line: string) => void,
+  clock: Clock,
+) {
+  const { release, chart, enableNamespaces, generation, present } = plan
+  const { tools, valuesFiles, set } = plan.cluster
+  const problems: string[] = []
+  let platformValues: HelmValues = {}
+  /** The platform's needs depend on the rendered chart, and the other checks must see the chart with its values. */
+  const renderForPlatform = async () => {
+    const options = { release, chart, valuesFiles, values, set }
+    const rendered = await renderChart(options, tools)
+    if ('level' in rendered) return { options, rendered }
+    const platform = await planPlatformValues(plan, rendered.settings)
+    for (const finding of platform.findings) {
+      const report = describeFinding(finding, tools)
+      if (finding.level === 'problem') problems.push(report)
+      else print(finding.level === 'ok' ? `   ${report}` : `Warning: ${report}`)
+    }
+    if (Object.keys(platform.values).length === 0) return { options, rendered }
+    platformValues = platform.values
+    const fitted = { ...options, values: merged(values, platform.values) }
+    return { options: fitted, rendered: await renderChart(fitted, tools) }
+  }
+  const { options, rendered } = await renderForPlatform()
+  const found = 'level' in rendered ? [rendered] : await runClusterPreflightChecks(options, rendered, tools, clock)
+  for (const finding of found) {
+    const { level, what, text } = finding
+    if (level === 'ok' && what === DEFAULTS_CHECK) print(`   ${tools.name}: ${text}`)
+    const report = describeFinding(finding, tools)
+    if (level === 'warning' && what === DEFAULTS_CHECK) print(`Warning: ${report}`)
+    if (level === 'warning' && (what === ADMISSION_CHECK || what === 'values')) print(`Warning: ${report}`)
+    if (level === 'problem') problems.push(report)
+  }
+  if ('level' in rendered) return { settings: undefined, platformValues, problems }
+  if (rendered.settings.defaults !== generation) {
+    const text = `the chart renders global.defaults as "${rendered.settings.defaults}" instead of "${generation}"`
+    problems.push(`${tools.name}: ${text}\n  hint: pass -defaults, and use a chart that supports that generation`)
+  }
+  const { hasFlatNames } = resolveNaming(rendered.settings.injection)
+  const isRejected = found.some(({ level, what }) => level === 'problem' && what === DEFAULTS_CHECK)
+  const skipsMigration = present !== undefined && !hasConsulNamespacesEnabled(present) && !hasFlatNames && !isRejected
+  const pods = skipsMigration ? await injectedPodCount(tools) : 0
+  if (pods > 0) {
+    const text = `${tools.name}: namespaces: ${pods} injected pods have service names without a namespace. Once namespaces are enabled, calls to and from these pods can fail until the pods are restarted`
+    const hint = 'follow the migration in docs/reference/compatibility.md#migrate-from-flat-names'
+    // Fail if the `-enable-namespaces` flag would cause this outage. Only warn if the user set the Helm value
+    // explicitly, because that is how a user accepts the outage.
+    if (enableNamespaces) problems.push(`${text}\n  hint: omit -enable-namespaces, and ${hint}`)
+    else print(`Warning: ${text}. To avoid that, ${hint}`)
+  }
+  return { settings: rendered.settings, platformValues, problems }
+}
+
+/**
  * Finds problems that would make federation fail halfway: values that the chart rejects, duplicate datacenter names,
  * and objects owned by another release.
  *
@@ -58,59 +120,14 @@ function describeMismatches(primary: ControllerSettings, secondary: ControllerSe
  * @throws CLUSTERS_UNFIT, listing all problems
  */
 export async function preflightBothClusters(plan: FederatePlan, print: (line: string) => void, clock: Clock) {
-  const { secondary, release, chart, enableNamespaces, generations, invite: invites } = plan
+  const { secondary, invite: invites } = plan
   const problems: string[] = []
   const platformValues = { primary: {}, secondary: {} }
-  /** The platform's needs depend on the rendered chart, and the other checks must see the chart with its values. */
-  const renderForPlatform = async (role: 'primary' | 'secondary', values: HelmValues) => {
-    const { tools, valuesFiles, set } = plan[role]
-    const options = { release, chart, valuesFiles, values, set }
-    const rendered = await renderChart(options, tools)
-    if ('level' in rendered) return { options, rendered }
-    const platform = await planPlatformValues(plan, role, rendered.settings)
-    for (const finding of platform.findings) {
-      const report = describeFinding(finding, tools)
-      if (finding.level === 'problem') problems.push(report)
-      else print(finding.level === 'ok' ? `   ${report}` : `Warning: ${report}`)
-    }
-    if (Object.keys(platform.values).length === 0) return { options, rendered }
-    platformValues[role] = platform.values
-    const fitted = { ...options, values: merged(values, platform.values) }
-    return { options: fitted, rendered: await renderChart(fitted, tools) }
-  }
-  const check = async (role: 'primary' | 'secondary', values: HelmValues): Promise<ControllerSettings | undefined> => {
-    const [side, generation, present] = [plan[role], generations[role], plan.present[role]]
-    const { options, rendered } = await renderForPlatform(role, values)
-    const found =
-      'level' in rendered ? [rendered] : await runClusterPreflightChecks(options, rendered, side.tools, clock)
-    for (const finding of found) {
-      const { level, what, text } = finding
-      if (level === 'ok' && what === DEFAULTS_CHECK) print(`   ${side.tools.name}: ${text}`)
-      const report = describeFinding(finding, side.tools)
-      if (level === 'warning' && what === DEFAULTS_CHECK) print(`Warning: ${report}`)
-      if (level === 'warning' && (what === ADMISSION_CHECK || what === 'values')) print(`Warning: ${report}`)
-      if (level === 'problem') problems.push(report)
-    }
-    if ('level' in rendered) return undefined
-    if (rendered.settings.defaults !== generation) {
-      const text = `the chart renders global.defaults as "${rendered.settings.defaults}" instead of "${generation}"`
-      problems.push(
-        `${side.tools.name}: ${text}\n  hint: pass -defaults, and use a chart that supports that generation`,
-      )
-    }
-    const { hasFlatNames } = resolveNaming(rendered.settings.injection)
-    const isRejected = found.some(({ level, what }) => level === 'problem' && what === DEFAULTS_CHECK)
-    const skipsMigration = present !== undefined && !hasConsulNamespacesEnabled(present) && !hasFlatNames && !isRejected
-    const pods = skipsMigration ? await injectedPodCount(side.tools) : 0
-    if (pods > 0) {
-      const text = `${side.tools.name}: namespaces: ${pods} injected pods have service names without a namespace. Once namespaces are enabled, calls to and from these pods can fail until the pods are restarted`
-      const hint = 'follow the migration in docs/reference/compatibility.md#migrate-from-flat-names'
-      // Fail if the `-enable-namespaces` flag would cause this outage. Only warn if the user set the Helm value
-      // explicitly, because that is how a user accepts the outage.
-      if (enableNamespaces) problems.push(`${text}\n  hint: omit -enable-namespaces, and ${hint}`)
-      else print(`Warning: ${text}. To avoid that, ${hint}`)
-    }
-    return rendered.settings
+  const check = async (role: ClusterPlan['role'], values: HelmValues) => {
+    const result = await preflightCluster(clusterPlanOf(plan, role), values, print, clock)
+    problems.push(...result.problems)
+    platformValues[role] = result.platformValues
+    return result.settings
   }
   const url = ['config', 'view', '--minify', '--output', 'jsonpath={.clusters[0].cluster.server}']
   const apiUrl = (await secondary.tools.kubectl(url)).trim()

@@ -7,7 +7,6 @@ import { checkFailedCreates } from '../admission/failed-creates.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { readReleaseSettings } from '../cluster/releases.ts'
 import type { FederateDependencies } from './federate-load-balancer.ts'
-import type { FederateOptions } from './federate-options.ts'
 import { describeFinding } from './federate-preflight.ts'
 
 const INTERVAL_MS = 15_000
@@ -15,7 +14,8 @@ const INTERVAL_MS = 15_000
 /** Returns the result of `step`. */
 export async function warnOfRejectedPodsDuring<T>(
   step: Promise<T>,
-  { primary, secondary, release }: FederateOptions,
+  release: string,
+  clusters: readonly ClusterTools[],
   { clock, warn }: FederateDependencies,
 ): Promise<T> {
   const ended = new AbortController()
@@ -36,7 +36,7 @@ export async function warnOfRejectedPodsDuring<T>(
     }
   }
   // A watch rejects only when the step has ended.
-  const watches = Promise.allSettled([watch(primary.tools), watch(secondary.tools)])
+  const watches = Promise.allSettled(clusters.map(watch))
   try {
     return await step
   } finally {

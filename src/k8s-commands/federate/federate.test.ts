@@ -1,12 +1,12 @@
 /**
- * Tests how federate and preflight treat an existing release, with fake helm and kubectl.
+ * Tests how install, federate and preflight treat an existing release, with fake helm and kubectl.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { type Clock, errorMessageOf, ManualClock, systemClock, systemRandom } from '#base'
+import { type Clock, errorMessageOf, ManualClock, NEWEST_DEFAULTS, systemClock, systemRandom } from '#base'
 import { renderFederationSecret } from '#federation'
 import { kubernetesError } from '#kubernetes'
 import type { ToolRunOptions } from '../cluster/cluster-tools.ts'
@@ -15,6 +15,7 @@ import { runPreflightChecks } from '../preflight/preflight.ts'
 import { type FakeRequest, FakeTools, SERVER } from '../testing/fake-cluster.ts'
 import { federateClusters } from './federate.ts'
 import type { Verifier } from './federate-verify.ts'
+import { installClusters } from './install-clusters.ts'
 
 const pem = (label: string) => `-----BEGIN ${label}-----\nAAAA\n-----END ${label}-----\n`
 const SECRET = renderFederationSecret({
@@ -113,7 +114,7 @@ class Cluster extends FakeTools {
     if (method === 'GET') return { Members: this.members }
     assert.equal(token, 'token')
     this.commands.push(`${path} ${body}`)
-    this.members = [INVITED]
+    this.members = [{ ...INVITED, Datacenter: JSON.parse(body).Datacenter }]
     return { ...JSON.parse(body), Invitation: INVITATION }
   }
 
@@ -455,7 +456,7 @@ test('a new secondary inherits the generation from the release, a values file or
 test('a new installation without a generation gets a warning, before anything is installed', async () => {
   assert.match(
     await federated(new Cluster()),
-    /^stderr: Warning: without -defaults, .*"dc1".*Pass -defaults[\s\S]*^1\. /m,
+    /^stderr: Warning: without -defaults, .*"dc1".*"hanse k8s install".* pass -defaults[\s\S]*^1\. /m,
   )
   assert.match(await federated(having({})), /^stderr: Warning: without -defaults, .*"dc2".*To move the federation/m)
   assert.doesNotMatch(await federated(having({}), having({})), /stderr/)
@@ -592,4 +593,96 @@ test('a release with external servers is refused before anything changes', async
     [...own.calls, ...attached.calls].filter(({ args }) => args[0] !== 'get'),
     [],
   )
+})
+
+const NEWEST = { ...NAMESPACED, defaults: NEWEST_DEFAULTS, customResources: true }
+const ADOPTION = { allowAuditMode: true, allowPortExceptions: true }
+
+/** A cluster with the context's name, whose chart renders that datacenter. */
+const named = (context: string, values?: object, settings: object = NEWEST) =>
+  Object.assign(values ? having(values) : new Cluster(), {
+    context,
+    next: { ...settings, datacenter: context },
+    running: { ...settings, datacenter: context },
+  })
+
+async function installed([first, ...further]: readonly [Cluster, ...Cluster[]], options = {}, ofEach = {}) {
+  const lines: string[] = []
+  const print = (line: string) => void lines.push(line)
+  const cluster = (tools: Cluster) => ({ tools, valuesFiles: [], set: [], ...ofEach })
+  const verify: Verifier = async (clusters) => {
+    print(`verified ${clusters.map(({ name }) => name)}`)
+    return []
+  }
+  await installClusters(
+    [cluster(first), ...further.map(cluster)],
+    { release: 'consul', chart: 'chart', verify: true, ...options },
+    { clock: systemClock, random: systemRandom, signal: first.signal, print, warn: print, verify },
+  )
+  return lines.join('\n')
+}
+
+test('install gives one cluster the newest generation and no gateways, and federates it later', async () => {
+  const alone = named('east')
+  const output = await installed([alone])
+  assert.match(output, /^east: the new datacenter "east" gets defaults .* allows audit mode .* and port exceptions/)
+  assert.match(output, /ProxyDefaults.*Configuring DNS.*verified east\nInstalled: east$/s)
+  const values = alone.given('--install')
+  assert.deepEqual([values.global.defaults, values.global.datacenter], [NEWEST_DEFAULTS, 'east'])
+  assert.deepEqual(
+    [values.connectInject, values.meshGateway, values.global.federation],
+    [ADOPTION, undefined, undefined],
+  )
+
+  const [primary, member] = [named('east', values), named('dc2')]
+  assert.match(await installed([primary, member]), /all servers run with.*Inviting "dc2".*verified east,dc2/s)
+  const global = { ...values.global, federation: { enabled: true } }
+  assert.deepEqual(primary.given('--install'), { ...values, global, meshGateway: { enabled: true } })
+  const together = [named('east'), named('dc2')] as const
+  await installed(together)
+  assert.deepEqual(
+    together.map((each) => each.given('--install')),
+    [primary, member].map((each) => each.given('--install')),
+  )
+})
+
+test('install keeps the generation and values of a release, and a new member follows the primary', async () => {
+  const values = { global: { datacenter: 'dc1', defaults: '0.3' }, connectInject: { allowAuditMode: true } }
+  const alone = named('dc1', values, RAISED)
+  assert.match(await installed([alone], { defaults: '0.5' }), /^Warning: -defaults 0\.5 does not apply to dc1/m)
+  assert.deepEqual(alone.given('--install'), values)
+  const member = named('dc2', undefined, RAISED)
+  await installed([named('dc1', values, RAISED), member], { defaults: '0.5' })
+  const { global, connectInject } = member.given('--install')
+  assert.deepEqual([global.defaults, connectInject], ['0.3', { allowAuditMode: true }])
+  const oldest = named('dc1', undefined, { ...PROTECTED, defaults: '0.2' })
+  await installed([oldest], { defaults: '0.2' })
+  assert.deepEqual(oldest.given('--install').connectInject, { enabled: true })
+})
+
+test('install checks all clusters before it changes one, and verifies them together', async () => {
+  const clusters = () => [named('dc1'), named('dc2'), named('dc3')] as const
+  assert.match(await installed(clusters()), /verified dc1,dc2,dc3\nFederated: dc1, dc2 and dc3$/)
+  const unfit = clusters()
+  Object.assign(unfit[2].next, { acls: {} })
+  await assert.rejects(installed(unfit), /dc3: only the primary would have ACLs/)
+  assert.equal(unfit[0].given('--install'), undefined)
+})
+
+test("install refuses a name or an order of contexts that would take a datacenter's place", async () => {
+  const primary = { global: { datacenter: 'dc1', defaults: NEWEST_DEFAULTS, federation: { enabled: true } } }
+  const member = { global: { datacenter: 'dc2', federation: { invitation: { secretName: 'own' } } } }
+  const arn = 'arn:aws:eks:eu-west-1:1:cluster/shop'
+  await assert.rejects(installed([named(arn)]), /cannot name a datacenter.*\n.*pass -datacenter/)
+  assert.match(await installed([named(arn)], {}, { datacenter: 'shop' }), /Installed: shop$/)
+  assert.match(await installed([named(arn, primary)]), /Installed: dc1$/)
+  await assert.rejects(installed([named('dc1', primary)], {}, { datacenter: 'shop' }), /cannot be renamed/)
+  await assert.rejects(installed([named('dc1'), named('dc1')]), /the same cluster as dc1/)
+  await assert.rejects(installed([named('a', primary), named('dc1')]), /the datacenter in a is also named "dc1"/)
+  await assert.rejects(installed([named('dc3'), named('dc1', primary)]), /installed as the primary/)
+  await assert.rejects(installed([named('dc3'), named('dc2', member)]), /a secondary, but not of dc3/)
+  await assert.rejects(installed([named('dc2', member), named('dc3')]), /dc2: it .* secondary/)
+  const [hub, namesake] = [Object.assign(named('dc1', primary), { members: [INVITED] }), named('dc2')]
+  await assert.rejects(installed([hub, namesake]), /already has a member named "dc2"/)
+  assert.deepEqual([hub.commands, namesake.given('--install')], [[], undefined])
 })

@@ -34,14 +34,22 @@ import {
 import { missingDefaultsWarning, planFederation } from './federate-plan.ts'
 import { preflightBothClusters } from './federate-preflight.ts'
 import { warnOfRejectedPodsDuring } from './federate-rejections.ts'
-import { type Verifier, verifyFederation } from './federate-verify.ts'
-import { hasOwnCaOrGossipKey, invitedSecondaryHelmValues, secondaryHelmValues } from './federation-values.ts'
+import { type VerifyingDependencies, verifyInstallation } from './federate-verify.ts'
+import {
+  hasOwnCaOrGossipKey,
+  invitedSecondaryHelmValues,
+  isFederated,
+  isMember,
+  secondaryHelmValues,
+} from './federation-values.ts'
 
 /**
  * How long to retry creating an invitation. The primary needs its mesh gateway addresses first, but publishes them
  * within seconds, so an error that lasts longer is treated as permanent.
  */
 const INVITE_TIMEOUT_SECONDS = 30
+/** Servers restart one at a time. */
+const ROLLOUT_TIMEOUT_SECONDS = 600
 const LIST_TIMEOUT_MS = 20_000
 const NEEDS_INVITE =
   '-config-write requires -invite, because a secondary that joins with the federation secret can already write every config entry'
@@ -51,39 +59,81 @@ const NEEDS_INVITE =
  *
  * @throws CLUSTERS_UNFIT, DEFAULTS_UNKNOWN, TOOL_FAILED, TOOL_MISSING, CHART_UNKNOWN, STEP_TIMEOUT; SECRET_*; VERIFY_*
  */
-export async function federateClusters(
-  options: FederateOptions,
-  dependencies: FederateDependencies & { readonly verify: Verifier },
-): Promise<void> {
-  const { primary, secondary } = options
-  const { print } = dependencies
+export const federateClusters = (options: FederateOptions, dependencies: VerifyingDependencies): Promise<void> =>
+  federatePairs([options], dependencies)
 
-  print('Running preflight checks on both clusters')
+/**
+ * Federates several secondaries, one after the other, with the primary that all pairs share. Checks all of them first.
+ * @throws like federateClusters()
+ */
+export async function federatePairs(
+  pairs: readonly [FederateOptions, ...FederateOptions[]],
+  dependencies: VerifyingDependencies,
+): Promise<void> {
+  const { print } = dependencies
+  print(`Running preflight checks on ${nameClusters(pairs.length + 1)}`)
+  const checked = []
+  for (const options of pairs) checked.push(await checkPair(options, dependencies))
+  const installed = new Map<ClusterTools, ControllerSettings>()
+  for (const { plan, apiUrl } of checked) {
+    const { primary, secondary, release } = plan
+    print(`1. Installing "${primary.datacenter}" in ${primary.tools.name}: the primary datacenter, which holds the CA`)
+    const ofPrimary = plannedPrimaryValues(plan, await readHelmValues(release, primary.tools))
+    const settings = await install(primary, plan, ofPrimary, dependencies)
+    installed.set(primary.tools, settings)
+    const joining = withClusterConnection(
+      primary.tools,
+      { release: settings, access: 'management-token' },
+      (inPrimary) => joinSecondary(plan, inPrimary, apiUrl, dependencies),
+    )
+    const clusters = [primary.tools, secondary.tools]
+    installed.set(secondary.tools, await warnOfRejectedPodsDuring(joining, release, clusters, dependencies))
+  }
+  const [first] = pairs
+  print(`7. Configuring DNS in ${nameClusters(installed.size)} to resolve mesh names such as api.virtual.dc2.consul`)
+  for (const tools of installed.keys()) await configureDnsOrExplain(first.release, tools, print)
+  const releases = [...installed].map(([tools, settings]) => ({ tools, settings }))
+  await verifyInstallation(first, releases, 8, dependencies)
+  const names = [first.primary, ...pairs.map(({ secondary }) => secondary)].map(({ datacenter }) => datacenter)
+  print(`Federated: ${names.slice(0, -1).join(', ')} and ${names.at(-1)}`)
+}
+
+const nameClusters = (count: number): string => (count === 2 ? 'both clusters' : `all ${count} clusters`)
+
+async function checkPair(options: FederateOptions, { print, warn, clock }: FederateDependencies) {
   const draft = await planFederation(options)
   if (!draft.invite && draft.configWrite?.length) throw kubernetesError('CLUSTERS_UNFIT', { problems: [NEEDS_INVITE] })
   const warning = missingDefaultsWarning(draft)
-  if (warning) dependencies.warn(warning)
-  const { apiUrl, platformValues } = await preflightBothClusters(draft, print, dependencies.clock)
-  const plan = { ...draft, platformValues }
-  print(`1. Installing "${primary.datacenter}" in ${primary.tools.name}: the primary datacenter, which holds the CA`)
-  const ofPrimary = plannedPrimaryValues(plan, await readHelmValues(plan.release, primary.tools))
-  const primarySettings = await install(primary, plan, ofPrimary, dependencies)
-  const joining = withClusterConnection(
-    primary.tools,
-    { release: primarySettings, access: 'management-token' },
-    (inPrimary) => joinSecondary(plan, inPrimary, apiUrl, dependencies),
+  if (warning) warn(warning)
+  const { apiUrl, platformValues } = await preflightBothClusters(draft, print, clock)
+  return { plan: { ...draft, platformValues }, apiUrl }
+}
+
+/** A failure to configure cluster DNS is not fatal, because upstreams that do not use DNS still work. */
+export async function configureDnsOrExplain(
+  release: string,
+  tools: ClusterTools,
+  print: (line: string) => void,
+): Promise<void> {
+  const { notes } = await configureClusterDns(release, tools).catch((error: unknown) => ({
+    notes: [errorMessageOf(error), ...(error instanceof HanseError && error.hint ? [`hint: ${error.hint}`] : [])],
+  }))
+  for (const note of notes) print(`   ${tools.name}: ${note}`)
+}
+
+/** Waits until a workload of the release runs only ready pods of its newest template. @throws STEP_TIMEOUT */
+export async function waitForPods(
+  what: string,
+  workload: string,
+  tools: ClusterTools,
+  dependencies: InstallDependencies,
+): Promise<void> {
+  await waitFor(
+    what,
+    () => tools.kubectl(['rollout', 'status', workload, '--timeout=20s']),
+    dependencies,
+    ROLLOUT_TIMEOUT_SECONDS,
   )
-  const secondarySettings = await warnOfRejectedPodsDuring(joining, plan, dependencies)
-  print('7. Configuring DNS in both clusters to resolve mesh names such as api.virtual.dc2.consul')
-  for (const { tools } of [primary, secondary]) {
-    // A failure to configure cluster DNS is not fatal, because upstreams that do not use DNS still work.
-    const { notes } = await configureClusterDns(options.release, tools).catch((error: unknown) => ({
-      notes: [errorMessageOf(error), ...(error instanceof HanseError && error.hint ? [`hint: ${error.hint}`] : [])],
-    }))
-    for (const note of notes) print(`   ${tools.name}: ${note}`)
-  }
-  await verifyFederation(plan, [primarySettings, secondarySettings], dependencies)
-  print(`Federated: ${primary.datacenter} and ${secondary.datacenter}`)
 }
 
 /** Steps 2 to 6. @returns the secondary's settings */
@@ -96,6 +146,7 @@ async function joinSecondary(
   const { primary, secondary } = plan
   const { print } = dependencies
   const until = (what: string, check: () => Promise<void>) => waitFor(what, check, dependencies)
+  if (plan.present.primary !== undefined) await prepareInstalledPrimary(plan, inPrimary, dependencies)
   const secondarySettings = plan.invite
     ? await joinByInvitation(plan, inPrimary, dependencies)
     : await joinWithSecret(plan, inPrimary, apiUrl, dependencies)
@@ -115,7 +166,36 @@ async function joinSecondary(
   return secondarySettings
 }
 
-async function routeThroughGateways({ tools }: ClusterToFederate, dependencies: InstallDependencies): Promise<void> {
+/** An installed primary may have run on its own so far, or may have a member with the secondary's name. */
+async function prepareInstalledPrimary(
+  { primary, secondary, present, release, protectsMembers }: FederatePlan,
+  inPrimary: ClusterConnection,
+  dependencies: FederateDependencies,
+): Promise<void> {
+  const isNew = !isMember(present.secondary)
+  // After an interruption, the values already enable federation.
+  if (!isFederated(present.primary) || (protectsMembers && isNew)) {
+    // A server that has not restarted would issue an invitation to a federation without gateways.
+    dependencies.print('   Waiting until all servers run with the settings for federation')
+    const { name } = await inPrimary.settings()
+    await waitForPods("the primary's servers", `statefulset/${name}-server`, primary.tools, dependencies)
+  }
+  if (!protectsMembers || !isNew) return
+  const { datacenter, tools } = secondary
+  if (!(await waitFor('the list of members', () => readJoinMethod(datacenter, inPrimary), dependencies))) return
+  // The member may have been uninstalled from this cluster, with its data kept.
+  if (present.secondary === undefined && (await hasServerVolumeClaims(release, tools))) return
+  const evict = `hanse federation evict -context ${primary.tools.name} ${datacenter}`
+  const hint = `choose another name with -datacenter. If that member is gone for good, first run: ${evict}`
+  const problems = [`${tools.name}: the federation already has a member named "${datacenter}"\n  hint: ${hint}`]
+  throw kubernetesError('CLUSTERS_UNFIT', { problems })
+}
+
+/** Step 3. @throws STEP_TIMEOUT */
+export async function routeThroughGateways(
+  { tools }: ClusterToFederate,
+  dependencies: InstallDependencies,
+): Promise<void> {
   dependencies.print('3. Routing cross-datacenter traffic through the mesh gateways: ProxyDefaults "global"')
   await waitFor('ProxyDefaults to be accepted', () => applyProxyDefaults(tools), dependencies)
 }

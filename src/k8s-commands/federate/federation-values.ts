@@ -64,7 +64,8 @@ const listAt = (values: unknown, path: string): readonly unknown[] => {
   return Array.isArray(list) ? list : []
 }
 
-const isFederated = (present: HelmValues | undefined): boolean => isOn(present, 'global.federation.enabled')
+/** Whether a release's values set `global.federation.enabled`. */
+export const isFederated = (present: HelmValues | undefined): boolean => isOn(present, 'global.federation.enabled')
 
 /**
  * Values common to both clusters. `global.name` is set only for a new release: changing it on an existing release would
@@ -77,6 +78,15 @@ function baseOf(present: HelmValues | undefined, datacenter: string): HelmValues
     meshGateway: { enabled: true },
     global: { datacenter, tls: { enabled: true }, federation: { enabled: true } },
   })
+}
+
+/**
+ * Returns the Helm values of a new cluster on its own. It has every setting of a primary that cannot change under
+ * running pods, so that it can federate later.
+ */
+export function standaloneHelmValues(datacenter: string): HelmValues {
+  const withoutFederation = { meshGateway: undefined, global: { federation: undefined } }
+  return merged(primaryHelmValues(undefined, datacenter, true), withoutFederation)
 }
 
 /**
@@ -125,6 +135,10 @@ export function hasJoinedFederation(present: HelmValues | undefined): boolean {
   const own = String(at(present, 'global.datacenter') || 'dc1').toLowerCase()
   return isSecondary(present) || (isFederated(present) && primary !== undefined && primary !== own)
 }
+
+/** Whether a release was installed as a secondary, with an invitation or the federation secret. */
+export const isMember = (present: HelmValues | undefined): boolean =>
+  hasJoinedFederation(present) || invitationSecretRef(present) !== undefined
 
 const isFederationVolume = (volume: unknown): boolean =>
   isOn(volume, 'load') && listAt(volume, 'items').some((item) => at(item, 'key') === 'serverConfigJSON')
