@@ -28,6 +28,7 @@ import {
   prepareHarnessPrograms,
   ROUTED_FLAGS,
 } from './kube-clusters.mjs'
+import { provideRelease } from './kube-release.mjs'
 import { currentSlice, LONG_TESTS, shardOf } from './long-tests.mjs'
 import { endToEndTests } from './node-tests.mjs'
 import { ensurePackages } from './packages.mjs'
@@ -129,6 +130,7 @@ const SUITES = {
     programs: {
       chromium: 'chromium',
       dig: 'bind9-dnsutils',
+      'docker-registry': 'docker-registry',
       '/usr/lib/postgresql': 'postgresql',
       python3: 'python3',
       pip3: 'python3-pip',
@@ -280,6 +282,7 @@ async function runInUsualClusters(wanted) {
   }
   const { names, isHarness, end, ...failure } = await prepareClusters(options.contexts)
   stopAt(failure)
+  if (isHarness) stopAt(await provideRelease())
   const canHaveThree = options.contexts === undefined || names.length > 2
   const unavailable = [
     ...OF_ROUTED_CLUSTERS,

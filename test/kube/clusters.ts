@@ -10,8 +10,10 @@ import { fileURLToPath } from 'node:url'
 import { HANSE_VERSION } from '#base'
 import { eventually } from '../support/eventually.ts'
 
-/** The image built from this checkout, which is also the chart's default. */
+/** The image built from this checkout, which every node has. */
 export const IMAGE = `hanse:${HANSE_VERSION}`
+/** The default of the chart in the `hanse` command. In `test:kube`, nodes pull it (`scripts/kube-release.mjs`). */
+export const RELEASE_IMAGE = process.env.HANSE_RELEASE_IMAGE ?? IMAGE
 
 const CHECKOUT = fileURLToPath(new URL('../../', import.meta.url))
 /** Generous, because commands are slow on a busy machine. */
@@ -59,7 +61,7 @@ export class Clusters {
     if (contexts === undefined) throw new Error('HANSE_KUBE_CONTEXTS is not set: run "npm run test:kube"')
     this.#contexts = contexts
     this.names = contexts.map((_, at) => `dc${at + 1}`)
-    const path = `${join(CHECKOUT, 'dist', 'bin')}:${process.env.PATH}`
+    const path = `${process.env.HANSE_INSTALLED ?? join(CHECKOUT, 'dist', 'bin')}:${process.env.PATH}`
     this.#env = { ...process.env, PATH: path, HELM_CACHE_HOME: this.folder, KUBECONFIG: this.#kubeconfig(contexts) }
     symlinkSync(join(CHECKOUT, 'charts'), join(this.folder, 'charts'))
     if (!isReused) this.clean(this.names)
