@@ -71,6 +71,7 @@ async function measure(clusters: Clusters, datacenter: KubeDatacenter): Promise<
       's',
       injectedS - plainS,
       emptyS - plainS,
+      { ratioAtMost: 1.1 },
     ),
   ]
 }

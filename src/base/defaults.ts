@@ -204,6 +204,8 @@ export function resolveDefaults(generation = '') {
     separatesSlowStreams: since('0.6'),
     /** Envoy forwards HTTP as the client and the application wrote it, where applications may rely on its changes. */
     preservesHttp: since('0.6'),
+    /** A postStart hook waits for a pod's Envoy, which is a second faster than a startup probe. */
+    awaitsEnvoyInHook: since('0.6'),
   } as const
 }
 /** The options of a generation. */

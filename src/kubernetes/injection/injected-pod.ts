@@ -4,6 +4,7 @@
  * Envoy runs as a native sidecar (a restartable init container): it starts before the application, stops after it, and
  * does not prevent a Job from completing. The volume with the pod's ACL token is not mounted in application containers.
  */
+
 import { SIDECAR_PORTS } from '#base'
 import { POD_HOOK_KEY } from '#mesh'
 import { AnnotationReader, INJECTED_METADATA_KEYS, INJECTED_STATUS, MANAGED_BY_LABEL_VALUE } from './annotations.ts'
@@ -17,6 +18,7 @@ import { type ExposedPath, type PodMeshOptions, type PodService, servicesWithDed
 import { type Container, INIT_CONTAINER_NAME, type InjectablePod, isNativeSidecar } from './pods.ts'
 import { DEFAULT_SIDECAR_UIDS, type SidecarUids } from './proxy-user.ts'
 import { amountOf, type Resources } from './quantities.ts'
+import { buildSidecarPostStartHook } from './startup.ts'
 import { buildSidecarPreStopHook, extendedGracePeriod, planShutdown, withShutdownDelay } from './termination.ts'
 import { upstreamEnvVars } from './upstream-annotation.ts'
 
@@ -329,6 +331,7 @@ function sidecar(
     ...(options.hookKey ? [{ name: POD_HOOK_KEY.variable, value: options.hookKey }] : []),
     ...tracingVariables(pod, options.identity),
   ]
+  const postStart = buildSidecarPostStartHook(pod, index, settings)
   return {
     name: named('envoy-sidecar', service, options),
     image: envoyImage,
@@ -337,9 +340,11 @@ function sidecar(
     command: ['envoy', ...buildEnvoyArguments(flags, annotations)],
     ...(env.length > 0 && { env }),
     resources: resourcesOf(annotations, sidecarResources),
-    lifecycle: { preStop: buildSidecarPreStopHook(pod, index, settings, options.hookKey) },
-    // Application containers start only once Envoy has its configuration.
-    startupProbe: { ...probe, periodSeconds: 1, failureThreshold: 600 },
+    lifecycle: {
+      ...(postStart && { postStart }),
+      preStop: buildSidecarPreStopHook(pod, index, settings, options.hookKey),
+    },
+    ...(!postStart && { startupProbe: { ...probe, periodSeconds: 1, failureThreshold: 600 } }),
     readinessProbe: { ...probe, periodSeconds: 10 },
     securityContext: {
       ...{ runAsUser: users.proxy, runAsGroup: users.proxy, runAsNonRoot: true, readOnlyRootFilesystem: true },

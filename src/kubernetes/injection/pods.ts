@@ -64,6 +64,7 @@ export interface InjectablePod extends Pod {
     readonly securityContext?: { readonly runAsUser?: number }
     readonly imagePullSecrets?: readonly { readonly name?: string }[]
     readonly hostNetwork?: boolean
+    readonly hostIPC?: boolean
     readonly os?: { readonly name?: string }
     readonly nodeSelector?: Readonly<Record<string, string>>
     readonly affinity?: { readonly nodeAffinity?: NodeAffinity }
