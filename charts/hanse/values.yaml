@@ -47,8 +47,8 @@ global:
       limits:
         memory: 200Mi
   # Hanse image, used by servers, the controller, init containers and built-in gateways. Defaults to the image that was pushed with this
-  # chart, or else "hanse:<appVersion>". The exact value "hanse:0.1.0" also selects the default, because "helm upgrade --reuse-values"
-  # carries it over from earlier charts.
+  # chart, or else "hanse:<appVersion>". If unset, an upgrade stays in the running image's repository. The exact value "hanse:0.1.0"
+  # counts as unset, because "helm upgrade --reuse-values" carries it over from earlier charts.
   image: ""
   # Envoy image, used by sidecars and gateways.
   imageEnvoy: envoyproxy/envoy:v1.40.2

@@ -157,7 +157,7 @@ guard.hanse/rules: {{ include "hanse.serverRules" (set $facts "replicas" (int $f
 
 {{/* Errors for changes that an upgrade cannot make, as a JSON list. Empty if Helm has no cluster access, as with "helm template". */}}
 {{- define "hanse.upgradeErrors" -}}
-{{- $name := include "hanse.name" . -}}{{- $rules := list -}}{{- $errors := list -}}
+{{- $name := include "hanse.name" . -}}{{- $rules := list -}}{{- $errors := (include "hanse.imageChoice" . | fromJson).errors -}}
 {{- $config := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-controller-config" $name) -}}
 {{- /* If the name prefix changed, only the labels identify a release with external servers. */ -}}
 {{- if and .Release.IsUpgrade (not $config) -}}

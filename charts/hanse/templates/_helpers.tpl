@@ -21,13 +21,6 @@ release: {{ .Release.Name }}
 {{- define "consul.fullname" -}}{{- include "hanse.name" . -}}{{- end -}}
 {{- define "consul.chart" -}}consul-helm{{- end -}}
 
-{{/*
-The Hanse image. Two kinds of global.image are replaced with the current default: a Consul image, from values written for Consul's chart,
-and the default image of earlier charts, which "helm upgrade --reuse-values" carries over.
-*/}}
-{{- define "hanse.image" -}}
-{{- if or (not .Values.global.image) (eq (toString .Values.global.image) "hanse:0.1.0") (include "hanse.isConsulImage" .) -}}{{ index .Chart.Annotations "hanse/image" | default (printf "hanse:%s" .Chart.AppVersion) }}{{- else -}}{{- .Values.global.image -}}{{- end -}}
-{{- end -}}
 {{/* The Envoy image. If values written for Consul's chart name an unsupported version, the default version is used instead. */}}
 {{- define "hanse.envoyImage" -}}
 {{- $newest := "v1.40.2" -}}

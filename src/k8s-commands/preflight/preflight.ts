@@ -35,7 +35,13 @@ import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { injectedPodsSummary, RECREATE_PODS_HINT } from '../cluster/dependents.ts'
 import { checkExternalServers } from '../cluster/external-servers.ts'
 import { type Finding, ignoredValueFinding, lowMemoryFinding } from '../cluster/finding.ts'
-import { isReleaseInstalled, isSameRelease, owningHelmRelease, readHelmValues } from '../cluster/releases.ts'
+import {
+  isReleaseInstalled,
+  isSameRelease,
+  owningHelmRelease,
+  readHelmValues,
+  readReleaseSettings,
+} from '../cluster/releases.ts'
 import { listFederationMembers } from '../federate/federate-invitation.ts'
 import { merged } from '../federate/federation-values.ts'
 import { checkFieldConflicts, FORCE_CONFLICTS } from '../helm/field-conflicts.ts'
@@ -71,6 +77,7 @@ export interface RenderedChart {
 }
 
 const MIN_KUBERNETES_MINOR = 25
+const KUBE_VERSION_FLAG = `--kube-version=1.${MIN_KUBERNETES_MINOR}`
 const CONNECT_TIMEOUT_MS = 5_000
 
 const ok = (what: string, text: string): Finding => ({ level: 'ok', what, text })
@@ -97,13 +104,13 @@ export async function runPreflightChecks(
   offline: boolean,
 ): Promise<readonly Finding[]> {
   const options = await applyDefaultsFlag(given, tools, offline)
-  const rendered = await renderChart(options, tools)
+  // The check of the upgrade reports a failure of this query.
+  const isInstalled = !offline && (await isReleaseInstalled(options.release, tools).catch(() => false))
+  const rendered = await (isInstalled ? renderUpgrade : renderChart)(options, tools)
   if ('level' in rendered) return [rendered]
   const record = rendered.objects.find(
     ({ kind, metadata }) => kind === 'ConfigMap' && metadata.name === releaseRecordName(rendered.settings),
   )
-  // The check of the upgrade reports a failure of this query.
-  const isInstalled = !offline && (await isReleaseInstalled(options.release, tools).catch(() => false))
   const unset = !isInstalled && unsetDefaultsWarningIn(record)
   if (unset) warn?.(`Warning: ${unset}`)
   const findings: Finding[] = [
@@ -185,10 +192,7 @@ export async function renderChart(
 ): Promise<Finding | RenderedChart> {
   const { release, chart } = options
   const { args, input } = toHelmArgsAndStdin(options)
-  const capabilities = [
-    `--kube-version=1.${MIN_KUBERNETES_MINOR}`,
-    ...apiVersions.map((each) => `--api-versions=${each}`),
-  ]
+  const capabilities = [KUBE_VERSION_FLAG, ...apiVersions.map((each) => `--api-versions=${each}`)]
   try {
     const text = await tools.helm(['template', release, chart, ...capabilities, ...args], { input })
     return (
@@ -199,6 +203,24 @@ export async function renderChart(
     const message = errorMessageOf(error)
     return problem('values', CHART_ERROR_PATTERN.exec(message)?.[1] ?? message)
   }
+}
+
+/**
+ * Like `renderChart()`, but with the image that the chart chooses for the installed release. The image decides whether
+ * the servers restart, and whether a policy admits the pods.
+ */
+export async function renderUpgrade(options: PreflightOptions, tools: ClusterTools): Promise<Finding | RenderedChart> {
+  const rendered = await renderChart(options, tools)
+  if ('level' in rendered) return rendered
+  const { image } = rendered.settings.injection
+  const installed = await readReleaseSettings(options.release, tools).catch(() => undefined)
+  if (installed?.injection.image === image) return rendered
+  const { args, input } = toHelmArgsAndStdin(options)
+  // Unlike a dry run of "helm upgrade", this also works while the release is pending. checkUpgrade() reports a failure.
+  const lookUp = ['template', options.release, options.chart, '--dry-run=server', KUBE_VERSION_FLAG, ...args]
+  const chosen = renderedIn(await tools.helm(lookUp, { input }).catch(() => ''))?.settings.injection.image ?? image
+  if (chosen === image) return rendered
+  return renderChart({ ...options, set: [...(options.set ?? []), `global.image=${chosen}`] }, tools)
 }
 
 /** Converts values to Helm arguments and stdin. */
