@@ -41,6 +41,7 @@ export const OF_THE_HARNESS = kubeTests(
   'migration',
   'from-consul',
   'helm-versions',
+  'upgrade-command',
   'machines',
   'own-pki',
   'recovery',
@@ -68,6 +69,7 @@ export const OF_ONE_CLUSTER = kubeTests(
 export const OF_NO_CLUSTER = kubeTests(
   'admission',
   'helm-versions',
+  'upgrade-command',
   'rendering',
   'coredns',
   'catalog-sync',

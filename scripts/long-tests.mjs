@@ -32,7 +32,7 @@ export const LONG_TESTS = [
   ...inFolder(
     'kube',
     `admission autonomy changes declared-federation document egress external-servers gateways growth guards mesh migration mistakes neighbours own-pki protocols recovery security traffic trust
-    catalog-sync client-agents client-agents-external from-consul helm-versions join-in-use machines missing-objects platform-values trust-guide two-secondaries upgrade values variations`,
+    catalog-sync client-agents client-agents-external from-consul helm-versions join-in-use machines missing-objects platform-values trust-guide two-secondaries upgrade upgrade-command values variations`,
   ),
   ...inFolder('compat', 'accepted-entries all-pairs envoy-load-balancer join-in-use outbound-promotion'),
   ...inFolder(

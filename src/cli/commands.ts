@@ -350,6 +350,11 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Uninstalls a datacenter from a cluster and lists the resources that remain',
     load: () => import('./k8s/uninstall.ts'),
   },
+  'k8s upgrade': {
+    summary: 'Changes the Helm values or the version of an installation',
+    load: () => import('./k8s/upgrade.ts'),
+  },
+  'k8s values': { summary: 'Prints the Helm values for a new installation', load: () => import('./k8s/values.ts') },
   'k8s verify': { summary: 'Tests an installation with real pods and calls', load: () => import('./k8s/verify.ts') },
   'k8s verify-pod': {
     summary: 'Serves and makes the test calls in the pods of "hanse k8s verify"',

@@ -91,13 +91,14 @@ const WRITES = lines(`acl auth-method create, acl auth-method delete, acl auth-m
   federation follow-primary, federation grant, federation invite, federation join, federation leave,
   federation prepare-promotion, federation promote, federation secret, force-leave, intention block, intention create, intention delete,
   intention unblock, join,
-  k8s cleanup, k8s dns, k8s federate, k8s install, k8s restore, k8s uninstall, k8s verify, kv delete, kv import, kv put, leave, lock, login, logout,
+  k8s cleanup, k8s dns, k8s federate, k8s install, k8s restore, k8s uninstall, k8s upgrade, k8s verify, kv delete, kv import, kv put, leave, lock, login, logout,
   operator kubernetes remove, operator kubernetes wait,
   operator autopilot set-config, operator raft remove-peer, operator raft transfer-leader, reload, services deregister,
   services register, snapshot rebuild, snapshot restore, takeover`)
 const RUNS_UNTIL_STOPPED = lines(`agent, connect envoy, connect proxy, connect redirect-traffic, connect tunnel,
   k8s agent, k8s controller, k8s dns-proxy, k8s pod-init, k8s redirector, k8s verify-pod, k8s ui, monitor, up`)
-const ASKS_NO_AGENT = lines(`completion, example, federation import, k8s backup, k8s preflight, keygen, snapshot decode,
+const ASKS_NO_AGENT =
+  lines(`completion, example, federation import, k8s backup, k8s chart, k8s preflight, k8s values, keygen, snapshot decode,
   snapshot decrypt, snapshot inspect, snapshot keygen, tls ca create, tls cert create, troubleshoot ports,
   troubleshoot probe, troubleshoot proxy, troubleshoot upstreams, validate, version`)
 /** What these commands, or their `-context` flag, run in a server pod. Any other output would break the JSON. */

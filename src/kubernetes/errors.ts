@@ -170,6 +170,11 @@ export const kubernetesError = errorTable({
     status: 400,
     message: ({ problems }: { problems: readonly string[] }) => `Nothing was installed:\n${problems.join('\n')}`,
   },
+  UPGRADE_REFUSED: {
+    status: 400,
+    message: ({ reason }: { reason: string; advice: string }) => `Nothing was upgraded: ${reason}`,
+    hint: ({ advice }: { reason: string; advice: string }) => advice,
+  },
   VERIFY_FAILED: {
     status: 500,
     message: ({ clusters }: { clusters: number }) =>

@@ -72,7 +72,7 @@ export async function restoreCluster(options: RestoreOptions, dependencies: Inst
   print('3. Installing the chart')
   // A repeated run must not undo a later upgrade.
   if (await isDeployed(source, tools))
-    print('   The release is already installed. To change its values, use helm upgrade')
+    print('   The release is already installed. To change its values, use "hanse k8s upgrade"')
   else {
     await plan?.beforeInstall()
     await install(options, { release, chart }, source.values ?? {}, dependencies)

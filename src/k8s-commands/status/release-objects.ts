@@ -25,7 +25,8 @@ const UNCHECKED_ANNOTATION = 'hanse/unchecked-objects'
 const WHAT = 'objects of the release'
 const MAX_OBJECTS = 2_000
 const MAX_PATHS = 3
-const RESTORE_HINT = 'apply the release again: run helm upgrade with the same chart and values, or sync its manifests'
+const RESTORE_HINT =
+  'apply the release again: run "hanse k8s upgrade" with the installed version, or sync its manifests'
 
 const keyOf = ({ kind, metadata }: KubeObject): string => `${kind}/${metadata.name}`
 const NOT_READABLE = 'not checked: you may not read these objects'

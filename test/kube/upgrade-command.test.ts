@@ -1,0 +1,151 @@
+/**
+ * The image that `helm upgrade` chooses, and `hanse k8s upgrade`, `values` and `chart`, with real Helm on a bare API server.
+ */
+import assert from 'node:assert/strict'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { appendFileSync, cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, before, test } from 'node:test'
+import { HANSE_VERSION, NEWEST_DEFAULTS } from '#base'
+import { ClusterTools } from '#k8s-commands'
+import { BareApiServers } from './bare-api-servers.ts'
+
+const RELEASE_0_5_0 = 'e0f0cb121'
+const OURS = 'registry.example.com:5000/mesh/hanse'
+const OTHER = 'other.example.com/hanse'
+const DIGEST = `@sha256:${'0'.repeat(64)}`
+const folder = mkdtempSync(join(tmpdir(), 'hanse-upgrade-'))
+const servers = new BareApiServers()
+const tools = new ClusterTools({ context: 'dc1', namespace: 'consul', signal: new AbortController().signal })
+
+function hanse(line: string) {
+  const { status, stdout, stderr } = spawnSync('bin/hanse', ['k8s', ...line.split(' ')], { encoding: 'utf8' })
+  return { status, text: stdout + stderr }
+}
+
+const CHART = hanse('chart').text.trim()
+const EARLIER = join(folder, 'charts/hanse')
+
+/** Copies a chart as `npm run release -- --registry` would build it. */
+function pushed(chart: string, repository: string, version: string): string {
+  const copy = mkdtempSync(join(folder, 'chart-'))
+  cpSync(chart, copy, { recursive: true })
+  const file = join(copy, 'Chart.yaml')
+  writeFileSync(file, readFileSync(file, 'utf8').replace(/^appVersion: .*/m, `appVersion: ${version}`))
+  appendFileSync(file, `annotations: { hanse/image: "${repository}:${version}" }\n`)
+  return copy
+}
+
+const helm = (...args: string[]) => tools.helm(['upgrade', '--install', '--create-namespace', 'consul', ...args])
+const kubectl = (words: string) => tools.kubectl(words.split(' '))
+const imagesIn = (text: string) => [...new Set(text.match(/[\w.:/]*hanse[:@][\w.:@]+/g))]
+const running = async () => imagesIn(await kubectl('get statefulsets,deployments --output=jsonpath={..image}'))
+const values = async () => JSON.parse(await tools.helm(['get', 'values', 'consul', '--output=json']))
+const upgrade = (flags: string) => hanse(`upgrade -context dc1 ${flags}`)
+
+function assertExits(expected: number, { status, text }: ReturnType<typeof hanse>, pattern: RegExp): void {
+  assert.match(text, pattern)
+  assert.equal(status, expected, text)
+}
+
+before(async () => {
+  execFileSync('tar', ['-x', '-C', folder], { input: execFileSync('git', ['archive', RELEASE_0_5_0, 'charts/hanse']) })
+  await servers.start('dc1', 'privileged')
+})
+after(async () => {
+  await servers.stop()
+  rmSync(folder, { recursive: true })
+})
+
+test('the chart accepts the printed values, which have the newest generation unless one is pinned', async () => {
+  for (const generation of ['', '0.2']) {
+    const input = hanse(`values -defaults=${generation}`).text
+    assert.ok(input.includes(`defaults: "${generation || NEWEST_DEFAULTS}"`))
+    const manifest = await tools.helm(['template', 'consul', CHART, '--values=-'], { input })
+    assert.equal(/"allowAuditMode": ?true/.test(manifest.replaceAll('\\', '')), generation === '')
+  }
+  assertExits(1, hanse('values -defaults 9'), /"9"/)
+})
+
+test('upgrade installs nothing, and takes no values from a pipe', () => {
+  assertExits(1, upgrade('-timeout 0s'), /there is no release "consul"/)
+  assertExits(1, upgrade('-values -'), /not in a regular file/)
+})
+
+test('no copy of the chart moves a release of 0.5.0 to another registry', async () => {
+  const consulValues = '--set=global.name=consul,global.defaults=0.5,global.image=hashicorp/consul:1.21.0'
+  await helm(pushed(EARLIER, OURS, '0.5.0'), consulValues)
+  const other = pushed(CHART, OTHER, HANSE_VERSION)
+  await assert.rejects(helm(other, '--reuse-values'), /release runs ".*mesh\/hanse:0\.5\.0".*Set global\.image/)
+  await helm(CHART, '--reuse-values')
+  assert.deepEqual(await running(), [`${OURS}:${HANSE_VERSION}`])
+  await kubectl('delete configmap consul-controller-config')
+  await helm(other, '--reset-values', '--set=global.name=consul,global.defaults=0.5')
+  assert.deepEqual(await running(), [`${OURS}:${HANSE_VERSION}`])
+  assert.match(hanse('preflight -context dc1 -defaults 0.5').text, /^ok +upgrade: .*not restart/m)
+  await tools.helm(['rollback', 'consul', '1'])
+  assert.deepEqual(await running(), [`${OURS}:0.5.0`])
+  assertExits(0, upgrade('-dry-run'), new RegExp(`The image is ${OURS}:${HANSE_VERSION}\nNothing was changed`))
+})
+
+test('a digest is never replaced by a guess', async () => {
+  await helm(EARLIER, '--reuse-values', `--set=global.image=${OURS}${DIGEST}`)
+  await assert.rejects(helm(CHART, '--reuse-values', '--set=global.image='), /cannot choose an image/)
+  assertExits(1, upgrade('-timeout 0s'), /-set global\.image=/)
+})
+
+test("upgrade keeps the values and the generation, and moves a pinned image's tag", async () => {
+  await helm(EARLIER, '--reuse-values', `--set=global.image=${OTHER}:0.5.0`)
+  assertExits(1, upgrade('-set global.datacenter=dc9'), /PROBLEM .*cannot change global\.datacenter/)
+  // No pod starts without nodes.
+  assertExits(1, upgrade('-set terminatingGateways.enabled=true -timeout 1s'), /Timed out .* the rollout of/)
+  const global = { name: 'consul', defaults: '0.5', image: `${OTHER}:${HANSE_VERSION}` }
+  assert.deepEqual(await values(), { global, terminatingGateways: { enabled: true } })
+  assert.deepEqual(await running(), [global.image])
+})
+
+test('upgrade resumes after Helm was killed, and ends when the pods are ready', async () => {
+  const secrets = JSON.parse(await kubectl('get secrets --selector=owner=helm,status=deployed --output=json'))
+  const [{ metadata, data, type }] = secrets.items
+  const gzip = (flag: string, input: Buffer | string) => execFileSync('gzip', [flag], { input, maxBuffer: 2 ** 26 })
+  const record = JSON.parse(String(gzip('-d', Buffer.from(atob(data.release), 'base64'))))
+  record.version++
+  record.info.status = 'pending-upgrade'
+  record.config.global.logLevel = 'debug'
+  const labels = { ...metadata.labels, status: record.info.status, version: String(record.version) }
+  const pending = {
+    ...{ apiVersion: 'v1', kind: 'Secret', type },
+    metadata: { name: `sh.helm.release.v1.consul.v${record.version}`, labels },
+    stringData: { release: gzip('-c', JSON.stringify(record)).toString('base64') },
+  }
+  await tools.kubectl(['create', '--filename=-'], { input: JSON.stringify(pending) })
+  assertExits(0, upgrade(`-defaults ${NEWEST_DEFAULTS} -timeout 0s`), /pending-upgrade[\s\S]*Applied release/)
+  const { logLevel, defaults } = (await values()).global
+  assert.deepEqual([logLevel, defaults], ['debug', NEWEST_DEFAULTS])
+
+  for (const { kind, metadata, spec } of JSON.parse(await kubectl('get statefulsets,deployments -o json')).items) {
+    const counts = ['replicas', 'updatedReplicas', 'readyReplicas', 'availableReplicas']
+    const status = { observedGeneration: 99, ...Object.fromEntries(counts.map((name) => [name, spec.replicas])) }
+    await kubectl(`patch ${kind}/${metadata.name} --subresource=status --type=merge -p ${JSON.stringify({ status })}`)
+  }
+  assertExits(0, upgrade('-timeout 30s'), /StatefulSet "consul-server" is rolled out\nUpgraded/)
+})
+
+test('upgrade refuses to downgrade', async () => {
+  await helm(pushed(CHART, OTHER, '0.10.0'), '--reuse-values')
+  assertExits(1, upgrade('-timeout 0s'), /has Hanse 0\.10\.0, and this command would downgrade/)
+})
+
+test('a release with external servers keeps its registry, and a bare image stays bare', async () => {
+  const east = new ClusterTools({ context: 'dc1', namespace: 'east', signal: tools.signal })
+  const external =
+    'externalServers.enabled=true,externalServers.hosts={servers.example.com},externalServers.clusterName=east'
+  const set = `--set=${external},server.enabled=false,controller.enabled=false,connectInject.enabled=false,global.defaults=0.5`
+  const apply = (...args: string[]) => east.helm(['upgrade', '--install', '--create-namespace', 'east', set, ...args])
+  const next = async (chart: string) => imagesIn(await apply(chart, '--dry-run=server'))
+  await apply(pushed(EARLIER, OURS, '0.5.0'))
+  assert.deepEqual(await next(CHART), [`${OURS}:${HANSE_VERSION}`])
+  await apply(EARLIER)
+  assert.deepEqual(await next(CHART), [`hanse:${HANSE_VERSION}`])
+})
