@@ -47,7 +47,7 @@ async function secondsUntilReady(datacenter: KubeDatacenter, isInjected: boolean
 }
 
 async function measure(clusters: Clusters, datacenter: KubeDatacenter): Promise<readonly BenchResult[]> {
-  clusters.sh(`helm install consul ./charts/hanse --kube-context dc1 --create-namespace --namespace consul --wait \\
+  clusters.sh(`helm install consul "$(hanse k8s chart)" --kube-context dc1 --create-namespace --namespace consul --wait \\
     --set-string global.defaults=${NEWEST_DEFAULTS} --set global.name=consul,server.replicas=1,connectInject.enabled=true`)
   reportDefaults(NEWEST_DEFAULTS)
   deploy(clusters, 'dc1', NAME)

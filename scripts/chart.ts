@@ -201,7 +201,8 @@ This chart installs one Hanse datacenter in a Kubernetes cluster: the servers, t
 Consul's Helm chart. Start with the [quick start](../../docs/get-started/quick-start.md), or [federate clusters with Helm](../../docs/guides/federate.md).
 
 \`\`\`sh
-helm install consul ./charts/hanse --create-namespace --namespace consul --values values.yaml
+hanse k8s values > values.yaml
+helm install consul "$(hanse k8s chart)" --create-namespace --namespace consul --values values.yaml
 \`\`\`
 
 ## Values

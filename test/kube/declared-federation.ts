@@ -55,7 +55,7 @@ export async function removeFederation(clusters: Clusters): Promise<void> {
     clusters.shAsync(`set -e
       kubectl delete pods,deployments --all --grace-period 1 --context ${name} --namespace hello
       hanse k8s uninstall -context ${name} -delete-data
-      helm template consul ./charts/hanse --namespace consul --kube-version 1.30 --values federation.yaml --values ${name}.yaml |
+      helm template consul "$(hanse k8s chart)" --namespace consul --kube-version 1.30 --values federation.yaml --values ${name}.yaml |
         kubectl delete --context ${name} --ignore-not-found --filename -`)
   await Promise.all(clusters.names.map(remove))
 }

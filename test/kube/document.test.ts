@@ -69,6 +69,13 @@ function command(beginning: string): string {
   return found
 }
 
+/** The upgrade page's command, which is a prefix of other pages' commands. */
+function upgradeWithoutChanges(): string {
+  const found = commandOf(readGuide('docs/upgrading.md'), 'hanse k8s upgrade').command
+  unused.delete(found)
+  return found
+}
+
 /** Writes the only YAML block that matches `line`, and marks it as used. */
 function write(name: string, line: RegExp, change: (text: string) => string = (text) => text): void {
   const found = document.files.filter((file) => line.test(file))
@@ -94,7 +101,7 @@ async function timed(t: TestContext, what: string, run: () => unknown): Promise<
 
 test('the image has the tag that the chart installs', () => {
   // The suite has already built the image with this tag.
-  assert.ok(clusters.sh('helm template consul ./charts/hanse').includes(`image: "${IMAGE}"`))
+  assert.ok(clusters.sh('helm template consul "$(hanse k8s chart)"').includes(`image: "${IMAGE}"`))
   // test/registry installs the package.
   assert.equal(command('npm install --global'), `npm install --global ./${IMAGE.replace(':', '-')}.tgz`)
 })
@@ -221,7 +228,7 @@ test('the primary is installed by hand, and reuses the data of an earlier instal
   write('proxydefaults.yaml', /^kind: ProxyDefaults$/m)
   assert.doesNotMatch(clusters.sh(command('hanse k8s preflight -context dc1')), /PROBLEM/)
   const install = async () => {
-    clusters.sh(command('helm install consul ./charts/hanse --kube-context dc1'))
+    clusters.sh(command('helm install consul "$(hanse k8s chart)" --kube-context dc1'))
     await clusters.until('the API takes objects', command('kubectl apply --context dc1 --namespace consul'))
     const synced = (text: string) => /^global +True /m.test(text)
     await clusters.until('ProxyDefaults is synced', command('kubectl get proxydefaults'), synced)
@@ -261,7 +268,7 @@ test('the secondary is installed by hand, and each reads the other', async (t) =
   )
   assert.doesNotMatch(clusters.sh(command('hanse k8s preflight -context dc2')), /PROBLEM/)
   await timed(t, 'the secondary, until each reads the other', async () => {
-    clusters.sh(command('helm install consul ./charts/hanse --kube-context dc2'))
+    clusters.sh(command('helm install consul "$(hanse k8s chart)" --kube-context dc2'))
     for (const read of ['dc1', 'dc2'].map((context) => command(`hanse catalog services -context ${context}`))) {
       await clusters.until('one reads the other', read, (text) => /^mesh-gateway$/m.test(text))
     }
@@ -272,7 +279,7 @@ test('the secondary is installed by hand, and each reads the other', async (t) =
   await clusters.until('all servers are alive', members, alive)
   // Neither command changes anything that was installed.
   clusters.sh(command('kubectl get secret consul-federation --output'))
-  clusters.sh(command('helm upgrade consul'))
+  clusters.sh(upgradeWithoutChanges())
   await clusters.until('all servers are alive', members, alive)
 })
 
@@ -294,7 +301,7 @@ test('ingress and terminating gateways carry traffic into and out of the mesh', 
   clusters.sh('kubectl apply --context dc2 --filename api.yaml')
   clusters.sh('kubectl apply --context dc1 --filename frontend.yaml')
   await timed(t, 'gateways are added, and answer', async () => {
-    clusters.sh(command('helm upgrade --reuse-values --values'))
+    clusters.sh(command('hanse k8s upgrade -context dc1 -values'))
     clusters.sh(command('kubectl apply --context dc1 --filename ingress.yaml'))
     clusters.sh(command('kubectl apply --context dc1 --filename legacy.yaml'))
     await clusters.until('a call gets in', command('curl http://$(kubectl get service'), isFromApi)
@@ -313,7 +320,7 @@ test('a Gateway and an HTTPRoute expose a service', async (t) => {
   write('edge.yaml', /^kind: Gateway$/m)
   installGatewayApi(clusters, 'dc1')
   await timed(t, 'a Gateway answers', async () => {
-    clusters.sh(command('helm upgrade --reuse-values --set'))
+    clusters.sh(command('hanse k8s upgrade -context dc1 -set connectInject.apiGateway'))
     clusters.sh(command('kubectl apply --context dc1 --filename edge.yaml'))
     await clusters.until('a call gets in', command('curl http://$(kubectl get gateway'), isFromApi)
   })

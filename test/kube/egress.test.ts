@@ -75,8 +75,7 @@ before(
     const one = { replicas: 1 }
     const global = { name: 'consul', defaults: NEWEST_DEFAULTS }
     dc1.apply({ global, server: one, controller: one, terminatingGateways: { defaults: one } })
-    clusters.sh(command('helm upgrade'))
-    clusters.sh(dc1.kubectl('rollout status deployment/consul-terminating-gateway'))
+    clusters.sh(command('hanse k8s upgrade'))
     shop = new Namespace(clusters, 'dc1', 'shop')
     blog = new Namespace(clusters, 'dc1', 'blog')
     for (const namespace of [shop, blog]) {

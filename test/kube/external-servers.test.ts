@@ -29,7 +29,7 @@ const guide = {
   install: page.commands('hanse k8s preflight'),
   uninstall: page.next('sh', 'hanse k8s uninstall'),
   list: page.next('sh', 'hanse operator kubernetes list'),
-  expose: page.next('sh', 'helm upgrade'),
+  expose: page.next('sh', 'hanse k8s upgrade'),
 }
 assert.deepEqual(page.rest, [])
 
@@ -244,7 +244,7 @@ test('a machine resolves a Service that both clusters sync, and a pod calls an E
       name,
       `kubectl create namespace shop; kubectl apply --filename web.yaml
       kubectl run web --namespace shop --labels app=web --image busybox:1.36 -- sh -c 'trap exit TERM; httpd -f -p 8080 & wait'
-      helm upgrade consul ./charts/hanse --namespace consul --values east.yaml --values sync.yaml --wait
+      helm upgrade consul "$(hanse k8s chart)" --namespace consul --values east.yaml --values sync.yaml --wait
       kubectl wait pod/web --namespace shop --for condition=Ready --timeout 2m`,
     )
     const address = run(name, "kubectl get pod web --namespace shop --output jsonpath='{.status.podIP}'")

@@ -24,7 +24,7 @@ const kubectl = (command: string) => clusters.sh(dc1.kubectl(command))
 /** Returns a command that prints the manifests, hooks included. */
 function manifests(change = {}, release = 'consul'): string {
   clusters.write('values.json', merged(VALUES, change))
-  return `helm template ${release} ./charts/hanse --kube-version 1.30 --namespace consul --values values.json`
+  return `helm template ${release} "$(hanse k8s chart)" --kube-version 1.30 --namespace consul --values values.json`
 }
 
 /** Applies the manifests, and returns all that kubectl prints. */

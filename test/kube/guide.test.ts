@@ -31,7 +31,7 @@ function table(text: string): readonly Readonly<Record<string, string>>[] {
 }
 
 const install = (values: string) =>
-  `helm install consul ./charts/hanse --create-namespace --namespace consul --values ${values}`
+  `helm install consul "$(hanse k8s chart)" --create-namespace --namespace consul --values ${values}`
 
 test("the primary installs with the guide's values, and syncs its ProxyDefaults", async () => {
   clusters.sh('kubectl config use-context dc1')

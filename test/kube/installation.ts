@@ -91,7 +91,7 @@ export class Installation {
     const file = `${this.release}-${this.context}.json`
     this.#clusters.write(file, values)
     const flags = `--kube-context ${this.context} --namespace ${this.namespace} --create-namespace --values ${file}`
-    return this.#clusters.sh(`helm upgrade --install ${this.release} ./charts/hanse ${flags}`)
+    return this.#clusters.sh(`helm upgrade --install ${this.release} "$(hanse k8s chart)" ${flags}`)
   }
 
   /** Builds a kubectl command for the release's namespace, for use with `sh` and `until`. */

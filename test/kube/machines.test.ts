@@ -98,7 +98,7 @@ test(
   async () => {
     const address = podAddress()
     const upgrade =
-      'helm upgrade consul ./charts/hanse -n consul --reset-then-reuse-values --set server.ports.serflan.port=9301'
+      'helm upgrade consul "$(hanse k8s chart)" -n consul --reset-then-reuse-values --set server.ports.serflan.port=9301'
     assert.throws(() => clusters.sh(upgrade), /cannot change the servers' host ports in place/)
     clusters.sh(`set -e; ${dc1.kubectl('delete statefulset consul-server --cascade=orphan')}; ${upgrade}
     ${dc1.kubectl('rollout status statefulset/consul-server')}`)

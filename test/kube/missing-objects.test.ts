@@ -154,7 +154,7 @@ before(async () => {
   clusters.write('values.json', VALUES)
   const { gitVersion } = JSON.parse(await sh(`${RELEASE} get --raw /version`))
   const flags = `--namespace consul --values values.json --no-hooks --kube-version ${gitVersion}`
-  const text = await sh(`helm template consul ./charts/hanse ${flags}`)
+  const text = await sh(`helm template consul "$(hanse k8s chart)" ${flags}`)
   clusters.write('release.yaml', text)
   objects = parseAllDocuments(text).flatMap((document) => document.toJS() ?? [])
   await sh(`set -e; ${RELEASE} create namespace consul; ${RELEASE} apply --filename release.yaml

@@ -16,7 +16,7 @@ let dc2: Installation
 
 /** Renders the chart's manifests, for kubectl to apply or delete. */
 function manifests({ context }: Installation): string {
-  return `helm template consul ./charts/hanse --kube-version 1.30 --namespace consul --values ${context}.json`
+  return `helm template consul "$(hanse k8s chart)" --kube-version 1.30 --namespace consul --values ${context}.json`
 }
 
 function apply(installation: Installation, values: object): void {

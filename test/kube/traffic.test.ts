@@ -21,7 +21,7 @@ function upgrade(values: object): string {
   const flags = '--namespace consul --reuse-values --values upgrade.json --wait'
   return clusters.names
     .slice(0, 2)
-    .map((name) => `helm upgrade consul ./charts/hanse --kube-context ${name} ${flags}`)
+    .map((name) => `helm upgrade consul "$(hanse k8s chart)" --kube-context ${name} ${flags}`)
     .join(' && ')
 }
 

@@ -110,7 +110,7 @@ test('a secondary is converted without a failed call, and loses its auth method 
   assert.match(clusters.sh(methods), /auth-method-dc2/)
   await withoutFailedCalls(clusters, t, async () => {
     run(/^hanse federation invite -context dc1/)
-    run(/^helm upgrade .*invitation/)
+    run(/^hanse k8s upgrade .*invitation/)
     rolledOut(dc2)
     await untilMembers('dc2 is converted', /^dc2 +secondary +invitation \(converted\)/m)
     await clusters.until('the auth method is gone', methods, (text) => !/auth-method-dc2/.test(text))
@@ -195,7 +195,7 @@ test('both CAs come from cert-manager, which renews them without a restart or a 
   await withoutFailedCalls(clusters, t, async () => {
     run(/cas\.yaml$/)
     clusters.sh(dc1.kubectl('wait --for=condition=Ready certificates --all --timeout 120s'))
-    run(/^helm upgrade .*meshCA/)
+    run(/^hanse k8s upgrade .*meshCA/)
     rolledOut(dc1)
     await untilInUse()
     const [container, first] = [server(), activeServerCA()]

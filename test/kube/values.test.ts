@@ -168,7 +168,7 @@ interface Rendered {
 /** Renders the chart, and returns the object with this kind and name. */
 function objectOf<T>(kind: string, name: string, values: object): T {
   clusters.write('values.json', values)
-  const text = clusters.sh('helm template consul ./charts/hanse --kube-version 1.30 --values values.json')
+  const text = clusters.sh('helm template consul "$(hanse k8s chart)" --kube-version 1.30 --values values.json')
   const objects: readonly (Rendered & T)[] = parseAllDocuments(text).map((document) => document.toJS())
   const found = objects.find((each) => each?.kind === kind && each.metadata.name === name)
   assert.ok(found, `the chart makes no ${kind} "${name}"`)
@@ -231,13 +231,13 @@ test('one value exposes sidecar metrics to Prometheus, and a second exposes serv
 test("an upgrade with --reuse-values from the earlier release renders the same objects as today's defaults", () => {
   unpackRelease('dcb3d7b', clusters.folder)
   // Helm takes all defaults from the chart that was installed before.
-  cpSync(join(clusters.folder, 'charts/hanse'), join(clusters.folder, 'reused'), { recursive: true, dereference: true })
+  cpSync(clusters.sh('hanse k8s chart').trim(), join(clusters.folder, 'reused'), { recursive: true, dereference: true })
   copyFileSync(join(clusters.folder, 'dcb3d7b/charts/hanse/values.yaml'), join(clusters.folder, 'reused/values.yaml'))
   const exposed = { server: { exposeService: { enabled: true, type: 'NodePort' } } }
   const gateways = { ingressGateways: { enabled: true }, terminatingGateways: { enabled: true } }
   for (const values of [gateways, primaryValues(exposed), secondary]) {
     clusters.write('values.json', values)
-    const [reused, today] = ['./reused', './charts/hanse'].map((chart) =>
+    const [reused, today] = ['./reused', '"$(hanse k8s chart)"'].map((chart) =>
       clusters.sh(`helm template consul ${chart} --values values.json`),
     )
     assert.equal(reused, today)
@@ -267,7 +267,7 @@ test('an upgrade from an earlier release keeps its objects, adds no workload, an
     const before = fixedOf('./dcb3d7b/charts/hanse')
     assert.ok(before.some(({ kind }) => kind === 'StatefulSet'))
     const mayBeNew = /^(ConfigMap|CustomResourceDefinition|(Cluster)?Role(Binding)?|ValidatingWebhookConfiguration)$/
-    const after = fixedOf('./charts/hanse').filter(
+    const after = fixedOf('"$(hanse k8s chart)"').filter(
       ({ kind, name }) => !mayBeNew.test(kind) || before.some((each) => each.kind === kind && each.name === name),
     )
     assert.deepEqual(after, before)

@@ -56,7 +56,7 @@ export function assertAllPassed(output: string): void {
 export function setValues(clusters: Clusters, { from, values = {} }: Pick<VerifyFinding, 'from' | 'values'>): void {
   const flags = Object.entries(values).map(([path, value]) => `--set ${path}=${value}`)
   clusters.sh(
-    `helm upgrade consul ./charts/hanse --kube-context ${from} --namespace consul --reuse-values ${flags.join(' ')}`,
+    `helm upgrade consul "$(hanse k8s chart)" --kube-context ${from} --namespace consul --reuse-values ${flags.join(' ')}`,
   )
 }
 

@@ -134,7 +134,7 @@ const upgrade: Step = ({ clusters, pods }) => {
   }
   for (const context of CONTEXTS) {
     const flags = `--kube-context ${context} --namespace consul --reuse-values --set global.image=${tag}`
-    clusters.sh(`helm upgrade consul ./charts/hanse ${flags}`)
+    clusters.sh(`helm upgrade consul "$(hanse k8s chart)" ${flags}`)
   }
 }
 
