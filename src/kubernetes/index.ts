@@ -40,6 +40,7 @@ export {
 export { LEASE_DURATION_SECONDS } from './controller/leader.ts'
 export { currentTermOf } from './controller/lease-terms.ts'
 export { reservedServiceNames } from './controller/pod-release.ts'
+export { ACLS_BOOTSTRAPPED_ANNOTATION } from './controller/readiness.ts'
 export {
   ignoredValuesIn,
   lowMemoryLimitsIn,

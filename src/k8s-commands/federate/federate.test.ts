@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { type Clock, errorMessageOf, ManualClock, NEWEST_DEFAULTS, systemClock, systemRandom } from '#base'
+import { FEDERATION_STATUS_RESOURCE } from '#client'
 import { renderFederationSecret } from '#federation'
 import { kubernetesError } from '#kubernetes'
 import type { ToolRunOptions } from '../cluster/cluster-tools.ts'
@@ -94,7 +95,7 @@ class Cluster extends FakeTools {
     if (args.includes('-dry-run')) return this.ownData
     if (args.includes('-keep')) this.merges.push(`${args.join(' ')} ${input}`)
     if (verb === 'apply') this.applied.push(String(input))
-    if (name === 'consul-bootstrap-acl-token') return JSON.stringify({ data: { token: btoa('token') } })
+    if (name?.endsWith('-acl-token')) return JSON.stringify({ data: { token: btoa('token') } })
     const standard = { name: 'disk', annotations: { 'storageclass.kubernetes.io/is-default-class': 'true' } }
     const answers: Readonly<Record<string, string>> = {
       'config view': 'https://api.invalid',
@@ -685,4 +686,34 @@ test("install refuses a name or an order of contexts that would take a datacente
   const [hub, namesake] = [Object.assign(named('dc1', primary), { members: [INVITED] }), named('dc2')]
   await assert.rejects(installed([hub, namesake]), /already has a member named "dc2"/)
   assert.deepEqual([hub.commands, namesake.given('--install')], [[], undefined])
+})
+
+test('a member is invited again only if its servers report that they have never joined, and it does not respond', async () => {
+  const rerun = async (status: object | Error, respondsAfter: number) => {
+    let attempts = 0
+    class Primary extends Cluster {
+      protected override respond(request: FakeRequest): unknown {
+        const isSilent = request.query['dc'] === 'dc2' && this.commands.length === 0 && attempts++ < respondsAfter
+        return isSilent ? Promise.reject(new Error('no path to datacenter')) : super.respond(request)
+      }
+    }
+    class Member extends Cluster {
+      protected override respond(request: FakeRequest): unknown {
+        if (request.path !== FEDERATION_STATUS_RESOURCE.path) return super.respond(request)
+        return status instanceof Error ? Promise.reject(status) : status
+      }
+    }
+    const primary = Object.assign(new Primary('{}'), { members: [INVITED] })
+    const member = new Member(JSON.stringify({ global: { federation: { invitation: { secretName: 'own' } } } }))
+    member.claims = 'persistentvolumeclaim/data'
+    member.next = { ...PROTECTED, datacenter: 'dc2', invitation: { secretName: 'own' } }
+    member.running = member.next
+    const output = await federated(primary, member)
+    return [/have lost their data/.test(output), primary.commands.length, member.applied.length]
+  }
+  const empty = { PrimaryDatacenter: 'pending-invitation', Problems: [{ Code: 'INVITATION_EXPIRED' }] }
+  assert.deepEqual(await rerun(empty, 1), [true, 1, 1])
+  assert.deepEqual(await rerun(empty, 0), [false, 0, 0])
+  assert.deepEqual(await rerun({ ...empty, Problems: [] }, 1), [false, 0, 0])
+  assert.deepEqual(await rerun(new Error('No cluster leader'), 1), [false, 0, 0])
 })

@@ -10,6 +10,7 @@ import { parseFederationSecret, renderFederationSecret } from '#federation'
 import { type ControllerSettings, kubernetesError, secretNames } from '#kubernetes'
 import { type ClusterConnection, withClusterConnection } from '../cluster/cluster-connection.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import { hasLostMemberData } from '../cluster/lost-data.ts'
 import { readHelmValues } from '../cluster/releases.ts'
 import { configureClusterDns } from '../dns/cluster-dns.ts'
 import { type InstallDependencies, install, makeNamespace, waitFor } from '../helm/install.ts'
@@ -21,7 +22,7 @@ import {
   storeInvitation,
 } from './federate-invitation.ts'
 import { type FederateDependencies, waitForLoadBalancer } from './federate-load-balancer.ts'
-import { mergeOwnData, readPendingMerge } from './federate-merge.ts'
+import { type InstalledRelease, mergeOwnData, readPendingMerge } from './federate-merge.ts'
 import { explainOneWayLink } from './federate-one-way.ts'
 import {
   buildInvitationJoinOptions,
@@ -278,17 +279,20 @@ async function joinByInvitation(
   const present = await readHelmValues(release, secondary.tools)
   const joining = buildInvitationJoinOptions(datacenter, settings, present)
   const hasJoined = async () => (await readJoinMethod(datacenter, inPrimary)) === 'invitation'
-  if (
+  const invite = async () => {
+    const create = () => createInvitationInPrimary(datacenter, configWrite, inPrimary, options.outboundOnly)
+    const invitation = await waitFor('an invitation', create, dependencies, INVITE_TIMEOUT_SECONDS)
+    await storeInvitation(invitation, joining.invitation, secondary.tools)
+  }
+  const seemsJoined =
     (await waitFor('the list of members', hasJoined, dependencies)) &&
     (await hasServerVolumeClaims(release, secondary.tools))
-  ) {
+  if (seemsJoined) {
     print(`4. "${datacenter}" has already joined, and needs no invitation`)
     if (configWrite.length > 0) print(await setConfigWritePrefixes(datacenter, configWrite, inPrimary))
   } else {
     print(`4. Inviting "${datacenter}", and storing the invitation in ${secondary.tools.name}`)
-    const create = () => createInvitationInPrimary(datacenter, configWrite, inPrimary, options.outboundOnly)
-    const invitation = await waitFor('an invitation', create, dependencies, INVITE_TIMEOUT_SECONDS)
-    await storeInvitation(invitation, joining.invitation, secondary.tools)
+    await invite()
   }
   print(`5. Installing "${datacenter}" in ${secondary.tools.name}; its servers redeem the invitation`)
   const values = plannedSecondaryValues(options, invitedSecondaryHelmValues(present, joining), settings, present)
@@ -298,8 +302,13 @@ async function joinByInvitation(
     if (!(await hasJoined())) throw new Error('the datacenter has not redeemed the invitation yet')
   }
   await waitFor(`"${datacenter}" to join`, assertJoined, dependencies)
-  if (present === undefined) return installed
   const inSecondary = { settings: installed, tools: secondary.tools }
+  if (seemsJoined && (await needsToRejoin(options, inPrimary, inSecondary, dependencies))) {
+    print(
+      `   The servers of "${datacenter}" have lost their data. Inviting them again; they read the invitation within two minutes`,
+    )
+    await invite()
+  } else if (present === undefined) return installed
   // The secondary notices its own data only once it has reached the primary.
   const findOwnData = async () => {
     const found = await readPendingMerge(inSecondary)
@@ -318,6 +327,34 @@ async function joinByInvitation(
       { primary: inPrimary, secondary: inSecondary, keepData, wallMs, print },
     )
   return installed
+}
+
+/**
+ * Waits until a member shows whether it works or has lost its data. Redeeming a new invitation revokes the member's
+ * certificate and credential, so neither silence nor an error counts as lost data.
+ */
+function needsToRejoin(
+  plan: FederatePlan,
+  inPrimary: ClusterConnection,
+  secondary: InstalledRelease,
+  dependencies: InstallDependencies,
+): Promise<boolean> {
+  const datacenter = plan.secondary.datacenter.toLowerCase()
+  const observe = async (inSecondary: ClusterConnection) => {
+    try {
+      await assertListsServices(inPrimary, datacenter)
+      return false
+    } catch (error) {
+      if (await hasLostMemberData(inSecondary, { isListedByPrimary: true }).catch(() => false)) return true
+      if (await readPendingMerge(secondary)) return false
+      throw error
+    }
+  }
+  return withClusterConnection(
+    secondary.tools,
+    { release: secondary.settings, access: 'management-token' },
+    (inSecondary) => waitFor(`"${datacenter}" to reach the primary`, () => observe(inSecondary), dependencies),
+  ).catch(explainOneWayLink(plan))
 }
 
 async function applyProxyDefaults(tools: ClusterTools): Promise<void> {
