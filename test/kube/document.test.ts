@@ -7,7 +7,7 @@ import { after, before, type TestContext, test } from 'node:test'
 import { seconds } from '../support/eventually.ts'
 import { LONG } from '../support/long.ts'
 import { deploy } from './applications.ts'
-import { Clusters, IMAGE } from './clusters.ts'
+import { Clusters, IMAGE, RELEASE_IMAGE } from './clusters.ts'
 import { installGatewayApi, removeGatewayApi } from './gateway-api.ts'
 import { commandOf, type Guide, readGuide } from './guide.ts'
 import { Installation } from './installation.ts'
@@ -101,7 +101,7 @@ async function timed(t: TestContext, what: string, run: () => unknown): Promise<
 
 test('the image has the tag that the chart installs', () => {
   // The suite has already built the image with this tag.
-  assert.ok(clusters.sh('helm template consul "$(hanse k8s chart)"').includes(`image: "${IMAGE}"`))
+  assert.ok(clusters.sh('helm template consul "$(hanse k8s chart)"').includes(`image: "${RELEASE_IMAGE}"`))
   // test/registry installs the package.
   assert.equal(command('npm install --global'), `npm install --global ./${IMAGE.replace(':', '-')}.tgz`)
 })

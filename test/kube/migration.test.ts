@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { dirname } from 'node:path'
 import { after, before, test } from 'node:test'
 import { unpackRelease } from '../releases/released.ts'
-import { Clusters } from './clusters.ts'
+import { Clusters, RELEASE_IMAGE } from './clusters.ts'
 import { readGuide } from './guide.ts'
 import { Installation } from './installation.ts'
 import { Namespace, resultsDuring } from './unchanged-applications.ts'
@@ -78,7 +78,9 @@ const services = (context: string): Promise<string> =>
   clusters.until('the catalog is read', new Installation(clusters, context).consulAsManager('catalog services'))
 
 test('pods injected by 1fa59881 keep working during and after the upgrade', async () => {
-  assertNoCallFails(`hanse k8s federate -primary-context dc1 -secondary-context dc2 ${VALUES}`)
+  // The chart does not move the earlier release's local image to a registry by itself.
+  const image = `-set global.image=${RELEASE_IMAGE}`
+  assertNoCallFails(`hanse k8s federate -primary-context dc1 -secondary-context dc2 ${VALUES} ${image}`)
   assert.match(shop.sh("get pods --output jsonpath='{..initContainers[*].image}'"), /hanse:0\.1\.0/)
   await shop.expectCalls('deployment/web', { 'http://orders': 'shop:8080', 'http://orders:9090': 'shop:9090' })
 })

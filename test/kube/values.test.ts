@@ -9,7 +9,7 @@ import { after, before, test } from 'node:test'
 import { parseAllDocuments } from 'yaml'
 import { parseHostPort } from '#base'
 import { unpackRelease } from '../releases/released.ts'
-import { Clusters, IMAGE } from './clusters.ts'
+import { Clusters, RELEASE_IMAGE } from './clusters.ts'
 import { merged, primaryValues, secondaryValues } from './installation.ts'
 
 const API_URL = 'https://192.0.2.1:6443'
@@ -186,7 +186,7 @@ test("values for Consul's chart have the same meaning here, except that Consul i
   const { spec } = objectOf<Workload>('StatefulSet', 'consul-server', OF_CONSUL)
   assert.equal(spec.replicas, 1)
   const [container] = spec.template.spec.containers
-  assert.equal(container?.image, IMAGE)
+  assert.equal(container?.image, RELEASE_IMAGE)
   assert.deepEqual(container?.resources, { requests: { memory: '300Mi' } })
   assert.match(JSON.stringify(spec.template.spec.affinity), /"app":"consul","release":"consul"/)
   const { data } = objectOf<{ data: Record<string, string> }>('ConfigMap', 'consul-controller-config', OF_CONSUL)
