@@ -3,8 +3,9 @@
  */
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { parse } from 'yaml'
-import { NEWEST_DEFAULTS, resolveDefaults } from '#base'
+import { parse, stringify } from 'yaml'
+import { NEWEST_DEFAULTS } from '#base'
+import { type HelmValues, isHelmValues } from '#kubernetes'
 import type { Command } from '../command.ts'
 import { BUNDLED_CHART_PATH } from '../k8s-flags.ts'
 
@@ -20,6 +21,13 @@ async function describeChart(): Promise<string> {
 # Image: ${image}, which is that chart's default`
 }
 
+function withoutEmptySections(values: HelmValues): HelmValues | undefined {
+  const entries = Object.entries(values)
+    .map(([key, value]) => [key, isHelmValues(value) ? withoutEmptySections(value) : value])
+    .filter(([, value]) => value !== undefined)
+  return entries.length === 0 ? undefined : Object.fromEntries(entries)
+}
+
 export const command: Command = {
   name: 'k8s values',
   help: `Prints a values file for a new installation with Helm, Argo CD or Flux. Its comments say where the chart and the image are.
@@ -31,21 +39,12 @@ For an installed release, use "hanse k8s upgrade", which keeps its generation.`,
   },
   async run({ flags, print }) {
     const generation = flags.string('defaults') || NEWEST_DEFAULTS
-    // The chart rejects both features without qualified names.
-    const { qualifiedNames } = resolveDefaults(generation)
+    const { newInstallationValues } = await import('#k8s-commands')
+    const values = withoutEmptySections(newInstallationValues('dc1', generation))
     print(`${await describeChart()}
-global:
-  name: consul
-  # Must be unique in a federation, and cannot be changed later.
-  datacenter: dc1
-  # Upgrades keep this generation. See docs/reference/compatibility.md#generations-of-defaults
-  defaults: "${generation}"`)
-    if (qualifiedNames) {
-      print(`connectInject:
-  # Let running applications join the mesh step by step. See docs/guides/adopt.md
-  allowAuditMode: true
-  allowPortExceptions: true`)
-    }
+# global.datacenter must be unique in a federation, and cannot be changed later.
+# Upgrades keep global.defaults: see docs/reference/compatibility.md#generations-of-defaults`)
+    print(stringify(values).trimEnd())
     return 0
   },
 }

@@ -75,6 +75,10 @@ export async function installClusters(
   )
 }
 
+/** The values with which a single new cluster is installed, without those for its platform. @throws DEFAULTS_UNKNOWN */
+export const newInstallationValues = (datacenter: string, generation: string): HelmValues =>
+  merged(withGeneration(standaloneHelmValues(datacenter), generation, undefined), adoptionValuesFor(generation, {}))
+
 /** The chart rejects these values unless pods have a fixed identity. */
 function adoptionValuesFor(generation: string, given: HelmValues): HelmValues {
   const hasFixedIdentity =

@@ -37,7 +37,10 @@ const ROLLOUT_POLL_SECONDS = 20
 
 const refused = (reason: string, advice: string) => kubernetesError('UPGRADE_REFUSED', { reason, advice })
 
-/** @throws UPGRADE_REFUSED, DEFAULTS_UNKNOWN, STEP_TIMEOUT, TOOL_FAILED, TOOL_MISSING */
+/**
+ * Checks the upgrade, applies the chart on top of the release's values, and waits for the pods.
+ * @throws UPGRADE_REFUSED, DEFAULTS_UNKNOWN, STEP_TIMEOUT, TOOL_FAILED, TOOL_MISSING
+ */
 export async function upgradeRelease(
   options: UpgradeOptions,
   dependencies: InstallDependencies & { readonly report: (findings: readonly Finding[]) => void },
