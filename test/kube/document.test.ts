@@ -107,12 +107,12 @@ test('the image has the tag that the chart installs', () => {
 })
 
 test('two clusters are federated by one command, which resumes after an interruption', async (t) => {
-  const federate = command('hanse k8s federate')
+  const federate = command('hanse k8s install')
   const steps = (output: string) => output.match(/^\d\./gm)?.length
   // Interrupts the command while Helm installs the secondary.
   const broken = `exec 3< <(exec ${federate}); pid=$!
     while read -ru 3 line; do case $line in 5.*) kill $pid;; esac; done; wait $pid`
-  await timed(t, 'hanse k8s federate, broken off at the secondary', () =>
+  await timed(t, 'hanse k8s install, broken off at the secondary', () =>
     assert.throws(() => clusters.sh(broken), new RegExp(`ended with ${STATUS_INTERRUPTED}`)),
   )
   await timed(t, 'once more, to its end', () => assert.equal(steps(clusters.sh(federate)), 8))

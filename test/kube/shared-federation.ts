@@ -5,7 +5,7 @@
 import type { Clusters } from './clusters.ts'
 import { commandOf, readGuide } from './guide.ts'
 
-const QUICK_START = commandOf(readGuide('docs/get-started/quick-start.md'), 'hanse k8s federate').command
+const QUICK_START = commandOf(readGuide('docs/get-started/quick-start.md'), 'hanse k8s install').command
 export const FEDERATE = `${QUICK_START} -set server.replicas=1 -set meshGateway.replicas=1`
 
 const NAMESPACE = 'consul'

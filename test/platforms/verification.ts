@@ -1,5 +1,5 @@
 /**
- * Runs `hanse k8s federate` and `verify` on a pair of clusters, and applies the remedies that they print.
+ * Runs `hanse k8s install` and `verify` on a pair of clusters, and applies the remedies that they print.
  */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'

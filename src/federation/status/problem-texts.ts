@@ -366,7 +366,7 @@ export function diagnoseDialFailure(
 /** Adds the advice for a secondary that has connected to the primary, but that the primary has never reached. */
 export function withOneWayHint(problem: FederationProblem, secondary: string): FederationProblem {
   if (!['DATACENTER_SILENT', 'GATEWAY_UNREACHABLE', 'GATEWAY_WRONG'].includes(problem.Code)) return problem
-  const Hint = `"${secondary}" has sent its gateways' addresses, but this server has not reached it since it started. If "${secondary}" accepts no inbound connections, make it outbound-only, as "hanse k8s federate -outbound-only" does: see docs/guides/outbound-only.md. If it does, ${problem.Hint}`
+  const Hint = `"${secondary}" has sent its gateways' addresses, but this server has not reached it since it started. If "${secondary}" accepts no inbound connections, make it outbound-only, as "hanse k8s install -outbound-only" does: see docs/guides/outbound-only.md. If it does, ${problem.Hint}`
   return { ...problem, Hint }
 }
 

@@ -30,7 +30,7 @@ export function kubernetesHintOf(problem: FederationStatus['Problems'][number]):
   if (Remedy.some(({ Args }) => Args.includes('-invitation-file')))
     return `${Hint}. Instead of the last command, a cluster can get the invitation in its Secret: see docs/guides/federate.md`
   if (Code === 'OWN_DATA' && Remedy.some(({ Args }) => Args.includes('-invited')))
-    return 'run "hanse k8s federate" again: it prints the data, the value of -keep-data that merges it, and the command that discards it'
+    return 'run "hanse k8s install" or "hanse k8s federate" again: it prints the data, the value of -keep-data that merges it, and the command that discards it'
   if (['CA_ENDS', 'CA_EXPIRED'].includes(Code) && Certificate === 'local CA') return LOCAL_CA_HINT
   if (Code === 'CERTIFICATE_ENDS' && ['server', 'https', 'grpc'].includes(Certificate))
     return 'the controller renews this certificate unless you supply it, so check its log. If the CA expires too, run: hanse federation rotate local-ca'
