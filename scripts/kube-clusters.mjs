@@ -68,6 +68,7 @@ export const OF_ONE_CLUSTER = kubeTests(
 /** Tests that need no cluster. They use the CPU time that the other tests leave while they wait for pods. */
 export const OF_NO_CLUSTER = kubeTests(
   'admission',
+  'credential-plugins',
   'helm-versions',
   'upgrade-command',
   'rendering',

@@ -61,14 +61,19 @@ export class ClusterConnection {
     })
     const transport = options.direct ?? { address: 'http://localhost', connect: () => this.#route.connect() }
     const { token } = options
+    const givenToken = async (given: string) => {
+      // This may prompt for a Kubernetes login, which must not count against the first request's timeout.
+      if (!options.direct) await this.settings()
+      return given
+    }
     this.clientOptions = {
       ...transport,
-      tokenSource: token === undefined ? tokenSource : new TokenSource(async () => token),
+      tokenSource: token === undefined ? tokenSource : new TokenSource(() => givenToken(token)),
     }
     this.client = new HttpClient({ ...this.clientOptions, signal: tools.signal })
   }
 
-  /** @throws RELEASE_UNKNOWN, TOOL_FAILED, TOOL_MISSING */
+  /** @throws CLUSTER_ACCESS_DENIED, RELEASE_UNKNOWN, TOOL_FAILED, TOOL_MISSING */
   settings(): Promise<ControllerSettings> {
     const release = this.#release
     if (typeof release === 'object') return Promise.resolve(release)

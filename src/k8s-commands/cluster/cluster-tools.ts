@@ -3,11 +3,11 @@
  *
  * Secrets are passed through stdin and stdout, never through arguments or files.
  */
-import { spawn } from 'node:child_process'
-import { environment } from '#base'
 import { kubernetesError } from '#kubernetes'
 import { pagedListUrls, readPagedList } from './paged-lists.ts'
 import { openPodTunnel, type PodTunnel, type TunnelTarget } from './pod-tunnel.ts'
+import { authenticatedSpawner, spawnTool, type ToolSpawner } from './shared-credential.ts'
+import { superviseProcess } from './tool-process.ts'
 
 /**
  * Timeout for one kubectl or helm command. Long enough for `helm install` to render a chart, and for a slow API server.
@@ -17,6 +17,8 @@ const MAX_OUTPUT_BYTES = 64 * 1024 * 1024
 /** Commands read many things at once, and each kubectl process takes about 50 MiB. */
 const MAX_CONCURRENT_READS = 3
 const READ_VERBS = ['get', 'logs', 'auth']
+/** These need no login. */
+const LOCAL_HELM_VERBS = ['version', 'show', 'pull', 'template']
 
 /** kubectl's error for a kind without a CRD. It prints the second for a URL, or if its cache has a deleted CRD. */
 export const KIND_NOT_SERVED = /doesn't have a resource type|could not find the requested resource/
@@ -72,10 +74,14 @@ export class ClusterTools {
   async kubectl(args: readonly string[], options?: ToolRunOptions): Promise<string> {
     const words = [...args]
     if (args[1] === '--raw') {
-      this.#rawPrefix ??= this.#readRawPrefix()
+      this.#rawPrefix ??= this.#readRawPrefix().catch((error: unknown) => {
+        this.#rawPrefix = undefined
+        throw error
+      })
       words[2] = `${await this.#rawPrefix}${args[2]}`
     }
-    const run = () => this.#run('kubectl', [...this.flags, ...words], options)
+    const run = async () =>
+      this.#run(args[0] === 'config' ? spawnTool : await this.#spawner(), 'kubectl', [...this.flags, ...words], options)
     return READ_VERBS.includes(args[0] ?? '') ? this.#inTurn(run) : run()
   }
 
@@ -86,10 +92,12 @@ export class ClusterTools {
   async #readRawPrefix(): Promise<string> {
     const view = ['config', 'view', '--minify', '--output', 'jsonpath={.clusters[0].cluster.server}']
     // In a pod, kubectl needs no kubeconfig.
-    const server = await this.#run('kubectl', [...this.flags, ...view]).catch(() => '')
+    const server = await this.#run(spawnTool, 'kubectl', [...this.flags, ...view]).catch(() => '')
     const path = URL.parse(server.trim())?.pathname.replace(/\/$/, '')
     if (!path) return ''
-    const [, minor] = /v1\.(\d+)\./.exec(await this.#run('kubectl', ['version', '--client'])) ?? []
+    // The kubectl of Google's SDK selects its version by the context's cluster.
+    const version = await this.#run(await this.#spawner(), 'kubectl', [...this.flags, 'version', '--client'])
+    const [, minor] = /v1\.(\d+)\./.exec(version) ?? []
     return Number(minor) < 34 ? path : ''
   }
 
@@ -109,9 +117,11 @@ export class ClusterTools {
    * Runs helm in the namespace and returns its stdout.
    * @throws TOOL_FAILED, TOOL_MISSING
    */
-  helm(args: readonly string[], options?: ToolRunOptions): Promise<string> {
+  async helm(args: readonly string[], options?: ToolRunOptions): Promise<string> {
     const context = this.context === undefined ? [] : ['--kube-context', this.context]
-    return this.#run('helm', [...args, ...context, '--namespace', this.namespace], options)
+    const usesCluster = args.some((arg) => arg === '--validate' || arg === '--dry-run=server')
+    const spawner = LOCAL_HELM_VERBS.includes(args[0] ?? '') && !usesCluster ? spawnTool : await this.#spawner()
+    return this.#run(spawner, 'helm', [...args, ...context, '--namespace', this.namespace], options)
   }
 
   /**
@@ -138,21 +148,30 @@ export class ClusterTools {
   /**
    * Starts a kubectl process that carries connections to the servers. The signal does not end it, so that an interrupted
    * command can still log out.
-   * @throws TUNNEL_FAILED, TOOL_MISSING
+   * @throws TUNNEL_FAILED, TOOL_FAILED, TOOL_MISSING
    */
-  openTunnel(target: TunnelTarget): Promise<PodTunnel> {
-    return openPodTunnel(this.flags, target)
+  async openTunnel(target: TunnelTarget): Promise<PodTunnel> {
+    return openPodTunnel(this.flags, target, await this.#spawner())
+  }
+
+  /** Logs in first, so that the time that a person takes does not count against a tool's timeout. */
+  #spawner(): Promise<ToolSpawner> {
+    const kubectl = (args: readonly string[]) => this.#run(spawnTool, 'kubectl', [...this.flags, ...args])
+    return authenticatedSpawner(this.context, this.signal, kubectl)
   }
 
   #run(
+    spawner: ToolSpawner,
     program: string,
     args: readonly string[],
     { input = '', onOutput, onErrorOutput, timeoutMs = TIMEOUT_MS }: ToolRunOptions = {},
   ): Promise<string> {
+    if (this.signal.aborted) return Promise.reject(this.signal.reason)
     const { promise, resolve, reject } = Promise.withResolvers<string>()
     const timeout = AbortSignal.timeout(timeoutMs)
     const signal = AbortSignal.any([this.signal, timeout])
-    const child = spawn(program, [...args], { signal, env: environment(), stdio: ['pipe', 'pipe', 'pipe'] })
+    const child = spawner(program, args)
+    superviseProcess(child, signal)
     const output: Buffer[] = []
     const errors: Buffer[] = []
     const bytes = { stdout: 0, stderr: 0 }
@@ -182,10 +201,12 @@ export class ClusterTools {
         const reason = `the output exceeds the limit of ${MAX_OUTPUT_BYTES} bytes`
         return reject(kubernetesError('TOOL_FAILED', { program, command, reason }))
       }
-      if (code === 0) return resolve(Buffer.concat(output).toString('utf8'))
+      if (code === 0 && child.stdout.readableEnded) return resolve(Buffer.concat(output).toString('utf8'))
       if (this.signal.aborted) return reject(this.signal.reason)
-      const stderr = Buffer.concat(errors).toString('utf8').trim() || `exited with ${code ?? killed}`
-      const reason = timeout.aborted ? `timed out after ${timeoutMs / 1_000} s` : stderr
+      const stderr = Buffer.concat(errors).toString('utf8').trim()
+      const reason = timeout.aborted
+        ? `timed out after ${timeoutMs / 1_000} s${stderr && `: ${stderr}`}`
+        : stderr || `exited with ${code ?? killed}`
       reject(kubernetesError('TOOL_FAILED', { program, command, reason }))
     })
     return promise

@@ -104,7 +104,7 @@ test("a raw request keeps the path of the server's URL, also with a kubectl that
   })
   process.env.PATH = directory
   const requested = (server: string, version: string) => {
-    const cases = `*config*) printf ${server} ;; version*) echo Client Version: ${version} ;; *) printf "$5" ;;`
+    const cases = `*config*) printf ${server} ;; *'mesh version'*) echo Client Version: ${version} ;; *) printf "$5" ;;`
     writeFileSync(join(directory, 'kubectl'), `#!/bin/sh\ncase "$*" in ${cases} esac\n`, { mode: 0o755 })
     const tools = new ClusterTools({ context: undefined, namespace: 'mesh', signal: context.signal })
     return tools.kubectl(['get', '--raw', '/api'])

@@ -1,13 +1,15 @@
 /**
  * Carries HTTP connections to the servers through the user's kubectl: with `port-forward`, or over the streams of `exec`.
  */
-import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
+import type { ChildProcessWithoutNullStreams } from 'node:child_process'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { createInterface } from 'node:readline'
 import { Duplex } from 'node:stream'
-import { environment, errorCodeOf, errorMessageOf, SECOND_MS } from '#base'
+import { errorCodeOf, errorMessageOf, SECOND_MS } from '#base'
 import { kubernetesError } from '#kubernetes'
+import { spawnTool, type ToolSpawner } from './shared-credential.ts'
+import { superviseProcess } from './tool-process.ts'
 
 const START_TIMEOUT_MS = 60 * SECOND_MS
 const MAX_ERROR_CHARACTERS = 2_000
@@ -31,8 +33,11 @@ interface Kubectl {
   step<T>(promise: Promise<T>): Promise<T>
 }
 
-function startKubectl(args: readonly string[], pod: string): Kubectl {
-  const child = spawn('kubectl', args, { env: environment() })
+type KubectlStarter = (args: readonly string[]) => Kubectl
+
+function startKubectl(spawner: ToolSpawner, args: readonly string[], pod: string): Kubectl {
+  const child = spawner('kubectl', args)
+  superviseProcess(child)
   // kubectl would otherwise outlive a command that crashes or is interrupted twice.
   const kill = () => child.kill()
   process.once('exit', kill)
@@ -61,7 +66,7 @@ function startKubectl(args: readonly string[], pod: string): Kubectl {
     async step<T>(promise: Promise<T>) {
       const { promise: ended, reject } = Promise.withResolvers<never>()
       const timer = setTimeout(() => {
-        end(failed(`kubectl did not respond within ${START_TIMEOUT_MS / SECOND_MS} s`))
+        end(failed(`kubectl did not respond within ${START_TIMEOUT_MS / SECOND_MS} s${errors && `: ${errors.trim()}`}`))
         child.kill()
       }, START_TIMEOUT_MS)
       if (exit) reject(exit)
@@ -80,8 +85,8 @@ function startKubectl(args: readonly string[], pod: string): Kubectl {
 
 const isRunning = ({ child }: Kubectl): boolean => child.exitCode === null && child.signalCode === null && !child.killed
 
-async function forwardPort(flags: readonly string[], pod: string, port: number, isTls: boolean): Promise<PodTunnel> {
-  const kubectl = startKubectl([...flags, 'port-forward', '--address', '127.0.0.1', `pod/${pod}`, `:${port}`], pod)
+async function forwardPort(start: KubectlStarter, pod: string, port: number, isTls: boolean): Promise<PodTunnel> {
+  const kubectl = start(['port-forward', '--address', '127.0.0.1', `pod/${pod}`, `:${port}`])
   const listening = Promise.withResolvers<number>()
   const accepted: (() => void)[] = []
   createInterface({ input: kubectl.child.stdout }).on('line', (line) => {
@@ -142,11 +147,8 @@ require('http2').createServer().on('stream', (stream) => {
 /** The relay shares the container's memory limit. */
 const RELAY_COMMAND = ['node', '--max-semi-space-size=1', '--use-system-ca', '--eval', RELAY_SCRIPT]
 
-async function relayOverExec(flags: readonly string[], pod: string, container: string): Promise<PodTunnel> {
-  const kubectl = startKubectl(
-    [...flags, 'exec', '--stdin', pod, '--container', container, '--', ...RELAY_COMMAND],
-    pod,
-  )
+async function relayOverExec(start: KubectlStarter, pod: string, container: string): Promise<PodTunnel> {
+  const kubectl = start(['exec', '--stdin', pod, '--container', container, '--', ...RELAY_COMMAND])
   const { stdin, stdout } = kubectl.child
   // It passes on neither an error nor the end of the output, because Node.js fails an assertion if a session writes after
   // those. HTTP/2's flow control limits what it buffers.
@@ -183,7 +185,9 @@ async function relayOverExec(flags: readonly string[], pod: string, container: s
  * @param flags - select the cluster and namespace
  * @throws TUNNEL_FAILED, TOOL_MISSING
  */
-export const openPodTunnel = (flags: readonly string[], target: TunnelTarget): Promise<PodTunnel> =>
-  target.kind === 'exec'
-    ? relayOverExec(flags, target.pod, target.container)
-    : forwardPort(flags, target.pod, target.port, target.isTls)
+export function openPodTunnel(flags: readonly string[], target: TunnelTarget, spawner = spawnTool): Promise<PodTunnel> {
+  const start: KubectlStarter = (args) => startKubectl(spawner, [...flags, ...args], target.pod)
+  return target.kind === 'exec'
+    ? relayOverExec(start, target.pod, target.container)
+    : forwardPort(start, target.pod, target.port, target.isTls)
+}
