@@ -133,7 +133,19 @@ test('a role finds its release beside one that it may not read', async () => {
   assert.equal(await user.token(), 'consul-access-viewer')
   await assert.rejects(listReleaseSettings(user), /forbidden/)
   names = ['other']
-  await assert.rejects(user.token(), /forbidden/)
+  await assert.rejects(user.token(), /none of the roles/)
+})
+
+test('a user without any right is told which binding to ask for, and not about ConfigMaps', async () => {
+  const user = new User([])
+  user.kubectl = () => Promise.reject(failed('configmaps is forbidden: User "ann@example.com" cannot list resource'))
+  const hint = /clusterrolebinding consul-viewer-ann-example-com --clusterrole consul-viewer --user=ann@example.com"/
+  await assert.rejects(user.token(), { message: /none of the roles of a release in namespace "consul"$/, hint })
+  const status = await user.status()
+  assert.match(status, hint)
+  assert.doesNotMatch(status, /configmaps|reachable/)
+  await assert.rejects(new User([]).token(), { hint: /--clusterrole consul-viewer / })
+  await assert.rejects(new User(['viewer']).token({ access: 'operator' }), { hint: /--clusterrole consul-operator / })
 })
 
 test('exec replaces a port-forward that does not start, and the error names the way that is not forbidden', async () => {

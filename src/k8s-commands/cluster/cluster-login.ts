@@ -1,7 +1,7 @@
 /**
  * Gets a command's ACL token: by logging in with the user's Kubernetes role, or from the Secret with the management token.
  */
-import { ACCESS_ROLES, type AccessRole, errorMessageOf, SECOND_MS } from '#base'
+import { ACCESS_ROLES, type AccessRole, errorMessageOf, type HanseError, SECOND_MS } from '#base'
 import { clientError, type HttpClient, logIn } from '#client'
 import { ACCEPTS_LOCAL_LOGIN_META_KEY } from '#codec'
 import {
@@ -36,6 +36,25 @@ export interface ClusterLoginOptions {
   readonly access?: Exclude<ClusterAccess, 'anonymous'> | undefined
   /** Receives the reason why a user with a role has got the management token instead. */
   readonly warn?: ((line: string) => void) | undefined
+}
+
+/** @param denial - an error of the API server, which names the user */
+function bindingAdvice(clusterRole: string, denial?: unknown): string {
+  // Only a name that needs no quoting in a shell.
+  const [, user = 'USER'] = /User "([\w@.:/#+=-]{1,256})"/.exec(errorMessageOf(denial ?? '')) ?? []
+  const binding = `${clusterRole}-${user.replace(/\W+/g, '-')}`
+  const command = `kubectl create clusterrolebinding ${binding} --clusterrole ${clusterRole} --user=${user}`
+  return `ask an administrator of the cluster for a binding, such as "${command}": see ${GUIDE}`
+}
+
+/**
+ * The error for a user who may not read a release's settings, which every role may. It omits the API server's message,
+ * which suggests granting a right that the roles withhold.
+ */
+export function noRoleError({ name, namespace }: ClusterTools, denial: unknown): HanseError {
+  const reason = `you have none of the roles of a release in namespace "${namespace}"`
+  const hint = `${bindingAdvice('consul-viewer', denial)}. The role's name starts with the release's global.name. If you have a binding, check its user or group, and the release's namespace`
+  return kubernetesError('CLUSTER_ACCESS_DENIED', { cluster: name, reason, hint }, denial)
 }
 
 /** Asks the API server, because a denied token request would appear in its audit log. */
@@ -92,7 +111,8 @@ export async function obtainClusterToken(
   const noRoles = () => denied('the release has no roles', `set global.acls.accessRoles=true: see ${GUIDE}`)
   if (access !== undefined && access !== 'management-token') {
     if (!accessRoles) throw noRoles()
-    if (!(await holdsRole(access, settings, tools))) throw denied(`you do not have the ${access} role`)
+    if (!(await holdsRole(access, settings, tools)))
+      throw denied(`you do not have the ${access} role`, bindingAdvice(`${settings.name}-${access}`))
     return logInAs(access, settings, tools, client)
   }
   if (!acls.manage && !(hasExternalServers(settings) && acls.bootstrapToken.secretName !== ''))
@@ -116,7 +136,9 @@ export async function obtainClusterToken(
     tools.signal.throwIfAborted()
     if (role !== undefined) throw denied(errorMessageOf(failure), `see ${GUIDE}#when-the-login-fails`, failure)
     if (!isForbidden(error)) throw error
-    throw accessRoles ? denied(`you have none of the roles ${settings.name}-${ACCESS_ROLES.join(', -')}`) : noRoles()
+    if (!accessRoles) throw noRoles()
+    const roles = `${settings.name}-${ACCESS_ROLES.join(', -')}`
+    throw denied(`you have none of the roles ${roles}`, bindingAdvice(`${settings.name}-viewer`, error))
   })
   if (role !== undefined) warn?.(`WARNING: using the management token instead of your role: ${errorMessageOf(failure)}`)
   return management

@@ -13,6 +13,7 @@ import {
   kubernetesError,
   parseConfigMapSettings,
 } from '#kubernetes'
+import { noRoleError } from './cluster-login.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { ALL_NAMESPACES_ARGS, isForbidden, listObjects, listObjectsIfAllowed } from './mesh-pods.ts'
 
@@ -53,13 +54,15 @@ export async function listReleaseSettings(
  * Returns the controller settings of one Helm release in the namespace of `tools`.
  *
  * @param release - Helm release name; may be undefined if the namespace has only one
- * @throws RELEASE_UNKNOWN, TOOL_FAILED, TOOL_MISSING
+ * @throws CLUSTER_ACCESS_DENIED, RELEASE_UNKNOWN, TOOL_FAILED, TOOL_MISSING
  */
 export async function readReleaseSettings(
   release: string | undefined,
   tools: ClusterTools,
 ): Promise<ControllerSettings> {
-  const installed = await listReleaseSettings(tools, 'here')
+  const installed = await listReleaseSettings(tools, 'here').catch((error: unknown) => {
+    throw isForbidden(error) ? noRoleError(tools, error) : error
+  })
   const [settings, ...more] = installed.filter((each) => release === undefined || each.release === release)
   if (settings !== undefined && more.length === 0) return settings
   const names = installed.map((each) => each.release)

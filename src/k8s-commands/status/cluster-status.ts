@@ -33,10 +33,11 @@ import {
 import { checkFailedCreates } from '../admission/failed-creates.ts'
 import { type ClusterConnection, withClusterConnection } from '../cluster/cluster-connection.ts'
 import type { ClusterLoginOptions } from '../cluster/cluster-login.ts'
+import { noRoleError } from '../cluster/cluster-login.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { hasLeader } from '../cluster/controller-progress.ts'
 import { type Finding, failureFinding, ignoredValueFinding, isDenied, lowMemoryFinding } from '../cluster/finding.ts'
-import { listObjects } from '../cluster/mesh-pods.ts'
+import { isForbidden, listObjects } from '../cluster/mesh-pods.ts'
 import { listReleaseSettings } from '../cluster/releases.ts'
 import { nameResources, staysLocal, unpublishedConditionOf } from '../cluster/unsynced-resources.ts'
 import { additionalDnsDomains, diagnoseDnsForwarding, readDnsForwardingTarget } from '../dns/cluster-dns.ts'
@@ -98,8 +99,11 @@ export async function checkClusterStatus(
     installed = await listReleaseSettings(tools, 'here')
   } catch (error) {
     // Stop here: all other checks need the Kubernetes API too.
-    const hint = 'check that the Kubernetes API server is running and reachable from here: run kubectl cluster-info'
-    return [{ level: 'problem', what: `cluster of ${tools.name}`, text: errorMessageOf(error), hint }]
+    const denial = isForbidden(error) ? noRoleError(tools, error) : undefined
+    const hint =
+      denial?.hint ??
+      'check that you are logged in, and that the Kubernetes API server is running and reachable from here: run kubectl cluster-info'
+    return [{ level: 'problem', what: `cluster of ${tools.name}`, text: errorMessageOf(denial ?? error), hint }]
   }
   const [settings, ...more] = installed.filter((each) => release === undefined || each.release === release)
   if (settings === undefined || more.length > 0) {
