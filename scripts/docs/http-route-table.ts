@@ -619,7 +619,10 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
     'GET /ui': ['Redirects to `/ui/`.', 'none'],
     'GET /ui/:path': ["Serves the web UI's files.", 'none'],
     'GET /robots.txt': ['Asks crawlers not to index the server.', 'none'],
-    'POST /v1/internal/acl/authorize': ["Reports which of the listed permissions the request's token has.", 'none'],
+    'POST /v1/internal/acl/authorize': [
+      "Reports which of the listed permissions the request's token has. The access `write-any` takes the segment as a prefix of names.",
+      'none',
+    ],
     'POST /v1/internal/acl/preview': ['Previews what a policy, role or token would allow.', 'acl:read'],
     'GET /v1/internal/summary/services': ['Lists services with their health counts.', CATALOG_READ, 'index'],
     'GET /v1/internal/summary/instances/:service': [

@@ -292,7 +292,8 @@ export class Authorizer {
 
   /**
    * Checks a permission given as resource and access strings. Used by `/v1/internal/acl/authorize`, through which other
-   * components check their clients' tokens.
+   * components check their clients' tokens. With the access `write-any`, the web UI asks whether any name that starts
+   * with the segment is writable.
    *
    * @throws HanseError RESOURCE_UNKNOWN, ACCESS_UNKNOWN
    */
@@ -302,6 +303,10 @@ export class Authorizer {
     if (scalar !== undefined) return scalar
     const named = NAMED_ACL_RESOURCES.find((name) => name === resource)
     if (named === undefined && resource !== 'intention') throw aclError('RESOURCE_UNKNOWN', { resource })
+    if (access === 'write-any') {
+      const { written } = this.#tables[named ?? 'intention']
+      return this.#grants(written.prefixLevel(segment), grantsWrite) || written.someBelow(segment, grantsWrite)
+    }
     if (grants === undefined || (access === 'list' && named !== 'key')) {
       throw aclError('ACCESS_UNKNOWN', { resource, access })
     }

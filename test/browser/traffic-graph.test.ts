@@ -162,6 +162,45 @@ test('the keyboard selects a service, Back returns, and filters narrow the calls
   await shows(page, 'No matches')
 })
 
+test('only a token that may write is offered to create or allow, even if it may write only one name', async () => {
+  const openWith = async (Name: string, more: string) => {
+    const readable = ['agent', 'node', 'service', 'key', 'session'].map(
+      (each) => `${each}_prefix "" { policy = "read" }`,
+    )
+    await dc1.expect('PUT', '/v1/acl/policy', {
+      body: { Name, Rules: [...readable, 'operator = "read"', more].join('\n') },
+    })
+    const token = await dc1.json('PUT', '/v1/acl/token', { body: { Policies: [{ Name }] } })
+    return browser.open('/ui/dc1/services', { token: (token as { SecretID: string }).SecretID })
+  }
+  const viewer = await openWith('viewer', '')
+  const owner = await openWith(
+    'owner',
+    'service "my_db" { policy = "read" intentions = "write" } key "a/b" { policy = "write" }',
+  )
+  await dc1.expect('PUT', '/v1/session/create', { body: { Node: 'machine', Name: 'lock', NodeChecks: [] } })
+  for (const [path, offer] of [
+    ['/ui/dc1/intentions', /^Create$/],
+    ['/ui/dc1/config', /^Create$/],
+    ['/ui/dc1/kv', /^Create$/],
+    ['/ui/dc1/services/my_db/intentions', /^Create an intention$/],
+    [TRAFFIC, /^Allow… shop\/web in dc1 to my_db/],
+  ] as const) {
+    const checked = viewer.waitForResponse(/acl\/authorize/)
+    await Promise.all([follow(viewer, path), follow(owner, path)])
+    await (await checked).finished()
+    await owner.getByRole('button', { name: offer }).waitFor()
+    assert.equal(await viewer.getByRole('button', { name: /^(Create|Allow…)/ }).count(), 0, path)
+  }
+  await viewer.getByRole('button', { name: /^Details shop\/web in dc1 to my_db/ }).click()
+  await shows(viewer, 'it lacks intention:write on my_db')
+  assert.equal(await button(viewer, 'Create the intention').count(), 0)
+  await viewer.goto('/ui/dc1/nodes/machine/lock-sessions')
+  await shows(viewer, 'releases its locks')
+  assert.equal(await viewer.getByRole('button', { name: /^Invalidate/ }).count(), 0)
+  await Promise.all([viewer.context().close(), owner.context().close()])
+})
+
 test('a denied edge offers the intention that allows it, or the entry for its custom resource', async () => {
   await follow(page, TRAFFIC)
   await edge('4 denied').click()

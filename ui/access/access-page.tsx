@@ -4,7 +4,7 @@
 
 import { TOKEN_SELF_PATH } from '../parts/login.tsx'
 import { Notice, Page, QueryResultView, RelativeTime } from '../parts/parts.tsx'
-import { usePermission } from '../parts/permissions.tsx'
+import { useOffer } from '../parts/permissions.tsx'
 import { navigateTo, pageUrl } from '../parts/router.ts'
 import { FilteredRows, SearchBar, searchText } from '../parts/search.tsx'
 import { useLiveQuery } from '../server/live.ts'
@@ -29,7 +29,7 @@ export function parseAclKind(name: string): AclKindName {
 export function AclListPage({ datacenter, kind }: AccessProps) {
   const { title, list, one } = ACL_KINDS[kind]
   const live = useLiveQuery<readonly AclRecord[]>(apiPath(datacenter, list))
-  const mayWrite = usePermission({ datacenter, right: 'acl:write' })
+  const mayWrite = useOffer({ datacenter, right: 'acl:write' })
   const { value: own } = useLiveQuery<AclRecord>(currentAclToken.value === '' ? undefined : TOKEN_SELF_PATH)
   const create = mayWrite && (
     <button type="button" class="main" onClick={() => navigateTo(pageUrl(datacenter, 'acls', kind, 'create'))}>

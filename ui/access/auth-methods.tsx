@@ -3,7 +3,7 @@
  */
 
 import { Notice, Page, QueryResultView } from '../parts/parts.tsx'
-import { usePermission } from '../parts/permissions.tsx'
+import { useOffer } from '../parts/permissions.tsx'
 import { navigateTo, pageUrl } from '../parts/router.ts'
 import { FilteredRows, SearchBar, searchText } from '../parts/search.tsx'
 import { useLiveQuery } from '../server/live.ts'
@@ -16,7 +16,7 @@ const TITLE = 'Auth methods'
 
 export function AuthMethodsPage({ datacenter }: { readonly datacenter: string }) {
   const live = useLiveQuery<readonly AuthMethod[]>(apiPath(datacenter, '/v1/acl/auth-methods'))
-  const mayWrite = usePermission({ datacenter, right: 'acl:write' })
+  const mayWrite = useOffer({ datacenter, right: 'acl:write' })
   const create = mayWrite && (
     <button
       type="button"

@@ -5,6 +5,7 @@
 import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
 import { isOwnEntry, OwnEntryBadges, useEffectiveEntries } from '../parts/own-entries.tsx'
 import { Notice, Page, QueryResultView } from '../parts/parts.tsx'
+import { useOffer } from '../parts/permissions.tsx'
 import { navigateTo, pageUrl } from '../parts/router.ts'
 import { FilteredRows, SearchBar, searchText, selectedFilterValue } from '../parts/search.tsx'
 import type { EffectiveEntry } from '../server/responses.ts'
@@ -18,7 +19,12 @@ export function ConfigPage({ datacenter }: { readonly datacenter: string }) {
     label: 'Kind',
     options: { '': 'any', ...Object.fromEntries(kinds.map((kind) => [kind, kind])) },
   }
-  const create = (
+  const offers = [
+    useOffer({ datacenter, right: 'service:write-any' }),
+    useOffer({ datacenter, right: 'intention:write-any' }),
+    useOffer({ datacenter, right: 'mesh:write' }),
+  ]
+  const create = offers.includes(true) && (
     <button type="button" class="main" onClick={() => navigateTo(pageUrl(datacenter, 'config', 'create'))}>
       Create
     </button>

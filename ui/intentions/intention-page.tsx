@@ -129,12 +129,12 @@ function Editor({ datacenter, intention, isNew }: EditorProps) {
             }}
           />
         </fieldset>
-        {!isManaged && (
+        {!isManaged && (mayWrite || isNew) && (
           <EditorButtons
             isNew={isNew}
             isDisabled={!mayWrite}
             statusText={statusText}
-            onDelete={isNew || !mayWrite ? undefined : () => setDeleting(true)}
+            onDelete={isNew ? undefined : () => setDeleting(true)}
           />
         )}
       </form>

@@ -1,10 +1,12 @@
 /**
  * The list page for the intentions that a datacenter applies.
  */
+
 import { useMemo } from 'preact/hooks'
 import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
 import { OwnEntryBadges, useOwnEntries } from '../parts/own-entries.tsx'
 import { Notice, Page, pluralize, QueryResultView } from '../parts/parts.tsx'
+import { useOffer } from '../parts/permissions.tsx'
 import { navigateTo, pageUrl } from '../parts/router.ts'
 import { FilteredRows, type ListFilter, SearchBar, searchText, selectedFilterValue } from '../parts/search.tsx'
 import { useLiveQuery } from '../server/live.ts'
@@ -34,7 +36,8 @@ export function IntentionsPage({ datacenter }: { readonly datacenter: string }) 
   const names = (live.value ?? []).flatMap(sourceAndDestinationNames)
   const namespaceOf = useNamespaces(names)
   const namespaces = buildNamespaceFilter(names.map((name) => parseNamespaceWildcard(name) ?? namespaceOf(name)))
-  const create = (
+  const mayCreate = useOffer({ datacenter, right: 'intention:write-any' })
+  const create = mayCreate && (
     <button type="button" class="main" onClick={() => navigateTo(pageUrl(datacenter, 'intentions', 'create'))}>
       Create
     </button>

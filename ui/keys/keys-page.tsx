@@ -5,7 +5,7 @@ import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.tsx'
 import { Notice, Page, pluralize, QueryResultView } from '../parts/parts.tsx'
-import { usePermission } from '../parts/permissions.tsx'
+import { useOffer } from '../parts/permissions.tsx'
 import { navigateTo } from '../parts/router.ts'
 import { FilteredRows, SearchBar, searchText } from '../parts/search.tsx'
 import { useLiveQuery } from '../server/live.ts'
@@ -82,7 +82,8 @@ interface FolderProps {
 
 function Folder({ datacenter, folder }: FolderProps) {
   const live = useLiveQuery<readonly string[]>(kvApiPath(datacenter, folder, { keys: '', separator: '/' }))
-  const mayWrite = usePermission({ datacenter, right: 'key:write', on: folder })
+  const mayCreate = useOffer({ datacenter, right: 'key:write-any', on: folder })
+  const mayWrite = useOffer({ datacenter, right: 'key:write', on: folder })
   const [isDeleting, setDeleting] = useState(false)
   const isRoot = folder === ''
   const actions: ComponentChildren = (
@@ -92,9 +93,11 @@ function Folder({ datacenter, folder }: FolderProps) {
           Delete the folder
         </button>
       )}
-      <button type="button" class="main" onClick={() => navigateTo(`${kvPageUrl(datacenter, folder)}create`)}>
-        Create
-      </button>
+      {mayCreate && (
+        <button type="button" class="main" onClick={() => navigateTo(`${kvPageUrl(datacenter, folder)}create`)}>
+          Create
+        </button>
+      )}
     </div>
   )
   return (

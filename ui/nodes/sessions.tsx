@@ -1,9 +1,11 @@
 /**
  * Lists a node's lock sessions and lets the user destroy them, which releases their locks.
  */
+
 import { useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.tsx'
 import { CopyButton, Notice, QueryResultView } from '../parts/parts.tsx'
+import { useOffer } from '../parts/permissions.tsx'
 import { RowList } from '../parts/rows.tsx'
 import { useLiveQuery } from '../server/live.ts'
 import { apiPath, apiRequest } from '../server/request.ts'
@@ -12,6 +14,7 @@ import type { Session } from '../server/responses.ts'
 export function NodeSessionList({ datacenter, node }: { readonly datacenter: string; readonly node: string }) {
   const live = useLiveQuery<readonly Session[]>(apiPath(datacenter, '/v1/session/node', node))
   const [ended, setEnded] = useState<Session>()
+  const mayEnd = useOffer({ datacenter, right: 'session:write', on: node })
   const end = async () => {
     await apiRequest(apiPath(datacenter, '/v1/session/destroy', ended?.ID ?? ''), { method: 'PUT' })
   }
@@ -39,14 +42,16 @@ export function NodeSessionList({ datacenter, node }: { readonly datacenter: str
                     : 'releases its locks when invalidated'}
                   {session.TTL !== '' && `, expires ${session.TTL} after its last renewal`}
                 </span>
-                <button
-                  type="button"
-                  class="small"
-                  aria-label={`Invalidate session ${session.Name || session.ID}`}
-                  onClick={() => setEnded(session)}
-                >
-                  Invalidate
-                </button>
+                {mayEnd && (
+                  <button
+                    type="button"
+                    class="small"
+                    aria-label={`Invalidate session ${session.Name || session.ID}`}
+                    onClick={() => setEnded(session)}
+                  >
+                    Invalidate
+                  </button>
+                )}
               </div>
             )}
           </RowList>

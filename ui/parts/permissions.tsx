@@ -1,6 +1,5 @@
 /**
- * Checks the user's ACL permissions up front, before they fill in a form. Until the server responds, the action is
- * assumed to be allowed, since the server enforces ACLs anyway.
+ * Checks the user's ACL permissions up front, before they fill in a form.
  */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { serverInfo } from '../server/facts.ts'
@@ -12,14 +11,19 @@ const DEBOUNCE_MS = 300
 /** An ACL permission and, for named resources, the name that it applies to. */
 export interface PermissionCheck {
   readonly datacenter: string
-  /** The permission as "resource:access", for example "key:write". */
+  /** The permission as "resource:access", for example "key:write". "write-any" takes `on` as a prefix of names. */
   readonly right: string
   readonly on?: string
 }
 
-/** Returns whether the user's token has a permission. */
-export function usePermission({ datacenter, right, on = '' }: PermissionCheck): boolean {
-  const [isAllowed, setAllowed] = useState(true)
+/** Returns whether the user's token has a permission. It is assumed until the server, which enforces it, responds. */
+export const usePermission = (check: PermissionCheck): boolean => useAuthorization(check) ?? true
+
+/** Returns whether to show the button that starts an action. It appears only after the server's response. */
+export const useOffer = (check: PermissionCheck): boolean => useAuthorization(check) ?? !serverInfo.accessControl
+
+function useAuthorization({ datacenter, right, on = '' }: PermissionCheck): boolean | undefined {
+  const [isAllowed, setAllowed] = useState<boolean>()
   const hasChecked = useRef(false)
   const secret = currentAclToken.value
   useEffect(() => {

@@ -1,6 +1,7 @@
 /**
  * The dialog for allowing or denying a call from the topology diagram or the traffic graph.
  */
+
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import { type IntentionDecision, otherCauseOf, type ServicePair } from '../intentions/decisions.ts'
@@ -18,6 +19,7 @@ import {
 import { Dialog } from '../parts/dialog.tsx'
 import { ManagedByKubernetesNotice, useUndoneEdit } from '../parts/kubernetes.tsx'
 import { OwnEntryNotice, useOwnEntries } from '../parts/own-entries.tsx'
+import { MissingPermissionBanner, usePermission } from '../parts/permissions.tsx'
 import { serverInfo } from '../server/facts.ts'
 import { EditConflictError, writeIfUnchanged } from '../server/overwrite.ts'
 
@@ -62,7 +64,8 @@ export function EdgeIntentionDialog({
   const exact = isExact ? intention : undefined
   const undone = useUndoneEdit(datacenter, 'service-intentions', destination, managed?.Meta)
   const isManaged = undone !== undefined || (managed !== undefined && own !== undefined)
-  const isPlain = !isManaged && (exact === undefined || verdict !== 'per request')
+  const mayWrite = usePermission({ datacenter, right: 'intention:write', on: destination })
+  const isPlain = mayWrite && !isManaged && (exact === undefined || verdict !== 'per request')
   // Freeze the intention as it was when the dialog opened, so that the fields do not change while the user edits them.
   const [opened] = useState(exact)
   const [isForAll, setForAll] = useState(false)
@@ -93,6 +96,7 @@ export function EdgeIntentionDialog({
       <p class="soft">{reasonOf(decision)}</p>
       {own && !undone && <OwnEntryNotice datacenter={datacenter} own={own} />}
       {undone && <ManagedByKubernetesNotice undone={undone} call={verdict === 'denied' ? undefined : pair} />}
+      {!mayWrite && !isManaged && <MissingPermissionBanner right="intention:write" on={destination} />}
       {children}
       {isPlain && (
         <>

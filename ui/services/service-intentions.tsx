@@ -6,6 +6,7 @@ import { appliesToDatacenter } from '../intentions/intention.ts'
 import { IntentionRow, sourceAndDestinationNames } from '../intentions/intentions-page.tsx'
 import { useNamespaces } from '../intentions/namespaces.ts'
 import { QueryResultView } from '../parts/parts.tsx'
+import { useOffer } from '../parts/permissions.tsx'
 import { navigateTo, pageUrl } from '../parts/router.ts'
 import { RowList } from '../parts/rows.tsx'
 import { useLiveQuery } from '../server/live.ts'
@@ -20,6 +21,7 @@ interface ServiceIntentionsProps {
 /** Lists a service's intentions by precedence, with a button to create one. */
 export function ServiceIntentions({ datacenter, service }: ServiceIntentionsProps) {
   const create = withQueryParams(pageUrl(datacenter, 'intentions', 'create'), { destination: service })
+  const mayCreate = useOffer({ datacenter, right: 'intention:write', on: service })
   return (
     <>
       <Matching
@@ -36,11 +38,13 @@ export function ServiceIntentions({ datacenter, service }: ServiceIntentionsProp
         title="Outbound calls"
         none="No intention matches this service as a source, so the default policy applies."
       />
-      <p>
-        <button type="button" class="main" onClick={() => navigateTo(create)}>
-          Create an intention
-        </button>
-      </p>
+      {mayCreate && (
+        <p>
+          <button type="button" class="main" onClick={() => navigateTo(create)}>
+            Create an intention
+          </button>
+        </p>
+      )}
     </>
   )
 }

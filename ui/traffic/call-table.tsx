@@ -2,7 +2,9 @@
  * The table on the Traffic page. It lists every pair of caller and callee, including the pairs that the graph groups or
  * omits.
  */
+
 import { useMemo, useState } from 'preact/hooks'
+import { useOffer } from '../parts/permissions.tsx'
 import { type ListFilter, selectedFilterValue } from '../parts/search.tsx'
 import { deniedClass, errorClass } from '../parts/traffic-cells.tsx'
 import {
@@ -31,11 +33,12 @@ const ORDERS: Readonly<Record<string, (call: ServicePairTraffic) => number>> = {
 const ROWS_AT_ONCE = 50
 
 interface CallTableProps {
+  readonly datacenter: string
   readonly calls: readonly ServicePairTraffic[]
   readonly onOpen: (call: ServicePairTraffic) => void
 }
 
-export function CallTable({ calls, onOpen }: CallTableProps) {
+export function CallTable({ datacenter, calls, onOpen }: CallTableProps) {
   const [limit, setLimit] = useState(ROWS_AT_ONCE)
   const order = ORDERS[selectedFilterValue(CALL_SORT_OPTIONS)]
   const sorted = useMemo(
@@ -59,7 +62,7 @@ export function CallTable({ calls, onOpen }: CallTableProps) {
         </thead>
         <tbody>
           {sorted.slice(0, limit).map((call) => (
-            <Row key={call.key} call={call} onOpen={onOpen} />
+            <Row key={call.key} datacenter={datacenter} call={call} onOpen={onOpen} />
           ))}
         </tbody>
       </table>
@@ -72,13 +75,11 @@ export function CallTable({ calls, onOpen }: CallTableProps) {
   )
 }
 
-function Row({
-  call,
-  onOpen,
-}: {
-  readonly call: ServicePairTraffic
-  readonly onOpen: (call: ServicePairTraffic) => void
-}) {
+function DeniedCallAction({ datacenter, callee }: { readonly datacenter: string; readonly callee: string }) {
+  return <>{useOffer({ datacenter, right: 'intention:write', on: callee }) ? 'Allow…' : 'Details'}</>
+}
+
+function Row({ datacenter, call, onOpen }: Omit<CallTableProps, 'calls'> & { readonly call: ServicePairTraffic }) {
   const { from, to, figures } = call
   const isDenied = figures.Denied > 0
   return (
@@ -97,7 +98,11 @@ function Row({
       </td>
       <td>
         <button type="button" class="small" onClick={() => onOpen(call)}>
-          {isDenied && from.service !== '' ? 'Allow…' : 'Details'}
+          {isDenied && from.service !== '' ? (
+            <DeniedCallAction datacenter={datacenter} callee={to.service} />
+          ) : (
+            'Details'
+          )}
           <span class="unseen"> {formatCallLabel(call)}</span>
         </button>
       </td>

@@ -66,7 +66,7 @@ export function TrafficPage({ datacenter }: { readonly datacenter: string }) {
         isEmpty={() => calls.length === 0}
         empty={<NoTraffic summary={live.value} />}
       >
-        {(summary) => <Calls {...{ datacenters, summary, calls, filter }} onOpen={setOpened} />}
+        {(summary) => <Calls datacenter={datacenter} {...{ datacenters, summary, calls, filter }} onOpen={setOpened} />}
       </QueryResultView>
       <OutsideCallers callers={filterOutsideCalls(outside, filter, namespaceOf)} />
       <EgressCalls
@@ -153,6 +153,7 @@ function NoTraffic({ summary }: { readonly summary: TrafficSummary | undefined }
 }
 
 interface CallsProps {
+  readonly datacenter: string
   readonly datacenters: readonly string[]
   readonly summary: TrafficSummary
   readonly calls: readonly ServicePairTraffic[]
@@ -160,7 +161,7 @@ interface CallsProps {
   readonly onOpen: (call: ServicePairTraffic) => void
 }
 
-function Calls({ datacenters, summary, calls, filter, onOpen }: CallsProps) {
+function Calls({ datacenter, datacenters, summary, calls, filter, onOpen }: CallsProps) {
   const grouping = selectedFilterValue(GROUPING)
   const view = JSON.stringify([filter, grouping])
   const selected = useMemo(() => filterCalls(calls, filter), [calls, view])
@@ -202,7 +203,7 @@ function Calls({ datacenters, summary, calls, filter, onOpen }: CallsProps) {
             <h2 id="calls" tabIndex={-1}>
               {formatCountOfTotal(selected.length, calls.length, 'edge')}
             </h2>
-            <CallTable key={view} calls={selected} onOpen={onOpen} />
+            <CallTable key={view} datacenter={datacenter} calls={selected} onOpen={onOpen} />
           </section>
         </>
       )}
