@@ -17,7 +17,7 @@ export {
   recordCompromiseCutoff,
   tokenPredatesCompromiseCutoff,
 } from './acl/compromise-cutoff.ts'
-export { denylistConfiguredToken } from './acl/configured-tokens.ts'
+export { denylistConfiguredToken, LOCAL_MANAGEMENT_TOKEN_DESCRIPTION } from './acl/configured-tokens.ts'
 export { aclObjectsOfDatacenter } from './acl/datacenter-objects.ts'
 export { startExpiredTokenReaper } from './acl/reaper.ts'
 export {

@@ -14,6 +14,28 @@ export const LOCAL_CA_HINT =
 
 type ClusterProblem = { cluster: string; reason: string; hint: string }
 
+type LostToken = {
+  secretName: string
+  secretKey: string
+  namespace: string
+  isMissing: boolean
+  isLocal: boolean
+}
+
+const describeLostToken = ({ secretName, isMissing }: LostToken): string =>
+  isMissing
+    ? `Secret "${secretName}" is missing or has no management token`
+    : `The servers do not recognize the management token in Secret "${secretName}"`
+
+/** The token passes through pipes, and so appears in no argument list. */
+const storeTokenCommand = ({ secretName, secretKey, namespace, isLocal }: LostToken): string =>
+  [
+    `hanse acl token create -context ${isLocal ? 'CONTEXT -local' : 'PRIMARY_CONTEXT'} -policy-name global-management -format json`,
+    'jq -j .SecretID',
+    `kubectl create secret generic ${secretName} --from-file ${secretKey}=/dev/stdin --dry-run=client --output json`,
+    `kubectl apply --context CONTEXT --namespace ${namespace} --server-side --force-conflicts --filename -`,
+  ].join(' | ')
+
 export const kubernetesError = errorTable({
   ANNOTATION_INVALID: {
     status: 422,
@@ -132,17 +154,22 @@ export const kubernetesError = errorTable({
   },
   CA_KEY_LOST: {
     status: 500,
-    message: ({ secret, certSecret }: { secret: string; certSecret: string }) =>
-      `The CA private key is missing: Secret "${certSecret}" exists, but "${secret}" does not`,
+    message: ({ secret }: { secret: string; certSecret: string }) =>
+      `The CA private key is missing: the CA is in use, but Secret "${secret}" does not exist`,
     hint: ({ secret, certSecret }: { secret: string; certSecret: string }) =>
-      `restore "${secret}" from a backup; or delete "${certSecret}" too, which generates a new CA that no other datacenter trusts`,
+      `restore "${secret}" from a backup. For a new CA, which no running pod and no other datacenter trusts, run in the release's namespace: kubectl delete secret ${certSecret} --ignore-not-found && kubectl delete pods --selector app=consul,component=server`,
   },
   BOOTSTRAP_TOKEN_LOST: {
     status: 500,
-    message: ({ secret }: { secret: string }) =>
-      `ACLs are already bootstrapped with a different token than the one in Secret "${secret}"`,
-    hint: ({ secret }: { secret: string }) =>
-      `write a token with the policy "global-management" to key "token" of "${secret}"`,
+    message: (lost: LostToken) => describeLostToken(lost),
+    hint: (lost: LostToken) =>
+      `store a token with the policy "global-management", for example: ${storeTokenCommand(lost)}. If the login fails, add -token-file with a management token`,
+  },
+  MANAGEMENT_TOKEN_NOT_STORED: {
+    status: 500,
+    message: (lost: LostToken) => `${describeLostToken(lost)}, so the controller logs in instead`,
+    hint: (lost: LostToken) =>
+      `for emergencies, and before a rollback to 0.5.0, store a new token: ${storeTokenCommand(lost)}`,
   },
   GOSSIP_KEY_DIFFERS: {
     status: 500,

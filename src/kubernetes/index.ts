@@ -20,6 +20,7 @@ export {
 } from './api/resources.ts'
 export { egressModeOf, findEgressLabelProblem, isAudited } from './audit/policy-plan.ts'
 export { accessAuthMethod, accessServiceAccount } from './controller/acl/access-roles.ts'
+export { RECOVERY_AUTH_METHOD } from './controller/acl/acl-objects.ts'
 export { createReleaseReviewer, GUARDED_REQUESTS } from './controller/admission/release-review.ts'
 export { runController } from './controller/controller.ts'
 export { ConfigEntryOwnership, FINALIZER, hasFinalizer } from './controller/entries/entry-claims.ts'

@@ -94,6 +94,24 @@ test('afterwards, every pod can restart, even without the invitation', async () 
   await untilHealthy(clusters, dc1, dc2)
 })
 
+test("without the management tokens' Secrets, every pod can restart, and the status prints the repair", async () => {
+  const bootstrap = 'consul-bootstrap-acl-token'
+  const saved = dc1.secrets().get(`${bootstrap}/token`) ?? assert.fail()
+  clusters.sh(dc1.kubectl(`delete secret ${bootstrap}`))
+  clusters.sh(dc2.kubectl('delete secret consul-local-management-acl-token'))
+  await clusters.until("the member's token is back", dc2.kubectl('get secret consul-local-management-acl-token'))
+  await restartEverything(clusters, dc1, dc2)
+  await untilAnswered(clusters)
+  await clusters.until('the loss is only a warning', 'hanse k8s status -context dc1', (text) =>
+    /logs in instead[\s\S]*hanse acl token create/.test(text),
+  )
+  assert.equal(dc1.secrets().has(`${bootstrap}/token`), false)
+  clusters.write('bootstrap.token', saved)
+  clusters.sh(dc1.kubectl(`create secret generic ${bootstrap} --from-file token=bootstrap.token`))
+  clusters.sh(dc1.kubectl(`label secret ${bootstrap} managed-by=consul-k8s`))
+  await untilHealthy(clusters, dc1, dc2)
+})
+
 test('an eviction ends the calls, and is in the audit log', async () => {
   clusters.sh(dc1.consulAsManager('federation evict -auto-approve dc2'))
   await untilRefused(clusters)

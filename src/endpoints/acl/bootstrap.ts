@@ -14,6 +14,7 @@ import {
   checkBootstrapSecret,
   formatGoTimestamp,
   INITIAL_MANAGEMENT_DESCRIPTION,
+  isUuid,
 } from '#acl'
 import { type Clock, type Random, uuid } from '#base'
 import {
@@ -44,7 +45,9 @@ export const bootstrapTokens = defineWriteOperation({
     const lacksMarker = (tx: ReadTx) => lacksBootstrapMarker(tx, acl.hasInitialManagement)
     if (state.read(lacksMarker).value) await state.write((tx) => lacksMarker(tx) && tx.putAclBootstrap())
     const last = state.read((tx) => tx.aclBootstrapIndex()).value
-    const reset = last === undefined ? undefined : await acl.takeBootstrapReset()
+    // A request that cannot succeed, such as the Kubernetes controller's probe, must not use up the reset.
+    const isWellFormed = BootstrapSecret === '' || isUuid(BootstrapSecret)
+    const reset = last !== undefined && isWellFormed ? await acl.takeBootstrapReset() : undefined
     const createTime = formatGoTimestamp(clock.wallMs())
     const { value } = await state.write((tx) => {
       const resetIndex = tx.aclBootstrapIndex()

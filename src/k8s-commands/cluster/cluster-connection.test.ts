@@ -118,6 +118,24 @@ test('a failed login is reported although the Secret with the management token i
   await assert.rejects(user.token(), { code: 'CLUSTER_ACCESS_DENIED', message: /No cluster leader/ })
 })
 
+test('a login stands in for a management token that is missing or rejected', async () => {
+  const access = 'management-token'
+  const withoutRoles = new User(['secrets', 'consul-controller'], { accessRoles: false })
+  const { kubectl } = withoutRoles
+  withoutRoles.kubectl = async (args, options) =>
+    args[1] === 'secret' ? '' : kubectl.call(withoutRoles, args, options)
+  assert.equal(await withoutRoles.token(), 'consul-controller')
+
+  const user = new User(['secrets', 'administrator'])
+  const { api } = user
+  user.api = (request) => {
+    if (request.token === MANAGEMENT_TOKEN) throw httpError(403, 'ACL not found')
+    return api(request)
+  }
+  assert.equal(await user.token({ access }), 'consul-access-administrator')
+  assert.deepEqual(user.logouts, ['consul-access-administrator'])
+})
+
 test('a role finds its release beside one that it may not read', async () => {
   const user = new User(['viewer'])
   const { kubectl } = user

@@ -43,6 +43,7 @@ export class ClusterConnection {
   #settings: Promise<ControllerSettings> | undefined
   #access: ClusterAccess = 'anonymous'
   #loginTokens: readonly string[] = []
+  #rejected: readonly string[] = []
 
   constructor(tools: ClusterTools, options: ClusterConnectionOptions = {}) {
     this.tools = tools
@@ -52,7 +53,15 @@ export class ClusterConnection {
       // kubectl's start overlaps with the login, and does not count against the first request's timeout.
       const opening = options.direct ? undefined : this.#route.pod()
       opening?.catch(() => undefined)
-      const { token, access } = await obtainClusterToken(await this.settings(), tools, this.client, options)
+      const { token, access } = await obtainClusterToken(
+        await this.settings(),
+        tools,
+        this.client,
+        options,
+        this.#rejected,
+      )
+      // The next call means that the servers have rejected this token.
+      if (access === 'management-token') this.#rejected = [token]
       this.#access = access
       if (access !== 'anonymous' && access !== 'management-token')
         this.#loginTokens = [...this.#loginTokens, token].slice(-MAX_LOGOUTS)

@@ -1,5 +1,6 @@
 /**
  * Gets a command's ACL token: by logging in with the user's Kubernetes role, or from the Secret with the management token.
+ * An operator may delete that Secret or its token, so a login can stand in for it.
  */
 import { ACCESS_ROLES, type AccessRole, errorMessageOf, type HanseError, SECOND_MS } from '#base'
 import { clientError, type HttpClient, logIn } from '#client'
@@ -10,8 +11,11 @@ import {
   type ControllerSettings,
   decodeSecretValue,
   hasExternalServers,
+  isInstalledAsSecondary,
+  joinsByInvitation,
   kubernetesError,
   managementTokenSecretRef,
+  RECOVERY_AUTH_METHOD,
   type Secret,
 } from '#kubernetes'
 import type { ClusterTools } from './cluster-tools.ts'
@@ -88,15 +92,40 @@ async function logInAs(role: AccessRole, settings: ControllerSettings, tools: Cl
   return { token: await logIn(client, login, credential, { timeoutMs: LOGIN_TIMEOUT_MS }), access: role }
 }
 
-async function readManagementToken(settings: ControllerSettings, tools: ClusterTools): Promise<ClusterToken> {
+/** Gets a local management token as the controller does, which a user who may impersonate it could get anyway. */
+async function logInAsController({ name }: ControllerSettings, tools: ClusterTools, client: HttpClient) {
+  const credential = await tools.kubectl(['create', 'token', `${name}-controller`, '--duration', CREDENTIAL_LIFETIME])
+  const token = await logIn(client, { method: RECOVERY_AUTH_METHOD }, credential, { timeoutMs: LOGIN_TIMEOUT_MS })
+  return { token, access: 'administrator' } as const
+}
+
+/** Reads the management token. If it is lost, logs in as an administrator if possible, and otherwise reports the loss. */
+async function obtainManagementToken(
+  settings: ControllerSettings,
+  tools: ClusterTools,
+  client: HttpClient,
+  rejected: readonly string[],
+): Promise<ClusterToken> {
   const key = managementTokenSecretRef(settings)
-  const token = decodeSecretValue(await tools.get<Secret>(['secret', key.secretName]), key.secretKey)
+  const token = decodeSecretValue(await tools.get<Secret>(['secret', key.secretName]), key.secretKey)?.trim()
+  const logInInstead = async () => {
+    // Only a global token can stand in for the replication token.
+    if (isInstalledAsSecondary(settings) && !joinsByInvitation(settings)) return undefined
+    if (settings.accessRoles && (await holdsRole('administrator', settings, tools)))
+      return logInAs('administrator', settings, tools, client)
+    return hasExternalServers(settings) ? undefined : logInAsController(settings, tools, client)
+  }
+  const login =
+    token === undefined || rejected.includes(token) ? await logInInstead().catch(() => undefined) : undefined
+  tools.signal.throwIfAborted()
+  if (login !== undefined) return login
   if (token === undefined) throw kubernetesError('MANAGEMENT_TOKEN_MISSING', key)
-  return { token: token.trim(), access: 'management-token' }
+  return { token, access: 'management-token' }
 }
 
 /**
  * @param client - a client of the release's servers
+ * @param rejected - earlier results that the servers did not recognize
  * @throws CLUSTER_ACCESS_DENIED, MANAGEMENT_TOKEN_MISSING, TOOL_FAILED, TOOL_MISSING; errors from HttpClient
  */
 export async function obtainClusterToken(
@@ -104,6 +133,7 @@ export async function obtainClusterToken(
   tools: ClusterTools,
   client: HttpClient,
   { access, warn }: ClusterLoginOptions,
+  rejected: readonly string[] = [],
 ): Promise<ClusterToken> {
   const { acls, accessRoles } = settings
   const denied = (reason: string, hint = `see ${GUIDE}`, cause?: unknown) =>
@@ -117,7 +147,7 @@ export async function obtainClusterToken(
   }
   if (!acls.manage && !(hasExternalServers(settings) && acls.bootstrapToken.secretName !== ''))
     return { token: '', access: 'anonymous' }
-  if (access === 'management-token') return readManagementToken(settings, tools)
+  if (access === 'management-token') return obtainManagementToken(settings, tools, client, rejected)
   const role = accessRoles ? await strongestRole(settings, tools) : undefined
   let failure: unknown
   if (role !== undefined) {
@@ -132,7 +162,7 @@ export async function obtainClusterToken(
       failure = error
     }
   }
-  const management = await readManagementToken(settings, tools).catch((error: unknown) => {
+  const management = await obtainManagementToken(settings, tools, client, rejected).catch((error: unknown) => {
     tools.signal.throwIfAborted()
     if (role !== undefined) throw denied(errorMessageOf(failure), `see ${GUIDE}#when-the-login-fails`, failure)
     if (!isForbidden(error)) throw error
@@ -140,6 +170,7 @@ export async function obtainClusterToken(
     const roles = `${settings.name}-${ACCESS_ROLES.join(', -')}`
     throw denied(`you have none of the roles ${roles}`, bindingAdvice(`${settings.name}-viewer`, error))
   })
-  if (role !== undefined) warn?.(`WARNING: using the management token instead of your role: ${errorMessageOf(failure)}`)
+  if (role !== undefined && management.access === 'management-token')
+    warn?.(`WARNING: using the management token instead of your role: ${errorMessageOf(failure)}`)
   return management
 }

@@ -292,6 +292,8 @@ async function controllerFindings(
     if (type !== 'Warning' || nowMs - Date.parse(lastTimestamp ?? '') > RECENT_MS) return []
     const { task: duty, ...said } = parseEventMessage(message)
     const code = EVENT_CODES[reason ?? ''] ?? 'TASK_FAILING'
+    // An operator may keep the management token elsewhere.
+    if (reason === 'ManagementTokenNotStored') return [{ level: 'warning', what: duty, ...said }]
     return [{ level: 'problem', code, what: duty, ...said, since: firstTimestamp ?? '' }]
   })
   if (hasLeader(lease, nowMs)) return [{ level: 'ok', what, text: `${lease?.holderIdentity} is the leader` }, ...wrong]

@@ -41,7 +41,6 @@ import { RegistrationInformers } from '../registration/registration-informers.ts
 import { reconcileAccessRoles } from './acl/access-roles.ts'
 import { APPLICATION_AUTH_METHOD, buildDesiredAclObjects } from './acl/acl-objects.ts'
 import {
-  bootstrapAclsFromSecret,
   type RoleNameMapping,
   reconcileAnonymousPolicy,
   reconcileAuthMethods,
@@ -84,7 +83,6 @@ import {
   isInstalledAsSecondary,
   joinsByInvitation,
   meetsFederationPrerequisites,
-  type SecretKeyRef,
 } from './settings.ts'
 import { podsBlockingRollout } from './stuck-rollout.ts'
 
@@ -248,23 +246,36 @@ class Leader {
   }
 
   /**
-   * Generates the Secrets that the server pods mount, and the Secrets that hold the SecretIDs of ACL tokens. This works
-   * without a running Hanse server.
+   * Generates the Secrets that the server pods mount, and the replication token's SecretID. In a new installation, this
+   * works without a running Hanse server.
    */
   async #reconcileSecrets(): Promise<void> {
     const { settings } = this.#options
     const secrets = this.#tasks.secrets
     const names = this.#tasks.names
     await secrets.ready
-    const own = (key: SecretKeyRef, make: () => string) =>
-      secrets.ensure(key.secretName, () => ({ [key.secretKey]: make() }))
-    await reconcileServerCertificates(settings, names, { secrets, clock: this.#tasks.dependencies.clock })
+    const { clock, random } = this.#tasks.dependencies
+    const isCaInUse = async () => (await this.#serversStartedWith(names.caCert.secretName)).includes(true)
+    await reconcileServerCertificates(settings, names, { secrets, clock, isCaInUse })
     if (!settings.acls.manage) return
-    const newToken = () => uuid(this.#tasks.dependencies.random)
-    if (joinsByInvitation(settings)) await own(names.localManagementToken, newToken)
-    if (isInstalledAsSecondary(settings)) return
-    if (settings.acls.bootstrapToken.secretName === '') await own(names.bootstrapToken, newToken)
-    if (settings.acls.createReplicationToken) await own(names.replicationToken, newToken)
+    if (joinsByInvitation(settings)) {
+      await this.#tasks.managementAccess.ensureLocalToken(async () => {
+        const started = await this.#serversStartedWith(names.localManagementToken.secretName)
+        return started.length > 0 && started.every(Boolean)
+      })
+    }
+    if (isInstalledAsSecondary(settings) || !settings.acls.createReplicationToken) return
+    // The ACL task creates the token on the servers.
+    const { secretName, secretKey } = names.replicationToken
+    await secrets.ensure(secretName, () => ({ [secretKey]: uuid(random) }))
+  }
+
+  /** Returns for each server pod whether it has started with a Secret mounted. */
+  async #serversStartedWith(secret: string): Promise<readonly boolean[]> {
+    const { namespace, release } = this.#options.settings
+    const labelSelector = `component=server,release=${release}`
+    const { items } = await this.#tasks.dependencies.api.list<Pod>(PODS, namespace, { labelSelector })
+    return items.map((pod) => hasStartedWithSecret(secret, pod))
   }
 
   #startExpiryTask(): void {
@@ -279,14 +290,10 @@ class Leader {
 
   #startGossipKeyTask(): void {
     const { settings } = this.#options
-    const { namespace, release } = settings
-    const { api, log } = this.#tasks.dependencies
+    const { log } = this.#tasks.dependencies
     let canQueryServers = false
-    const isKeyInUse = async () => {
-      const labelSelector = `component=server,release=${release}`
-      const { items } = await api.list<Pod>(PODS, namespace, { labelSelector })
-      return items.some((pod) => hasStartedWithSecret(this.#tasks.names.gossipKey.secretName, pod))
-    }
+    const isKeyInUse = async () =>
+      (await this.#serversStartedWith(this.#tasks.names.gossipKey.secretName)).includes(true)
     const servers = () => (canQueryServers ? this.#tasks.management() : undefined)
     const task = this.#tasks.start('the gossip key', 30 * SECOND_MS, () =>
       reconcileGossipKey(settings, this.#tasks.names, { secrets: this.#tasks.secrets, servers, isKeyInUse, log }),
@@ -334,7 +341,7 @@ class Leader {
       isSetUp.resolve()
       onAccess()
     })
-    if (joinsByInvitation(settings) || !this.#tasks.primary.isHere) void this.#awaitEarlierSetup(onAccess)
+    void this.#awaitEarlierSetup(onAccess)
     this.#tasks.secrets.onChange(() => here.trigger())
     this.#tasks.onAccessLost(() => here.trigger())
     if (settings.gateways.some(({ kind }) => kind === 'terminating-gateway')) {
@@ -346,6 +353,7 @@ class Leader {
     }
     if (settings.accessRoles) this.#startAccessRoleTask()
     if (hasExternalServers(settings)) return
+    this.#startManagementTokenTask()
     this.#tasks.start('the ACL token for metrics', MINUTE_MS, async () => {
       const { localAclReady, dependencies, secrets } = this.#tasks
       await localAclReady.promise
@@ -377,6 +385,20 @@ class Leader {
     this.#tasks.primary.onChange(() => logins.trigger())
   }
 
+  /** Reports a lost management token. The ACL task does so if no login stands in for the token. */
+  #startManagementTokenTask(): void {
+    const { settings, managementAccess, primary, secrets } = this.#tasks
+    const run = async () => {
+      await this.#tasks.localAclReady.promise
+      // Other tasks report servers that do not answer, and notice their recovery sooner.
+      await managementAccess.check().catch(() => undefined)
+      // A former primary writes config entries to the new one, which needs a global token.
+      if (managementAccess.usesLogin) throw managementAccess.lossError(primary.isHere || joinsByInvitation(settings))
+    }
+    const task = this.#tasks.start('the management token', MINUTE_MS, run, MINUTE_MS)
+    secrets.onChange(() => task.trigger())
+  }
+
   /** A task of its own, so that a name that a user has taken cannot keep the components from logging in. */
   #startAccessRoleTask(): void {
     const { settings, primary, secrets } = this.#tasks
@@ -392,39 +414,38 @@ class Leader {
 
   /**
    * In a secondary, the ACL setup fails or hangs if it has something to write while the primary is down, or if an invitation
-   * has expired. As long as an earlier setup lets the controller log in, the other tasks need not wait.
+   * has expired. Anywhere, it can fail for a lost management token. As long as an earlier setup lets the controller log in,
+   * the other tasks need not wait.
    */
   async #awaitEarlierSetup(onAccess: () => void): Promise<void> {
     const { clock, signal } = this.#tasks.dependencies
+    const { settings, primary, managementAccess } = this.#tasks
+    const isSecondary = joinsByInvitation(settings) || !primary.isHere
     while (!this.#hasAccess && !signal.aborted) {
       await sleep(clock, ACL_SETUP_PATIENCE_MS, signal).catch(() => undefined)
-      if (!this.#hasAccess && (await this.#tasks.canLogIn())) onAccess()
+      if (!this.#hasAccess && (isSecondary || managementAccess.isLost) && (await this.#tasks.canLogIn())) onAccess()
     }
-  }
-
-  async #bootstrapAcls(): Promise<void> {
-    const { servers, secrets, names } = this.#tasks
-    await bootstrapAclsFromSecret(
-      servers.as('nobody'),
-      secrets.required(names.bootstrapToken),
-      names.bootstrapToken.secretName,
-    )
   }
 
   async #reconcileAclObjects(): Promise<void> {
     const { settings } = this.#options
     await this.#tasks.secrets.ready
-    if (!isInstalledAsSecondary(settings) && !hasExternalServers(settings)) await this.#bootstrapAcls()
+    const { managementAccess } = this.#tasks
+    const reviewer = this.#reviewer()
+    await managementAccess.bootstrap()
+    await managementAccess.check()
+    if (managementAccess.isLost && (!managementAccess.usesLogin || hasExternalServers(settings)))
+      throw managementAccess.lossError(false)
     const client = this.#tasks.management()
     if (isInstalledAsSecondary(settings) && !joinsByInvitation(settings)) await this.#checkReplicationToken(client)
     const linked = await fetchLinkedServices(client, settings)
     const { here, anonymous, ...objects } = buildDesiredAclObjects(settings, linked)
     this.#roles = await reconcileRoles(client, objects)
     this.#linked = linked
-    await reconcileAuthMethods(client, withActualRoleNames(this.#roles, here), this.#reviewer())
+    await reconcileAuthMethods(client, withActualRoleNames(this.#roles, here), reviewer)
     if (hasExternalServers(settings)) {
       // Only until it succeeds, because the servers log each probe as a denied request.
-      if (!this.#hasProbedLogin) await probeExternalLogin(client, settings, this.#reviewer().jwt)
+      if (!this.#hasProbedLogin) await probeExternalLogin(client, settings, reviewer.jwt)
       this.#hasProbedLogin = true
       return
     }
@@ -462,9 +483,11 @@ class Leader {
   }
 
   #startBackupTask(): void {
-    const { settings, secrets, dependencies } = this.#tasks
+    const { settings, secrets, dependencies, managementAccess, primary } = this.#tasks
     const sealer = new ReleaseSealer(settings, secrets, dependencies, () => task.trigger())
-    const task = this.#tasks.start('the values and Secrets for backups', MINUTE_MS, () => sealer.reconcile())
+    const task = this.#tasks.start('the values and Secrets for backups', MINUTE_MS, async () =>
+      sealer.reconcile(primary.isHere ? await managementAccess.tokenForBackups() : undefined),
+    )
   }
 
   #startNamespacePolicyTask(): void {

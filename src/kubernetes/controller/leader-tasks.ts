@@ -8,12 +8,13 @@ import { ACL_TOKEN_SELF_RESOURCE, type HttpClient } from '#client'
 import type { KubernetesCluster } from '#codec'
 import { withClusterName } from '#mesh'
 import type { InformerDependencies } from '../api/informer.ts'
-import { managementTokenSecretRef, secretNames } from '../api/object-names.ts'
+import { secretNames } from '../api/object-names.ts'
 import { type Pod, SERVICES } from '../api/resources.ts'
 import { deleteOrphanedTokens, deleteUnqualifiedNameTokens, podExists } from '../injection/pod-tokens.ts'
 import { isRefusal } from '../registration/concurrent-writes.ts'
 import { NodeLocalityCache } from '../registration/node-localities.ts'
 import { APPLICATION_AUTH_METHOD, usesServiceAccountIdentity } from './acl/acl-objects.ts'
+import { ManagementAccess } from './acl/management-access.ts'
 import type { Publisher } from './catch-up.ts'
 import type { LocalAndPrimaryDatacenters } from './entries/entry-copies.ts'
 import { reportTaskEvent } from './events.ts'
@@ -22,7 +23,7 @@ import { Latch } from './latch.ts'
 import { Reconciler, type ReconcileTask } from './reconciler.ts'
 import type { KubeSecretStore } from './secrets/secrets.ts'
 import { ServerApiClientPool } from './servers.ts'
-import type { ControllerSettings, SecretKeyRef } from './settings.ts'
+import type { ControllerSettings } from './settings.ts'
 
 const TOKEN_CLEANUP_INTERVAL_MS = 10 * MINUTE_MS
 /** Minimum interval between ACL reconciliations triggered by "ACL not found" errors. */
@@ -40,6 +41,7 @@ export class LeaderTasks {
   readonly secrets: KubeSecretStore
   readonly names
   readonly servers: ServerApiClientPool
+  readonly managementAccess: ManagementAccess
   readonly primary: PrimaryDatacenterTracker
   /**
    * `localAclReady` resolves once components can log in to this datacenter, and `globalAclReady` once they can also log
@@ -51,18 +53,17 @@ export class LeaderTasks {
   readonly nodes: NodeLocalityCache | undefined
   readonly publishers: Publisher[] = []
   #settings: ControllerSettings
-  readonly #managementToken: SecretKeyRef
   readonly #all: Reconciler[] = []
-  #onAccessLost: (() => void) | undefined
+  readonly #onAccessLost: (() => void)[] = []
   #accessLostMs = Number.NEGATIVE_INFINITY
 
   constructor(settings: ControllerSettings, dependencies: InformerDependencies, secrets: KubeSecretStore) {
     this.#settings = settings
-    this.#managementToken = managementTokenSecretRef(settings)
     this.dependencies = dependencies
     this.secrets = secrets
     this.names = secretNames(settings)
     this.servers = new ServerApiClientPool(settings, this.names, secrets, dependencies.signal)
+    this.managementAccess = new ManagementAccess(settings, { ...dependencies, servers: this.servers, secrets })
     this.primary = new PrimaryDatacenterTracker(settings, dependencies)
     this.nodes = settings.injection.zoneAwareRouting ? new NodeLocalityCache(dependencies) : undefined
     this.localAclReady = new Latch(dependencies.signal)
@@ -123,14 +124,14 @@ export class LeaderTasks {
    * suggests that the servers have lost their data.
    */
   onAccessLost(callback: () => void): void {
-    this.#onAccessLost = callback
+    this.#onAccessLost.push(callback)
   }
 
   #accessLost(): void {
     const nowMs = this.dependencies.clock.nowMs()
     if (nowMs - this.#accessLostMs < ACL_RETRY_INTERVAL_MS) return
     this.#accessLostMs = nowMs
-    this.#onAccessLost?.()
+    for (const callback of this.#onAccessLost) callback()
   }
 
   /** Resolves when all tasks have stopped. @param last - runs before the clients log out */
@@ -143,10 +144,10 @@ export class LeaderTasks {
   /**
    * Returns a client with this datacenter's management token: the bootstrap token in the primary, the local management
    * token in an invited secondary, and the replication token in any other secondary. With external servers, it is always
-   * the bootstrap token.
+   * the bootstrap token. A login stands in for a lost token.
    */
   management(): HttpClient {
-    return this.servers.as({ tokenIn: this.#managementToken })
+    return this.managementAccess.client()
   }
 
   /** Whether the controller can log in, which may be possible although the ACL setup fails. */

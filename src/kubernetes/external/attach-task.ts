@@ -52,6 +52,8 @@ export function startAttachTask(tasks: LeaderTasks): Promise<Attachment> {
   }
 
   const attach = async (): Promise<Verdict> => {
+    // findRefusals() explains why the servers do not answer.
+    await tasks.managementAccess.check().catch(() => undefined)
     const client = tasks.management()
     const claim = claimOf(settings, await api.get(NAMESPACES, IDENTITY_NAMESPACE))
     const attached = await readAttachedClusters(client).catch((error: unknown) => {

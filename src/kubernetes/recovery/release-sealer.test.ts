@@ -58,6 +58,17 @@ test("the release's values and Secrets are encrypted again only when they change
   put('gossip', { key: 'new' })
   await untilSealed(['gossip new', 's3 old'])
 
+  const managed = ControllerSettings.of({ ...settings, acls: { ...settings.acls, manage: true } })
+  await new ReleaseSealer(managed, secrets, dependencies, () => {}).reconcile('spare')
+  await eventually('another token takes the place of a deleted one', async () => {
+    const copy = await unsealRelease(
+      secrets.required({ secretName: 'c-release-backup', secretKey: 'release' }),
+      identity,
+    )
+    const saved = copy.secrets.find(({ metadata }) => metadata.name === 'c-bootstrap-acl-token')
+    assert.deepEqual(saved?.data, { token: btoa('spare') })
+  })
+
   kube.delete('/api/v1/namespaces/mesh/secrets/gossip')
   await eventually('the deletion is known', () => !secrets.has('gossip'))
   const requests = kube.requests.length

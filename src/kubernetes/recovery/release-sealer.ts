@@ -6,8 +6,8 @@ import { hash } from 'node:crypto'
 import type { HelmValues } from '../api/helm-release.ts'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import { allSecretNames, managementTokenSecretRef, secretNames } from '../api/object-names.ts'
-import { SECRETS, type Secret } from '../api/resources.ts'
-import type { KubeSecretStore } from '../controller/secrets/secrets.ts'
+import { encodeSecretData, SECRETS, type Secret } from '../api/resources.ts'
+import { type KubeSecretStore, MANAGED_BY_LABELS } from '../controller/secrets/secrets.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { CONFIG_MAPS } from '../gateway-api/certificates.ts'
 import {
@@ -64,14 +64,17 @@ export class ReleaseSealer {
     secrets.onChange(onChange)
   }
 
-  /** @throws KUBE_STATUS, also if the result is too large for a Secret */
-  async reconcile(): Promise<void> {
+  /**
+   * @param managementToken - takes the place of a lost management token in the copy
+   * @throws KUBE_STATUS, also if the result is too large for a Secret
+   */
+  async reconcile(managementToken?: string): Promise<void> {
     await Promise.all([this.#secrets.ready, this.#revisions.ready])
     // The newest backup must stay usable while the namespace is being deleted. Other tasks report a missing Secret.
-    if (!essentialSecretNames(this.#settings).every((name) => this.#secrets.has(name))) return
+    if (!essentialSecretNames(this.#settings).every((name) => this.#secret(name, managementToken))) return
     const { recipients } = this.#settings.backup
     const secretName = secretNames(this.#settings).sealedRelease
-    const release = await this.#read()
+    const release = await this.#read(managementToken)
     // Each encryption gives other bytes, which would trigger a backup.
     const checksum = hash('sha256', JSON.stringify([recipients, release]))
     if (this.#secrets.value({ secretName, secretKey: 'checksum' }) === checksum) return
@@ -79,7 +82,15 @@ export class ReleaseSealer {
     await this.#secrets.write(secretName, { [SEALED_RELEASE_KEY]: sealed, checksum })
   }
 
-  async #read(): Promise<ReleaseBackup> {
+  #secret(name: string, managementToken: string | undefined): Secret | undefined {
+    const stored = this.#secrets.get(name)
+    const { secretName, secretKey } = managementTokenSecretRef(this.#settings)
+    if (name !== secretName || managementToken === undefined) return stored
+    const data = { ...stored?.data, ...encodeSecretData({ [secretKey]: managementToken }) }
+    return { metadata: { name, labels: MANAGED_BY_LABELS }, type: 'Opaque', ...stored, data }
+  }
+
+  async #read(managementToken: string | undefined): Promise<ReleaseBackup> {
     const { release, namespace, datacenter, backup } = this.#settings
     const configMaps = await Promise.all(
       backup.configMaps.map((name) => this.#dependencies.api.get<SavedObject>(CONFIG_MAPS, name, namespace)),
@@ -95,7 +106,7 @@ export class ReleaseSealer {
       datacenter,
       name: this.#settings.name,
       values: last?.values,
-      secrets: saved(savedSecretNames(this.#settings).map((name) => this.#secrets.get(name))),
+      secrets: saved(savedSecretNames(this.#settings).map((name) => this.#secret(name, managementToken))),
       configMaps: saved(configMaps),
     }
   }

@@ -37,7 +37,7 @@ test('buildDesiredAclObjects() gives each component of the primary a policy, a r
   )
   assert.deepEqual(
     here.methods.map(({ Name }) => Name),
-    ['consul-k8s-component-auth-method', 'consul-k8s-auth-method'],
+    ['consul-k8s-component-auth-method', 'consul-k8s-auth-method', 'consul-k8s-recovery-auth-method'],
   )
   const gateway = here.rules.find(({ BindName }) => BindName === 'consul-mesh-gateway-acl-role')
   assert.equal(gateway?.Selector, 'serviceaccount.name=="consul-mesh-gateway" and serviceaccount.namespace=="consul"')

@@ -26,7 +26,6 @@ import {
   hasExternalServers,
   isInstalledAsSecondary,
   joinsByInvitation,
-  meetsFederationPrerequisites,
 } from '../settings.ts'
 
 /** A policy or a role. */
@@ -381,7 +380,7 @@ export function buildDesiredAclObjects(
   ]
   const hasServers = !hasExternalServers(settings)
   const host = authMethodHost(settings)
-  const recovery = hasServers && meetsFederationPrerequisites(settings) ? [recoveryAcl(settings)] : []
+  const recovery = hasServers ? [recoveryAcl(settings)] : []
   const here: AuthMethodsAndBindingRules = {
     methods: [
       componentMethod(componentAuthMethod(settings), 'local', host),
@@ -429,11 +428,11 @@ const componentMethod = (Name: string, TokenLocality: 'local' | 'global', host: 
 })
 
 /**
- * Lets the controller log in as a local administrator when a rotation has revoked the management token. This is no
- * privilege escalation, because the controller's ServiceAccount can already read the Secret with that token.
+ * Lets the controller log in as a local administrator when the management token is revoked or lost. This is no privilege
+ * escalation, because the controller's ServiceAccount can already read the Secret with that token.
  */
 function recoveryAcl(settings: ControllerSettings): { method: DesiredAuthMethod; rule: DesiredBindingRule } {
-  const Description = 'Kubernetes Auth Method for the controller during a rotation'
+  const Description = 'Kubernetes Auth Method for the controller without a management token'
   const { rule } = componentAcl(settings, 'controller', '')
   return {
     method: { ...componentMethod(RECOVERY_AUTH_METHOD, 'local', LOCAL_API), Description, MaxTokenTTL: '10m' },

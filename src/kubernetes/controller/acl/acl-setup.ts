@@ -39,19 +39,35 @@ export interface TokenReviewCredentials {
   readonly jwt: string
 }
 
+/** The responses of servers that are bootstrapped, and of a former primary. */
+const BOOTSTRAP_CLOSED = /no longer allowed|ACL support disabled/
+
+async function requestBootstrap(client: HttpClient, BootstrapSecret: string) {
+  const { status, body } = await client.request('PUT', '/v1/acl/bootstrap', { body: { BootstrapSecret } })
+  return { status, text: body.toString('utf8').trim() }
+}
+
 /**
- * Bootstraps ACLs with the token from the Secret.
+ * Bootstraps ACLs with a token, unless they have been bootstrapped, with this token or another.
  *
  * @param client - a client of the primary, without a token
- * @throws BOOTSTRAP_TOKEN_LOST if ACLs were already bootstrapped with a different, unknown token
+ * @throws SERVERS_NOT_READY
  */
-export async function bootstrapAclsFromSecret(client: HttpClient, secretId: string, secretName: string): Promise<void> {
+export async function bootstrapAcls(client: HttpClient, secretId: string): Promise<void> {
   const known = await client.request('GET', ACL_TOKEN_SELF_RESOURCE.path, { token: secretId })
   if (known.status === 200) return
-  const response = await client.request('PUT', '/v1/acl/bootstrap', { body: { BootstrapSecret: secretId } })
-  if (response.status === 200) return
-  const text = response.body.toString('utf8').trim()
-  if (/no longer allowed/.test(text)) throw kubernetesError('BOOTSTRAP_TOKEN_LOST', { secret: secretName })
+  const { status, text } = await requestBootstrap(client, secretId)
+  if (status !== 200 && !BOOTSTRAP_CLOSED.test(text)) throw kubernetesError('SERVERS_NOT_READY', { reason: text })
+}
+
+/**
+ * Whether ACLs have yet to be bootstrapped. This changes nothing: only such servers go on to reject a malformed SecretID.
+ * @throws SERVERS_NOT_READY
+ */
+export async function canBootstrapAcls(client: HttpClient): Promise<boolean> {
+  const { text } = await requestBootstrap(client, 'probe')
+  if (BOOTSTRAP_CLOSED.test(text)) return false
+  if (/uuid string is wrong length/.test(text)) return true
   throw kubernetesError('SERVERS_NOT_READY', { reason: text })
 }
 

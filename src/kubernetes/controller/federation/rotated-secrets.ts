@@ -32,7 +32,7 @@ export interface SecretRotationDependencies {
   readonly secrets: KubeSecretStore
   /** A client that has logged in with the controller's own role. */
   readonly component: () => HttpClient
-  /** A client with the management token from its Secret. */
+  /** A client with the management token from its Secret, or with the login that stands in for it. */
   readonly management: () => HttpClient
   /** A client that logs in as a local administrator, for when the rotation has revoked the management token. */
   readonly recovery: () => HttpClient
@@ -124,8 +124,9 @@ export class SecretRotationReconciler {
     const { acls } = settings
     const { secrets, management, recovery } = this.#dependencies
     const names = secretNames(settings)
-    const isRevoked =
-      acls.manage && !(await aclTokenExists(management(), secrets.required(managementTokenSecretRef(settings))))
+    // A Secret that an operator has deleted stays deleted.
+    const held = acls.manage ? secrets.value(managementTokenSecretRef(settings))?.trim() : undefined
+    const isRevoked = held !== undefined && !(await aclTokenExists(management(), held))
     const client = isRevoked ? recovery() : management()
     const stale: StaleSecret[] = [...(await this.#rotateLocalCa(rotation))]
     const replicates = isInstalledAsSecondary(settings) && !joinsByInvitation(settings)

@@ -32,6 +32,11 @@ export interface CertificatesDependencies {
   readonly clock: Clock
 }
 
+interface ServerCertificatesDependencies extends CertificatesDependencies {
+  /** Whether a server pod has started with the CA's Secret mounted. */
+  readonly isCaInUse?: () => Promise<boolean>
+}
+
 /** The issuer and SANs that a certificate must have to avoid being reissued. */
 interface CertificateNames {
   readonly caPem: string
@@ -52,12 +57,13 @@ interface CertificateNames {
 export async function reconcileServerCertificates(
   settings: ControllerSettings,
   names: SecretNames,
-  { secrets, clock }: CertificatesDependencies,
+  dependencies: ServerCertificatesDependencies,
 ): Promise<void> {
+  const { secrets, clock } = dependencies
   if (!settings.servers.certificates) return
   if (settings.serverCert.secretName !== '')
     return checkOwnServerCertificate(settings, (key) => secrets.value(key), clock.wallMs())
-  const configured = await ensureCa(settings, names, { secrets, clock })
+  const configured = await ensureCa(settings, names, dependencies)
   const ca = readRotatedCa(names, secrets)?.signer ?? { ...configured, chain: [] }
   const wanted = {
     caPem: ca.certPem,
@@ -74,10 +80,10 @@ export async function reconcileServerCertificates(
 async function ensureCa(
   { tls, domain }: ControllerSettings,
   { caCert, caKey }: SecretNames,
-  { secrets, clock }: CertificatesDependencies,
+  { secrets, clock, isCaInUse }: ServerCertificatesDependencies,
 ): Promise<PemCertAndKey> {
   if (tls.caCert.secretName === '' && tls.caKey.secretName === '') {
-    const isLost = secrets.has(caCert.secretName) && !secrets.has(caKey.secretName)
+    const isLost = !secrets.has(caKey.secretName) && (secrets.has(caCert.secretName) || (await isCaInUse?.()))
     if (isLost) throw kubernetesError('CA_KEY_LOST', { secret: caKey.secretName, certSecret: caCert.secretName })
     await secrets.ensure(caKey.secretName, () => {
       const made = createCertificateAuthority({ domain, commonName: 'Consul Agent CA' }, { clock })
