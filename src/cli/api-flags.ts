@@ -3,6 +3,7 @@
  * configure.
  */
 import { readdirSync, readFileSync } from 'node:fs'
+import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { errorMessageOf, HanseError } from '#base'
 import { AutoLoginHttpClient, HttpClient, type HttpClientOptions, TokenSource } from '#client'
@@ -133,14 +134,23 @@ export function createApiClient(where: ClientContext, token?: string): HttpClien
   return new HttpClient({ ...options, tokenSource: new TokenSource(async () => token) })
 }
 
+/** Reads the token's file again when the servers no longer know the token. A pipe can be read only once. */
+function withRereadToken(options: HttpClientOptions, { flags, env }: ClientContext): HttpClientOptions {
+  const path = flags.string('token-file') ?? (flags.string('token') ? undefined : env.CONSUL_HTTP_TOKEN_FILE)
+  const { token: loaded } = options
+  if (!path || !loaded) return options
+  const read = async () => ((await stat(path)).isFile() && readTextFile(path).trim()) || loaded
+  return { ...options, tokenSource: new TokenSource(() => read().catch(() => loaded)) }
+}
+
 /**
  * Creates the HTTP client for long-running commands. If the environment names an auth method, the client logs in using
- * the CONSUL_LOGIN_* variables, and logs in again when necessary.
+ * the CONSUL_LOGIN_* variables, and logs in again when necessary. Otherwise it follows a replaced token file.
  */
 export function createLongRunningApiClient(where: ClientContext): HttpClient {
   const { env } = where
   const { CONSUL_LOGIN_AUTH_METHOD: method = '', CONSUL_LOGIN_BEARER_TOKEN_FILE: bearerTokenFile = '' } = env
-  if (method === '') return createApiClient(where)
+  if (method === '') return new HttpClient(withRereadToken(httpClientOptionsFromFlags(where), where))
   const datacenter = env.CONSUL_LOGIN_DATACENTER
   const pairs = (env.CONSUL_LOGIN_META ?? '').split(',').filter((pair) => pair.includes('='))
   const meta = Object.fromEntries(pairs.map((pair) => [pair.split('=')[0], pair.slice(pair.indexOf('=') + 1)]))

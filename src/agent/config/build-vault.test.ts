@@ -19,6 +19,18 @@ const vault = (settings: string) => `ca_provider = "vault"  ca_config { ${settin
 const login = (type: string, params: string) =>
   vault(`${MOUNT}  auth_method { type = "${type}"  params { ${params} } }`)
 
+test('the settings name the file from which the token was loaded', (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'hanse-vault-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const token = join(folder, 'sink')
+  writeFileSync(token, 'first')
+  const args = [...SERVER, '-hcl', `connect { ${vault(MOUNT)} }`, `-value-file=connect.ca_config.token=${token}`]
+  assert.partialDeepStrictEqual(loadConfig({ args }).config.connect.vault, {
+    auth: { token: 'first' },
+    valueFiles: { token },
+  })
+})
+
 test("Vault's settings are kept apart from the CA configuration, and unused ones cause warnings", () => {
   const { config, warnings } = load(
     vault(`${MOUNT}  Token = "t"  RootPKINamespace = "a/"  namespace = "b"  leaf_cert_ttl = "2h"  cluster_id = "c"

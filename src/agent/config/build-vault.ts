@@ -6,10 +6,12 @@
  */
 import { findVaultKey, VAULT_CA_PROVIDER, type VaultKey, type VaultLogin, type VaultSettings } from '#ca'
 import { type ConfigProblems, configError } from './errors.ts'
+import type { FileBackedSetting } from './flags.ts'
 import type { ConfigTreeReader } from './read.ts'
 import type { ConfigTreeValue } from './tree.ts'
 
 const KEY = 'connect.ca_config'
+const CREDENTIAL_KEY = /^connect\.ca_config\.(?:auth_?method\.params\.)?(token|jwt|role_id|secret_id)$/
 const MAX_TEXT_LENGTH = 8_192
 const VAULT_PATH = /^(?!.*(?:^|\/)\.\.?(?:\/|$))[!-~]+$/
 
@@ -110,11 +112,21 @@ function buildLogin(method: readonly [string, ConfigTreeValue][], values: Values
   return { mountPath, params, paramFiles }
 }
 
+/** Returns the `-value-file` of the token, and of each parameter of a login. */
+function credentialFiles(valueFiles: readonly FileBackedSetting[]): Pick<VaultSettings, 'valueFiles'> {
+  const files = valueFiles.flatMap(({ key, path }) => {
+    const name = CREDENTIAL_KEY.exec(key.join('.').toLowerCase())?.[1]
+    return name === undefined ? [] : [[name, path]]
+  })
+  return files.length === 0 ? {} : { valueFiles: Object.fromEntries(files) }
+}
+
 /** Returns undefined unless the provider is Vault. Errors are added to `problems`. */
 export function buildVaultSettings(
   reader: ConfigTreeReader,
   problems: ConfigProblems,
   warnings: string[],
+  valueFiles: readonly FileBackedSetting[],
 ): VaultSettings | undefined {
   if (reader.text('connect.ca_provider') !== VAULT_CA_PROVIDER) return undefined
   const values = new Values(reader.place(reader.has(KEY) ? KEY : 'connect.ca_provider'), problems, warnings)
@@ -164,5 +176,6 @@ export function buildVaultSettings(
     rootPkiNamespace: path('RootPKINamespace', 'root_pki_namespace'),
     tls,
     auth: method.length === 0 ? { token } : buildLogin(method, values),
+    ...credentialFiles(valueFiles),
   }
 }

@@ -34,6 +34,7 @@ import { electionTiming } from './election-timing.ts'
 import { buildConfigEntries } from './entries.ts'
 import type { ConfigProblems } from './errors.ts'
 import type { HostEnvironment } from './files.ts'
+import type { FileBackedSetting } from './flags.ts'
 import type { ConfigTreeReader } from './read.ts'
 import type { RuntimeConfig } from './runtime.ts'
 import type { ConfigTree } from './tree.ts'
@@ -47,6 +48,7 @@ export interface BuildConfigInput {
   readonly dev: boolean
   readonly problems: ConfigProblems
   readonly warnings: string[]
+  readonly valueFiles: readonly FileBackedSetting[]
 }
 
 /**
@@ -149,7 +151,7 @@ export function buildConfig(input: BuildConfigInput): RuntimeConfig {
       authority: server ? buildCaConfig(reader, problems) : DEFAULT_CA_CONFIGURATION,
       clusterId: server ? readConfiguredClusterId(reader, problems) : '',
       caFiles: server ? buildCaFilePaths(reader, problems) : undefined,
-      vault: server ? buildVaultSettings(reader, problems, warnings) : undefined,
+      vault: server ? buildVaultSettings(reader, problems, warnings, input.valueFiles) : undefined,
     },
 
     rejoinAfterLeave: reader.bool('rejoin_after_leave'),

@@ -146,7 +146,8 @@ export function loadConfig(input: LoadConfigInput): LoadedConfig {
   const reader = new ConfigTreeReader(tree, CONFIG_KEYS)
   const machine = input.machine ?? realHostEnvironment
   const defaults = buildDefaults(reader, flags.dev, problems)
-  const config = buildConfig({ tree, reader, defaults, machine, dev: flags.dev, problems, warnings })
+  const { dev, valueFiles } = flags
+  const config = buildConfig({ tree, reader, defaults, machine, dev, problems, warnings, valueFiles })
   const report = input.onGenerationChange && describeGenerationChanges(tree, config, generationWithoutFlag)
   if (report) input.onGenerationChange?.(report)
   validateConfig({ config, reader, defaults, problems, warnings })

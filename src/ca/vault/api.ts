@@ -145,7 +145,8 @@ export class VaultApi {
   async renewToken(): Promise<number | undefined> {
     const { auth, namespace } = this.#settings
     if (!('token' in auth)) return undefined
-    const request = { path: 'auth/token/renew-self', namespace, token: auth.token, body: {}, signal: this.#signal }
+    const token = await this.#current('token', auth.token)
+    const request = { path: 'auth/token/renew-self', namespace, token, body: {}, signal: this.#signal }
     const seconds = jsonField((await this.#send(request)).body, 'auth', 'lease_duration')
     return typeof seconds === 'number' && seconds > 0 ? seconds * SECOND_MS : undefined
   }
@@ -164,11 +165,19 @@ export class VaultApi {
     return { path: `${rootPkiPath}/${path}`, namespace: rootPkiNamespace || namespace }
   }
 
+  /** Keeps the loaded value while its file is unusable, because an operator may remove the file after the start. */
+  async #current(name: string, loaded: string): Promise<string> {
+    const file = this.#settings.valueFiles?.[name]
+    const text = file === undefined ? '' : (await readText(file).catch(() => '')).trim()
+    return TOKEN.test(text) ? text : loaded
+  }
+
   async #withToken<T>(use: (token: string) => Promise<T>): Promise<T> {
     const { auth, namespace } = this.#settings
-    if ('token' in auth) return use(auth.token)
+    if ('token' in auth) return use(await this.#current('token', auth.token))
     const path = `auth/${auth.mountPath}/login`
-    const body = { ...auth.params }
+    const body: Record<string, string> = {}
+    for (const [name, loaded] of Object.entries(auth.params)) body[name] = await this.#current(name, loaded)
     for (const [name, file] of Object.entries(auth.paramFiles ?? {})) {
       const text = await readText(file).catch((error) => {
         throw this.failure(`needs a login, but the server ${errorMessageOf(error)}`)

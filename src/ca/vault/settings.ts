@@ -15,6 +15,8 @@ export interface VaultSettings {
   readonly tls?: VaultTlsSettings | undefined
   /** A secret. */
   readonly auth: { readonly token: string } | VaultLogin
+  /** The files from which `token` or a login's parameter was loaded. Their current content takes precedence. */
+  readonly valueFiles?: Readonly<Record<string, string>>
 }
 
 export interface VaultTlsSettings {

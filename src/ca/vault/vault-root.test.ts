@@ -4,8 +4,11 @@
 import assert from 'node:assert/strict'
 import { createPrivateKey, createPublicKey, ECDH, generateKeyPairSync } from 'node:crypto'
 import { EventEmitter, once } from 'node:events'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer, type IncomingHttpHeaders } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { type Clock, DAY_MS, HOUR_MS, MINUTE_MS, silentLogger, systemClock } from '#base'
@@ -98,6 +101,19 @@ test('a signature logs in, sends only the names of the request, and revokes the 
   )
   const names = { common_name: 'dc2.1', exclude_cn_from_sans: true, uri_sans: URI }
   assert.deepEqual(JSON.parse(calls[1]?.body ?? ''), { csr, ...names, max_path_length: 0, ttl: '86400s' })
+})
+
+test("a token's file is read for each request, and the loaded token is used without it", async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'hanse-vault-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const token = join(folder, 'sink')
+  const { client, calls } = await setUp(t, { valueFiles: { token } })
+  await client.signIntermediate(REQUEST)
+  writeFileSync(token, 's.replaced\n')
+  await client.signIntermediate(REQUEST)
+  await client.start(() => {})
+  const sent = calls.flatMap(({ headers }) => headers['x-vault-token'] ?? [])
+  assert.deepEqual(sent, [TOKEN, 's.replaced', 's.replaced', 's.replaced'])
 })
 
 test('a certificate that differs from the request is refused', async (t) => {
