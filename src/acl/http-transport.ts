@@ -36,6 +36,8 @@ export interface IdentityProviderResponse {
   readonly body: string
   /** The target of a redirect. */
   readonly location?: string
+  /** The header `WWW-Authenticate`. */
+  readonly challenge?: string
 }
 
 /**
@@ -141,9 +143,10 @@ function exchange(
           request.destroy(new Error(`the response is larger than ${MAX_PROVIDER_RESPONSE_BYTES} bytes`))
         else chunks.push(chunk)
       })
-      const redirect = response.headers.location === undefined ? {} : { location: response.headers.location }
+      const { location, 'www-authenticate': challenge } = response.headers
+      const fromHeaders = { ...(location !== undefined && { location }), ...(challenge !== undefined && { challenge }) }
       response.on('end', () =>
-        resolve({ status: response.statusCode ?? 0, body: Buffer.concat(chunks).toString('utf8'), ...redirect }),
+        resolve({ status: response.statusCode ?? 0, body: Buffer.concat(chunks).toString('utf8'), ...fromHeaders }),
       )
       response.on('error', reject)
     })

@@ -13,6 +13,7 @@ import { type BackoffLimits, type Clock, HANSE_VERSION, HOUR_MS, MINUTE_MS } fro
 import type { JsonObject, JsonValue } from '#codec'
 import type { HttpTransport } from './http-transport.ts'
 import { stringAtPath, tryParseJsonObject, valueAtPath } from './json-path.ts'
+import { describeProviderFailure } from './provider-reason.ts'
 
 /** A public key with its JWK metadata. */
 export interface VerificationKey {
@@ -189,8 +190,8 @@ export class JwtKeyCache {
   async #get(url: string, caPem: string | undefined): Promise<string> {
     const headers = { Accept: 'application/json', 'User-Agent': `hanse/${HANSE_VERSION}` }
     const ca = caPem === undefined ? {} : { caPem }
-    const { status, body } = await this.#transport({ method: 'GET', url, headers, ...ca })
-    if (status !== 200) throw new Error(`"${url}" returned status ${status}`)
-    return body
+    const response = await this.#transport({ method: 'GET', url, headers, ...ca })
+    if (response.status !== 200) throw new Error(`"${url}" returned ${describeProviderFailure(response)}`)
+    return response.body
   }
 }

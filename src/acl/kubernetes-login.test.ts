@@ -139,6 +139,7 @@ test('a login explains Kubernetes API failures without leaking a secret', async 
   await answered(401, {}, /TokenReview request returned status 401: Config.ServiceAccountJWT was not accepted/)
   await answered(404, {}, /TokenReview request returned status 404: Config.Host is not a Kubernetes API server/)
   await answered(503, {}, /status 503$/)
+  await answered(429, { message: 'slow down' }, /status 429 \(slow down\)$/)
   await answered(302, {}, /status 302/)
   await answered(200, 'not json', /not a JSON object/)
   await answered(200, '['.repeat(100_000), /not a JSON object/)

@@ -19,6 +19,7 @@ import type {
 } from './http-transport.ts'
 import { stringAtPath, tryParseJsonObject, valueAtPath } from './json-path.ts'
 import { userFromClaims } from './jwt-login.ts'
+import { describeProviderFailure } from './provider-reason.ts'
 
 export interface KubernetesAuthConfig {
   /** The API server's address, as `https://host:port` without a trailing slash. */
@@ -213,9 +214,10 @@ const STATUS_HINTS: ReadonlyMap<number, string> = new Map([
   [404, 'Config.Host is not a Kubernetes API server'],
 ])
 
-function statusError(method: string, kind: string, { status }: IdentityProviderResponse): HanseError {
-  const why = STATUS_HINTS.get(status)
-  return unavailable(method, `the Kubernetes ${kind} request returned status ${status}${why ? `: ${why}` : ''}`)
+function statusError(method: string, kind: string, response: IdentityProviderResponse): HanseError {
+  const why = STATUS_HINTS.get(response.status)
+  const result = why ? `status ${response.status}: ${why}` : describeProviderFailure(response)
+  return unavailable(method, `the Kubernetes ${kind} request returned ${result}`)
 }
 
 function refused(method: string, reason: string): HanseError {

@@ -17,6 +17,7 @@ import { claimAt, identityFromClaims, userFromClaims, verifyJwt } from './jwt-lo
 import { checkLoginMeta } from './login-token.ts'
 import type { OidcConfig } from './oidc-config.ts'
 import { openOidcState, sealOidcState } from './oidc-state.ts'
+import { describeProviderFailure } from './provider-reason.ts'
 
 /** The time that a user has to log in at the provider. */
 const LOGIN_TIMEOUT_MS = 10 * MINUTE_MS
@@ -27,6 +28,7 @@ const MAX_REASON_CHARACTERS = 200
 const MAX_LOGGED_CLAIMS_CHARACTERS = 8192
 /** The scopes whose claims name the user in the audit log. */
 const NAME_SCOPES = ['email', 'profile']
+const SECRET_PARAMETERS = ['code', 'code_verifier', 'client_assertion']
 
 /** The two steps of a login. Their `key` is the secret that the datacenter's servers share. */
 export class OidcLogin {
@@ -76,12 +78,14 @@ export class OidcLogin {
   /**
    * Redeems the authorization code, and returns the user's identity with the meta of both steps.
    *
+   * @param onRejection - gets the provider's explanation of a failed request. That is for the log, not for the anonymous caller.
    * @throws HanseError LOGIN_INVALID, LOGIN_REFUSED, OIDC_LOGIN_REFUSED, OIDC_PROVIDER_UNAVAILABLE
    */
   async complete(
     { State, Code, ClientNonce, Meta, Issuer }: ACLOIDCCallbackParams,
     key: string,
     log: Logger,
+    onRejection?: (reason: string) => void,
   ): Promise<{ readonly identity: LoginIdentity } & Pick<ACLLoginParams, 'Meta'>> {
     const [method, config, { clock }] = [this.#method, this.#config, this.#dependencies]
     checkLengths({ State, Code, ClientNonce, Issuer })
@@ -93,7 +97,7 @@ export class OidcLogin {
     if (clock.wallMs() >= pending.expiresWallMs) {
       throw this.#refused(`it took more than ${LOGIN_TIMEOUT_MS / MINUTE_MS} minutes`)
     }
-    const client = await this.#client(redirectUri)
+    const client = await this.#client(redirectUri, onRejection)
     const { issuer, userinfo_endpoint } = client.serverMetadata()
     const redirected = new URL(redirectUri)
     // Consul's clients do not pass on the issuer, which the library requires of a provider that announces it.
@@ -125,8 +129,8 @@ export class OidcLogin {
   }
 
   /** The key cache supplies the discovery document, so that beginning a login costs the provider no request. */
-  async #client(redirectUri: string): Promise<oidc.Configuration> {
-    const { clientId, caPem, leeways } = this.#config
+  async #client(redirectUri: string, onRejection?: (reason: string) => void): Promise<oidc.Configuration> {
+    const { clientId, clientSecret, caPem, leeways } = this.#config
     const { discoveryDocument } = await this.#keys.keys().catch((thrown: unknown) => {
       throw this.#unavailable(errorMessageOf(thrown))
     })
@@ -151,6 +155,11 @@ export class OidcLogin {
         .catch((thrown: unknown) => {
           throw this.#unavailable(errorMessageOf(thrown))
         })
+      if (response.status !== 200) {
+        const sent = [headers['authorization']?.split(' ')[1], ...SECRET_PARAMETERS.map((name) => form?.get(name))]
+        const secrets = [clientSecret, encodeURIComponent(clientSecret), ...sent.map((each) => each ?? '')]
+        onRejection?.(`"${url}" returned ${describeProviderFailure(response, secrets)}`)
+      }
       if (response.status >= 500 || response.status === 429)
         throw this.#unavailable(`"${url}" returned status ${response.status}`)
       return new Response(response.body, { status: response.status, headers: { 'content-type': 'application/json' } })
@@ -168,6 +177,8 @@ export class OidcLogin {
       if (thrown instanceof oidc.ResponseBodyError) {
         throw this.#refused(`the provider rejected ${step} with the error "${printable(thrown.error)}"`)
       }
+      if (cause instanceof Response && !cause.ok)
+        throw this.#refused(`the provider rejected ${step} with status ${cause.status}`)
       throw this.#refused(`${step} failed: ${printable(errorMessageOf(cause instanceof Error ? cause : thrown))}`)
     }
   }

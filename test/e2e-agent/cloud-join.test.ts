@@ -42,7 +42,7 @@ async function mock(t: TestContext, handle: Handler, tls?: ServerOptions): Promi
       response.end(typeof result === 'string' ? result : JSON.stringify(result))
     } catch (error) {
       t.diagnostic(String(error))
-      response.writeHead(403).end(JSON.stringify({ error: 'Denied', body }))
+      response.writeHead(403).end(JSON.stringify({ error: 'Denied', error_description: 'it has expired', body }))
     }
   }
   const server = (tls ? createTlsServer(tls, listener) : createServer(listener)).listen(0, '127.0.0.1')
@@ -191,7 +191,7 @@ test('azure finds tagged interfaces and scale sets, and reports a denial without
   assert.deepEqual(await azure('resource_group=g vm_scale_set=v'), ['127.0.0.3'])
   await assert.rejects(
     azure('tag_key=a tag_value=b secret_access_key=wrong'),
-    /failed: \S+ responded with status 403 Denied$/,
+    /failed: \S+ responded with status 403 Denied: it has expired$/,
   )
 })
 

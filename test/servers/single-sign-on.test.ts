@@ -197,6 +197,7 @@ test('single sign-on', async (t) => {
       await configure(changes)
       await assert.rejects(callback(await signIn('ada')), refusal)
     }
+    assert.match(logged('client authentication failed'), /provider rejected a request.*\/token.*status 401/)
     await configure({ OIDCDiscoveryCACert: '' })
     await assert.rejects(authUrl(), /500.*certificate is not signed/)
     assert.ok(![...s1.log, ...s2.log].some((line) => line.includes(CLIENT_SECRET) || /eyJ[\w-]+\.eyJ/.test(line)))

@@ -1,6 +1,7 @@
 /**
- * The HTTP requests of the providers. They follow no redirects, and their errors quote no response or file, which could
- * contain a credential. The lookup's timeout bounds their time and number.
+ * The HTTP requests of the providers. They follow no redirects, and their errors quote only an error's name and
+ * description, because the rest of a response or a file could contain a credential.
+ * The lookup's timeout bounds their time and number.
  */
 import { Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http'
 import { Agent as HttpsAgent, request as httpsRequest, type RequestOptions } from 'node:https'
@@ -11,6 +12,8 @@ const MAX_RESPONSE_MIB = 32
 const METADATA_TIMEOUT_MS = 5 * SECOND_MS
 /** The name of an error, in the formats of the four APIs and of OAuth. */
 const ERROR_NAME = /(?:<Code>|"(?:__type|code|reason|error)":\s*")([A-Za-z._#]{1,80})[<"]/
+/** Its description. lookup.ts shortens it, and hides secrets. */
+const ERROR_TEXT = /<Message>([^<]{1,2000})<|"(?:error_description|[Mm]essage)":\s*"((?:[^"\\]|\\.){1,2000})"/
 
 /** The address of the metadata service in all three clouds. */
 export const METADATA_HOST = '169.254.169.254'
@@ -41,7 +44,9 @@ export async function send(address: string | URL, options: RequestOptions = {}, 
   }
   const text = Buffer.concat(chunks).toString()
   if (response.statusCode === 200) return text
-  throw new Error(`${url.host} responded with status ${response.statusCode} ${ERROR_NAME.exec(text)?.[1] ?? ''}`)
+  const [, inXml, inJson] = ERROR_TEXT.exec(text) ?? []
+  const reason = [ERROR_NAME.exec(text)?.[1], inXml ?? inJson].filter(Boolean).join(': ')
+  throw new Error(`${url.host} responded with status ${response.statusCode} ${reason.replaceAll(/[\p{C}\s]+/gu, ' ')}`)
 }
 
 /** Like JSON.parse(), whose errors quote the text. */

@@ -17,6 +17,7 @@ import { logIn, withAuthMethod } from './login.ts'
 
 /** The name, in the `trustSecrets` table, of the key that seals pending logins. That table is not replicated. */
 const STATE_KEY = 'oidc-state-key'
+const MAX_KEY_CHARACTERS = 160
 const PUBLIC_REASON = 'a client that logs in has no token yet; the identity provider authenticates it'
 
 /** Returns the datacenter's key, which its first login creates. */
@@ -72,6 +73,14 @@ export const oidcCallback = defineWriteOperation({
   run: (context, { Auth }) =>
     logIn(context, Auth.AuthMethod, async (instance) => {
       const login = await oidcLoginOf(instance)
-      return login.complete(Auth, await stateKey(context), context.log)
+      const method = instance.name
+      // The key omits the end of the reason, where Entra ID puts a timestamp.
+      const onRejection = (reason: string) =>
+        context.limitedLog.warn(
+          `OIDC ${method} ${reason.slice(0, MAX_KEY_CHARACTERS)}`,
+          'the identity provider rejected a request',
+          { method, reason },
+        )
+      return login.complete(Auth, await stateKey(context), context.log, onRejection)
     }),
 })
