@@ -3,7 +3,7 @@
  *
  * Source: the public reference of the oidc auth method.
  */
-import { createPrivateKey, type KeyObject } from 'node:crypto'
+import { createPrivateKey, hash, type KeyObject, X509Certificate } from 'node:crypto'
 import type { ACLAuthMethod } from '#codec'
 import { AuthMethodConfigReader, authMethodConfigError } from './config-reader.ts'
 import { type JwtConfig, readJwtConfig } from './jwt-config.ts'
@@ -25,6 +25,8 @@ export interface OidcConfig extends JwtConfig {
 export interface ClientAssertion {
   readonly key: KeyObject
   readonly audiences: readonly string[]
+  /** The header parameters by which the provider finds the public key. */
+  readonly keyHeaders: Readonly<Record<string, string>>
 }
 
 const MIN_RSA_BITS = 2048
@@ -83,14 +85,27 @@ function readAssertion(reader: AuthMethodConfigReader): ClientAssertion | undefi
   if (assertion === undefined) return undefined
   if (!['', 'RS256'].includes(assertion.text('KeyAlgorithm')))
     throw authMethodConfigError('Config.OIDCClientAssertion.KeyAlgorithm should be RS256')
-  const key = parsePrivateKey(assertion.section('PrivateKey', ['PemKey'])?.text('PemKey') ?? '')
+  const privateKey = assertion.section('PrivateKey', ['PemKey', 'KeyID', 'PemCert'])
+  const key = parsePrivateKey(privateKey?.text('PemKey') ?? '')
   if (key?.asymmetricKeyType !== 'rsa' || (key.asymmetricKeyDetails?.modulusLength ?? 0) < MIN_RSA_BITS) {
     throw authMethodConfigError(
       `Config.OIDCClientAssertion.PrivateKey.PemKey should be an RSA private key of at least ${MIN_RSA_BITS} bits`,
     )
   }
   const audiences = assertion.texts('Audience')
-  return { key, audiences: audiences.length > 0 ? audiences : [reader.text('OIDCDiscoveryURL')] }
+  const [kid, certPem] = [privateKey?.text('KeyID'), privateKey?.certificates('PemCert')]
+  return {
+    key,
+    audiences: audiences.length > 0 ? audiences : [reader.text('OIDCDiscoveryURL')],
+    keyHeaders: { ...(kid && { kid }), ...(certPem && thumbprints(new X509Certificate(certPem), key)) },
+  }
+}
+
+/** Returns both thumbprints of RFC 7515 §4.1.7 and §4.1.8, because providers differ in which one they read. */
+function thumbprints(certificate: X509Certificate, key: KeyObject): Readonly<Record<string, string>> {
+  if (!certificate.checkPrivateKey(key))
+    throw authMethodConfigError('Config.OIDCClientAssertion.PrivateKey.PemCert should be the certificate of PemKey')
+  return { x5t: hash('sha1', certificate.raw, 'base64url'), 'x5t#S256': hash('sha256', certificate.raw, 'base64url') }
 }
 
 function parsePrivateKey(pem: string): KeyObject | undefined {

@@ -197,9 +197,10 @@ function clientAuthentication(
   { token_endpoint_auth_methods_supported: methods }: oidc.ServerMetadata,
 ): oidc.ClientAuth {
   if (assertion) {
-    const { key, audiences } = assertion
+    const { key, audiences, keyHeaders } = assertion
     return oidc.PrivateKeyJwt(key.toCryptoKey({ name: 'RSASSA-PKCS1-v1_5', hash: 'SHA-256' }, false, ['sign']), {
-      [oidc.modifyAssertion]: (_header, payload) => {
+      [oidc.modifyAssertion]: (header, payload) => {
+        Object.assign(header, keyHeaders)
         payload['aud'] = audiences.length === 1 ? audiences[0] : [...audiences]
       },
     })

@@ -222,6 +222,13 @@ test('single sign-on', async (t) => {
     assert.equal(Config.OIDCClientAssertion, '<hidden>')
     await configure({ ...signer, OIDCClientAssertion: { PrivateKey, Audience: ['other'] } })
     await assert.rejects(callback(await signIn('ada')), /403.*invalid_client/)
+    const withKey = (more: object) =>
+      configure({ ...signer, OIDCClientAssertion: { PrivateKey: { ...PrivateKey, ...more } } })
+    await withKey({ KeyID: 'other-key' })
+    await assert.rejects(callback(await signIn('ada')), /403.*invalid_client/)
+    await withKey({ KeyID: 'signer-key' })
+    await callback(await signIn('ada'))
+    await assert.rejects(withKey({ PemCert: provider.config['OIDCDiscoveryCACert'] }), /the certificate of PemKey/)
     await assert.rejects(configure({ ...signer, OIDCClientSecret: 'x' }), /exactly one of/)
   })
 

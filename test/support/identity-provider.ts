@@ -51,7 +51,7 @@ export async function startIdentityProvider(redirectUris: readonly string[]): Pr
       {
         client_id: 'signer',
         token_endpoint_auth_method: 'private_key_jwt',
-        jwks: { keys: [signer.publicKey.export({ format: 'jwk' })] },
+        jwks: { keys: [{ ...signer.publicKey.export({ format: 'jwk' }), kid: 'signer-key' }] },
         redirect_uris: [...redirectUris],
       },
     ],
