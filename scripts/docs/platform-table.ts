@@ -1,5 +1,5 @@
 /**
- * Renders the table of platforms in docs/get-started/requirements.md.
+ * Renders the tables of ports and platforms in docs/get-started/requirements.md.
  */
 
 import { readFileSync } from 'node:fs'
@@ -9,10 +9,12 @@ import {
   type Platform,
   SERVICE_ANNOTATIONS,
 } from '../../src/k8s-commands/platforms/table.ts'
+import { REQUIRED_CONNECTIONS } from '../../src/k8s-commands/preview/required-connections.ts'
 import { type ReferencePage, ROOT, table } from './reference.ts'
 
 export const REQUIREMENTS_PAGE = 'docs/get-started/requirements.md'
 const TABLE = /^\| Platform \|.*(?:\n\|.*)*/m
+const PORT_TABLE = /^\| To \| Port \|.*(?:\n\|.*)*/m
 
 const listed = (values: FlatValues): string =>
   Object.entries(values)
@@ -43,5 +45,12 @@ function row({
 export function requirementsPage(): ReferencePage {
   const page = readFileSync(new URL(REQUIREMENTS_PAGE, ROOT), 'utf8')
   const generated = table(['Platform', 'Recognized by', 'Helm values', 'What you must do'], PLATFORMS.map(row))
-  return { text: page.replace(TABLE, () => generated), problems: TABLE.test(page) ? [] : ['the table is missing'] }
+  const ports = table(
+    ['To', 'Port', 'From', 'Purpose'],
+    REQUIRED_CONNECTIONS.map((each) => each.row),
+  )
+  return {
+    text: page.replace(TABLE, () => generated).replace(PORT_TABLE, () => ports),
+    problems: TABLE.test(page) && PORT_TABLE.test(page) ? [] : ['a table is missing'],
+  }
 }

@@ -180,6 +180,7 @@ export const DEFAULTS_CHANGES: Readonly<Record<keyof Defaults, DefaultsChange>> 
     "commands refuse to edit or delete a controller's config entry even if the servers cannot check its resource",
   ),
   awaitsEnvoyInHook: release('in recreated pods, a postStart hook waits for Envoy instead of a startup probe'),
+  strictNetworkPolicyCheck: release('"hanse k8s check" fails if a NetworkPolicy blocks a connection that Hanse needs'),
   strictIntentionCheck: release(
     '"hanse k8s check" fails if intentions name pods without a sidecar, or their "*" covers only the release\'s namespace',
   ),

@@ -190,6 +190,8 @@ export function resolveDefaults(generation = '') {
     isolatesHttp2Streams: since('0.5'),
     /** A ServiceIntentions that protects nothing fails `hanse k8s check`, instead of causing a warning. */
     strictIntentionCheck: since('0.6'),
+    /** A NetworkPolicy that blocks a connection that Hanse needs fails `hanse k8s check`, instead of causing a warning. */
+    strictNetworkPolicyCheck: since('0.6'),
     /** Commands also refuse to edit a controller's entry if its resource cannot be checked, instead of warning. */
     refusesUncheckedEdits: since('0.6'),
     /** Sidecars close connections to unlisted addresses among the virtual IPs, where a cluster may have real ones. */

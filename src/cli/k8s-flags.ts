@@ -83,6 +83,7 @@ export function printFindings(
       print(`         since: ${finding.since}, ${humanDuration((nowMs - sinceMs) / 1000)} ago`)
     if (finding.cause !== undefined) print(`         likely cause: ${finding.cause}`)
     if (finding.hint !== undefined) print(`         hint: ${finding.hint}`)
+    for (const each of finding.manifest?.trimEnd().split('\n') ?? []) print(`           ${each}`)
   }
   if (listed.length < faults.length) {
     const hidden = (level: Finding['level']) => of(level).length - listed.filter((each) => each.level === level).length

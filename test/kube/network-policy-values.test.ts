@@ -6,6 +6,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NEWEST_DEFAULTS } from '#base'
+import { type MeshPod, parseConfigMapSettings } from '#kubernetes'
+import { PolicyCluster } from '../../src/k8s-commands/testing/policy-cluster.ts'
 import { GATEWAYS, isSelected, type Manifest, podOf, renderAll } from './workloads.ts'
 
 interface Policy {
@@ -103,4 +105,33 @@ test('agents and mesh gateways that connect from the addresses of nodes are admi
   assert.partialDeepStrictEqual(accessTo(agents, 'server'), gossip)
   assert.partialDeepStrictEqual(accessTo(onHost, 'server'), { grpc: 'outside', server: 'outside' })
   assert.equal(widestSource(onHost, 'terminating-gateway', 8443), 'outside')
+})
+
+test("`k8s check` finds every required connection admitted by the chart's policies, even beside a default deny", async () => {
+  const variants = [
+    {},
+    { controller: { webhookPort: 10_250 }, meshGateway: { containerPort: 9443 }, dns: { enableRedirection: true } },
+    { meshGateway: { hostNetwork: true }, server: { exposeGossipAndRPCPorts: true } },
+    { client: { enabled: true } },
+  ]
+  for (const values of variants) {
+    const objects = await renderAll(VALUES, values)
+    const cluster = new PolicyCluster()
+    const config = objects.find(({ data }) => data?.['controller.json'])
+    const settings = { ...(config && parseConfigMapSettings(config)), namespace: 'consul' }
+    Object.assign(cluster.settings, settings)
+    cluster.selected['app=consul,release=consul'] = objects
+      .flatMap(({ spec }) => spec?.template ?? [])
+      .flatMap(({ metadata, spec }, index) =>
+        [0, 1].map((replica) => ({
+          metadata: { ...metadata, name: `p${index}-${replica}`, namespace: 'consul' },
+          spec,
+        })),
+      ) as unknown as MeshPod[]
+    cluster.deny('consul', 'Ingress')
+    assert.ok((await cluster.check()).length >= 4)
+    for (const policy of objects.filter(({ kind }) => kind === 'NetworkPolicy'))
+      cluster.policies.push({ ...policy, metadata: { ...policy.metadata, namespace: 'consul' } })
+    assert.deepEqual(await cluster.check(), [], JSON.stringify(values))
+  }
 })

@@ -17,8 +17,9 @@ export const command: Command = {
   help: `Runs the checks of \`hanse k8s status\`, then checks each pod in the mesh: whether the pod's Envoy is connected to a server,
 accepts its xDS configuration, and matches the sidecar that would be injected into new pods. Also finds pods that are stuck
 in Init, pods that should have a sidecar but have none, pods whose service name does not include their namespace yet, and
-service names that several namespaces share. Warns of callers outside the mesh that sidecars refuse, and of NetworkPolicies that
-block the mesh. Finds intentions that protect nothing, and allows whose resource no longer exists. Suggests a fix for each problem.
+service names that several namespaces share. Warns of callers outside the mesh that sidecars refuse. Finds NetworkPolicies that
+block a connection that Hanse needs, and prints the missing rules. Finds intentions that protect nothing,
+and allows whose resource no longer exists. Suggests a fix for each problem.
 
 With -preview, examines one namespace instead, which need not have joined the mesh: lists each workload's identity, each
 port's protocol, and what breaks in the mesh.`,

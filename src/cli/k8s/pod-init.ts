@@ -23,7 +23,7 @@ import {
   wildcardAddress,
   withoutBrackets,
 } from '#base'
-import { type ClientTls, HttpClient, type HttpClientOptions } from '#client'
+import { type ClientTls, clientError, HttpClient, type HttpClientOptions } from '#client'
 import type { ProxyLoginSettings } from '#xds'
 import { AgentApi } from '../agent-api.ts'
 import type { Command, CommandContext } from '../command.ts'
@@ -337,6 +337,8 @@ async function requestRedirection(context: CommandContext, address: string, pod:
   }
 }
 
+const UNREACHABLE_HINT = 'check that the servers are ready, and that no NetworkPolicy blocks them or cluster DNS'
+
 /**
  * Retries `work` with backoff until it succeeds, and logs the error whenever it changes. @throws the signal's abort
  * reason
@@ -344,8 +346,10 @@ async function requestRedirection(context: CommandContext, address: string, pod:
 async function retryUntilSuccess<T>({ signal, warn }: CommandContext, work: () => Promise<T>): Promise<T> {
   const loop = new RetryLoop(RETRY, { clock: systemClock, random: systemRandom })
   return loop.untilSuccess(signal, work, ({ error, reason, isRepeated }) => {
-    const hint = error instanceof HanseError && error.hint ? `: ${error.hint}` : ''
-    if (!isRepeated) warn(`waiting: ${reason}${hint}`)
+    // The client's own hint is about a local agent.
+    const isUnreachable = clientError.is(error, 'API_UNREACHABLE', 'API_TIMEOUT')
+    const hint = isUnreachable ? UNREACHABLE_HINT : error instanceof HanseError && error.hint
+    if (!isRepeated) warn(`waiting: ${reason}${hint ? `: ${hint}` : ''}`)
   })
 }
 

@@ -18,6 +18,8 @@ export interface Finding {
   readonly cause?: string
   /** Suggested fix. */
   readonly hint?: string
+  /** The YAML of a Kubernetes object that fixes the problem when applied. */
+  readonly manifest?: string
   /** When the problem began, as an RFC 3339 timestamp; empty if unknown. */
   readonly since?: string
   /** Identifies a kind of problem that can cause others or follow from them. */

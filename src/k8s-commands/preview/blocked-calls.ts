@@ -1,12 +1,14 @@
 /**
- * Reports the calls that work without the mesh but not with it, for pods that have joined or are about to.
+ * Reports the calls that work without the mesh but not with it, for pods that have joined or are about to, and the
+ * connections of Hanse itself that NetworkPolicies block.
  */
-import { AUDIT_LABEL, type ControllerSettings, exceptedPorts } from '#kubernetes'
+import { AUDIT_LABEL, type ControllerSettings, exceptedPorts, isInstalledAsSecondary, type MeshPod } from '#kubernetes'
 import type { Finding } from '../cluster/finding.ts'
 import { type Configured, readConfigured } from './configured.ts'
 import { describeWorkload, distinctFindings, isIntercepted, type Member } from './members.ts'
-import { type NetworkPolicy, networkPolicyFindings } from './network-policies.ts'
+import { movedPortFindings, requiredConnectionFindings } from './network-policies.ts'
 import { type OutsideCall, readOutsideCalls } from './outside-callers.ts'
+import { type OtherDatacenters, readPolicyInputs } from './policy-inputs.ts'
 import { wrongProtocolFindings } from './port-protocols.ts'
 import type { ObjectReader } from './reader.ts'
 
@@ -14,43 +16,58 @@ import type { ObjectReader } from './reader.ts'
 export const isAudited = (namespace: string, { namespaceOf }: Configured, { injection }: ControllerSettings): boolean =>
   injection.allowAuditMode && namespaceOf(namespace)?.labels?.[AUDIT_LABEL] === 'true'
 
-/** Returns only warnings, because a caller may have a sidecar, and the cluster may not enforce NetworkPolicies. */
+/**
+ * Checks the connections to and from injected pods. A refused caller is only a warning, because it may have a sidecar.
+ *
+ * @param others - called only if there are NetworkPolicies
+ */
 export async function checkBlockedCalls(
   members: readonly Member[],
   settings: ControllerSettings,
   reader: ObjectReader,
+  others = async () => assumedDatacenters(settings),
 ): Promise<readonly Finding[]> {
-  const [callsOf, configured, all] = await Promise.all([
+  const [callsOf, configured, inputs] = await Promise.all([
     readOutsideCalls(reader),
     readConfigured(reader, settings),
-    reader.list<NetworkPolicy>('networkpolicies.networking.k8s.io'),
+    readPolicyInputs(members, [], settings, reader, others),
   ])
-  const policies = Map.groupBy(all, ({ metadata }) => metadata.namespace)
-  const callees = [...new Map(members.map((member) => [describeWorkload(member.pod), member])).values()]
-  const labels = new Map<string, Readonly<Record<string, string>>>()
-  const labelsOf = (name: string) => {
-    const own = labels.get(name) ?? { ...configured.namespaceOf(name)?.labels, 'kubernetes.io/metadata.name': name }
-    labels.set(name, own)
-    return own
-  }
-  const blocking = new Map<string, ReadonlySet<NetworkPolicy>>()
   const findings = members.flatMap((member) => {
     const calls = callsOf(member)
-    const inputs = { policies: policies.get(member.namespace) ?? [], callees, blocking, settings, labelsOf }
+    const outsidePorts = calls.map(({ port }) => port)
     return [
       ...wrongProtocolFindings(member, configured),
       ...calls
         .filter(({ port }) => !acceptsPlaintext(member, port, configured))
         .map((call) => refusedCall(call, member, configured, settings)),
-      ...networkPolicyFindings(
-        member,
-        calls.map(({ port }) => port),
-        inputs,
-      ),
+      ...(inputs ? movedPortFindings(member, outsidePorts, inputs) : []),
     ]
   })
-  return [...distinctFindings(findings), ...reader.gaps]
+  // Of findings that differ only in their level, the last remains.
+  const ordered = findings.toSorted((a, b) => Number(a.level === 'problem') - Number(b.level === 'problem'))
+  return [...distinctFindings(ordered), ...(inputs ? requiredConnectionFindings(inputs, true) : []), ...reader.gaps]
 }
+
+/**
+ * Checks the connections of the release's own pods, other than those with injected pods.
+ *
+ * @param gateways - the release's gateway pods in other namespaces
+ */
+export async function checkReleaseConnections(
+  gateways: readonly MeshPod[],
+  settings: ControllerSettings,
+  reader: ObjectReader,
+  others: () => Promise<OtherDatacenters>,
+): Promise<readonly Finding[]> {
+  const inputs = await readPolicyInputs([], gateways, settings, reader, others)
+  return [...(inputs ? requiredConnectionFindings(inputs, false) : []), ...reader.gaps]
+}
+
+/** What the settings alone show. */
+export const assumedDatacenters = (settings: ControllerSettings): OtherDatacenters => ({
+  isFederated: isInstalledAsSecondary(settings),
+  gatewayPorts: [],
+})
 
 function acceptsPlaintext(
   member: Member,

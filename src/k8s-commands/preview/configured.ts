@@ -23,6 +23,7 @@ interface Defaults extends Resource {
   readonly spec?: {
     readonly protocol?: string
     readonly mutualTLSMode?: string
+    readonly meshGateway?: { readonly mode?: string }
     readonly config?: { readonly protocol?: string }
   }
 }

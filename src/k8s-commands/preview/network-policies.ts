@@ -1,22 +1,31 @@
 /**
- * Finds the NetworkPolicies that allow a connection without the mesh, but block it with the mesh. No I/O.
+ * Finds the NetworkPolicies that block a connection that Hanse needs, or that allow a connection without the mesh but
+ * block it with the mesh. A connection counts as blocked only if no rule can admit it. No I/O.
  *
- * A sidecar changes ports but not addresses: calls between pods go to the sidecar's port, and each sidecar connects to
- * the servers.
+ * A sidecar changes ports but not addresses: calls between pods go to the sidecar's port.
  */
+import { BlockList, isIPv6 } from 'node:net'
 import { isDeepStrictEqual } from 'node:util'
-import { SIDECAR_PORTS } from '#base'
+import { resolveForeignDefaults, SIDECAR_PORTS } from '#base'
 import {
-  type ControllerSettings,
-  GRPC_PORT,
-  hasExternalServers,
+  INJECTED_METADATA_KEYS,
   type KubeObject,
+  type MeshPod,
   matchesLabelSelector,
   namespacedNameOf,
 } from '#kubernetes'
 import type { Finding } from '../cluster/finding.ts'
 import { describeWorkload, isIntercepted, type Member } from './members.ts'
-import { containerPortsOf, type LabelSelector } from './outside-callers.ts'
+import { allowingPolicy, type Direction } from './missing-rules.ts'
+import type { LabelSelector } from './outside-callers.ts'
+import {
+  type ConnectionFacts,
+  type Endpoint,
+  type Flow,
+  PARTY_NAMES,
+  type Port,
+  REQUIRED_CONNECTIONS,
+} from './required-connections.ts'
 
 interface Peer {
   readonly podSelector?: LabelSelector
@@ -46,123 +55,306 @@ interface Rule extends Pick<WrittenRule, 'ports'> {
   readonly peer: Peer
 }
 
-/** The inputs that all pods of a namespace share. */
-export interface PolicyInputs {
-  readonly policies: readonly NetworkPolicy[]
-  /** The pods that might be called, one for each workload. */
-  readonly callees: readonly Member[]
+/** The inputs that all connections share. */
+export interface PolicyInputs extends ConnectionFacts {
+  /** By namespace. */
+  readonly policies: ReadonlyMap<string | undefined, readonly NetworkPolicy[]>
+  /** The injected pods, one for each workload, and Hanse's other clients and servers. */
+  readonly endpoints: readonly Endpoint[]
+  /** Whether other datacenters are known to exist. */
+  readonly isFederated: boolean
   /** Remembers which of a set of egress policies block a callee, because many workloads have the same set. */
-  readonly blocking: Map<string, ReadonlySet<NetworkPolicy>>
-  readonly settings: ControllerSettings
-  readonly labelsOf: (namespace: string) => Readonly<Record<string, string>>
+  readonly blocking: Map<string, readonly Rule[]>
+  /** Undefined if the namespace could not be read. */
+  readonly labelsOf: (namespace: string) => Labels | undefined
+}
+
+type Labels = Readonly<Record<string, string>>
+
+/** A connection that the policies of one of its ends block. */
+interface Block {
+  readonly direction: Direction
+  readonly own: Endpoint
+  readonly other: Endpoint
+  readonly policies: readonly NetworkPolicy[]
+  readonly ports: readonly Port[]
+  /** Why the connection may work, or be unnecessary, after all. */
+  readonly doubt: string
 }
 
 const ANY_POD: Peer = { namespaceSelector: {} }
 const MESH_PORT = SIDECAR_PORTS.public
+const NAME_LABEL = 'kubernetes.io/metadata.name'
+const MAX_NAMED_WORKLOADS = 3
 
-/** @param outsidePorts - the ports of callers outside the mesh, whose rules need no change */
-export function networkPolicyFindings(
+/** Kubernetes leaves undefined how policies treat a pod in the host network. */
+function selecting(
+  pod: MeshPod | undefined,
+  direction: Direction,
+  { policies }: PolicyInputs,
+): readonly NetworkPolicy[] {
+  if (pod === undefined || pod.spec.hostNetwork) return []
+  return (policies.get(pod.metadata.namespace) ?? []).filter(
+    ({ spec }) =>
+      spec.policyTypes?.includes(direction === 'ingress' ? 'Ingress' : 'Egress') &&
+      matchesLabelSelector(spec.podSelector ?? {}, pod.metadata.labels ?? {}),
+  )
+}
+
+function isInRange(address: string, cidr: string): boolean {
+  const [network = '', bits] = cidr.split('/')
+  const family = isIPv6(network) ? 'ipv6' : 'ipv4'
+  const range = new BlockList()
+  range.addSubnet(network, Number(bits), family)
+  return range.check(address, isIPv6(address) ? 'ipv6' : 'ipv4')
+}
+
+/** Of a namespace that could not be read, only the name is known, and any other label may match. */
+function maySelectNamespace(selector: LabelSelector, name: string, { labelsOf }: PolicyInputs): boolean {
+  const labels = labelsOf(name)
+  if (labels) return matchesLabelSelector(selector, labels)
+  const matchLabels = { [NAME_LABEL]: selector.matchLabels?.[NAME_LABEL] ?? name }
+  const matchExpressions = (selector.matchExpressions ?? []).filter(({ key }) => key === NAME_LABEL)
+  return matchesLabelSelector({ matchLabels, matchExpressions }, { [NAME_LABEL]: name })
+}
+
+/** An address range may contain any unknown address, which includes that of a DNS cache in front of cluster DNS. */
+function mayMatch({ peer, policy }: Rule, { pod, party }: Endpoint, inputs: PolicyInputs): boolean {
+  const { ipBlock, namespaceSelector, podSelector = {} } = peer
+  if (peer === ANY_POD) return true
+  if (ipBlock) {
+    const addresses = pod?.status?.podIPs?.map(({ ip }) => ip) ?? (pod?.status?.podIP ? [pod.status.podIP] : [])
+    const contains = (ip: string) => isInRange(ip, ipBlock.cidr) && !ipBlock.except?.some((cidr) => isInRange(ip, cidr))
+    return addresses.length === 0 || party === 'cluster-dns' || addresses.some(contains)
+  }
+  if (pod === undefined) return false
+  const { namespace = '', labels = {} } = pod.metadata
+  const isInScope = namespaceSelector
+    ? maySelectNamespace(namespaceSelector, namespace, inputs)
+    : namespace === policy.metadata.namespace
+  return isInScope && matchesLabelSelector(podSelector, labels)
+}
+
+/** Evaluates the policies of one end of a flow, for each endpoint at the other end. */
+function blocksAt(own: Endpoint, direction: Direction, others: readonly Endpoint[], flow: Flow, inputs: PolicyInputs) {
+  const policies = selecting(own.pod, direction, inputs)
+  if (policies.length === 0 || (flow.need === 'some' && own.member)) return []
+  const rules = rulesOf(policies, direction)
+  const hostIP = own.pod?.status?.hostIP
+  const blocks = others.flatMap((other): readonly (Block | undefined)[] => {
+    const to = direction === 'ingress' ? own : other
+    const wanted = flow.ports(inputs, to)
+    if (other === own || wanted.length === 0) return []
+    // A policy cannot block a pod's own node.
+    const isOnNode = direction === 'ingress' && other.hosts?.length && other.hosts.every((host) => host === hostIP)
+    if (isOnNode || other.pod?.spec.hostNetwork) return [undefined]
+    const matching = rules.filter((rule) => mayMatch(rule, other, inputs))
+    const ports = wanted.filter((port) => !matching.some((rule) => admitsPort(rule, port, to.pod)))
+    if (ports.every(({ isOptional }) => isOptional)) return [undefined]
+    // Konnectivity agents and some load balancers forward connections from pods.
+    const admitsProxies = ({ peer: { namespaceSelector } }: Rule) =>
+      namespaceSelector !== undefined && maySelectNamespace(namespaceSelector, 'kube-system', inputs)
+    const mayBeProxied =
+      direction === 'ingress' &&
+      other.pod === undefined &&
+      ports.every((port) => rules.some((rule) => admitsProxies(rule) && admitsPort(rule, port, to.pod)))
+    const doubt = mayBeProxied
+      ? ', unless the connection comes through a pod in kube-system'
+      : flow.need === 'federation' && !inputs.isFederated
+        ? ', which matters once there are other datacenters'
+        : ''
+    return [{ direction, own, other, policies, ports, doubt }]
+  })
+  return flow.need === 'some' && blocks.includes(undefined) ? [] : blocks.flatMap((block) => block ?? [])
+}
+
+/**
+ * Reports the required connections that policies block, with one finding for each policy, direction and party.
+ *
+ * @param ofSidecars - whether to evaluate the connections of injected pods, or all others
+ */
+export function requiredConnectionFindings(inputs: PolicyInputs, ofSidecars: boolean): readonly Finding[] {
+  const byParty = Map.groupBy(inputs.endpoints, ({ party }) => party)
+  const blocks = REQUIRED_CONNECTIONS.flatMap(({ flows = [] }) => flows).flatMap((flow) => {
+    const clients = flow.from
+      .filter((party) => [party, flow.to].includes('sidecar') === ofSidecars)
+      .flatMap((party) => byParty.get(party) ?? [])
+      .filter((client) => flow.when?.(inputs, client) ?? true)
+    const servers = byParty.get(flow.to) ?? []
+    return [
+      ...clients.flatMap((client) => blocksAt(client, 'egress', servers, flow, inputs)),
+      ...servers.flatMap((server) => blocksAt(server, 'ingress', clients, flow, inputs)),
+    ]
+  })
+  const groups = Map.groupBy(blocks, ({ policies, direction, own, doubt }) =>
+    [policies.slice(0, 1).map(namespacedNameOf), direction, own.party, doubt].join(),
+  )
+  return [...groups.values()].flatMap((group) => describeBlocks(group, inputs))
+}
+
+const distinct = <T>(values: readonly T[]): readonly T[] => [
+  ...new Map(values.map((value) => [JSON.stringify(value), value])).values(),
+]
+
+function nameEndpoints(endpoints: readonly Endpoint[]): string {
+  const names = distinct(
+    endpoints.map(({ party, member }) => (member ? describeWorkload(member.pod) : PARTY_NAMES[party])),
+  )
+  const more = names.length - MAX_NAMED_WORKLOADS
+  return `${names.slice(0, MAX_NAMED_WORKLOADS).join(', ')}${more > 0 ? ` and ${more} more` : ''}`
+}
+
+/** The labels that all pods of an endpoint's party have. */
+function partyLabels({ party }: Endpoint, { settings }: PolicyInputs): Labels {
+  if (party === 'sidecar') return {}
+  return party === 'cluster-dns'
+    ? { 'k8s-app': 'kube-dns' }
+    : { app: 'consul', release: settings.release, component: party }
+}
+
+/** The peer that matches an endpoint's party. No peer is known to match an address outside the pod network. */
+function peerOf(endpoint: Endpoint, inputs: PolicyInputs): readonly Peer[] {
+  const { pod, member } = endpoint
+  if (pod === undefined) return []
+  if (member)
+    return [
+      { ...ANY_POD, podSelector: { matchExpressions: [{ key: INJECTED_METADATA_KEYS.status, operator: 'Exists' }] } },
+    ]
+  const namespaceSelector = { matchLabels: { [NAME_LABEL]: pod.metadata.namespace ?? '' } }
+  return [{ namespaceSelector, podSelector: { matchLabels: partyLabels(endpoint, inputs) } }]
+}
+
+function writeRule(
+  direction: Direction,
+  peers: readonly Peer[],
+  ports: readonly Omit<Port, 'isOptional'>[],
+): WrittenRule {
+  return { ...(peers.length > 0 && { [direction === 'ingress' ? 'from' : 'to']: peers }), ports }
+}
+
+function describeBlocks(blocks: readonly Block[], inputs: PolicyInputs): readonly Finding[] {
+  const [first] = blocks
+  const policy = first?.policies[0]
+  if (first === undefined || policy === undefined) return []
+  const { direction, own, doubt } = first
+  const parties = [...Map.groupBy(blocks, ({ other }) => other.party).values()].map((group) => ({
+    others: group.map(({ other }) => other),
+    ports: distinct(group.flatMap(({ ports }) => ports.map(({ isOptional: _, ...port }) => port))),
+  }))
+  const namePort = ({ protocol, port }: Port) => (port === undefined ? protocol : `${protocol} ${port}`)
+  const listed = parties.map(({ others, ports }) => `${nameEndpoints(others)} (${ports.map(namePort).join(', ')})`)
+  const [here, there] = direction === 'ingress' ? ['to', 'from'] : ['from', 'to']
+  const rules = parties.map(({ others, ports }) =>
+    writeRule(direction, distinct(others.flatMap((other) => peerOf(other, inputs))), ports),
+  )
+  const { namespace, name } = inputs.settings
+  const ofChart = inputs.policies.get(namespace)?.some(({ metadata }) => metadata.name === `${name}-controller`)
+  const hasValue = direction === 'ingress' && policy.metadata.namespace === namespace && !own.member && !ofChart
+  const names = new Set(blocks.flatMap(({ policies }) => policies.map(namespacedNameOf)))
+  return [
+    {
+      level: levelOf(doubt === '', inputs),
+      what: [...names].map((each) => `NetworkPolicy ${each}`).join(', '),
+      text: `blocks connections ${here} ${nameEndpoints(blocks.map((each) => each.own))} ${there} ${listed.join(` and ${there} `)}${doubt}`,
+      hint: `${hasValue ? 'set the Helm value global.networkPolicy.enabled=true, or ' : ''}apply this policy, which has the missing rules`,
+      manifest: allowingPolicy(policy, partyLabels(own, inputs), direction, rules),
+    },
+  ]
+}
+
+const levelOf = (isCertain: boolean, { settings }: PolicyInputs): Finding['level'] =>
+  isCertain && resolveForeignDefaults(settings.defaults).strictNetworkPolicyCheck ? 'problem' : 'warning'
+
+/**
+ * Reports the rules that allow a port of an application, but not the port to which its sidecar moves the calls.
+ *
+ * @param outsidePorts - the ports of callers outside the mesh, whose rules need no change
+ */
+export function movedPortFindings(
   member: Member,
   outsidePorts: readonly number[],
   inputs: PolicyInputs,
 ): readonly Finding[] {
-  const selecting = (type: string) =>
-    inputs.policies.filter(
-      ({ spec }) =>
-        spec.policyTypes?.includes(type) &&
-        matchesLabelSelector(spec.podSelector ?? {}, member.pod.metadata.labels ?? {}),
-    )
-  return [
-    ...ingressFindings(member, rulesOf(selecting('Ingress'), 'ingress'), outsidePorts),
-    ...egressFindings(member, selecting('Egress'), inputs),
-  ]
+  return [...ingressFindings(member, outsidePorts, inputs), ...egressFindings(member, inputs)]
 }
 
-function* ingressFindings(member: Member, rules: readonly Rule[], outsidePorts: readonly number[]) {
+function* ingressFindings(member: Member, outsidePorts: readonly number[], inputs: PolicyInputs) {
+  const rules = rulesOf(selecting(member.pod, 'ingress', inputs), 'ingress')
   const workload = describeWorkload(member.pod)
   const isClosed = !rules.some((rule) => allowsPort(rule, MESH_PORT))
   const { metrics } = member.options
   if (metrics.enabled && rules[0] && !rules.some((rule) => allowsPort(rule, metrics.port))) {
-    const hint = `add TCP port ${metrics.port} to the ingress rule`
-    yield warning(rules[0].policy, `blocks scrapes of ${workload} on port ${metrics.port}`, hint)
+    const text = `blocks scrapes of ${workload} on port ${metrics.port}`
+    yield missingPort({ ...rules[0], peer: { namespaceSelector: {} } }, 'ingress', metrics.port, text)
   }
   for (const rule of rules) {
     const called = calledPorts(rule, member).filter(
       (port) => isClosed || !rule.peer.namespaceSelector || !outsidePorts.includes(port),
     )
     if (called.length > 0 && !rule.peer.ipBlock && !allowsPeer(rules, rule.peer, MESH_PORT)) {
-      const hint = `add TCP port ${MESH_PORT} to the ingress rule; it carries the calls to all ports, which intentions then restrict`
-      yield warning(rule.policy, `blocks calls from the mesh to ${workload}, which arrive on port ${MESH_PORT}`, hint)
+      // The rule may be meant for callers outside the mesh.
+      const isCertain = inputs.endpoints.some(
+        (caller) =>
+          caller.member !== undefined &&
+          caller.pod !== member.pod &&
+          inputs.labelsOf(caller.member.namespace) !== undefined &&
+          mayMatch(rule, caller, inputs) &&
+          !rules.some((each) => allowsPort(each, MESH_PORT) && mayMatch(each, caller, inputs)),
+      )
+      const text = `blocks calls from the mesh to ${workload}, which arrive on port ${MESH_PORT}`
+      const finding = missingPort(rule, 'ingress', MESH_PORT, text, levelOf(isCertain, inputs))
+      yield {
+        ...finding,
+        hint: `${finding.hint}; the port carries the calls to all ports, which intentions then restrict`,
+      }
     }
     for (const { kind, port, listenerPort } of member.options.listeners) {
       if (kind !== 'scrape' || !allowsPort(rule, port, member) || rules.some((each) => allowsPort(each, listenerPort)))
         continue
-      yield warning(
-        rule.policy,
-        `blocks scrapes of ${workload}, which move from port ${port} to ${listenerPort}`,
-        `add TCP port ${listenerPort} to the ingress rule`,
-      )
+      const text = `blocks scrapes of ${workload}, which move from port ${port} to ${listenerPort}`
+      yield missingPort(rule, 'ingress', listenerPort, text)
     }
   }
 }
 
-function* egressFindings(
-  member: Member,
-  policies: readonly NetworkPolicy[],
-  { callees, blocking, settings, labelsOf }: PolicyInputs,
-) {
-  if (policies[0] === undefined) return
-  const workload = describeWorkload(member.pod)
+function* egressFindings(member: Member, inputs: PolicyInputs) {
+  const policies = selecting(member.pod, 'egress', inputs)
+  if (policies.length === 0) return
   const rules = rulesOf(policies, 'egress')
-  const towards = (namespace: string, labels: Readonly<Record<string, string>> = {}) =>
-    rules.filter(({ peer: { ipBlock, namespaceSelector, podSelector = {} } }) => {
-      if (ipBlock) return ipBlock.cidr.endsWith('/0') && !ipBlock.except?.length
-      const isInScope = namespaceSelector
-        ? matchesLabelSelector(namespaceSelector, labelsOf(namespace))
-        : namespace === member.namespace
-      return isInScope && matchesLabelSelector(podSelector, labels)
-    })
-  const isExternal = hasExternalServers(settings)
-  // No selector matches external servers. Their addresses change, so any address range is taken to contain them.
-  const toServers = isExternal
-    ? rules.filter(({ peer }) => peer === ANY_POD || peer.ipBlock)
-    : towards(settings.namespace, { app: 'consul', component: 'server', release: settings.release })
-  const ports = [settings.servers.port, isExternal ? settings.externalServers.grpcPort : GRPC_PORT]
-  if (!ports.every((port) => toServers.some((rule) => allowsPort(rule, port)))) {
-    const where = isExternal ? 'of the external servers, with an ipBlock' : `in namespace ${settings.namespace}`
-    const hint = `allow egress to TCP ports ${ports.join(' and ')} ${where}; docs/get-started/requirements.md lists the ports of gateways`
-    yield warning(
-      policies[0],
-      `has no rule that lets ${workload} reach the Hanse servers, without which its pods cannot start`,
-      hint,
-    )
-  }
   const findBlocking = () =>
-    callees.flatMap((callee) => {
-      const own = towards(callee.namespace, callee.pod.metadata.labels)
+    inputs.endpoints.flatMap((endpoint) => {
+      const callee = endpoint.member
+      if (callee === undefined) return []
+      const own = rules.filter((rule) => mayMatch(rule, endpoint, inputs))
       if (own.some((each) => allowsPort(each, MESH_PORT))) return []
-      return own.find((each) => calledPorts(each, callee).length > 0)?.policy ?? []
+      return own.find((each) => calledPorts(each, callee).length > 0) ?? []
     })
   const key = policies.map(namespacedNameOf).join()
-  const found = blocking.get(key) ?? new Set(findBlocking())
-  blocking.set(key, found)
-  for (const policy of found) {
-    yield warning(
-      policy,
-      `blocks calls from ${workload} to the mesh, which go to port ${MESH_PORT}`,
-      `add TCP port ${MESH_PORT} to the egress rule`,
-    )
+  const found = inputs.blocking.get(key) ?? [...new Set(findBlocking())]
+  inputs.blocking.set(key, found)
+  for (const rule of found) {
+    // A rule for all addresses, or for a range, may be meant for destinations outside the mesh.
+    const isCertain = rule.peer !== ANY_POD && !rule.peer.ipBlock && inputs.labelsOf(member.namespace) !== undefined
+    const text = `blocks calls from ${describeWorkload(member.pod)} to the mesh, which go to port ${MESH_PORT}`
+    yield missingPort(rule, 'egress', MESH_PORT, text, levelOf(isCertain, inputs))
   }
 }
 
-const warning = (policy: NetworkPolicy, text: string, hint: string): Finding => ({
-  level: 'warning',
+const missingPort = (
+  { policy, peer }: Rule,
+  direction: Direction,
+  port: number,
+  text: string,
+  level: Finding['level'] = 'warning',
+): Finding => ({
+  level,
   what: `NetworkPolicy ${namespacedNameOf(policy)}`,
   text,
-  hint,
+  hint: `add TCP port ${port} to the ${direction} rule, or apply this policy`,
+  manifest: allowingPolicy(policy, {}, direction, [writeRule(direction, [peer], [{ protocol: 'TCP', port }])]),
 })
 
-const rulesOf = (policies: readonly NetworkPolicy[], direction: 'ingress' | 'egress'): readonly Rule[] =>
+const rulesOf = (policies: readonly NetworkPolicy[], direction: Direction): readonly Rule[] =>
   policies.flatMap((policy) =>
     (policy.spec[direction] ?? []).flatMap(({ from = [], to = [], ports = [] }) =>
       (from.length + to.length === 0 ? [ANY_POD] : [...from, ...to]).map((peer) => ({ policy, peer, ports })),
@@ -177,14 +369,22 @@ const calledPorts = (rule: Rule, callee: Member): readonly number[] =>
       (port) => (!callee.options.transparentProxy || isIntercepted(callee, port)) && allowsPort(rule, port, callee),
     )
 
-/** @param callee - resolves the names of ports */
-const allowsPort = ({ ports = [] }: Rule, wanted: number, callee?: Member): boolean =>
+/** @param pod - resolves the names of ports */
+const admitsPort = ({ ports = [] }: Rule, wanted: Port, pod?: MeshPod): boolean =>
   ports.length === 0 ||
   ports.some(({ protocol = 'TCP', port, endPort }) => {
-    if (protocol !== 'TCP') return false
-    if (typeof port === 'string') return callee !== undefined && containerPortsOf(callee, port).includes(wanted)
-    return port === undefined || (wanted >= port && wanted <= (endPort ?? port))
+    if (protocol !== wanted.protocol) return false
+    if (typeof port === 'string') return pod !== undefined && isNamedPort(pod, port, wanted)
+    return port === undefined || wanted.port === undefined || (wanted.port >= port && wanted.port <= (endPort ?? port))
   })
+
+const isNamedPort = ({ spec }: MeshPod, wantedName: string, { port }: Port): boolean =>
+  [...spec.containers, ...(spec.initContainers ?? [])].some(({ ports }) =>
+    ports?.some(({ name, containerPort }) => name === wantedName && containerPort === port),
+  )
+
+const allowsPort = (rule: Rule, port: number, callee?: Member): boolean =>
+  admitsPort(rule, { protocol: 'TCP', port }, callee?.pod)
 
 const selectsAll = ({ matchLabels = {}, matchExpressions = [] }: LabelSelector = {}): boolean =>
   Object.keys(matchLabels).length + matchExpressions.length === 0

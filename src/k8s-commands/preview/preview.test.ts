@@ -131,8 +131,14 @@ test("a NetworkPolicy is reported until it allows the sidecar's ports", async ()
   }
   const own = policy(['http', 9100], { podSelector: { matchLabels: { app: 'web' } } })
   const [ingress, egress] = [/20000 to the ingress/, /20000 to the egress/]
+  const server = podIn('Running', 'consul/consul-server-0')
+  cluster.selected['app=consul,release=consul'] = [
+    { ...server, metadata: { ...server.metadata, labels: { component: 'server' } } },
+  ]
+  Object.assign(cluster.settings, { servers: { port: 8501 } })
   cluster.objects[POLICIES] = [own]
-  await expect(cluster, 'warning', [ingress, /from port 9100 to 20299/, /reach the Hanse servers/, egress])
+  const toServers = /from Deployment shop\/web-v1 to the servers \(TCP 8501, TCP 8502\)/
+  await expect(cluster, 'warning', [ingress, /from port 9100 to 20299/, egress, toServers])
   const servers = policy([], { namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': 'consul' } } })
   cluster.objects[POLICIES] = [own, servers]
   await expect(cluster, 'warning', [ingress, egress])
@@ -140,7 +146,8 @@ test("a NetworkPolicy is reported until it allows the sidecar's ports", async ()
   await expect(cluster, 'warning', [])
 
   Object.assign(cluster.settings, { cluster: 'a', servers: { port: 443 }, externalServers: { grpcPort: 8503 } })
-  await expect(cluster, 'warning', [/ports 443 and 8503 of the external servers/])
+  cluster.selected['app=consul,release=consul'] = []
+  await expect(cluster, 'warning', [/to the servers \(TCP 443, TCP 8503\)/])
   cluster.objects[POLICIES].push(policy([443, 8503], { ipBlock: { cidr: '192.0.2.0/24' } }))
   await expect(cluster, 'warning', [])
 })

@@ -19,6 +19,11 @@ export class ObjectReader {
     this.#scope = scope
   }
 
+  /** Whether lists cover all namespaces by default. */
+  get readsAllNamespaces(): boolean {
+    return this.#scope.includes('--all-namespaces')
+  }
+
   /** Returns no objects if the kind is not installed, or cannot be read. */
   list<T>(resource: string, scope = this.#scope): Promise<readonly T[]> {
     const key = [resource, ...scope].join(' ')

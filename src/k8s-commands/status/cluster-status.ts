@@ -51,7 +51,7 @@ import { kubernetesHintOf } from './federation-hints.ts'
 import { checkGatewayServices } from './gateway-status.ts'
 import { checkIntentions, SIDECAR_HINT } from './intention-checks.ts'
 import { checkQualifiedNameMigration } from './migration-checks.ts'
-import { checkMeshPods } from './pod-checks.ts'
+import { checkMeshPods, checkReleasePolicies } from './pod-checks.ts'
 import { checkPodsAndWorkloads, type KubeEvent, type Workload } from './pod-status.ts'
 import { checkReleaseObjects, checkReleaseWithoutSettings, INJECTOR_DIFFERS } from './release-objects.ts'
 import { explainServerFailure } from './server-failures.ts'
@@ -193,6 +193,7 @@ async function checkRelease(
     hasPods &&
       serviceNamingFromSettings(settings).isMigrating &&
       runOnPods('namespace migration', () => checkQualifiedNameMigration(connection)),
+    hasPods && run('NetworkPolicies', () => checkReleasePolicies(connection)),
     hasPods && runOnPods('pods in the mesh', () => checkMeshPods(connection, nowMs)),
     hasPods && customResources && runWithServers('intentions', () => checkIntentions(connection)),
   ]
@@ -269,6 +270,7 @@ function merged(findings: readonly Finding[]): readonly Finding[] {
     const { level, what, text, causedBy } = finding
     const key = `${level} ${level === 'ok' ? what : causedBy} ${text}`
     const before = byText.get(key)
+    if (before?.what === what) continue
     byText.set(key, before === undefined ? finding : { ...before, what: `${before.what}, ${what}` })
   }
   return [...byText.values()]

@@ -6,6 +6,7 @@
  * was disconnected.
  */
 import { resolveNaming } from '#base'
+import { FEDERATION_STATUS_RESOURCE } from '#client'
 import type { ProxyStatus } from '#codec'
 import {
   annotationWarnings,
@@ -39,8 +40,9 @@ import {
   listPodWarningEvents,
 } from '../cluster/waiting-pods.ts'
 import { readDnsForwardingTarget } from '../dns/cluster-dns.ts'
-import { checkBlockedCalls } from '../preview/blocked-calls.ts'
+import { assumedDatacenters, checkBlockedCalls, checkReleaseConnections } from '../preview/blocked-calls.ts'
 import { membersOf, withoutReplicas } from '../preview/members.ts'
+import type { OtherDatacenters } from '../preview/policy-inputs.ts'
 import { ObjectReader } from '../preview/reader.ts'
 import { checkTransparency } from './transparency-checks.ts'
 import { checkUninjectedPods, RESTART_HINT } from './uninjected-pods.ts'
@@ -85,7 +87,7 @@ export async function checkMeshPods(connection: ClusterConnection, nowMs: number
   const proxiesOf = indexPodProxies(running, Proxies ?? [], settings.cluster)
   const connected = new Map(running.map((pod) => [pod, proxiesOf(pod)]))
   const isConnected = (pod: MeshPod) => (connected.get(pod) ?? []).length > 0
-  const registration = await registrationFindings(injected, isConnected, settings, tools, nowMs)
+  const registration = await registrationFindings(injected, isConnected, connection, nowMs)
   const explained = new Set(registration.flatMap(({ level, what }) => (level === 'problem' ? [what] : [])))
   const findings = [
     ...silent,
@@ -116,6 +118,28 @@ export async function checkMeshPods(connection: ClusterConnection, nowMs: number
   ]
 }
 
+/** Checks the NetworkPolicies of the release's own pods. It works without the servers, which a policy can take down. */
+export async function checkReleasePolicies(connection: ClusterConnection): Promise<readonly Finding[]> {
+  const { tools } = connection
+  const settings = await connection.settings()
+  const gateways = (await listGatewayPods(settings, tools)).filter(
+    (pod) => pod.metadata.namespace !== settings.namespace,
+  )
+  const reader = new ObjectReader(tools, ALL_NAMESPACES_ARGS)
+  return checkReleaseConnections(gateways, settings, reader, () => readOtherDatacenters(connection))
+}
+
+async function readOtherDatacenters(connection: ClusterConnection): Promise<OtherDatacenters> {
+  const assumed = assumedDatacenters(await connection.settings())
+  // The check of the federation reports a failure.
+  const status = await connection.client.get(FEDERATION_STATUS_RESOURCE).catch(() => undefined)
+  const others = status?.Datacenters.filter(({ Local }) => !Local) ?? []
+  const ports = others
+    .filter(({ Tunnel }) => Tunnel?.Role !== 'outbound')
+    .flatMap(({ Gateways }) => Gateways.map(({ Address }) => Number(Address.split(':').at(-1))))
+  return { isFederated: assumed.isFederated || others.length > 0, gatewayPorts: [...new Set(ports.filter(Boolean))] }
+}
+
 /** Lists the release's gateway pods. An API gateway may run in the namespace of its Gateway. */
 async function listGatewayPods(
   { name, namespace, release }: ControllerSettings,
@@ -141,11 +165,12 @@ async function listGatewayPods(
 async function registrationFindings(
   pods: readonly MeshPod[],
   isConnected: (pod: MeshPod) => boolean,
-  settings: ControllerSettings,
-  tools: ClusterTools,
+  connection: ClusterConnection,
   nowMs: number,
 ): Promise<readonly Finding[]> {
   if (pods.length === 0) return []
+  const { tools } = connection
+  const settings = await connection.settings()
   const [model, warnings] = await Promise.all([
     loadDesiredCatalogModel(pods, settings, tools),
     listPodWarningEvents(tools, ALL_NAMESPACES_ARGS),
@@ -170,7 +195,8 @@ async function registrationFindings(
     return plan?.warning === undefined ? [] : [{ level: 'warning', what, ...errorToPodDiagnosis(plan.warning) }]
   })
   const reader = new ObjectReader(tools, ALL_NAMESPACES_ARGS)
-  const blocked = checkBlockedCalls(membersOf(withoutReplicas(pods), model, settings.injection), settings, reader)
+  const members = membersOf(withoutReplicas(pods), model, settings.injection)
+  const blocked = checkBlockedCalls(members, settings, reader, () => readOtherDatacenters(connection))
   return [...(await Promise.all([...ofPods, blocked])).flat(), ...serviceFindings(model)]
 }
 

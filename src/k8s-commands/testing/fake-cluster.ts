@@ -96,6 +96,8 @@ export class FakeCluster extends FakeTools {
   /** kubectl's error message for a resource. */
   readonly failures: Record<string, string> = {}
   pods: MeshPod[] = []
+  /** The pods that a label selector returns, instead of `pods`. */
+  readonly selected: Record<string, readonly MeshPod[]> = {}
   apiGatewayPods: MeshPod[] = []
   proxies: { readonly ID: string; readonly Service: string }[] = []
   webhooks = [
@@ -151,6 +153,7 @@ export class FakeCluster extends FakeTools {
     if (kind === 'pod') return JSON.stringify(pods.find(({ metadata }) => metadata.name === name)) ?? ''
     if (kind in this.failures) throw new Error(this.failures[kind])
     if (kind !== 'pods') return list((this.objects[kind] ?? []).filter(isHere))
+    if (selector in this.selected) return list(this.selected[selector] ?? [])
     if (selector === '') return list(pods)
     if (selector.startsWith('component=api-gateway')) return list(this.apiGatewayPods)
     if (selector.includes('component')) return list(selector.includes('component=server') ? [SERVER] : [])

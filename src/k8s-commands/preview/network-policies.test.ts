@@ -1,0 +1,99 @@
+/**
+ * Tests what `hanse k8s check` says about NetworkPolicies that block the connections that Hanse needs.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { parse } from 'yaml'
+import { labeledPod, PolicyCluster, releasePod } from '../testing/policy-cluster.ts'
+
+const linesOf = async (cluster: PolicyCluster) =>
+  (await cluster.check()).map(({ level, what, text }) => `${level} ${what}: ${text}`).join('\n')
+
+test("a policy that admits only the release's namespace is a problem for each blocked party", async () => {
+  const cluster = new PolicyCluster()
+  cluster.deny('consul', 'Ingress', [{ from: [{ podSelector: {} }] }])
+  const lines = await linesOf(cluster)
+  for (const blocked of [
+    /to the servers from \w+ shop\/web, \w+ bank\/web \(TCP 8501, TCP 8502\)$/,
+    /to the servers from cluster DNS \(UDP 8600, TCP 8600\)$/,
+    /to the controller from the Kubernetes API server \(TCP 9443\)$/,
+    /to the mesh gateways from other clusters' mesh gateways \(TCP 8443\)$/,
+    /to the mesh gateways from \w+ shop\/web, .*\(TCP 8443\)$/,
+  ])
+    assert.match(lines, new RegExp(`^problem NetworkPolicy consul/deny: blocks connections ${blocked.source}`, 'm'))
+  assert.equal(lines.split('\n').length, 5, lines)
+  Object.assign(cluster.settings, { defaults: '0.5' })
+  assert.equal(await linesOf(cluster), lines.replaceAll('problem', 'warning'))
+})
+
+test('in every namespace and direction, the printed policies remove the problems', async () => {
+  const applicationPort = [{ ports: [{ port: 8080 }], from: [{ namespaceSelector: {} }] }]
+  for (const [namespace, type, rules, expected] of [
+    ['consul', 'Ingress', [], /the servers \(TCP 8300, TCP 8301, UDP 8301, TCP 8302, UDP 8302, TCP 2379, TCP 2380\)/],
+    ['consul', 'Egress', [], /API server \(TCP 6443\).*other clusters' mesh gateways \(TCP 443\)/s],
+    ['shop', 'Ingress', [], /from the mesh gateways \(TCP 20000\)/],
+    ['shop', 'Ingress', applicationPort, /problem .* arrive on port 20000/],
+    ['shop', 'Egress', [], /to the servers .* to the mesh gateways .* to cluster DNS/],
+    ['kube-system', 'Ingress', [], /to cluster DNS from/],
+    ['kube-system', 'Egress', [], /from cluster DNS to the servers/],
+  ] as const) {
+    const cluster = new PolicyCluster()
+    cluster.deny(namespace, type, rules)
+    assert.match(await linesOf(cluster), expected)
+    for (const { level, manifest = '' } of await cluster.check()) {
+      assert.equal(level, 'problem')
+      cluster.policies.push(parse(manifest))
+    }
+    assert.equal(await linesOf(cluster), '')
+  }
+})
+
+test('an address range admits the pods in it, and may admit the API server', async () => {
+  const withRange = (ipBlock: object) => {
+    const cluster = new PolicyCluster()
+    cluster.deny('consul', 'Egress', [{ to: [{ ipBlock }] }])
+    return linesOf(cluster)
+  }
+  assert.equal(await withRange({ cidr: '10.0.0.0/8' }), '')
+  const lines = await withRange({ cidr: '0.0.0.0/0', except: ['10.0.0.0/8'] })
+  assert.match(lines, /from the controller to the servers/)
+  assert.doesNotMatch(lines, /API server|other clusters/)
+})
+
+test('what may work is no problem: the host network, the own node, proxies, a DNS cache, a lone datacenter', async () => {
+  const cluster = new PolicyCluster()
+  cluster.deny('consul', 'Ingress', [{ from: [{ namespaceSelector: {} }] }])
+  assert.match(await linesOf(cluster), /^warning .* API server .*, unless .*\nwarning .* other clusters.*, unless .*$/)
+  cluster.apiServer.addresses = ['192.0.2.10']
+  const onHost = releasePod('mesh-gateway', 0, { hostNetwork: true })
+  cluster.selected['app=consul,release=consul'] = [releasePod('server'), releasePod('controller'), onHost]
+  cluster.selected['k8s-app in (kube-dns,node-local-dns)'] = ['kube-dns', 'node-local-dns'].map((name) =>
+    labeledPod(`kube-system/${name}`, { 'k8s-app': name }),
+  )
+  cluster.deny('shop', 'Ingress')
+  cluster.deny('kube-system', 'Ingress')
+  assert.equal(await linesOf(cluster), '')
+
+  const alone = new PolicyCluster()
+  alone.api = async () => ({})
+  alone.deny('shop', 'Ingress')
+  assert.match(await linesOf(alone), /^warning .*once there are other datacenters$/)
+})
+
+test('what the user may not list is not taken for blocked', async () => {
+  const cluster = new PolicyCluster()
+  cluster.deny('shop', 'Egress', [{ to: [{ namespaceSelector: { matchLabels: { team: 'platform' } } }] }])
+  assert.match(await linesOf(cluster), /^problem/)
+  cluster.failures['namespaces'] = 'Error from server (Forbidden)'
+  assert.equal(await linesOf(cluster), '')
+  cluster.failures['networkpolicies.networking.k8s.io'] = 'Error from server (Forbidden)'
+  assert.match(await linesOf(cluster), /^(?:warning not checked: could not list .*\n?)+$/)
+})
+
+test('a policy is named even while no server responds', async () => {
+  const cluster = new PolicyCluster()
+  cluster.api = () => Promise.reject(new Error('no leader'))
+  cluster.selected['app=consul,component=server,release=consul'] = []
+  cluster.deny('consul', 'Ingress')
+  assert.match(await linesOf(cluster), /^problem NetworkPolicy consul\/deny: .*TCP 2380/m)
+})
