@@ -56,6 +56,13 @@ test('harmless values are recorded by name, and change no pod', async () => {
   assert.deepEqual(pods(objects), pods(installed))
 })
 
+test("the demo Prometheus of Consul's chart is a warning, and changes no pod", async () => {
+  const objects = await rendered({ prometheus: { enabled: true } })
+  const record = objects.find(({ metadata }) => metadata.name === 'consul-release')
+  assert.match(record?.data?.['ignored-values'] ?? '', /^prometheus\.enabled: the chart has no Prometheus server/)
+  assert.deepEqual(pods(objects), pods(installed))
+})
+
 test('every object has the facts and is guarded, and the facts restart no pod', async () => {
   const guarded = JSON.stringify(GUARDED_REQUESTS)
   for (const { kind, metadata } of installed) {

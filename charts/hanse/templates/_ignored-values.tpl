@@ -32,7 +32,7 @@ A line has a value's name and the reason, but never the value, which may be a se
 {{- end }}
 {{- if and .Values.ui.ingress.enabled (not (and (include "hanse.isOn" (list .Values.ui.enabled .)) .Values.ui.service.enabled)) }}{{- $lines = append $lines "ui.ingress.enabled: requires ui.enabled and ui.service.enabled" }}{{- end }}
 {{- if .Values.telemetryCollector.enabled }}{{- $lines = append $lines "telemetryCollector.enabled: the chart has no telemetry collector" }}{{- end }}
-{{- if .Values.prometheus.enabled }}{{- $lines = append $lines "prometheus.enabled: the chart has no Prometheus server" }}{{- end }}
+{{- if .Values.prometheus.enabled }}{{- $lines = append $lines "prometheus.enabled: the chart has no Prometheus server; for your own, see global.metrics" }}{{- end }}
 {{- if include "hanse.isConsulImage" . }}{{- $lines = append $lines "global.image: looks like a Consul image, so the default image is used instead; to use your own image, include \"hanse\" in its name" }}{{- end }}
 {{- if include "hanse.isOldEnvoy" . }}{{- $lines = append $lines (printf "global.imageEnvoy: the version is too old, so %s is used instead" (include "hanse.envoyImage" . | regexFind "[^/]*$")) }}{{- end }}
 {{- $lines = concat $lines (include "hanse.overriddenSettings" . | fromJsonArray) (include "hanse.overriddenSecurityFields" . | fromJsonArray) }}
@@ -53,7 +53,7 @@ A line has a value's name and the reason, but never the value, which may be a se
 {{- define "hanse.missingFeatureErrors" -}}
 {{- $errors := list -}}
 {{- if semverCompare ">=0.3" .Defaults.generation -}}
-{{- $features := list "client.enabled" "syncCatalog.enabled" "syncCatalog.ingress" "telemetryCollector.enabled" "prometheus.enabled" "dns.proxy"
+{{- $features := list "client.enabled" "syncCatalog.enabled" "syncCatalog.ingress" "telemetryCollector.enabled" "dns.proxy"
       "global.peering.enabled" "global.cloud" "global.dualStack" "global.enablePodSecurityPolicies" "global.trustedCAs"
       "global.metrics.datadog" "global.metrics.enableTelemetryCollector" "server.extraContainers" "server.serverCert" "server.snapshotAgent"
       "client.extraContainers" "client.snapshotAgent" "connectInject.envoyExtraArgs" "connectInject.cni.multus" -}}
