@@ -5,9 +5,13 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { NEWEST_DEFAULTS, shellQuote } from '#base'
 import { HttpClient, TRAFFIC_SUMMARY_RESOURCE } from '#client'
 import { eventually } from '../support/eventually.ts'
-import { HANSE, type Program, Programs } from '../support/programs.ts'
+import { type Program, Programs } from '../support/programs.ts'
+
+const ROOT = join(import.meta.dirname, '../..')
+const START: string = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).scripts.start
 
 const programs = new Programs()
 let up: Program
@@ -16,7 +20,7 @@ let operator: HttpClient
 let hello: HttpClient
 
 before(async () => {
-  up = programs.start('hanse up', [HANSE, 'up', '-demo-traffic'], { group: true })
+  up = programs.start('npm start', ['sh', '-c', `cd ${shellQuote(ROOT)} && ${START}`], { group: true })
   await up.says('Ctrl-C stops everything', { timeoutMs: 90_000 })
   const [, address = ''] = /CONSUL_HTTP_ADDR=(\S+)/.exec(up.output) ?? []
   const [, tokenFile = ''] = /CONSUL_HTTP_TOKEN_FILE=(\S+)/.exec(up.output) ?? []
@@ -33,6 +37,12 @@ after(async () => {
 
 const report = (proxy: string, body: object | string) =>
   hello.request('PUT', `/v1/internal/proxy-traffic/${proxy}`, { body }).then(({ status }) => status)
+
+test('every datacenter has the newest generation', () => {
+  const [, directory = ''] = /Files and logs: (\S+)/.exec(up.output) ?? []
+  for (const name of ['dc1', 'dc2'])
+    assert.equal(readFileSync(join(directory, name, 'data/defaults-generation'), 'utf8').trim(), NEWEST_DEFAULTS)
+})
 
 test('the demo has HTTP, TCP and denied calls between datacenters', async () => {
   await eventually(
@@ -77,5 +87,5 @@ test("a sidecar's token cannot report for another service, and bad reports are r
 test('the demo ends with the federation', async () => {
   up.interruptGroup()
   assert.deepEqual(await up.ended, { code: 0, signal: null })
-  assert.deepEqual(up.output.match(/warning.{0,19}/gi), ['Warning: without -defaults'])
+  assert.doesNotMatch(up.output, /warning/i)
 })
