@@ -256,6 +256,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   },
   'force-leave': { summary: 'Forces a failed member to leave its gossip pool', load: () => import('./force-leave.ts') },
   info: { summary: 'Shows debugging information about the agent', load: () => import('./info.ts') },
+  init: { summary: "Writes a first server's configuration and keys", load: () => import('./init.ts') },
   'intention block': {
     summary: 'Shuts a caller out in all datacenters, whatever the intentions say',
     load: () => import('./intention/block.ts'),

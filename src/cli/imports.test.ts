@@ -25,6 +25,7 @@ const SERVER_FILES = [
   'federation/invited-files.ts',
   'federation/join.ts',
   'federation/secret.ts',
+  'init.ts',
   'takeover/compare-agent.ts',
   'up.ts',
 ]

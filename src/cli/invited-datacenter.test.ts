@@ -98,7 +98,7 @@ const WRITES = lines(`acl auth-method create, acl auth-method delete, acl auth-m
 const RUNS_UNTIL_STOPPED = lines(`agent, connect envoy, connect proxy, connect redirect-traffic, connect tunnel,
   k8s agent, k8s controller, k8s dns-proxy, k8s pod-init, k8s redirector, k8s verify-pod, k8s ui, monitor, up`)
 const ASKS_NO_AGENT =
-  lines(`completion, example, federation import, k8s backup, k8s chart, k8s preflight, k8s values, keygen, snapshot decode,
+  lines(`completion, example, federation import, init, k8s backup, k8s chart, k8s preflight, k8s values, keygen, snapshot decode,
   snapshot decrypt, snapshot inspect, snapshot keygen, tls ca create, tls cert create, troubleshoot ports,
   troubleshoot probe, troubleshoot proxy, troubleshoot upstreams, validate, version`)
 /** What these commands, or their `-context` flag, run in a server pod. Any other output would break the JSON. */

@@ -89,12 +89,16 @@ const VERIFIED = [
 
 test('a primary and a secondary are set up and see each other', async () => {
   open('get-started/machines.md')
-  await follow(dc1, 'hanse tls ca create')
-  await save(dc1, '/etc/hanse/server.json', 'json', '{\n  "datacenter": "dc1"')
-  const server1 = await begin(dc1, 'hanse validate')
+  await follow(dc1, 'hanse init')
+  // The following pages start without ACLs, and then enable them. first-server.test.ts has them from the start.
+  await dc1.write('/etc/hanse/acl.hcl', 'acl { enabled = false }\n')
+  await dc1.run('cp /etc/hanse/consul-agent-ca*.pem . && touch /etc/hanse/mesh-gateway.token')
+  const server1 = await begin(dc1, 'hanse agent')
+  page.next('sh', 'export CONSUL_HTTP_TOKEN_FILE')
   const gateway1 = await begin(dc1, 'hanse connect proxy -gateway=mesh')
   // These blocks need systemd; systemd.test.ts runs them.
   page.next('sh', 'cp /usr/local/lib')
+  page.next('sh', "echo 'GATEWAY_FLAGS")
   page.next('sh', 'useradd')
   // src/cli/config/local.test.ts covers these commands.
   page.next('sh', 'hanse config write -local')

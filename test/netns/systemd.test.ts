@@ -31,17 +31,19 @@ const write = (path: string, text: string) => machine.run(`cat > ${path} <<'END 
 const mainPid = (unit: string) => machine.run(`systemctl show -P MainPID ${unit}`).trim()
 
 /** Waits until the gateway is in the catalog. The gateway deregisters whenever it stops. */
-const untilRegistered = (token = '') =>
+const untilRegistered = () =>
   eventually('the gateway is registered', () => {
-    assert.match(machine.run(`CONSUL_HTTP_TOKEN=${token} hanse catalog services`), /^mesh-gateway$/m)
+    assert.match(machine.run('hanse catalog services -token-file /etc/hanse/management.token'), /^mesh-gateway$/m)
   })
 
 test("under systemd, a gateway runs unprivileged and sees none of the server's files except the CA certificate", async () => {
-  follow('hanse tls ca create')
-  write('/etc/hanse/server.json', page.next('json', '{\n  "datacenter": "dc1"'))
-  page.next('sh', 'hanse validate')
+  follow('hanse init')
+  page.next('sh', 'hanse agent')
+  const createToken = page.next('sh', 'export CONSUL_HTTP_TOKEN_FILE')
   page.next('sh', 'hanse connect proxy')
   follow('cp /usr/local/lib')
+  machine.run(createToken)
+  follow("echo 'GATEWAY_FLAGS")
   await untilRegistered()
 
   const pid = mainPid(GATEWAY)
@@ -93,14 +95,11 @@ test('with the drop-in, the gateway runs Envoy and a tunnel agent, and both retu
   machine.run(`rm -r /etc/hanse/grpc.hcl /etc/systemd/system/${GATEWAY}.service.d && systemctl daemon-reload`)
 })
 
-test("with ACLs, systemd passes the gateway's token as a credential, and the server can run as its own user", async () => {
-  const token = randomUUID()
-  const tokens = `tokens { initial_management = "${token}" }`
-  write('/etc/hanse/acl.hcl', `acl { enabled = true default_policy = "deny" ${tokens} }`)
-  machine.run(`umask 077 && echo ${token} > /etc/hanse/mesh-gateway.token && systemctl stop ${GATEWAY}`)
+test('the server can run as its own user', async () => {
+  machine.run(`systemctl stop ${GATEWAY}`)
   follow('useradd')
   machine.run(`systemctl start ${GATEWAY}`)
-  await untilRegistered(token)
+  await untilRegistered()
   assert.equal(machine.run(`stat -c %U /proc/${mainPid('hanse')} /var/lib/hanse`), 'hanse\nhanse\n')
   machine.run('systemctl reload hanse')
   await eventually('the server has reloaded its configuration', () =>

@@ -12,6 +12,7 @@ import { readTextFile } from '../api-flags.ts'
 import type { Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import type { FileToWrite } from '../file-set.ts'
+import { generateGossipKey } from '../keygen.ts'
 import { buildCertificateFields } from '../tls/cert-create.ts'
 import { type InheritedDefaults, inheritDefaults } from './directory-defaults.ts'
 
@@ -89,7 +90,7 @@ export async function generateInvitedDatacenterFiles(
     ...common
   } = buildFederationConfig({
     ...{ datacenter, primaryDatacenter: invitation.primary, primaryGateways: [], acls, tls },
-    gossipKey: invitation.encrypted ? earlier.encrypt || systemRandom.bytes(32).toString('base64') : undefined,
+    gossipKey: invitation.encrypted ? earlier.encrypt || generateGossipKey() : undefined,
     replicationToken: undefined,
     direct: invitation.direct,
   })
