@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { HANSE_VERSION } from '#base'
 import { eventually } from '../support/eventually.ts'
+import type { CommandResult } from '../support/pages.ts'
 
 /** The image built from this checkout, which every node has. */
 export const IMAGE = `hanse:${HANSE_VERSION}`
@@ -70,6 +71,17 @@ export class Clusters {
   /** Runs a shell command and returns its stdout. @throws with the command's output if it fails */
   sh(command: string): string {
     return this.#run(command, this.#env)
+  }
+
+  /** Runs a shell command that may fail, and returns what a terminal would show. A pipeline fails if any part does. */
+  try(command: string): Promise<CommandResult> {
+    return new Promise((resolve) => {
+      const script = `exec 2>&1; set -o pipefail\n${command}`
+      const child = execFile('bash', ['-c', script], this.#options(this.#env), (_, output) =>
+        resolve({ status: child.exitCode, output }),
+      )
+      child.stdin?.end()
+    })
   }
 
   /** Like `sh()`, but lets concurrent tests continue. */

@@ -52,4 +52,4 @@ function foldersOf(path: string): string[] {
 
 /** Blanks code blocks, which may contain anything. Offsets and line numbers stay the same. */
 export const withoutBlocks = (text: string): string =>
-  text.replaceAll(/^```[\s\S]*?^```$/gm, (block) => block.replaceAll(/[^\n]/g, ' '))
+  text.replaceAll(/^ *```[\s\S]*?^ *```$/gm, (block) => block.replaceAll(/[^\n]/g, ' '))

@@ -1,27 +1,45 @@
 /**
- * Reads a documentation page as the ordered list of its code blocks.
+ * Reads the manual's pages for tests, which find a code block by its name and compare the outputs that it shows.
  *
- * A test consumes the blocks in order and states how each begins, so that an untested block is noticed.
+ * `test/project/manual.test.ts` reads the calls of `Page`'s methods from the source, so their paths and names must be literals.
+ * With HANSE_RECORD_OUTPUTS=1, a test prints each output that differs and goes on, and its file fails at the end.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import { anchorOf } from '#base'
+import { anchorOf, errorMessageOf } from '#base'
 import { withoutBlocks } from '../project/links.ts'
+import { type Block, blocksOf, commandsOf, type ShownCommand } from './code-blocks.ts'
+import { eventually } from './eventually.ts'
+import { matchesShown } from './shown-output.ts'
 
-export interface Block {
-  readonly line: number
-  /** "sh", "json", "hcl". */
-  readonly language: string
-  readonly text: string
+const IS_RECORDING = process.env.HANSE_RECORD_OUTPUTS === '1'
+const RETRIES = { timeoutMs: IS_RECORDING ? 40_000 : 240_000, pollMs: 500 }
+
+/** A command's exit status, and its stdout and stderr together. */
+export interface CommandResult {
+  readonly status: number | null
+  readonly output: string
 }
 
-/** A command and its documented output, in which `…` matches anything. */
+/** Runs the reader's commands, such as on a machine or against clusters. */
+export interface Shell {
+  try(command: string): CommandResult | Promise<CommandResult>
+}
+
+/** How a test departs from the page. */
+export interface RunOptions {
+  /** Adapts each command to the test, such as with an address or fewer replicas. */
+  readonly change?: (command: string) => string
+  /** The commands print their lines in random order. */
+  readonly isUnordered?: boolean
+}
+
+/** A command of the manual, for a test that runs it in its own way. */
 export interface Example {
   readonly command: string
-  readonly output: RegExp
+  /** @throws if the page shows another output */
+  assertPrinted(output: string): void
 }
-
-const escaped = (text: string) => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
 
 /**
  * Reads a page, given by its path in the repository. With an anchor, as in `README.md#limits`, it returns that section,
@@ -44,58 +62,114 @@ export function readPage(reference: string): string {
   return text.slice(0, start.index).replaceAll(/[^\n]/g, '') + text.slice(start.index, end?.index)
 }
 
+/** A page whose code blocks a test runs. */
 export class Page {
   readonly #path: string
-  readonly #blocks: Block[]
+  readonly #blocks: readonly Block[]
 
   constructor(path: string) {
     this.#path = path
-    const text = readPage(path)
-    this.#blocks = [...text.matchAll(/^```(\w*)\n([\s\S]*?)^```$/gm)].map(
-      ({ index, 1: language = '', 2: body = '' }) => ({
-        line: text.slice(0, index).split('\n').length,
-        language,
-        text: body,
-      }),
-    )
+    this.#blocks = blocksOf(readPage(path))
   }
 
-  /** Consumes the next block. @throws if it is not the expected block */
-  next(language: string, beginning: string): string {
-    const block = this.#blocks.shift()
-    const found = block ? `${this.#path}:${block.line} has ${block.language}:\n${block.text}` : `${this.#path} ends`
-    const isMeant = block?.language === language && block.text.trimStart().startsWith(beginning)
-    assert.ok(isMeant, `expected the block ${language} "${beginning}…", but ${found}`)
+  /** Returns the text of a file, or of another block that shows no output. */
+  text(name: string): string {
+    const block = this.#block(name)
+    assert.notEqual(block.language, 'console', `${this.#path}: compare the output of "${name}"`)
     return block.text
   }
 
-  /** Skips the blocks that other tests run. */
-  skipTo(beginning: string): void {
-    const at = this.#blocks.findIndex(({ text }) => text.startsWith(beginning))
-    assert.ok(at >= 0, `${this.#path} has no further block "${beginning}…"`)
-    this.#blocks.splice(0, at)
+  /** Returns the commands of an `sh` block. */
+  commands(name: string): readonly string[] {
+    this.text(name)
+    return this.#commands(name).map(({ command }) => command)
   }
 
-  /** Returns the commands of the next block, each with its continuation lines. */
-  commands(beginning: string): readonly string[] {
-    const lines = this.next('sh', beginning)
-      .trimEnd()
-      .split(/(?<!\\)\n/)
-    return lines.filter((line) => line !== '')
+  /** Returns the only command of an `sh` block. */
+  command(name: string): string {
+    const [command, ...others] = this.commands(name)
+    assert.ok(command !== undefined && others.length === 0, `${this.#path}: "${name}" has several commands`)
+    return command
   }
 
-  /** Returns the examples in the next console block: each command after `$ `, with the output below it. */
-  examples(beginning: string): readonly Example[] {
-    const runs = this.next('console', `$ ${beginning}`).split(/^\$ /m).slice(1)
-    return runs.map((run) => {
-      const [command = '', ...printed] = run.trimEnd().split('\n')
-      const parts = printed.sort().join('\n').split('…')
-      return { command, output: new RegExp(`^${parts.map(escaped).join('[^]*')}$`) }
-    })
+  /** Returns a block's commands. The caller must pass each one's output to `assertPrinted`. */
+  examples(name: string): readonly Example[] {
+    return this.#commands(name).map((each) => ({
+      command: each.command,
+      assertPrinted: (output) => orRecord(() => this.#compare(name, each, output)),
+    }))
   }
 
-  get rest(): readonly Block[] {
-    return this.#blocks
+  /** Returns a block's only command. The caller must pass its output to `assertPrinted`. */
+  example(name: string): Example {
+    const [example, ...others] = this.examples(name)
+    assert.ok(example !== undefined && others.length === 0, `${this.#path}: "${name}" has several commands`)
+    return example
+  }
+
+  /**
+   * Runs each command of a block once. It must print what the page shows or, if the page shows nothing, succeed.
+   * @returns the combined output
+   */
+  run(name: string, shell: Shell, options: RunOptions = {}): Promise<string> {
+    return this.#run(name, shell, options, (attempt) => attempt())
+  }
+
+  /** Like `run()`, but repeats each command until it passes, as a reader would where a step takes a moment. */
+  until(name: string, shell: Shell, options: RunOptions = {}): Promise<string> {
+    return this.#run(name, shell, options, (attempt) => eventually(`"${name}" passes`, attempt, RETRIES))
+  }
+
+  async #run(
+    name: string,
+    shell: Shell,
+    { change = (command) => command, isUnordered = false }: RunOptions,
+    repeat: (attempt: () => Promise<void>) => Promise<unknown>,
+  ): Promise<string> {
+    let combined = ''
+    for (const each of this.#commands(name)) {
+      const command = change(each.command)
+      let last = ''
+      const attempt = async () => {
+        const { status, output } = await shell.try(command)
+        last = output
+        if (each.shown.length > 0) this.#compare(name, each, output, isUnordered)
+        else assert.equal(status, 0, `${this.#path}, "${name}": $ ${command}\n${output}`)
+      }
+      await repeat(attempt).catch((error: unknown) => {
+        if (each.shown.length === 0) throw error
+        orRecord(() => assert.ifError(error))
+      })
+      combined += last
+    }
+    return combined
+  }
+
+  #compare(name: string, { command, shown }: ShownCommand, output: string, isUnordered = false): void {
+    if (shown.length === 0 || matchesShown(shown, output, { isUnordered })) return
+    throw new Error(`${this.#path}, "${name}", shows another output than:\n$ ${command}\n${output}`)
+  }
+
+  #commands(name: string): readonly ShownCommand[] {
+    const commands = commandsOf(this.#block(name))
+    assert.notEqual(commands.length, 0, `${this.#path}: "${name}" has no command`)
+    return commands
+  }
+
+  #block(name: string): Block {
+    const block = this.#blocks.find((each) => each.name === name)
+    assert.ok(block, `${this.#path} has no block "${name}"`)
+    return block
+  }
+}
+
+function orRecord(compare: () => void): void {
+  try {
+    compare()
+  } catch (error) {
+    if (!IS_RECORDING) throw error
+    process.stderr.write(`${errorMessageOf(error)}\n\n`)
+    process.exitCode = 1
   }
 }
 
