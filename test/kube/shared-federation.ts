@@ -1,12 +1,12 @@
 /**
- * The quick start's federation, with as many servers and gateways as two cores have room for. In `.ci/run`, a suite
+ * The manual's federation, with as many servers and gateways as two cores have room for. In `.ci/run`, a suite
  * hands it over to the next one, which then neither uninstalls nor installs Hanse.
  */
+import { Page } from '../support/pages.ts'
 import type { Clusters } from './clusters.ts'
-import { commandOf, readGuide } from './guide.ts'
 
-const QUICK_START = commandOf(readGuide('docs/get-started/quick-start.md'), 'hanse k8s install').command
-export const FEDERATE = `${QUICK_START} -set server.replicas=1 -set meshGateway.replicas=1`
+const INSTALL = new Page('docs/get-started/second-cluster.md').example('federate').command
+export const FEDERATE = `${INSTALL} -set server.replicas=1 -set meshGateway.replicas=1`
 
 const NAMESPACE = 'consul'
 /** It is in the release's namespace, so a test that cleans the cluster deletes it. */
