@@ -1,5 +1,5 @@
 /**
- * Renders the tables of ports and platforms in docs/get-started/requirements.md.
+ * Renders the tables of ports and platforms in docs/reference/requirements.md.
  */
 
 import { readFileSync } from 'node:fs'
@@ -12,7 +12,7 @@ import {
 import { REQUIRED_CONNECTIONS } from '../../src/k8s-commands/preview/required-connections.ts'
 import { type ReferencePage, ROOT, table } from './reference.ts'
 
-export const REQUIREMENTS_PAGE = 'docs/get-started/requirements.md'
+export const REQUIREMENTS_PAGE = 'docs/reference/requirements.md'
 const TABLE = /^\| Platform \|.*(?:\n\|.*)*/m
 const PORT_TABLE = /^\| To \| Port \|.*(?:\n\|.*)*/m
 
