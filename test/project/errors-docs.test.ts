@@ -38,7 +38,7 @@ test('every problem that `hanse federation status` can report is documented', ()
   const named = federation.flatMap(([, source]) =>
     [...source.matchAll(/\bCode: [^\n]*/g)].flatMap(([line]) => line.match(/(?<=')[A-Z][A-Z_]+(?=')/g) ?? []),
   )
-  const page = readFileSync(posix.join(root, 'docs/operations/troubleshooting.md'), 'utf8')
+  const page = readFileSync(posix.join(root, 'docs/reference/problems.md'), 'utf8')
   assert.ok(named.length > 20)
   assert.deepEqual(
     named.filter((code) => !page.includes(`\`${code}\``)),
