@@ -1,4 +1,4 @@
-# Prometheus alert rules for Hanse. They need only the servers' metrics: see monitoring.md.
+# Prometheus alert rules for Hanse. They need only the servers' metrics: see docs/operations/monitoring.md.
 groups:
   - name: hanse-traffic
     rules:
