@@ -46,7 +46,7 @@ test('the rules are valid, and the manual lists each of them', () => {
       duration,
     ])
   assert.deepEqual(
-    rows('guides/observe-traffic.md', /^\| `(Hanse\w+)` \|.*\| (\w+) \|$/gm),
+    rows('reference/observed-traffic.md', /^\| `(Hanse\w+)` \|.*\| (\w+) \|$/gm),
     traffic.map((rule) => [rule.alert, rule.for]),
   )
   assert.deepEqual(

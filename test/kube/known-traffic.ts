@@ -15,6 +15,7 @@ import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import type { TrafficEdge, TrafficStats, TrafficSummary } from '#codec'
 import { eventually } from '../support/eventually.ts'
+import { Page } from '../support/pages.ts'
 import type { Clusters } from './clusters.ts'
 import { Installation } from './installation.ts'
 import type { Measured } from './unchanged/known-load.ts'
@@ -239,17 +240,19 @@ export class KnownTraffic {
   }
 
   /**
-   * Follows docs/guides/intentions.md.
+   * Follows the manual's steps for the switch to default-deny.
    *
    * @param lastLine - what the report must say about the switch
    * @param switchToDeny - a script that does that
    */
   async checkDefaultDeny(lastLine: RegExp, switchToDeny: string): Promise<void> {
-    const suggest = 'hanse intention suggest -context dc1'
-    this.clusters.sh(`set -o pipefail; ${suggest} 2> report | kubectl apply --context dc1 --filename - || ! cat report`)
+    const page = new Page('docs/reference/suggested-intentions.md')
+    const firstReport = await page.run('suggest', this.clusters)
+    await page.run('apply', this.clusters)
     const denied = `Denied calls, which get no intention:[^]*${this.shown('market/web')} in dc1 +${this.shown('market/vault')}`
-    assert.match(this.clusters.sh('cat report'), new RegExp(denied))
-    const report = await this.clusters.until('no further intentions are needed', `${suggest} 2>&1`, (text) =>
+    assert.match(firstReport, new RegExp(denied))
+    const suggest = `(${page.command('suggest')}) 2>&1`
+    const report = await this.clusters.until('no further intentions are needed', suggest, (text) =>
       text.includes('need no further intentions'),
     )
     assert.match(report.trimEnd().split('\n').at(-1) ?? '', lastLine)

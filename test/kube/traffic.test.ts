@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { after, before, test } from 'node:test'
+import { Page } from '../support/pages.ts'
 import { Clusters } from './clusters.ts'
 import { deploy, KnownTraffic, WEB } from './known-traffic.ts'
 import { checkTrafficPages } from './known-traffic-pages.ts'
@@ -54,8 +55,12 @@ test('running pods write access logs and send spans once the Helm values are set
       { PROGRAM: 'otlp-receiver.ts', READY_PORT: '4317', INJECT: 'false' },
     )
   }
-  const tracing = { otlpEndpoint: 'otlp.observability:80', samplingPercent: 100 }
-  clusters.sh(upgrade({ global: { traffic: { accessLogs: true, tracing } } }))
+  const page = new Page('docs/guides/tracing.md')
+  clusters.write('tracing.yaml', page.text('tracing.yaml').replace(/otel-collector\S+/, 'otlp.observability:80'))
+  for (const name of ['dc1', 'dc2']) {
+    const change = (command: string) => `${command.replace('dc1', name)} -set global.traffic.accessLogs=true`
+    await page.run('enable', clusters, { change })
+  }
 
   const path = `/?trace=${randomBytes(8).toString('hex')}`
   const call = traffic.market.exec(WEB, `node /app/call.ts 'http://${traffic.host('bank/payments', 'dc2')}${path}'`)
@@ -78,4 +83,7 @@ test('running pods write access logs and send spans once the Helm values are set
     const exported = Buffer.from(await clusters.until(`${service} sends its span`, find), 'hex')
     assert.match(exported.toString('latin1'), new RegExp(`service\\.name[^]{4}${service}`))
   }
+  for (const name of ['dc1', 'dc2'])
+    await page.run('undo', clusters, { change: (command) => command.replace('dc1', name) })
+  await clusters.until('no sidecar starts a trace', call, (text) => !/"00-\w{32}-/.test(text))
 })
