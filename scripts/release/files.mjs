@@ -1,10 +1,12 @@
 /**
- * Writes the files of a release except its image: the npm package, the archives, the chart, the SBOM and the checksums.
+ * Writes the files of a release except its image: the npm package, the archives, the chart, the SBOM, the manual's
+ * site and the checksums.
  */
 import { createHash } from 'node:crypto'
 import { copyFileSync, createReadStream, readFileSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { buildRelease } from '../build.mjs'
+import { root } from '../processes.mjs'
 import { writeArchive } from './archive.mjs'
 import { ARCHITECTURES, inTemporaryFolder, succeed } from './steps.mjs'
 
@@ -33,8 +35,18 @@ export async function writeFiles({ out, helm, image, architectures = ARCHITECTUR
     await succeed('npm', ['pack', release, '--pack-destination', out])
     copyFileSync(join(release, 'sbom.cdx.json'), sbom)
     const archives = await Promise.all(architectures.map(({ node }) => writeArchive(release, node, out)))
-    return { chart, files: [npmPackage, ...archives, chart, sbom] }
+    return { chart, files: [npmPackage, ...archives, chart, sbom, await writeSite(`${name}-${version}-manual`, out)] }
   })
+}
+
+/** Writes the manual's site as an archive. @returns {Promise<string>} its path */
+async function writeSite(folder, out) {
+  const archive = join(out, `${folder}.tar.gz`)
+  await inTemporaryFolder(async (staging) => {
+    await succeed(join(root, 'scripts/node.sh'), [join(root, 'site/build.mjs'), '--out', join(staging, folder)])
+    await succeed('tar', ['--owner=0', '--group=0', '-czf', archive, '-C', staging, folder])
+  })
+  return archive
 }
 
 /** Pushes the packaged chart to REGISTRY/charts. @returns {Promise<string>} its digest */

@@ -26,7 +26,7 @@ Commands that call the API take -context NAME, for a cluster in your kubeconfig.
   hanse help COMMAND    a command's flags, or a group's commands
   hanse help -all       all commands
   hanse help diagnose   which command answers which question
-  hanse help docs       the manual
+  hanse help docs WORD  search the manual; without a word, its contents
   hanse help docs/PAGE  a page or section that a message cites`
 
 /**

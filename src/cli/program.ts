@@ -82,6 +82,8 @@ async function help(words: readonly string[], print: (line: string) => void): Pr
   if (found) print(commandHelp(await load(found.name)))
   else if (topic === '') print(words.some((word) => /^--?all$/.test(word)) ? formatCommandList('') : OVERVIEW)
   else if (topic === 'diagnose') print((await import('./manual.ts')).formatDiagnosticCommands())
+  else if (topic === 'docs' && asked.length > 1)
+    print((await import('./manual.ts')).searchManual(asked.slice(1).join(' ')))
   else if (/^docs(?:\/|$)/.test(topic)) print((await import('./manual.ts')).readManual(topic))
   else return withoutCommand([...asked, '-h'], print)
   return 0

@@ -39,7 +39,7 @@ const hanse = `${process.arch}/${NAME}/bin/hanse`
 
 test('SHA256SUMS covers every file', () => {
   const checked = sh('sha256sum --check --strict SHA256SUMS').match(/^\S+(?=: OK$)/gm)
-  const endings = ['-chart.tgz', '-linux-arm64.tar.gz', '-linux-x64.tar.gz', '.cdx.json', '.tgz']
+  const endings = ['-chart.tgz', '-linux-arm64.tar.gz', '-linux-x64.tar.gz', '-manual.tar.gz', '.cdx.json', '.tgz']
   assert.deepEqual(
     checked,
     endings.map((ending) => NAME + ending),
@@ -97,6 +97,11 @@ test('the npm package and the archives contain every page and section that the p
     /^#+ Generations of defaults\n/,
   )
   assert.match(bare(`${hanse} help diagnose`), /hanse k8s check/)
+})
+
+test('the installed command searches the manual, and the release has the site', () => {
+  assert.match(bare(`${hanse} help docs failover`), /^.*\n.*\n {2}hanse help docs\/guides\/failover\.md\n/)
+  assert.match(sh(`tar -xzOf ${NAME}-manual.tar.gz ${NAME}-manual/docs/guides/failover.html`), /<h1/)
 })
 
 test('the npm package has every file that the manual copies from it', () => {

@@ -1,7 +1,7 @@
 /**
  * The rules of the manual: task pages are short, tests run their commands, and only one section is about older installations.
  */
-import { blocksOf, commandsOf } from '../support/code-blocks.ts'
+import { blocksOf, commandsOf } from '../../scripts/docs/code-blocks.ts'
 import type { Tree } from './checkout.ts'
 import { withoutBlocks } from './links.ts'
 import { lineAt } from './source-text.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { blocksOf, commandsOf } from '../support/code-blocks.ts'
+import { blocksOf, commandsOf } from '../../scripts/docs/code-blocks.ts'
 import { matchesShown } from '../support/shown-output.ts'
 
 const fenced = (info: string, body: string) => `\`\`\`${info}\n${body}\n\`\`\`\n`

@@ -7,8 +7,8 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { anchorOf, errorMessageOf } from '#base'
+import { type Block, blocksOf, commandsOf, type ShownCommand } from '../../scripts/docs/code-blocks.ts'
 import { withoutBlocks } from '../project/links.ts'
-import { type Block, blocksOf, commandsOf, type ShownCommand } from './code-blocks.ts'
 import { eventually } from './eventually.ts'
 import { matchesShown } from './shown-output.ts'
 
