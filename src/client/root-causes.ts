@@ -67,6 +67,7 @@ const NO_CONNECTION = [
   'CERTIFICATE_NAME',
 ]
 const NO_REPLICATION = ['NOT_COPIED', 'CONSUL_REPLICATION_STOPPED']
+const NO_INVITATION = ['INVITATION_EXPIRED', 'INVITATION_INVALID', 'INVITATION_REFUSED']
 const NO_BACKUP = ['BACKUP_LATE', 'BACKUP_OUTDATED']
 const NO_ATTACHMENT = ['CLUSTER_REFUSED', 'EXTERNAL_SERVERS_UNREACHABLE']
 const NO_RECONCILIATION = ['TASK_FAILING', 'RESOURCE_NOT_SYNCED']
@@ -134,6 +135,12 @@ const RULES: readonly Rule[] = [
   { causes: ['NO_CONTROLLER_LEADER'], effects: ['CONTROLLER_ABSENT'], when: [hasReason('own-cluster')] },
   { causes: NO_ATTACHMENT, effects: ['CONTROLLER_POD_DOWN', 'DNS_PROXY_POD_DOWN'], when: [isOnlyUnready] },
   { causes: NO_ATTACHMENT, effects: ['RESOURCE_PENDING'], when: [] },
+  {
+    causes: ['MEMBER_DATA_LOST'],
+    effects: [...NO_INVITATION, ...NO_REPLICATION, ...NO_RECONCILIATION, 'RESOURCE_PENDING', 'CONTROLLER_ABSENT'],
+    when: [],
+  },
+  { causes: ['MEMBER_DATA_LOST'], effects: ['CONTROLLER_POD_DOWN', 'NO_GATEWAY_READY'], when: [isOnlyUnready] },
   { causes: ['DNS_PROXY_POD_DOWN'], effects: ['NO_DNS_PROXY_READY'], when: [] },
   { causes: ['NO_GATEWAY_READY'], effects: ['GATEWAY_MISSING', 'GATEWAY_UNREACHABLE'], when: [] },
   { causes: ['NO_GATEWAY_READY'], effects: ['TUNNEL_GATEWAY_MISSING'], when: [isLocal] },

@@ -16,7 +16,8 @@ import {
   makeInvited,
   memberOf,
 } from '../../../test/support/invited.ts'
-import { FakeTools, SERVER } from '../testing/fake-cluster.ts'
+import { checkClusterStatus } from '../status/cluster-status.ts'
+import { FakeCluster, FakeTools, podIn, SERVER } from '../testing/fake-cluster.ts'
 import { withClusterConnection } from './cluster-connection.ts'
 import { hasLostMemberData } from './lost-data.ts'
 
@@ -40,6 +41,30 @@ function observe({ host, ports }: Datacenter, wasSetUp = true) {
     await hasLostMemberData(connection, { isListedByPrimary: true }),
     await hasLostMemberData(connection),
   ])
+}
+
+/** The problems that `hanse k8s check` prints for a cluster with a failing controller task and a running pod. */
+async function printedProblems({ host, ports }: Datacenter) {
+  const objects: Readonly<Record<string, object>> = {
+    secret: { data: { token: btoa(localManagementToken('dc2')) } },
+    mutatingwebhookconfiguration: { metadata: { annotations: { [ACLS_BOOTSTRAPPED_ANNOTATION]: 'true' } } },
+    lease: { spec: { holderIdentity: 'controller', renewTime: new Date(0).toISOString(), leaseDurationSeconds: 15 } },
+  }
+  const cluster = new (class extends FakeCluster {
+    override async kubectl(args: readonly string[]): Promise<string> {
+      return JSON.stringify(objects[args[1] ?? '']) ?? super.kubectl(args)
+    }
+  })()
+  Object.assign(cluster.settings, { datacenter: 'dc2', acls: SETTINGS.acls, invitation: SETTINGS.invitation })
+  cluster.address = `${host}:${ports.http}`
+  cluster.pods = [podIn('Running', 'shop/web')]
+  const event = {
+    ...{ metadata: { name: 'event' }, type: 'Warning', message: 'catalog: Permission denied' },
+    ...{ source: { component: 'hanse-controller' }, involvedObject: { name: 'consul-server' } },
+  }
+  cluster.objects['events'] = [event]
+  const findings = await checkClusterStatus(cluster, undefined, 0, { pods: true, access: 'management-token' })
+  return findings.filter(({ level, causedBy }) => level === 'problem' && causedBy === undefined)
 }
 
 test('only empty servers count as having lost their data, until they redeem a new invitation', async (t) => {
@@ -66,9 +91,13 @@ test('only empty servers count as having lost their data, until they redeem a ne
   await datacenter.ready()
   await eventually('the loss shows', async () => assert.deepEqual(await observe(datacenter), [true, true]))
   assert.deepEqual(await observe(datacenter, false), [true, false])
+  const [problem, ...more] = await printedProblems(datacenter)
+  assert.deepEqual([problem?.code, more], ['MEMBER_DATA_LOST', []])
+  assert.match(problem?.hint ?? '', /restore a backup .*: hanse k8s install -context PRIMARY -context dc1$/)
 
   writeFileSync(invitationFile, await invite(dc1, 'dc2'))
   await joined(datacenter, dc1)
   assert.deepEqual(await observe(datacenter), [false, false])
+  assert.ok((await printedProblems(datacenter)).some(({ code }) => code === 'TASK_FAILING'))
   assert.deepEqual((await memberOf(dc1, 'dc2')).ConfigWritePrefixes, ['shop_'])
 })

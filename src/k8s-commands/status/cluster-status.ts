@@ -37,6 +37,7 @@ import { noRoleError } from '../cluster/cluster-login.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { hasLeader } from '../cluster/controller-progress.ts'
 import { type Finding, failureFinding, ignoredValueFinding, isDenied, lowMemoryFinding } from '../cluster/finding.ts'
+import { hasLostMemberData } from '../cluster/lost-data.ts'
 import { isForbidden, listObjects } from '../cluster/mesh-pods.ts'
 import { listReleaseSettings } from '../cluster/releases.ts'
 import { nameResources, staysLocal, unpublishedConditionOf } from '../cluster/unsynced-resources.ts'
@@ -54,7 +55,7 @@ import { checkQualifiedNameMigration } from './migration-checks.ts'
 import { checkMeshPods, checkReleasePolicies } from './pod-checks.ts'
 import { checkPodsAndWorkloads, type KubeEvent, type Workload } from './pod-status.ts'
 import { checkReleaseObjects, checkReleaseWithoutSettings, INJECTOR_DIFFERS } from './release-objects.ts'
-import { explainServerFailure } from './server-failures.ts'
+import { explainServerFailure, lostDataFinding } from './server-failures.ts'
 import { RESTART_HINT } from './uninjected-pods.ts'
 
 /**
@@ -145,12 +146,14 @@ async function checkRelease(
     () => undefined,
     (error: unknown) => error,
   )
-  // federationFindings() reports the fault if the servers are unreachable.
+  // The other checks report a request that fails.
+  const isEmptied = failure.then((error) => error === undefined && hasLostMemberData(connection)).catch(() => false)
+  // The check of the federation reports servers that are unreachable or have lost their data.
   const runWithServers = (what: string, check: Check) =>
     run(what, async () => {
       const error = await failure
       if (isDenied(error)) throw error
-      return error === undefined ? check() : []
+      return error === undefined && !(await isEmptied) ? check() : []
     })
   // `check` exists for these, so it fails even if the user is denied.
   const runOnPods = (what: string, check: Check) =>
@@ -177,7 +180,11 @@ async function checkRelease(
     }),
     run('federation', async () => {
       const error = await failure
-      return error === undefined ? federationFindings(connection) : [await explainServerFailure(error, connection)]
+      if (error !== undefined) return [await explainServerFailure(error, connection)]
+      const found = await federationFindings(connection)
+      if (!(await isEmptied)) return found
+      // Empty servers know nothing of the proxies and datacenters that they would call ok.
+      return [lostDataFinding(settings, tools), ...found.filter(({ level }) => level !== 'ok')]
     }),
     run('controller', async () => controllerFindings(settings, await events, tools, nowMs)),
     run("the controller's errors", () => allEvents.then(() => [])),

@@ -1,5 +1,5 @@
 /**
- * Explains in Kubernetes terms why `hanse k8s status` could not query the servers.
+ * Explains in Kubernetes terms why `hanse k8s status` could not query the servers, or why their answers are useless.
  */
 import { errorMessageOf, isAclNotFound } from '#base'
 import { clientError } from '#client'
@@ -12,8 +12,10 @@ import {
   managementTokenSecretRef,
 } from '#kubernetes'
 import type { ClusterConnection } from '../cluster/cluster-connection.ts'
+import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { type Finding, failureFinding, isDenied } from '../cluster/finding.ts'
 import { missingPodReason } from '../cluster/server-route.ts'
+import { quoteShellWord } from '../cluster/waiting-pods.ts'
 import { RECOVERY_TOKEN } from '../federate/federate-merge.ts'
 
 /** The management token comes from a new primary, which this datacenter does not replicate from. */
@@ -35,6 +37,23 @@ function unusableToken(settings: ControllerSettings, text: string): Finding {
       ? "copy the token from the primary's federation secret; a new secondary must connect to the primary before it can accept the token"
       : `write a token with the policy "global-management" to key "${secretKey}" of Secret "${secretName}"`
   return { level: 'problem', what: 'ACLs', text, hint }
+}
+
+/** The problem of a member whose servers have started again without their data. */
+export function lostDataFinding({ datacenter, release }: ControllerSettings, tools: ClusterTools): Finding {
+  const flags = [
+    `-context PRIMARY -context ${quoteShellWord(tools.context ?? 'MEMBER')}`,
+    ...(tools.namespace === 'consul' ? [] : [`-namespace ${tools.namespace}`]),
+    ...(release === 'consul' ? [] : [`-release ${release}`]),
+  ]
+  return {
+    level: 'problem',
+    code: 'MEMBER_DATA_LOST',
+    what: 'servers',
+    text: `the servers have lost their data, so "${datacenter}" is no longer in the federation, and new pods cannot start. Pods, gateways and intentions were not checked`,
+    cause: "the servers' volumes were deleted or replaced",
+    hint: `restore a backup (see docs/operations/disaster-recovery.md#rebuild-a-kubernetes-cluster), or rejoin without the KV data and local tokens: hanse k8s install ${flags.join(' ')}`,
+  }
 }
 
 /** Describes a failure to connect, to log in, or to read the federation's status. */
