@@ -17,7 +17,7 @@ import {
 import { CLUSTER_SET_DOMAIN } from '#mesh'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { readReleaseSettings } from '../cluster/releases.ts'
-import { addServerBlock, hasServerBlock, removeServerBlock } from './coredns-block.ts'
+import { addServerBlock, hasServerBlock, listServerBlocks, removeServerBlock } from './coredns-block.ts'
 import { type ForwardedDomain, resolveCoreDnsFeatures, serverForwardingRule } from './coredns-plugins.ts'
 import { readCoreDnsPods } from './coredns-pods.ts'
 import { importPatternMatchesFile, normalizeZone, parseCorefile } from './corefile.ts'
@@ -274,6 +274,31 @@ export async function removeDomainForwarding(domain: string, tools: Tools, addre
   const isChanged = await removeFromClusterDns(domain, tools, address)
   const edits = (await cacheFiles(tools)).map((file) => withoutBlock(file, domain))
   return (await apply(edits, tools)) || isChanged
+}
+
+/**
+ * Lists the domains that Hanse has made cluster DNS or a cache forward. Needs no release.
+ *
+ * @returns the upstreams in cluster DNS by domain; none if only a cache has a block
+ * @throws TOOL_FAILED, TOOL_MISSING
+ */
+export async function listForwardedDomains(tools: Tools): Promise<ReadonlyMap<string, readonly string[]>> {
+  const main = await fileOf('coredns', 'Corefile', tools)
+  const found = new Map<string, readonly string[]>()
+  for (const file of await cacheFiles(tools))
+    for (const [domain] of listServerBlocks(textOf(file) ?? '')) found.set(domain, [])
+  if (textOf(main) === undefined) {
+    const file = await fileOf('kube-dns', 'stubDomains', tools)
+    const written = objectIn(file.read?.metadata?.annotations?.[STUB_DOMAINS_ANNOTATION]) ?? {}
+    for (const [domain, address] of Object.entries(written))
+      if (stubDomainsOf(file, domain, undefined)?.isOurs) found.set(domain, [String(address)])
+    return found
+  }
+  const { custom } = await customFileOf(main, '', tools)
+  for (const text of [textOf(main) ?? '', ...Object.values(custom.read?.data ?? {})])
+    for (const [domain, upstreams] of listServerBlocks(text))
+      found.set(domain, [...(found.get(domain) ?? []), ...upstreams])
+  return found
 }
 
 async function removeFromClusterDns(domain: string, tools: Tools, address: string | undefined): Promise<boolean> {

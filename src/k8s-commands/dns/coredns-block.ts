@@ -60,6 +60,14 @@ function ownBlocks(corefile: string, domain: string): readonly ServerBlock[] {
 export const hasServerBlock = (corefile: string, { domain, address }: ForwardedDomain): boolean =>
   ownBlocks(corefile, domain).some((block) => pluginArguments('forward', block)?.includes(address))
 
+/** The domains for which Hanse has written a block, each with the arguments of its `forward` plugin. */
+export function listServerBlocks(corefile: string): readonly (readonly [string, readonly string[]])[] {
+  const domains = new Set([...corefile.matchAll(/# hanse: names of "([^"\n]+)"/g)].map(([, domain = '']) => domain))
+  return [...domains].flatMap((domain) =>
+    ownBlocks(corefile, domain).map((block) => [domain, pluginArguments('forward', block) ?? []] as const),
+  )
+}
+
 /** Removes the server block that Hanse wrote for a domain. Any other text between the marker comments is preserved. */
 export function removeServerBlock(corefile: string, domain: string): string {
   const ours = ownBlocks(corefile, domain)

@@ -26,6 +26,7 @@ import { detachFromHere } from '../cluster/external-servers.ts'
 import { isReleaseInstalled, isSameRelease, listReleaseSettings, owningHelmRelease } from '../cluster/releases.ts'
 import { readDnsForwardingTarget, removeDomainForwarding } from '../dns/cluster-dns.ts'
 import { removeFinalizersWithKubectl } from './finalizers.ts'
+import { removeLeftovers } from './leftovers.ts'
 import { removeMultiClusterServices } from './uninstall-imports.ts'
 
 interface List {
@@ -136,13 +137,15 @@ async function remove(
   }
   if (settings !== undefined)
     for (const line of await removeMultiClusterServices(settings, others, dns?.address, tools)) print(line)
+  const removed = { release, name: secrets.prefix, hasSettings: settings !== undefined, others }
+  const isClean = await removeLeftovers(removed, tools, print)
   const volumes = await namesOf(['persistentvolumeclaims', '--selector', `app=consul,release=${release}`], tools)
   const left = [
     ...definitions.map((name) => `customresourcedefinition/${name}`),
     ...volumes.map((name) => `persistentvolumeclaim/${name}`),
     ...secrets.made.map((name) => `secret/${name}`),
   ]
-  if (left.length === 0 && secrets.others.length === 0) return print('No resources remain')
+  if (isClean && left.length === 0 && secrets.others.length === 0) print('No resources remain')
   if (left.length > 0 && deleteData) {
     // Plain manifests are still applied, and Kubernetes keeps a volume while a pod uses it.
     if (!byHelm) await stop('server', release, tools)
@@ -154,9 +157,11 @@ async function remove(
     )
     print(`  ${left.join('\n  ')}\nTo delete them as well, run the same command with -delete-data`)
   }
-  if (secrets.others.length === 0) return
-  print('These Secrets are never deleted, because this release may not have created them:')
-  print(`  ${secrets.others.map((name) => `secret/${name}`).join('\n  ')}`)
+  if (secrets.others.length > 0) {
+    print('These Secrets are never deleted, because this release may not have created them:')
+    print(`  ${secrets.others.map((name) => `secret/${name}`).join('\n  ')}`)
+  }
+  print(`The command does not delete the namespace "${tools.namespace}"`)
 }
 
 /** @returns Helm's summary */
@@ -172,19 +177,26 @@ async function uninstallWithHelm(release: string, needsHook: boolean, tools: Clu
 
 /**
  * Finds the namespace's Secrets that hold the datacenter's keys. Returns two groups: Secrets that this Helm release
- * created, and Secrets whose owner is unknown.
+ * created, and Secrets whose owner is unknown. Also returns the prefix of the release's object names, if known.
  */
 async function secretsOf(
   release: string,
   settings: ControllerSettings | undefined,
   others: readonly ControllerSettings[],
   tools: ClusterTools,
-): Promise<{ readonly made: readonly string[]; readonly others: readonly string[] }> {
+): Promise<{ readonly made: readonly string[]; readonly others: readonly string[]; readonly prefix?: string }> {
   const found =
     (await tools.get<List>(['secrets', '--show-managed-fields', '--field-selector', NON_HELM_SECRETS_SELECTOR]))
       ?.items ?? []
   const ofNeighbours = new Set(others.filter(({ namespace }) => namespace === tools.namespace).flatMap(allSecretNames))
-  const named = new Set(settings === undefined ? [] : allSecretNames(settings))
+  const [prefix = settings?.name] = settings
+    ? []
+    : found
+        .filter((secret) => isManagedByRelease(release, secret))
+        .flatMap(({ metadata }) => /^(.+)-(?:controller-webhook|server)-cert$/.exec(metadata.name)?.[1] ?? [])
+  // "hanse k8s install" and "hanse k8s federate" store these two in a secondary's cluster.
+  const copied = ['invitation', 'federation'].map((suffix) => `${prefix ?? release}-${suffix}`)
+  const named = new Set(settings === undefined ? copied : allSecretNames(settings))
   const candidates = found.filter(
     ({ metadata: { name, labels } }) =>
       !ofNeighbours.has(name) && (named.has(name) || labels?.['managed-by'] === MANAGED_BY_LABELS['managed-by']),
@@ -207,6 +219,7 @@ async function secretsOf(
     !ofServers.includes(secret.metadata.name) && (unnoted.includes(secret) || isManagedByRelease(release, secret))
   const nameOf = ({ metadata }: KubeObject) => metadata.name
   return {
+    ...(prefix !== undefined && { prefix }),
     made: candidates.filter(isMade).map(nameOf),
     // Leave out Secrets that are part of a chart, because Helm deletes those itself.
     others: candidates.filter((secret) => !isMade(secret) && owningHelmRelease(secret) === undefined).map(nameOf),
