@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -22,7 +22,7 @@ const ca = createCertificateAuthority({})
 const serving = createCertificate({ ca, commonName: 'loopback', ipAddresses: ['127.0.0.1'] })
 
 /** The plugin has a relative path in the second of two kubeconfig files. @param first - its first commands */
-async function cluster(t: TestContext, first = '', exec: object = {}) {
+async function cluster(t: TestContext, first = '', exec: object | ((folder: string) => object) = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-plugin-'))
   const seen = new Set<string>()
   const tls = { cert: serving.certPem, key: serving.keyPem, requestCert: true, rejectUnauthorized: false }
@@ -41,7 +41,14 @@ async function cluster(t: TestContext, first = '', exec: object = {}) {
   const script = `#!/bin/sh\necho "$KUBERNETES_EXEC_INFO" >> "$1/runs"\n${first}\ncat "$1/$FILE"`
   writeFileSync(join(folder, 'users/plugin'), script, { mode: 0o700 })
   const env = [{ name: 'FILE', value: 'credential' }]
-  const plugin = { apiVersion, command: './plugin', args: [folder], env, interactiveMode: 'IfAvailable', ...exec }
+  const plugin = {
+    apiVersion,
+    command: './plugin',
+    args: [folder],
+    env,
+    interactiveMode: 'IfAvailable',
+    ...(typeof exec === 'function' ? exec(folder) : exec),
+  }
   write('users/config', { users: [{ name: 'ann', user: { as: 'bob', exec: plugin } }] })
   write('config', {
     clusters: [{ name: 'c', cluster: { server: address, 'certificate-authority-data': btoa(ca.certPem) } }],
@@ -71,7 +78,7 @@ async function cluster(t: TestContext, first = '', exec: object = {}) {
     /** What each run of the plugin was told. */
     runs() {
       const lines = existsSync(join(folder, 'runs'))
-        ? readFileSync(join(folder, 'runs'), 'utf8').trim().split('\n')
+        ? readFileSync(join(folder, 'runs'), 'utf8').trim().split(/\n+/)
         : []
       return lines.map((line) => JSON.parse(line).spec)
     },
@@ -119,6 +126,31 @@ test('a process that outlives the credential runs the plugin itself', async (t) 
   issue({ token: 'renewed' })
   await read()
   assert.deepEqual(received(), ['Bearer renewed as bob'])
+})
+
+test("the plugin's arguments and variables reach it unchanged, and are not copied to a file", async (t) => {
+  const secret = `it's a "$secret"\nof two lines`
+  const { read, issue, received, runs } = await cluster(
+    t,
+    '[ "$2" = "$SECRET" ] && [ -z "$3" ] && [ $# = 3 ] || exit 1',
+    (folder) => ({
+      args: [folder, secret, ''],
+      env: Object.entries({ FILE: 'credential', SECRET: secret }).map(([name, value]) => ({ name, value })),
+    }),
+  )
+  const temporary = mkdtempSync(join(tmpdir(), 'hanse-plugin-'))
+  const { TMPDIR } = process.env
+  process.env.TMPDIR = temporary
+  t.after(() => {
+    if (TMPDIR === undefined) delete process.env.TMPDIR
+    rmSync(temporary, { recursive: true })
+  })
+  issue({ token: 'expired', expirationTimestamp: inMinutes(-1) })
+  await read()
+  assert.deepEqual(received(), ['Bearer expired as bob'])
+  assert.ok(runs().length > 1, 'kubectl has run the plugin too')
+  const [overlay = ''] = readdirSync(temporary)
+  assert.doesNotMatch(readFileSync(join(temporary, overlay, 'config'), 'utf8'), /two lines/)
 })
 
 test('a failed login is not repeated for each call, and a missing plugin shows its hint', async (t) => {

@@ -3,13 +3,13 @@
  * run the plugin again, and without the terminal.
  *
  * A kubeconfig in front of the user's replaces the plugin with a script that prints the credential from the environment.
- * So the credential is in no argument and no file.
+ * So the credential is in no argument and no file. Nor are the plugin's arguments and variables, which can include a client secret.
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
-import { environment, SECOND_MS, systemClock } from '#base'
+import { environment, SECOND_MS, shellQuote, systemClock } from '#base'
 import {
   type CredentialPlugin,
   findCredentialPlugin,
@@ -30,7 +30,7 @@ const SCRIPT = `if [ -n "$HANSE_KUBE_CREDENTIAL" ] && [ "$(command -p date +%s)"
 else
   unset HANSE_KUBE_CREDENTIAL
   if (true >&3) 2>/dev/null; then exec 2>&3; fi
-  exec "$@"
+  eval "$HANSE_KUBE_PLUGIN"
 fi`
 
 /** Starts kubectl or helm. */
@@ -39,14 +39,22 @@ export type ToolSpawner = (program: string, args: readonly string[]) => ChildPro
 /** Starts a process that finds its own credential, or needs none. */
 export const spawnTool: ToolSpawner = (program, args) => spawn(program, args, { env: environment() })
 
-/** Returns the value of KUBECONFIG. The file is private, because the plugin's arguments can include a client secret. */
+/** Returns the shell commands that run the plugin as the user's kubeconfig does. */
+function pluginCommands({ exec: { command, args, env } }: CredentialPlugin): string {
+  // A shell cannot export other names.
+  const variables = (env ?? []).filter(({ name }) => /^[A-Za-z_]\w*$/.test(name))
+  const exports = variables.map(({ name, value }) => `export ${name}=${shellQuote(value)}`)
+  return [...exports, `exec ${[command, ...(args ?? [])].map(shellQuote).join(' ')}`].join('\n')
+}
+
+/** Returns the value of KUBECONFIG. */
 function writeOverlay({ context, userName, user, exec }: CredentialPlugin): string {
   const files = kubeconfigFiles().join(delimiter)
   const script = {
     ...exec,
     command: '/bin/sh',
-    args: ['-c', SCRIPT, 'sh', exec.command, ...(exec.args ?? [])],
-    env: [{ name: 'KUBECONFIG', value: files }, ...(exec.env ?? [])],
+    args: ['-c', SCRIPT],
+    env: [{ name: 'KUBECONFIG', value: files }],
     interactiveMode: 'Never',
   }
   const users = [{ name: userName, user: { ...user, exec: script } }]
@@ -85,6 +93,7 @@ class SharedCredential {
     const env = {
       ...environment(),
       KUBECONFIG: this.#kubeconfig,
+      HANSE_KUBE_PLUGIN: pluginCommands(this.#plugin),
       HANSE_KUBE_CREDENTIAL: text,
       HANSE_KUBE_EXPIRY: String(Math.floor(expiresAtMs / SECOND_MS)),
     }
