@@ -123,14 +123,14 @@ export function readCaDirectory(path: string): string {
 type ClientContext = Pick<CommandContext, 'flags' | 'env' | 'cluster'> & Partial<Pick<CommandContext, 'warn'>>
 
 /**
- * Creates an HTTP client for the agent that the flags and environment select.
+ * Creates an HTTP client for the agent that the flags and environment select. It follows a replaced token file.
  *
  * @param token - replaces their token, and the login of `-context`
  * @throws FILE_UNREADABLE, ADDRESS_INVALID, X509_*
  */
 export function createApiClient(where: ClientContext, token?: string): HttpClient {
   const options = httpClientOptionsFromFlags(where)
-  if (token === undefined) return new HttpClient(options)
+  if (token === undefined) return new HttpClient(withRereadToken(options, where))
   return new HttpClient({ ...options, tokenSource: new TokenSource(async () => token) })
 }
 
@@ -145,12 +145,12 @@ function withRereadToken(options: HttpClientOptions, { flags, env }: ClientConte
 
 /**
  * Creates the HTTP client for long-running commands. If the environment names an auth method, the client logs in using
- * the CONSUL_LOGIN_* variables, and logs in again when necessary. Otherwise it follows a replaced token file.
+ * the CONSUL_LOGIN_* variables, and logs in again when necessary.
  */
 export function createLongRunningApiClient(where: ClientContext): HttpClient {
   const { env } = where
   const { CONSUL_LOGIN_AUTH_METHOD: method = '', CONSUL_LOGIN_BEARER_TOKEN_FILE: bearerTokenFile = '' } = env
-  if (method === '') return new HttpClient(withRereadToken(httpClientOptionsFromFlags(where), where))
+  if (method === '') return createApiClient(where)
   const datacenter = env.CONSUL_LOGIN_DATACENTER
   const pairs = (env.CONSUL_LOGIN_META ?? '').split(',').filter((pair) => pair.includes('='))
   const meta = Object.fromEntries(pairs.map((pair) => [pair.split('=')[0], pair.slice(pair.indexOf('=') + 1)]))

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -105,6 +105,21 @@ test('a handler runs for each changed result, with its JSON and index, until int
   assert.equal(status, 0)
   assert.equal(readFileSync(out, 'utf8'), `${big}\n[{"Node":"one"}]\n9\n[{"Node":"two"}]\n10\n[{"Node":"end"}]\n`)
   assert.match(stderr, /No cluster leader.*retry in [45]s/)
+})
+
+test('a watch follows its token file once the servers no longer know the first token', async () => {
+  const file = join(folder, 'token')
+  writeFileSync(file, 'first\n')
+  const answers = {
+    'GET /v1/catalog/nodes': indexed([], '1'),
+    'GET /v1/catalog/nodes?index=1&wait=300s': [{ status: 403, body: 'ACL not found' }, indexed([{ Node: 'a' }], '2')],
+  }
+  const handler = `echo second > ${file}; [ "$CONSUL_INDEX" = 1 ]`
+  const { asked } = await runCommand(['watch', '-type', 'nodes', '-token-file', file, handler], { answers })
+  assert.deepEqual(
+    asked.slice(0, 3).map(({ headers }) => headers['x-consul-token']),
+    ['first', 'first', 'second'],
+  )
 })
 
 test('a handler gets each new event once; when it fails, the command exits with status 1', async () => {
