@@ -30,7 +30,7 @@ const describeLostToken = ({ secretName, isMissing }: LostToken): string =>
 /** The token passes through pipes, and so appears in no argument list. */
 const storeTokenCommand = ({ secretName, secretKey, namespace, isLocal }: LostToken): string =>
   [
-    `hanse acl token create -context ${isLocal ? 'CONTEXT -local' : 'PRIMARY_CONTEXT'} -policy-name global-management -format json`,
+    `hanse acl token create -context ${isLocal ? 'CONTEXT -local' : 'PRIMARY_CONTEXT'} -release-namespace ${namespace} -policy-name global-management -format json`,
     'jq -j .SecretID',
     `kubectl create secret generic ${secretName} --from-file ${secretKey}=/dev/stdin --dry-run=client --output json`,
     `kubectl apply --context CONTEXT --namespace ${namespace} --server-side --force-conflicts --filename -`,

@@ -122,9 +122,11 @@ test('a login stands in for a management token that is missing or rejected', asy
   const access = 'management-token'
   const withoutRoles = new User(['secrets', 'consul-controller'], { accessRoles: false })
   const { kubectl } = withoutRoles
-  withoutRoles.kubectl = async (args, options) =>
-    args[1] === 'secret' ? '' : kubectl.call(withoutRoles, args, options)
-  assert.equal(await withoutRoles.token(), 'consul-controller')
+  for (const secret of ['', JSON.stringify({ data: { token: '' } })]) {
+    withoutRoles.kubectl = async (args, options) =>
+      args[1] === 'secret' ? secret : kubectl.call(withoutRoles, args, options)
+    assert.equal(await withoutRoles.token(), 'consul-controller')
+  }
 
   const user = new User(['secrets', 'administrator'])
   const { api } = user
@@ -134,6 +136,16 @@ test('a login stands in for a management token that is missing or rejected', asy
   }
   assert.equal(await user.token({ access }), 'consul-access-administrator')
   assert.deepEqual(user.logouts, ['consul-access-administrator'])
+})
+
+test("a user whose role's login fails is warned of the controller's stronger token", async () => {
+  const user = new User(['viewer', 'secrets', 'consul-controller'])
+  const { kubectl } = user
+  user.kubectl = async (args, options) => (args[1] === 'secret' ? '' : kubectl.call(user, args, options))
+  user.credentialOf = async (account) => (account === 'consul-controller' ? account : Promise.reject(failed('gone')))
+  const warnings: string[] = []
+  assert.equal(await user.token({ warn: (line) => warnings.push(line) }), 'consul-controller')
+  assert.match(warnings.join(), /instead of your role/)
 })
 
 test('a role finds its release beside one that it may not read', async () => {

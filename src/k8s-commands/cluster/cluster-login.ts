@@ -107,7 +107,8 @@ async function obtainManagementToken(
   rejected: readonly string[],
 ): Promise<ClusterToken> {
   const key = managementTokenSecretRef(settings)
-  const token = decodeSecretValue(await tools.get<Secret>(['secret', key.secretName]), key.secretKey)?.trim()
+  const token =
+    decodeSecretValue(await tools.get<Secret>(['secret', key.secretName]), key.secretKey)?.trim() || undefined
   const logInInstead = async () => {
     // Only a global token can stand in for the replication token.
     if (isInstalledAsSecondary(settings) && !joinsByInvitation(settings)) return undefined
@@ -170,7 +171,7 @@ export async function obtainClusterToken(
     const roles = `${settings.name}-${ACCESS_ROLES.join(', -')}`
     throw denied(`you have none of the roles ${roles}`, bindingAdvice(`${settings.name}-viewer`, error))
   })
-  if (role !== undefined && management.access === 'management-token')
+  if (role !== undefined && management.access !== role)
     warn?.(`WARNING: using the management token instead of your role: ${errorMessageOf(failure)}`)
   return management
 }

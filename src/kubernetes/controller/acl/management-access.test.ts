@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { silentLogger, systemClock, systemRandom } from '#base'
+import { type HanseError, silentLogger, systemClock, systemRandom } from '#base'
 import { ACL_TOKEN_SELF_RESOURCE, AutoLoginHttpClient, HttpClient } from '#client'
 import { eventually } from '../../../../test/support/eventually.ts'
 import { externalServers } from '../../../../test/support/external-servers.ts'
@@ -17,7 +17,7 @@ import { KubeSecretStore } from '../secrets/secrets.ts'
 import type { ServerClientCredentials } from '../servers.ts'
 import { ControllerSettings } from '../settings.ts'
 import { buildDesiredAclObjects, RECOVERY_AUTH_METHOD } from './acl-objects.ts'
-import { aclTokenExists, reconcileAuthMethods, reconcileRoles } from './acl-setup.ts'
+import { aclTokenExists, canBootstrapAcls, reconcileAuthMethods, reconcileRoles } from './acl-setup.ts'
 import { ManagementAccess } from './management-access.ts'
 
 const settingsWith = (more = {}) =>
@@ -71,6 +71,11 @@ test('a login stands in for a lost management token, and no invalid token replac
     const methods = here.methods.map((each) => ({ ...each, host: method.Config.Host }))
     await reconcileAuthMethods(access.client(), { ...here, methods }, { caPem: method.Config.CACert, jwt: 'a.b.c' })
   }
+  const path = `/api/v1/namespaces/mesh/secrets/${KEY.secretName}`
+  kube.put(path, { metadata: { name: KEY.secretName, namespace: 'mesh' }, data: { token: '' } })
+  await eventually('the empty Secret is seen', () => secrets.has(KEY.secretName) && canBootstrapAcls(as('nobody')))
+  await assert.rejects(restart().bootstrap(), { code: 'SECRET_MISSING' })
+  await api.remove(SECRETS, KEY.secretName, 'mesh')
   await eventually('a new installation is bootstrapped', () => setUp(restart()))
   const token = secrets.required(KEY)
 
@@ -78,9 +83,9 @@ test('a login stands in for a lost management token, and no invalid token replac
   await eventually('the Secret is gone', () => !secrets.has(KEY.secretName))
   const access = restart()
   await setUp(access)
-  const path = `/api/v1/namespaces/mesh/secrets/${KEY.secretName}`
   assert.equal(kube.objects.has(path), false)
   assert.match(access.lossError(true).message, /"consul-bootstrap-acl-token" is missing/)
+  assert.match(String((access.lossError(true) as HanseError).hint), /token create .* -release-namespace mesh /)
   const forBackups = await access.tokenForBackups()
   assert.equal(await access.tokenForBackups(), forBackups)
   assert.equal((await access.client().get(ACL_TOKEN_SELF_RESOURCE, { token: forBackups ?? '' })).Local, false)

@@ -97,7 +97,11 @@ export class ManagementAccess {
       if (settings.acls.bootstrapToken.secretName === '')
         await secrets.ensure(secretName, () => ({ [secretKey]: uuid(random) }))
     }
-    await bootstrapAcls(client, secrets.required(this.#key).trim())
+    const token = secrets.required(this.#key).trim()
+    // For an empty SecretID, the servers would generate a token that nobody stores.
+    if (token === '')
+      throw kubernetesError('SECRET_MISSING', { secret: this.#key.secretName, key: this.#key.secretKey })
+    await bootstrapAcls(client, token)
   }
 
   /**
