@@ -58,7 +58,8 @@ test("the release's values and Secrets are encrypted again only when they change
   put('gossip', { key: 'new' })
   await untilSealed(['gossip new', 's3 old'])
 
-  const managed = ControllerSettings.of({ ...settings, acls: { ...settings.acls, manage: true } })
+  const invitation = { secretName: '', secretKey: '' }
+  const managed = ControllerSettings.of({ ...settings, invitation, acls: { ...settings.acls, manage: true } })
   await new ReleaseSealer(managed, secrets, dependencies, () => {}).reconcile('spare')
   await eventually('another token takes the place of a deleted one', async () => {
     const copy = await unsealRelease(
