@@ -3,7 +3,7 @@
  * commands in. `scripts/kube-clusters.mjs` creates the clusters, which all files in the suite share.
  */
 import { execFile, spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -49,7 +49,7 @@ const failure = (command: string, status: unknown, output: string): Error =>
   new Error(`"${command}" ended with ${status}: ${output}`.slice(0, 4_000))
 
 export class Clusters {
-  /** The working directory for commands. Files are written here, and the chart is at ./charts/hanse. */
+  /** The working directory for commands. Files are written here. */
   readonly folder: string = mkdtempSync(join(tmpdir(), 'hanse-kube-'))
   /** `dc1`, `dc2`, … */
   readonly names: readonly string[]
@@ -64,7 +64,6 @@ export class Clusters {
     this.names = contexts.map((_, at) => `dc${at + 1}`)
     const path = `${process.env.HANSE_INSTALLED ?? join(CHECKOUT, 'dist', 'bin')}:${process.env.PATH}`
     this.#env = { ...process.env, PATH: path, HELM_CACHE_HOME: this.folder, KUBECONFIG: this.#kubeconfig(contexts) }
-    symlinkSync(join(CHECKOUT, 'charts'), join(this.folder, 'charts'))
     if (!isReused) this.clean(this.names)
   }
 

@@ -10,10 +10,9 @@ import { projectFiles, root } from './checkout.ts'
 const FOR_USERS = /^(?:README\.md|charts\/|examples\/|docs\/(?!internals\/|decisions\/))/
 /** The chart's directory as a relative path. Links to files in it, and references to a registry, do not match. */
 const CHECKOUT_CHART = /(?<![\w./])(?:\.\/)?charts\/hanse(?!\/\w)/
-const NOT_CONVERTED = ['docs/guides/gitops.md']
 
 test('no page for users names the chart of a checkout', () => {
-  const pages = projectFiles().filter((path) => FOR_USERS.test(path) && !NOT_CONVERTED.includes(path))
+  const pages = projectFiles().filter((path) => FOR_USERS.test(path))
   assert.ok(pages.includes('docs/upgrading.md'))
   assert.match('helm upgrade consul ./charts/hanse --wait', CHECKOUT_CHART)
   const found = pages.filter((path) => CHECKOUT_CHART.test(readFileSync(join(root, path), 'utf8')))
