@@ -132,9 +132,24 @@ test('upgrade resumes after Helm was killed, and ends when the pods are ready', 
   assertExits(0, upgrade('-timeout 30s'), /StatefulSet "consul-server" is rolled out\nUpgraded/)
 })
 
-test('upgrade refuses to downgrade', async () => {
+test('a value that is set to null returns to its default', async () => {
+  assertExits(0, upgrade('-set terminatingGateways.enabled=null -timeout 0s'), /Applied release/)
+  assert.doesNotMatch(await kubectl('get deployments --output=name'), /terminating/)
+})
+
+test("upgrade and install leave a release of Consul's chart alone", async () => {
+  const chart = mkdtempSync(join(folder, 'chart-'))
+  writeFileSync(join(chart, 'Chart.yaml'), '{ apiVersion: v2, name: consul, version: 1.9.0, appVersion: 1.22.0 }')
+  const west = new ClusterTools({ context: 'dc1', namespace: 'west', signal: tools.signal })
+  await west.helm(['install', '--create-namespace', 'consul', chart])
+  for (const command of ['upgrade', 'install'])
+    assertExits(1, hanse(`${command} -context dc1 -namespace west`), /with the chart "consul-1\.9\.0"/)
+})
+
+test('upgrade and install refuse to downgrade', async () => {
   await helm(pushed(CHART, OTHER, '0.10.0'), '--reuse-values')
   assertExits(1, upgrade('-timeout 0s'), /has Hanse 0\.10\.0, and this command would downgrade/)
+  assertExits(1, hanse('install -context dc1'), /has Hanse 0\.10\.0, and this command would downgrade/)
 })
 
 test('a release with external servers keeps its registry, and a bare image stays bare', async () => {

@@ -12,8 +12,9 @@ export const command: Command = {
 generation of defaults, unless \`-defaults\` pins one, and records it in the release's values. It also allows audit mode and port exceptions.
 One cluster needs no load balancer. The first \`-context\` is the primary, and each further one is a secondary that federates with it.
 To add a cluster later, name the primary and the new cluster: it takes the primary's generation, and running pods keep running.
-An existing release keeps its generation, its values and its datacenter's name. Run the command again to resume after an
-interruption, or to rejoin a secondary whose servers have lost their data.`,
+An existing release keeps its generation, its values and its datacenter's name. One of an earlier version is upgraded, and one of a
+later version or another chart is refused. Run the command again to resume after an interruption, or to rejoin a secondary whose
+servers have lost their data.`,
   flags: {
     context: {
       kind: 'list',

@@ -80,6 +80,19 @@ export async function isReleaseInstalled(release: string, tools: ClusterTools): 
   return (await tools.helm(['list', ...STATES, '--filter', `^${release}$`, '--short'])).trim() !== ''
 }
 
+/** A release's latest revision, as `helm list` prints it. */
+export interface ListedRelease {
+  /** The chart's name and version, such as `hanse-0.6.0`. */
+  readonly chart: string
+  readonly app_version: string
+  readonly status: string
+}
+
+/** Returns undefined if the namespace of `tools` has no such release. @throws TOOL_FAILED, TOOL_MISSING */
+export async function findRelease(release: string, tools: ClusterTools): Promise<ListedRelease | undefined> {
+  return JSON.parse(await tools.helm(['list', ...STATES, '--filter', `^${release}$`, '--output', 'json']))[0]
+}
+
 /**
  * Returns the user-supplied values of a release's latest revision, even a failed or pending one. They may contain
  * secrets.

@@ -6,7 +6,15 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { type Clock, errorMessageOf, ManualClock, NEWEST_DEFAULTS, systemClock, systemRandom } from '#base'
+import {
+  type Clock,
+  errorMessageOf,
+  HANSE_VERSION,
+  ManualClock,
+  NEWEST_DEFAULTS,
+  systemClock,
+  systemRandom,
+} from '#base'
 import { FEDERATION_STATUS_RESOURCE } from '#client'
 import { renderFederationSecret } from '#federation'
 import { kubernetesError } from '#kubernetes'
@@ -51,6 +59,7 @@ class Cluster extends FakeTools {
   /** The settings that the chart would render. */
   next: object = PROTECTED
   notes = ''
+  listed = { chart: `hanse-${HANSE_VERSION}`, app_version: HANSE_VERSION }
   servers = 1
   /** The values that follow the generation, separated by commas. */
   defaulted = ''
@@ -81,6 +90,7 @@ class Cluster extends FakeTools {
     this.calls.push({ args, input: String(input) })
     if (args[0] === 'version') return 'v3.19.0'
     if (args[0] === 'template') return manifests(this.next, this)
+    if (args[0] === 'list' && args.includes('json')) return JSON.stringify([this.listed])
     if (args[0] === 'list') return this.#values instanceof Error ? '' : 'consul'
     if (args[0] === 'upgrade') return this.notes
     if (args[1] === 'manifest') return manifests(this.installed, this)
@@ -659,6 +669,26 @@ test('install keeps the generation and values of a release, and a new member fol
   const oldest = named('dc1', undefined, { ...PROTECTED, defaults: '0.2' })
   await installed([oldest], { defaults: '0.2' })
   assert.deepEqual(oldest.given('--install').connectInject, { enabled: true })
+})
+
+test("install replaces neither Consul's chart nor a later version, and takes no values from a pipe", async () => {
+  const from = (chart: string, app_version: string) =>
+    Object.assign(named('dc2', { global: { datacenter: 'dc2' } }), { listed: { chart, app_version } })
+  const primary = named('dc1')
+  await assert.rejects(installed([from('consul-1.9.0', '1.22.0')]), /chart "consul-1\.9\.0"\n.*migrate-from-consul/)
+  await assert.rejects(installed([primary, from('hanse-99.0.0', '99.0.0')]), /dc2: .* would downgrade/)
+  await assert.rejects(installed([primary], {}, { valuesFiles: ['/dev/stdin'] }), /not in a regular file/)
+  assert.equal(primary.given('--install'), undefined)
+})
+
+test("install says that it upgrades an earlier version, and moves its pinned image's tag", async () => {
+  const image = 'registry.example.com/hanse:0.5.0'
+  const settings = { ...RAISED, injection: { ...RAISED.injection, image } }
+  const earlier = named('dc1', { global: { defaults: '0.3', image } }, settings)
+  earlier.listed = { chart: 'hanse-0.5.0', app_version: '0.5.0' }
+  assert.match(await installed([earlier]), /^dc1: .* is upgraded from Hanse 0\.5\.0 to /)
+  const applied = earlier.calls.find(({ args }) => args.includes('--install'))
+  assert.ok(applied?.args.includes(`global.image=registry.example.com/hanse:${HANSE_VERSION}`))
 })
 
 test('install checks all clusters before it changes one, and verifies them together', async () => {

@@ -1,11 +1,12 @@
 /**
  * Implements `hanse k8s install`: chooses what a new release starts with, and runs the steps of `hanse k8s federate`.
  */
-import { DEFAULTS_GENERATIONS, NEWEST_DEFAULTS, resolveDefaults } from '#base'
+import { DEFAULTS_GENERATIONS, HANSE_VERSION, NEWEST_DEFAULTS, resolveDefaults } from '#base'
 import { type HelmValues, kubernetesError } from '#kubernetes'
 import { readHelmValues } from '../cluster/releases.ts'
 import { install } from '../helm/install.ts'
 import { readUserValues } from '../helm/user-values.ts'
+import { setImageOfThisVersion } from '../upgrade/upgrade.ts'
 import { configureDnsOrExplain, federatePairs, routeThroughGateways, waitForPods } from './federate.ts'
 import { type ClusterPlan, type FederateOptions, withInitialValues } from './federate-options.ts'
 import { assertOwnServers, findGeneration } from './federate-plan.ts'
@@ -45,7 +46,9 @@ export async function installClusters(
 ): Promise<void> {
   const { print, warn } = dependencies
   if (pinned !== undefined) resolveDefaults(pinned)
-  const [first, ...further] = await identifyClusters(clusters, options.release)
+  const [head, ...tail] = await identifyClusters(clusters, options.release)
+  const upgraded = (cluster: NamedCluster) => withImageOfThisVersion(cluster, options)
+  const [first, ...further] = await Promise.all([upgraded(head), ...tail.map(upgraded)])
   const newest = withValue({}, 'global.defaults', pinned ?? NEWEST_DEFAULTS)
   const generation = (await findGeneration({ ...first, initialValues: newest }, undefined, first.present)) ?? ''
   const given = await readUserValues(first.valuesFiles, first.set)
@@ -75,6 +78,17 @@ export async function installClusters(
   )
 }
 
+/** A release of an earlier version gets this version's chart, which its pinned image may not be able to run. */
+async function withImageOfThisVersion(
+  cluster: NamedCluster,
+  { release, chart }: InstallOptions,
+): Promise<NamedCluster> {
+  const { tools, valuesFiles, set, present: values, version } = cluster
+  if (values === undefined || version === HANSE_VERSION) return cluster
+  const image = await setImageOfThisVersion({ release, chart, valuesFiles, set, values }, tools)
+  return { ...cluster, set: [...set, ...image] }
+}
+
 /** The values with which a single new cluster is installed, without those for its platform. @throws DEFAULTS_UNKNOWN */
 export const newInstallationValues = (datacenter: string, generation: string): HelmValues =>
   merged(withGeneration(standaloneHelmValues(datacenter), generation, undefined), adoptionValuesFor(generation, {}))
@@ -88,9 +102,15 @@ function adoptionValuesFor(generation: string, given: HelmValues): HelmValues {
   return hasFixedIdentity ? merged(...ADOPTION_VALUES.map(([path]) => withValue({}, path, true))) : {}
 }
 
-function describeStart({ tools, datacenter, present }: NamedCluster, generation: string, values: HelmValues): string {
+function describeStart(
+  { tools, datacenter, present, version }: NamedCluster,
+  generation: string,
+  values: HelmValues,
+): string {
   const defaults = generation === '' ? 'the oldest defaults' : `defaults ${generation}`
-  if (present !== undefined) return `${tools.name}: the datacenter "${datacenter}" keeps its values, with ${defaults}`
+  const upgrade = version === HANSE_VERSION ? '' : `, and is upgraded from Hanse ${version} to ${HANSE_VERSION}`
+  if (present !== undefined)
+    return `${tools.name}: the datacenter "${datacenter}" keeps its values, with ${defaults}${upgrade}`
   const allowed = ADOPTION_VALUES.filter(([path]) => String(at(values, path)) === 'true')
   const allows = allowed.map(([path, feature]) => `${feature} (${path})`).join(' and ')
   return `${tools.name}: the new datacenter "${datacenter}" gets ${defaults}${allows && `, and allows ${allows}`}`

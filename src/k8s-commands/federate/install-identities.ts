@@ -1,11 +1,13 @@
 /**
- * Names the datacenters of `hanse k8s install`, and rejects a list of contexts that would damage a federation.
+ * Names the datacenters of `hanse k8s install`, and rejects a list of contexts that would damage a release or a federation.
  */
 import { errorMessageOf } from '#base'
 import { AGENT_SELF_RESOURCE } from '#client'
 import { type HelmValues, type KubeObject, kubernetesError } from '#kubernetes'
 import { withClusterConnection } from '../cluster/cluster-connection.ts'
-import { readUserValues } from '../helm/user-values.ts'
+import { findRelease } from '../cluster/releases.ts'
+import { findUnrepeatableValues, readUserValues } from '../helm/user-values.ts'
+import { findUpgradeObstacle } from '../upgrade/installed-chart.ts'
 import type { ClusterToFederate } from './federate-options.ts'
 import { readReleases } from './federate-plan.ts'
 import { at, isFederated, isMember } from './federation-values.ts'
@@ -26,6 +28,8 @@ export interface ClusterToInstall extends Pick<ClusterToFederate, 'tools' | 'val
 export interface NamedCluster extends ClusterToFederate {
   /** The release's values; undefined if it is not installed. */
   readonly present: HelmValues | undefined
+  /** The release's version of Hanse. */
+  readonly version: string | undefined
 }
 
 const problemOf = ({ tools }: ClusterToInstall, text: string, hint: string) => `${tools.name}: ${text}\n  hint: ${hint}`
@@ -43,12 +47,14 @@ export async function identifyClusters(
     problems.push(
       `one run takes at most ${MAX_CLUSTERS} clusters\n  hint: add the others in another run, and ${PRIMARY_FIRST}`,
     )
+  const unrepeatable = await findUnrepeatableValues(clusters.flatMap(({ valuesFiles }) => valuesFiles))
+  if (unrepeatable) problems.push(`${unrepeatable.reason}\n  hint: ${unrepeatable.advice}`)
   stopAtProblems()
   const [inFirst, ...inFurther] = await readReleases(release, clusters)
   const [head, ...tail] = clusters
-  const first = await nameCluster(head, inFirst, problems)
+  const first = await nameCluster(head, release, inFirst, problems)
   const further: NamedCluster[] = []
-  for (const [index, each] of tail.entries()) further.push(await nameCluster(each, inFurther[index], problems))
+  for (const [index, each] of tail.entries()) further.push(await nameCluster(each, release, inFurther[index], problems))
   if (further.length > 0) problems.push(...(await findDuplicates([first, ...further])))
   stopAtProblems()
   if (further.length > 0) problems.push(...(await findWrongRoles(first, further, release)))
@@ -59,9 +65,13 @@ export async function identifyClusters(
 /** A name cannot change later, so the command invents none: a number could also be that of a member that is not listed. */
 async function nameCluster(
   cluster: ClusterToInstall,
+  release: string,
   present: HelmValues | undefined,
   problems: string[],
 ): Promise<NamedCluster> {
+  const listed = present && (await findRelease(release, cluster.tools))
+  const obstacle = listed && findUpgradeObstacle(listed)
+  if (obstacle) problems.push(problemOf(cluster, `release "${release}" ${obstacle.reason}`, obstacle.advice))
   const nameIn = (values: unknown) => String(at(values, 'global.datacenter') || '').toLowerCase() || undefined
   const wanted = [
     cluster.datacenter?.toLowerCase(),
@@ -79,7 +89,7 @@ async function nameCluster(
     const text = `"${datacenter}" cannot name a datacenter, which takes up to 63 letters, digits and hyphens`
     problems.push(problemOf(cluster, text, 'pass -datacenter NAME once for each -context, in the same order'))
   }
-  return { ...cluster, datacenter, present }
+  return { ...cluster, datacenter, present, version: listed?.app_version }
 }
 
 async function findDuplicates(clusters: readonly NamedCluster[]): Promise<readonly string[]> {

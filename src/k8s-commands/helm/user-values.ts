@@ -20,6 +20,17 @@ export async function readUserValues(valuesFiles: readonly string[], set: readon
   return values
 }
 
+/** Rejects a pipe: a command runs Helm several times, and all but the first run would find it empty. */
+export async function findUnrepeatableValues(valuesFiles: readonly string[]) {
+  for (const file of valuesFiles) {
+    // Helm reports a missing file, and reads URLs.
+    const found = await stat(file).catch(() => undefined)
+    if (file === '-' || file === '/dev/stdin' || found?.isFile() === false)
+      return { reason: `the values in "${file}" are not in a regular file`, advice: 'save them to a file, or use -set' }
+  }
+  return undefined
+}
+
 /** Describes the first repetition in a values file by which Helm can lose values, if there is one. */
 export async function findRepetitionInValues(path: string): Promise<string | undefined> {
   const documents = parseAllDocuments(await readValuesText(path).catch(() => ''), { merge: true })

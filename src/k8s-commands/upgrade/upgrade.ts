@@ -1,18 +1,17 @@
 /**
  * Implements `hanse k8s upgrade`. Helm records the values before it changes anything, so an interrupted run can be repeated.
  */
-import { stat } from 'node:fs/promises'
 import { parseAllDocuments } from 'yaml'
 import { HANSE_VERSION, resolveDefaults } from '#base'
-import { compareVersions } from '#codec'
-import { type HelmValues, type KubeObject, kubernetesError } from '#kubernetes'
+import { type KubeObject, kubernetesError } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
-import { readHelmValues } from '../cluster/releases.ts'
-import { at, withValue } from '../federate/federation-values.ts'
+import { findRelease, readHelmValues } from '../cluster/releases.ts'
+import { at } from '../federate/federation-values.ts'
 import { type InstallDependencies, install, waitFor } from '../helm/install.ts'
-import { readUserValues } from '../helm/user-values.ts'
+import { findUnrepeatableValues, readUserValues } from '../helm/user-values.ts'
 import { type PreflightOptions, renderChart, renderUpgrade, runClusterPreflightChecks } from '../preflight/preflight.ts'
+import { findUpgradeObstacle } from './installed-chart.ts'
 import { imageForVersion, versionOfImage } from './pinned-image.ts'
 
 /** The release to upgrade, and the changes to its values. */
@@ -50,16 +49,17 @@ export async function upgradeRelease(
   // Validates the text before it becomes part of Helm's --set syntax.
   if (defaults !== undefined) resolveDefaults(defaults)
   const set = [...options.set, ...(defaults === undefined ? [] : [`global.defaults=${defaults}`])]
-  for (const file of valuesFiles) await assertRereadable(file)
+  const unrepeatable = await findUnrepeatableValues(valuesFiles)
+  if (unrepeatable) throw kubernetesError('UPGRADE_REFUSED', unrepeatable)
 
   const installed = await readInstalled(release, tools)
   const versions = installed.version === HANSE_VERSION ? HANSE_VERSION : `${installed.version} to ${HANSE_VERSION}`
   print(`1. Checking the upgrade of release "${release}" in ${tools.name} (Hanse ${versions})`)
   if (installed.status !== 'deployed')
     print(`   Its last revision has the status "${installed.status}". The upgrade keeps that revision's values`)
-  const given = { release, chart, valuesFiles, set, values: installed.values }
-  const values = installed.version === HANSE_VERSION ? installed.values : await withImageOfThisVersion(given, tools)
-  const checked = { ...given, values }
+  const { values } = installed
+  const checked = { release, chart, valuesFiles, set, values }
+  if (installed.version !== HANSE_VERSION) set.push(...(await setImageOfThisVersion(checked, tools)))
   const rendered = await renderUpgrade(checked, tools)
   const findings = 'level' in rendered ? [rendered] : await runClusterPreflightChecks(checked, rendered, tools, clock)
   report(findings)
@@ -79,48 +79,32 @@ export async function upgradeRelease(
   print(`Upgraded release "${release}" in ${tools.name}`)
 }
 
-/** Helm runs several times, and all but its first run would find a pipe empty. */
-async function assertRereadable(file: string): Promise<void> {
-  // Helm reports a missing file, and reads URLs.
-  const found = await stat(file).catch(() => undefined)
-  if (file === '-' || file === '/dev/stdin' || found?.isFile() === false)
-    throw refused(`the values in "${file}" are not in a regular file`, 'save them to a file, or use -set')
-}
-
 /** Reads the release's last revision from Helm, because an upgrade also restores deleted objects. */
 async function readInstalled(release: string, tools: ClusterTools) {
   const what = `release "${release}" in namespace "${tools.namespace}" of ${tools.name}`
-  const missing = () =>
-    refused(`there is no ${what}`, 'select it with -context, -namespace and -release, or run "hanse k8s install"')
-  const values = await readHelmValues(release, tools)
-  if (values === undefined) throw missing()
-  const { chart, appVersion, status }: Record<'chart' | 'appVersion' | 'status', string> = JSON.parse(
-    await tools.helm(['get', 'metadata', release, '--output', 'json']),
-  )
-  if (status.startsWith('uninstall')) throw missing()
-  if (chart !== 'hanse') {
-    const advice = "upgrade it with Helm. For Consul's chart, see docs/guides/migrate-from-consul-on-kubernetes.md"
-    throw refused(`${what} was installed with the chart "${chart}"`, advice)
-  }
-  if (compareVersions(appVersion, HANSE_VERSION) > 0) {
-    const advice = `install the command of Hanse ${appVersion} or later. To downgrade, see docs/upgrading.md#rollback`
-    throw refused(`${what} has Hanse ${appVersion}, and this command would downgrade it to ${HANSE_VERSION}`, advice)
-  }
-  return { values, version: appVersion, status }
+  const [values, listed] = [await readHelmValues(release, tools), await findRelease(release, tools)]
+  if (values === undefined || listed === undefined || listed.status.startsWith('uninstall'))
+    throw refused(`there is no ${what}`, 'select it with -context, -namespace and -release, or run "hanse k8s install"')
+  const obstacle = findUpgradeObstacle(listed)
+  if (obstacle) throw refused(`${what} ${obstacle.reason}`, obstacle.advice)
+  return { values, version: listed.app_version, status: listed.status }
 }
 
-/** Moves the `global.image` of the release's values to this version. Without that value, the chart chooses the image. */
-async function withImageOfThisVersion(
-  options: PreflightOptions & { readonly values: HelmValues },
+/**
+ * Returns the `-set` values that move the `global.image` of a release's values to this version. Without that value, the
+ * chart chooses the image.
+ * @throws UPGRADE_REFUSED
+ */
+export async function setImageOfThisVersion(
+  options: PreflightOptions,
   tools: ClusterTools,
-): Promise<HelmValues> {
-  const { values } = options
-  const pinned = at(values, IMAGE)
-  if (!pinned || at(await readUserValues(options.valuesFiles, options.set), IMAGE) !== undefined) return values
+): Promise<readonly string[]> {
+  const pinned = at(options.values, IMAGE)
+  if (!pinned || at(await readUserValues(options.valuesFiles, options.set), IMAGE) !== undefined) return []
   // The chart ignores some images, such as Consul's.
   const rendered = await renderChart(options, tools)
-  if (!('level' in rendered) && rendered.settings.injection.image !== pinned) return values
-  return withValue(values, IMAGE, imageForVersion(String(pinned), HANSE_VERSION))
+  if (!('level' in rendered) && rendered.settings.injection.image !== pinned) return []
+  return [`${IMAGE}=${imageForVersion(String(pinned), HANSE_VERSION)}`]
 }
 
 interface Workload extends KubeObject {
