@@ -12,6 +12,7 @@ export {
 export { readClusterIntentions, readTerminatingGateways } from './cluster/cluster-intentions.ts'
 export { ClusterTools } from './cluster/cluster-tools.ts'
 export { waitForController } from './cluster/controller-progress.ts'
+export { findCredentialPlugin, runCredentialPlugin } from './cluster/credential-plugin.ts'
 export type { Finding } from './cluster/finding.ts'
 export { readReleaseSettings } from './cluster/releases.ts'
 export { checkCustomResources } from './cluster/unsynced-resources.ts'

@@ -5,7 +5,6 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parse, stringify } from 'yaml'
 import { NEWEST_DEFAULTS } from '#base'
-import { type HelmValues, isHelmValues } from '#kubernetes'
 import type { Command } from '../command.ts'
 import { BUNDLED_CHART_PATH } from '../k8s-flags.ts'
 
@@ -21,9 +20,9 @@ async function describeChart(): Promise<string> {
 # Image: ${image}, which is that chart's default`
 }
 
-function withoutEmptySections(values: HelmValues): HelmValues | undefined {
+function withoutEmptySections(values: object): object | undefined {
   const entries = Object.entries(values)
-    .map(([key, value]) => [key, isHelmValues(value) ? withoutEmptySections(value) : value])
+    .map(([key, value]) => [key, value?.constructor === Object ? withoutEmptySections(value) : value])
     .filter(([, value]) => value !== undefined)
   return entries.length === 0 ? undefined : Object.fromEntries(entries)
 }
