@@ -118,7 +118,8 @@ test("`k8s check` finds every required connection admitted by the chart's polici
     const objects = await renderAll(VALUES, values)
     const cluster = new PolicyCluster()
     const config = objects.find(({ data }) => data?.['controller.json'])
-    const settings = { ...(config && parseConfigMapSettings(config)), namespace: 'consul' }
+    // The fake servers have neither TLS nor ACLs, and injected pods are checked only if the servers respond.
+    const settings = { ...(config && parseConfigMapSettings(config)), namespace: 'consul', tls: {}, acls: {} }
     Object.assign(cluster.settings, settings)
     cluster.selected['app=consul,release=consul'] = objects
       .flatMap(({ spec }) => spec?.template ?? [])
@@ -129,7 +130,7 @@ test("`k8s check` finds every required connection admitted by the chart's polici
         })),
       ) as unknown as MeshPod[]
     cluster.deny('consul', 'Ingress')
-    assert.ok((await cluster.check()).length >= 4)
+    assert.match(JSON.stringify(await cluster.check()), /to the controller from.*to the servers from Pod shop/)
     for (const policy of objects.filter(({ kind }) => kind === 'NetworkPolicy'))
       cluster.policies.push({ ...policy, metadata: { ...policy.metadata, namespace: 'consul' } })
     assert.deepEqual(await cluster.check(), [], JSON.stringify(values))
