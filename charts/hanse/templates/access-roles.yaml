@@ -59,14 +59,16 @@ rules:
       "apps" "deployments, statefulsets, daemonsets, replicasets"
       "autoscaling" "horizontalpodautoscalers"
       "batch" "jobs, cronjobs"
+      "cilium.io" "ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies"
       "consul.hashicorp.com" "\"*\""
-      "crd.projectcalico.org" "felixconfigurations"
+      "crd.projectcalico.org" "felixconfigurations, networkpolicies, globalnetworkpolicies"
       "discovery.k8s.io" "endpointslices"
       "gateway.networking.k8s.io" "\"*\""
       "monitoring.coreos.com" "servicemonitors, podmonitors"
       "multicluster.x-k8s.io" "serviceexports, serviceimports"
       "networking.k8s.io" "networkpolicies, ingresses"
       "policy" "poddisruptionbudgets"
+      "policy.networking.k8s.io" "adminnetworkpolicies"
       "rbac.authorization.k8s.io" "clusterroles, clusterrolebindings, roles, rolebindings"
       "scheduling.k8s.io" "priorityclasses" }}
   - { apiGroups: [{{ quote $group }}], resources: [{{ $resources }}], verbs: [get, list, watch] }

@@ -9,6 +9,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { resolveForeignDefaults, SIDECAR_PORTS } from '#base'
 import {
   INJECTED_METADATA_KEYS,
+  INJECTED_STATUS,
   type KubeObject,
   type MeshPod,
   matchesLabelSelector,
@@ -65,6 +66,8 @@ export interface PolicyInputs extends ConnectionFacts {
   readonly isFederated: boolean
   /** Remembers which of a set of egress policies block a callee, because many workloads have the same set. */
   readonly blocking: Map<string, readonly Rule[]>
+  /** The resource of a network plugin's own policies, if any may apply in the namespace. They are not evaluated. */
+  readonly otherPoliciesIn: (namespace: string | undefined) => string | undefined
   /** Undefined if the namespace could not be read. */
   readonly labelsOf: (namespace: string) => Labels | undefined
 }
@@ -109,6 +112,9 @@ function isInRange(address: string, cidr: string): boolean {
   return range.check(address, isIPv6(address) ? 'ipv6' : 'ipv4')
 }
 
+const blockContains = ({ cidr, except = [] }: NonNullable<Peer['ipBlock']>, address: string): boolean =>
+  isInRange(address, cidr) && !except.some((each) => isInRange(address, each))
+
 /** Of a namespace that could not be read, only the name is known, and any other label may match. */
 function maySelectNamespace(selector: LabelSelector, name: string, { labelsOf }: PolicyInputs): boolean {
   const labels = labelsOf(name)
@@ -119,13 +125,14 @@ function maySelectNamespace(selector: LabelSelector, name: string, { labelsOf }:
 }
 
 /** An address range may contain any unknown address, which includes that of a DNS cache in front of cluster DNS. */
-function mayMatch({ peer, policy }: Rule, { pod, party }: Endpoint, inputs: PolicyInputs): boolean {
+function mayMatch({ peer, policy }: Rule, { pod, party, isAnywhere }: Endpoint, inputs: PolicyInputs): boolean {
   const { ipBlock, namespaceSelector, podSelector = {} } = peer
-  if (peer === ANY_POD) return true
+  if (peer === ANY_POD || isAnywhere) return true
   if (ipBlock) {
     const addresses = pod?.status?.podIPs?.map(({ ip }) => ip) ?? (pod?.status?.podIP ? [pod.status.podIP] : [])
-    const contains = (ip: string) => isInRange(ip, ipBlock.cidr) && !ipBlock.except?.some((cidr) => isInRange(ip, cidr))
-    return addresses.length === 0 || party === 'cluster-dns' || addresses.some(contains)
+    // A node can connect from its address in an overlay network.
+    const isUnknown = addresses.length === 0 || party === 'cluster-dns' || pod?.spec.hostNetwork === true
+    return isUnknown || addresses.some((ip) => blockContains(ipBlock, ip))
   }
   if (pod === undefined) return false
   const { namespace = '', labels = {} } = pod.metadata
@@ -141,14 +148,19 @@ function blocksAt(own: Endpoint, direction: Direction, others: readonly Endpoint
   if (policies.length === 0 || (flow.need === 'some' && own.member)) return []
   const rules = rulesOf(policies, direction)
   const hostIP = own.pod?.status?.hostIP
+  const otherPolicies = inputs.otherPoliciesIn(own.pod?.metadata.namespace)
   const blocks = others.flatMap((other): readonly (Block | undefined)[] => {
     const to = direction === 'ingress' ? own : other
     const wanted = flow.ports(inputs, to)
     if (other === own || wanted.length === 0) return []
     // A policy cannot block a pod's own node.
     const isOnNode = direction === 'ingress' && other.hosts?.length && other.hosts.every((host) => host === hostIP)
-    if (isOnNode || other.pod?.spec.hostNetwork) return [undefined]
-    const matching = rules.filter((rule) => mayMatch(rule, other, inputs))
+    if (isOnNode || (other.pod?.spec.hostNetwork && other.pod.status?.hostIP === hostIP)) return [undefined]
+    const possible = rules.filter((rule) => mayMatch(rule, other, inputs))
+    const hosts = direction === 'egress' ? (other.hosts ?? []) : []
+    const matching = possible.filter(
+      ({ peer: { ipBlock } }) => !ipBlock || hosts.length === 0 || hosts.some((host) => blockContains(ipBlock, host)),
+    )
     const ports = wanted.filter((port) => !matching.some((rule) => admitsPort(rule, port, to.pod)))
     if (ports.every(({ isOptional }) => isOptional)) return [undefined]
     // Konnectivity agents and some load balancers forward connections from pods.
@@ -158,11 +170,16 @@ function blocksAt(own: Endpoint, direction: Direction, others: readonly Endpoint
       direction === 'ingress' &&
       other.pod === undefined &&
       ports.every((port) => rules.some((rule) => admitsProxies(rule) && admitsPort(rule, port, to.pod)))
-    const doubt = mayBeProxied
-      ? ', unless the connection comes through a pod in kube-system'
-      : flow.need === 'federation' && !inputs.isFederated
-        ? ', which matters once there are other datacenters'
-        : ''
+    const doubts = [
+      mayBeProxied && ', unless the connection comes through a pod in kube-system',
+      flow.need === 'federation' && !inputs.isFederated && ', which matters once there are other datacenters',
+      other.party === 'dns-cache' && ', unless the network plugin exempts connections to the node',
+      // Kubernetes leaves undefined whether a range is compared before or after a Service's address is translated.
+      ports.every((port) => possible.some((rule) => admitsPort(rule, port, to.pod))) &&
+        ", unless the network plugin compares address ranges with the Service's address",
+      otherPolicies && `, unless one of the ${otherPolicies} allows them`,
+    ]
+    const doubt = doubts.find(Boolean) || ''
     return [{ direction, own, other, policies, ports, doubt }]
   })
   return flow.need === 'some' && blocks.includes(undefined) ? [] : blocks.flatMap((block) => block ?? [])
@@ -206,7 +223,7 @@ function nameEndpoints(endpoints: readonly Endpoint[]): string {
 
 /** The labels that all pods of an endpoint's party have. */
 function partyLabels({ party }: Endpoint, { settings }: PolicyInputs): Labels {
-  if (party === 'sidecar') return {}
+  if (party === 'sidecar') return { [INJECTED_METADATA_KEYS.status]: INJECTED_STATUS }
   return party === 'cluster-dns'
     ? { 'k8s-app': 'kube-dns' }
     : { app: 'consul', release: settings.release, component: party }
@@ -215,7 +232,7 @@ function partyLabels({ party }: Endpoint, { settings }: PolicyInputs): Labels {
 /** The peer that matches an endpoint's party. No peer is known to match an address outside the pod network. */
 function peerOf(endpoint: Endpoint, inputs: PolicyInputs): readonly Peer[] {
   const { pod, member } = endpoint
-  if (pod === undefined) return []
+  if (pod === undefined || pod.spec.hostNetwork) return []
   if (member)
     return [
       { ...ANY_POD, podSelector: { matchExpressions: [{ key: INJECTED_METADATA_KEYS.status, operator: 'Exists' }] } },
@@ -244,9 +261,13 @@ function describeBlocks(blocks: readonly Block[], inputs: PolicyInputs): readonl
   const namePort = ({ protocol, port }: Port) => (port === undefined ? protocol : `${protocol} ${port}`)
   const listed = parties.map(({ others, ports }) => `${nameEndpoints(others)} (${ports.map(namePort).join(', ')})`)
   const [here, there] = direction === 'ingress' ? ['to', 'from'] : ['from', 'to']
-  const rules = parties.map(({ others, ports }) =>
-    writeRule(direction, distinct(others.flatMap((other) => peerOf(other, inputs))), ports),
-  )
+  const rules = parties.map(({ others, ports }) => {
+    const peers = others.map((other) => peerOf(other, inputs))
+    return writeRule(direction, peers.some(({ length }) => length === 0) ? [] : distinct(peers.flat()), ports)
+  })
+  const wide = rules.filter((rule) => !(there in rule))
+  const isAnyPort = wide.some(({ ports }) => ports?.some(({ port }) => port === undefined))
+  const caution = `; a rule without "${there}" allows every address${isAnyPort ? ' and port' : ''}, so narrow it if you can`
   const { namespace, name } = inputs.settings
   const ofChart = inputs.policies.get(namespace)?.some(({ metadata }) => metadata.name === `${name}-controller`)
   const hasValue = direction === 'ingress' && policy.metadata.namespace === namespace && !own.member && !ofChart
@@ -256,7 +277,7 @@ function describeBlocks(blocks: readonly Block[], inputs: PolicyInputs): readonl
       level: levelOf(doubt === '', inputs),
       what: [...names].map((each) => `NetworkPolicy ${each}`).join(', '),
       text: `blocks connections ${here} ${nameEndpoints(blocks.map((each) => each.own))} ${there} ${listed.join(` and ${there} `)}${doubt}`,
-      hint: `${hasValue ? 'set the Helm value global.networkPolicy.enabled=true, or ' : ''}apply this policy, which has the missing rules`,
+      hint: `${hasValue ? 'set the Helm value global.networkPolicy.enabled=true, or ' : ''}apply this policy, which has the missing rules${wide.length > 0 ? caution : ''}`,
       manifest: allowingPolicy(policy, partyLabels(own, inputs), direction, rules),
     },
   ]
@@ -264,6 +285,9 @@ function describeBlocks(blocks: readonly Block[], inputs: PolicyInputs): readonl
 
 const levelOf = (isCertain: boolean, { settings }: PolicyInputs): Finding['level'] =>
   isCertain && resolveForeignDefaults(settings.defaults).strictNetworkPolicyCheck ? 'problem' : 'warning'
+
+const levelAt = ({ namespace }: Member, isCertain: boolean, inputs: PolicyInputs): Finding['level'] =>
+  levelOf(isCertain && inputs.otherPoliciesIn(namespace) === undefined, inputs)
 
 /**
  * Reports the rules that allow a port of an application, but not the port to which its sidecar moves the calls.
@@ -302,7 +326,7 @@ function* ingressFindings(member: Member, outsidePorts: readonly number[], input
           !rules.some((each) => allowsPort(each, MESH_PORT) && mayMatch(each, caller, inputs)),
       )
       const text = `blocks calls from the mesh to ${workload}, which arrive on port ${MESH_PORT}`
-      const finding = missingPort(rule, 'ingress', MESH_PORT, text, levelOf(isCertain, inputs))
+      const finding = missingPort(rule, 'ingress', MESH_PORT, text, levelAt(member, isCertain, inputs))
       yield {
         ...finding,
         hint: `${finding.hint}; the port carries the calls to all ports, which intentions then restrict`,
@@ -336,7 +360,7 @@ function* egressFindings(member: Member, inputs: PolicyInputs) {
     // A rule for all addresses, or for a range, may be meant for destinations outside the mesh.
     const isCertain = rule.peer !== ANY_POD && !rule.peer.ipBlock && inputs.labelsOf(member.namespace) !== undefined
     const text = `blocks calls from ${describeWorkload(member.pod)} to the mesh, which go to port ${MESH_PORT}`
-    yield missingPort(rule, 'egress', MESH_PORT, text, levelOf(isCertain, inputs))
+    yield missingPort(rule, 'egress', MESH_PORT, text, levelAt(member, isCertain, inputs))
   }
 }
 

@@ -21,11 +21,30 @@ interface EndpointSlice {
 }
 
 const POLICIES = 'networkpolicies.networking.k8s.io'
+/** These can allow a connection that no NetworkPolicy allows. */
+const OTHER_POLICIES = [
+  'ciliumnetworkpolicies.cilium.io',
+  'ciliumclusterwidenetworkpolicies.cilium.io',
+  'networkpolicies.crd.projectcalico.org',
+  'globalnetworkpolicies.crd.projectcalico.org',
+  'adminnetworkpolicies.policy.networking.k8s.io',
+]
 const SYSTEM = ['--namespace', 'kube-system']
 /** Each pair of endpoints is evaluated, and a DaemonSet can have thousands of pods. */
 const MAX_PODS_PER_WORKLOAD = 7
 
 const isParty = (name: string): name is Party => Object.hasOwn(PARTY_NAMES, name)
+
+/** The port of the proxy through which tunnel agents dial: empty if it is unknown, and undefined without a proxy. */
+function proxyPortsOf(pods: readonly MeshPod[]): readonly number[] | undefined {
+  const agent = pods.flatMap(({ spec }) => spec.containers).find(({ name }) => name === 'tunnel')
+  const variables: readonly { readonly name?: string; readonly value?: string }[] = agent?.env ?? []
+  const proxy = variables.find(({ name }) => name === 'HTTPS_PROXY')
+  if (proxy === undefined) return undefined
+  const url = URL.parse(proxy.value ?? '')
+  if (url === null || variables.some(({ name }) => name === 'NO_PROXY')) return []
+  return [Number(url.port || (url.protocol === 'https:' ? 443 : 80))]
+}
 
 /**
  * @param gateways - the release's gateway pods in other namespaces
@@ -55,6 +74,13 @@ export async function readPolicyInputs(
     readConfigured(reader, settings),
     others(),
   ])
+  const otherPolicies = await Promise.all(
+    OTHER_POLICIES.map(async (resource) => {
+      const found = (await Promise.all(scopes.map((scope) => reader.list<KubeObject>(resource, scope)))).flat()
+      return { resource, namespaces: new Set(found.map(({ metadata }) => metadata.namespace)) }
+    }),
+  )
+  const proxyPorts = proxyPortsOf(own)
   const dnsByApp = Map.groupBy(dns, ({ metadata }) => metadata.labels?.['k8s-app'])
   const sample = (pods: readonly MeshPod[]) =>
     [...Map.groupBy(pods.filter(isPodActive), describeWorkload).values()].flatMap((each) =>
@@ -73,14 +99,18 @@ export async function readPolicyInputs(
       party: 'api-server',
       hosts: slices.flatMap((slice) => slice.endpoints ?? []).flatMap(({ addresses }) => addresses),
     },
-    { party: 'other-clusters' },
+    { party: 'dns-cache', isAnywhere: true },
+    { party: 'other-clusters', isAnywhere: proxyPorts !== undefined },
   ]
   return {
     ...datacenters,
+    ...(proxyPorts && { gatewayPorts: proxyPorts }),
     settings,
     endpoints,
     policies: Map.groupBy(policies, ({ metadata }) => metadata.namespace),
     blocking: new Map(),
+    otherPoliciesIn: (namespace) =>
+      otherPolicies.find(({ namespaces }) => namespaces.has(namespace) || namespaces.has(undefined))?.resource,
     labelsOf: (name) => {
       const namespace = namespaceOf(name)
       return namespace && { ...namespace.labels, 'kubernetes.io/metadata.name': name }

@@ -28,6 +28,7 @@ export const PARTY_NAMES = {
   'api-gateway': 'the API gateways',
   sidecar: 'injected pods',
   'cluster-dns': 'cluster DNS',
+  'dns-cache': "the node's DNS cache",
   'api-server': 'the Kubernetes API server',
   'other-clusters': "other clusters' mesh gateways",
 } as const
@@ -43,6 +44,8 @@ export interface Endpoint {
   readonly member?: Member
   /** The addresses of the hosts on which an endpoint without a pod runs, if they are known. */
   readonly hosts?: readonly string[]
+  /** Any peer of a rule may match, because the connection goes to a proxy or cache that may run in a pod. */
+  readonly isAnywhere?: boolean
 }
 
 /** A port as a NetworkPolicy writes it. Without a number, it is unknown. */
@@ -62,7 +65,7 @@ export interface ConnectionFacts {
   readonly usesLocalGateways: boolean
   /** Empty if unknown. */
   readonly apiServerPorts: readonly number[]
-  /** The ports of other datacenters' mesh gateways; empty if unknown. */
+  /** The ports of other datacenters' mesh gateways, or of the proxy in front of them; empty if unknown. */
   readonly gatewayPorts: readonly number[]
 }
 
@@ -99,6 +102,8 @@ const portNamed = (wanted: string, { pod }: Endpoint): number | undefined =>
   pod && declaredContainerPorts(pod).find(({ name }) => name === wanted)?.containerPort
 
 const hasOwnServers = ({ settings }: Pick<ConnectionFacts, 'settings'>): boolean => !hasExternalServers(settings)
+const serversHaveNames = (facts: ConnectionFacts): boolean =>
+  hasOwnServers(facts) || facts.settings.externalServers.hosts.some((host) => !isIP(host))
 const gatewayPort: Flow['ports'] = (_, to) => tcp(portNamed('gateway', to) ?? 8443)
 /** A primary dials no gateway if it is alone, or if all its members are outbound-only. */
 const remotePorts: Flow['ports'] = ({ gatewayPorts, settings }) =>
@@ -304,9 +309,13 @@ export const REQUIRED_CONNECTIONS: readonly RequiredConnection[] = [
         from: ['controller', 'sidecar', 'server', ...GATEWAYS],
         to: 'cluster-dns',
         ports: (_, to) => dns(portNamed('dns', to) ?? 53),
-        when: ({ settings, hasNodeLocalDns }) =>
-          !hasNodeLocalDns &&
-          (hasOwnServers({ settings }) || settings.externalServers.hosts.some((host) => !isIP(host))),
+        when: (facts) => !facts.hasNodeLocalDns && serversHaveNames(facts),
+      },
+      {
+        from: ['controller', 'sidecar', 'server', ...GATEWAYS],
+        to: 'dns-cache',
+        ports: () => dns(53),
+        when: (facts) => facts.hasNodeLocalDns && serversHaveNames(facts),
       },
     ],
   },
