@@ -15,6 +15,7 @@ import { Installation } from './installation.ts'
 import { changedKeys, untilSynced } from './trust.ts'
 
 const page = new Page('docs/guides/migrate-from-consul-on-kubernetes.md')
+const restore = page.example('restore')
 const SLOW = { timeout: 900_000 }
 const PATIENT = { timeoutMs: 240_000, pollMs: 1_000 }
 const RESOURCES = 'servicedefaults/api registrations/legacy'
@@ -24,8 +25,6 @@ const ADOPTING = { 'consul.hashicorp.com/migrate-entry': 'true' }
 let clusters: Clusters
 let dc1: Installation
 let old: Awaited<ReturnType<typeof deployConsulPod>>
-let dryRun: string
-let restore: string
 let rootId: string
 
 const put = (path: string, body: object | string) => api(clusters, 'PUT', path, body)
@@ -77,13 +76,12 @@ after(() => {
 })
 
 test('the dry run accepts the values of the page, and names what does not fit', SLOW, () => {
-  clusters.sh(page.next('sh', 'helm get values'))
-  clusters.write('hanse.yaml', page.next('yaml', 'global:'))
-  const [token = '', save = '', check = ''] = page.commands('kubectl get secret')
-  dryRun = check
-  clusters.sh(`set -e; ${token}; ${save}`)
+  clusters.sh(page.command('values'))
+  clusters.write('hanse.yaml', page.text('hanse.yaml'))
+  clusters.sh(`set -e\n${page.text('snapshot')}`)
   assert.ok(statSync(join(clusters.folder, 'dc1.snap')).size > 2 ** 20)
-  assert.match(clusters.sh(dryRun), /delete StatefulSet\/consul-server.*\nAll checks have passed/)
+  const { command: dryRun, assertPrinted } = page.example('dry-run')
+  assertPrinted(clusters.sh(dryRun))
   const withValues = (...values: readonly string[]) =>
     clusters.sh(dryRun.replace('-dry-run', ['-dry-run', ...values].join(' -set ')))
   clusters.sh(dc1.kubectl('create secret generic other --from-literal token=other'))
@@ -105,11 +103,9 @@ test('the dry run accepts the values of the page, and names what does not fit', 
 
 test("three servers replace Consul's, with its data, Secrets, Services and custom resources", SLOW, async () => {
   const [secrets, ids, address] = [dc1.secrets(), resourceIds(), dnsAddress()]
-  const [freeze = '', stop = '', command = '', status = ''] = page.commands('kubectl get pods')
-  restore = command
-  clusters.sh(`set -e; ${freeze}; ${stop}`)
-  assert.match(clusters.sh(restore), /^Restored "dc1"/m)
-  await clusters.until('the datacenter is healthy', status)
+  clusters.sh(`set -e\n${page.text('stop')}`)
+  restore.assertPrinted(clusters.sh(restore.command))
+  await clusters.until('the datacenter is healthy', page.command('status'))
   const changed = changedKeys(secrets, dc1.secrets()).filter((key) => secrets.has(key))
   assert.deepEqual(changed, ['consul-server-cert/tls.crt', 'consul-server-cert/tls.key'])
   assert.deepEqual([resourceIds(), dnsAddress(), get('connect/ca/roots').ActiveRootID], [ids, address, rootId])
@@ -141,7 +137,7 @@ test("a restart gives the workload Hanse's sidecar, and a later deny applies", S
   // The stand-in has no injector, so its pod template has the marks of an injected pod.
   clusters.sh('kubectl delete deployment api')
   deploy(clusters, 'dc1', 'api')
-  clusters.sh(page.next('sh', 'kubectl rollout restart'))
+  clusters.sh(page.command('restart'))
   await untilCall('web', 'http://api', (text) => text === 'api in dc1\n')
   assert.ok(!api(clusters, 'GET', 'catalog/service/api').includes(old.pod))
   const spec = { destination: { name: 'api' }, sources: [{ name: 'web', action: 'deny' }] }
@@ -159,7 +155,7 @@ test("a restart gives the workload Hanse's sidecar, and a later deny applies", S
 
 test('neither a repeated command, nor a restart, nor a new volume imports again', SLOW, async () => {
   api(clusters, 'DELETE', 'kv/big/0')
-  assert.match(clusters.sh(restore), /already installed/)
+  assert.match(clusters.sh(restore.command), /already installed/)
   clusters.sh(dc1.kubectl('delete persistentvolumeclaim data-hanse-consul-server-2 --wait=false'))
   clusters.sh(dc1.kubectl('delete pods --selector component=server'))
   serversAreReady()
@@ -170,11 +166,10 @@ test('neither a repeated command, nor a restart, nor a new volume imports again'
 
 test('the way back starts Consul with its own data', SLOW, async () => {
   const ids = resourceIds()
-  const commands = page.next('sh', 'kubectl delete statefulsets')
+  const commands = page.text('undo')
   clusters.sh(`set -e\n${commands.replace('hashicorp/consul --version VERSION', STAND_IN)}`)
   await eventually('Consul serves', () => assert.equal(get('kv/big?keys').length, 5), PATIENT)
   assert.deepEqual([get('agent/self').Config.Version, resourceIds()], ['1.7.3', ids])
-  assert.deepEqual(page.rest, [])
   // The next file's cleanup expects a release of Hanse, whose uninstallation removes these.
   clusters.sh(`set -e; kubectl patch servicedefaults/api serviceintentions/api --type=merge --patch '{"metadata":{"finalizers":null}}'
     helm uninstall consul --namespace consul

@@ -1,17 +1,17 @@
 /**
  * Upgrades a federation with injected pods from the release 1fa59881, and then migrates it to qualified names with the
- * commands of docs/reference/compatibility.md. No call may fail.
+ * commands of docs/upgrading/flat-names.md. No call may fail.
  */
 import assert from 'node:assert/strict'
 import { dirname } from 'node:path'
 import { after, before, test } from 'node:test'
 import { unpackRelease } from '../releases/released.ts'
+import { Page } from '../support/pages.ts'
 import { Clusters, RELEASE_IMAGE } from './clusters.ts'
-import { readGuide } from './guide.ts'
 import { Installation } from './installation.ts'
 import { Namespace, resultsDuring } from './unchanged-applications.ts'
 
-const GUIDE = readGuide('docs/reference/compatibility.md#migrate-from-flat-names')
+const guide = new Page('docs/upgrading/flat-names.md')
 const CLIENT = 'deployment/client'
 const VALUES = '-primary-values small.json -secondary-values small.json'
 /**
@@ -68,12 +68,6 @@ function assertNoCallFails(script: string): void {
   assert.deepEqual(results, { [ENTRY]: [PAGE] }, failures)
 }
 
-const step = (text: string): string => {
-  const found = GUIDE.commands.find(({ command }) => command.includes(text))
-  assert.ok(found, `the page has no command with ${text}`)
-  return found.command
-}
-
 const services = (context: string): Promise<string> =>
   clusters.until('the catalog is read', new Installation(clusters, context).consulAsManager('catalog services'))
 
@@ -104,16 +98,16 @@ test('a Service without pods fails over to the other cluster', async () => {
 })
 
 test('no call fails while the installation is prepared and its pods restart', async () => {
-  assertNoCallFails(step('migration=prepare'))
-  assertNoCallFails(step('rollout restart'))
-  await clusters.until('nothing is left to edit', step('hanse k8s check'))
+  assertNoCallFails(guide.command('prepare'))
+  assertNoCallFails(guide.command('restart'))
+  await clusters.until('nothing is left to edit', guide.command('check'))
   assert.match(await services('dc1'), /^orders$[\s\S]*^shop_orders$/m)
 })
 
-test('no call fails while callers switch to qualified names', () => assertNoCallFails(step('migration=switch')))
+test('no call fails while callers switch to qualified names', () => assertNoCallFails(guide.command('switch')))
 
 test('no call fails while the flat names are removed', async () => {
-  assertNoCallFails(step('migration=\n'))
+  assertNoCallFails(guide.command('finish'))
   assert.doesNotMatch(await services('dc1'), /^(orders|web)$/m)
   const intentions = new Installation(clusters, 'dc1').consulAsManager('config list -kind service-intentions')
   await clusters.until('the flat entries are gone', intentions, (text) => text === 'shop_orders\nshop_stock\n')

@@ -13,7 +13,7 @@ const CHECKOUT_CHART = /(?<![\w./])(?:\.\/)?charts\/hanse(?!\/\w)/
 
 test('no page for users names the chart of a checkout', () => {
   const pages = projectFiles().filter((path) => FOR_USERS.test(path))
-  assert.ok(pages.includes('docs/upgrading.md'))
+  assert.ok(pages.includes('docs/operations/upgrade.md'))
   assert.match('helm upgrade consul ./charts/hanse --wait', CHECKOUT_CHART)
   const found = pages.filter((path) => CHECKOUT_CHART.test(readFileSync(join(root, path), 'utf8')))
   assert.deepEqual(found, [], 'use "hanse k8s upgrade", or "$(hanse k8s chart)"')

@@ -1,5 +1,5 @@
 /**
- * The rollback to 0.3.0 of a server that Kubernetes clusters use as an external server, as docs/upgrading.md describes it.
+ * The rollback to 0.3.0 of a server that Kubernetes clusters use as an external server, as docs/upgrading/rollback.md says.
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'

@@ -87,14 +87,14 @@ test('a new token is valid in the secondaries immediately, across an upgrade and
   await changeRoot(256)
   await areGood('after the upgrade and a root rotation')
 
-  // Roll back as described in docs/reference/compatibility.md.
+  // Roll back as described in docs/upgrading/rollback.md.
   await restart({ label: 'back', serverProgram })
   await dc1.client.expect('PUT', '/v1/snapshot', { body: snapshot })
   await isBack()
   await areGood('after the rollback')
   await changeRoot(521)
   await areGood('after the rollback and a root rotation')
-  // Secondaries recognize the primary again by its CA root (see docs/reference/compatibility.md).
+  // Secondaries recognize the primary again by its CA root (see docs/upgrading/rollback.md).
   for (const each of secondaries) {
     await eventually(`${each.name} has the root`, async () =>
       assert.equal(await activeRoot(each), await activeRoot(dc1)),

@@ -1,5 +1,5 @@
 /**
- * Rolls a primary datacenter back to an earlier release as described in docs/reference/compatibility.md, then upgrades it again. Its
+ * Rolls a primary datacenter back to an earlier release as described in docs/upgrading/rollback.md, then upgrades it again. Its
  * secondary keeps replicating throughout.
  */
 import assert from 'node:assert/strict'

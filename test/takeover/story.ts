@@ -1,6 +1,6 @@
 /**
- * Follows `docs/guides/migrate-from-consul.md` on a real Consul datacenter with ACLs, TLS, gossip encryption and a
- * workload. The page's commands run in a shell, with each node's paths and addresses in place of the examples.
+ * Follows `docs/guides/migrate-from-consul.md`, and the pages after it, on a real Consul datacenter with ACLs, TLS, gossip
+ * encryption and a workload. The pages' commands run in a shell, with each node's paths and addresses in place of the examples.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -20,7 +20,6 @@ export interface StorySize {
 }
 
 export class Story {
-  readonly #page = new Page('docs/guides/migrate-from-consul.md')
   readonly #context: TestContext
   readonly #datacenter: ConsulDatacenter
   readonly #agents: readonly DatacenterNode[]
@@ -52,28 +51,31 @@ export class Story {
   }
 
   async replaceServers(): Promise<void> {
+    const page = new Page('docs/guides/migrate-from-consul.md')
     const [first] = this.#hanse
-    const starting = this.#page.commands('hanse validate /etc/hanse')
+    const starting = page.commands('start')
     await Promise.all(this.#hanse.map((server) => this.#follow(server, starting)))
     await Promise.all(this.#hanse.map((server) => server.program.says('serving: ')))
 
-    const plan = await this.#follow(first, this.#page.commands('CONSUL_HTTP_TOKEN_FILE'))
+    const dryRun = page.example('dry-run')
+    const plan = await this.#follow(first, [dryRun.command])
+    dryRun.assertPrinted(plan)
     assert.match(plan, new RegExp(`Client agents: +${this.#agents.length}\n[^]*sessions: 1[^]*nothing has changed`))
-    const [command = ''] = this.#page.commands('CONSUL_HTTP_TOKEN_FILE')
-    const takeover = this.#start(first, command)
+    const example = page.example('takeover')
+    const takeover = this.#start(first, example.command)
     await takeover.says("Now stop all of Consul's servers")
     await this.#agents[0]?.api('PUT', 'kv/late', 'after the first import')
     await eventually('the late write is imported', async () => (await first.request('GET', 'kv/late')).status === 200)
     await takeover.says('Imported again')
 
-    const stop = this.#page.commands('kill -KILL')
+    const stop = page.commands('kill')
     const stoppedMs = performance.now()
     await Promise.all(this.#datacenter.servers.map((server) => this.#follow(server, stop)))
     await Promise.all(this.#datacenter.servers.map(({ program }) => program.ended))
     await Promise.all(this.#agents.map((agent) => agent.serves()))
     this.#say(`all agents served reads again ${seconds(performance.now() - stoppedMs)} after SIGKILL`)
     assert.equal((await takeover.ended).code, 0, takeover.output)
-    this.#say(takeover.output)
+    example.assertPrinted(takeover.output)
     assert.ok(!takeover.output.includes(this.#datacenter.token))
 
     assert.equal((await this.#agents[1]?.request('GET', 'kv/late?raw'))?.text, 'after the first import')
@@ -84,13 +86,15 @@ export class Story {
   }
 
   async replaceAgents(): Promise<void> {
-    const [dryRun = ''] = this.#page.commands('CONSUL_HTTP_TOKEN_FILE')
-    const commands = this.#page.commands('kill -KILL')
+    const page = new Page('docs/guides/replace-consul-agents.md')
+    const compare = page.example('compare')
+    const commands = page.commands('replace')
     for (const agent of this.#agents) {
       agent.settings = { ...agent.settings, retry_join: this.#hanse.map(({ lanAddress }) => lanAddress) }
       // The workload has no Envoy, so its proxies are unknown.
-      const comparison = this.#start(agent, dryRun.replace(/ -envoy-admin \S+/, ''))
+      const comparison = this.#start(agent, compare.command.replace(/ -envoy-admin \S+/, ''))
       assert.notEqual((await comparison.ended).code, 1, comparison.output)
+      compare.assertPrinted(comparison.output)
       await this.#follow(agent, commands)
       await agent.serves()
       assert.match(await agent.request('GET', 'agent/version').then(({ text }) => text), /hanse/)
@@ -99,20 +103,21 @@ export class Story {
   }
 
   async goBack(): Promise<void> {
+    const page = new Page('docs/reference/takeover.md')
     const { servers } = this.#datacenter
     const [[hanse], [consul]] = [this.#hanse, servers]
     assert.ok(consul)
     await hanse.api('PUT', 'kv/since', 'the takeover')
     const { SecretID } = await hanse.api<{ SecretID: string }>('PUT', 'acl/token', {})
-    await this.#follow(hanse, this.#page.commands('CONSUL_HTTP_TOKEN_FILE'))
-    const stop = this.#page.commands('kill -TERM')
+    await this.#follow(hanse, page.commands('export'))
+    const stop = page.commands('stop-hanse')
     await Promise.all(this.#hanse.map((server) => this.#follow(server, stop)))
     await Promise.all(this.#hanse.map(({ program }) => program.ended))
 
-    const start = this.#page.commands('consul agent')
+    const start = page.commands('start-consul')
     await Promise.all(servers.map((server) => this.#follow(server, start)))
     await consul.serves()
-    const restart = this.#page.commands('kill -KILL')
+    const restart = page.commands('restart-agent')
     for (const agent of this.#agents) {
       agent.settings = { ...agent.settings, retry_join: servers.map(({ lanAddress }) => lanAddress) }
       await this.#follow(agent, restart)
@@ -125,14 +130,11 @@ export class Story {
       const { status, text } = await consul.request('GET', 'acl/token/self', undefined, SecretID)
       assert.equal(status, 403, text)
     })
-    await this.#follow(consul, this.#page.commands('CONSUL_HTTP_TOKEN_FILE'))
+    await this.#follow(consul, page.commands('import'))
     assert.equal((await consul.request('GET', 'kv/since?raw')).text, 'the takeover')
     this.#workload.acceptsLowerIndex = true
     await this.#workload.assertChangesApply()
     this.#workload.traffic.conclude((line) => this.#say(`going back: ${line}`), [OPEN])
-    // way-back.test.ts runs this block.
-    this.#page.commands('consul members -wan')
-    assert.deepEqual(this.#page.rest, [], 'every code block was run')
   }
 
   async #conclude(replaced: string): Promise<void> {

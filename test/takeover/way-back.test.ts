@@ -1,5 +1,5 @@
 /**
- * Takes over the primary of a federation without disturbing a sidecar, and follows the guide back to Consul.
+ * Takes over the primary of a federation without disturbing a sidecar, and follows the manual back to Consul.
  */
 import assert from 'node:assert/strict'
 import { readdirSync, statSync } from 'node:fs'
@@ -87,8 +87,8 @@ async function play(t: TestContext, product: Product): Promise<void> {
   await consul.start('consul').serves()
   await secondary.stop()
   secondary.start(product)
-  const page = new Page('docs/guides/migrate-from-consul.md#go-back-in-a-federation')
-  const [members = '', create = '', check = '', remove = ''] = page.commands('consul members -wan')
+  const page = new Page('docs/reference/takeover.md')
+  const [members = '', create = '', check = '', remove = ''] = page.commands('check-federation')
   await eventually(
     'the servers have found each other',
     async () => {
@@ -101,7 +101,6 @@ async function play(t: TestContext, product: Product): Promise<void> {
     throw new Error(`${error.message}\n${secondary.program.output.slice(-3_000)}`)
   })
   await runCommand(dc1, consul, remove)
-  assert.deepEqual(page.rest, [])
   assert.equal(await allowsLost(), false)
   const { SecretID } = await consul.api<{ SecretID: string }>('PUT', 'acl/token', {})
   await eventually('a new token works in dc2', () => secondary.api('GET', 'acl/token/self', undefined, SecretID), SLOW)
