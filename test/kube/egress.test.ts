@@ -9,15 +9,16 @@ import { after, before, test } from 'node:test'
 import { NEWEST_DEFAULTS } from '#base'
 import { createCertificate } from '#codec'
 import { newCa } from '../support/datacenter.ts'
+import { Page } from '../support/pages.ts'
 import { Clusters } from './clusters.ts'
-import { commandOf, readGuide } from './guide.ts'
 import { DATABASE_IMAGE } from './images.ts'
 import { Installation } from './installation.ts'
 import { Machine } from './machine.ts'
 import { Namespace } from './unchanged-applications.ts'
 
-const GUIDE = readGuide('docs/guides/egress.md')
-const command = (beginning: string) => commandOf(GUIDE, beginning).command
+const guide = new Page('docs/guides/egress.md')
+const inShop = { change: (command: string) => command.replace('namespace hello', 'namespace shop') }
+const TRAFFIC = 'hanse traffic -context dc1 -egress'
 const at = (last: number) => `172.30.0.${last}`
 const [DB1, DB2, WEB] = [at(91), at(92), at(93)]
 const [DB1_MOVED, WEB_B, WEB_OTHER] = [at(81), at(82), at(83)]
@@ -53,7 +54,7 @@ function setCorefile(Corefile: string): void {
 }
 
 before(
-  () => {
+  async () => {
     clusters = new Clusters()
     chmodSync(clusters.folder, 0o755)
     clusters.sh(DATABASE_IMAGE.load)
@@ -75,7 +76,7 @@ before(
     const one = { replicas: 1 }
     const global = { name: 'consul', defaults: NEWEST_DEFAULTS }
     dc1.apply({ global, server: one, controller: one, terminatingGateways: { defaults: one } })
-    clusters.sh(command('hanse k8s upgrade'))
+    await new Page('docs/guides/terminating-gateway.md').run('enable', clusters)
     shop = new Namespace(clusters, 'dc1', 'shop')
     blog = new Namespace(clusters, 'dc1', 'blog')
     for (const namespace of [shop, blog]) {
@@ -112,25 +113,23 @@ const hasRows = (rows: readonly string[]) => (text: string) => rows.every((row) 
 
 test('a namespace goes from audit mode to enforcement with the suggested resources, without a failed call', async () => {
   await clusters.until('the calls work', results(shop, '--tail 4'), isGood)
-  clusters.sh(command('kubectl label namespace shop hanse/egress=audit'))
+  await guide.run('audit', clusters, inShop)
   const observed = [`${DB1} 5432`, `${DB2} 5432`, 'a.api.example.test 443', 'b.api.example.test 443']
   const rows = observed.map((each) => `shop/orders ${each} passed`)
-  const table = await clusters.until('the calls are shown', command('hanse traffic'), hasRows(rows))
+  const table = await clusters.until('the calls are shown', TRAFFIC, hasRows(rows))
   assert.deepEqual(egressRows(table), rows)
 
-  const hosts = `-host db1.example.test=${DB1} -host db2.example.test=${DB2}`
-  const suggest = command('hanse intention suggest')
-    .replace(/-host orders\S+/, hosts)
-    .replace('example.com', 'example.test')
+  const hosts = `-host db1.example.test=${DB1} -host db2.example.test=${DB2} -host '*.api.example.test'`
+  const suggest = `hanse intention suggest -context dc1 -namespace shop ${hosts} > egress.yaml`
   // Status 2 says that the servers have observed less than the whole hour.
   clusters.sh(`${suggest} || [ $? = 2 ]`)
-  clusters.sh(command('kubectl apply --context dc1 --filename egress.yaml'))
-  const recent = `${command('hanse traffic')} -window 10s`
+  await guide.run('allow', clusters)
+  const recent = `${TRAFFIC} -window 10s`
   await clusters.until('no call passes through', recent, (text) => egressRows(text).length === 0)
 
-  clusters.sh(command('kubectl label namespace shop hanse/egress=enforce'))
+  await guide.run('enforce', clusters, inShop)
   await clusters.until('a third host is blocked', https(shop, 'third.example.test'), (text) => text === 'ECONNRESET')
-  await clusters.until('it is shown', command('hanse traffic'), hasRows(['shop/orders third.example.test 443 blocked']))
+  await clusters.until('it is shown', TRAFFIC, hasRows(['shop/orders third.example.test 443 blocked']))
   assert.deepEqual(linesOf(clusters.sh(results(shop))), GOOD_LINES)
 })
 
@@ -157,11 +156,11 @@ test('the application survives a changed DNS record', async (t) => {
 test('another namespace has noticed nothing', () => {
   assert.deepEqual(linesOf(clusters.sh(results(blog))), GOOD_LINES)
   assert.equal(clusters.sh(https(blog, 'third.example.test')), `${WEB_OTHER} third.example.test`)
-  assert.doesNotMatch(clusters.sh(command('hanse traffic')), /blog/)
+  assert.doesNotMatch(clusters.sh(TRAFFIC), /blog/)
 })
 
-test("the application works under the guide's NetworkPolicy", async () => {
-  clusters.write('policy.yaml', GUIDE.files.find((file) => file.includes('kind: NetworkPolicy'))!)
+test("the application works under the manual's NetworkPolicy", async () => {
+  clusters.write('policy.yaml', new Page('docs/reference/egress.md').text('policy.yaml'))
   clusters.sh('kubectl apply --context dc1 --filename policy.yaml')
   clusters.sh(`${kubectl(shop, `rollout restart ${APP}`)} && ${shop.rollouts([APP])}`)
   await clusters.until('the calls work', results(shop, '--tail 4'), isGood)

@@ -74,7 +74,7 @@ test('no call fails while the called pods, the servers, the controller and the g
 })
 
 // Runs here to reuse this file's federation.
-test('the examples of docs/guides/traffic-management.md', (t) => testTrafficManagement(t, clusters))
+test('the examples of docs/reference/traffic-management.md', (t) => testTrafficManagement(t, clusters))
 
 test('a pod receives no requests until it is ready', async () => {
   const delayed = (initialDelaySeconds: number) => {

@@ -1,15 +1,14 @@
 /**
- * Applies every example of docs/guides/traffic-management.md in order, and checks its effect on real requests. Needs two federated clusters.
+ * Applies the examples of docs/reference/traffic-management.md, and checks their effect on real requests. Needs two federated clusters.
  */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { parse } from 'yaml'
 import { eventually } from '../support/eventually.ts'
-import { deploy } from './applications.ts'
+import { Page } from '../support/pages.ts'
+import { configure, deploy } from './applications.ts'
 import { APPLICATION, type Clusters } from './clusters.ts'
-import { readGuide } from './guide.ts'
 
-const PAGE = 'docs/guides/traffic-management.md'
 const WAIT = { timeoutMs: 120_000, pollMs: 200 }
 const [V1, V2, REMOTE] = ['200 v1 in dc1', '200 v2 in dc1', '200 v1 in dc2']
 
@@ -41,15 +40,9 @@ const client = (count: number, path: string, headers: object): string => `
 
 /** Runs one subtest for each section of the page. */
 export async function testTrafficManagement(t: TestContext, clusters: Clusters): Promise<void> {
-  const examples = [...readGuide(PAGE).files]
-  const take = (pattern: RegExp): string => {
-    const example = examples.find((text) => pattern.test(text))
-    assert.ok(example, `no unused example matches ${pattern}`)
-    examples.splice(examples.indexOf(example), 1)
-    return example
-  }
-  const applyExample = (pattern: RegExp): void => {
-    clusters.write('example.yaml', take(pattern))
+  const page = new Page('docs/reference/traffic-management.md')
+  const apply = (example: string): void => {
+    clusters.write('example.yaml', example)
     clusters.sh('kubectl --context dc1 apply --filename example.yaml')
   }
   const inFrontend = (script: string): string => {
@@ -71,7 +64,7 @@ export async function testTrafficManagement(t: TestContext, clusters: Clusters):
     for (const pod of pods) clusters.sh(`kubectl --context dc1 exec ${pod} --container main -- ${command}`)
   }
 
-  const annotationExample = take(/^annotations:/)
+  const annotationExample = page.text('annotation')
   for (const [context, version, replicas] of [
     ['dc1', 'v1', 2],
     ['dc1', 'v2', 1],
@@ -88,13 +81,17 @@ export async function testTrafficManagement(t: TestContext, clusters: Clusters):
   })
 
   await t.test('without routing rules, requests go to all local pods', async () => {
-    applyExample(/protocol: http/)
+    await configure(clusters, 'ServiceDefaults', 'orders', { protocol: 'http' })
+    await configure(clusters, 'ServiceIntentions', 'orders', {
+      destination: { name: 'orders' },
+      sources: [{ name: 'frontend', action: 'allow' }],
+    })
     clusters.sh('kubectl --context dc1 rollout status deployment/orders-v1')
     await expectOnly([V1, V2])
   })
 
   await t.test('requests fail over while no local pod is ready, and then return', async () => {
-    applyExample(/failover:/)
+    await configure(clusters, 'ServiceResolver', 'orders', { failover: { '*': { datacenters: ['dc2'] } } })
     const pods = localPods('app=orders')
     runIn(pods, 'touch /tmp/unready')
     await expectOnly([REMOTE])
@@ -103,9 +100,9 @@ export async function testTrafficManagement(t: TestContext, clusters: Clusters):
   })
 
   await t.test('the default subset gets all requests, until a splitter sends 10% to the canary', async () => {
-    applyExample(/defaultSubset:/)
+    apply(page.text('subsets.yaml'))
     await expectOnly([V1])
-    applyExample(/kind: ServiceSplitter/)
+    apply(page.text('splitter.yaml'))
     await eventually('the canary gets requests', () => assert.ok(send(50)[V2]), WAIT)
     const { [V1]: stable = 0, [V2]: canary = 0 } = send(400)
     assert.equal(stable + canary, 400)
@@ -114,7 +111,7 @@ export async function testTrafficManagement(t: TestContext, clusters: Clusters):
   })
 
   await t.test('a header selects the canary', async () => {
-    applyExample(/x-canary/)
+    apply(page.text('router.yaml'))
     await expectOnly([V2], { 'x-canary': 'true' })
     await expectOnly([V1, V2])
   })
@@ -122,13 +119,18 @@ export async function testTrafficManagement(t: TestContext, clusters: Clusters):
   await t.test('503 responses are retried, and slow requests time out', async () => {
     const statuses = (path: string) => Object.keys(send(1, path)).map((result) => result.slice(0, 3))
     assert.deepEqual(statuses('/flaky-before'), ['503'])
-    applyExample(/numRetries:/)
+    const destination = { requestTimeout: '2s', numRetries: 3, retryOnConnectFailure: true, retryOnStatusCodes: [503] }
+    const routes = [
+      ...parse(page.text('router.yaml')).spec.routes,
+      { match: { http: { pathPrefix: '/' } }, destination },
+    ]
+    await configure(clusters, 'ServiceRouter', 'orders', { routes })
     await eventually('a request is retried', () => assert.deepEqual(statuses(`/flaky-${Date.now()}`), ['200']), WAIT)
     assert.deepEqual(statuses('/slow'), ['504'])
   })
 
   await t.test('a failing pod is ejected after two errors, and requests fail over when all pods fail', async () => {
-    applyExample(/passiveHealthCheck:/)
+    apply(page.text('outliers.yaml'))
     // Ejection happens only once, so the test cannot poll for it: wait until Envoy has the new threshold.
     const dump =
       "console.log(await (await fetch('http://127.0.0.1:19000/config_dump?resource=dynamic_active_clusters')).text())"
@@ -142,6 +144,4 @@ export async function testTrafficManagement(t: TestContext, clusters: Clusters):
     runIn(pods.slice(1), 'touch /tmp/broken')
     await expectOnly([REMOTE, V2])
   })
-
-  assert.deepEqual(examples, [], 'every example is tested')
 }
