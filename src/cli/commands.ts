@@ -196,6 +196,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Captures an agent’s diagnostics, metrics and logs in an archive',
     load: () => import('./debug.ts'),
   },
+  demo: { summary: 'Runs a demo of two datacenters on this host', load: () => import('./demo.ts') },
   event: { summary: 'Sends a user event to the agents of a datacenter', load: () => import('./event.ts') },
   example: { summary: 'Prints an example manifest for Kubernetes', load: () => import('./example.ts') },
   'federation evict': {

@@ -8,7 +8,7 @@ import { COMMANDS } from './commands.ts'
 /** The first commands for each task. Must fit in 24 lines of 80 columns. */
 export const OVERVIEW = `Usage: hanse [-version] [-help] <command> [args]
 
-  Try it on this host   up, example
+  Try it on this host   demo, up, example
   Install, Kubernetes   k8s install, k8s preflight, k8s verify, k8s uninstall
   Install, machines     agent, validate, tls, takeover
   Look around           k8s ui, traffic, catalog, members

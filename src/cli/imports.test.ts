@@ -21,6 +21,7 @@ const SERVER_FILES = [
   'connect/sidecar-run.ts',
   'connect/tunnel-role.ts',
   'connect/tunnel-run.ts',
+  'demo.ts',
   'federation/import.ts',
   'federation/invited-files.ts',
   'federation/join.ts',

@@ -95,7 +95,7 @@ const WRITES = lines(`acl auth-method create, acl auth-method delete, acl auth-m
   operator kubernetes remove, operator kubernetes wait,
   operator autopilot set-config, operator raft remove-peer, operator raft transfer-leader, reload, services deregister,
   services register, snapshot rebuild, snapshot restore, takeover`)
-const RUNS_UNTIL_STOPPED = lines(`agent, connect envoy, connect proxy, connect redirect-traffic, connect tunnel,
+const RUNS_UNTIL_STOPPED = lines(`agent, connect envoy, connect proxy, connect redirect-traffic, connect tunnel, demo,
   k8s agent, k8s controller, k8s dns-proxy, k8s pod-init, k8s redirector, k8s verify-pod, k8s ui, monitor, up`)
 const ASKS_NO_AGENT =
   lines(`completion, example, federation import, init, k8s backup, k8s chart, k8s preflight, k8s values, keygen, snapshot decode,

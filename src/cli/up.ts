@@ -1,5 +1,5 @@
 /**
- * `hanse up` (`npm start`): runs a federation of datacenters on this host.
+ * `hanse up`: runs a federation of datacenters on this host.
  */
 import type { Command } from './command.ts'
 import { cliError } from './errors.ts'
@@ -48,7 +48,7 @@ gateways route by SNI.`,
     'gossip-encryption': { kind: 'bool', help: 'Encrypt gossip; -gossip-encryption=false disables encryption' },
     'demo-traffic': {
       kind: 'bool',
-      help: 'After verifying the federation, generate a few calls per second. Unless -data-dir is set, also run a demo shop whose services call each other. "npm start" sets this flag',
+      help: 'After verifying the federation, generate a few calls per second. Unless -data-dir is set, also run a demo shop whose services call each other, as "hanse demo" does',
     },
     check: { kind: 'bool', help: 'Verify cross-datacenter queries and calls, then exit (status 0 on success)' },
   },

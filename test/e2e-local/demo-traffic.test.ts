@@ -1,5 +1,5 @@
 /**
- * `npm start` shows traffic: built-in sidecars in two datacenters report it, and only for their own services.
+ * The demo prints what the manual shows, and has traffic: built-in sidecars in two datacenters report it, and only for their own services.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -8,6 +8,7 @@ import { after, before, test } from 'node:test'
 import { NEWEST_DEFAULTS, shellQuote } from '#base'
 import { HttpClient, TRAFFIC_SUMMARY_RESOURCE } from '#client'
 import { eventually } from '../support/eventually.ts'
+import { Page, type Shell } from '../support/pages.ts'
 import { type Program, Programs } from '../support/programs.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
@@ -15,6 +16,8 @@ const START: string = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'
 
 const programs = new Programs()
 let up: Program
+/** The page's second terminal. */
+let terminal: Shell
 let operator: HttpClient
 /** Has the token of hello-dc1 and its sidecar. */
 let hello: HttpClient
@@ -25,6 +28,13 @@ before(async () => {
   const [, address = ''] = /CONSUL_HTTP_ADDR=(\S+)/.exec(up.output) ?? []
   const [, tokenFile = ''] = /CONSUL_HTTP_TOKEN_FILE=(\S+)/.exec(up.output) ?? []
   const clientWith = (file: string) => new HttpClient({ address, token: readFileSync(file, 'utf8').trim() })
+  const env = { CONSUL_HTTP_ADDR: address, CONSUL_HTTP_TOKEN_FILE: tokenFile }
+  terminal = {
+    async try(command) {
+      const { code, output } = await programs.hanse(command.split(' ').slice(1), env)
+      return { status: code, output }
+    },
+  }
   operator = clientWith(tokenFile)
   hello = clientWith(join(dirname(tokenFile), 'demo-service.token'))
 })
@@ -82,6 +92,25 @@ test("a sidecar's token cannot report for another service, and bad reports are r
     )
     assert.equal(edge?.Source, 'hello-dc1')
   })
+})
+
+test("the manual's page shows the demo's output and traffic, and allows the denied call", async () => {
+  const page = new Page('docs/get-started/demo.md')
+  const demo = page.example('demo')
+  // `npm start` runs this command.
+  assert.equal(demo.command, 'hanse demo')
+  demo.assertPrinted(up.output)
+  await page.until('traffic', terminal, { isUnordered: true })
+  await page.run('allow', terminal)
+  await eventually(
+    'the allowed calls succeed',
+    async () => {
+      const { Edges } = await operator.get(TRAFFIC_SUMMARY_RESOURCE)
+      const edge = Edges?.find(({ Source, Destination }) => Source === 'shop-web' && Destination === 'shop-payments')
+      assert.ok((edge?.Figures.P50Ms ?? 0) >= 55)
+    },
+    { timeoutMs: 40_000 },
+  )
 })
 
 test('the demo ends with the federation', async () => {
