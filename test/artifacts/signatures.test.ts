@@ -1,5 +1,5 @@
 /**
- * The install page's commands accept what a release signs with real cosign, and reject everything else.
+ * The manual's commands accept what a release signs with real cosign, and reject everything else.
  *
  * The files and the image are small substitutes. `test:registry` runs the same commands on a whole release.
  */
@@ -15,8 +15,8 @@ import { dirname, join, resolve } from 'node:path'
 import { after, test } from 'node:test'
 import { promisify } from 'node:util'
 import { HANSE_VERSION } from '#base'
-import { readGuide } from '../kube/guide.ts'
 import { root } from '../project/checkout.ts'
+import { Page } from '../support/pages.ts'
 import { Programs } from '../support/programs.ts'
 
 /** The scripts' exports, declared here because scripts are plain JavaScript without types. */
@@ -69,14 +69,15 @@ await server.says(LISTENING, { timeoutMs: 30_000 })
 const host = LISTENING.exec(server.output)?.[1] ?? ''
 const registry = `${host}/mesh`
 
-const [createKey] = readGuide('docs/get-started/install.md#sign-a-release').commands
-await sh(`${createKey?.command}; cosign generate-key-pair --output-key-prefix other`)
+const page = new Page('docs/reference/release-artifacts.md')
+const [createKey] = page.commands('sign')
+await sh(`${createKey}; cosign generate-key-pair --output-key-prefix other`)
 const signerOf = (key: string, version = HANSE_VERSION) =>
   openSigner({ cosign, key: join(out, key), version, isPlainHttp: true })
 const signer = await signerOf('cosign.key')
-const { commands } = readGuide('docs/get-started/install.md#verify-a-release')
+const commands = page.commands('verify')
 assert.equal(commands.length, 4)
-const [verifySums = '', verifyFiles = '', verifyImage = '', verifyChart = ''] = commands.map(({ command }) =>
+const [verifySums = '', verifyFiles = '', verifyImage = '', verifyChart = ''] = commands.map((command) =>
   command.replace('registry.example.com', host),
 )
 

@@ -5,11 +5,10 @@ import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import type { VerifyFinding } from '#k8s-commands'
 import type { Clusters } from '../kube/clusters.ts'
-import { commandOf, readGuide } from '../kube/guide.ts'
 import { seconds } from '../support/eventually.ts'
+import { Page } from '../support/pages.ts'
 
-const QUICK_START = readGuide('docs/get-started/quick-start.md')
-export const VERIFY = commandOf(readGuide('docs/operations/verify.md'), 'hanse k8s verify').command
+export const VERIFY = new Page('docs/operations/verify.md').example('verify').command
 
 const LOCAL_CHECKS = [
   'admission',
@@ -60,8 +59,8 @@ export function setValues(clusters: Clusters, { from, values = {} }: Pick<Verify
   )
 }
 
+/** Runs the README's commands that follow the installation. */
 export function assertQuickStartCalls(clusters: Clusters): void {
-  const run = (beginning: string) => clusters.sh(commandOf(QUICK_START, beginning).command)
-  for (const name of ['hello-server', 'hello-client']) run(`hanse example ${name}`)
-  assert.match(run('until kubectl exec deployment/client'), /^hello from server-\S+\n$/)
+  const commands = new Page('README.md').commands('federate').filter((command) => command.includes('kubectl'))
+  assert.match(commands.map((command) => clusters.sh(command)).at(-1) ?? '', /^hello from server-\S+\n$/)
 }

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { blocksOf, commandsOf } from '../support/code-blocks.ts'
 import { projectFiles, root } from './checkout.ts'
 import { linkViolations, mentionViolations } from './links.ts'
 
@@ -34,9 +35,17 @@ test('the index lists every page of the manual', () => {
   )
 })
 
-test('the README shows the first commands of the quick start', () => {
-  const [block] = /^```sh\n[^`]+^```$/m.exec(pages.get('docs/get-started/quick-start.md') ?? '') ?? []
-  assert.ok(block !== undefined && pages.get('README.md')?.includes(block))
+test("the README's commands for Kubernetes are those of the first pages, and need no settings", () => {
+  const commandsIn = (path: string) =>
+    blocksOf(pages.get(path) ?? '').flatMap((block) => commandsOf(block).map(({ command }) => command))
+  const first = ['guides/install-command', 'get-started/one-cluster', 'get-started/second-cluster']
+  const taught = first.flatMap((page) => commandsIn(`docs/${page}.md`))
+  const shown = commandsIn('README.md').filter((command) => /hanse|kubectl/.test(command))
+  assert.equal(shown.length, 5)
+  for (const command of shown) {
+    assert.ok(taught.includes(command.replace(/^until (.*); do .*/, '$1')), command)
+    assert.doesNotMatch(command, / -(?:defaults|set)\b/)
+  }
 })
 
 test('linkViolations() accepts files, folders, headings and external sites, and reports broken links', () => {

@@ -1,5 +1,5 @@
 /**
- * Pushes a release to a real registry, follows the quick start from its artifacts in two clusters that have no Hanse
+ * Pushes a release to a real registry, follows the README from its artifacts in two clusters that have no Hanse
  * image, and starts the arm64 archive and image under QEMU.
  */
 import assert from 'node:assert/strict'
@@ -11,9 +11,9 @@ import { dirname, join, resolve } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
 import { HANSE_VERSION } from '#base'
-import { readGuide } from '../kube/guide.ts'
 import { root } from '../project/checkout.ts'
 import { eventually } from '../support/eventually.ts'
+import { Page } from '../support/pages.ts'
 
 /** The script's exports, declared here because scripts are plain JavaScript without types. */
 interface ClustersScript {
@@ -89,23 +89,29 @@ test('the registry and the image archive have both architectures, and the checks
   assert.equal((await sh('sha256sum --check --strict SHA256SUMS')).match(/: OK$/gm)?.length, 6)
 })
 
-test("the install page's commands verify the files, the image and the chart", async () => {
-  const { commands } = readGuide('docs/get-started/install.md#verify-a-release')
+test("the manual's commands verify the files, the image and the chart", async () => {
+  const commands = new Page('docs/reference/release-artifacts.md').commands('verify')
   assert.equal(commands.length, 4)
-  for (const { command } of commands) await sh(command.replace('registry.example.com', HOST))
+  for (const command of commands) await sh(command.replace('registry.example.com', HOST))
 })
 
-test('five commands of the quick start lead to a call between the clusters, which pull the image', async () => {
-  const { commands } = readGuide('docs/get-started/quick-start.md#federate-the-clusters')
+test('the package installs the command', async () => {
+  const page = new Page('docs/guides/install-command.md')
+  await sh(page.command('install'))
+  const version = page.example('version')
+  version.assertPrinted(await sh(version.command))
+})
+
+test("the README's commands lead to a call between the clusters, which pull the image", async () => {
   let output = ''
-  for (const { command } of commands.slice(0, 5)) output = await sh(command)
+  for (const command of new Page('README.md').commands('federate')) output = await sh(command)
   assert.match(output, /^hello from server-\S+\n$/)
   assert.equal(await sh('command -v hanse'), `${folder}/npm/bin/hanse\n`)
   for (const context of ['dc1', 'dc2']) {
     const events = await sh(`kubectl get events --context ${context} --namespace consul --field-selector reason=Pulled`)
     assert.ok(events.includes(`Successfully pulled image "${IMAGE}"`), events)
   }
-  for (const { command } of commands.slice(5)) await eventually(command, async () => void (await sh(command)), WAIT)
+  await eventually('all is well', async () => void (await sh('hanse k8s status -context dc2')), WAIT)
 })
 
 test('Helm pulls the chart from the registry, and upgrades the installation with it', async () => {
