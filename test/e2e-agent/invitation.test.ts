@@ -1,6 +1,6 @@
 /**
- * Runs the commands of docs/guides/federate.md with three real datacenters and ACLs: dc3 joins by invitation, dc2 is
- * converted, and the server CA is rotated while calls go on.
+ * Runs the commands of docs/guides/federate-machines.md with three real datacenters and ACLs: dc3 joins by invitation,
+ * dc2 is converted, and the server CA is rotated while calls go on.
  */
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -27,7 +27,7 @@ service_prefix "" { policy = "read", intentions = "read" }`
 test('datacenters join by invitation', async (t) => {
   const bed = new TestBed()
   t.after(() => bed.stop())
-  const page = new Page('docs/guides/federate.md#federate-machines')
+  const page = new Page('docs/guides/federate-machines.md')
   const configDir = join(bed.root, 'etc')
   const start = (command: string, httpPort: number, token = MANAGEMENT) => {
     const line = `cd ${bed.root} && ${command.replaceAll('/etc/hanse', configDir).replace(/^hanse /, 'exec hanse ')}`
@@ -71,19 +71,22 @@ test('datacenters join by invitation', async (t) => {
   let dc3Server = dc1.server
 
   await t.test('a new datacenter needs two commands', async () => {
-    await run(page.next('sh', '(umask 077 && hanse federation invite'), dc1.ports.http)
-    await run(page.next('sh', 'hanse federation join'), http)
+    const [invitation, joining] = [page.example('invite'), page.example('join')]
+    invitation.assertPrinted(await run(invitation.command, dc1.ports.http))
+    joining.assertPrinted((await run(joining.command, http)).replaceAll(configDir, '/etc/hanse'))
     const own = { data_dir: join(bed.root, 'dc3'), bind_addr: '127.0.0.1', node_name: 'server-dc3' }
-    assert.deepEqual(Object.keys(JSON.parse(page.next('json', '{'))), ['data_dir', 'bind_addr'])
+    assert.deepEqual(Object.keys(JSON.parse(page.text('server.json'))), ['data_dir', 'bind_addr'])
     const ports = { http, server, serf_lan, serf_wan, dns: -1, grpc_tls: -1 }
     writeFileSync(join(configDir, 'server.json'), JSON.stringify({ ...own, ports }))
-    const agent = page.next('sh', 'hanse agent')
+    const agent = page.command('agent')
     startDc3 = () => start(agent, http)
     dc3Server = startDc3()
     await dc3Server.says('joined the federation by invitation')
-    const local = readFileSync(join(configDir, 'management.token'), 'utf8').trim()
-    start(page.next('sh', 'hanse connect proxy').replace(/[\d.]+:8443/g, await bed.address()), http, local)
+    await start(page.command('gateway-token'), http, '').ended
+    start(page.command('gateway').replace(/[\d.]+:8443/g, await bed.address()), http, '')
     await eventually('all read dc3', () => Promise.all([dc1.reads('dc3'), dc2.reads('dc3')]))
+    const catalog = page.example('catalog')
+    catalog.assertPrinted(await run(catalog.command, dc1.ports.http))
     assert.equal((await memberOf(dc1, 'dc3')).JoinedBy, 'invitation')
     const written = readFileSync(join(configDir, 'federation.json'), 'utf8')
     assert.equal(JSON.parse(written).defaults, NEWEST_DEFAULTS)
@@ -151,9 +154,9 @@ test('datacenters join by invitation', async (t) => {
   })
 
   await t.test('grant replaces, adds and removes prefixes, and names those that it revokes', async () => {
-    await run(page.next('sh', 'hanse federation grant'), dc1.ports.http)
-    assert.deepEqual((await memberOf(dc1, 'dc3')).ConfigWritePrefixes, ['billing-', 'shop-'])
     const grant = (flags: string, status = 0) => run(`hanse federation grant -dc dc3 ${flags}`, dc1.ports.http, status)
+    await grant('-config-write shop- -config-write billing-')
+    assert.deepEqual((await memberOf(dc1, 'dc3')).ConfigWritePrefixes, ['billing-', 'shop-'])
     await grant('-add pay- -remove shop-')
     assert.deepEqual((await memberOf(dc1, 'dc3')).ConfigWritePrefixes, ['billing-', 'pay-'])
     assert.match(await grant('-remove pay-api', 1), /Cannot remove the prefix "pay-api"/)
@@ -185,10 +188,7 @@ test('datacenters join by invitation', async (t) => {
     assert.equal((await asReplicator.request('GET', '/v1/federation/server-ca')).status, 403)
 
     writeFileSync(join(bed.root, 'dc2.invitation'), await invite(dc1, 'dc2'))
-    const conversion = new Page('docs/guides/federation-secret.md#convert-machines')
-    conversion.skipTo('hanse federation join')
-    await run(conversion.next('sh', 'hanse federation join'), dc2.ports.http)
-    assert.deepEqual(page.rest, [])
+    await run(new Page('docs/reference/federation-secret.md').command('convert-join'), dc2.ports.http)
     await eventually('the replication token is revoked', async () => {
       assert.equal((await asReplicator.request('GET', '/v1/acl/token/self')).status, 403)
     })

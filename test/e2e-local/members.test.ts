@@ -8,7 +8,7 @@ import { FederationMembers } from '#codec'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { Page } from '../support/pages.ts'
+import { Page, withoutContext } from '../support/pages.ts'
 import { HANSE } from '../support/programs.ts'
 
 /** Generous enough for a slow machine. */
@@ -19,13 +19,9 @@ const REPLICATION_RULES = `acl = "write"\noperator = "write"\nservice_prefix "" 
 const METHOD = 'consul-k8s-component-auth-method-dc3'
 
 const page = new Page('docs/operations/members.md')
-const [MEMBERS = '', STATUS = '', EVICT = '', RETIRE = '', SHUT_DOWN = ''] = [
-  'hanse federation members',
-  'hanse federation status',
-  'hanse federation evict dc3',
-  'hanse federation leave',
-  'hanse leave',
-].flatMap((beginning) => page.commands(beginning))
+const reference = new Page('docs/reference/members.md')
+const MEMBERS = withoutContext(page.example('members').command)
+const EVICT = withoutContext(page.example('evict').command)
 
 const bed = new TestBed()
 const snapshot = join(bed.root, 'before.snap')
@@ -121,11 +117,10 @@ before(async () => {
 after(() => bed.stop())
 
 test('a secondary lists the members with their reports, and the status names what prevents a protection', async () => {
-  assert.deepEqual(page.rest, [])
   const members = await succeeds(dc2, MEMBERS)
   assert.match(members, /^dc1 +primary +founder .* (current|behind.*)$/m)
   assert.match(members, /^dc3 +secondary +secret .* (current|behind.*)$/m)
-  const { output } = await run(dc2, STATUS)
+  const { output } = await run(dc2, reference.command('status'))
   assert.match(output, /^ {2}eviction: in effect/m)
   assert.match(output, /least-privilege: not in effect.*\n(.*\n)? +prevented by dc3: it has not joined by invitation/)
 })
@@ -156,7 +151,7 @@ test('a refused removal changes nothing', async () => {
 })
 
 test('a datacenter that shuts down loses its routes, blocks no intention, and can return', async () => {
-  await succeeds(dc3, SHUT_DOWN)
+  await succeeds(dc3, reference.command('shut-down'))
   await dc3.server?.ended
   await eventually('dc2 drops the routes', async () => assert.deepEqual(await routed(dc2), ['dc1', 'dc2']), SOON)
   await dc1.client.expect('PUT', '/v1/agent/force-leave/server-dc3.dc3', { query: { wan: true, prune: true } })
@@ -232,7 +227,8 @@ test('a secondary keeps and reports an eviction that a restore of the primary ha
 })
 
 test('a secondary that leaves gets the response, and is then cut off', async () => {
-  assert.match(await succeeds(dc2, RETIRE), /^Datacenter "dc2" has left the federation\./)
+  const leave = page.example('leave')
+  leave.assertPrinted(await succeeds(dc2, withoutContext(leave.command)))
   await eventually('dc1 has cut dc2 off', () => assertCutOff(dc1, dc2), SOON)
   assert.match(await succeeds(dc1, MEMBERS), /^dc3 +evicted .*\ndc2 +left /m)
 })

@@ -1,6 +1,7 @@
 /**
  * `hanse federation promote` in three datacenters with ACLs, while their services call each other. dc2 has joined with
- * the federation secret, and dc3 by invitation. The commands are those of docs/operations/promote.md.
+ * the federation secret, and dc3 by invitation. The commands are those of docs/operations/promote.md and
+ * lost-primary.md.
  */
 
 import assert from 'node:assert/strict'
@@ -14,7 +15,7 @@ import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { startInvited } from '../support/invited.ts'
-import { Page } from '../support/pages.ts'
+import { Page, withoutContext } from '../support/pages.ts'
 import {
   CallingServices,
   entryNames,
@@ -34,9 +35,13 @@ const REPLICATION_RULES = `
   service_prefix "" { policy = "read" intentions = "read" }`
 
 const page = new Page('docs/operations/promote.md')
-const [PREPARE = ''] = page.commands('hanse federation prepare-promotion')
-const [PLANNED = ''] = page.commands('hanse federation promote dc2')
-const [AFTER_LOSS = ''] = page.commands('hanse federation promote -primary-lost')
+const lostPrimary = new Page('docs/operations/lost-primary.md')
+const PREPARE = withoutContext(lostPrimary.command('prepare'))
+const PLANNED = withoutContext(page.example('promote').command)
+const AFTER_LOSS = withoutContext(lostPrimary.example('promote').command)
+/** The page on a lost primary starts from dc1, but this test has promoted dc2 by then. */
+const asIfFromDc1 = (output: string) =>
+  output.replaceAll(/dc[12]/g, (name) => (name === 'dc1' ? 'dc2' : 'dc1')).replace('epoch 2', 'epoch 1')
 
 const bed = new TestBed()
 const [keyFile, tokenFile] = [join(bed.root, 'promotion.key'), join(bed.root, 'promoted.token')]
@@ -159,7 +164,11 @@ test('a planned promotion loses no acknowledged write, and no call fails', () =>
     })
     await writing
     assert.match(output, /"dc2" is now the primary, in place of "dc1" \(epoch 1\)\.\nFollowing it: dc1, dc3\n/)
+    // The page's federation has no dc3.
+    page.example('promote').assertPrinted(output.replace(', dc3', ''))
     await untilFollowing('dc2', all)
+    const members = page.example('members')
+    members.assertPrinted(await promotes(dc2, withoutContext(members.command)))
     const kept = await entryNames(dc2)
     assert.ok(acknowledged.length > 0)
     assert.deepEqual(
@@ -187,11 +196,12 @@ test('the new primary cannot be bootstrapped again, and its tokens are valid eve
 
 test('the promotion key is no token, cannot replace a running primary, and is revoked by the next one', async () => {
   const [line = ''] = PREPARE.split(' > ')
-  const status = async () => (await hanseAt(bed, dc2, 'hanse federation status', MANAGEMENT)).output
+  const shown = lostPrimary.example('status')
+  const status = async () => (await hanseAt(bed, dc2, withoutContext(shown.command), MANAGEMENT)).output
   assert.match(await status(), /Promotion is not prepared/)
   await refuses(dc1, line, /"dc1" is not the primary/)
   const [revoked, key] = [await promotes(dc2, line), await promotes(dc2, line)]
-  assert.match(await status(), /Promotion is prepared. Could take over: dc1, dc3/)
+  shown.assertPrinted(asIfFromDc1(await status()))
   writeFileSync(keyFile, key)
   await eventually('dc3 has the key', () => refuses(dc3, WITH_KEY, /"dc2" is not lost/, ''))
   await refuses(dc2, line, /ACL not found/, key.trim())
@@ -222,7 +232,8 @@ test('an invited member replaces the lost primary, which is fenced when it retur
   services.whileCalling([dc1, dc3], async () => {
     const root = await activeRoot(dc3)
     const [serverCa] = (await membersAt(dc3)).ServerCAs
-    assert.match((await hanseAt(bed, dc3, WITH_KEY)).output, /Following it: dc1\nNot following yet: dc2: it is lost/)
+    const { output } = await hanseAt(bed, dc3, WITH_KEY)
+    lostPrimary.example('promote').assertPrinted(asIfFromDc1(output.replace(tokenFile, 'management.token')))
     await untilFollowing('dc3', [dc1, dc3])
     await replicatesEverywhere('lost', [dc1, dc3])
     const token = readFileSync(tokenFile, 'utf8').trim()
@@ -244,14 +255,6 @@ test('an invited member replaces the lost primary, which is fenced when it retur
     await readEachOther(all)
   }))
 
-test('the page on disaster recovery has the same commands', () => {
-  const recovery = new Page('docs/operations/disaster-recovery.md')
-  recovery.skipTo('hanse federation prepare-promotion')
-  assert.deepEqual(recovery.commands(PREPARE), [PREPARE, AFTER_LOSS])
-})
-
-test('the test has run every command of the page', () => {
-  // test/kube/trust-guide.test.ts runs this one.
-  page.next('sh', 'hanse federation promote -context')
-  assert.deepEqual(page.rest, [])
+test('the reference on recovery has the same commands', () => {
+  assert.deepEqual(new Page('docs/reference/recovery.md').commands('promote'), [PREPARE, AFTER_LOSS])
 })

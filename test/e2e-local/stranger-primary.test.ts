@@ -174,9 +174,7 @@ test("an operator confirms the new primary with a token of the secondary, or wit
   const kept = await hanse(copying, ...byOperator, '-primary-token-file', fileWith('old.token', OLD), cluster)
   assert.deepEqual(kept, { code: 0, output: `Now replicating from the primary with cluster ID "${cluster}".\n` })
 
-  const page = new Page('docs/operations/disaster-recovery.md')
-  page.skipTo('hanse federation status -token-file')
-  const [look = '', follow = ''] = page.commands('hanse federation status')
+  const [look = '', follow = ''] = new Page('docs/reference/recovery.md').commands('follow-primary')
   await offered(asking)
   const status = await asPrinted(asking, look)
   const [, shown = ''] = /follow-primary (\S+)/.exec(status.output) ?? []
@@ -211,9 +209,7 @@ test('a datacenter with its own ACLs joins once its operator confirms with a tok
     assert.notEqual(cluster, '')
   })
   assert.equal(await statusOf(joined, OLD, '/v1/operator/raft/configuration'), 403)
-  const page = new Page('docs/guides/federation-secret.md#federate-machines')
-  while (!page.rest[0]?.text.startsWith('hanse federation follow-primary')) page.next(page.rest[0]?.language ?? '', '')
-  const [follow = ''] = page.commands('hanse federation follow-primary')
+  const follow = new Page('docs/reference/federation-secret.md').command('follow-primary')
   const kept = await asPrinted(joined, follow.replace('management.token', fileWith('old.token', OLD)), cluster)
   assert.equal(kept.code, 0, kept.output)
   assert.ok((await copied(empty)).includes('own'))

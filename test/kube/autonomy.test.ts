@@ -1,12 +1,11 @@
 /**
- * Each cluster is its own failure domain: on the quick start's federation, without grants and under load, dc2 changes its
+ * Each cluster is its own failure domain: on the manual's federation, without grants and under load, dc2 changes its
  * mesh while the primary is lost, and a bad edit in the primary then stays there.
  */
 
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Clusters } from './clusters.ts'
-import { commandOf, readGuide } from './guide.ts'
 import { Installation } from './installation.ts'
 import { acquireFederation } from './shared-federation.ts'
 import { type Load, Namespace, resultsUnderLoad } from './unchanged-applications.ts'
@@ -147,24 +146,14 @@ test("neither the primary's return nor a bad edit there fails a call inside dc2"
   await member.expectCalls(BATCH, { 'http://stock': FAILED })
 })
 
-test("the guide's staged rollout changes one cluster after the other", LIMIT, async () => {
-  const guide = readGuide('docs/guides/gitops.md#roll-out-in-stages')
-  const run = (start: string) => clusters.shAsync(commandOf(guide, start).command)
-  const metadata = { name: 'stock', namespace: 'shop' }
+test('a staged rollout changes one cluster after the other', LIMIT, async () => {
   allow(primary, 'stock', 'web')
   primary.configure('ServiceDefaults', 'stock', guard('/admin', 401))
-  clusters.sh('mkdir mesh')
-  clusters.write('mesh/stock.json', {
-    apiVersion: 'consul.hashicorp.com/v1alpha1',
-    kind: 'ServiceDefaults',
-    metadata,
-    spec: guard('/admin', 418),
-  })
-  await run('kubectl apply --context dc2')
-  await run('hanse connect status')
+  member.configure('ServiceDefaults', 'stock', guard('/admin', 418))
+  await clusters.shAsync('hanse connect status -context dc2 -wait -local')
   await member.expectCalls(WEB, { 'http://stock/admin': /418/ })
   await primary.expectCalls(WEB, { 'http://stock/admin': /401/ })
-  await run('kubectl apply --context dc1')
+  primary.configure('ServiceDefaults', 'stock', guard('/admin', 418))
   await primary.expectCalls(WEB, { 'http://stock/admin': /418/ })
 })
 

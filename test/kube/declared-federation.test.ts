@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
+import { Page } from '../support/pages.ts'
 import { Clusters } from './clusters.ts'
 import { APPLY_MESH, applyEverything, CALL, declareFederation, removeFederation } from './declared-federation.ts'
-import { commandOf, readGuide } from './guide.ts'
 import { readThroughUi } from './ui-session.ts'
 
 /** Left out are the kinds that Kubernetes itself rewrites all the time, such as Leases and Events. */
@@ -138,14 +138,14 @@ test('a role’s ServiceAccount cannot log in as a service', () => {
 
 test('an operator follows the runbook for a stolen key, while the resources are applied again and again', async () => {
   const operator = userWith('operator')
-  const runbook = readGuide('docs/operations/rotate.md#a-services-key-was-stolen')
-  const follow = (verb: string) => clusters.shAsync(operator(commandOf(runbook, `hanse intention ${verb} `).command))
+  const runbook = new Page('docs/reference/leaked-credentials.md')
   await clusters.until('the call succeeds', CALL)
   await assert.rejects(
     clusters.shAsync(operator('hanse intention block -context dc2 hello/client')),
     /run the command in the primary/,
   )
-  assert.match(await follow('block'), /^Blocked: hello_client => \*\nAcknowledged by all affected proxies: .* in dc2/)
+  const blocked = await clusters.shAsync(operator(runbook.command('block')))
+  assert.match(blocked, /^Blocked: hello_client => \*\nAcknowledged by all affected proxies: .* in dc2/)
 
   let isBlocked = true
   const outputs: string[] = []
@@ -178,7 +178,7 @@ test('an operator follows the runbook for a stolen key, while the resources are 
   assert.match(outputs.at(-1) ?? '', /403 Forbidden|Connection (?:refused|reset)/)
 
   await clusters.shAsync(operator('hanse intention block -local -wait -context dc2 hello/client hello/server'))
-  await follow('unblock')
+  await clusters.shAsync(operator(runbook.command('unblock')))
   assert.throws(() => clusters.sh(CALL), /403 Forbidden|Connection (?:refused|reset)/)
   await clusters.shAsync(operator('hanse intention unblock -local -wait -context dc2 hello/client hello/server'))
   await clusters.until('the call succeeds', CALL)

@@ -4,19 +4,17 @@
  */
 import { readFileSync } from 'node:fs'
 import { parse } from 'yaml'
+import { Page } from '../support/pages.ts'
 import type { Clusters } from './clusters.ts'
-import { commandOf, readGuide } from './guide.ts'
 import { merged } from './installation.ts'
 
-const GUIDE = readGuide('docs/guides/gitops.md#declare-the-federation')
-const [SHARED = '', DC1 = '', DC2 = ''] = GUIDE.files
-const [, PROXY_DEFAULTS = ''] = readGuide('docs/guides/federate.md#install-the-primary').files
+const page = new Page('docs/guides/gitops.md')
 const SMALL = { server: { replicas: 1 }, meshGateway: { replicas: 1 } }
 const example = (name: string) => readFileSync(new URL(`../../examples/${name}.yaml`, import.meta.url), 'utf8')
 
-const APPLY_CHART = `set -eo pipefail; ${commandOf(GUIDE, 'for dc in').command}`
+const APPLY_CHART = `set -eo pipefail; ${page.command('apply')}`
 export const APPLY_MESH = `set -e
-  kubectl apply --context dc1 --namespace consul --filename proxydefaults.yaml
+  ${page.command('apply-defaults')}
   kubectl apply --context dc2 --filename hello-server.yaml
   kubectl apply --context dc1 --filename hello-client.yaml`
 
@@ -35,16 +33,18 @@ export async function declareFederation(
   clusters: Clusters,
   values: Readonly<Record<string, unknown>> = {},
 ): Promise<void> {
-  clusters.write('federation.yaml', merged(merged(parse(SHARED), SMALL), values))
-  clusters.write('dc1.yaml', DC1)
-  clusters.write('dc2.yaml', DC2)
-  clusters.write('proxydefaults.yaml', PROXY_DEFAULTS)
+  await page.run('values', clusters)
+  clusters.write('federation.yaml', merged(merged(parse(page.text('federation.yaml')), SMALL), values))
+  clusters.write('dc1.yaml', page.text('dc1.yaml'))
+  clusters.write('dc2.yaml', page.text('dc2.yaml'))
+  clusters.write('proxydefaults.yaml', page.text('proxydefaults.yaml'))
   for (const name of ['hello-server', 'hello-client']) clusters.write(`${name}.yaml`, example(name))
   await clusters.shAsync(APPLY_CHART)
   await clusters.until('dc1 invites dc2', 'kubectl get secret consul-invitation-dc2 --context dc1 --namespace consul')
-  await clusters.shAsync(commandOf(GUIDE, 'kubectl get secret').command)
+  await page.run('copy-invitation', clusters)
   for (const name of clusters.names)
     await clusters.shAsync(`kubectl rollout status deployment --context ${name} --namespace consul --timeout 480s`)
+  await page.until('status', clusters)
   await clusters.until('the resources are accepted', APPLY_MESH)
   await clusters.until('the call succeeds', CALL, (output) => output.startsWith('hello from server-'))
 }
@@ -55,7 +55,7 @@ export async function removeFederation(clusters: Clusters): Promise<void> {
     clusters.shAsync(`set -e
       kubectl delete pods,deployments --all --grace-period 1 --context ${name} --namespace hello
       hanse k8s uninstall -context ${name} -delete-data
-      helm template consul "$(hanse k8s chart)" --namespace consul --kube-version 1.30 --values federation.yaml --values ${name}.yaml |
+      helm template consul "$(hanse k8s chart)" --namespace consul --kube-version 1.30 --values values.yaml --values federation.yaml --values ${name}.yaml |
         kubectl delete --context ${name} --ignore-not-found --filename -`)
   await Promise.all(clusters.names.map(remove))
 }

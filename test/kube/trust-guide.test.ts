@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { after, before, test } from 'node:test'
+import { Page } from '../support/pages.ts'
 import { startCertManager } from './cert-manager.ts'
 import { Clusters } from './clusters.ts'
-import { readGuide } from './guide.ts'
 import { Installation } from './installation.ts'
 import {
   allowWeb,
@@ -20,33 +20,23 @@ import {
   withoutFailedCalls,
 } from './trust.ts'
 
-const guide = readGuide(
-  'docs/guides/federate.md#federate-with-helm',
-  'docs/guides/federation-secret.md#convert-a-cluster',
-  'docs/operations/rotate.md#rotate-on-kubernetes',
-  'docs/operations/promote.md#promote-on-kubernetes',
-  'docs/operations/own-pki.md#use-cert-manager',
-)
-const unused = new Set([...guide.commands.map(({ command }) => command), ...guide.files])
+const withHelm = new Page('docs/guides/federate.md')
 const SMALL = { server: { replicas: 1 }, meshGateway: { replicas: 1 }, controller: { replicas: 1 } }
-/** The values that the primary of this test has in place of `global.defaults`. */
-const LIKE_PRIMARY = `  enableConsulNamespaces: true
-  acls: { manageSystemACLs: true }
-  gossipEncryption: { autoGenerate: true }`
+/** The primary of this test has these values in place of those from `hanse k8s values`. */
+const LIKE_PRIMARY = {
+  global: {
+    name: 'consul',
+    enableConsulNamespaces: true,
+    acls: { manageSystemACLs: true },
+    gossipEncryption: { autoGenerate: true },
+  },
+  connectInject: { enabled: true },
+}
 
 let clusters: Clusters
 let dc1: Installation
 let dc2: Installation
 
-/** Returns the command or file of the page that matches, and marks it as used. */
-function use(pattern: RegExp): string {
-  const found = [...guide.commands.map(({ command }) => command), ...guide.files].find((text) => pattern.test(text))
-  assert.ok(found, `the page has nothing that matches ${pattern}`)
-  unused.delete(found)
-  return found
-}
-
-const run = (pattern: RegExp, more = '') => clusters.sh(`set -o pipefail; ${use(pattern)} ${more}`)
 const untilMembers = (what: string, expected: RegExp) =>
   clusters.until(what, 'hanse federation members -context dc1', (text) => expected.test(text))
 const rolledOut = (each: Installation) =>
@@ -78,20 +68,23 @@ before(async () => {
 })
 after(() => clusters?.end())
 
-test("the page's values render, and its ProxyDefaults is accepted", () => {
-  clusters.write('primary.yaml', use(/^ {2}datacenter: dc1$/m))
-  clusters.write('invited.yaml', use(/^ {2}datacenter: dc2$/m))
-  for (const install of [use(/^helm install .*primary\.yaml/), use(/^helm install .*invited\.yaml/)]) {
+test("the page's values render, and its ProxyDefaults is accepted", async () => {
+  await withHelm.run('values', clusters)
+  clusters.write('primary.yaml', withHelm.text('primary.yaml'))
+  clusters.write('invited.yaml', withHelm.text('invited.yaml'))
+  for (const install of [withHelm.command('install-primary'), withHelm.command('install-secondary')]) {
     const rendered = clusters.sh(`${install.replace('helm install', 'helm template')} | grep '^  name: '`)
     assert.match(rendered, /consul-mesh-gateway$/m)
   }
-  clusters.write('proxydefaults.yaml', use(/^kind: ProxyDefaults$/m))
-  run(/proxydefaults\.yaml$/)
+  clusters.write('proxydefaults.yaml', withHelm.text('proxydefaults.yaml'))
+  await withHelm.run('apply-defaults', clusters)
 })
 
 test('a rotation updates the federation secret and its copy, and every pod can restart', async (t) => {
   const before = [dc1.secrets(), dc2.secrets()] as const
-  await withoutFailedCalls(clusters, t, () => run(/^hanse federation rotate -context dc1 all$/))
+  const page = new Page('docs/operations/rotate.md')
+  await page.run('plan', clusters)
+  await withoutFailedCalls(clusters, t, () => page.run('rotate', clusters))
   const inSecret = (...keys: readonly string[]) => keys.map((key) => `consul-federation/${key}`)
   assert.deepEqual(changedKeys(before[0], dc1.secrets()), [
     'consul-acl-replication-acl-token/token',
@@ -109,8 +102,8 @@ test('a secondary is converted without a failed call, and loses its auth method 
   const methods = 'hanse acl auth-method list -context dc1'
   assert.match(clusters.sh(methods), /auth-method-dc2/)
   await withoutFailedCalls(clusters, t, async () => {
-    run(/^hanse federation invite -context dc1/)
-    run(/^hanse k8s upgrade .*invitation/)
+    await withHelm.run('invite', clusters)
+    await new Page('docs/reference/federation-secret.md').run('convert-cluster', clusters)
     rolledOut(dc2)
     await untilMembers('dc2 is converted', /^dc2 +secondary +invitation \(converted\)/m)
     await clusters.until('the auth method is gone', methods, (text) => !/auth-method-dc2/.test(text))
@@ -120,7 +113,7 @@ test('a secondary is converted without a failed call, and loses its auth method 
   await untilSynced(clusters, 'dc2', 'api', /^True/)
   allowWeb(clusters, 'dc2', 'billing')
   await untilSynced(clusters, 'dc2', 'billing', /^False NotGrantedError/)
-  run(/^hanse federation grant -context dc1/, '-add ""')
+  clusters.sh('hanse federation grant -context dc1 -dc dc2 -add ""')
   await untilSynced(clusters, 'dc2', 'billing', /^True/)
 })
 
@@ -136,10 +129,11 @@ test('after a leak, the controllers replace their management tokens', async (t) 
     isAccepted(dc1, replication),
   ]
   const leaked = tokens()
+  const page = new Page('docs/operations/leak.md')
   await withoutFailedCalls(clusters, t, async () => {
-    run(/-compromised/)
-    run(/-delete-auth-methods/)
-    run(/^rm new-management.token$/)
+    await page.run('rotate', clusters)
+    await page.run('delete-auth-methods', clusters, { change: (loop) => `set -e; ${loop}` })
+    await page.run('remove-token', clusters)
     await untilHealthy(clusters, dc1, dc2)
   })
   assert.deepEqual(accepted(tokens()), [true, true, true])
@@ -171,7 +165,8 @@ test('both CAs come from cert-manager, which renews them without a restart or a 
   ]
   clusters.write('company.json', { apiVersion: 'v1', kind: 'List', items })
   clusters.sh(dc1.kubectl('apply --filename company.json'))
-  clusters.write('cas.yaml', use(/^kind: Certificate$/m))
+  const page = new Page('docs/operations/own-pki.md')
+  clusters.write('cas.yaml', page.text('cas.yaml'))
 
   const members = () => JSON.parse(clusters.sh('hanse federation members -context dc1 -format json'))
   const activeServerCA = (): string =>
@@ -193,9 +188,9 @@ test('both CAs come from cert-manager, which renews them without a restart or a 
   const server = () =>
     clusters.sh(dc1.kubectl(`get pod consul-server-0 --output jsonpath='{.status.containerStatuses[0].containerID}'`))
   await withoutFailedCalls(clusters, t, async () => {
-    run(/cas\.yaml$/)
+    await page.run('apply', clusters)
     clusters.sh(dc1.kubectl('wait --for=condition=Ready certificates --all --timeout 120s'))
-    run(/^hanse k8s upgrade .*meshCA/)
+    await page.run('upgrade', clusters)
     rolledOut(dc1)
     await untilInUse()
     const [container, first] = [server(), activeServerCA()]
@@ -212,14 +207,14 @@ test('both CAs come from cert-manager, which renews them without a restart or a 
 test('an evicted cluster is installed again with Helm, and joins with an invitation', async () => {
   clusters.sh('hanse federation evict -context dc1 -auto-approve dc2')
   clusters.clean(['dc2'])
-  run(/^kubectl create namespace/)
-  const values = use(/^ {2}datacenter: dc2$/m).replace(/^ {2}defaults: "[\d.]+"/m, LIKE_PRIMARY)
-  clusters.write('invited.yaml', `${values}connectInject: { enabled: true }\n`)
-  assert.throws(() => run(/^hanse k8s preflight/), /PROBLEM +invitation: .*not found/)
-  run(/^hanse federation invite -context dc1/)
-  assert.match(run(/^hanse k8s preflight/), /^ok +invitation: from primary "dc1"/m)
+  await withHelm.run('namespace', clusters)
+  clusters.write('values.yaml', LIKE_PRIMARY)
+  assert.throws(() => clusters.sh(withHelm.example('preflight').command), /PROBLEM +invitation: .*not found/)
+  await withHelm.run('invite', clusters)
+  await withHelm.run('preflight', clusters)
   // The chart's default of three servers shows that all of them get the identity and the gossip keys.
-  run(/^helm install .*invited\.yaml/, '--set meshGateway.replicas=1,controller.replicas=1')
+  clusters.sh(`${withHelm.command('install-secondary')} --set meshGateway.replicas=1,controller.replicas=1`)
+  await withHelm.until('status', clusters)
   await untilHealthy(clusters, dc2, dc1)
   deployApplications(clusters)
   await untilAnswered(clusters)
@@ -229,7 +224,7 @@ test('the controllers follow a promotion', async (t) => {
   allowWeb(clusters, 'dc2', 'ledger')
   await untilSynced(clusters, 'dc2', 'ledger', /^False NotGrantedError/)
   await withoutFailedCalls(clusters, t, async () => {
-    await clusters.until('dc2 is promoted', use(/^hanse federation promote -context dc1/))
+    await new Page('docs/operations/promote.md').until('promote', clusters)
     allowWeb(clusters, 'dc1', 'orders')
     await untilSynced(clusters, 'dc1', 'orders', /^True/)
     await untilSynced(clusters, 'dc2', 'ledger', /^True/)
@@ -238,8 +233,4 @@ test('the controllers follow a promotion', async (t) => {
   })
   const stored = clusters.sh('hanse config list -context dc2 -kind service-intentions')
   assert.match(stored, /ledger\norders\n/)
-})
-
-test('every command and file of these sections was used', () => {
-  assert.deepEqual([...unused], [])
 })

@@ -1,5 +1,5 @@
 /**
- * Runs `docs/guides/consul-federation.md` verbatim, on two machines with the addresses from the page.
+ * Runs `docs/guides/consul-federation.md` and its reference verbatim, on two machines with the addresses from the page.
  *
  * Consul is not installed: the primary runs Hanse, which has the same commands and API, with `consul` as
  * an alias. The recordings in `test/vectors/` cover the responses in which Consul servers differ.
@@ -15,12 +15,12 @@ import { removeLeftBehind, removeNamespaces } from './namespaces.ts'
 const SECRET = 'consul-federation-secret.yaml'
 const TOKEN = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const CONSUL = 'consul agent -config-dir /etc/consul.d'
-const HANSE = 'hanse agent -config-dir /etc/hanse'
 const REPLICATION =
   'acl = "write" operator = "write" agent_prefix "" { policy = "read" } node_prefix "" { policy = "write" }'
 const READS = 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }'
 
 const page = new Page('docs/guides/consul-federation.md')
+const reference = new Page('docs/reference/consul-federation.md')
 const programs = new Programs()
 let dc1: Machine
 let dc2: Machine
@@ -41,28 +41,20 @@ after(async () => {
 const until = (machine: Machine, command: string, wanted = /./) =>
   eventually(`${machine.name}$ ${command}`, async () => assert.match(await machine.run(command), wanted))
 
-/** Runs the next code block. Each command is retried until it succeeds. */
-async function follow(machine: Machine, beginning: string): Promise<void> {
-  for (const command of page.commands(beginning)) await until(machine, command, /^/)
-}
-
 async function startServer(machine: Machine, command: string): Promise<Service> {
   const server = await machine.start(command)
   await until(machine, 'curl -sS http://127.0.0.1:8500/v1/status/leader', /:8300/)
   return server
 }
 
-/** Runs the block that starts the server, then the block that starts the gateway. */
-async function start(machine: Machine): Promise<void> {
-  const [server = ''] = page.commands('hanse agent')
-  const started = await startServer(machine, server)
-  const [gateway = ''] = page.commands('CONSUL_HTTP_TOKEN_FILE=mesh-gateway.token')
-  running.set(machine, [started, await machine.start(gateway)])
+async function startSecondary(): Promise<void> {
+  running.set(dc2, [await startServer(dc2, page.command('agent')), await dc2.start(page.command('gateway'))])
 }
 
-async function leave(machine: Machine, beginning: string): Promise<void> {
+/** Stops the gateway, and then the server, which `leave` makes exit. */
+async function stop(machine: Machine, leave: () => Promise<unknown>): Promise<void> {
   await running.get(machine)?.[1].stop()
-  await follow(machine, beginning)
+  await leave()
   await running.get(machine)?.[0].stop()
 }
 
@@ -117,8 +109,7 @@ test('a Consul primary has a federation secret', async () => {
   await dc1.write('/etc/consul.d/server.json', `${JSON.stringify(settings)}\n`)
   await dc1.run('echo "encrypt = \\"$(consul keygen)\\"" > /etc/consul.d/gossip.hcl')
   await startPrimary()
-  const [secret = ''] = page.commands('hanse federation secret')
-  await until(dc1, secret)
+  await page.until('secret', dc1)
 
   for (const name of [SECRET, 'mesh-gateway.token']) await bring(name, dc1, dc2)
   await dc1.run(`echo '{"Kind": "service-defaults", "Name": "web", "Protocol": "http"}' | consul config write -`)
@@ -126,34 +117,37 @@ test('a Consul primary has a federation secret', async () => {
 })
 
 test("a new secondary has the primary's data", async () => {
-  await follow(dc2, 'hanse federation import')
-  await dc2.write('/etc/hanse/server.json', page.next('json', '{ "data_dir"'))
-  await start(dc2)
-  await follow(dc2, 'hanse services register')
+  await page.run('import', dc2)
+  await dc2.write('/etc/hanse/server.json', page.text('server.json'))
+  await startSecondary()
+  await page.until('members', dc2)
+  await page.until('catalog', dc1)
+  await until(dc2, 'hanse services register web.json')
+  await until(dc2, 'hanse federation status')
   await until(dc2, 'hanse config read -kind service-defaults -name web', /"Protocol": "http"/)
   await until(dc1, 'consul catalog services -datacenter dc2', /web/)
-  await follow(dc2, 'hanse members -wan -detailed')
+  await reference.until('operate', dc2)
   assert.match(await dc2.run('hanse members -wan -detailed'), /build=\S*hanse/)
+})
+
+test('the secondary leaves, and can return', async () => {
+  await stop(dc2, () => page.run('leave', dc2))
+  await until(dc1, 'consul members -wan', /\.dc2 +\S+ +left/)
+  await startSecondary()
+  await page.until('members', dc2)
 })
 
 test("the secondary becomes the primary, with all of the old primary's data, and creates its own root", async () => {
   const roots = async () =>
     (await dc2.run('curl -sS http://127.0.0.1:8500/v1/connect/ca/roots')).match(/"RootCert"/g)?.length
   assert.equal(await roots(), 1)
-  await leave(dc1, 'consul leave')
-  await follow(dc2, 'sed -i')
+  await stop(dc1, () => reference.run('leave', dc1))
+  await reference.run('edit', dc2)
   const [server, gateway] = running.get(dc2) ?? []
   await server?.stop()
   assert.ok(gateway)
-  running.set(dc2, [await startServer(dc2, HANSE), gateway])
+  running.set(dc2, [await startServer(dc2, page.command('agent')), gateway])
   await eventually('there is a new root in addition to the old root', async () => assert.equal(await roots(), 2))
   await dc2.run(`echo '{"Kind": "service-defaults", "Name": "api", "Protocol": "grpc"}' | hanse config write -`)
   assert.match(await dc2.run('hanse config list -kind service-defaults'), /^api\nweb\n$/)
-})
-
-test('every code block of the page was run', () => {
-  // operating.test.ts covers the settings for client agents.
-  page.next('hcl', 'auto_encrypt { allow_tls')
-  page.next('hcl', 'auto_encrypt { tls')
-  assert.deepEqual(page.rest, [])
 })

@@ -1,6 +1,6 @@
 /**
- * A federation made by 1fa59881 is upgraded, and gains all protections by the commands of docs/guides/federation-secret.md while
- * a service calls across datacenters.
+ * A federation made by 1fa59881 is upgraded, and gains all protections by the commands of docs/reference/federation-secret.md
+ * while a service calls across datacenters.
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
@@ -18,12 +18,12 @@ import { type Datacenter, type DatacenterOptions, readEachOther } from '../suppo
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { memberOf } from '../support/invited.ts'
-import { readPage } from '../support/pages.ts'
+import { Page } from '../support/pages.ts'
 import { HANSE, type Program } from '../support/programs.ts'
 import { NO_DEFAULTS } from '../support/server-defaults.ts'
 import { releasedProgram } from './released.ts'
 
-const PAGE = readPage('docs/guides/federation-secret.md#convert-machines')
+const page = new Page('docs/reference/federation-secret.md')
 const SLOW = { timeoutMs: 120_000 }
 const CALL_PAUSE_MS = 100
 const READ_ALL = 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }'
@@ -135,14 +135,13 @@ test('a federation made by 1fa59881 gains all protections by the documented step
     for (; !isOver; await delay(CALL_PAUSE_MS)) failures.push(...[await call()].filter((body) => body !== 'hello'))
   })()
   try {
-    const lines = PAGE.match(/^hanse .*$/gm) ?? []
-    assert.equal(lines.length, 5)
-    for (const line of lines) {
-      // The conversion ends after `join` has returned, and the primary rejects a rotation whose plan has changed.
-      if (line.includes(' rotate '))
-        await eventually('dc2 is converted', async () => (await memberOf(dc1, 'dc2')).JoinedBy === 'invitation', SLOW)
-      await run(line.includes(' join ') ? dc2 : dc1, line)
-    }
+    await run(dc1, page.command('convert-status'))
+    await run(dc1, page.command('convert-invite'))
+    await run(dc2, page.command('convert-join'))
+    // The conversion ends after `join` has returned, and the primary rejects a rotation whose plan has changed.
+    await eventually('dc2 is converted', async () => (await memberOf(dc1, 'dc2')).JoinedBy === 'invitation', SLOW)
+    await run(dc1, page.command('convert-rotate'))
+    await run(dc1, page.command('convert-check'))
   } finally {
     isOver = true
     await calling

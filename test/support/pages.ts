@@ -62,6 +62,9 @@ export function readPage(reference: string): string {
   return text.slice(0, start.index).replaceAll(/[^\n]/g, '') + text.slice(start.index, end?.index)
 }
 
+/** Turns a page's command for Kubernetes into the one for machines. */
+export const withoutContext = (command: string): string => command.replace(/ -context \S+/, '')
+
 /** A page whose code blocks a test runs. */
 export class Page {
   readonly #path: string

@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { Page, withoutContext } from '../../support/pages.ts'
 import type { Site } from '../wan/site.ts'
 import { MANAGEMENT } from '../wan/world.ts'
 import {
@@ -84,7 +85,8 @@ test("an eviction closes that member's tunnel, and no other", async () => {
   const { program } = dc1.gateways[0]!
   const logged = program.output.length
   const closed = () => program.output.slice(logged).match(/(?<=tunnel closed.*datacenter=)dc\d/g)
-  await hanse(dc1, 'federation evict dc3')
+  const evict = new Page('docs/operations/members.md').example('evict')
+  evict.assertPrinted(await hanse(dc1, withoutContext(evict.command).replace('hanse ', '')))
   await until('the hub closes the tunnel', () => assert.ok(closed(), program.output))
   await program.says(/refused a tunnel.*dc3/)
   await Promise.all([dc1, dc2].map((from) => assert.rejects(assertCall(from, dc3))))

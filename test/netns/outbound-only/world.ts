@@ -1,5 +1,5 @@
 /**
- * The federation of docs/guides/outbound-only.md, with a round trip of 80 ms between any two datacenters.
+ * The federation of docs/reference/tunnels.md, with a round trip of 80 ms between any two datacenters.
  *
  *     dc2 ── NAT ─────────────────┬── load balancer ── dc1, the primary and hub
  *     dc3 ── NAT ── HTTP proxy ───┘
