@@ -1,6 +1,6 @@
 /**
  * Runs the parts of the manual that install or uninstall Hanse on two real clusters: the install command with an
- * interruption, uninstalling, joining from behind NAT, and the installation by hand with the federation secret.
+ * interruption, uninstalling, joining from behind NAT, and Helm with the federation secret or an invitation.
  * The `manual-*` files run the pages that start from a running federation.
  */
 import assert from 'node:assert/strict'
@@ -135,4 +135,24 @@ test('with defaults 0.2, admission warns of a Service that would rename running 
     kubectl rollout status deployment/api-blue --context dc2 --namespace shop --timeout 240s`)
   const expose = 'kubectl expose deployment api-blue --port 8080 --context dc2 --namespace shop --dry-run=server 2>&1'
   assert.match(clusters.sh(expose), /^Warning: .*changes the identity/m)
+})
+
+test('two new clusters are federated with Helm and an invitation', async (t) => {
+  const page = new Page('docs/guides/federate.md')
+  const change = (command: string) => `${command} --set server.replicas=1,meshGateway.replicas=1`
+  clusters.clean(clusters.names)
+  clusters.write('primary.yaml', page.text('primary.yaml'))
+  clusters.write('proxydefaults.yaml', page.text('proxydefaults.yaml'))
+  clusters.write('invited.yaml', page.text('invited.yaml'))
+  await timed(t, 'both clusters, with Helm', async () => {
+    await page.run('values', clusters)
+    await page.run('install-primary', clusters, { change })
+    await page.until('apply-defaults', clusters)
+    await page.run('namespace', clusters)
+    await clusters.until('the gateway has an address', 'hanse k8s status -context dc1')
+    await page.run('invite', clusters)
+    await page.run('preflight', clusters)
+    await page.run('install-secondary', clusters, { change })
+    await page.until('status', clusters)
+  })
 })

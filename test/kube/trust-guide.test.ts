@@ -68,18 +68,6 @@ before(async () => {
 })
 after(() => clusters?.end())
 
-test("the page's values render, and its ProxyDefaults is accepted", async () => {
-  await withHelm.run('values', clusters)
-  clusters.write('primary.yaml', withHelm.text('primary.yaml'))
-  clusters.write('invited.yaml', withHelm.text('invited.yaml'))
-  for (const install of [withHelm.command('install-primary'), withHelm.command('install-secondary')]) {
-    const rendered = clusters.sh(`${install.replace('helm install', 'helm template')} | grep '^  name: '`)
-    assert.match(rendered, /consul-mesh-gateway$/m)
-  }
-  clusters.write('proxydefaults.yaml', withHelm.text('proxydefaults.yaml'))
-  await withHelm.run('apply-defaults', clusters)
-})
-
 test('a rotation updates the federation secret and its copy, and every pod can restart', async (t) => {
   const before = [dc1.secrets(), dc2.secrets()] as const
   const page = new Page('docs/operations/rotate.md')
@@ -209,6 +197,7 @@ test('an evicted cluster is installed again with Helm, and joins with an invitat
   clusters.clean(['dc2'])
   await withHelm.run('namespace', clusters)
   clusters.write('values.yaml', LIKE_PRIMARY)
+  clusters.write('invited.yaml', withHelm.text('invited.yaml'))
   assert.throws(() => clusters.sh(withHelm.example('preflight').command), /PROBLEM +invitation: .*not found/)
   await withHelm.run('invite', clusters)
   await withHelm.run('preflight', clusters)
