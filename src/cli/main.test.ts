@@ -51,8 +51,8 @@ test('help diagnose prints the table of the manual, whose commands and flags exi
 test('help prints a cited page or section of the manual, and no other file', async () => {
   const help = (citation: string) => runCommand(['help', citation])
   const page = (await help('docs/guides/adopt.md')).stdout
-  const section = (await help('docs/guides/adopt.md#preview-a-namespace.')).stdout
-  assert.match(section, /^#+ Preview a namespace\n/)
+  const section = (await help('docs/guides/adopt.md#preview-the-change.')).stdout
+  assert.match(section, /^#+ Preview the change\n/)
   assert.ok(page.includes(section) && !page.endsWith(section))
   assert.match((await help('docs')).stdout, /guides\/adopt\.md[\s\S]*These pages are in \/.*docs\n$/)
   for (const [citation, error] of [
