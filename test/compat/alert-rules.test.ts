@@ -50,7 +50,7 @@ test('the rules are valid, and the manual lists each of them', () => {
     traffic.map((rule) => [rule.alert, rule.for]),
   )
   assert.deepEqual(
-    rows('operations/monitoring.md', /^\|[^|]+\| `(.*(?:hanse|consul)_.*)` \| (?:(\d+m) )?\|$/gm),
+    rows('reference/monitoring.md', /^\|[^|]+\| `(.*(?:hanse|consul)_.*)` \| (?:(\d+m) )?\|$/gm),
     servers.map((rule) => [rule.expr, rule.for]),
   )
 })

@@ -1,5 +1,5 @@
 /**
- * Follows docs/operations/disaster-recovery.md with a real server and a real S3 server (SeaweedFS): backups to a directory and a
+ * Follows docs/reference/backups.md with a real server and a real S3 server (SeaweedFS): backups to a directory and a
  * bucket with Object Lock, retention, a bucket that rejects the credentials, and a restore after data loss.
  */
 import assert from 'node:assert/strict'

@@ -1,5 +1,5 @@
 /**
- * `hanse federation rotate` in three datacenters with real Envoys, with the commands of docs/operations/rotate.md. Services
+ * `hanse federation rotate` in three datacenters with real Envoys, with the commands of docs/reference/rotation.md. Services
  * keep calling each other while the command and the primary are killed, and while a datacenter is away.
  */
 import assert from 'node:assert/strict'
@@ -22,9 +22,10 @@ const STEPS = ['replication', 'server-ca', 'mesh-root', 'gossip'].flatMap((targe
 /** Each restart takes several seconds, so the short form has one for each target. */
 const KILL_AT = STEPS.filter((step) => LONG || step.endsWith(':activate'))
 
-const page = new Page('docs/operations/rotate.md#run-a-rotation')
-const [DRY_RUN = '', ROTATE = ''] = [1, 2].flatMap(() => page.commands('hanse federation rotate'))
-const [COMPROMISED = ''] = new Page('docs/operations/rotate.md#after-a-compromise').commands('hanse federation rotate')
+const page = new Page('docs/reference/rotation.md')
+const DRY_RUN = page.command('plan')
+const ROTATE = page.command('rotate')
+const [COMPROMISED = ''] = new Page('docs/reference/leaked-credentials.md').commands('compromised')
 const world = new RotationWorld()
 
 before(() => world.start())
@@ -57,7 +58,6 @@ function assertNewKeys(now: Record<string, readonly string[]>, old: Record<strin
 }
 
 test('the plan names the steps and the recipients, and bad input changes nothing', async () => {
-  assert.deepEqual(page.rest, [])
   const plan = await world.ends(world.command(DRY_RUN, { at: 'dc2' }))
   assert.deepEqual(plan.match(/[a-z-]+:(?:distribute|activate|retire)/g), STEPS)
   assert.match(plan, new RegExp(`dc2 +secret +${world.gateways.get('dc2')}\n`))

@@ -1,5 +1,5 @@
 /**
- * The token commands of docs/guides/access-control.md and docs/operations/rotate.md, with a primary, a member that
+ * The token commands of docs/guides/access-control.md and the reference on rotation and leaks, with a primary, a member that
  * joined with the federation secret (dc2) and an invited one (dc3).
  */
 import assert from 'node:assert/strict'
@@ -26,8 +26,9 @@ const READS = 'service_prefix "" { policy = "read" intentions = "read" } node_pr
 const GATEWAY = `${READS} mesh = "write" agent_prefix "" { policy = "read" } service "mesh-gateway" { policy = "write" }`
 const ACL = { enabled: true, default_policy: 'deny' }
 const bed = new TestBed()
-const tokensPage = new Page('docs/guides/access-control.md#tokens-and-invited-members')
-const rotationPage = new Page('docs/operations/rotate.md#rotate-replication-tokens-and-member-credentials')
+const tokensPage = new Page('docs/guides/access-control.md')
+const rotationPage = new Page('docs/reference/rotation.md')
+const leaksPage = new Page('docs/reference/leaked-credentials.md')
 let dc1: Datacenter
 let dc2: Datacenter
 let dc3: Datacenter
@@ -60,11 +61,10 @@ const problemsOf = async (at: Datacenter) => {
   return (await json<{ Problems: { Code: string }[] }>(at, management, 'GET', path)).Problems.map(({ Code }) => Code)
 }
 
-/** Runs the commands of the page's next block at a datacenter. @returns their outputs */
-async function run(beginning: string, at: Datacenter, token: string): Promise<string[]> {
-  const page = beginning.startsWith('hanse acl') ? tokensPage : rotationPage
+/** Runs commands of the manual at a datacenter. @returns their outputs */
+async function run(commands: readonly string[], at: Datacenter, token: string): Promise<string[]> {
   const outputs: string[] = []
-  for (const command of page.commands(beginning)) {
+  for (const command of commands) {
     const words = [...command.matchAll(/'([^']*)'|\S+/g)].map(([word, quoted]) => quoted ?? word).slice(1)
     const inBed = words.map((word) => (word.endsWith('.token') ? join(bed.root, word) : word))
     const env = { CONSUL_HTTP_ADDR: `${at.host}:${at.ports.http}`, CONSUL_HTTP_TOKEN: token }
@@ -109,10 +109,10 @@ before(async () => {
 after(() => bed.stop())
 
 test('an invited member is administered without showing it a global token', async () => {
-  const [created = ''] = await run('hanse acl token create -datacenter dc3', dc1, MANAGEMENT)
+  const [created = ''] = await run(tokensPage.commands('local-token'), dc1, MANAGEMENT)
   const secret = /^SecretID: +(\S+)/m.exec(created)?.[1] ?? assert.fail(created)
   assert.deepEqual([await isValid(dc3, secret), await isValid(dc1, secret)], [true, false])
-  await run('hanse acl policy create', dc3, LOCAL)
+  await run(tokensPage.commands('local-policy'), dc3, LOCAL)
   const { text } = await request(dc3, LOCAL, 'GET', '/v1/acl/tokens')
   assert.match(text, /Initial Management Token/)
   assert.ok(!text.includes(MANAGEMENT) && !text.includes(shared.SecretID))
@@ -136,7 +136,7 @@ test('every member answers a traffic query for all members, unless the token is 
 
 test('rotate replication gives each member its own secret, and revokes the shared token', async () => {
   assert.equal(await rotatedToken(dc2), '')
-  await run('hanse federation rotate replication', dc1, MANAGEMENT)
+  await run(rotationPage.commands('replication'), dc1, MANAGEMENT)
   const [own, next] = [await rotatedToken(dc2), await rotatedToken(dc1)]
   assert.equal(new Set([own, next, shared.SecretID]).size, 3)
   assert.deepEqual(await Promise.all([own, next, shared.SecretID].map((each) => isValid(dc1, each))), [
@@ -163,14 +163,14 @@ test('rotate -compromised revokes privileged tokens everywhere, and lists the re
   const ordinary = await newToken(dc2, stolen, { Local: true, Description: 'ordinary' })
   await json(dc2, stolen, 'PUT', '/v1/acl/auth-method', { Name: 'planted', Type: 'jwt', Config: LOGINS })
 
-  await run('hanse federation rotate replication -compromised', dc1, MANAGEMENT)
+  await run(leaksPage.commands('replication-compromised'), dc1, MANAGEMENT)
   management = readFileSync(join(bed.root, 'management.token'), 'utf8').trim()
   for (const [at, token] of planted) assert.equal(await isValid(at, token), false, at.name)
   for (const at of [dc1, dc2, dc3]) assert.equal((await request(at, '', 'GET', '/v1/acl/tokens')).status, 403, at.name)
   await assertReplicates()
 
   assert.ok((await problemsOf(dc2)).includes('TOKENS_EXPOSED'))
-  const [listed = '', decided = ''] = await run('hanse federation exposed', dc1, management)
+  const [listed = '', decided = ''] = await run(leaksPage.commands('exposed'), dc1, management)
   assert.match(listed, new RegExp(`${ordinary.AccessorID} +ordinary\nauth method +planted`))
   assert.match(decided, /No token or auth method in "dc2" is exposed/)
   assert.deepEqual(await json(dc2, management, 'GET', '/v1/acl/auth-methods'), [])
@@ -181,7 +181,6 @@ test('rotate -compromised revokes privileged tokens everywhere, and lists the re
   assert.equal((await json<{ Tokens: Token[] }>(dc1, management, 'GET', inDc3)).Tokens.length, 2)
   assert.deepEqual((await json<{ Tokens: Token[] }>(dc1, management, 'PUT', inDc3, { DeleteTokens: true })).Tokens, [])
   assert.ok(await isValid(dc3, later.SecretID))
-  assert.deepEqual([...tokensPage.rest, ...rotationPage.rest], [])
 })
 
 test('a converted datacenter replaces the secrets that it has stored with hashes', async () => {

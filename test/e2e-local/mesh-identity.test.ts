@@ -102,7 +102,7 @@ test('without any of the commands, the primary signs with its root and proxies c
 
 test('a rotation of the root replaces every issuer and enforces the binding, and the old root stays', async () => {
   const [old] = await rootIdsOf(dc1)
-  const [rotate = ''] = page.commands('hanse federation rotate mesh-root')
+  const rotate = page.command('rotate')
   await reissued([dc1, dc2], () => hanse(dc2, rotate))
   for (const where of [dc1, dc2]) {
     await eventually('the binding is enforced', async () => assert.ok((await rootsOf(where)).IssuerPolicy?.Enforced))
@@ -122,7 +122,7 @@ test('set-config says when the root stays, and stages a new key type in either d
 })
 
 test('with -compromised, only the new root and its issuers remain, in every datacenter', async () => {
-  const [rotate = ''] = page.commands('hanse federation rotate mesh-root -compromised')
+  const rotate = page.command('compromised')
   await reissued([dc1, dc2], () => hanse(dc1, rotate))
   for (const where of [dc1, dc2]) {
     const { ActiveRootID, IssuerPolicy } = await rootsOf(where)
@@ -133,15 +133,13 @@ test('with -compromised, only the new root and its issuers remain, in every data
     )
     assert.equal((await chainOf(where)).length, 2, 'nothing is cross-signed')
   }
-  assert.deepEqual(page.rest, [])
 })
 
 test("a CA from the company's PKI becomes the root, and its renewal is picked up without a restart", async () => {
   const first = company.meshCa()
   mount(first)
   for (const name of ['tls.crt', 'tls.key']) symlinkSync(join('..data', name), join(secret, name))
-  const documented =
-    new Page('docs/operations/own-pki.md').rest.find(({ text }) => text.startsWith('connect {'))?.text ?? ''
+  const documented = new Page('docs/reference/own-pki.md').text('mesh-ca.hcl')
   const settings = [...documented.matchAll(/(\w+) += "\/etc\/hanse\/(.+)"/g)]
   const files = Object.fromEntries(settings.map(([, name = '', path = '']) => [name, join(bed.root, path)]))
   const connect = { enabled: true, enable_mesh_gateway_wan_federation: true, ...files }
@@ -181,7 +179,7 @@ test("a CA from the company's PKI becomes the root, and its renewal is picked up
   assert.deepEqual(await problems(), [])
 
   // An ordinary rotation must not wait for new files.
-  const [rotate = ''] = new Page('docs/internals/mesh-identity.md').commands('hanse federation rotate mesh-root')
+  const rotate = page.command('rotate')
   await reissued([dc1, dc2], async () =>
     assert.match(await hanse(dc1, rotate), /only the intermediate CAs are rotated/),
   )

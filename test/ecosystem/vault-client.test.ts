@@ -16,6 +16,7 @@ import { VaultRoot, type VaultSettings } from '#ca'
 import { createCertificateAuthority, createCertificateRequest, summarizeCertificate } from '#codec'
 import { makeCertificate } from '../support/etcd-datacenter.ts'
 import { eventually } from '../support/eventually.ts'
+import { Page } from '../support/pages.ts'
 import { VAULT_MOUNT, VAULT_POLICY, VaultServer } from './vault-server.ts'
 
 const URI = 'spiffe://11111111-2222-3333-4444-555555555555.consul'
@@ -46,6 +47,22 @@ function jwtOf(key: KeyObject, claims: object): string {
   const content = parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.')
   return `${content}.${sign('sha256', Buffer.from(content), key).toString('base64url')}`
 }
+
+test("the manual's commands set up a mount that signs intermediates", async (t) => {
+  const vault = await VaultServer.start(t)
+  await vault.api('DELETE', `sys/mounts/${VAULT_MOUNT}`)
+  await vault.api('DELETE', `sys/policy/${VAULT_POLICY}`)
+  await vault.api('POST', 'sys/auth/kubernetes', { type: 'kubernetes' })
+  const page = new Page('docs/operations/vault-ca.md')
+  await page.run('root', vault)
+  await page.run('policy', vault)
+  await page.run('role', vault)
+  const created = await new Page('docs/reference/vault-ca.md').run('token', vault)
+  const token = /^token +(\S+)/m.exec(created)?.[1] ?? assert.fail('no token was printed')
+  const { sign, problem } = await connect(t, vault, { auth: { token } })
+  assert.equal(problem(), '')
+  await sign()
+})
 
 test('the client works with a real Vault', async (t) => {
   const vault = await VaultServer.start(t)

@@ -3,7 +3,7 @@
  * the minimal policy, and a token and an AppRole that have it.
  */
 import assert from 'node:assert/strict'
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { request as httpRequest } from 'node:http'
@@ -14,6 +14,7 @@ import { text } from 'node:stream/consumers'
 import type { VaultSettings } from '#ca'
 import { freePort } from '../e2e-agent/server-process.ts'
 import { eventually } from '../support/eventually.ts'
+import type { CommandResult } from '../support/pages.ts'
 
 export const VAULT_MOUNT = 'mesh-root'
 export const VAULT_POLICY = 'hanse-mesh-ca'
@@ -126,6 +127,15 @@ export class VaultServer {
     const answer = await text(response)
     assert.ok(response.statusCode < 300, `${path} returned ${response.statusCode}: ${answer}`)
     return answer && JSON.parse(answer)
+  }
+
+  /** Runs a shell command whose `vault` has the root token. Vault must serve plain HTTP. */
+  try(command: string): CommandResult {
+    const { PATH, HANSE_VAULT } = process.env
+    const env = { PATH, HANSE_VAULT, HOME: this.#directory, VAULT_ADDR: this.address, VAULT_TOKEN: this.rootToken }
+    const script = `exec 2>&1; vault() { "$HANSE_VAULT" "$@"; }\n${command}`
+    const { status, stdout } = spawnSync('bash', ['-c', script], { env, encoding: 'utf8', timeout: 60_000 })
+    return { status, output: stdout }
   }
 
   async mountPki(mount: string, maxLeaseTtl = TEN_YEARS): Promise<void> {

@@ -176,9 +176,8 @@ test('a primary that lost its data is bootstrapped again, and the secondary foll
   await clusters.until('access control is set up again', dc1.consulAsManager('acl token list'))
   assert.throws(() => clusters.sh(dc1.consulAsManager('kv get kept')), /No key exists/)
 
-  const page = new Page('docs/operations/disaster-recovery.md')
-  page.skipTo('kubectl rollout restart deployment/consul-mesh-gateway')
-  const [restart = '', look = '', follow = ''] = page.commands('kubectl rollout restart')
+  const page = new Page('docs/reference/recovery.md')
+  const [restart = '', look = '', follow = ''] = page.commands('follow-primary-on-kubernetes')
   clusters.sh(restart)
   const shown = /follow-primary (\S+)/
   const said = await clusters.until('the ID is shown', `${look} || true`, (text) => shown.test(text))

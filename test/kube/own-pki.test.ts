@@ -8,17 +8,18 @@ import { test } from 'node:test'
 import { parse } from 'yaml'
 import { NEWEST_DEFAULTS } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
-import { VAULT_MOUNT, VAULT_POLICY, VaultServer } from '../ecosystem/vault-server.ts'
+import { VAULT_POLICY, VaultServer } from '../ecosystem/vault-server.ts'
+import { Page } from '../support/pages.ts'
 import { configure, deploy } from './applications.ts'
 import { Clusters } from './clusters.ts'
-import { readGuide } from './guide.ts'
 import { Installation, merged } from './installation.ts'
 
 /** This machine's address in the harness's network. */
 const HOST = '172.30.0.1'
-const [certificate, documented] = readGuide('docs/operations/own-pki.md#the-servers-certificate').files.map((text) =>
-  parse(text),
-)
+const reference = new Page('docs/reference/own-pki.md')
+const certificate = parse(reference.text('certificate.yaml'))
+const documented = parse(reference.text('values.yaml'))
+const page = new Page('docs/operations/vault-ca.md')
 
 test("the servers' certificate is renewed without a restart, and pods start while Vault is sealed", async (t) => {
   const clusters = new Clusters()
@@ -78,20 +79,14 @@ test("the servers' certificate is renewed without a restart, and pods start whil
 
   clusters.sh('kubectl --context dc1 create namespace consul')
   putSecret('vault-ca', { 'tls.crt': vaultCa.certPem })
-  const withVault = (connectCA: object, server: object = {}) =>
-    merged(documented, {
-      global: {
-        ...{ name: 'consul', defaults: NEWEST_DEFAULTS, networkPolicy: { enabled: true } },
-        secretsBackend: {
-          vault: {
-            ...{ enabled: true, consulServerRole: 'hanse', ca: { secretName: 'vault-ca' } },
-            connectCA: { address: vault.address, ...connectCA },
-          },
-        },
-      },
-      ...{ server, controller: { replicas: 1 } },
-    })
-  const values = withVault({ authMethodPath: 'projected', rootPKIPath: VAULT_MOUNT })
+  const fromPage = page.text('vault.yaml').replace('https://vault.example.com:8200', vault.address)
+  const values = merged(merged(documented, parse(fromPage)), {
+    global: {
+      ...{ name: 'consul', defaults: NEWEST_DEFAULTS, networkPolicy: { enabled: true } },
+      secretsBackend: { vault: { consulServerRole: 'hanse', connectCA: { authMethodPath: 'projected' } } },
+    },
+    controller: { replicas: 1 },
+  })
   clusters.write('values.json', values)
   issue(['server.dc1.consul'])
   assert.throws(
@@ -127,18 +122,21 @@ test("the servers' certificate is renewed without a restart, and pods start whil
   const apiCa = kubectl("get configmap kube-root-ca.crt --output jsonpath='{.data.ca\\.crt}'")
   await vault.api('POST', 'sys/auth/kubernetes', { type: 'kubernetes' })
   await vault.api('POST', 'auth/kubernetes/config', { kubernetes_host: dc1.apiUrl, kubernetes_ca_cert: apiCa })
-  await vault.api('POST', 'auth/kubernetes/role/hanse', {
+  await vault.api('POST', 'auth/kubernetes/role/hanse-server', {
     ...{ bound_service_account_names: 'consul-server', bound_service_account_namespaces: 'consul' },
     policies: [VAULT_POLICY],
   })
   const auth_method = { params: { token_path: '/consul/userconfig/legacy/token' } }
   const additionalConfig = JSON.stringify({ connect: [{ ca_config: [{ auth_method }] }] })
-  dc1.apply(
-    withVault({ rootPKIPath: VAULT_MOUNT, additionalConfig }, { extraVolumes: [{ type: 'secret', name: 'legacy' }] }),
-  )
-  kubectl('rollout status statefulset/consul-server')
+  clusters.write('vault.yaml', fromPage)
+  clusters.write('legacy.json', {
+    global: { secretsBackend: { vault: { connectCA: { authMethodPath: 'kubernetes', additionalConfig } } } },
+    server: { extraVolumes: [{ type: 'secret', name: 'legacy' }] },
+  })
+  await page.run('upgrade', clusters, { change: (command) => `${command} -values legacy.json` })
   await vault.api('DELETE', 'sys/auth/projected')
   await untilRootIs(await vault.newRoot())
+  await page.until('check', clusters)
 
   await vault.seal()
   await untilCalled('late')

@@ -12,13 +12,13 @@ import { decryptBackup } from '#backup'
 import { NEWEST_DEFAULTS } from '#base'
 import { readReleaseBackup } from '#kubernetes'
 import { eventually } from '../support/eventually.ts'
+import { Page } from '../support/pages.ts'
 import { configure, deploy } from './applications.ts'
 import { Clusters } from './clusters.ts'
-import { commandOf, readGuide } from './guide.ts'
 import { Installation } from './installation.ts'
 import { allowWeb, changedKeys, untilHealthy, untilSynced } from './trust.ts'
 
-const guide = readGuide('docs/operations/disaster-recovery.md')
+const page = new Page('docs/operations/disaster-recovery.md')
 const APPLICATIONS = { dc1: 'web', dc2: 'api' }
 /** Creating a cluster takes minutes on a busy machine. */
 const SLOW = { timeout: 900_000 }
@@ -28,10 +28,7 @@ let clusters: Clusters
 let dc1: Installation
 let dc2: Installation
 
-/** Runs a command of the page, which is written for dc1. */
-const run = (beginning: string, { context } = dc1) =>
-  clusters.sh(commandOf(guide, beginning).command.replaceAll('dc1', context))
-const restore = (each: Installation) => run('hanse k8s restore -context dc1 backup.key', each)
+const restore = () => clusters.sh(page.example('restore').command)
 const setCallsToWeb = (action: string) =>
   configure(clusters, 'ServiceIntentions', 'web', { destination: { name: 'web' }, sources: [{ name: 'api', action }] })
 const gatewayAddress = () =>
@@ -53,7 +50,7 @@ async function download(each: Installation): Promise<void> {
   const keys = readFileSync(join(clusters.folder, 'backup.key'), 'utf8')
   const current = btoa(each.secrets().get(`${GOSSIP_SECRET}/key`) ?? '')
   const isCurrent = async () => {
-    run('hanse k8s backup', each)
+    clusters.sh(`hanse k8s backup -context ${each.context} ${each.context}.snap.age`)
     const file = createReadStream(join(clusters.folder, `${each.context}.snap.age`))
     const { secrets } = await readReleaseBackup(await buffer(decryptBackup(file, keys)), keys)
     return secrets.some(({ metadata, data }) => metadata.name === GOSSIP_SECRET && data?.key === current)
@@ -89,7 +86,7 @@ before(async () => {
 after(() => clusters?.end())
 
 test('a restore refuses a cluster that has the release', () => {
-  assert.throws(() => restore(dc1), /Nothing was restored:\s+release "consul" is already installed/)
+  assert.throws(restore, /Nothing was restored:\s+release "consul" is already installed/)
 })
 
 test('a promotion key reaches the secondary, which refuses while the primary runs', async () => {
@@ -104,7 +101,7 @@ test("the primary's cluster is deleted, and rebuilt at another address from its 
   clusters.recreate('dc1')
   clusters.sh(`kubectl --context dc1 create namespace other
     kubectl --context dc1 --namespace other create service loadbalancer other --tcp 443`)
-  assert.match(restore(dc1), /^Restored "dc1"/m)
+  await page.run('restore', clusters)
   assert.notEqual(gatewayAddress(), address)
   const changed = changedKeys(secrets, dc1.secrets())
   assert.deepEqual(
@@ -115,14 +112,14 @@ test("the primary's cluster is deleted, and rebuilt at another address from its 
   await untilCall('dc1')
   await untilCall('dc2')
   await untilHealthy(clusters, dc1, dc2)
-  assert.match(restore(dc1), /already installed/)
+  assert.match(restore(), /already installed/)
 })
 
 test('a returning resource adopts its intentions, and a new deny applies', async () => {
   await setCallsToWeb('deny')
   await untilCall('dc2', false)
-  assert.match(clusters.sh('hanse k8s status -context dc1'), /^WARNING +restore: /m)
-  run('kubectl delete secret consul-restored')
+  await page.run('status', clusters)
+  await page.run('finish', clusters)
   assert.doesNotMatch(clusters.sh('hanse k8s status -context dc1'), /restore: /)
   await setCallsToWeb('allow')
   await untilCall('dc2')
@@ -134,7 +131,8 @@ test('an invited secondary is prepared for another tool to install, with three s
   values.server.replicas = 3
   clusters.write('values.yaml', values)
   clusters.recreate('dc2')
-  assert.match(run('hanse k8s restore -context dc1 -no-install', dc2), /^Prepared "dc2"/m)
+  const prepare = new Page('docs/reference/recovery.md').command('prepare')
+  assert.match(clusters.sh(prepare.replaceAll('dc1', 'dc2')), /^Prepared "dc2"/m)
   dc2.apply(values)
   await untilHealthy(clusters, dc2)
   clusters.sh('hanse k8s dns -context dc2')

@@ -1,5 +1,5 @@
 /**
- * The operator's own CA for server certificates (docs/operations/own-pki.md), with an invited datacenter of several servers
+ * The operator's own CA for server certificates (docs/reference/own-pki.md), with an invited datacenter of several servers
  * that gets its invitation late, and renews its certificate.
  */
 import assert from 'node:assert/strict'
@@ -26,8 +26,8 @@ test("an invited datacenter follows the company's intermediate", async (t) => {
   const first = intermediateOf(root, 'first')
   const mounted = join(bed.root, 'server-ca')
   mountPair(mounted, first)
-  const documented = new Page('docs/operations/own-pki.md').rest.find(({ text }) => text.startsWith('federation {'))
-  const settings = parseHcl(documented?.text.replaceAll('/etc/hanse', bed.root) ?? '', { file: 'own-pki.md' })
+  const documented = new Page('docs/reference/own-pki.md').text('server-ca.hcl')
+  const settings = parseHcl(documented.replaceAll('/etc/hanse', bed.root), { file: 'own-pki.md' })
   const dc1 = await bed.make({ name: 'dc1', settings: { ...settings } })
   dc1.startServer()
   await dc1.ready()

@@ -2,7 +2,8 @@
  * The `oidc` auth method against a real provider: the HTTP routes on two servers, `hanse login`, and the logs.
  */
 import assert from 'node:assert/strict'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { execFile } from 'node:child_process'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
@@ -15,12 +16,62 @@ import { findFreePorts } from '#local'
 import { runCommandLine } from '../../src/cli/testing/program-fixture.ts'
 import { eventually } from '../support/eventually.ts'
 import { CLIENT_SECRET, configureSingleSignOn, startIdentityProvider } from '../support/identity-provider.ts'
+import { Page, type Shell } from '../support/pages.ts'
+import { HANSE } from '../support/programs.ts'
 import { testServers } from '../support/servers.ts'
 
 const MANAGEMENT = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const REDIRECT = 'https://hanse.example.com/ui/oidc/callback?from=test'
 const AuthMethod = 'company'
 const ClientNonce = 'the nonce of the client'
+
+test("the manual's steps let a member of a group log in", async (t) => {
+  const [port] = await findFreePorts(1)
+  const AllowedRedirectURIs = [`http://localhost:${port}/oidc/callback`]
+  const provider = await startIdentityProvider(AllowedRedirectURIs)
+  t.after(() => provider.close())
+  const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } }
+  const { agent } = await (await testServers(t, { acl })).start('s1')
+  const HOME = mkdtempSync(join(tmpdir(), 'hanse-login-'))
+  t.after(() => rmSync(HOME, { recursive: true }))
+  const BROWSER = join(HOME, 'browser')
+  writeFileSync(BROWSER, '#!/bin/sh\nprintf %s "$1" > ~/url', { mode: 0o700 })
+  const env = { PATH: process.env['PATH'], HOME, BROWSER, HANSE, CONSUL_HTTP_ADDR: agent.ports.http[0] }
+  /** A terminal that remembers exported variables. */
+  const terminal = (...exports: string[]): Shell => ({
+    try: (command) =>
+      new Promise((resolve) => {
+        const script = ['exec 2>&1; hanse() { "$HANSE" "$@"; }', ...exports, command].join('\n')
+        if (command.startsWith('export ')) exports.push(command)
+        const child = execFile('bash', ['-c', script], { cwd: HOME, env, timeout: MINUTE_MS }, (_, output) =>
+          resolve({ status: child.exitCode, output }),
+        )
+      }),
+  })
+  const [administrator, ada] = [terminal(`export CONSUL_HTTP_TOKEN=${MANAGEMENT}`), terminal()]
+  const assertStatus = async (shell: Shell, status: number) =>
+    assert.equal((await shell.try('hanse acl role list')).status, status)
+  await eventually('the management token works', () => assertStatus(administrator, 0))
+
+  const page = new Page('docs/guides/single-sign-on.md')
+  const { OIDCDiscoveryURL, OIDCDiscoveryCACert, OIDCClientSecret } = provider.config
+  const ofProvider = { OIDCDiscoveryURL, OIDCDiscoveryCACert, OIDCClientSecret, AllowedRedirectURIs }
+  writeFileSync(join(HOME, 'oidc.json'), JSON.stringify({ ...JSON.parse(page.text('oidc.json')), ...ofProvider }))
+  await page.run('method', administrator)
+  await page.run('bind', administrator)
+  const browse = async () => {
+    const url = () => readFileSync(join(HOME, 'url'), 'utf8')
+    await eventually('the browser opens', () => assert.match(url(), /^https:/))
+    await fetch(await provider.signIn(url(), 'ada'))
+  }
+  const change = (command: string) => `${command} -oidc-callback-listen-addr localhost:${port}`
+  await Promise.all([page.run('login', ada, { change }), browse()])
+  await page.run('check', ada)
+  await assertStatus(ada, 0)
+  await page.run('logout', ada)
+  await assertStatus(ada, 1)
+  await page.run('undo', administrator)
+})
 
 test('single sign-on', async (t) => {
   const [port] = await findFreePorts(1)

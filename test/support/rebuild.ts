@@ -23,8 +23,8 @@ export class RebuildBed {
     return join(this.#root, ...names)
   }
 
-  /** Writes the configuration of the first machine, 127.0.0.1, to `old`. */
-  async configure(recipient: string, interval = '1h'): Promise<void> {
+  /** Writes the configuration of the first machine, 127.0.0.1, to `old`. Without a recipient, it has no backups. */
+  async configure(recipient?: string, interval = '1h'): Promise<void> {
     const [http = 0, server, serf_lan, serf_wan] = await findFreePorts(4)
     this.#httpPort = http
     mkdirSync(this.at('old'))
@@ -56,7 +56,7 @@ export class RebuildBed {
       connect: { enabled: true, enable_mesh_gateway_wan_federation: true },
       acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: this.token } },
       tls: { internal_rpc },
-      backup: { recipients: [recipient], interval, directory: this.at('backups') },
+      ...(recipient && { backup: { recipients: [recipient], interval, directory: this.at('backups') } }),
     }
     file('ca-key.pem', ca.keyPem)
     file('mesh-gateway.token', 'gateway token')

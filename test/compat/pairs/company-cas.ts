@@ -1,5 +1,5 @@
 /**
- * A primary's server CA and mesh CA as intermediates of a company's root, as in docs/operations/own-pki.md.
+ * A primary's server CA and mesh CA as intermediates of a company's root, as in docs/reference/own-pki.md.
  */
 import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
