@@ -3,7 +3,16 @@
  */
 import assert from 'node:assert/strict'
 import { randomBytes, X509Certificate } from 'node:crypto'
-import { copyFileSync, createReadStream, existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import {
+  copyFileSync,
+  createReadStream,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { after, test } from 'node:test'
 import { readBackup } from '#snapshot'
 import { eventually } from '../support/eventually.ts'
@@ -25,7 +34,10 @@ after(() => bed.stop())
 
 /** Returns a command's arguments, with this test's paths and address. */
 const wordsOf = (command: string) =>
-  command.split(' ').slice(1).map((word) => HERE[word] ?? (word.includes('.') ? bed.at(word) : word))
+  command
+    .split(' ')
+    .slice(1)
+    .map((word) => HERE[word] ?? (word.includes('.') ? bed.at(word) : word))
 
 test('a change of the gossip key triggers a backup', async () => {
   const keygen = page.example('keygen')
