@@ -1,5 +1,5 @@
 /**
- * The token commands of docs/guides/access-control.md and the reference on rotation and leaks, with a primary, a member that
+ * The token commands of the reference on ACLs, rotation and leaks, with a primary, a member that
  * joined with the federation secret (dc2) and an invited one (dc3).
  */
 import assert from 'node:assert/strict'
@@ -26,7 +26,7 @@ const READS = 'service_prefix "" { policy = "read" intentions = "read" } node_pr
 const GATEWAY = `${READS} mesh = "write" agent_prefix "" { policy = "read" } service "mesh-gateway" { policy = "write" }`
 const ACL = { enabled: true, default_policy: 'deny' }
 const bed = new TestBed()
-const tokensPage = new Page('docs/guides/access-control.md')
+const tokensPage = new Page('docs/reference/acls.md')
 const rotationPage = new Page('docs/reference/rotation.md')
 const leaksPage = new Page('docs/reference/leaked-credentials.md')
 let dc1: Datacenter
@@ -109,10 +109,10 @@ before(async () => {
 after(() => bed.stop())
 
 test('an invited member is administered without showing it a global token', async () => {
-  const [created = ''] = await run(tokensPage.commands('local-token'), dc1, MANAGEMENT)
+  const [created = ''] = await run(tokensPage.commands('forwarded-token'), dc1, MANAGEMENT)
   const secret = /^SecretID: +(\S+)/m.exec(created)?.[1] ?? assert.fail(created)
   assert.deepEqual([await isValid(dc3, secret), await isValid(dc1, secret)], [true, false])
-  await run(tokensPage.commands('local-policy'), dc3, LOCAL)
+  await run(tokensPage.commands('member-policy'), dc3, LOCAL)
   const { text } = await request(dc3, LOCAL, 'GET', '/v1/acl/tokens')
   assert.match(text, /Initial Management Token/)
   assert.ok(!text.includes(MANAGEMENT) && !text.includes(shared.SecretID))
