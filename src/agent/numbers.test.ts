@@ -10,11 +10,11 @@ import { MAX_CONCURRENT_PROBES } from './services/check-runner.ts'
 import { MAX_RESTORED_CHECK_STATE_AGE_MS } from './services/registry.ts'
 
 test('the docs state the actual timeouts and limits of servers and health checks', () => {
-  assertSays('docs/operations/high-availability.md', [
+  assertSays('docs/reference/high-availability.md', [
     ['The leader holds a lease', `${electionTiming(DEFAULT_RAFT_MULTIPLIER).leaderLeaseMs / 1000} seconds`],
     ['An etcd member whose server', `${MISSING_SERVER_TIMEOUT_MS / MINUTE_MS} minute`],
   ])
-  assertSays('docs/guides/service-discovery.md#health-checks', [
+  assertSays('docs/reference/health-checks.md', [
     ['If the agent was down', `${MAX_RESTORED_CHECK_STATE_AGE_MS / MINUTE_MS} minutes`],
   ])
   assertSays('docs/reference/limits.md', [['| Concurrent health checks', String(MAX_CONCURRENT_PROBES)]])

@@ -28,7 +28,7 @@ const REPLICATION_RULES = `
   node_prefix "" { policy = "write" }
   service_prefix "" { policy = "read" intentions = "read" }`
 
-/** The minimum permissions for a gateway, as listed in docs/guides/access-control.md. */
+/** The minimum permissions for a gateway, as listed in docs/reference/enable-acls.md. */
 const GATEWAY_RULES = `
   service "mesh-gateway" { policy = "write" }
   node_prefix "" { policy = "read" }

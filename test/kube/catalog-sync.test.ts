@@ -3,18 +3,19 @@
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { parse } from 'yaml'
 import { startCatalogSync, syncedSlice } from '../../src/kubernetes/testing/catalog-sync-fixture.ts'
 import { eventually } from '../support/eventually.ts'
+import { Page } from '../support/pages.ts'
 import { Programs } from '../support/programs.ts'
 import { testServers } from '../support/servers.ts'
 import { BareApiServers } from './bare-api-servers.ts'
 import { type Rendered, render, withoutEffect } from './rendering.ts'
 
-const GUIDE = readFileSync(new URL('../../docs/guides/catalog-sync.md', import.meta.url), 'utf8')
-const [VALUES, SERVICE] = [...GUIDE.matchAll(/```yaml\n(.*?)```/gs)].map(([, text = '']) => parse(text))
+const page = new Page('docs/guides/catalog-sync.md')
+const VALUES = { ...parse(page.text('sync.yaml')), global: { optIn: { catalogSync: true } } }
+const SERVICE = parse(page.text('web.yaml'))
 const PATIENCE = { timeoutMs: 90_000, pollMs: 500 }
 
 const withSync = (values: object, defaults = '0.4') => ({

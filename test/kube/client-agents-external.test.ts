@@ -12,14 +12,14 @@ import { Installation, merged } from './installation.ts'
 test('agents join external servers through host ports, and from the host network', { timeout: 900_000 }, async (t) => {
   const page = new Page('docs/guides/external-servers.md')
   const clusters = new Clusters()
-  const servers = new ExternalServers(clusters, page.next('hcl', 'accept_kubernetes_clusters'))
+  const servers = new ExternalServers(clusters, page.text('kubernetes.hcl'))
   t.after(() => servers.end().finally(() => clusters.end()))
   const east = new Installation(clusters, 'dc1')
   await servers.start()
-  clusters.sh(servers.on(page.next('sh', 'umask')))
-  clusters.sh(`set -e; kubectl config use-context dc1\n${page.next('sh', 'kubectl create namespace')}`)
+  clusters.sh(servers.on(page.text('token')))
+  clusters.sh(`set -e; kubectl config use-context dc1\n${page.text('secret')}`)
   clusters.sh(east.kubectl('create secret generic gossip --from-file key=gossip.key'))
-  const values = merged(parse(page.next('yaml', 'global:')), {
+  const values = merged(parse(page.text('east.yaml')), {
     global: { gossipEncryption: { secretName: 'gossip', secretKey: 'key' }, networkPolicy: { enabled: true } },
     externalServers: { hosts: servers.addresses, k8sAuthMethodHost: east.apiUrl },
     controller: { replicas: 1 },

@@ -4,22 +4,20 @@
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
-import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
 import { parse } from 'yaml'
 import { NEWEST_DEFAULTS } from '#base'
 import { TOKEN_RULES } from '../ecosystem/token-rules.ts'
 import { seconds } from '../support/eventually.ts'
+import { Page } from '../support/pages.ts'
 import { Clusters } from './clusters.ts'
 import { testImage } from './images.ts'
 import { Installation, merged } from './installation.ts'
 
-const GUIDE = readFileSync(new URL('../../docs/guides/client-agents.md', import.meta.url), 'utf8')
-const SECTION = GUIDE.slice(GUIDE.indexOf('## On Kubernetes nodes'))
-const blockOf = (language: string) => new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, 's').exec(SECTION)?.[1] ?? ''
+const page = new Page('docs/reference/node-agents.md')
 const IMAGE = testImage('hanse-test-vault', join(import.meta.dirname, 'vault'), dirname(process.env.HANSE_VAULT ?? ''))
-const VALUES = merged(parse(blockOf('yaml')), {
+const VALUES = merged(parse(page.text('values.yaml')), {
   global: { name: 'consul', defaults: NEWEST_DEFAULTS, networkPolicy: { enabled: true } },
   server: { replicas: 1 },
   controller: { replicas: 1 },
@@ -129,7 +127,7 @@ test('Vault stores its data and registers itself through the agent at its host I
   const volumes = [{ name: 'ca', configMap: { name: 'mesh-ca' } }]
   const spec = { restartPolicy: 'Never', containers: [container], volumes }
   clusters.write('vault.json', { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'vault', namespace: 'vault' }, spec })
-  clusters.sh(`set -e; kubectl --context dc1 create namespace vault\n${blockOf('sh')}`)
+  clusters.sh(`set -e; kubectl --context dc1 create namespace vault\n${page.text('mesh-ca')}`)
   await clusters.until('the pod is created', 'kubectl --context dc1 apply --filename vault.json')
   const init = inVault('operator init -key-shares=1 -key-threshold=1 -format=json')
   const { unseal_keys_b64: keys, root_token } = JSON.parse(await clusters.until('Vault is initialized', init))

@@ -22,16 +22,15 @@ const CLUSTER_IP = '10.110.0.77'
 
 const page = new Page('docs/guides/external-servers.md')
 const guide = {
-  serverConfig: page.next('hcl', 'accept_kubernetes_clusters'),
-  createToken: page.next('sh', 'umask'),
-  createSecret: page.next('sh', 'kubectl create namespace'),
-  values: page.next('yaml', 'global:'),
-  install: page.commands('hanse k8s preflight'),
-  uninstall: page.next('sh', 'hanse k8s uninstall'),
-  list: page.next('sh', 'hanse operator kubernetes list'),
-  expose: page.next('sh', 'hanse k8s upgrade'),
+  serverConfig: page.text('kubernetes.hcl'),
+  createToken: page.text('token'),
+  createSecret: page.text('secret'),
+  values: page.text('east.yaml'),
+  install: page.commands('install'),
+  uninstall: page.command('uninstall'),
+  list: page.example('list'),
+  expose: new Page('docs/reference/external-servers.md').text('expose'),
 }
-assert.deepEqual(page.rest, [])
 
 let clusters: Clusters
 let servers: ExternalServers
@@ -95,7 +94,7 @@ function dataOf(name: Name): Record<string, readonly unknown[]> {
 function assertRemoved(name: Name): void {
   assert.deepEqual(Object.values(dataOf(name)).flat(), [])
   assert.deepEqual(read(`internal/gateway-api?cluster=${name}`), read('internal/gateway-api?cluster=unknown'))
-  assert.doesNotMatch(clusters.sh(servers.on(guide.list)), new RegExp(`^${name} `, 'm'))
+  assert.doesNotMatch(clusters.sh(servers.on(guide.list.command)), new RegExp(`^${name} `, 'm'))
 }
 
 before(async () => {
@@ -119,6 +118,7 @@ test('a cluster joins three servers on machines, and passes preflight, verify an
   clusters.write('east.yaml', valuesOf('east'))
   for (const command of guide.install) run('east', command)
   assert.equal(run('east', 'kubectl get statefulsets --all-namespaces --output name'), '')
+  guide.list.assertPrinted(clusters.sh(servers.on(guide.list.command)))
 })
 
 test(
@@ -153,7 +153,7 @@ ingressGateways: { enabled: true, gateways: [{ name: ingress, replicas: 1, servi
   clusters.write('west.yaml', valuesOf('west') + gateways)
   // A later test verifies both clusters at once.
   for (const command of guide.install) if (!command.includes('verify')) run('west', command)
-  assert.match(clusters.sh(servers.on(guide.list)), /^east .*\nwest /m)
+  assert.match(clusters.sh(servers.on(guide.list.command)), /^east .*\nwest /m)
 })
 
 test('equal ClusterIPs reach their own Services, and pods call the other cluster', SLOW, async () => {
@@ -172,9 +172,8 @@ test('equal ClusterIPs reach their own Services, and pods call the other cluster
 
 test('a pod and a machine call each other', SLOW, async () => {
   const machines = new Page('docs/guides/join-machines-to-kubernetes.md')
-  machines.skipTo('defaults')
   machine = new Machine(clusters, Object.values(CONTEXTS))
-  clusters.write('agent.hcl', machines.next('hcl', 'defaults'))
+  clusters.write('agent.json', machines.text('agent.json'))
   clusters.sh(
     servers.on(`umask 077; cp consul-agent-ca.pem ca.pem; echo ${servers.addresses[0]} > servers.txt
     token() { hanse acl token create $1 | awk '/^SecretID/ { print $2 }'; }
@@ -182,11 +181,11 @@ test('a pod and a machine call each other', SLOW, async () => {
     token -service-identity=billing > billing.token`),
   )
   // These servers' anonymous token may read nothing, so DNS needs a token.
-  const agent = `${machines.next('sh', 'hanse agent').trim()} -value-file acl.tokens.default=billing.token`
+  const agent = `${machines.command('agent')} -value-file acl.tokens.default=billing.token`
   await machine.start('agent', agent).says(/serving/, { timeoutMs: 120_000 })
-  clusters.write('billing.hcl', machines.next('hcl', 'service'))
+  clusters.write('billing.hcl', machines.text('billing.hcl').replace('hello_server', 'api'))
   machine.start('billing', `node -e "http.createServer((_, r) => r.end('billing on vm1')).listen(9090, '127.0.0.1')"`)
-  const [register = '', envoy = ''] = machines.commands('CONSUL_HTTP_TOKEN_FILE')
+  const [register = '', envoy = ''] = machines.commands('sidecar')
   await clusters.until('the service is registered', machine.on(register))
   machine.start('envoy', `${envoy} > envoy.log 2>&1`)
   await allow('east', 'billing', 'client')
@@ -233,17 +232,14 @@ test('an API gateway and an ingress gateway serve calls', SLOW, async () => {
 
 test('a machine resolves a Service that both clusters sync, and a pod calls an ExternalName', SLOW, async () => {
   const sync = new Page('docs/guides/catalog-sync.md')
-  clusters.write('sync.yaml', sync.next('yaml', 'global:'))
-  clusters.write('web.yaml', sync.next('yaml', 'apiVersion'))
-  const dig = onMachine(sync.next('sh', 'dig'))
-  // catalog-sync.test.ts renders these values.
-  sync.next('yaml', 'syncCatalog:')
-  assert.deepEqual(sync.rest, [])
+  clusters.write('sync.yaml', sync.text('sync.yaml'))
+  clusters.write('web.yaml', sync.text('web.yaml'))
+  const dig = onMachine(sync.command('dig'))
   for (const name of ['east', 'west'] as const) {
     run(
       name,
-      `kubectl create namespace shop; kubectl apply --filename web.yaml
-      kubectl run web --namespace shop --labels app=web --image busybox:1.36 -- sh -c 'trap exit TERM; httpd -f -p 8080 & wait'
+      `${sync.text('start').replaceAll(' --context dc1', '')}
+      kubectl apply --filename web.yaml
       helm upgrade consul "$(hanse k8s chart)" --namespace consul --values east.yaml --values sync.yaml --wait
       kubectl wait pod/web --namespace shop --for condition=Ready --timeout 2m`,
     )

@@ -7,29 +7,31 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { NEWEST_DEFAULTS } from '#base'
 import { Page } from '../support/pages.ts'
-import { configure, deploy } from './applications.ts'
+import { configure } from './applications.ts'
 import { Clusters } from './clusters.ts'
+import { CALL } from './hello.ts'
 import { Installation } from './installation.ts'
 import { Machine } from './machine.ts'
 
 const page = new Page('docs/guides/join-machines-to-kubernetes.md')
+const call = page.example('call-pod').command
 const SLOW = { timeout: 900_000 }
-const RESOLVE = `node -e "const r = new dns.promises.Resolver(); r.setServers(['127.0.0.1:8600']); r.resolve4('api.service.consul').then((a) => console.log(a.join()))"`
+const RESOLVE = `node -e "const r = new dns.promises.Resolver(); r.setServers(['127.0.0.1:8600']); r.resolve4('hello_server.service.consul').then((a) => console.log(a.join()))"`
 
 let clusters: Clusters
 let dc1: Installation
 let machine: Machine
 let replicas: number
-let call: string
 
-const podAddress = () => clusters.sh("kubectl get pods --selector app=api --output jsonpath='{..status.podIP}'")
+const podAddress = () =>
+  clusters.sh("kubectl get pods --namespace hello --selector app=server --output jsonpath='{..status.podIP}'")
 const udpHostPorts = () =>
   clusters.sh(dc1.kubectl(`get pod consul-server-0 --output jsonpath='{..ports[?(@.protocol=="UDP")].hostPort}'`))
 const untilMachineCalls = (isAnswered = true) =>
   clusters.until(
     'the machine calls the pod',
     machine.on(`timeout 5 ${call} || true`),
-    (text) => (text === 'api in dc1') === isAnswered,
+    (text) => text.startsWith('hello from server-') === isAnswered,
   )
 const untilAgentSeesServers = (port: number) =>
   clusters.until(
@@ -50,7 +52,8 @@ before(async () => {
   })
   await clusters.until('the datacenter is healthy', 'hanse k8s status')
   clusters.sh('hanse k8s dns')
-  deploy(clusters, 'dc1', 'api')
+  for (const name of ['hello-server', 'hello-client']) clusters.sh(`hanse example ${name} | kubectl apply --filename -`)
+  await clusters.until('the client calls the server', CALL)
   machine = new Machine(clusters, ['dc1'])
 }, SLOW)
 after(async () => {
@@ -59,12 +62,12 @@ after(async () => {
 })
 
 test('an agent on a machine joins with ACLs, TLS and auto_encrypt', SLOW, async () => {
-  clusters.write('machines.yaml', page.next('yaml', 'global:'))
-  clusters.sh(`set -e\n${page.next('sh', 'kubectl delete statefulset')}`)
+  clusters.write('machines.yaml', page.text('machines.yaml'))
+  clusters.sh(`set -e\n${page.text('expose')}`)
   assert.equal(udpHostPorts(), '8301 8302')
-  clusters.sh(`set -e\n${page.next('sh', 'umask 077')}`)
-  clusters.write('agent.hcl', page.next('hcl', 'defaults'))
-  await machine.start('agent', page.next('sh', 'hanse agent')).says(/serving/, { timeoutMs: 120_000 })
+  clusters.sh(`set -e\n${page.text('collect')}`)
+  clusters.write('agent.json', page.text('agent.json'))
+  await machine.start('agent', page.command('agent')).says(/serving/, { timeoutMs: 120_000 })
   await untilAgentSeesServers(8301)
   await clusters.until(
     "the agent resolves the pod's service",
@@ -74,22 +77,15 @@ test('an agent on a machine joins with ACLs, TLS and auto_encrypt', SLOW, async 
 })
 
 test('the machine and the pod call each other through their sidecars', SLOW, async () => {
-  clusters.write('billing.hcl', page.next('hcl', 'service'))
+  clusters.write('billing.hcl', page.text('billing.hcl'))
   machine.start('billing', `node -e "http.createServer((_, r) => r.end('billing on vm1')).listen(9090, '127.0.0.1')"`)
-  const [register = '', envoy = ''] = page.commands('CONSUL_HTTP_TOKEN_FILE')
+  const [register = '', envoy = ''] = page.commands('sidecar')
   clusters.sh(machine.on(register))
   machine.start('envoy', envoy)
-  clusters.write('intentions.yaml', page.next('yaml', 'apiVersion'))
-  clusters.sh(page.next('sh', 'kubectl apply'))
-  call = page.next('sh', 'curl').trim()
-  await untilMachineCalls()
-  const get = "fetch('http://billing.virtual.consul', { signal: AbortSignal.timeout(5000) })"
-  await clusters.until(
-    'the pod calls the machine',
-    `kubectl exec deployment/api --container main -- node -e "${get}.then((r) => r.text(), String).then(console.log)"`,
-    (text) => text === 'billing on vm1\n',
-  )
-  assert.deepEqual(page.rest, [])
+  clusters.write('intentions.yaml', page.text('intentions.yaml'))
+  await page.run('allow', clusters)
+  await page.until('call-pod', clusters, { change: (command) => machine.on(`timeout 5 ${command}`) })
+  await page.until('call-machine', clusters)
 })
 
 test(
@@ -104,12 +100,22 @@ test(
     ${dc1.kubectl('rollout status statefulset/consul-server')}`)
     assert.equal(udpHostPorts(), '9301 8302')
     await untilAgentSeesServers(9301)
-    clusters.sh('kubectl delete pods --selector app=api && kubectl rollout status deployment/api')
+    clusters.sh(
+      'kubectl delete pods -n hello --selector app=server && kubectl rollout status -n hello deployment/server',
+    )
     assert.notEqual(podAddress(), address)
     await untilMachineCalls()
-    const sources = [{ name: 'billing', action: 'deny' }]
-    await configure(clusters, 'ServiceIntentions', 'api', { destination: { name: 'api' }, sources })
+    const sources = [{ name: 'billing', namespace: 'default', action: 'deny' }]
+    await configure(
+      clusters,
+      'ServiceIntentions',
+      'server',
+      { destination: { name: 'server' }, sources },
+      { namespace: 'hello' },
+    )
     await untilMachineCalls(false)
+    await page.run('undo', clusters)
+    await clusters.until('the client calls the server', CALL)
     await clusters.until('the datacenter is healthy', 'hanse k8s status')
   },
 )

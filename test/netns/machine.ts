@@ -1,5 +1,5 @@
 /**
- * A simulated host for running the manual's commands verbatim: a root shell with its own addresses, and with
+ * A simulated host for running the manual's commands verbatim: a root shell with its own addresses and host name, and with
  * copy-on-write overlays on `/etc`, `/var` and `/usr/local`.
  *
  * All its processes exit with the shell, which exits with the test. Written files are then discarded.
@@ -62,7 +62,7 @@ export class Machine {
     )
     ip(machine, 'link set lo up', ...addresses.map((address) => `addr add ${address} dev eth0`), 'link set eth0 up')
     // The shell is PID 1 of its own namespace, so all other processes exit with it.
-    const own = ['unshare', '--pid', '--fork', '--kill-child', '--mount-proc', 'bash']
+    const own = ['unshare', '--pid', '--uts', '--fork', '--kill-child', '--mount-proc', 'bash']
     const shell = programs.start(machine, ['ip', 'netns', 'exec', name(machine), ...own])
     const made = new Machine(machine, shell)
     shell.write(SETUP)

@@ -9,6 +9,7 @@ import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { eventually } from '../support/eventually.ts'
+import type { CommandResult } from '../support/pages.ts'
 import { HANSE, type Programs } from '../support/programs.ts'
 
 const PACKAGE = '/usr/local/lib/node_modules/hanse'
@@ -93,16 +94,21 @@ export class SystemdMachine {
    * @throws if the command fails
    */
   run(command: string): string {
-    const shell = ['sh', '-c', `mkdir -p /var/work; cd /var/work; ${command}`]
-    const args = ['-t', this.#pid, '-m', '-p', '-n', '-u', '-i', '-C', ...shell]
-    const env = { PATH, HOME: '/root' }
-    const { status, stdout, stderr } = spawnSync('nsenter', args, {
-      env,
-      encoding: 'utf8',
-      timeout: COMMAND_TIMEOUT_MS,
-    })
+    const { status, stdout, stderr } = this.#spawn(command)
     assert.equal(status, 0, `${command}\n${stdout}${stderr}`)
     return stdout
+  }
+
+  /** Runs a command that may fail. */
+  try(command: string): CommandResult {
+    const { status, stdout, stderr } = this.#spawn(command)
+    return { status, output: stdout + stderr }
+  }
+
+  #spawn(command: string) {
+    const shell = ['sh', '-c', `mkdir -p /var/work; cd /var/work; ${command}`]
+    const args = ['-t', this.#pid, '-m', '-p', '-n', '-u', '-i', '-C', ...shell]
+    return spawnSync('nsenter', args, { env: { PATH, HOME: '/root' }, encoding: 'utf8', timeout: COMMAND_TIMEOUT_MS })
   }
 
   /** Returns the path at which the real host sees one of the machine's files. */

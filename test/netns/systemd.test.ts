@@ -1,12 +1,10 @@
 /**
- * The systemd units, installed as described in `docs/get-started/machines.md` and run by a real systemd.
+ * The systemd units, installed as described in the manual and run by a real systemd.
  */
 
 import assert from 'node:assert/strict'
-import { randomUUID } from 'node:crypto'
 import { copyFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
 import { ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { Page } from '../support/pages.ts'
@@ -17,16 +15,18 @@ const GATEWAY = 'hanse-mesh-gateway'
 /** A capability set with only CAP_NET_BIND_SERVICE, as the kernel prints it. */
 const ONLY_LOW_PORTS = '0000000000000400'
 
-const page = new Page('docs/get-started/machines.md')
+const setup = new Page('docs/guides/machines.md')
+const page = new Page('docs/guides/systemd.md')
 const programs = new Programs()
 let machine: SystemdMachine
 
 before(async () => {
-  machine = await SystemdMachine.boot(['10.1.0.5/24', '198.51.100.1/24'], programs)
+  machine = await SystemdMachine.boot(['10.1.0.5/24', '10.1.0.11/24', '198.51.100.1/24'], programs)
 })
 after(() => SystemdMachine.end(programs))
 
-const follow = (beginning: string) => machine.run(`set -e\n${page.next('sh', beginning)}`)
+/** Each command has a new shell, so each needs the variable. */
+const asManager = (command: string) => `export CONSUL_HTTP_TOKEN_FILE=/etc/hanse/management.token\n${command}`
 const write = (path: string, text: string) => machine.run(`cat > ${path} <<'END OF FILE'\n${text}\nEND OF FILE`)
 const mainPid = (unit: string) => machine.run(`systemctl show -P MainPID ${unit}`).trim()
 
@@ -37,14 +37,12 @@ const untilRegistered = () =>
   })
 
 test("under systemd, a gateway runs unprivileged and sees none of the server's files except the CA certificate", async () => {
-  follow('hanse init')
-  page.next('sh', 'hanse agent')
-  const createToken = page.next('sh', 'export CONSUL_HTTP_TOKEN_FILE')
-  page.next('sh', 'hanse connect proxy')
-  follow('cp /usr/local/lib')
-  machine.run(createToken)
-  follow("echo 'GATEWAY_FLAGS")
-  await untilRegistered()
+  await setup.run('init', machine)
+  await page.run('server', machine)
+  await eventually('the server is ready', () => machine.run(asManager('hanse acl token read -self')))
+  await setup.run('gateway-token', machine, { change: asManager })
+  await page.run('gateway', machine)
+  await page.until('check', machine)
 
   const pid = mainPid(GATEWAY)
   const status = machine.run(`cat /proc/${pid}/status`)
@@ -73,9 +71,7 @@ test('with the drop-in, the gateway runs Envoy and a tunnel agent, and both retu
   write('/etc/hanse/grpc.hcl', 'ports { grpc = 8502 }')
   machine.run(`systemctl stop ${GATEWAY} && systemctl restart hanse`)
   machine.run(`sed -i 's/"$/ -accept-tunnels -tunnel-ready-bind 127.0.0.1:20751"/' /etc/hanse/mesh-gateway.env`)
-  const guide = new Page('docs/guides/outbound-only.md')
-  guide.skipTo('install -D')
-  machine.run(`set -e\n${guide.next('sh', 'install -D')}`)
+  await new Page('docs/reference/tunnels.md').run('drop-in', machine)
   const envoyOtherThan = async (ended: string) => {
     let pid = ended
     await eventually('Envoy and the agent are ready', () => {
@@ -97,7 +93,7 @@ test('with the drop-in, the gateway runs Envoy and a tunnel agent, and both retu
 
 test('the server can run as its own user', async () => {
   machine.run(`systemctl stop ${GATEWAY}`)
-  follow('useradd')
+  await new Page('docs/reference/machines.md').run('own-user', machine)
   machine.run(`systemctl start ${GATEWAY}`)
   await untilRegistered()
   assert.equal(machine.run(`stat -c %U /proc/${mainPid('hanse')} /var/lib/hanse`), 'hanse\nhanse\n')
@@ -105,7 +101,7 @@ test('the server can run as its own user', async () => {
   await eventually('the server has reloaded its configuration', () =>
     assert.match(machine.run('journalctl -u hanse'), /configuration reloaded/),
   )
-  machine.run(`systemctl stop ${GATEWAY} hanse`)
+  await page.run('undo', machine)
   for (const unit of [GATEWAY, 'hanse']) assert.equal(machine.run(`systemctl show -P Result ${unit}`), 'success\n')
 })
 
@@ -130,42 +126,30 @@ test("a generated unit of Consul's, with Type=notify and only syslog, works unch
 
 test('a client agent keeps its node across a restart, and leaves when the machine shuts down', async () => {
   const guide = new Page('docs/guides/client-agents.md')
-  const [key, token] = [machine.run('hanse keygen').trim(), randomUUID()]
-  machine.run(`systemctl stop hanse ${GATEWAY}; rm -rf /etc/hanse /var/lib/hanse; mkdir -p /etc/hanse /srv/s1`)
-  machine.run(
-    'cd /srv/s1 && hanse tls ca create && hanse tls cert create -server && cp consul-agent-ca.pem /etc/hanse/ca.pem',
-  )
-  const files = {
-    ca_file: 'consul-agent-ca.pem',
-    cert_file: 'dc1-server-consul-0.pem',
-    key_file: 'dc1-server-consul-0-key.pem',
-  }
-  const address = '198.51.100.1'
-  const server = {
-    ...{ defaults: NEWEST_DEFAULTS, server: true, bootstrap: true, node_name: 's1', data_dir: 'data', encrypt: key },
-    ...{ bind_addr: address, client_addr: address, tls: { defaults: files }, auto_encrypt: { allow_tls: true } },
-    acl: { tokens: { initial_management: token } },
-  }
-  write('/srv/s1/server.json', JSON.stringify(server))
+  // The server shares the machine, so it has other directories, and its API has another address.
+  const api = 'CONSUL_HTTP_ADDR=10.1.0.5:8500 CONSUL_HTTP_TOKEN_FILE=/srv/s1/management.token'
+  const onServer = { change: (command: string) => `export ${api}\n${command}` }
+  machine.run('rm -rf /etc/hanse /var/lib/hanse; mkdir /etc/hanse')
+  machine.run('hanse init -config-dir /srv/s1 -data-dir /srv/s1-data -bind 10.1.0.5')
+  write('/srv/s1/auto-encrypt.hcl', guide.text('auto-encrypt.hcl'))
   // Without default dependencies, the server outlives the shutdown.
-  const properties = '-p DefaultDependencies=no -p WorkingDirectory=/srv/s1'
-  machine.run(`systemd-run ${properties} /usr/local/bin/hanse agent -config-file server.json`)
-  const env = `export CONSUL_HTTP_TOKEN=${token}`
-  const config = guide
-    .next('hcl', 'defaults')
-    .replace('servers.example.com', address)
-    .replace('{{ GetPrivateIP }}', '10.1.0.5')
-  write('/etc/hanse/client.hcl', config.replace('GOSSIP-KEY', key).replace('AGENT-TOKEN', token))
-  const [copy, enable, members] = guide.next('sh', 'cp /usr/local/lib').split('\n')
-  machine.run(`${copy} && systemctl daemon-reload && ${enable}`)
-  const node = () => machine.run(`${env}; hanse catalog nodes -http-addr ${address}:8500`)
-  await eventually('the agent sees the server', () => assert.match(machine.run(`${env}; ${members}`), /^s1 .* alive/m))
+  machine.run('systemd-run -p DefaultDependencies=no hanse agent -config-dir /srv/s1 -node s1 -client 10.1.0.5')
+  const node = () => machine.run(onServer.change('hanse catalog nodes'))
+  await eventually('the server is ready', () => assert.match(node(), /^s1 /m))
+  await guide.run('token', machine, onServer)
+  machine.run('cp agent-token.hcl /srv/s1/gossip-key.hcl /srv/s1/consul-agent-ca.pem /etc/hanse')
+  write('/etc/hanse/client.json', guide.text('client.json').replace('{{ GetPrivateIP }}', '10.1.0.11'))
+  await guide.run('start', machine)
+  await guide.until('members', machine, onServer)
   await eventually('the node is registered', () => assert.match(node(), /^web-1 /m))
 
-  machine.run('systemctl stop hanse-client')
+  await guide.run('stop', machine)
   assert.match(node(), /^web-1 /m)
+  await guide.run('remove', machine, onServer)
+  await eventually('the node is removed', () => assert.doesNotMatch(node(), /^web-1 /m))
   machine.run('systemctl start hanse-client')
-  await eventually('the agent serves', () => machine.run(`${env}; hanse catalog nodes`))
+  await eventually('the agent serves', () => machine.run('hanse catalog nodes'))
+  await eventually('the node is back', () => assert.match(node(), /^web-1 /m))
 
   // This target stops the services as a shutdown does, but leaves systemd running.
   write(
