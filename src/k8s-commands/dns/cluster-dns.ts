@@ -420,7 +420,7 @@ export async function configureClusterDns(
 export async function dnsOutageNotes(forwarded: ForwardedDomain, tools: Tools): Promise<readonly string[]> {
   if (!forwarded.fastStaleDns || (await editsFor(forwarded, tools)).some(({ failsFast }) => failsFast)) return []
   return [
-    `While the Hanse servers are down, lookups in "${forwarded.domain}" will be slow or fail. To avoid this, all pods of Deployment "coredns" need an image tag of 1.10.0 or later, and must not use the host network; see docs/guides/dns.md.`,
+    `While the Hanse servers are down, lookups in "${forwarded.domain}" will be slow or fail. To avoid this, all pods of Deployment "coredns" need an image tag of 1.10.0 or later, and must not use the host network; see docs/reference/dns.md#caching-and-server-outages.`,
   ]
 }
 

@@ -36,7 +36,7 @@ export interface ConsulSnapshotFacts {
 }
 
 const VAULT_NOTE =
-  'The snapshot has no signing key. The servers request an intermediate CA when they start, which this command cannot test: see docs/guides/migrate-from-consul-on-kubernetes.md'
+  'The snapshot has no signing key. The servers request an intermediate CA when they start, which this command cannot test: see docs/reference/takeover-on-kubernetes.md#with-vault-as-the-ca'
 
 type SecretReader = (key: SecretKeyRef) => string | undefined
 

@@ -29,7 +29,7 @@ type Cause = Required<Pick<Finding, 'text' | 'hint'>>
 
 const MAX_NAMES = 3
 const PAGE = 'docs/reference/applications.md'
-const DNS_PAGE = 'docs/guides/dns.md'
+const DNS_PAGE = 'docs/reference/dns.md#redirect-queries-in-each-pod'
 const LOOKS_LOCAL: Cause = {
   text: 'callers arrive from 127.0.0.1, so an application that trusts loopback, such as PostgreSQL or Redis, admits them without a password',
   hint: `set the annotation ${ANNOTATION_PREFIX}${LOOPBACK_SOURCE} to "false", and recreate the pods`,
