@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { blocksOf, commandsOf } from '../support/code-blocks.ts'
+import { blocksOf, commandsOf } from '../../scripts/docs/code-blocks.ts'
 import { projectFiles, root } from './checkout.ts'
 import { linkViolations, mentionViolations } from './links.ts'
 
