@@ -46,10 +46,11 @@ export function adaptMarkdown(library, published) {
     const [language, name = ''] = info.split(/ +/)
     const caption = name.includes('.') ? `<figcaption>${escapeHtml(name)}</figcaption>` : ''
     let code = HIGHLIGHTED.includes(language) ? highlightText(text, language) : escapeHtml(text)
-    if (language === 'console' && text.startsWith('$ ')) {
+    if (language === 'console' ? text.startsWith('$ ') : language === 'sh' && !/^#/m.test(text)) {
       code = commandsOf({ language, text })
         .flatMap(({ command, shown }) => [
-          `<span class="command">${escapeHtml(command)}</span>`,
+          // A browser would wrap a long command after the hyphen of a flag.
+          `<span class="command">${escapeHtml(command).replaceAll(/\S*-\S*/g, '<span class="word">$&</span>')}</span>`,
           ...shown.map((line) => `<span class="output">${escapeHtml(line)}</span>`),
         ])
         .join('\n')

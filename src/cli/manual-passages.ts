@@ -28,6 +28,7 @@ const toPlainLines = (markdown: string): readonly string[] =>
   markdown
     .replaceAll(/^ *(?:```.*|<!--.*-->|\|[-| :]+\|)$/gm, '')
     .replaceAll(/!\[[^\]]*\]\([^)]*\)|\]\([^)]*\)|\[(?=[^\]]*\]\()|`|\*\*/g, '')
+    .replaceAll(/(?<!\S)\*(\w[^*]*\w)\*/g, '$1')
     .split(/\n\n+|\n(?=\||- |\d+\. )/)
     .map((line) =>
       line
