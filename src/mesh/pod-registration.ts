@@ -11,6 +11,8 @@ export const POD_NAMESPACE_META_KEY = 'k8s-namespace'
 export const POD_CONTENT_HASH_META_KEY = 'hanse-content'
 /** Service meta key with the pod's UID. */
 export const POD_UID_META_KEY = 'pod-uid'
+/** Service meta key of the gateway pods that the controller has registered, and may deregister. Most lack a UID. */
+export const GATEWAY_POD_META_KEY = 'hanse-kubernetes'
 /**
  * `Proxy.Config` key that enables faster stats tag extraction in a gateway's Envoy, as used by the sidecars of pods
  * with namespace-qualified service names.

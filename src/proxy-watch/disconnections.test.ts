@@ -2,14 +2,15 @@
  * Tests for how long a server remembers a deregistered proxy, and when that counts as exited.
  */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { ManualClock, Metrics, silentLogger } from '#base'
 import { Node, NodeService } from '#codec'
+import { GATEWAY_POD_META_KEY, POD_UID_META_KEY } from '#mesh'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
 import { DEREGISTERED_RETENTION_MS, EXIT_DELAY_MS, ProxyDisconnections } from './disconnections.ts'
 
-test('a deregistered proxy is remembered for a while, and an exit covers no later connection', async (context) => {
+async function setUp(context: TestContext) {
   const [engine, clock] = [await openMemoryStore(), new ManualClock()]
   const state = await State.open({
     engine,
@@ -19,7 +20,23 @@ test('a deregistered proxy is remembered for a while, and an exit covers no late
     datacenter: 'dc1',
   })
   context.after(() => state.close().then(() => engine.close()))
-  const disconnections = new ProxyDisconnections({ clock, state })
+  return { clock, disconnections: new ProxyDisconnections({ clock, state }) }
+}
+
+test('a deregistered gateway of the controller counts as a pod, and one on a machine does not', async (context) => {
+  const { disconnections } = await setUp(context)
+  for (const ID of [POD_UID_META_KEY, GATEWAY_POD_META_KEY, 'machine']) {
+    const service = NodeService.of({ ID, Kind: 'terminating-gateway', Meta: { [ID]: 'x' } })
+    disconnections.admitted({ node: Node.of({ Node: 'n1' }), service, additional: [], warnings: [] })
+  }
+  assert.deepEqual(
+    disconnections.deregistered().map(({ IsPod }) => IsPod),
+    [true, true, false],
+  )
+})
+
+test('a deregistered proxy is remembered for a while, and an exit covers no later connection', async (context) => {
+  const { clock, disconnections } = await setUp(context)
   const service = NodeService.of({ ID: 'api', Kind: 'connect-proxy' })
   disconnections.admitted({ node: Node.of({ Node: 'n1' }), service, additional: [], warnings: [] })
   const after = async (ms: number, connected: readonly { node: string; id: string }[] = []) => {

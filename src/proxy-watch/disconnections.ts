@@ -5,7 +5,7 @@
 import { BoundedMap, type Clock, MINUTE_MS, SECOND_MS } from '#base'
 import type { DeregisteredProxy, ProxyDisconnection } from '#codec'
 import { enforcesIntentions, proxyKey, servedNames } from '#endpoints'
-import { POD_UID_META_KEY } from '#mesh'
+import { GATEWAY_POD_META_KEY, POD_UID_META_KEY } from '#mesh'
 import type { State } from '#state'
 import type { AuthorizedProxy } from './additional-proxies.ts'
 import type { ConfigProgress } from './config-progress.ts'
@@ -44,7 +44,7 @@ export class ProxyDisconnections {
   deregistered(): readonly DeregisteredProxy[] {
     return [...this.#admitted.values()].flatMap(({ proxy: { node, service, additional } }) => {
       if (this.#isRegistered(node.Node, service.ID)) return []
-      const IsPod = service.Meta?.[POD_UID_META_KEY] !== undefined
+      const IsPod = [POD_UID_META_KEY, GATEWAY_POD_META_KEY].some((key) => service.Meta?.[key] !== undefined)
       const Services = [service, ...additional].flatMap(servedNames)
       return { Node: node.Node, ID: service.ID, Kind: service.Kind, Services, IsPod }
     })

@@ -13,6 +13,7 @@ import {
   clusterMeta,
   clusterOfInstance,
   FAST_STATS_TAGS_CONFIG_KEY,
+  GATEWAY_POD_META_KEY,
   gatewayAddressTag,
   INSTANCE_ROUTING_META,
   isAgentNode,
@@ -72,8 +73,6 @@ export interface GatewayInstance {
 const READY_CHECK = 'Kubernetes Readiness Check'
 /** ID prefix of the health check that mirrors a gateway pod's readiness. */
 const READY_CHECK_ID_PREFIX = 'kubernetes-readiness/'
-/** Service meta key that marks instances the controller registered and may deregister. */
-const MANAGED_META_KEY = 'hanse-kubernetes'
 /** The chart sets this label on the mesh gateway pods that support instance routing. Pods of earlier charts lack it. */
 const INSTANCE_ROUTING_LABEL = 'hanse-instance-routing'
 
@@ -197,7 +196,7 @@ export async function reconcileGatewayInstances(
   const nodeOf = ({ node }: GatewayInstance) => virtualNodeName(node, cluster)
   for (const instance of instances) {
     const there = held.find(({ Node, ServiceID }) => Node === nodeOf(instance) && ServiceID === instance.id)
-    if (there?.ServiceMeta?.[MANAGED_META_KEY] === versionOf(instance)) continue
+    if (there?.ServiceMeta?.[GATEWAY_POD_META_KEY] === versionOf(instance)) continue
     await client.expect('PUT', '/v1/catalog/register', { body: registration(service, instance, cluster) })
   }
   for (const { Node, ServiceID } of held) {
@@ -241,7 +240,7 @@ const isManagedBy =
   ({ ID, ServiceKind, ServiceMeta }: ServiceNode): boolean =>
     !isAgentNode({ ID }) &&
     ServiceKind.endsWith('-gateway') &&
-    ServiceMeta?.[MANAGED_META_KEY] !== undefined &&
+    ServiceMeta?.[GATEWAY_POD_META_KEY] !== undefined &&
     clusterOfInstance({ Meta: ServiceMeta }) === cluster
 
 /**
@@ -288,7 +287,7 @@ function registration(
         ...(kind === 'mesh-gateway' && instance.tunnelRole && tunnelMeta(instance.tunnelRole)),
         ...(pod && { 'managed-by': POD_MANAGED_BY_META_VALUE, [POD_UID_META_KEY]: pod.uid }),
         ...(pod && { 'k8s-namespace': pod.namespace, 'pod-name': pod.name }),
-        ...{ 'external-source': 'kubernetes', [MANAGED_META_KEY]: versionOf(instance) },
+        ...{ 'external-source': 'kubernetes', [GATEWAY_POD_META_KEY]: versionOf(instance) },
         ...clusterMeta(cluster),
       },
     },
