@@ -118,10 +118,13 @@ test('calls leave the mesh through a terminating gateway', async (t) => {
     acknowledged()
     await egress.run('call', shell)
     await egress.until('observed', shell)
-    await egress.run('suggest', shell)
+    await egress.until('suggest', shell)
     await egress.run('allow', clusters)
     await egress.run('enforce', clusters)
     await egress.until('call-enforced', shell)
+    // A call that fails while the sidecar changes its mode may not be recorded as blocked.
+    acknowledged()
+    await egress.run('call-enforced', shell)
     await egress.until('blocked', shell)
   })
   // Neither undo may delete the example's own resources.
