@@ -39,7 +39,7 @@ function withAccessHint(error: unknown, { currentAccess: access, tools }: Cluste
   const used =
     access === 'management-token'
       ? `the command used the management token of ${tools.name}`
-      : `the command used your ${access} role in ${tools.name}. A role's token is global only in the primary datacenter: see docs/guides/team-access.md`
+      : `the command used your ${access} role in ${tools.name}. For what each role may do, and in which datacenters, see docs/reference/access-roles.md`
   const hint = error.hint ? `${error.hint}\nhint: ${used}` : used
   return cliError('CLUSTER_PERMISSION_DENIED', { message: error.message, hint }, error)
 }
