@@ -40,7 +40,7 @@ const cleaning = (name: string, keep: string): string => `
   done
   releases=$(helm list --kube-context ${name} --deployed --failed --pending --uninstalling --all-namespaces --no-headers)
   while read -r release namespace _; do
-    [ -z "$release" ] || [ $namespace = "${keep}" ] || hanse k8s uninstall -context ${name} -namespace $namespace -release $release -delete-data
+    [ -z "$release" ] || [ $namespace = "${keep}" ] || hanse k8s uninstall -context ${name} -namespace $namespace -release $release -delete-data -force
   done <<< "$releases"
   # A namespace that the previous test deleted may have disappeared meanwhile.
   [ -z "$made" ] || kubectl --context ${name} delete namespace --ignore-not-found $made`

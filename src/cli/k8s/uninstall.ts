@@ -14,7 +14,10 @@ servers, removes the cluster's data from them. Refuses while other clusters use 
     ...KUBERNETES_CLUSTER_FLAGS,
     'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation in a terminal' },
     'delete-data': { kind: 'bool', help: 'Also permanently delete the Helm release’s volumes and Secrets' },
-    force: { kind: 'bool', help: 'Uninstall even if other clusters use the release’s servers' },
+    force: {
+      kind: 'bool',
+      help: 'Uninstall even if other clusters use the release’s servers, or if the release is Consul’s',
+    },
   },
   async run(context) {
     const { flags, print } = context

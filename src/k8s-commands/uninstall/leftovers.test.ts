@@ -22,14 +22,16 @@ class WithoutRelease extends FakeTools {
   readonly maps: Record<string, Stored>
   readonly lists: Record<string, readonly object[] | Error> = {}
   readonly deleted: string[] = []
+  controllers: readonly object[] = []
+  releases: readonly object[] = []
 
   constructor(maps: Record<string, Stored> = {}) {
     super({ context: 'dc1', namespace: 'consul', signal: new AbortController().signal })
     this.maps = maps
   }
 
-  override async helm(): Promise<string> {
-    return ''
+  override async helm(args: readonly string[]): Promise<string> {
+    return args.includes('json') ? JSON.stringify(this.releases) : ''
   }
 
   override async kubectl(args: readonly string[]): Promise<string> {
@@ -37,7 +39,8 @@ class WithoutRelease extends FakeTools {
     if (verb === 'delete') return String(this.deleted.push(args.slice(1).join(' ')))
     if (verb === 'patch') Object.assign(this.maps[name]?.data ?? {}, JSON.parse(args.at(-1) ?? '').data)
     if (kind === 'configmap') return JSON.stringify(this.maps[name]) ?? ''
-    const items = this.lists[kind]
+    const isForControllers = kind === 'deployments' && args.includes('app=consul,component=controller')
+    const items = isForControllers ? this.controllers : this.lists[kind]
     if (items instanceof Error) throw items
     return items && !args.includes('app=consul,component=controller,release=consul') ? JSON.stringify({ items }) : ''
   }
@@ -47,10 +50,10 @@ class WithoutRelease extends FakeTools {
     this.lists['configmaps'] = [{ metadata: {}, data: { 'controller.json': JSON.stringify(other) } }]
   }
 
-  async uninstall(): Promise<string> {
+  async uninstall(force = false): Promise<string> {
     const lines: string[] = []
     const print = (line: string) => void lines.push(line)
-    await uninstallRelease({ release: 'consul', deleteData: false, print, confirm: async () => true }, this)
+    await uninstallRelease({ release: 'consul', deleteData: false, force, print, confirm: async () => true }, this)
     return lines.join('\n')
   }
 }
@@ -87,6 +90,7 @@ test('forwarding stays if its Service exists, or if another release serves the d
 test("the Lease and the ServiceImports are deleted, except another release's, and the rest is listed", async () => {
   const cluster = new WithoutRelease()
   cluster.addRelease({})
+  cluster.controllers = [{ metadata: { name: 'other-controller', namespace: 'mesh', labels: { release: 'other' } } }]
   const made = { labels: MANAGED_BY_LABELS, managedFields: [{ manager: releaseFieldManager('consul') }] }
   const gateway = (name: string, servers: string) => ({
     metadata: { name, namespace: 'shop', ownerReferences: [{ kind: 'Gateway', name }] },
@@ -113,4 +117,19 @@ test('what cannot be read is not reported as gone', async () => {
   const output = await cluster.uninstall()
   assert.match(output, /possibly DNS forwarding: services is forbidden/)
   assert.doesNotMatch(output, /No resources remain|no longer forwards/)
+})
+
+test('ServiceImports stay while a controller runs whose settings are missing', async () => {
+  const cluster = new WithoutRelease()
+  cluster.lists['customresourcedefinition'] = []
+  cluster.controllers = [{ metadata: { name: 'other-controller', namespace: 'mesh', labels: { release: 'other' } } }]
+  assert.match(await cluster.uninstall(), /^Not removed:\n.*ServiceImports.* mesh\/other-controller/m)
+  assert.deepEqual(cluster.deleted, [])
+})
+
+test("Consul's release of the same name is uninstalled only with -force", async () => {
+  const cluster = new WithoutRelease()
+  cluster.releases = [{ chart: 'consul-1.9.0', app_version: '1.22.0', status: 'deployed' }]
+  assert.match(await cluster.uninstall(), /^The release .* is Consul's, not Hanse's\.\n.*-force.*$/)
+  assert.match(await cluster.uninstall(true), /No resources remain/)
 })

@@ -6,6 +6,7 @@ import { errorMessageOf } from '#base'
 import type { ControllerSettings, KubeObject, Service } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { ALL_NAMESPACES_ARGS, listObjects } from '../cluster/mesh-pods.ts'
+import { isSameRelease } from '../cluster/releases.ts'
 import { additionalDnsDomains, listForwardedDomains, removeDomainForwarding } from '../dns/cluster-dns.ts'
 import { RUN_LABEL } from '../verify/test-run.ts'
 import { removeOrphanedImports } from './uninstall-imports.ts'
@@ -47,7 +48,9 @@ export async function removeLeftovers(
   await attempt('DNS forwarding', async () => remaining.push(...(await removeStaleForwarding(others, tools, print))))
   if (!hasSettings)
     await attempt('ServiceImports', async () => {
-      for (const line of await removeOrphanedImports(others, tools)) print(line)
+      const unknown = await findUnknownController(removed, tools)
+      if (unknown) remaining.push(`any ServiceImports: they may belong to ${unknown}, whose settings are missing`)
+      else for (const line of await removeOrphanedImports(others, tools)) print(line)
     })
   if (name !== undefined && !others.some((other) => other.name === name && other.namespace === tools.namespace))
     await attempt("the controller's Lease", () =>
@@ -65,6 +68,17 @@ export async function removeLeftovers(
   })
   if (remaining.length > 0) print(`Not removed:\n  ${remaining.join('\n  ')}`)
   return remaining.length === 0
+}
+
+/** A release that has lost its settings is not among the others, but its controller still maintains ServiceImports. */
+async function findUnknownController({ release, others }: RemovedRelease, tools: ClusterTools) {
+  const known = [{ release, namespace: tools.namespace }, ...others]
+  const scope = [...ALL_NAMESPACES_ARGS, '--selector', 'app=consul,component=controller']
+  for (const { metadata } of await listObjects<KubeObject>(tools, 'deployments', ...scope)) {
+    const owner = { release: metadata.labels?.['release'] ?? '', namespace: metadata.namespace ?? '' }
+    if (!known.some((each) => isSameRelease(each, owner))) return `the controller ${owner.namespace}/${metadata.name}`
+  }
+  return undefined
 }
 
 /**

@@ -23,7 +23,13 @@ import { withClusterConnection } from '../cluster/cluster-connection.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { listAttachedClusters, uninstallWarnings } from '../cluster/dependents.ts'
 import { detachFromHere } from '../cluster/external-servers.ts'
-import { isReleaseInstalled, isSameRelease, listReleaseSettings, owningHelmRelease } from '../cluster/releases.ts'
+import {
+  findRelease,
+  isReleaseInstalled,
+  isSameRelease,
+  listReleaseSettings,
+  owningHelmRelease,
+} from '../cluster/releases.ts'
 import { readDnsForwardingTarget, removeDomainForwarding } from '../dns/cluster-dns.ts'
 import { removeFinalizersWithKubectl } from './finalizers.ts'
 import { removeLeftovers } from './leftovers.ts'
@@ -38,7 +44,7 @@ export interface UninstallOptions {
   readonly release: string
   /** Also deletes volumes and Secrets, after which the datacenter cannot be restored. */
   readonly deleteData: boolean
-  /** Uninstalls even if other clusters use the release's servers. */
+  /** Uninstalls even if other clusters use the release's servers, or if the release is Consul's. */
   readonly force?: boolean
   readonly print: (line: string) => void
   /** Asks whether to continue. Called before any change, and only if something depends on the release. */
@@ -52,12 +58,17 @@ const HOOK_TIMEOUT_SECONDS = 200
 
 /**
  * Uninstalls a release and, with `deleteData`, deletes its data.
- * @returns false if the user declined, or if other clusters use the release's servers
+ * @returns false if the user declined, if other clusters use the release's servers, or if the release is Consul's
  * @throws TOOL_FAILED, TOOL_MISSING; CLUSTER_DETACH_FAILED after everything else is done
  */
 export async function uninstallRelease(options: UninstallOptions, tools: ClusterTools): Promise<boolean> {
   const own = { release: options.release, namespace: tools.namespace }
   const settings = (await listReleaseSettings(tools, 'here')).find((each) => isSameRelease(each, own))
+  if (settings === undefined && !options.force && (await isConsulRelease(options.release, tools))) {
+    options.print(`The release "${options.release}" in namespace "${tools.namespace}" is Consul's, not Hanse's.`)
+    options.print("Select Hanse's release with -context, -namespace and -release, or pass -force to uninstall Consul.")
+    return false
+  }
   const warnings: string[] = []
   const attached =
     settings &&
@@ -83,6 +94,12 @@ export async function uninstallRelease(options: UninstallOptions, tools: Cluster
   await remove(options, tools, (error) => deferred.push(error))
   if (deferred.length > 0) throw deferred[0]
   return true
+}
+
+/** Consul's release has the same default name and namespace, and its volumes have the same labels. */
+async function isConsulRelease(release: string, tools: ClusterTools): Promise<boolean> {
+  const listed = await findRelease(release, tools)
+  return listed !== undefined && /^consul-v?\d/.test(listed.chart) && listed.status !== 'uninstalled'
 }
 
 /** @param defer - takes a failure that must not stop the remaining steps */
