@@ -40,6 +40,7 @@ test('matchesShown() accepts other names, times, addresses and widths, and omitt
     assert.ok(matchesShown(shown.split('\n'), output), shown)
   }
   assert.ok(matchesShown(['a', 'b'], 'b\na', { isUnordered: true }))
+  assert.ok(matchesShown(['a …', 'a b'], 'a b\na c', { isUnordered: true }))
 })
 
 test('matchesShown() rejects other words, integers, orders and further lines', () => {
@@ -55,4 +56,5 @@ test('matchesShown() rejects other words, integers, orders and further lines', (
     assert.ok(!matchesShown(shown.split('\n'), output), shown)
   }
   assert.ok(!matchesShown(['a', 'b'], 'a\nb\nc', { isUnordered: true }))
+  assert.ok(!matchesShown(['10.0.0.1', '10.0.0.2'], '10.0.0.1\ntimed out', { isUnordered: true }))
 })

@@ -34,14 +34,28 @@ function patternOf(line: string): RegExp {
   return new RegExp(`^${source}${escaped(line.slice(from))}$`)
 }
 
+/** Whether each pattern can have a line of its own. Lines that differ only in an address have the same pattern. */
+function hasLineForEach(patterns: readonly RegExp[], lines: readonly string[]): boolean {
+  const owners = new Map<number, RegExp>()
+  const assign = (pattern: RegExp, tried: Set<number>): boolean =>
+    lines.some((line, at) => {
+      if (tried.has(at) || !pattern.test(line)) return false
+      const owner = owners.get(at)
+      tried.add(at)
+      if (owner && !assign(owner, tried)) return false
+      owners.set(at, pattern)
+      return true
+    })
+  return patterns.every((pattern) => assign(pattern, new Set()))
+}
+
 /** @param options.isUnordered - the command prints its lines in random order, as DNS does */
 export function matchesShown(shown: readonly string[], output: string, { isUnordered = false } = {}): boolean {
   const wanted = normalize(shown)
   const lines = normalize(output.split('\n'))
   if (isUnordered) {
     const patterns = wanted.filter((line) => line !== ELLIPSIS).map(patternOf)
-    const hasAll = patterns.every((pattern) => lines.some((line) => pattern.test(line)))
-    return hasAll && (wanted.includes(ELLIPSIS) || lines.length === wanted.length)
+    return hasLineForEach(patterns, lines) && (wanted.includes(ELLIPSIS) || lines.length === wanted.length)
   }
   /** The numbers of output lines that the shown lines so far can cover, in ascending order. */
   let covered = [0]
