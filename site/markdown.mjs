@@ -21,6 +21,8 @@ export function adaptMarkdown(library, published) {
   const { rules } = library.renderer
   // A placeholder such as <name> is text.
   library.set({ html: false })
+  // A table's cell has no other way to break a line.
+  rules.text = (tokens, at) => tokens[at].content.split('<br>').map(escapeHtml).join('<br>')
   library.core.ruler.before('block', 'comments', (state) => {
     state.src = state.src.replaceAll(/^<!--[\s\S]*?-->$/gm, '')
   })

@@ -29,6 +29,7 @@ const toPlainLines = (markdown: string): readonly string[] =>
     .replaceAll(/^ *(?:```.*|<!--.*-->|\|[-| :]+\|)$/gm, '')
     .replaceAll(/!\[[^\]]*\]\([^)]*\)|\]\([^)]*\)|\[(?=[^\]]*\]\()|`|\*\*/g, '')
     .replaceAll(/(?<!\S)\*(\w[^*]*\w)\*/g, '$1')
+    .replaceAll('<br>', ' ')
     .split(/\n\n+|\n(?=\||- |\d+\. )/)
     .map((line) =>
       line

@@ -43,6 +43,12 @@ test('every link and picture of the site exists, with its anchor', () => {
   assert.deepEqual(broken, [])
 })
 
+test("a table's line breaks are not shown as text", () => {
+  const html = readFileSync(join(site, 'docs/reference/requirements.html'), 'utf8')
+  assert.match(html, /<td>.*<br>/)
+  assert.doesNotMatch(html, /&lt;br&gt;/)
+})
+
 test('a search finds tasks and Helm values, and no page for contributors', async () => {
   const page = await open('index.html', 1400)
   const search = async (query: string, wanted: string) => {
