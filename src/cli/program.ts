@@ -79,11 +79,12 @@ async function help(words: readonly string[], print: (line: string) => void): Pr
   const asked = words.filter((word) => !word.startsWith('-'))
   const [topic = ''] = asked
   const found = find(asked)
+  // A reader may search for a flag.
+  const query = words.slice(words.indexOf(topic) + 1).filter((word) => !isHelp(word))
   if (found) print(commandHelp(await load(found.name)))
   else if (topic === '') print(words.some((word) => /^--?all$/.test(word)) ? formatCommandList('') : OVERVIEW)
   else if (topic === 'diagnose') print((await import('./manual.ts')).formatDiagnosticCommands())
-  else if (topic === 'docs' && asked.length > 1)
-    print((await import('./manual.ts')).searchManual(asked.slice(1).join(' ')))
+  else if (topic === 'docs' && query.length > 0) print((await import('./manual.ts')).searchManual(query.join(' ')))
   else if (/^docs(?:\/|$)/.test(topic)) print((await import('./manual.ts')).readManual(topic))
   else return withoutCommand([...asked, '-h'], print)
   return 0
