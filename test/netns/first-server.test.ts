@@ -184,7 +184,7 @@ test('the datacenter grows to three servers and shrinks again, and keeps its dat
     await machine.run(`ln -s ${etcdBinary()} /usr/local/bin/etcd`)
     servers.set(machine, await machine.start(page.command('agent')))
   }
-  await page.until('peers', s1, { isUnordered: true })
+  await page.until('health', s1)
   for (const machine of added.toReversed()) {
     await until(machine, 'hanse kv get kept', /^yes$/m)
     await page.run('leave', machine)
