@@ -293,7 +293,7 @@ server:
   # `path`). Set `load: true` to load its files as server configuration.
   extraVolumes: []
   backup:
-    # Public keys from `hanse snapshot keygen`. Setting one turns on encrypted, scheduled backups; see docs/operations/disaster-recovery.md.
+    # Public keys from `hanse snapshot keygen`. Setting one turns on encrypted, scheduled backups; see docs/operations/backups.md.
     recipients: []
     # Time between backups.
     interval: 1h
@@ -848,7 +848,7 @@ dns:
       minAvailable: null
 
 client:
-  # Run a client agent on each node, for applications that call one at their host IP; see docs/guides/client-agents.md. Sidecars need none.
+  # Run a client agent on each node, for applications that call one at their host IP; see docs/reference/node-agents.md. Sidecars need none.
   # Before defaults 0.5, requires global.optIn.clientAgents. "-" means false.
   enabled: "-"
   # Hanse image of the agents. Defaults to global.image. (type: string)

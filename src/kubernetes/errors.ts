@@ -10,7 +10,7 @@ export const DNS_REDIRECTION_HINT =
 
 /** How to replace a release's CA. */
 export const LOCAL_CA_HINT =
-  'in a federation without client agents, run: hanse federation rotate local-ca. Otherwise, or if that skips this datacenter, see "Replace the CA on Kubernetes" in docs/operations/rotate.md'
+  'in a federation without client agents, run: hanse federation rotate local-ca. Otherwise, or if that skips this datacenter, see docs/reference/rotate-by-hand.md#replace-the-ca-on-kubernetes'
 
 type ClusterProblem = { cluster: string; reason: string; hint: string }
 
@@ -486,7 +486,7 @@ export const kubernetesError = errorTable({
     message: ({ names }: { names: readonly string[] }) =>
       `A rotation has replaced a key or token in Secret "${names.join('", "')}", which the controller does not manage`,
     hint: () =>
-      'update the Secret in the tool that manages it (see docs/operations/rotate.md), or let the controller adopt it by adding the label managed-by=consul-k8s',
+      'update the Secret in the tool that manages it (see docs/reference/rotation.md), or let the controller adopt it by adding the label managed-by=consul-k8s',
   },
   REPLICATION_TOKEN_REVOKED: {
     status: 409,

@@ -19,7 +19,7 @@ export const snapshotError = errorTable({
   SNAPSHOT_FOREIGN: {
     status: 400,
     message: ({ reason }: { reason: string }) => `Cannot read snapshot: it was not created by Hanse (${reason})`,
-    hint: () => '`hanse snapshot restore` imports a Consul snapshot; see docs/guides/migrate-from-consul.md',
+    hint: () => '`hanse snapshot restore` imports a Consul snapshot; see docs/reference/consul-import.md',
   },
   SNAPSHOT_NEWER: {
     status: 400,

@@ -19,7 +19,8 @@ test('every link in the documentation points to an existing file and heading', (
 })
 
 test('every page that a message, a comment or a test names exists', () => {
-  const sources = files.filter((path) => /\.(tsx?|mjs|yaml|tpl|txt)$/.test(path) && !path.startsWith('test/project/'))
+  const namesMissingPages = /^(?:test\/project\/|src\/cli\/manual\.test\.ts$)/
+  const sources = files.filter((path) => /\.(tsx?|mjs|yaml|tpl|txt)$/.test(path) && !namesMissingPages.test(path))
   assert.deepEqual(mentionViolations(read(sources), pages), [])
   assert.deepEqual(mentionViolations(new Map([['a.ts', 'see docs/README.md#guides or docs/README.md#gone']]), pages), [
     'a.ts:1: there is no docs/README.md#gone',

@@ -92,7 +92,7 @@ test('testFiles() finds test files, recursively only on request, and none in a m
 test('the lock file pins one Node version for Linux, the same major version for macOS, and has no registry URLs', () => {
   const locked = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'))
   const nodes = Object.entries<LockedPackage>(locked.packages).filter(([path]) =>
-    /^node_modules\/node-(bin-)?[a-z]+-[a-z0-9]+$/.test(path),
+    /^node_modules\/node-(bin-)?[a-z]+-(arm|x)64$/.test(path),
   )
   assert.equal(nodes.length, 4)
   assert.equal(new Set(nodes.filter(([path]) => path.includes('linux')).map(([, { version }]) => version)).size, 1)

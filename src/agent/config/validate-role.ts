@@ -81,7 +81,7 @@ function validateClient(rules: RoleContext): void {
   }
   if (reader.bool('auto_config.enabled')) {
     const problem =
-      'Hanse does not support auto_config, and without it this agent would lack its ACL, gossip and TLS settings. Set "acl", "encrypt", "retry_join" and "auto_encrypt.tls" instead (see docs/guides/client-agents.md)'
+      'Hanse does not support auto_config, and without it this agent would lack its ACL, gossip and TLS settings. Set "acl", "encrypt", "retry_join" and "auto_encrypt.tls" instead (see docs/reference/client-agents.md)'
     invalid(rules, 'auto_config.enabled', problem)
   }
   // Ignoring either key would put the node, and its services, among those that it was meant to be isolated from.

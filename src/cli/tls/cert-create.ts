@@ -151,7 +151,7 @@ The certificate expires no later than the CA.`,
     const caEnd = new X509Certificate(ca.certPem).validToDate
     if (new X509Certificate(pair.certPem).validToDate >= caEnd)
       warn(
-        `The certificate expires with its CA, at ${caEnd.toISOString()}. Replace the CA before then: see docs/operations/rotate.md`,
+        `The certificate expires with its CA, at ${caEnd.toISOString()}. Replace the CA before then: see docs/reference/rotate-by-hand.md#replace-the-server-ca`,
       )
     return 0
   },

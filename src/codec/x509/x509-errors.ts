@@ -3,7 +3,7 @@
  */
 import { errorTable } from '#base'
 
-const REPLACE_CA_HINT = 'replace the CA: see "Replace the server CA" in docs/operations/rotate.md'
+const REPLACE_CA_HINT = 'replace the CA: see docs/reference/rotate-by-hand.md#replace-the-server-ca'
 
 type MissingName = { source: string; name: string; names: readonly string[]; remedy: string }
 type ExpiredCertificate = { source: string; subject: string; notAfter: string; expiredCa: string | undefined }

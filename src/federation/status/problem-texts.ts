@@ -253,7 +253,7 @@ export function diagnoseFailedServers(
 
 /** How to replace the CA in the `tls` settings without a rotation. */
 export const REPLACE_CA_HINT =
-  'create a new CA with "hanse tls ca create", add it to "ca_file" on every server and client agent, then issue their certificates from it. Run "hanse reload" after each step. See "Replace the server CA" in docs/operations/rotate.md'
+  'create a new CA with "hanse tls ca create", add it to "ca_file" on every server and client agent, then issue their certificates from it. Run "hanse reload" after each step. See docs/reference/rotate-by-hand.md#replace-the-server-ca'
 
 const CERTIFICATE_FAILURES = new Set(['DIAL_UNKNOWN_CA', 'DIAL_REJECTED', 'DIAL_EXPIRED', 'DIAL_NAME_MISMATCH'])
 

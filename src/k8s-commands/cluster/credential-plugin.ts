@@ -83,6 +83,8 @@ async function resolveCommand(command: string, userName: string, kubectl: Kubect
 }
 
 /**
+ * Finds the credential plugin of a context.
+ *
  * @param kubectl - runs kubectl for the context
  * @returns undefined if the context needs no plugin, or if only kubectl may run it
  * @throws if kubectl cannot read the kubeconfig

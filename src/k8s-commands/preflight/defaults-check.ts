@@ -91,7 +91,7 @@ function forwardingHeaderWarnings(before: ControllerSettings, after: ControllerS
   const text =
     "ingress and API gateways stop trusting X-Forwarded-* headers by default. Behind a load balancer that terminates TLS, applications would see the load balancer's address and the scheme http"
   const hint =
-    'set the annotation hanse/trusted-proxies on such Gateways and IngressGateways first; see docs/guides/gateway-api.md'
+    'set the annotation hanse/trusted-proxies on such Gateways and IngressGateways first; see docs/reference/client-addresses.md'
   return [{ level: 'warning', what: DEFAULTS_CHECK, text, hint }]
 }
 
@@ -111,7 +111,7 @@ function describeGenerationChange(before: ControllerSettings, after: ControllerS
     )
   if (after.clientAgents && !before.clientAgents)
     lines.push(
-      'starts an agent on each node (client.enabled), which earlier defaults ignore; see docs/guides/client-agents.md',
+      'starts an agent on each node (client.enabled), which earlier defaults ignore; see docs/reference/node-agents.md',
     )
   const hasOtherResources = !isDeepStrictEqual(before.injection.sidecarResources, after.injection.sidecarResources)
   if (before.injection.enabled && hasOtherResources && next.largerSidecarCpuRequest && !old.largerSidecarCpuRequest)

@@ -105,7 +105,7 @@ function refusedCall(
   const text = `${when}, port ${port} of ${describeWorkload(pod)} requires mTLS, and refuses ${caller}`
   const exception = `a PortException in ${namespace} with the spec {service: ${instances[0].shortName}, ports: [${port}]}`
   const hint = settings.injection.allowPortExceptions
-    ? `apply ${exception}; see docs/guides/adopt.md`
+    ? `apply ${exception}; see docs/reference/adoption.md#port-exceptions`
     : `set connectInject.allowPortExceptions, which needs defaults 0.3, and apply ${exception}; for other ways, see docs/guides/transparent-proxy.md#callers-outside-the-mesh`
   return { level: 'warning', what, text, hint }
 }

@@ -12,7 +12,7 @@ export const rotationError = errorTable({
   ROTATION_PREVENTED: {
     status: 409,
     message: ({ target, obstacles }: { target: string; obstacles: string }) => `Cannot rotate ${target}: ${obstacles}`,
-    hint: () => 'upgrade or evict these datacenters, or follow docs/operations/rotate.md',
+    hint: () => 'upgrade or evict these datacenters, or follow docs/reference/rotate-by-hand.md',
   },
   ROTATION_RECIPIENTS_CHANGED: {
     status: 409,
