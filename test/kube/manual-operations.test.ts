@@ -70,6 +70,10 @@ test('snapshots', async () => {
 test('backups', async () => {
   const clusters = hello()
   const page = new Page('docs/operations/backups.md')
+  // The page's undo keeps the backups, and those of an earlier run have another key.
+  const deleteBackups = () =>
+    clusters.sh('kubectl exec consul-server-0 --context dc1 --namespace consul -- rm -rf /consul/data/backups')
+  deleteBackups()
   await page.run('keygen', clusters)
   try {
     await page.run('enable', clusters)
@@ -79,6 +83,7 @@ test('backups', async () => {
     await page.run('undo', clusters)
   }
   assert.doesNotMatch(clusters.sh('helm get manifest consul --kube-context dc1 --namespace consul'), /age1/)
+  deleteBackups()
   await untilHealthy()
 })
 
