@@ -64,15 +64,18 @@ test('the trace names the cause of a failing call, and its fix works', async () 
   // Each command runs in a shell of its own.
   const withPod = { change: (command: string) => `${page.command('pod')}\n${command}` }
   await page.run('break', hello())
-  await page.until('failing-call', hello())
-  const trace = await page.until('trace', hello(), withPod)
-  const words = (text: string) => text.split(/[\s\\]+/).toSorted()
-  assert.deepEqual(words(/^ +\$ (.*)$/m.exec(trace)?.[1] ?? ''), words(page.command('fix')))
-  await page.run('fix', hello())
-  await page.until('working-call', hello())
-  await page.until('trace-again', hello(), withPod)
-  await page.run('live', hello(), withPod)
-  await page.run('undo', hello())
+  try {
+    await page.until('failing-call', hello())
+    const trace = await page.until('trace', hello(), withPod)
+    const words = (text: string) => text.split(/[\s\\]+/).toSorted()
+    assert.deepEqual(words(/^ +\$ (.*)$/m.exec(trace)?.[1] ?? ''), words(page.command('fix')))
+    await page.run('fix', hello())
+    await page.until('working-call', hello())
+    await page.until('trace-again', hello(), withPod)
+    await page.run('live', hello(), withPod)
+  } finally {
+    await page.run('undo', hello())
+  }
 })
 
 test('a sidecar logs each request', async () => {
