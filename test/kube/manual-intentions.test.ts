@@ -72,7 +72,7 @@ test('the trace names the cause of a failing call, and its fix works', async () 
     await page.run('fix', hello())
     await page.until('working-call', hello())
     await page.until('trace-again', hello(), withPod)
-    await page.run('live', hello(), withPod)
+    await page.until('live', hello(), withPod)
   } finally {
     await page.run('undo', hello())
   }
