@@ -123,6 +123,9 @@ test('audit mode closes no connection, and a namespace reaches enforcement witho
   await Promise.all([load, adoption])
   if (!held.closed) await once(held, 'close')
   await reported('10.7.1.3 3306 blocked', 'other.test 443 blocked', '10.7.4.9 4222 blocked')
+  // This client speaks first, without TLS, on the port of a declared host name.
+  assert.equal(await call('shop', 'http://10.7.1.4:3306'), 'closed')
+  await reported('10.7.1.4 3306 blocked')
 })
 
 test("a tenant's Destinations and enforcement leave another namespace alone, although it is allowed", async () => {

@@ -21,15 +21,13 @@ import { isMeshTls } from '../resources/tls/issuer-secrets.ts'
 import { ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../resources/values.ts'
 import { enforcesIntentions } from '../revocation/enforcing-config.ts'
 import { CEL_FILTER, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
-import { PLAINTEXT_NAME } from './log-entries.ts'
+import { CLIENT_CERT_FAILURE_TEXT, PLAINTEXT_NAME } from './log-entries.ts'
 
 type AccessLog = Message<'envoy.config.accesslog.v3.AccessLog'>
 type LogFilter = Message<'envoy.config.accesslog.v3.AccessLogFilter'>
 
 /** Prefix of Envoy's response code details or connection termination details after an RBAC denial. */
 export const RBAC_DENIAL_PREFIX = 'rbac_access_denied'
-/** Substring of the TLS failure reason when Envoy rejects the client's certificate. */
-export const CLIENT_CERT_FAILURE_TEXT = 'CERTIFICATE_VERIFY_FAILED'
 /** The size of a TLS alert, which is all that a sidecar sends to a client that speaks plaintext. */
 const TLS_ALERT_BYTES = 7
 

@@ -5,8 +5,8 @@
 import { foldCase } from '#base'
 import { type ProxyIssuerPolicy, parseServiceSpiffeId } from '#mesh'
 import { EXPIRED_POLICY } from '../resources/tls/resumption.ts'
-import { CLIENT_CERT_FAILURE_TEXT, RBAC_DENIAL_PREFIX } from './denial-logs.ts'
-import type { AccessLogEntry } from './log-entries.ts'
+import { RBAC_DENIAL_PREFIX } from './denial-logs.ts'
+import { type AccessLogEntry, CLIENT_CERT_FAILURE_TEXT } from './log-entries.ts'
 
 /** A call to one of the proxy's own services. */
 export interface InboundCall {

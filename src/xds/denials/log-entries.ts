@@ -16,6 +16,8 @@ const MAX_TEXT_BYTES = 1_024
 export const PLAINTEXT_NAME = 'plaintext'
 /** The custom tag of the entries that an auditing sidecar logs for connections that leave the mesh. */
 export const EGRESS_TAG = 'egress'
+/** Substring of the TLS failure reason when Envoy rejects the client's certificate. */
+export const CLIENT_CERT_FAILURE_TEXT = 'CERTIFICATE_VERIFY_FAILED'
 /** The values `TcpPeriodic` and `DownstreamPeriodic` of AccessLogType. */
 const PERIODIC_TYPES = [2, 5]
 const CONNECTION_REFUSED = /connection.refused/i
@@ -55,9 +57,12 @@ export interface AccessLogEntry {
   readonly egress?: { readonly isBlocked: boolean; readonly isNew: boolean }
 }
 
-/** Only the outbound listener logs connections without a certificate or a failed handshake. */
+/**
+ * Only outbound listeners log connections without a presented or rejected certificate. Their entries can have another
+ * TLS failure, because the TLS inspector reports one for a client that speaks plaintext.
+ */
 export const isOutboundConnection = ({ isHttp, localUri, tlsFailure }: AccessLogEntry): boolean =>
-  !isHttp && localUri === '' && tlsFailure === ''
+  !isHttp && localUri === '' && !tlsFailure.includes(CLIENT_CERT_FAILURE_TEXT)
 
 /** Calls `visit` for each length-delimited field of a message. */
 function eachField(message: Uint8Array | undefined, visit: (number: number, bytes: Uint8Array) => void): void {
