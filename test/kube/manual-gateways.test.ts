@@ -109,21 +109,19 @@ test('calls leave the mesh through a terminating gateway', async (t) => {
 
   await t.test('a namespace goes from audit mode to enforcement', async (t) => {
     const egress = new Page('docs/guides/egress.md')
-    const acknowledged = () => clusters.sh('hanse connect status -context dc1 -wait')
     t.after(async () => {
       await egress.run('undo', clusters)
       await egress.run('delete', clusters)
     })
     await egress.run('audit', clusters)
-    acknowledged()
+    clusters.sh('hanse connect status -context dc1 -wait')
     await egress.run('call', shell)
     await egress.until('observed', shell)
     await egress.until('suggest', shell)
     await egress.run('allow', clusters)
     await egress.run('enforce', clusters)
     await egress.until('call-enforced', shell)
-    // A call that fails while the sidecar changes its mode may not be recorded as blocked.
-    acknowledged()
+    // A call that fails while the sidecar changes its mode may not count as blocked.
     await egress.run('call-enforced', shell)
     await egress.until('blocked', shell)
   })
