@@ -34,6 +34,10 @@ export const LONG_TESTS = [
     `admission autonomy changes declared-federation document egress external-servers gateways growth guards mesh migration mistakes neighbours own-pki protocols recovery security traffic trust
     catalog-sync client-agents client-agents-external from-consul helm-versions join-in-use machines missing-objects platform-values trust-guide two-secondaries upgrade upgrade-command values variations`,
   ),
+  ...inFolder(
+    'kube',
+    'manual-federation manual-gateways manual-intentions manual-machines manual-operations manual-pods manual-start manual-traffic',
+  ),
   ...inFolder('compat', 'accepted-entries all-pairs envoy-load-balancer join-in-use outbound-promotion'),
   ...inFolder(
     'netns',

@@ -66,7 +66,7 @@ test('the trace names the cause of a failing call, and its fix works', async () 
   await page.run('break', hello())
   try {
     await page.until('failing-call', hello())
-    const trace = await page.until('trace', hello(), withPod)
+    const trace = await page.until('trace', hello(), { ...withPod, mayFail: true })
     const words = (text: string) => text.split(/[\s\\]+/).toSorted()
     assert.deepEqual(words(/^ +\$ (.*)$/m.exec(trace)?.[1] ?? ''), words(page.command('fix')))
     await page.run('fix', hello())
@@ -94,7 +94,7 @@ test('the status is healthy, and the check finds a pod without a sidecar', async
   await page.until('status', hello())
   try {
     await page.run('break', hello())
-    await page.until('check', hello())
+    await page.until('check', hello(), { mayFail: true })
   } finally {
     await page.run('undo', hello())
   }

@@ -117,7 +117,7 @@ test('a call between two sidecars needs an intention', async () => {
 test('the trace of a denied call names the intention', async () => {
   await s1.run('hanse intention create -replace -deny -wait web api')
   assert.notEqual((await s1.try(mesh.example('call').command)).status, 0)
-  await new Page('docs/operations/troubleshooting-on-machines.md').until('trace', s1)
+  await new Page('docs/operations/troubleshooting-on-machines.md').until('trace', s1, { mayFail: true })
   await s1.run('hanse intention create -replace -allow web api')
   await mesh.until('call', s1)
 })

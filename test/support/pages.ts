@@ -32,6 +32,8 @@ export interface RunOptions {
   readonly change?: (command: string) => string
   /** The commands print their lines in random order. */
   readonly isUnordered?: boolean
+  /** The page shows a failure or a warning, and omits the output's end. */
+  readonly mayFail?: boolean
 }
 
 /** A command of the manual, for a test that runs it in its own way. */
@@ -111,7 +113,7 @@ export class Page {
   }
 
   /**
-   * Runs each command of a block once. It must print what the page shows or, if the page shows nothing, succeed.
+   * Runs each command of a block once. It must print what the page shows and, unless that includes its last line, succeed.
    * @returns the combined output
    */
   run(name: string, shell: Shell, options: RunOptions = {}): Promise<string> {
@@ -126,7 +128,7 @@ export class Page {
   async #run(
     name: string,
     shell: Shell,
-    { change = (command) => command, isUnordered = false }: RunOptions,
+    { change = (command) => command, isUnordered = false, mayFail = false }: RunOptions,
     repeat: (attempt: () => Promise<void>) => Promise<unknown>,
   ): Promise<string> {
     let combined = ''
@@ -136,8 +138,10 @@ export class Page {
       const attempt = async () => {
         const { status, output } = await shell.try(command)
         last = output
-        if (each.shown.length > 0) this.#compare(name, each, output, isUnordered)
-        else assert.equal(status, 0, `${this.#path}, "${name}": $ ${command}\n${output}`)
+        this.#compare(name, each, output, isUnordered)
+        // An error could hide in the omitted lines.
+        const showsEnd = (each.shown.findLast(Boolean) ?? '…').trim() !== '…'
+        if (!showsEnd && !mayFail) assert.equal(status, 0, `${this.#path}, "${name}": $ ${command}\n${output}`)
       }
       await repeat(attempt).catch((error: unknown) => {
         if (each.shown.length === 0) throw error
