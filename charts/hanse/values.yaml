@@ -12,7 +12,7 @@ valuesGeneration: "0.6"
 global:
   # Generation of defaults. Use "0.6" for new installations: it enables TLS, ACLs, gossip encryption, namespaces, sidecar injection,
   # metrics and high availability. Unset means "0.2", which enables none of them. A generation includes the earlier ones. Explicit values win.
-  # Read docs/reference/compatibility.md before you change it. (type: string)
+  # Read docs/upgrading/README.md before you change it. (type: string)
   defaults: null
   # Single features of defaults 0.4 and 0.5, for a release with older defaults, which otherwise ignores their values. Each changes nothing else.
   optIn:
@@ -33,7 +33,7 @@ global:
   # DNS domain for service discovery.
   domain: consul
   # Make the Kubernetes namespace part of each service's name. If injected pods are already running, follow the migration in
-  # docs/reference/compatibility.md#migrate-from-flat-names. If unset, follows global.defaults. (type: boolean)
+  # docs/upgrading/flat-names.md#migrate-from-flat-names. If unset, follows global.defaults. (type: boolean)
   enableConsulNamespaces: null
   openshift:
     # Let OpenShift assign the UIDs of the chart's pods, and choose the UIDs of injected containers from each namespace's UID range.
@@ -317,7 +317,7 @@ server:
     # ServiceAccount annotations, as a YAML string, such as eks.amazonaws.com/role-arn for backups to S3. (type: string)
     annotations: null
   auditLog:
-    # Write the audit log to the servers' standard output, as JSON lines; see docs/operations/audit-log.md.
+    # Write the audit log to the servers' standard output, as JSON lines; see docs/reference/audit-log.md.
     enabled: false
   # For compatibility with Consul's chart, `enabled: true` here sets server.auditLog.enabled. Sinks are ignored.
   auditLogs: {}
@@ -599,7 +599,7 @@ connectInject:
     mirroringK8SPrefix: ""
     # The namespace of all services if mirroringK8S is false. Must then be "default".
     consulDestinationNamespace: default
-    # The current step of a migration from flat names: "prepare", then "switch", then "". See docs/reference/compatibility.md#migrate-from-flat-names.
+    # The current step of a migration from flat names: "prepare", then "switch", then "". See docs/upgrading/flat-names.md#migrate-from-flat-names.
     migration: ""
   transparentProxy:
     # Redirect the TCP traffic of injected pods to their sidecars.

@@ -18,7 +18,7 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     ],
     'connect-service': [
       'name, or list of names',
-      '[derived](../guides/identities.md#pod-identities)',
+      '[derived](identities.md#pod-identities)',
       'The service name. If `global.enableConsulNamespaces` is on, the name must not contain `_`. If that value is off, a multi-port pod lists several names, and must turn `transparent-proxy` off.',
     ],
     'connect-service-port': [
@@ -34,7 +34,7 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     'identity-from-owner': [
       'boolean',
       '`true` with `global.defaults: "0.4"` or later',
-      "Whether a Job's pod gets its [identity](../guides/identities.md#pod-identities) from the Job's owner.",
+      "Whether a Job's pod gets its [identity](identities.md#pod-identities) from the Job's owner.",
     ],
     'connect-service-upstreams': [
       'list of `NAME[.NAMESPACE]:PORT[:DATACENTER]`, `NAME.svc[.NAMESPACE.ns][.DATACENTER.dc]:PORT` or `prepared_query:NAME:PORT`',
@@ -92,7 +92,7 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     'consul-dns': [
       'boolean',
       '`dns.enableRedirection`',
-      'Whether queries for mesh names [go directly to the servers](../guides/dns.md#redirect-queries-in-each-pod). With defaults before `0.4`, requires `global.optIn.dnsRedirection`.',
+      'Whether queries for mesh names [go directly to the servers](dns.md#redirect-queries-in-each-pod). With defaults before `0.4`, requires `global.optIn.dnsRedirection`.',
     ],
     'transparent-proxy-redirect-ipv6': [
       'boolean',
@@ -190,7 +190,7 @@ export const NON_POD_ANNOTATIONS: PlacedAnnotations = {
   ],
   'hanse/audit': [
     'Namespace (label)',
-    'With `"true"`, the namespace is in [audit mode](../guides/adopt.md#audit-mode-and-port-exceptions). Requires `connectInject.allowAuditMode`.',
+    'With `"true"`, the namespace is in [audit mode](adoption.md). Requires `connectInject.allowAuditMode`.',
   ],
   'hanse/egress': [
     'Namespace (label)',
@@ -202,11 +202,11 @@ export const NON_POD_ANNOTATIONS: PlacedAnnotations = {
   ],
   'hanse/login-reads-node': [
     'ServiceAccount (annotation)',
-    'With `"true"`, the servers read the node from the pod if a login\'s token names none. The chart sets it for [client agents](../guides/client-agents.md#on-kubernetes-nodes) before Kubernetes 1.30.',
+    'With `"true"`, the servers read the node from the pod if a login\'s token names none. The chart sets it for [client agents](node-agents.md) before Kubernetes 1.30.',
   ],
   'hanse/login-within-seconds': [
     'ServiceAccount (annotation)',
-    'The servers refuse a login with a token that is older than this. The chart sets it for [its roles](../guides/team-access.md#remove-access).',
+    'The servers refuse a login with a token that is older than this. The chart sets it for [its roles](access-roles.md#how-a-command-logs-in).',
   ],
   'service-ignore': [
     'Service (label)',
@@ -217,11 +217,11 @@ export const NON_POD_ANNOTATIONS: PlacedAnnotations = {
   'service-weight': ['Service (annotation)', 'The weight of the instances that catalog sync registers.'],
   'hanse/trusted-proxies': [
     'Gateway, IngressGateway (annotation)',
-    'The [proxies that may set `X-Forwarded-*`](../guides/gateway-api.md#trusted-proxies): `none`, `all`, a number, or a list of CIDRs.',
+    'The [proxies that may set `X-Forwarded-*`](client-addresses.md#trusted-proxies): `none`, `all`, a number, or a list of CIDRs.',
   ],
   'hanse/proxy-protocol': [
     'Gateway, IngressGateway (annotation)',
-    'Whether listeners expect the [PROXY protocol](../guides/gateway-api.md#proxy-protocol): `none`, `optional` or `required`.',
+    'Whether listeners expect the [PROXY protocol](client-addresses.md#proxy-protocol): `none`, `optional` or `required`.',
   ],
   'hanse/external-traffic-policy': [
     'Gateway (annotation)',
@@ -229,7 +229,7 @@ export const NON_POD_ANNOTATIONS: PlacedAnnotations = {
   ],
   'hanse/scope': [
     '[custom resource](custom-resources.md) (annotation)',
-    'With `cluster`, the resource [applies only in its own cluster](../guides/gitops.md#roll-out-in-stages), and is withdrawn from the primary. The default is `federation`, or for routers and splitters the Helm value `controller.routingScope`. Requires defaults `0.5`, and a kind that governs its own cluster.',
+    'With `cluster`, the resource [applies only in its own cluster](local-entries.md#staged-rollouts), and is withdrawn from the primary. The default is `federation`, or for routers and splitters the Helm value `controller.routingScope`. Requires defaults `0.5`, and a kind that governs its own cluster.',
   ],
   'migrate-entry': [
     '[custom resource](custom-resources.md) (annotation)',

@@ -85,7 +85,7 @@ const serverTable = () =>
 const EVERY_HOP = `## On every hop
 
 - **Circuit breakers** are off unless you [configure a limit](limits.md). Each limit is independent: with only \`MaxConnections\`, any number of requests can wait.
-- **TCP connections** have no idle timeout in Envoy, except [those to servers](limits.md#clients-of-mesh-gateways). Between datacenters, [a load balancer may close them](../guides/mesh-gateways.md#idle-timeouts-of-load-balancers).
+- **TCP connections** have no idle timeout in Envoy, except [those to servers](limits.md#clients-of-mesh-gateways). Between datacenters, [a load balancer may close them](mesh-gateways.md#idle-timeouts-of-load-balancers).
 - **Trailers** are forwarded, also over HTTP/1.1. A route to a \`tcp\` port drops them, and accepts 100 response headers with 60 KiB.
 - **HTTP, gRPC and TCP** pass unchanged, apart from [the listed differences](protocol-differences.md).
 - A client must complete its **TLS handshake** within ${time(TLS_HANDSHAKE_TIMEOUT_MS)}.`
@@ -218,7 +218,7 @@ export function connectionSettingsReference(): ReferencePage {
     SLOW_READERS,
     '## Towards clients (listeners)',
     clientTable(),
-    'The [request timeout](../guides/traffic-management.md#timeouts) depends on the [generation of defaults](compatibility.md#generations-of-defaults). Probes, terminating gateways and ports with an L7 `appProtocol` have none, and `admin` always has 15 s.',
+    'The [request timeout](traffic-management.md#timeouts) depends on the [generation of defaults](../upgrading/generations.md). Probes, terminating gateways and ports with an L7 `appProtocol` have none, and `admin` always has 15 s.',
     '## Towards servers (clusters)',
     serverTable(),
     'For a remote exporter of a ServiceImport, the PING follows 1 s of silence and times out after 5 s.',

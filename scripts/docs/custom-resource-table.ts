@@ -28,7 +28,7 @@ const under = (prefix: string, fields: FieldDescriptions): FieldDescriptions =>
 /** Fields that mean the same wherever they appear, by name. */
 export const COMMON_FIELDS: FieldDescriptions = {
   namespace:
-    "The service's [namespace](../guides/identities.md#custom-resources). Without `global.enableConsulNamespaces`, the only valid value is `default`.",
+    "The service's [namespace](identities.md#custom-resources). Without `global.enableConsulNamespaces`, the only valid value is `default`.",
   partition: 'Only `default` is supported.',
   requestHeaders: ['HeaderModifiers', 'Changes to request headers.'],
   responseHeaders: ['HeaderModifiers', 'Changes to response headers.'],
@@ -175,7 +175,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
         '`failover` makes callers prefer instances in their own zone, then in their own region. `none` turns that off. Overrides ProxyDefaults.',
       ...under('loadBalancer', {
         policy:
-          '`round_robin`, `random`, `least_request`, `ring_hash` or `maglev`. See [the default](../guides/traffic-management.md#load-balancing).',
+          '`round_robin`, `random`, `least_request`, `ring_hash` or `maglev`. See [the default](traffic-management.md#load-balancing).',
         'ringHashConfig.minimumRingSize': 'The minimum ring size for `ring_hash`. Default 1024.',
         'ringHashConfig.maximumRingSize': 'The maximum ring size for `ring_hash`. Default and limit 8,388,608.',
         'leastRequestConfig.choiceCount': 'The number of instances that `least_request` compares, from 2 to 10,000.',
@@ -249,8 +249,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
     name: 'global',
     spec: { config: { protocol: 'http' }, meshGateway: { mode: 'local' } },
     fields: {
-      config:
-        'Proxy settings by name, such as the default `protocol` and the [`envoy_*` settings](../guides/observe-traffic.md#envoys-own-metrics).',
+      config: 'Proxy settings by name, such as the default `protocol` and the [`envoy_*` settings](envoy-metrics.md).',
       protocol: 'The default protocol of all services. `config.protocol` takes precedence.',
       ...PROXY_SETTINGS,
       ...under('accessLogs', {
@@ -279,7 +278,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
       'tls.outgoing': 'TLS settings for connections that proxies open.',
       'http.sanitizeXForwardedClientCert': 'Removes the `x-forwarded-client-cert` header from requests.',
       'http.incoming.requestNormalization':
-        'How sidecars [normalize requests](../guides/intentions.md#normalization) before they evaluate intentions.',
+        'How sidecars [normalize requests](intentions.md#normalization) before they evaluate intentions.',
       ...under('http.incoming.requestNormalization', {
         insecureDisablePathNormalization: 'Stops Envoy from resolving `.` and `..` in paths.',
         mergeSlashes: 'Rewrites `/a//b` to `/a/b`.',
@@ -315,7 +314,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
   },
   TerminatingGateway: {
     purpose:
-      'Lets mesh services call external services through a [terminating gateway](../guides/egress.md#declare-a-destination).',
+      'Lets mesh services call external services through a [terminating gateway](../guides/terminating-gateway.md#declare-a-destination).',
     named: 'the gateway',
     name: 'terminating-gateway',
     spec: { services: [{ name: 'billing', caFile: '/etc/ssl/certs/ca-certificates.crt', sni: 'billing.example.com' }] },
@@ -358,7 +357,7 @@ export const SHARED_TYPES: Readonly<Record<string, FieldDescriptions>> = {
   },
   PassiveHealthCheck: {
     interval:
-      'The time between ejection sweeps. For the defaults of all five fields, see [Outlier detection](../guides/traffic-management.md#outlier-detection).',
+      'The time between ejection sweeps. For the defaults of all five fields, see [Outlier detection](traffic-management.md#outlier-detection).',
     baseEjectionTime:
       'The base ejection time. An instance is ejected for this time multiplied by the number of times that it has been ejected.',
     maxFailures: 'The number of consecutive failures that ejects an instance.',
@@ -379,7 +378,7 @@ export const SHARED_TYPES: Readonly<Record<string, FieldDescriptions>> = {
     'paths[].parsedFromCheck': NO_EFFECT,
   },
   EnvoyExtension: {
-    name: 'A [built-in extension](../guides/traffic-management.md#rate-limits-and-extensions), such as `builtin/lua`.',
+    name: 'A [built-in extension](traffic-management.md#rate-limits-and-extensions), such as `builtin/lua`.',
     required:
       'Closes the affected listener if the extension cannot be applied, so that traffic does not bypass the extension.',
     arguments: "The extension's settings.",
@@ -388,7 +387,7 @@ export const SHARED_TYPES: Readonly<Record<string, FieldDescriptions>> = {
   },
   JWTRequirement: {
     'providers[].name':
-      'A [`jwt-provider` config entry](../guides/intentions.md#require-a-jwt). It has no CRD: write it with `hanse config write`.',
+      'A [`jwt-provider` config entry](intentions.md#require-a-jwt). It has no CRD: write it with `hanse config write`.',
     'providers[].verifyClaims[].path': 'The path to a claim in the token.',
     'providers[].verifyClaims[].value': 'The value that the claim must have.',
   },

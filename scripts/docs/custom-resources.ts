@@ -34,7 +34,7 @@ const REASONS = [
   ['`NotSynced`', "The cluster's own servers have not accepted this version, so it is not published"],
   [
     '`PodsWithoutSidecar`, `NarrowWildcard`, `DestinationNotFound`, `NotObserved`',
-    'A ServiceIntentions [may protect nothing](../guides/gitops.md#rules-that-protect-nothing). These are the reasons of its condition `Enforceable`',
+    'A ServiceIntentions [may protect nothing](local-entries.md#rules-that-protect-nothing). These are the reasons of its condition `Enforceable`',
   ],
 ]
 
@@ -140,7 +140,7 @@ export function customResourceReference(resources = RESOURCES): ReferencePage {
   const text = page('Custom resources (CRDs)', 'custom-resource-table.ts', [
     `The controller stores each custom resource as a
 [config entry](https://developer.hashicorp.com/consul/docs/fundamentals/config-entry). It [governs its own cluster](../guides/gitops.md), and is published to the others. For worked examples, see
-[Traffic management](../guides/traffic-management.md). Gateway and route resources are described in [Kubernetes Gateway API](../guides/gateway-api.md).`,
+[Traffic management](traffic-management.md). Gateway and route resources are described in [Kubernetes Gateway API](../guides/gateway-api.md).`,
     table(
       ['Kind', 'Config entry', '`metadata.name`', 'ACL to read the entry', 'ACL to write it'],
       kinds.map(({ kind, resource }) => overviewRow(kind, resource)),

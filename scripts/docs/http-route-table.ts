@@ -123,7 +123,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'index',
     ],
     'GET /v1/internal/entry-ownership/:kind/:name': [
-      "Lists the Kubernetes resources behind the federation's entry, and whether [a controller would undo an edit](../guides/gitops.md#edits-by-command).",
+      "Lists the Kubernetes resources behind the federation's entry, and whether [a controller would undo an edit](local-entries.md#edits-by-command).",
       'service:read, intention:read, mesh:read or none, [by kind](custom-resources.md)',
     ],
     'GET /v1/discovery-chain/:service': [
@@ -158,7 +158,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
     ],
     'GET /v1/connect/intentions/check': ['Reports whether `?source=` may connect to `?destination=`.', 'service:read'],
     'GET /v1/connect/intentions/blocks': [
-      'Lists the [blocks](../guides/intentions.md#block-a-caller) that the datacenter enforces.',
+      'Lists the [blocks](../guides/block-a-caller.md) that the datacenter enforces.',
       'intention:read',
       'index',
     ],

@@ -28,7 +28,7 @@ export async function routeReference(): Promise<ReferencePage> {
   const text = page('HTTP API routes', 'http-route-table.ts', [
     `Hanse serves [Consul's HTTP API](https://developer.hashicorp.com/consul/api-docs), which documents the parameters and bodies of these routes. Routes
 under \`/v1/internal\` exist for the CLI, the web UI and the built-in proxies. Failures are listed in [Errors](errors.md).`,
-    `**ACL** is the permission that the request's token needs when [ACLs](../guides/access-control.md) are enabled. Send the token in the
+    `**ACL** is the permission that the request's token needs when [ACLs](acls.md) are enabled. Send the token in the
 \`X-Consul-Token\` header. A permission applies to the service, node, key or other object in the request. A list response omits the items that the
 token may not read. \`intention:read\` is implied by \`service:read\` on the destination. To grant \`intention:write\`, set \`intentions = "write"\` in the
 destination's service rule.`,

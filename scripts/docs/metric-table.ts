@@ -20,14 +20,14 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       'datacenter',
     ),
     'hanse.federation.unknown': gauge(
-      '1 if this server [has not observed](../operations/troubleshooting.md#unknown-values) whether the datacenter is reachable, or how far replication from it lags, otherwise 0.',
+      '1 if this server [has not observed](diagnostics.md#unknown-values) whether the datacenter is reachable, or how far replication from it lags, otherwise 0.',
       'datacenter',
     ),
     'hanse.mesh.runway_seconds': gauge(
       'How long calls would continue without servers: the time until the first service certificate of any live server in this datacenter expires.',
     ),
     'hanse.federation.degraded': gauge(
-      '1 if this secondary has [lost contact with the primary](../operations/disaster-recovery.md#when-the-primary-is-unreachable), otherwise 0.',
+      '1 if this secondary has [lost contact with the primary](recovery.md#when-the-primary-is-unreachable), otherwise 0.',
     ),
     'hanse.federation.primary_replaced': gauge(
       '1 if the primary has been reinstalled or has lost its data since this secondary replicated from it, otherwise 0.',
@@ -124,7 +124,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
   },
   Certificates: {
     'hanse.certificate.expiry': gauge(
-      'Seconds until a certificate, or a CA above it, expires. Client agents report their own. The kind `gateway` is [a certificate that you supply](../guides/ingress.md#watch-the-expiry) to a gateway of this server. It and `leaf` have no `key_id`.',
+      'Seconds until a certificate, or a CA above it, expires. Client agents report their own. The kind `gateway` is [a certificate that you supply](gateway-certificates.md#watch-the-expiry) to a gateway of this server. It and `leaf` have no `key_id`.',
       'datacenter',
       'kind',
       'name',
@@ -199,7 +199,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'consul.state.config_entries': gauge('Config entries.', 'datacenter', 'kind'),
     'consul.state.kv_entries': gauge('Keys in the key/value store.', 'datacenter'),
     'hanse.catalog.limit_reached': counter(
-      'Times that the server rejected or omitted data because a limit was reached. The `limit` label is `kubernetes_services` (20,000 records, or 5,000 in a namespace), `gateway_api` (gateways or routes), `namespace_policies` (namespaces in audit mode or with port exceptions), `blocks`, `refused_addresses` ([Services without endpoints](applications.md#services-without-endpoints)), `mesh_addresses` ([addresses in sidecars](../guides/transparent-proxy.md#addresses)), `virtual_ips` ([no free address](../guides/dns.md#reuse-of-virtual-ips)), `pod_virtual_ips` ([pods with a DNS name](../guides/dns.md#names)), `service_exports` ([ServiceExports](limits.md#exports)), `routable_instances` and `watched_targets` ([load balancing across datacenters](../guides/traffic-management.md#load-balancing-across-datacenters)), `federated_services` (the quota of published services), `federated_names`, `federated_kubernetes_services` or `federated_service_exports` (the size of the federation state).',
+      'Times that the server rejected or omitted data because a limit was reached. The `limit` label is `kubernetes_services` (20,000 records, or 5,000 in a namespace), `gateway_api` (gateways or routes), `namespace_policies` (namespaces in audit mode or with port exceptions), `blocks`, `refused_addresses` ([Services without endpoints](applications.md#services-without-endpoints)), `mesh_addresses` ([addresses in sidecars](transparent-proxy.md#addresses)), `virtual_ips` ([no free address](dns.md#reuse-of-virtual-ips)), `pod_virtual_ips` ([pods with a DNS name](dns.md#names)), `service_exports` ([ServiceExports](limits.md#exports)), `routable_instances` and `watched_targets` ([load balancing across datacenters](traffic-management.md#load-balancing-across-datacenters)), `federated_services` (the quota of published services), `federated_names`, `federated_kubernetes_services` or `federated_service_exports` (the size of the federation state).',
       'limit',
     ),
   },

@@ -110,7 +110,7 @@ export function metricReference(): ReferencePage {
     )
   const text = page('Metrics', 'metric-table.ts', [
     `Each agent serves its metrics at \`/v1/agent/metrics\`, as JSON or in the Prometheus format. To set up scraping, statsd or the Grafana dashboard, see
-[Metrics](../operations/monitoring.md#scrape-the-metrics). The servers also export the [traffic between services](#traffic-between-services); [Envoy](../guides/observe-traffic.md#envoys-own-metrics) has more detail for each proxy.`,
+[Metrics](../operations/monitoring.md#scrape-the-metrics). The servers also export the [traffic between services](#traffic-between-services); [Envoy](envoy-metrics.md) has more detail for each proxy.`,
     `- Names that start with \`consul.\` are the same as in Consul. Names that start with \`hanse.\` exist only in Hanse.
 - A series appears when it is first recorded, so a counter is absent, not 0, until its first event.
 - Counters accumulate from the server's start. Their Prometheus names have no \`_total\` suffix.
@@ -119,7 +119,7 @@ export function metricReference(): ReferencePage {
     ...Object.entries(METRIC_SECTIONS).flatMap(([title, metrics]) => [`## ${title}`, scraped(metrics)]),
     AFTER_THE_TABLES,
     '## Traffic between services',
-    'These metrics exist only in the Prometheus format. [Traffic in Prometheus](../guides/observe-traffic.md#traffic-in-prometheus) describes their labels and limits.',
+    'These metrics exist only in the Prometheus format. [Traffic in Prometheus](observed-traffic.md#traffic-in-prometheus) describes their labels and limits.',
     table(
       ['Prometheus name', 'Type', 'Meaning'],
       TRAFFIC_METRICS.map(({ name, type, help }) => [code(name), type, help]),

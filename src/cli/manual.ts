@@ -12,7 +12,7 @@ import { createSearch } from './manual-search.ts'
 /** The same in a checkout and in a release. */
 const FOLDER = fileURLToPath(new URL('../../docs', import.meta.url))
 const MOVED = 'moved.txt'
-const DIAGNOSTICS = 'docs/operations/troubleshooting.md#which-command-answers-which-question'
+const DIAGNOSTICS = 'docs/reference/diagnostics.md#which-command-answers-which-question'
 
 const notFound = (message: string) => cliError('ARGUMENTS', { message })
 

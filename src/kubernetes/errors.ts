@@ -52,7 +52,7 @@ export const kubernetesError = errorTable({
     status: 422,
     // The fix is part of the message, because kubectl and a resource's status show only the message.
     message: ({ problem, fix }: { problem: string; fix: string }) => `${problem}: ${fix}`,
-    hint: () => 'see docs/guides/identities.md',
+    hint: () => 'see docs/reference/identities.md',
   },
   EGRESS_LABEL_UNSUPPORTED: {
     status: 501,
@@ -410,7 +410,7 @@ export const kubernetesError = errorTable({
   SERVICE_POLICY_IGNORED: {
     status: 422,
     message: () => 'Callers in the mesh ignore internalTrafficPolicy, and reach pods on all nodes',
-    hint: () => 'this needs defaults 0.3 or later; see docs/reference/compatibility.md#raise-the-generation',
+    hint: () => 'this needs defaults 0.3 or later; see docs/upgrading/raise-the-generation.md',
   },
   SERVICE_LIMIT: {
     status: 422,

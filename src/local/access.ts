@@ -17,7 +17,7 @@ import type { DatacenterPlan } from './plan.ts'
 export type TokenOwner = 'bootstrap' | 'replication' | 'mesh-gateway' | 'demo-service' | 'dns'
 type MadeOwner = Exclude<TokenOwner, 'bootstrap'>
 
-/** The permissions that a secondary needs in the primary; see docs/guides/access-control.md. */
+/** The permissions that a secondary needs in the primary; see docs/reference/acls.md. */
 const REPLICATION_RULES = `acl = "write"
 operator = "write"
 agent_prefix "" { policy = "read" }

@@ -151,7 +151,7 @@ async function planFor(root: string, options: UpCommandOptions): Promise<LocalFe
   resolveDefaults(defaults)
   if (!defaults) {
     options.warn(
-      `Warning: without -defaults, the federation gets the oldest generation, ${OLDEST_DEFAULTS}, in which the stricter checks and newer proxy behavior of the manual are off. Pass -defaults ${NEWEST_DEFAULTS}; see docs/reference/compatibility.md#generations-of-defaults`,
+      `Warning: without -defaults, the federation gets the oldest generation, ${OLDEST_DEFAULTS}, in which the stricter checks and newer proxy behavior of the manual are off. Pass -defaults ${NEWEST_DEFAULTS}; see docs/upgrading/generations.md`,
     )
   }
   const safeguards = { acls, gossipEncryption, defaults }

@@ -72,7 +72,7 @@ export function diagnoseIntention(
   const origin = shares
     ? `the identity or another Service of the pods of ${name}, or for an earlier name of ${source}`
     : `an earlier name of ${source}`
-  const inherited = { Hint: 'see docs/guides/identities.md', Command: 'hanse intention list' }
+  const inherited = { Hint: 'see docs/reference/identities.md', Command: 'hanse intention list' }
   if (!isAllowed.value && allowsSome && !hasPermissions)
     return unknownHop('intention', `L7 permissions decide each request: those for ${origin}`, inherited)
   if (!isAllowed.value && !allowsSome && (shares ? allowed || hasPermissions : allowed && intention))

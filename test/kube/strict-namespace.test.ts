@@ -138,7 +138,7 @@ test('preflight rejects the generation 0.3 while pods have flat names, unless th
   const preflight = 'hanse k8s preflight -context dc1 -defaults 0.3'
   const report = clusters.sh(`! ${preflight}`)
   assert.match(report, /^ok +defaults: changes global\.defaults from unset to 0\.3$/m)
-  assert.match(report, /^PROBLEM +defaults: enables namespaces .* pods have a sidecar.*\n.*compatibility\.md/m)
+  assert.match(report, /^PROBLEM +defaults: enables namespaces .* pods have a sidecar.*\n.*flat-names\.md/m)
   clusters.write('flat.json', primaryValues({ global: { enableConsulNamespaces: false } }))
   assert.match(clusters.sh(`${preflight} -f flat.json`), /^ok +defaults: your values keep namespaces off/m)
 })

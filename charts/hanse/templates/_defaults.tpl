@@ -69,7 +69,7 @@ This runs before the values are validated, so it must expect any type.
 {{- if not (last .) -}}{{- $off = append $off (first .) -}}{{- end -}}
 {{- end -}}
 global.defaults is not set, which means "{{ first $generations }}", the oldest generation. These are off: {{ append $off "the stricter checks and newer proxy behavior of later generations" | join ", " }}.
-{{- "" }} For a new installation, add --set global.defaults={{ last $generations }}. For one in use, first run "hanse k8s preflight -defaults {{ last $generations }}"; see docs/reference/compatibility.md#generations-of-defaults
+{{- "" }} For a new installation, add --set global.defaults={{ last $generations }}. For one in use, first run "hanse k8s preflight -defaults {{ last $generations }}"; see docs/upgrading/generations.md
 {{- end -}}
 {{- end -}}
 

@@ -108,11 +108,11 @@ With a .cluster, they include "hanse.externalServerRules".
 {{- $rule := dict "fact" "defaults" "installed" $before "allowsRollback" true -}}
 {{- if eq $lower (first $generations) -}}
 {{- $rules = append $rules (merge (dict "rejects" "^unset$"
-      "message" (printf "cannot unset global.defaults: the release has %q, and would lose those defaults. Pass the value again, or see docs/reference/compatibility.md#lower-the-generation to lower it" $before)) $rule) -}}
+      "message" (printf "cannot unset global.defaults: the release has %q, and would lose those defaults. Pass the value again, or see docs/upgrading/raise-the-generation.md#lower-the-generation to lower it" $before)) $rule) -}}
 {{- end -}}
 {{- with include "hanse.loweredValues" (list $before $lower $.root) | fromJsonArray -}}
 {{- $rules = append $rules (merge (dict "rejects" (printf "^%s$" (regexQuoteMeta $lower))
-      "message" (printf "cannot lower global.defaults from %q to %q while any of these values follows it: %s. Set them explicitly; see docs/reference/compatibility.md#lower-the-generation" $before $lower (join ", " .))) $rule) -}}
+      "message" (printf "cannot lower global.defaults from %q to %q while any of these values follows it: %s. Set them explicitly; see docs/upgrading/raise-the-generation.md#lower-the-generation" $before $lower (join ", " .))) $rule) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

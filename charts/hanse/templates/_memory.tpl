@@ -1,5 +1,5 @@
 {{/*
-Warnings about memory limits that suit Consul's programs, but not those that run on Node. docs/operations/production.md#sizing has the
+Warnings about memory limits that suit Consul's programs, but not those that run on Node. docs/reference/sizing.md has the
 measurements behind the minimums.
 */}}
 

@@ -38,7 +38,7 @@
 {{- end -}}
 {{- if and $before.enabled (or (gt (sub $to $from) 1) (gt (sub $from $to) 1)) -}}
 WARNING: this upgrade changes service names from "{{ index $steps $from }}" to "{{ index $steps $to }}" and skips a step of the migration.
-Calls of injected pods outside the namespace "default" can fail until the pods are restarted. See docs/reference/compatibility.md#migrate-from-flat-names.
+Calls of injected pods outside the namespace "default" can fail until the pods are restarted. See docs/upgrading/flat-names.md#migrate-from-flat-names.
 {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -1,4 +1,4 @@
-{{/* The servers' certificate from the user's Secret (docs/operations/own-pki.md#the-servers-certificate). */}}
+{{/* The servers' certificate from the user's Secret (docs/reference/own-pki.md#the-servers-certificate). */}}
 
 {{/* Whether server.serverCert applies if it is set. This can run before the values are validated, so it must expect any type. */}}
 {{- define "hanse.offersServerCert" -}}

@@ -125,5 +125,5 @@ export function unsetDefaultsWarning(settings: ConfigTree): string | undefined {
     reader.text('encrypt') === '' && 'gossip encryption',
     'the stricter checks and newer proxy behavior of later generations',
   ].filter(Boolean)
-  return `defaults is not set, which means "${OLDEST_DEFAULTS}", the oldest generation. These are off: ${off.join(', ')}. For a new datacenter, add defaults = "${NEWEST_DEFAULTS}" (with Helm, global.defaults). For one in use, first read what \`hanse validate -defaults ${NEWEST_DEFAULTS}\` lists; see docs/reference/compatibility.md#generations-of-defaults`
+  return `defaults is not set, which means "${OLDEST_DEFAULTS}", the oldest generation. These are off: ${off.join(', ')}. For a new datacenter, add defaults = "${NEWEST_DEFAULTS}" (with Helm, global.defaults). For one in use, first read what \`hanse validate -defaults ${NEWEST_DEFAULTS}\` lists; see docs/upgrading/generations.md`
 }

@@ -36,7 +36,7 @@ import { type ConfigKeyTable, ignoredKeys, supportedKey, supportedSection } from
 const IDENTITY_KEYS: ConfigKeyTable = {
   defaults: supportedKey(
     'string',
-    '[Generation of defaults](compatibility.md#on-machines). Use `0.6` for new installations. From `0.3` on, it enables mTLS between servers, ACLs that deny by default, and gossip encryption, unless other keys disable them',
+    '[Generation of defaults](../upgrading/generations.md#on-machines). Use `0.6` for new installations. From `0.3` on, it enables mTLS between servers, ACLs that deny by default, and gossip encryption, unless other keys disable them',
     { default: DEFAULTS_GENERATIONS[0] },
   ),
   accept_kubernetes_clusters: supportedKey(
@@ -203,7 +203,7 @@ const JOIN_KEYS: ConfigKeyTable = {
     }),
     ca_config: supportedKey(
       'any',
-      'In the primary datacenter: the initial CA configuration. To change it later, run `hanse connect ca set-config`. `cluster_id` determines the trust domain. With the provider `vault`, also the [settings for Vault](../operations/vault-ca.md#settings); a reload applies only those',
+      'In the primary datacenter: the initial CA configuration. To change it later, run `hanse connect ca set-config`. `cluster_id` determines the trust domain. With the provider `vault`, also the [settings for Vault](vault-ca.md#settings); a reload applies only those',
       {
         reload: true,
         secret: true,

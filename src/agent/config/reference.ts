@@ -42,7 +42,7 @@ names as in Consul. \`hanse validate FILE\` checks a file without starting anyth
 const EXAMPLES = `## Example: primary and secondary
 
 Both datacenters need certificates from the same CA (\`hanse tls ca create\`, \`hanse tls cert create -server -dc dc1\`) and the same
-gossip key (\`hanse keygen\`). [Set up a datacenter](../get-started/machines.md) has step-by-step instructions.
+gossip key (\`hanse keygen\`). [Set up a datacenter](../guides/machines.md) has step-by-step instructions.
 
 \`\`\`hcl
 # primary.hcl: hanse agent -config-file primary.hcl

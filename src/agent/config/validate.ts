@@ -302,7 +302,7 @@ function validateAddressLists(rules: ValidationContext): void {
   const blocksMetrics = !allowsByDefault || filters.some((filter) => filter.startsWith('-'))
   if (!keepsOriginal && (blocksMetrics || prefix !== 'consul'))
     rules.warnings.push(
-      '"telemetry.metrics_prefix", "prefix_filter" or "filter_default" renames or blocks metrics, so the supplied alerts and dashboards that use them stop working; see docs/operations/monitoring.md#alerts',
+      '"telemetry.metrics_prefix", "prefix_filter" or "filter_default" renames or blocks metrics, so the supplied alerts and dashboards that use them stop working; see docs/reference/monitoring.md#alerts',
     )
   if (keepsOriginal && blocksMetrics)
     rules.warnings.push(

@@ -14,7 +14,7 @@ async function describeChart(): Promise<string> {
   const image: string | undefined = annotations?.['hanse/image']
   if (image === undefined) {
     return `# Chart: "hanse k8s chart" prints its path. This build was pushed to no registry.
-# Image: hanse:${version}. Unless the nodes have it, set global.image: see docs/get-started/install.md#the-image`
+# Image: hanse:${version}. Unless the nodes have it, set global.image: see docs/reference/release-artifacts.md#the-image`
   }
   return `# Chart: oci://${image.slice(0, image.lastIndexOf('/'))}/charts/hanse, version ${version}, or the path that "hanse k8s chart" prints
 # Image: ${image}, which is that chart's default`
@@ -42,7 +42,7 @@ For an installed release, use "hanse k8s upgrade", which keeps its generation.`,
     const values = withoutEmptySections(newInstallationValues('dc1', generation))
     print(`${await describeChart()}
 # global.datacenter must be unique in a federation, and cannot be changed later.
-# Upgrades keep global.defaults: see docs/reference/compatibility.md#generations-of-defaults`)
+# Upgrades keep global.defaults: see docs/upgrading/generations.md`)
     print(stringify(values).trimEnd())
     return 0
   },

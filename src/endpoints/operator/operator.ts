@@ -3,7 +3,7 @@
  *
  * The names and schemas are Consul's, whose servers use Raft. Hanse stores data in SQLite or etcd, so some terms
  * differ: a voter is a server that counts towards the store's quorum, the last index is the revision that a server has
- * applied, the leader is the holder of the lease, and the term is always 1 (docs/operations/high-availability.md).
+ * applied, the leader is the holder of the lease, and the term is always 1 (docs/reference/high-availability.md).
  */
 import { parseDuration, sleep } from '#base'
 import {

@@ -45,7 +45,7 @@ export const lowMemoryFinding = (text: string): Finding => ({
   level: 'warning',
   what: 'memory limit',
   text,
-  hint: 'raise the limit, or the kernel can kill the container; see docs/operations/production.md#sizing',
+  hint: 'raise the limit, or the kernel can kill the container; see docs/reference/sizing.md',
 })
 
 /** Whether RBAC or ACLs deny the user a request. A login that fails for a user who has a role is a fault instead. */

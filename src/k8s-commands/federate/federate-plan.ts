@@ -71,7 +71,7 @@ export function missingDefaultsWarning(plan: FederatePlan): string | undefined {
     fresh.length === 2
       ? `Use "hanse k8s install", which selects the recommended ones, or pass -defaults ${NEWEST_DEFAULTS};`
       : `To move the federation to the recommended ${NEWEST_DEFAULTS},`
-  return `Warning: without -defaults, ${names.join(' and ')} will get the oldest defaults, in which namespaces, invitations, high availability and metrics are off unless you turn them on. Raising them later can need a migration. ${advice} see docs/reference/compatibility.md#generations-of-defaults`
+  return `Warning: without -defaults, ${names.join(' and ')} will get the oldest defaults, in which namespaces, invitations, high availability and metrics are off unless you turn them on. Raising them later can need a migration. ${advice} see docs/upgrading/generations.md`
 }
 
 /**

@@ -102,7 +102,7 @@ export async function preflightCluster(
   const pods = skipsMigration ? await injectedPodCount(tools) : 0
   if (pods > 0) {
     const text = `${tools.name}: namespaces: ${pods} injected pods have service names without a namespace. Once namespaces are enabled, calls to and from these pods can fail until the pods are restarted`
-    const hint = 'follow the migration in docs/reference/compatibility.md#migrate-from-flat-names'
+    const hint = 'follow the migration in docs/upgrading/flat-names.md#migrate-from-flat-names'
     // Fail if the `-enable-namespaces` flag would cause this outage. Only warn if the user set the Helm value
     // explicitly, because that is how a user accepts the outage.
     if (enableNamespaces) problems.push(`${text}\n  hint: omit -enable-namespaces, and ${hint}`)

@@ -492,7 +492,7 @@ test('nothing is installed with an unknown generation, a missing migration, or d
     pods: ONE_POD,
     defaulted: 'global.enableConsulNamespaces',
   })
-  await assert.rejects(federatedWithGeneration(BY_GENERATION, flat), /enables namespaces .*\n.*compatibility\.md/)
+  await assert.rejects(federatedWithGeneration(BY_GENERATION, flat), /enables namespaces .*\n.*flat-names\.md/)
   assert.equal(flat.given('--install'), undefined)
   const primary = Object.assign(new Cluster(), { next: RAISED })
   const open = Object.assign(new Cluster(), { next: { ...RAISED, datacenter: 'dc2', acls: {} } })

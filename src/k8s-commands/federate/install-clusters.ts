@@ -61,7 +61,7 @@ export async function installClusters(
     print(describeStart(cluster, used, merged(adoption, own)))
     if (pinned !== undefined && pinned !== (used || DEFAULTS_GENERATIONS[0]))
       warn(
-        `Warning: -defaults ${pinned} does not apply to ${cluster.tools.name}, because it only selects the generation of a new installation. See docs/reference/compatibility.md#raise-the-generation`,
+        `Warning: -defaults ${pinned} does not apply to ${cluster.tools.name}, because it only selects the generation of a new installation. See docs/upgrading/raise-the-generation.md`,
       )
   }
   const primary = { ...first, initialValues: merged(newest, adoption) }

@@ -21,7 +21,7 @@ interface DefaultedValue {
   readonly migration?: { readonly guide: string; readonly breaks: Readonly<Partial<Record<Dependent, string>>> }
 }
 
-const SECURITY_GUIDE = 'docs/reference/compatibility.md#enable-tls-acls-or-gossip-encryption'
+const SECURITY_GUIDE = 'docs/upgrading/raise-the-generation.md#enable-tls-acls-or-gossip-encryption'
 const MUST_MATCH = 'the setting must be the same in all datacenters'
 
 export const DEFAULTED_VALUES: readonly DefaultedValue[] = [
@@ -70,7 +70,7 @@ export const DEFAULTED_VALUES: readonly DefaultedValue[] = [
     feature: 'namespaces',
     isOn: ({ injection }) => !resolveNaming(injection).callsUseFlatNames,
     migration: {
-      guide: 'docs/reference/compatibility.md#migrate-from-flat-names',
+      guide: 'docs/upgrading/flat-names.md#migrate-from-flat-names',
       breaks: {
         pods: 'services are renamed, so calls can fail until the pods are recreated',
         federation: MUST_MATCH,

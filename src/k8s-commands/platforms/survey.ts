@@ -118,7 +118,7 @@ function describePlatforms(platforms: readonly Platform[], { nodes }: ClusterFac
       level: 'warning',
       what,
       text: 'not fully known, because you may not list Nodes; on an unrecognized cloud, the load balancer may be public',
-      hint: 'take the values from docs/get-started/requirements.md#platforms',
+      hint: 'take the values from docs/reference/requirements.md#platforms',
     })
   return findings
 }

@@ -1,6 +1,6 @@
 /**
  * The platforms that Hanse recognizes, and what each of them needs. Several rows can match one cluster. The table in
- * docs/get-started/requirements.md is generated from this one. No I/O.
+ * docs/reference/requirements.md is generated from this one. No I/O.
  */
 import type { ClusterFacts } from './cluster-facts.ts'
 import { CALICO_BALANCER, CILIUM_BALANCER, type SocketBalancer } from './socket-balancer.ts'

@@ -129,7 +129,7 @@ function describeGenerationChange(before: ControllerSettings, after: ControllerS
   const hasFlatPods = after.injection.enabled && resolveNaming(after.injection).hasFlatNames
   if (hasFlatPods && !isDeepStrictEqual(optionsOf(before).flatNames, optionsOf(after).flatNames))
     lines.push(
-      'changes how pods with flat names are injected and reached; see docs/reference/compatibility.md#flat-names-with-defaults-03',
+      'changes how pods with flat names are injected and reached; see docs/upgrading/flat-names.md#flat-names-with-defaults-03',
     )
   return lines
 }

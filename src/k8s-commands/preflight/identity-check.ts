@@ -134,6 +134,6 @@ export async function identityChangeWarnings(
       renamed,
       `${ADD_NEW_NAME}, or keep the old name with the pod annotation ${ANNOTATION_PREFIX}connect-service`,
     ),
-    ...warnings(sharing, 'see docs/guides/identities.md#several-services-on-one-pod'),
+    ...warnings(sharing, 'see docs/reference/identities.md#several-services-on-one-pod'),
   ]
 }

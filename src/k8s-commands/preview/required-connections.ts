@@ -1,6 +1,6 @@
 /**
  * The connections that Hanse needs. `hanse k8s check` evaluates NetworkPolicies for them, and "npm run docs" generates
- * the table in docs/get-started/requirements.md from them. No I/O.
+ * the table in docs/reference/requirements.md from them. No I/O.
  */
 import { isIP } from 'node:net'
 import { SIDECAR_PORTS } from '#base'
@@ -186,7 +186,7 @@ export const REQUIRED_CONNECTIONS: readonly RequiredConnection[] = [
   },
   {
     row: [
-      '[client agents](../guides/client-agents.md#on-kubernetes-nodes), with `client.enabled`',
+      '[client agents](node-agents.md), with `client.enabled`',
       'host ports 8501 (8500 without TLS) and 8502',
       'pods on that node',
       'HTTP API and xDS',
@@ -251,7 +251,7 @@ export const REQUIRED_CONNECTIONS: readonly RequiredConnection[] = [
       'injected pods',
       "the application's ports",
       'clients outside the mesh',
-      'plaintext, only in [permissive mode](../guides/transparent-proxy.md#callers-outside-the-mesh)',
+      'plaintext, only in [permissive mode](transparent-proxy.md#callers-outside-the-mesh)',
     ],
   },
   {
@@ -294,7 +294,7 @@ export const REQUIRED_CONNECTIONS: readonly RequiredConnection[] = [
       'nodes',
       '20700',
       'injected pods on that node',
-      'requests to the [redirector](../guides/transparent-proxy.md) DaemonSet, with `connectInject.cni.enabled`',
+      'requests to the [redirector](transparent-proxy.md) DaemonSet, with `connectInject.cni.enabled`',
     ],
   },
   {

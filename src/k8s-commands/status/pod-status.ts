@@ -113,7 +113,7 @@ function podFinding(pod: Pod, events: readonly KubeEvent[]): Finding {
     what,
     text: `${pod.status?.phase ?? 'unknown'}, not ready${why === undefined ? '' : `: ${why}`}`,
     hint: why?.includes(OUT_OF_MEMORY)
-      ? "raise the memory limit in the component's `resources` in the Helm values; see docs/operations/production.md#sizing"
+      ? "raise the memory limit in the component's `resources` in the Helm values; see docs/reference/sizing.md"
       : why?.startsWith(MOUNT_FAILURE_PREFIX)
         ? `once the Secret or volume exists, the pod starts within two minutes; to start the pod immediately, run: kubectl delete pod ${name} --namespace ${namespace}`
         : `to find the cause, run kubectl describe pod ${name} --namespace ${namespace}; kubectl logs ${name} --namespace ${namespace}`,

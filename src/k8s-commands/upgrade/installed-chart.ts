@@ -13,6 +13,6 @@ export function findUpgradeObstacle({ chart, app_version: version }: ListedRelea
     return { reason: `was installed with the chart "${chart}"`, advice }
   }
   if (compareVersions(version, HANSE_VERSION) <= 0) return undefined
-  const advice = `install the command of Hanse ${version} or later. To downgrade, see docs/upgrading.md#rollback`
+  const advice = `install the command of Hanse ${version} or later. To downgrade, see docs/upgrading/rollback.md`
   return { reason: `has Hanse ${version}, and this command would downgrade it to ${HANSE_VERSION}`, advice }
 }

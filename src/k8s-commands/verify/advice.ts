@@ -132,7 +132,7 @@ export async function explainUnreadyPod(
       cause: 'the node is slow to pull the images, or the pod cannot reach the servers',
       hint: hasExternalServers(cluster.settings)
         ? `raise -timeout, let all pods reach the ports ${servers.port} and ${externalServers.grpcPort} of the servers and, with ACLs, let the servers reach externalServers.k8sAuthMethodHost`
-        : 'raise -timeout, and allow the ports in docs/get-started/requirements.md between nodes',
+        : 'raise -timeout, and allow the ports in docs/reference/requirements.md between nodes',
     },
   )
 }

@@ -103,7 +103,7 @@ function* checkConfig(settings: ControllerSettings, config: ServerConfig): Gener
   if ((allowAuditMode || allowPortExceptions) && !config.Defaults.meshAddresses) {
     yield {
       text: 'audit mode and port exceptions would admit denied callers, because the servers use defaults before 0.3',
-      hint: 'set connectInject.allowAuditMode and allowPortExceptions to false, or first follow docs/reference/compatibility.md#raise-the-generation for the servers',
+      hint: 'set connectInject.allowAuditMode and allowPortExceptions to false, or first follow docs/upgrading/raise-the-generation.md for the servers',
     }
   }
   const normalized = (name: string) => foldCase(name).replace(/\.$/, '')

@@ -23,15 +23,14 @@ export const DIFFERENCES = {
     difference: 'A request gets `x-forwarded-client-cert`, and `x-forwarded-proto` if it has none',
     reason:
       "Intentions and applications read the caller's identity from the first. Envoy cannot route without the second",
-    remedy:
-      'The `mesh` entry can [remove the first](../guides/intentions.md#the-callers-identity-x-forwarded-client-cert)',
+    remedy: 'The `mesh` entry can [remove the first](intentions.md#the-callers-identity-x-forwarded-client-cert)',
   },
   clientAddress: {
     protocol: 'HTTP',
     cause: 'security',
     difference: "A gateway replaces `X-Forwarded-*` and `Forwarded` with the client's address",
     reason: 'An outside client could claim any address',
-    remedy: 'Name your load balancers as [trusted proxies](../guides/gateway-api.md#trusted-proxies)',
+    remedy: 'Name your load balancers as [trusted proxies](client-addresses.md#trusted-proxies)',
   },
   envoyHeaders: {
     protocol: 'HTTP',
@@ -62,7 +61,7 @@ export const DIFFERENCES = {
     difference:
       'A gateway [limits](connection-settings.md#towards-clients-listeners) headers to 60 KiB and 100 lines, and ends a request after 5 minutes of silence',
     reason: "Outside clients could exhaust the gateway's memory and connections",
-    remedy: 'Set `max_request_headers_kb`, or [an idle timeout](../guides/traffic-management.md#timeouts) in the route',
+    remedy: 'Set `max_request_headers_kb`, or [an idle timeout](traffic-management.md#timeouts) in the route',
   },
   invalidMessages: {
     protocol: 'HTTP/1.1',
