@@ -1,5 +1,5 @@
 /**
- * Extracts the YAML files and shell commands from Markdown pages, so that tests can run them.
+ * Extracts the YAML files and shell commands from Consul's guide, whose blocks have no names, so that a test can run them.
  */
 import { readPage } from '../support/pages.ts'
 
@@ -15,21 +15,14 @@ export interface Guide {
   readonly commands: readonly GuideCommand[]
 }
 
-/** @param pages - paths in the repository, each with an optional anchor that selects a section */
-export function readGuide(...pages: readonly string[]): Guide {
-  const text = pages.map(readPage).join('\n')
+/** @param path - the guide's path in the repository */
+export function readGuide(path: string): Guide {
+  const text = readPage(path)
   const blocks = [...text.matchAll(/^ *```(\w[\w-]*)\n([\s\S]*?)^ *```$/gm)]
   const files = blocks.flatMap(([, language, body = '']) => (language === 'yaml' ? [body] : []))
-  const commands = blocks.flatMap(([, language, body = '']) => {
-    if (language === 'shell-session') return commandsOf(body)
-    return language === 'sh' ? linesOf(body) : []
-  })
+  const commands = blocks.flatMap(([, language, body = '']) => (language === 'shell-session' ? commandsOf(body) : []))
   return { files, commands }
 }
-
-/** In a block without output, each line is a command, and so is each `for` loop. */
-const linesOf = (body: string): readonly GuideCommand[] =>
-  [...body.matchAll(/^ *(for [\s\S]*?\bdone$|\S.*)/gm)].map(([, command = '']) => ({ command, output: [] }))
 
 function commandsOf(body: string): readonly GuideCommand[] {
   return body
