@@ -98,5 +98,5 @@ export function formatDiagnosticCommands(): string {
     question,
     ...commands.flatMap((command, at) => (command === '' ? [] : `  ${`${head[at + 1]}:`.padEnd(width)}${command}`)),
   ])
-  return `${lines.join('\n')}\n\nMore: hanse help ${DIAGNOSTICS.split('#')[0]}`
+  return `${lines.join('\n')}\n\nMore: hanse help docs/operations/troubleshooting.md`
 }

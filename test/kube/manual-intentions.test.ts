@@ -61,18 +61,16 @@ test('a block outranks an allow until it is lifted', async () => {
 
 test('the trace names the cause of a failing call, and its fix works', async () => {
   const page = new Page('docs/operations/troubleshooting.md')
-  // Each command runs in a shell of its own.
-  const withPod = { change: (command: string) => `${page.command('pod')}\n${command}` }
   await page.run('break', hello())
   try {
     await page.until('failing-call', hello())
-    const trace = await page.until('trace', hello(), { ...withPod, mayFail: true })
+    const trace = await page.until('trace', hello(), { mayFail: true })
     const words = (text: string) => text.split(/[\s\\]+/).toSorted()
     assert.deepEqual(words(/^ +\$ (.*)$/m.exec(trace)?.[1] ?? ''), words(page.command('fix')))
     await page.run('fix', hello())
     await page.until('working-call', hello())
-    await page.until('trace-again', hello(), withPod)
-    await page.until('live', hello(), withPod)
+    await page.until('trace-again', hello())
+    await page.until('live', hello())
   } finally {
     await page.run('undo', hello())
   }

@@ -41,6 +41,18 @@ test('a call is followed through the pod, the Service and the mesh, with advice 
   }
 
   assert.match(await trace('redis', 'a/new-1'), /^broken the pod is stuck in Init[^\n]*$/)
+  const ofWorkload = (pod: string, kind: string, name: string, labels = {}) => {
+    const { metadata, ...rest } = podIn('Pending', pod)
+    cluster.pods.push({
+      ...rest,
+      metadata: { ...metadata, ownerReferences: [{ kind, name }], labels: { ...metadata.labels, ...labels } },
+    })
+  }
+  ofWorkload('a/web-5d8f-x', 'ReplicaSet', 'web-5d8f', { 'pod-template-hash': '5d8f' })
+  ofWorkload('a/log-agent-x', 'DaemonSet', 'log-agent')
+  for (const workload of ['a/web', 'a/log-agent']) assert.match(await trace('redis', workload), /stuck in Init/)
+  await assert.rejects(trace('redis', 'a/log'), /Pod "a\/log" does not exist/)
+  cluster.pods.splice(-2)
   for (const name of ['shop/api', 'api.shop', 'api.shop.svc.cluster.local:80'])
     assert.match(await trace(name), /^works port 80 of the Service shop\/api leads to shop_api, on port 8080/)
   assert.match(await trace('api.shop:admin'), /^works port 9090 /)

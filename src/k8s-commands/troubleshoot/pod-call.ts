@@ -52,7 +52,7 @@ import { probeFromPod, unprobedHop } from './pod-probe.ts'
 
 /** Identifies a call from a pod to a service. */
 export interface PodToServiceCall extends Pick<ClusterLoginOptions, 'access'> {
-  /** The pod, as `namespace/name`. A name alone refers to the namespace "default". */
+  /** The pod or its workload, as `namespace/name`. A name alone refers to the namespace "default". */
   readonly pod: string
   /** The address that the pod dials, in a format that parseDialedAddress() accepts. */
   readonly service: string
@@ -83,7 +83,7 @@ async function followCall(call: PodToServiceCall, connection: ClusterConnection)
   const { client, tools } = connection
   const settings = await connection.settings()
   const [name = '', namespace = 'default'] = call.pod.split('/').reverse()
-  const pod = name === '' ? undefined : await tools.get<MeshPod>(['pod', name, '--namespace', namespace])
+  const pod = name === '' ? undefined : await findCaller(name, namespace, tools)
   const unknownPod = () => kubernetesError('POD_UNKNOWN', { pod: `${namespace}/${name}` })
   if (pod === undefined) throw unknownPod()
   const concluded = (Source: string, Destination: string, Hops: readonly CallHop[]) =>
@@ -184,6 +184,18 @@ async function followCall(call: PodToServiceCall, connection: ClusterConnection)
     isMeshName && hop.Name === 'dns' && hop.State === 'broken' ? { ...hop, Hint: meshNameHint(settings) } : hop,
   )
   return { ...concluded(source, Destination, [...best.Hops, ...hinted]), Protocol, Targets, ForeignEntries }
+}
+
+/** Finds the pod with this name, or else a pod of the Deployment, StatefulSet or DaemonSet with this name. */
+async function findCaller(name: string, namespace: string, tools: ClusterTools): Promise<MeshPod | undefined> {
+  const named = await tools.get<MeshPod>(['pod', name, '--namespace', namespace])
+  if (named !== undefined) return named
+  const pods = (await listObjectsIfAllowed<MeshPod>(tools, 'pods', '--namespace', namespace)).filter((pod) => {
+    const hash = pod.metadata.labels?.['pod-template-hash']
+    const owner = hash ? `${name}-${hash}` : name
+    return isPodActive(pod) && pod.metadata.ownerReferences?.some((each) => each.name === owner)
+  })
+  return pods.find(({ status }) => status?.phase === 'Running') ?? pods[0]
 }
 
 const podHop = (State: string, { text, hint = '' }: PodDiagnosis): CallHop =>
