@@ -198,7 +198,7 @@ function readme(values: readonly Value[]): string {
   return `# Hanse Helm chart
 
 This chart installs one Hanse datacenter in a Kubernetes cluster: the servers, the controller and the gateways. It accepts the values of
-Consul's Helm chart. Start with the [quick start](../../docs/get-started/one-cluster.md), or [federate clusters with Helm](../../docs/guides/federate.md).
+Consul's Helm chart. To start, [install on one cluster](../../docs/get-started/one-cluster.md), or [federate clusters with Helm](../../docs/guides/federate.md).
 
 \`\`\`sh
 hanse k8s values > values.yaml

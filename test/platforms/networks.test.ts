@@ -7,7 +7,7 @@ import { dirname } from 'node:path'
 import { after, test } from 'node:test'
 import { Clusters } from '../kube/clusters.ts'
 import { FEDERATE } from '../kube/shared-federation.ts'
-import { assertAllPassed, assertQuickStartCalls, nameOf, setValues, VERIFY, verify } from './verification.ts'
+import { assertAllPassed, assertReadmeCalls, nameOf, setValues, VERIFY, verify } from './verification.ts'
 
 process.env.PATH = `${dirname(process.env.HANSE_HELM4 ?? '')}:${process.env.PATH}`
 const clusters = new Clusters()
@@ -23,7 +23,7 @@ function denyAll(namespace: string, ...policyTypes: string[]): string {
   return `kubectl apply --context dc1 --filename - <<< '${JSON.stringify(policy)}'`
 }
 
-test('federate finds the values that both clusters need, and the quick start works', (t) => {
+test('federate finds the values that both clusters need, and the example of the README works', (t) => {
   assert.match(clusters.sh('helm version --short'), /^v4/)
   const output = clusters.sh(FEDERATE)
   t.diagnostic(output)
@@ -31,7 +31,7 @@ test('federate finds the values that both clusters need, and the quick start wor
   assertAllPassed(output)
   assert.match(output, /dc1: pods: ready on two nodes/)
   assert.equal(output.match(/^ok +dc1: split: /gm)?.length, 2, 'one for each IP family')
-  assertQuickStartCalls(clusters)
+  assertReadmeCalls(clusters)
 })
 
 test('on its own, a secondary skips the split, and learns the value for mesh names', (t) => {

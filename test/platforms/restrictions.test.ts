@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { Clusters } from '../kube/clusters.ts'
 import { FEDERATE } from '../kube/shared-federation.ts'
-import { assertAllPassed, assertQuickStartCalls, nameOf, setValues, VERIFY, verify } from './verification.ts'
+import { assertAllPassed, assertReadmeCalls, nameOf, setValues, VERIFY, verify } from './verification.ts'
 
 const clusters = new Clusters()
 after(() => clusters.end())
@@ -54,7 +54,7 @@ test('federate fails because a socket load balancer skips routing, and passes af
   assertAllPassed(clusters.sh(federate))
 })
 
-test('the quick start works', () => assertQuickStartCalls(clusters))
+test('the example of the README works', () => assertReadmeCalls(clusters))
 
 test('without the redirector, verify names Pod Security and the values', (t) => {
   setValues(clusters, {

@@ -60,7 +60,7 @@ export function setValues(clusters: Clusters, { from, values = {} }: Pick<Verify
 }
 
 /** Runs the README's commands that follow the installation. */
-export function assertQuickStartCalls(clusters: Clusters): void {
+export function assertReadmeCalls(clusters: Clusters): void {
   const commands = new Page('README.md').commands('federate').filter((command) => command.includes('kubectl'))
   assert.match(commands.map((command) => clusters.sh(command)).at(-1) ?? '', /^hello from server-\S+\n$/)
 }

@@ -86,7 +86,7 @@ export async function startInvited(bed: TestBed, primary: Datacenter, options: I
 export const GLOBAL_MANAGEMENT = '610ba100-7c4f-4a52-8d8e-5e2f8a1b7d90'
 
 /**
- * Starts the primary dc1 and the invited dc2 with the ACLs of the quick start: default deny, and an anonymous token that
+ * Starts the primary dc1 and the invited dc2 with the ACLs of the chart: default deny, and an anonymous token that
  * reads the catalog. Each datacenter's `client` has the token that `-context` uses in its cluster.
  */
 export async function startInvitedPair(
