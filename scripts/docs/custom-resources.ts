@@ -139,13 +139,13 @@ export function customResourceReference(resources = RESOURCES): ReferencePage {
   for (const { kind, resource } of kinds) tables.add(kind.kind, resource.fields, specOf(kind))
   const text = page('Custom resources (CRDs)', 'custom-resource-table.ts', [
     `The controller stores each custom resource as a
-[config entry](https://developer.hashicorp.com/consul/docs/fundamentals/config-entry). It [governs its own cluster](../guides/gitops.md), and is published to the others. For worked examples, see
+[config entry](https://developer.hashicorp.com/consul/docs/fundamentals/config-entry). It [governs its own cluster](local-entries.md), and is published to the others. For worked examples, see
 [Traffic management](traffic-management.md). Gateway and route resources are described in [Kubernetes Gateway API](../guides/gateway-api.md).`,
     table(
       ['Kind', 'Config entry', '`metadata.name`', 'ACL to read the entry', 'ACL to write it'],
       kinds.map(({ kind, resource }) => overviewRow(kind, resource)),
     ),
-    `- [Identical resources in several clusters](../guides/gitops.md) share one entry. The controller does not overwrite a different entry that another cluster or tool created, unless the resource
+    `- [Identical resources in several clusters](local-entries.md) share one entry. The controller does not overwrite a different entry that another cluster or tool created, unless the resource
   has the annotation [\`migrate-entry\`](annotations.md#on-other-objects).
 - The webhook [validates](data-planes.md#validation-on-write) a resource when you apply it. The \`Synced\` condition shows whether it is wholly in
   effect in its cluster, \`Published\` whether the primary has it, and \`status.lastSyncedTime\` when the primary last got it. Before defaults \`0.5\`, \`Synced\` reports the publication.
