@@ -58,8 +58,10 @@ export function createSearch(passages: readonly Passage[]): (query: string) => r
       prefix: (term: string) => term.length >= MIN_PREFIX_LETTERS,
       boost: { file: 2, heading: 3 },
     } as const
-    const exact = index.search(query, options)
-    const found = (exact.length > 0 ? exact : index.search(query, { ...options, fuzzy: 0.2 }))
+    let results = index.search(query, options)
+    if (results.length === 0) results = index.search(query, { ...options, fuzzy: 0.15 })
+    if (results.length === 0) results = index.search(query, { ...options, combineWith: 'OR' })
+    const found = results
       .flatMap(({ id, score, terms }) => {
         const passage = passages[id]
         return passage ? [{ passage, terms, score: score * weightOf(passage, phrase) }] : []

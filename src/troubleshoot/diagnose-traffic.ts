@@ -144,7 +144,8 @@ function hopOfCalls(
   const unreachable = isUnexplained && period === TRAFFIC_PERIODS[0] ? unreachableApplication(facts) : undefined
   if (unreachable !== undefined) {
     const text = `no call ${between} succeeded in ${period.text}: the sidecar of "${unreachable}" cannot connect to its application`
-    const Hint = 'check that the application listens on the registered address and port'
+    const Hint =
+      "check that the application listens on the registered address and port, which on Kubernetes is the Service's targetPort"
     return doubted(brokenHop('traffic', text, { Hint }), doubtAboutPort(facts.ports.ports))
   }
   if (failed === 0) {

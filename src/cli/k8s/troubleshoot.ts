@@ -44,6 +44,8 @@ StatefulSet or DaemonSet stands for one of its pods. SERVICE is a name in the po
       await createKubectlAndHelm(context),
     )
     print(renderCallDiagnosis(found, format))
+    const isUntested = found.Verdict === 'works' && found.Evidence === 'inferred' && !request.isLive
+    if (isUntested && format === 'pretty') print('To test it with a real call, add -live.')
     return diagnosisExitStatus(found)
   },
 }

@@ -117,9 +117,10 @@ async function intentionAdvice(hop: CallHop, context: CallHintContext): Promise<
       const Hint = `change the source "${from.name}" in the ServiceIntentions ${namespace}/${name}`
       return { Hint, Command: formatKubectlCommand(tools, 'edit', ...object) }
     }
+    const ofNamespace = isQualified && from.namespace !== namespace ? ` of the namespace ${from.namespace}` : ''
     const patch = JSON.stringify([{ op: 'add', path: '/spec/sources/-', value: source }])
     return {
-      Hint: `add ${from.name} to the sources of the ServiceIntentions ${namespace}/${name}`,
+      Hint: `add ${from.name}${ofNamespace} to the sources of the ServiceIntentions ${namespace}/${name}`,
       Command: formatKubectlCommand(tools, 'patch', ...object, '--type', 'json', '--patch', patch),
     }
   }
