@@ -24,7 +24,10 @@ after(async () => {
 async function open(path: string, width: number, colorScheme: 'light' | 'dark' = 'light'): Promise<Page> {
   const page = await browser.newPage({ viewport: { width, height: 900 }, colorScheme, offline: true })
   page.on('pageerror', (error) => problems.push(`${path}: ${error.message}`))
-  page.on('requestfailed', (request) => problems.push(`${path}: cannot load ${request.url()}`))
+  page.on('requestfailed', (request) => {
+    // axe-core tries to read the style sheet in this way.
+    if (request.resourceType() !== 'xhr') problems.push(`${path}: cannot load ${request.url()}`)
+  })
   await page.goto(`file://${site}/${path}`)
   return page
 }
