@@ -71,7 +71,8 @@ after(() => clusters?.end())
 test('a rotation updates the federation secret and its copy, and every pod can restart', async (t) => {
   const before = [dc1.secrets(), dc2.secrets()] as const
   const page = new Page('docs/operations/rotate.md')
-  await page.run('plan', clusters)
+  // The page shows the plan for an invited member, which manual-operations.test.ts compares.
+  assert.match(clusters.sh(page.example('plan').command), /^ +dc2 +secret /m)
   await withoutFailedCalls(clusters, t, () => page.run('rotate', clusters))
   const inSecret = (...keys: readonly string[]) => keys.map((key) => `consul-federation/${key}`)
   assert.deepEqual(changedKeys(before[0], dc1.secrets()), [
