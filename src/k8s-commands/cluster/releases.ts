@@ -93,6 +93,10 @@ export async function findRelease(release: string, tools: ClusterTools): Promise
   return JSON.parse(await tools.helm(['list', ...STATES, '--filter', `^${release}$`, '--output', 'json']))[0]
 }
 
+/** Consul's release has the same default name and namespace as Hanse's, and its objects have the same labels. */
+export const isConsulChart = ({ chart }: ListedRelease): boolean => /^consul-v?\d/.test(chart)
+export const isHanseChart = ({ chart }: ListedRelease): boolean => /^hanse-v?\d/.test(chart)
+
 /**
  * Returns the user-supplied values of a release's latest revision, even a failed or pending one. They may contain
  * secrets.

@@ -5,8 +5,9 @@
 import { errorMessageOf, HanseError, NEWEST_DEFAULTS, resolveDefaults } from '#base'
 import { type HelmValues, kubernetesError } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
-import { readHelmValues } from '../cluster/releases.ts'
+import { findRelease, isConsulChart, readHelmValues } from '../cluster/releases.ts'
 import { readUserValues } from '../helm/user-values.ts'
+import { findUpgradeObstacle } from '../upgrade/installed-chart.ts'
 import type { ClusterToFederate, FederateOptions, FederatePlan } from './federate-options.ts'
 import {
   generationIn,
@@ -25,6 +26,8 @@ export async function planFederation(options: FederateOptions): Promise<Federate
   const [inPrimary, inSecondary] = await readReleases(options.release, [options.primary, options.secondary])
   await assertOwnServers(options.primary, inPrimary)
   await assertOwnServers(options.secondary, inSecondary)
+  if (inPrimary) await assertNotConsul(options.release, options.primary)
+  if (inSecondary) await assertNotConsul(options.release, options.secondary)
   const primary = (await findGeneration(options.primary, options.defaults, inPrimary)) ?? ''
   const inherited = inSecondary === undefined ? primary : ''
   const secondary = (await findGeneration(options.secondary, options.defaults, inSecondary)) ?? inherited
@@ -46,6 +49,15 @@ export async function planFederation(options: FederateOptions): Promise<Federate
     generations: { primary, secondary },
     present: { primary: inPrimary, secondary: inSecondary },
   }
+}
+
+/** Helm would replace Consul's servers with new ones that lack their data. @throws CLUSTERS_UNFIT */
+async function assertNotConsul(release: string, { tools }: ClusterToFederate): Promise<void> {
+  const listed = await findRelease(release, tools)
+  const obstacle = listed && listed.status !== 'uninstalled' && isConsulChart(listed) && findUpgradeObstacle(listed)
+  if (!obstacle) return
+  const problem = `${tools.name}: release "${release}" ${obstacle.reason}\n  hint: ${obstacle.advice}`
+  throw kubernetesError('CLUSTERS_UNFIT', { problems: [problem] })
 }
 
 /** @throws SERVERS_EXTERNAL */

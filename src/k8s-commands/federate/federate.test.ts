@@ -681,6 +681,13 @@ test("install replaces neither Consul's chart nor a later version, and takes no 
   assert.equal(primary.given('--install'), undefined)
 })
 
+test("federate does not replace Consul's chart", async () => {
+  const consul = Object.assign(having({}), { listed: { chart: 'consul-1.9.0', app_version: '1.22.0' } })
+  const primary = new Cluster()
+  await assert.rejects(federated(primary, consul), /chart "consul-1\.9\.0"\n.*migrate-from-consul/)
+  assert.equal(primary.given('--install'), undefined)
+})
+
 test("install says that it upgrades an earlier version, and moves its pinned image's tag", async () => {
   const image = 'registry.example.com/hanse:0.5.0'
   const settings = { ...RAISED, injection: { ...RAISED.injection, image } }

@@ -133,3 +133,14 @@ test("Consul's release of the same name is uninstalled only with -force", async 
   assert.match(await cluster.uninstall(), /^The release .* is Consul's, not Hanse's\.\n.*-force.*$/)
   assert.match(await cluster.uninstall(true), /No resources remain/)
 })
+
+test("Consul's servers are recognized if Argo CD or a parent chart installed them", async () => {
+  const cluster = new WithoutRelease()
+  cluster.lists['statefulsets'] = [{ metadata: { name: 'consul-server' } }]
+  for (const releases of [[], [{ chart: 'platform-2.0.0', status: 'deployed' }]]) {
+    cluster.releases = releases
+    assert.match(await cluster.uninstall(), /^The release .* is Consul's, not Hanse's\./)
+  }
+  cluster.releases = [{ chart: 'hanse-0.6.0', status: 'failed' }]
+  assert.doesNotMatch(await cluster.uninstall(), /Consul's/)
+})

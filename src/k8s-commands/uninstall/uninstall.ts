@@ -25,6 +25,8 @@ import { listAttachedClusters, uninstallWarnings } from '../cluster/dependents.t
 import { detachFromHere } from '../cluster/external-servers.ts'
 import {
   findRelease,
+  isConsulChart,
+  isHanseChart,
   isReleaseInstalled,
   isSameRelease,
   listReleaseSettings,
@@ -96,10 +98,14 @@ export async function uninstallRelease(options: UninstallOptions, tools: Cluster
   return true
 }
 
-/** Consul's release has the same default name and namespace, and its volumes have the same labels. */
+/** Whether a release without Hanse's settings is Consul's. If Argo CD or a parent chart installed it, only its servers show that. */
 async function isConsulRelease(release: string, tools: ClusterTools): Promise<boolean> {
   const listed = await findRelease(release, tools)
-  return listed !== undefined && /^consul-v?\d/.test(listed.chart) && listed.status !== 'uninstalled'
+  if (listed !== undefined && listed.status !== 'uninstalled') {
+    if (isConsulChart(listed)) return true
+    if (isHanseChart(listed)) return false
+  }
+  return (await namesOf(['statefulsets', '--selector', selectorOf('server', release)], tools)).length > 0
 }
 
 /** @param defer - takes a failure that must not stop the remaining steps */
@@ -265,10 +271,13 @@ async function definitionsOf(
 
 const WORKLOAD_KINDS = { controller: 'deployment', server: 'statefulset' }
 
+const selectorOf = (component: keyof typeof WORKLOAD_KINDS, release: string): string =>
+  `app=consul,component=${component},release=${release}`
+
 /** Scales a component to zero replicas, and waits for its pods to terminate. */
 async function stop(component: keyof typeof WORKLOAD_KINDS, release: string, tools: ClusterTools): Promise<void> {
   const kind = WORKLOAD_KINDS[component]
-  const selector = `app=consul,component=${component},release=${release}`
+  const selector = selectorOf(component, release)
   const [name] = await namesOf([`${kind}s`, '--selector', selector], tools)
   if (name === undefined) return
   await tools.kubectl(['scale', `${kind}/${name}`, '--replicas=0'])

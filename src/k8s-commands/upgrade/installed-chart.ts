@@ -3,13 +3,16 @@
  */
 import { HANSE_VERSION } from '#base'
 import { compareVersions } from '#codec'
-import type { ListedRelease } from '../cluster/releases.ts'
+import { isHanseChart, type ListedRelease } from '../cluster/releases.ts'
 
 /** Says what is wrong with the release, as the rest of a sentence about it; undefined if it can be upgraded. */
-export function findUpgradeObstacle({ chart, app_version: version }: ListedRelease) {
-  if (!/^hanse-v?\d/.test(chart)) {
+export function findUpgradeObstacle(listed: ListedRelease) {
+  const { chart, app_version: version, status } = listed
+  if (!isHanseChart(listed)) {
     const advice =
-      "to replace Consul's chart, see docs/guides/migrate-from-consul-on-kubernetes.md. Use Helm for any other"
+      status === 'uninstalled'
+        ? 'only its history remains, which "helm uninstall" removes'
+        : "to replace Consul's chart, see docs/guides/migrate-from-consul-on-kubernetes.md. Use Helm for any other"
     return { reason: `was installed with the chart "${chart}"`, advice }
   }
   if (compareVersions(version, HANSE_VERSION) <= 0) return undefined
