@@ -13,7 +13,7 @@ const read = (name: string): string => readFileSync(new URL(`${name}.yaml`, EXAM
 export const command: Command = {
   name: 'example',
   usage: '[NAME]',
-  help: `Prints one of the Kubernetes manifests that the manual uses. Without a name, lists them.
+  help: `Prints an example Kubernetes manifest. Without a name, lists them.
 
   hanse example hello-server | kubectl apply --filename -`,
   args: [0, 1],

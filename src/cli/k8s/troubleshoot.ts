@@ -11,7 +11,7 @@ export const command: Command = {
   usage: 'POD SERVICE',
   help: `Traces a call from a pod to a service through the mesh, using the state of the pod, the Service and the servers, and reports what prevents the call from working. See
 \`hanse troubleshoot call\`. Specify POD as namespace/name, or as name for the "default" namespace. The name of a Deployment,
-StatefulSet or DaemonSet stands for one of its pods. SERVICE is a name in the pod's namespace, namespace/name, name.namespace, or pod.name for one pod of a headless Service, optionally followed by :port.`,
+StatefulSet or DaemonSet stands for its newest pod. SERVICE is a name in the pod's namespace, namespace/name, name.namespace, or pod.name for one pod of a headless Service, optionally followed by :port.`,
   args: [2, 2],
   flagsAnywhere: true,
   exits: { 1: 'the call fails', 2: 'the result is uncertain, or some steps could not be checked' },
@@ -44,8 +44,9 @@ StatefulSet or DaemonSet stands for one of its pods. SERVICE is a name in the po
       await createKubectlAndHelm(context),
     )
     print(renderCallDiagnosis(found, format))
+    const canBeTested = found.Protocol !== '' && found.Hops.every(({ Name }) => Name !== 'destination')
     const isUntested = found.Verdict === 'works' && found.Evidence === 'inferred' && !request.isLive
-    if (isUntested && format === 'pretty') print('To test it with a real call, add -live.')
+    if (isUntested && canBeTested && format === 'pretty') print('To test it with a real call, add -live.')
     return diagnosisExitStatus(found)
   },
 }

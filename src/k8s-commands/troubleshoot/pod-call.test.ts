@@ -45,14 +45,26 @@ test('a call is followed through the pod, the Service and the mesh, with advice 
     const { metadata, ...rest } = podIn('Pending', pod)
     cluster.pods.push({
       ...rest,
-      metadata: { ...metadata, ownerReferences: [{ kind, name }], labels: { ...metadata.labels, ...labels } },
+      metadata: {
+        ...metadata,
+        creationTimestamp: '2099-01-01T00:00:00Z',
+        ownerReferences: [{ kind, name }],
+        labels: { ...metadata.labels, ...labels },
+      },
     })
   }
   ofWorkload('a/web-5d8f-x', 'ReplicaSet', 'web-5d8f', { 'pod-template-hash': '5d8f' })
   ofWorkload('a/log-agent-x', 'DaemonSet', 'log-agent')
   for (const workload of ['a/web', 'a/log-agent']) assert.match(await trace('redis', workload), /stuck in Init/)
   await assert.rejects(trace('redis', 'a/log'), /Pod "a\/log" does not exist/)
-  cluster.pods.splice(-2)
+  const [running] = cluster.pods
+  assert.ok(running)
+  const ownerReferences = [{ kind: 'StatefulSet', name: 'redis' }]
+  cluster.pods[0] = { ...running, metadata: { ...running.metadata, ownerReferences } }
+  assert.match(await trace('shop/api', 'a/redis'), /^works the caller is the pod a\/redis-0 /)
+  ofWorkload('a/redis-1', 'StatefulSet', 'redis')
+  assert.match(await trace('shop/api', 'a/redis'), /stuck in Init/)
+  cluster.pods.splice(-3)
   for (const name of ['shop/api', 'api.shop', 'api.shop.svc.cluster.local:80'])
     assert.match(await trace(name), /^works port 80 of the Service shop\/api leads to shop_api, on port 8080/)
   assert.match(await trace('api.shop:admin'), /^works port 9090 /)

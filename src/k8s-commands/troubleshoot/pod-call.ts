@@ -122,7 +122,12 @@ async function followCall(call: PodToServiceCall, connection: ClusterConnection)
   const rejection = isDisconnected ? explainPodRejection(pod, plan, events) : undefined
   if (rejection) return stopped(rejection)
   const text = "the pod's Envoy is not connected to any server, and keeps its last configuration if it runs"
-  const ofPod = isDisconnected ? [podHop('unknown', { text, hint: RESTART_HINT })] : []
+  const ofPod = [
+    ...(pod.metadata.name === name
+      ? []
+      : [podHop('works', { text: `the caller is the pod ${namespacedNameOf(pod)}` })]),
+    ...(isDisconnected ? [podHop('unknown', { text, hint: RESTART_HINT })] : []),
+  ]
   // Prefer the service name under which the proxy is connected. During a name migration it can differ from the name
   // computed here, because it depends on ACL rules that only the servers have.
   const source = connected.includes(planned) ? planned : (connected[0] ?? planned)
@@ -186,7 +191,7 @@ async function followCall(call: PodToServiceCall, connection: ClusterConnection)
   return { ...concluded(source, Destination, [...best.Hops, ...hinted]), Protocol, Targets, ForeignEntries }
 }
 
-/** Finds the pod with this name, or else a pod of the Deployment, StatefulSet or DaemonSet with this name. */
+/** Finds the pod with this name, or else the newest pod of the workload with this name, which shows a stalled rollout. */
 async function findCaller(name: string, namespace: string, tools: ClusterTools): Promise<MeshPod | undefined> {
   const named = await tools.get<MeshPod>(['pod', name, '--namespace', namespace])
   if (named !== undefined) return named
@@ -195,7 +200,8 @@ async function findCaller(name: string, namespace: string, tools: ClusterTools):
     const owner = hash ? `${name}-${hash}` : name
     return isPodActive(pod) && pod.metadata.ownerReferences?.some((each) => each.name === owner)
   })
-  return pods.find(({ status }) => status?.phase === 'Running') ?? pods[0]
+  const createdAt = ({ metadata }: MeshPod) => metadata.creationTimestamp ?? ''
+  return pods.toSorted((one, other) => createdAt(other).localeCompare(createdAt(one)))[0]
 }
 
 const podHop = (State: string, { text, hint = '' }: PodDiagnosis): CallHop =>
