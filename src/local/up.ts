@@ -220,7 +220,7 @@ function showNext(plan: LocalFederationPlan, root: string, options: UpCommandOpt
   options.print(`  dig @127.0.0.1 -p ${primary.ports.dns} hello-${other.name}.service.${other.name}.consul SRV`)
   const kept =
     options.dataDir === undefined
-      ? 'deleted on exit; use -data-dir to keep them'
+      ? 'deleted on exit; use -data-dir with "hanse up" to keep them'
       : 'kept; run the same command to resume'
   options.print(`\nFiles and logs: ${root} (${kept})`)
   options.print(`Federation secret: ${datacenterFilePaths(primary).secret}`)
