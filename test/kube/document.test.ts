@@ -137,6 +137,11 @@ test('with defaults 0.2, admission warns of a Service that would rename running 
   assert.match(clusters.sh(expose), /^Warning: .*changes the identity/m)
 })
 
+test('the API server accepts the examples of a splitter and a resolver', () => {
+  for (const name of ['canary', 'failover'])
+    clusters.sh(`set -o pipefail; hanse example ${name} | kubectl apply --context dc2 --dry-run=server --filename -`)
+})
+
 test('two new clusters are federated with Helm and an invitation', async (t) => {
   const page = new Page('docs/guides/federate.md')
   const change = (command: string) => `${command} --set server.replicas=1,meshGateway.replicas=1`

@@ -19,7 +19,20 @@ function responses(count: number): readonly string[] {
 }
 const isLocal = (response: string) => response.startsWith('hello from server-')
 
-test('calls fail over to dc2 while dc1 has no pod, and then return', async (t) => {
+/** Calls the server continually while `steps` run, and asserts that no call fails. */
+async function withoutFailedCalls(steps: () => Promise<unknown>): Promise<void> {
+  const inClient = (script: (call: string) => string) => CALL.replace(/wget .*/, (call) => `sh -c '${script(call)}'`)
+  const stop = '/tmp/stop'
+  const calls = hello().try(inClient((call) => `until rm ${stop} 2>/dev/null; do ${call}; usleep 100000; done`))
+  try {
+    await steps()
+  } finally {
+    hello().sh(inClient(() => `touch ${stop}`))
+  }
+  assert.match((await calls).output, /^(hello from .+\n)+$/)
+}
+
+test('calls fail over to dc2 while dc1 has no pod, then return, and none fails', async (t) => {
   const clusters = hello()
   const failover = new Page('docs/guides/failover.md')
   t.after(() => failover.run('undo', clusters))
@@ -31,30 +44,32 @@ test('calls fail over to dc2 while dc1 has no pod, and then return', async (t) =
   await failover.until('explain', clusters)
   await failover.run('call-local', clusters)
   assert.ok(responses(20).every(isLocal))
-  await failover.run('scale-down', clusters)
-  await failover.until('call-remote', clusters)
-  await failover.run('scale-up', clusters)
-  await failover.until('call-back', clusters)
+  await withoutFailedCalls(async () => {
+    await failover.run('scale-down', clusters)
+    await failover.until('call-remote', clusters)
+    await failover.run('scale-up', clusters)
+    await failover.until('call-back', clusters)
+  })
 })
 
-test('a canary gets no calls, then a fifth, and then all', async (t) => {
+test('a canary gets no calls, then a fifth, then all, and none fails', async () => {
   const clusters = hello()
   const canary = new Page('docs/guides/canary.md')
   clusters.write('server-canary.yaml', canary.text('server-canary.yaml'))
   clusters.write('split.yaml', canary.text('split.yaml'))
-  t.after(async () => {
-    await canary.run('undo', clusters)
+  const release = async () => {
+    await canary.run('start', clusters)
     assert.ok(responses(20).every(isLocal))
-  })
-  await canary.run('start', clusters)
+    await canary.run('split', clusters)
+    await canary.until('call-both', clusters)
+    const count = responses(300).filter((each) => !isLocal(each)).length
+    // Five standard deviations around 60. An even spread over the two pods would give 150.
+    assert.ok(count >= 25 && count <= 95, `the canary got ${count} of 300 calls`)
+    await canary.run('promote', clusters)
+    await canary.until('call-new', clusters)
+  }
+  await withoutFailedCalls(() => release().finally(() => canary.run('undo', clusters)))
   assert.ok(responses(20).every(isLocal))
-  await canary.run('split', clusters)
-  await canary.until('call-both', clusters)
-  const count = responses(300).filter((each) => !isLocal(each)).length
-  // Five standard deviations around 60. An even spread over the two pods would give 150.
-  assert.ok(count >= 25 && count <= 95, `the canary got ${count} of 300 calls`)
-  await canary.run('promote', clusters)
-  await canary.until('call-new', clusters)
 })
 
 test('503 responses are retried, and slow requests time out', async (t) => {
