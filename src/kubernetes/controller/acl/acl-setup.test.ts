@@ -42,9 +42,10 @@ test('ACL objects of components and Gateways', { timeout: 60_000 }, async (conte
     roles: await client.get({ path: '/v1/acl/roles', kind: nonNullList(ACLRole) }),
     rules: await client.get(BINDING_RULES_RESOURCE),
   })
-  /** The policies that a login as the ServiceAccount gets. */
+  /** The policies of the role that a login as the ServiceAccount gets. */
   const policiesOf = async (account: string) => {
-    const rule = (await client.get(BINDING_RULES_RESOURCE)).find(({ Selector }) => Selector.includes(`=="${account}"`))
+    const rules = await client.get(BINDING_RULES_RESOURCE)
+    const rule = rules.find(({ BindType, Selector }) => BindType === 'role' && Selector.includes(`=="${account}"`))
     return (await client.get(aclRoleResource(rule?.BindName ?? ''))).Policies?.map(({ Name }) => Name)
   }
   await eventually('the server is ready', () => put('policy', { Name: 'billing-policy', Rules: KEYS }))
