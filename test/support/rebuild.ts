@@ -70,9 +70,10 @@ export class RebuildBed {
   /** Runs a command that must succeed. */
   async hanse(words: readonly string[], host = '127.0.0.1'): Promise<string> {
     const env = { CONSUL_HTTP_ADDR: `${host}:${this.#httpPort}`, CONSUL_HTTP_TOKEN: this.token }
-    const { code, output } = await this.programs.hanse(words, env)
-    assert.equal(code, 0, output)
-    return output.trim()
+    // With one pipe, warnings keep their place among the other lines.
+    const program = this.programs.start('hanse', ['sh', '-c', 'exec "$@" 2>&1', 'sh', HANSE, ...words], { env })
+    assert.equal((await program.ended).code, 0, program.output)
+    return program.output.trim()
   }
 
   async api(host: string, method: string, path: string, body: string | null = null): Promise<string> {
