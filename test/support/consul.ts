@@ -194,6 +194,9 @@ export class ConsulDatacenter {
     const [first] = servers
     await first.serves()
     if (this.#secure && !primary) {
+      // Each Consul server leaves the legacy ACL mode by itself, and rejects the ACL API until then.
+      for (const server of servers)
+        await eventually(`${server.name} serves the ACL API`, () => server.api('GET', 'acl/policies?stale'))
       await eventually('the agent policy exists', () =>
         first.api('PUT', 'acl/policy', { Name: 'agents', Rules: AGENT_RULES }),
       )
