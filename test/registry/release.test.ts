@@ -86,7 +86,7 @@ test('the registry and the image archive have both architectures, and the checks
     const platforms = manifests.map(({ platform }: { platform: Record<string, string> }) => platform.architecture)
     assert.deepEqual(platforms, ['amd64', 'arm64'], source)
   }
-  assert.equal((await sh('sha256sum --check --strict SHA256SUMS')).match(/: OK$/gm)?.length, 6)
+  assert.equal((await sh('sha256sum --check --strict SHA256SUMS')).match(/: OK$/gm)?.length, 7)
 })
 
 test("the manual's commands verify the files, the image and the chart", async () => {
