@@ -390,6 +390,8 @@ export const SHARED_TYPES: Readonly<Record<string, FieldDescriptions>> = {
       'A [`jwt-provider` config entry](intentions.md#require-a-jwt). It has no CRD: write it with `hanse config write`.',
     'providers[].verifyClaims[].path': 'The path to a claim in the token.',
     'providers[].verifyClaims[].value': 'The value that the claim must have.',
+    'providers[].verifyClaims[].match':
+      '`exact` (the default) compares strings. `contains` also accepts the value in a list, as a boolean or number, and as a word of `scope`.',
   },
   SDS: {
     clusterName: 'Not supported.',

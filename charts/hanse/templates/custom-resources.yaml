@@ -1313,6 +1313,8 @@ spec:
                                                 type: string
                                             value:
                                               type: string
+                                            match:
+                                              type: string
                       type:
                         type: string
                       description:
@@ -1341,6 +1343,8 @@ spec:
                                   items:
                                     type: string
                                 value:
+                                  type: string
+                                match:
                                   type: string
             status:
               type: object

@@ -33,7 +33,17 @@ import {
 } from './config-entry-fields.ts'
 import { IntentionBlock } from './intention-blocks.ts'
 
-const JwtClaim = lenientStruct('IntentionJWTClaimVerification', { Path: omitEmpty(list(text)), Value: omitEmpty(text) })
+const JwtClaim = lenientStruct('IntentionJWTClaimVerification', {
+  Path: omitEmpty(list(text)),
+  Value: omitEmpty(text),
+  /**
+   * Hanse extension: `contains` also accepts `Value` in a list, as a boolean or number, and as a word of `scope`.
+   * Software that drops the field compares strings, which accepts fewer tokens.
+   */
+  Match: wireOmitEmpty(omitEmpty(text)),
+})
+/** A condition on one claim of a JWT. */
+export type JwtClaim = ReturnType<typeof JwtClaim.of>
 /** The JWTs that a request must carry: their providers and required claims. */
 export const JwtRequirement = lenientStruct('IntentionJWTRequirement', {
   Providers: omitEmpty(

@@ -8,7 +8,9 @@ import { HttpPermission, IntentionPermission, type JwtRequirement } from '#codec
 import { bothJwtRequirements, restrictedPermissions } from './requirements.ts'
 
 const jwt = (Name: string, ...values: string[]): JwtRequirement => ({
-  Providers: [{ Name, VerifyClaims: values.length === 0 ? null : values.map((Value) => ({ Path: [Value], Value })) }],
+  Providers: [
+    { Name, VerifyClaims: values.length === 0 ? null : values.map((Value) => ({ Path: [Value], Value, Match: '' })) },
+  ],
 })
 const rule = (Action: string, PathPrefix: string, JWT: JwtRequirement | null = null, Methods: string[] | null = null) =>
   IntentionPermission.of({ Action, HTTP: HttpPermission.of({ PathPrefix, Methods }), JWT })

@@ -55,9 +55,11 @@ export function* findServiceIntentionsProblems(
   }
 }
 
-function* claimProblems(name: string, requirement: JwtRequirement | null): ValidationProblems {
+export function* claimProblems(name: string, requirement: JwtRequirement | null): ValidationProblems {
   for (const [provider, { VerifyClaims }] of itemsWithFieldPaths(`${name}.Providers`, requirement?.Providers)) {
-    for (const [claim, { Path }] of itemsWithFieldPaths(`${provider}.VerifyClaims`, VerifyClaims)) {
+    for (const [claim, { Path, Value, Match }] of itemsWithFieldPaths(`${provider}.VerifyClaims`, VerifyClaims)) {
+      if (!['', 'exact', 'contains'].includes(Match)) yield `${claim}.Match must be "exact" or "contains"`
+      if (Match === 'contains') yield* yieldFirstFieldProblem(`${claim}.Value`, findRequiredProblem(Value))
       for (const [at, key] of itemsWithFieldPaths(`${claim}.Path`, Path))
         yield* yieldFirstFieldProblem(at, findRequiredProblem(key))
     }

@@ -5,20 +5,22 @@
  */
 import { isIP } from 'node:net'
 import { NS_PER_MS, withoutBrackets } from '#base'
-import type { JwtProvider, JwtRequirement } from '#codec'
+import type { JwtClaim, JwtProvider, JwtRequirement } from '#codec'
 import type { PublicListener } from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
-import { buildCluster } from '../cluster.ts'
+import { buildCluster, inlineEndpoints } from '../cluster.ts'
 import type { Cluster, HttpFilter } from '../kinds.ts'
+import { dnsClusterSettings } from '../outbound/discovery.ts'
 import { externalServerTlsSocket, type TrustedRoots } from '../tls/tls.ts'
 import { buildEnvoyAddress, msToProtoDuration } from '../values.ts'
 
 type MetadataMatcher = Message<'envoy.type.matcher.v3.MetadataMatcher'>
+type ValueMatcher = Message<'envoy.type.matcher.v3.ValueMatcher'>
 type Provider = Message<'envoy.extensions.filters.http.jwt_authn.v3.JwtProvider'>
 type Requirement = Message<'envoy.extensions.filters.http.jwt_authn.v3.JwtRequirement'>
 type RemoteKeys = NonNullable<NonNullable<JwtProvider['JSONWebKeySet']>['Remote']>
 
-const FILTER = 'envoy.filters.http.jwt_authn'
+export const JWT_FILTER_NAME = 'envoy.filters.http.jwt_authn'
 /** The default clock skew allowed between issuer and proxy. */
 const CLOCK_SKEW_SECONDS = 30
 const FETCH_TIMEOUT_MS = 5_000
@@ -40,16 +42,17 @@ export function jwtAuthnFilter({ JwtProviders }: Pick<PublicListener, 'JwtProvid
   const requires = each.length === 1 ? each[0]! : { requires_all: { requirements: each } }
   return [
     {
-      name: FILTER,
+      name: JWT_FILTER_NAME,
       typed_config: packAny('envoy.extensions.filters.http.jwt_authn.v3.JwtAuthentication', {
-        providers: Object.fromEntries(JwtProviders.map((provider) => [provider.Name, providerOf(provider)])),
+        providers: Object.fromEntries(JwtProviders.map((provider) => [provider.Name, buildJwtProvider(provider)])),
         rules: [{ match: { prefix: '/' }, requires }],
       }),
     },
   ]
 }
 
-function providerOf(provider: JwtProvider): Provider {
+/** Builds Envoy's form of a provider. A verified token's claims go to the metadata that the claim matchers read. */
+export function buildJwtProvider(provider: JwtProvider): Provider {
   const { Name, Issuer, Audiences, Forwarding, CacheConfig, ClockSkewSeconds } = provider
   const locations = (provider.Locations ?? []).filter((place) => place !== null)
   const headers = locations.flatMap(({ Header }) => Header ?? [])
@@ -134,7 +137,10 @@ function jwksCluster(
   return buildCluster('auxiliary', {
     name,
     // A host name needs DNS, even if STATIC is configured.
-    discovery: { type: wanted === 'STATIC' && isIP(host) === 0 ? DISCOVERY[0] : wanted },
+    discovery:
+      isIP(host) === 0
+        ? dnsClusterSettings(wanted === 'STATIC' ? DISCOVERY[0] : wanted, inlineEndpoints(name, [{ address }]))
+        : { type: wanted },
     connectTimeoutMs: Number(configured?.ConnectTimeout || 0) / NS_PER_MS,
     endpoints: [{ address }],
     // Keys are accepted only from a JWKS endpoint whose certificate is valid for this host.
@@ -178,15 +184,37 @@ export const jwtConditionsByProvider = (
     return [
       [
         isVerified,
-        ...claims.map(({ Path, Value }) =>
-          matcher([payloadOf(provider.Name), ...(Path ?? [])], { string_match: { exact: Value } }),
-        ),
+        ...claims.map((claim) => matcher([payloadOf(provider.Name), ...(claim.Path ?? [])], claimMatcher(claim))),
       ],
     ]
   })
 
-const matcher = (path: readonly string[], value: Message<'envoy.type.matcher.v3.ValueMatcher'>): MetadataMatcher => ({
-  filter: FILTER,
+/** The claims that are lists of words. In others, such as a group's name, a space separates nothing. */
+const SCOPE_CLAIMS = ['scope', 'scp']
+
+function claimMatcher({ Path, Value, Match }: JwtClaim): ValueMatcher {
+  const exact = { string_match: { exact: Value } }
+  if (Match !== 'contains') return exact
+  const forms: ValueMatcher[] = [exact]
+  if (Value === 'true' || Value === 'false') forms.push({ bool_match: Value === 'true' })
+  // Envoy reads numbers as doubles, in which larger integers equal their neighbours.
+  const number = Number(Value)
+  if (String(number) === Value && Math.abs(number) <= Number.MAX_SAFE_INTEGER) {
+    forms.push({ double_match: { exact: number } })
+  }
+  const words = SCOPE_CLAIMS.includes(Path?.at(-1) ?? '')
+    ? [{ prefix: `${Value} ` }, { suffix: ` ${Value}` }, { contains: ` ${Value} ` }]
+    : []
+  const value_matchers = [
+    ...forms,
+    ...forms.map((one_of) => ({ list_match: { one_of } })),
+    ...words.map((string_match) => ({ string_match })),
+  ]
+  return { or_match: { value_matchers } }
+}
+
+const matcher = (path: readonly string[], value: ValueMatcher): MetadataMatcher => ({
+  filter: JWT_FILTER_NAME,
   path: path.map((key) => ({ key })),
   value,
 })
