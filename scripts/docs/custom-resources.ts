@@ -148,7 +148,8 @@ export function customResourceReference(resources = RESOURCES): ReferencePage {
     `- [Identical resources in several clusters](local-entries.md) share one entry. The controller does not overwrite a different entry that another cluster or tool created, unless the resource
   has the annotation [\`migrate-entry\`](annotations.md#on-other-objects).
 - The webhook [validates](data-planes.md#validation-on-write) a resource when you apply it. The \`Synced\` condition shows whether it is wholly in
-  effect in its cluster, \`Published\` whether the primary has it, and \`status.lastSyncedTime\` when the primary last got it. Before defaults \`0.5\`, \`Synced\` reports the publication.
+  effect in its cluster, and \`Published\` whether the primary has it. \`status.lastSyncedTime\` is when a version last took effect, and equals the
+  \`lastTransitionTime\` of a true \`Synced\`, as Argo Rollouts' Consul plugin requires. Before defaults \`0.5\`, \`Synced\` reports the publication.
 - The tables list the fields of \`spec\`. In a path, \`[]\` is a list item and \`*\` is a map key. A duration is a string such as \`30s\` or \`1m30s\`.
   Regular expressions use RE2 syntax.`,
     table(['Reason', 'A condition is not `True`, because'], REASONS),

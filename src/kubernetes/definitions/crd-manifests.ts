@@ -140,7 +140,7 @@ export function crdManifest(kind: CustomResourceKind): object {
       {
         name: 'Last Synced',
         type: 'date',
-        description: 'When the config entry was last written to the primary datacenter',
+        description: 'When a version of the resource last took effect in this cluster',
         jsonPath: '.status.lastSyncedTime',
       },
     ],
@@ -245,6 +245,7 @@ function manifestOf(
                   properties: {
                     conditions: { type: 'array', items: CONDITION },
                     lastSyncedTime: { type: 'string', format: 'date-time' },
+                    neverPublished: { type: 'boolean' },
                   },
                 },
               },

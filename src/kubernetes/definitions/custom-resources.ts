@@ -71,7 +71,12 @@ export interface Condition {
 /** A custom resource that stands for a config entry. */
 export interface CustomResourceObject extends KubeObject {
   readonly spec?: Readonly<Record<string, unknown>>
-  readonly status?: { readonly conditions?: readonly Condition[]; readonly lastSyncedTime?: string }
+  readonly status?: {
+    readonly conditions?: readonly Condition[]
+    readonly lastSyncedTime?: string
+    /** Set with a `lastSyncedTime` that comes only from the cluster's own servers. */
+    readonly neverPublished?: boolean
+  }
 }
 
 /** With the value `cluster`, a resource is not published to the primary. */

@@ -16,7 +16,7 @@ import type { PublishFeedback } from './local-sync.ts'
 import { hiddenError, overlayProblemsOf } from './local-verdicts.ts'
 import { type Primary, type PublishInputs, reportVerdict } from './publish-inputs.ts'
 import { isUnqualifiedEntryOf, keptEntryNote, reasonToRetainUnqualifiedEntry } from './replaced-entries.ts'
-import { failed, isOutdatedObject, NotSyncedError, succeeded } from './resource-status.ts'
+import { failed, isOutdatedObject, NotSyncedError, succeeded, wasPublished } from './resource-status.ts'
 
 export class PublishRound {
   readonly #inputs: PublishInputs
@@ -91,7 +91,7 @@ export class PublishRound {
     if (local.mode !== 'entries' && entries.length > 0) await status.addFinalizer(object)
     if (local.claims.isClusterScoped(claim))
       throw await this.#unpublish(entries, abandoned, clusterScopeSettingOf(object))
-    const wasSynced = Boolean(object.status?.lastSyncedTime) && abandoned.length === 0
+    const wasSynced = wasPublished(object) && abandoned.length === 0
     const [notes, failures] = [new Set<string>(), [] as unknown[]]
     for (const entry of entries) {
       const note = await this.#syncEntry(entry, claim, wasSynced).catch((error: unknown) => void failures.push(error))

@@ -69,6 +69,10 @@ export const currentCondition = ({ metadata, status }: CustomResourceObject, wan
       type === wanted && observedGeneration === metadata.generation,
   )
 
+/** Whether the primary has ever had a resource, which decides whether the resource may adopt an entry. */
+export const wasPublished = ({ status }: CustomResourceObject): boolean =>
+  Boolean(status?.lastSyncedTime) && !status?.neverPublished
+
 export interface StatusDependencies {
   readonly api: KubeApi
   readonly clock: Clock
@@ -87,14 +91,15 @@ interface Tracked {
 }
 
 type Status = NonNullable<CustomResourceObject['status']>
+type NewerField = 'observedGeneration' | 'neverPublished'
 
 export class ResourceStatusWriter {
   readonly #kind: CustomResourceKind
   readonly #hasPublished: boolean
   readonly #dependencies: StatusDependencies
   #tracked = new Map<string, Tracked>()
-  /** False if the CRD lacks `observedGeneration`, because it is Consul's or that of an earlier release. */
-  #hasGeneration = true
+  /** The fields that the CRD lacks, because it is Consul's or that of an earlier release. */
+  readonly #missingFields = new Set<NewerField>()
 
   /** @param hasPublished - whether publication has a condition of its own */
   constructor(kind: CustomResourceKind, hasPublished: boolean, dependencies: StatusDependencies) {
@@ -162,17 +167,32 @@ export class ResourceStatusWriter {
     const before = object.status?.conditions ?? []
     const conditions = [...types, 'Enforceable' as const].flatMap((type) => this.#conditionOf(tracked, type, now) ?? [])
     const changed = conditions.filter((each) => !before.includes(each))
-    if (changed.length === 0 && before.some(({ type }) => type === 'Published') === this.#hasPublished) return
+    const sync = this.#lastSyncOf(object, conditions)
+    const isSameSync =
+      sync.lastSyncedTime === object.status?.lastSyncedTime && sync.neverPublished === object.status?.neverPublished
+    const hasSameTypes = before.some(({ type }) => type === 'Published') === this.#hasPublished
+    if (changed.length === 0 && isSameSync && hasSameTypes) return
     for (const { type, status, message: reason } of changed) {
       if (type === 'Synced' && status === 'False')
         log.warn('failed to sync a custom resource', { kind: this.#kind.kind, name: object.metadata.name, reason })
     }
-    // The time shows that the primary has had the resource, which decides whether the resource may adopt an entry.
-    const isInPrimary = changed.some(({ type, status }) => type === types.at(-1) && status === 'True')
-    const lastSyncedTime = isInPrimary ? now : object.status?.lastSyncedTime
-    const status = { conditions, ...(lastSyncedTime === undefined ? {} : { lastSyncedTime }) }
-    await this.#apply(object, status)
+    const status = await this.#apply(object, { conditions, ...sync })
     if (tracked.object === object) tracked.object = { ...object, status }
+  }
+
+  /** Argo Rollouts' Consul plugin stops unless `lastSyncedTime` is the `lastTransitionTime` of a true `Synced`. */
+  #lastSyncOf(object: CustomResourceObject, conditions: readonly Condition[]): Omit<Status, 'conditions'> {
+    const [synced, published] = ['Synced', this.#hasPublished ? 'Published' : 'Synced'].map((wanted) =>
+      conditions.find(({ type }) => type === wanted),
+    )
+    const lastSyncedTime = (synced?.status === 'True' && synced.lastTransitionTime) || object.status?.lastSyncedTime
+    if (lastSyncedTime === undefined) return {}
+    if (wasPublished(object) || published?.status === 'True') return { lastSyncedTime }
+    // After a rollback, the controller would take the time as permission to adopt the entry. That is tolerable only for
+    // the kinds that the plugin reads, which protect nothing.
+    const isRouting = ['service-resolver', 'service-splitter'].includes(this.#kind.entryKind)
+    const mayAdopt = published?.reason === 'ExternallyManagedConfigError' && !isRouting
+    return mayAdopt || this.#missingFields.has('neverPublished') ? {} : { lastSyncedTime, neverPublished: true }
   }
 
   /** Returns the stored condition itself if it needs no change. */
@@ -185,7 +205,7 @@ export class ResourceStatusWriter {
     const verdict = type === 'Published' && !isCurrent ? { ...PENDING, generation } : known
     if (verdict === undefined) return before
     const { status, reason, message } = verdict
-    const observedGeneration = this.#hasGeneration ? verdict.generation : undefined
+    const observedGeneration = this.#missingFields.has('observedGeneration') ? undefined : verdict.generation
     // Only server errors are throttled, because their text may differ with each retry.
     const isThrottled = () => {
       if (!['ConsulAgentError', 'PrimaryUnreachable'].includes(reason)) return false
@@ -199,29 +219,42 @@ export class ResourceStatusWriter {
       before.reason === reason &&
       (before.message === message || isThrottled())
     if (isSame) return before
-    const lastTransitionTime = before?.status === status ? before.lastTransitionTime : now
+    // As with Consul's controller, each version that takes effect is a transition.
+    const isNewSync = type === 'Synced' && status === 'True' && before?.observedGeneration !== observedGeneration
+    const lastTransitionTime = before?.status === status && !isNewSync ? before.lastTransitionTime : now
     const observed = observedGeneration === undefined ? {} : { observedGeneration }
     return { type, status, reason, message, lastTransitionTime, ...observed }
   }
 
-  async #apply({ metadata: { name, namespace } }: CustomResourceObject, status: Status): Promise<void> {
+  /** Leaves out what the CRD lacks. @returns the status that was written */
+  async #apply(object: CustomResourceObject, wanted: Status): Promise<Status> {
+    const { name, namespace } = object.metadata
     const metadata = { name, ...(namespace === undefined ? {} : { namespace }) }
-    const apply = (conditions: readonly Condition[]) =>
-      this.#dependencies.api.apply<CustomResourceObject>(
-        this.#kind,
-        { metadata, status: { ...status, conditions } },
-        'status',
+    const conditions = (wanted.conditions ?? []).map(({ observedGeneration, ...rest }) =>
+      this.#missingFields.has('observedGeneration') || observedGeneration === undefined
+        ? rest
+        : { ...rest, observedGeneration },
+    )
+    const isUnmarked = wanted.neverPublished && this.#missingFields.has('neverPublished')
+    const status = isUnmarked ? { conditions } : { ...wanted, conditions }
+    const sent = newerFieldsOf(status)
+    const missing = await this.#dependencies.api
+      .apply<CustomResourceObject>(this.#kind, { metadata, status }, 'status')
+      .then(
+        (stored) => sent.filter((field) => !newerFieldsOf(stored.status).includes(field)),
+        (error: unknown) => {
+          const rejected = sent.filter((field) => errorMessageOf(error).includes(field))
+          if (rejected.length === 0) throw error
+          return rejected
+        },
       )
-    const { conditions = [] } = status
-    const hasGeneration = (all: readonly Condition[] = []) => all.some((each) => each.observedGeneration !== undefined)
-    const withoutGeneration = conditions.map(({ observedGeneration: _, ...rest }) => rest)
-    if (!this.#hasGeneration || !hasGeneration(conditions)) return void (await apply(withoutGeneration))
-    try {
-      if (!hasGeneration((await apply(conditions)).status?.conditions)) this.#hasGeneration = false
-    } catch (error) {
-      if (!errorMessageOf(error).includes('observedGeneration')) throw error
-      this.#hasGeneration = false
-      await apply(withoutGeneration)
-    }
+    for (const field of missing) this.#missingFields.add(field)
+    return missing.length === 0 ? status : await this.#apply(object, wanted)
   }
 }
+
+/** Returns the fields of a status that Consul's CRDs, and those of earlier releases, may lack. */
+const newerFieldsOf = ({ conditions = [], neverPublished }: Status = {}): readonly NewerField[] => [
+  ...(conditions.some((each) => each.observedGeneration !== undefined) ? (['observedGeneration'] as const) : []),
+  ...(neverPublished ? (['neverPublished'] as const) : []),
+]
