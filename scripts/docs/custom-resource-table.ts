@@ -328,6 +328,55 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
       disableAutoHostRewrite: "Keeps the request's `Host` header instead of rewriting it to the service's host name.",
     }),
   },
+  JWTProvider: {
+    purpose:
+      "An issuer of JSON Web Tokens that [intentions can require](intentions.md#require-a-jwt). Apply it in the release's namespace, in the primary datacenter. A copy in a secondary has no effect, and is `Synced` only while it equals the federation's provider.",
+    named: 'the provider',
+    name: 'login',
+    spec: {
+      issuer: 'https://login.example.com',
+      audiences: ['shop'],
+      jsonWebKeySet: { remote: { uri: 'https://login.example.com/keys' } },
+    },
+    fields: {
+      ...under('jsonWebKeySet.local', {
+        jwks: 'The signing keys, as a JWKS in base64. Set either `local` or `remote`.',
+        filename: "A JWKS file in the proxy's container.",
+      }),
+      ...under('jsonWebKeySet.remote', {
+        uri: 'The URL from which each proxy fetches the signing keys.',
+        requestTimeoutMs: 'The timeout of a fetch, in milliseconds.',
+        cacheDuration: 'How long a proxy uses the keys before it fetches them again.',
+        fetchAsynchronously: 'Fetches the keys before a request needs them.',
+        'retryPolicy.numRetries': 'How often a proxy retries a failed fetch.',
+        'retryPolicy.retryPolicyBackOff.baseInterval': 'The first pause between retries.',
+        'retryPolicy.retryPolicyBackOff.maxInterval': 'The longest pause between retries.',
+        'jwksCluster.discoveryType': "Envoy's discovery type for the key server, such as `STRICT_DNS`.",
+        'jwksCluster.connectTimeout': 'The timeout for connecting to the key server.',
+      }),
+      ...under('jsonWebKeySet.remote.jwksCluster.tlsCertificates', {
+        'caCertificateProviderInstance.instanceName': 'A certificate provider instance. Envoy implements none.',
+        'caCertificateProviderInstance.certificateName': 'A certificate of that instance.',
+        'trustedCA.filename': "The CAs of the key server, as a file in the proxy's container.",
+        'trustedCA.environmentVariable': 'The same, as an environment variable of the proxy.',
+        'trustedCA.inlineString': 'The same, as PEM text.',
+        'trustedCA.inlineBytes': 'The same, in base64.',
+      }),
+      issuer: "The value that a token's `iss` claim must have.",
+      audiences: "The values of which a token's `aud` claim must have one. Default: any.",
+      ...under('locations[]', {
+        'header.name': 'A header that carries the token.',
+        'header.valuePrefix': 'The text before the token, such as `Bearer `.',
+        'header.forward': 'Passes the header on to the application.',
+        'queryParam.name': 'A query parameter that carries the token.',
+        'cookie.name': 'A cookie that carries the token.',
+      }),
+      'forwarding.headerName': "A header in which the application gets the verified token's payload, in base64url.",
+      'forwarding.padForwardPayloadHeader': 'Pads that value with `=`.',
+      clockSkewSeconds: 'The tolerance for the claims `exp` and `nbf`.',
+      'cacheConfig.size': 'The number of verified tokens that a proxy caches.',
+    },
+  },
   ExportedServices: {
     purpose:
       'Lists the services that cluster peers may call. Hanse stores the entry, but does not support cluster peering. Federated datacenters need no exports.',
@@ -386,8 +435,7 @@ export const SHARED_TYPES: Readonly<Record<string, FieldDescriptions>> = {
     envoyVersion: 'The Envoy versions to apply the extension to, such as `>= 1.39`.',
   },
   JWTRequirement: {
-    'providers[].name':
-      'A [`jwt-provider` config entry](intentions.md#require-a-jwt). It has no CRD: write it with `hanse config write`.',
+    'providers[].name': 'The name of a [JWTProvider](#jwtprovider).',
     'providers[].verifyClaims[].path': 'The path to a claim in the token.',
     'providers[].verifyClaims[].value': 'The value that the claim must have.',
     'providers[].verifyClaims[].match':

@@ -31,7 +31,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When the config entry was last written to the primary datacenter
+          description: When a version of the resource last took effect in this cluster
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -179,6 +179,8 @@ spec:
                 lastSyncedTime:
                   type: string
                   format: date-time
+                neverPublished:
+                  type: boolean
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -211,7 +213,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When the config entry was last written to the primary datacenter
+          description: When a version of the resource last took effect in this cluster
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -318,6 +320,8 @@ spec:
                 lastSyncedTime:
                   type: string
                   format: date-time
+                neverPublished:
+                  type: boolean
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -350,7 +354,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When the config entry was last written to the primary datacenter
+          description: When a version of the resource last took effect in this cluster
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -631,6 +635,8 @@ spec:
                 lastSyncedTime:
                   type: string
                   format: date-time
+                neverPublished:
+                  type: boolean
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -663,7 +669,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When the config entry was last written to the primary datacenter
+          description: When a version of the resource last took effect in this cluster
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -837,6 +843,8 @@ spec:
                 lastSyncedTime:
                   type: string
                   format: date-time
+                neverPublished:
+                  type: boolean
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -869,7 +877,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When the config entry was last written to the primary datacenter
+          description: When a version of the resource last took effect in this cluster
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -1036,6 +1044,8 @@ spec:
                 lastSyncedTime:
                   type: string
                   format: date-time
+                neverPublished:
+                  type: boolean
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -1068,7 +1078,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When the config entry was last written to the primary datacenter
+          description: When a version of the resource last took effect in this cluster
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -1162,6 +1172,8 @@ spec:
                 lastSyncedTime:
                   type: string
                   format: date-time
+                neverPublished:
+                  type: boolean
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -1194,7 +1206,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When the config entry was last written to the primary datacenter
+          description: When a version of the resource last took effect in this cluster
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -1372,6 +1384,8 @@ spec:
                 lastSyncedTime:
                   type: string
                   format: date-time
+                neverPublished:
+                  type: boolean
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -1404,7 +1418,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When the config entry was last written to the primary datacenter
+          description: When a version of the resource last took effect in this cluster
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -1476,6 +1490,8 @@ spec:
                 lastSyncedTime:
                   type: string
                   format: date-time
+                neverPublished:
+                  type: boolean
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -1508,7 +1524,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When the config entry was last written to the primary datacenter
+          description: When a version of the resource last took effect in this cluster
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -1724,6 +1740,8 @@ spec:
                 lastSyncedTime:
                   type: string
                   format: date-time
+                neverPublished:
+                  type: boolean
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -1756,7 +1774,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When the config entry was last written to the primary datacenter
+          description: When a version of the resource last took effect in this cluster
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -1828,6 +1846,200 @@ spec:
                 lastSyncedTime:
                   type: string
                   format: date-time
+                neverPublished:
+                  type: boolean
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: jwtproviders.consul.hashicorp.com
+  labels:
+    component: crd
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  group: consul.hashicorp.com
+  scope: Namespaced
+  names:
+    kind: JWTProvider
+    listKind: JWTProviderList
+    plural: jwtproviders
+    singular: jwtprovider
+    shortNames:
+      - jwt-provider
+  versions:
+    - name: v1alpha1
+      served: true
+      storage: true
+      subresources:
+        status: {}
+      additionalPrinterColumns:
+        - name: Synced
+          type: string
+          description: Whether the resource is in effect in this cluster
+          jsonPath: .status.conditions[?(@.type=="Synced")].status
+        - name: Last Synced
+          type: date
+          description: When a version of the resource last took effect in this cluster
+          jsonPath: .status.lastSyncedTime
+        - name: Age
+          type: date
+          jsonPath: .metadata.creationTimestamp
+        - name: Published
+          type: string
+          description: Whether the config entry is in the primary datacenter
+          jsonPath: .status.conditions[?(@.type=="Published")].status
+      schema:
+        openAPIV3Schema:
+          type: object
+          description: The config entry "jwt-provider" of the primary datacenter
+          properties:
+            apiVersion:
+              type: string
+            kind:
+              type: string
+            metadata:
+              type: object
+            spec:
+              type: object
+              properties:
+                jsonWebKeySet:
+                  type: object
+                  properties:
+                    local:
+                      type: object
+                      properties:
+                        jwks:
+                          type: string
+                        filename:
+                          type: string
+                    remote:
+                      type: object
+                      properties:
+                        uri:
+                          type: string
+                        requestTimeoutMs:
+                          type: integer
+                        cacheDuration:
+                          x-kubernetes-int-or-string: true
+                          description: A duration such as "30s" or "1m30s"
+                        fetchAsynchronously:
+                          type: boolean
+                        retryPolicy:
+                          type: object
+                          properties:
+                            numRetries:
+                              type: integer
+                            retryPolicyBackOff:
+                              type: object
+                              properties:
+                                baseInterval:
+                                  x-kubernetes-int-or-string: true
+                                  description: A duration such as "30s" or "1m30s"
+                                maxInterval:
+                                  x-kubernetes-int-or-string: true
+                                  description: A duration such as "30s" or "1m30s"
+                        jwksCluster:
+                          type: object
+                          properties:
+                            discoveryType:
+                              type: string
+                            tlsCertificates:
+                              type: object
+                              properties:
+                                caCertificateProviderInstance:
+                                  type: object
+                                  properties:
+                                    instanceName:
+                                      type: string
+                                    certificateName:
+                                      type: string
+                                trustedCA:
+                                  type: object
+                                  properties:
+                                    filename:
+                                      type: string
+                                    environmentVariable:
+                                      type: string
+                                    inlineString:
+                                      type: string
+                                    inlineBytes:
+                                      x-kubernetes-preserve-unknown-fields: true
+                            connectTimeout:
+                              x-kubernetes-int-or-string: true
+                              description: A duration such as "30s" or "1m30s"
+                issuer:
+                  type: string
+                audiences:
+                  type: array
+                  items:
+                    type: string
+                locations:
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      header:
+                        type: object
+                        properties:
+                          name:
+                            type: string
+                          valuePrefix:
+                            type: string
+                          forward:
+                            type: boolean
+                      queryParam:
+                        type: object
+                        properties:
+                          name:
+                            type: string
+                      cookie:
+                        type: object
+                        properties:
+                          name:
+                            type: string
+                forwarding:
+                  type: object
+                  properties:
+                    headerName:
+                      type: string
+                    padForwardPayloadHeader:
+                      type: boolean
+                clockSkewSeconds:
+                  type: integer
+                cacheConfig:
+                  type: object
+                  properties:
+                    size:
+                      type: integer
+            status:
+              type: object
+              properties:
+                conditions:
+                  type: array
+                  items:
+                    type: object
+                    required:
+                      - status
+                      - type
+                    properties:
+                      type:
+                        type: string
+                      status:
+                        type: string
+                      reason:
+                        type: string
+                      message:
+                        type: string
+                      lastTransitionTime:
+                        type: string
+                      observedGeneration:
+                        type: integer
+                lastSyncedTime:
+                  type: string
+                  format: date-time
+                neverPublished:
+                  type: boolean
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -1924,4 +2136,6 @@ spec:
                 lastSyncedTime:
                   type: string
                   format: date-time
+                neverPublished:
+                  type: boolean
 {{- end }}

@@ -2,9 +2,9 @@
  * Finds the custom resources whose current version the controller has not stored or published yet, for
  * `hanse connect status -wait`.
  */
-import { CONSUL_API_GROUP, CUSTOM_RESOURCE_KINDS, type CustomResourceObject, PORT_EXCEPTIONS } from '#kubernetes'
+import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject, PORT_EXCEPTIONS } from '#kubernetes'
 import type { ClusterTools } from './cluster-tools.ts'
-import { listObjects } from './mesh-pods.ts'
+import { listCustomResources } from './custom-resources.ts'
 import { readReleaseSettings } from './releases.ts'
 import type { WaitCheck } from './wait-check.ts'
 
@@ -51,8 +51,7 @@ export async function checkCustomResources(
 ): Promise<WaitCheck> {
   const settings = await readReleaseSettings(release, tools)
   if (!settings.customResources) return { obstacles: [] }
-  const kinds = [...CUSTOM_RESOURCE_KINDS, PORT_EXCEPTIONS].map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`)
-  const objects = await listObjects<CustomResourceObject>(tools, kinds.join(','), '--all-namespaces')
+  const objects = await listCustomResources(tools, [...CUSTOM_RESOURCE_KINDS, PORT_EXCEPTIONS])
   const isOthers = ({ metadata }: CustomResourceObject) =>
     namespace !== undefined && ![namespace, tools.namespace].includes(metadata.namespace ?? '')
   const obstacles = objects.flatMap((object) => {

@@ -13,7 +13,6 @@ import {
   problemDataOf,
 } from '#client'
 import {
-  CONSUL_API_GROUP,
   type ConfigMap,
   type ControllerSettings,
   CUSTOM_RESOURCE_KINDS,
@@ -36,6 +35,7 @@ import type { ClusterLoginOptions } from '../cluster/cluster-login.ts'
 import { noRoleError } from '../cluster/cluster-login.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { hasLeader } from '../cluster/controller-progress.ts'
+import { listCustomResources } from '../cluster/custom-resources.ts'
 import { type Finding, failureFinding, ignoredValueFinding, isDenied, lowMemoryFinding } from '../cluster/finding.ts'
 import { hasLostMemberData } from '../cluster/lost-data.ts'
 import { isForbidden, listObjects } from '../cluster/mesh-pods.ts'
@@ -313,8 +313,7 @@ async function controllerFindings(
 }
 
 async function configEntryFindings(tools: ClusterTools): Promise<readonly Finding[]> {
-  const kinds = CUSTOM_RESOURCE_KINDS.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`).join(',')
-  const objects = await listObjects<CustomResourceObject>(tools, kinds, '--all-namespaces')
+  const objects = await listCustomResources(tools, CUSTOM_RESOURCE_KINDS)
   const wrong = objects.flatMap(({ kind = '', metadata, status }): readonly Finding[] => {
     const synced = status?.conditions?.find(
       ({ type, observedGeneration = metadata.generation }) =>

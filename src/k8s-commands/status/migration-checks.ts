@@ -5,10 +5,8 @@ import { foldCase } from '#base'
 import { CATALOG_SERVICES_RESOURCE, type HttpClient, nonNullList } from '#client'
 import { string } from '#codec'
 import {
-  CONSUL_API_GROUP,
   type ControllerSettings,
   CUSTOM_RESOURCE_KINDS,
-  type CustomResourceObject,
   deriveGatewayWorkloadNames,
   findRequiredMigrationEdits,
   GATEWAY_CONTROLLER_NAME,
@@ -26,9 +24,9 @@ import {
 import { DEFAULT_NAMESPACE, ROUTE_KINDS, splitQualifiedName } from '#mesh'
 import type { ClusterConnection } from '../cluster/cluster-connection.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import { listCustomResources } from '../cluster/custom-resources.ts'
 import type { Finding } from '../cluster/finding.ts'
 import { listGatewayApiObjects } from '../cluster/gateway-api-objects.ts'
-import { listObjects } from '../cluster/mesh-pods.ts'
 
 const WHAT = 'namespace migration'
 const DATACENTERS = { path: '/v1/catalog/datacenters', kind: nonNullList(string) }
@@ -77,11 +75,8 @@ export async function checkQualifiedNameMigration(connection: ClusterConnection)
     return [{ level: 'problem', what: WHAT, text, hint: 'restart these pods, then run this check again' }]
   }
   const { services, hiding } = await listAllServices(client)
-  const kinds = CUSTOM_RESOURCE_KINDS.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`).join(',')
-  const resources = (
-    settings.customResources ? await listObjects<CustomResourceObject>(tools, kinds, '--all-namespaces') : []
-  ).flatMap((object) =>
-    CUSTOM_RESOURCE_KINDS.filter(({ kind }) => kind === object.kind).map((kind) => ({ kind, object })),
+  const resources = (settings.customResources ? await listCustomResources(tools, CUSTOM_RESOURCE_KINDS) : []).flatMap(
+    (object) => CUSTOM_RESOURCE_KINDS.filter(({ kind }) => kind === object.kind).map((kind) => ({ kind, object })),
   )
   const objects = {
     resources,

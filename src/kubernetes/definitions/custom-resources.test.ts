@@ -18,7 +18,9 @@ const validateCustomResource = (
   object: CustomResourceObject,
   datacenter: string,
   before?: CustomResourceObject,
-) => admitCustomResource(kind, object, before, datacenter, FLAT_SERVICE_NAMING).rejection
+) =>
+  admitCustomResource(kind, object, before, datacenter, { ...FLAT_SERVICE_NAMING, releaseNamespace: 'default' })
+    .rejection
 
 function kindOf(name: string): CustomResourceKind {
   const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === name)
@@ -85,6 +87,18 @@ const GOOD: Readonly<Record<string, object>> = {
   ExportedServices: { services: [{ name: 'api', consumers: [{ peer: 'partner' }] }] },
   IngressGateway: {
     listeners: [{ port: 8080, protocol: 'http', services: [{ name: 'api', hosts: ['example.com'] }] }],
+  },
+  JWTProvider: {
+    issuer: 'https://login.example.com',
+    jsonWebKeySet: {
+      remote: {
+        uri: 'https://login.example.com/keys',
+        cacheDuration: '10m',
+        retryPolicy: { numRetries: 2, retryPolicyBackOff: { baseInterval: '1s', maxInterval: '10s' } },
+        jwksCluster: { connectTimeout: '5s', tlsCertificates: { trustedCA: { filename: '/etc/ssl/ca.pem' } } },
+      },
+    },
+    locations: [{ header: { name: 'Authorization', valuePrefix: 'Bearer ', forward: true } }],
   },
   TerminatingGateway: { services: [{ name: 'mail', caFile: '/etc/ssl/ca.pem', sni: 'mail.example.com' }] },
 }
@@ -181,7 +195,7 @@ test('every CRD has the printer columns that the guide shows, and the names that
   const plurals = CUSTOM_RESOURCE_KINDS.map(({ plural }) => plural)
   assert.deepEqual(plurals, [
     ...['proxydefaults', 'meshes', 'servicedefaults', 'serviceresolvers', 'servicerouters', 'servicesplitters'],
-    ...['serviceintentions', 'exportedservices', 'ingressgateways', 'terminatinggateways'],
+    ...['serviceintentions', 'exportedservices', 'ingressgateways', 'terminatinggateways', 'jwtproviders'],
   ])
 })
 

@@ -4,7 +4,7 @@
  * webhook share this module, so they apply the same rules. No I/O.
  */
 
-import { errorMessageOf, foldCase } from '#base'
+import { errorMessageOf, foldCase, NAMING_MODES } from '#base'
 import type { ConfigEntry } from '#codec'
 import {
   DEFAULT_NAMESPACE,
@@ -68,6 +68,9 @@ export function buildDesiredConfigEntries(
   naming: ServiceNaming,
 ): DesiredConfigEntries {
   const { kind, object } = resource
+  // A provider decides whose tokens all namespaces accept, so the rules for namespaces apply to it in every naming mode.
+  if (kind.entryKind === 'jwt-provider' && naming.hasFlatNames)
+    return buildDesiredConfigEntries(resource, datacenter, { ...naming, ...NAMING_MODES.qualified })
   const formOf = (nameOf: () => string, specOf: () => SpecObject, confinement = ''): Form => {
     let name: string | undefined
     try {

@@ -13,5 +13,6 @@ export const jwtProviderKind: EntryKindDefinition<JwtProvider> = {
   },
   read: 'mesh',
   write: 'mesh',
+  resource: { kind: 'JWTProvider' },
   problems: ({ JSONWebKeySet }) => (JSONWebKeySet === null ? ['JSONWebKeySet is required'] : []),
 }

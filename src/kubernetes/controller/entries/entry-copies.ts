@@ -85,6 +85,10 @@ export function hasSameContent(a: ConfigEntry, b: ConfigEntry): boolean {
   return isSameEntry(withMeta(a, none), withMeta(b, none))
 }
 
+/** Whether an entry is a JWT provider, and the datacenter a secondary. No grant or way of joining lets it publish one. */
+export const isReservedForPrimary = (datacenter: string, { Kind }: ConfigEntry, view: FederationView): boolean =>
+  Kind === 'jwt-provider' && datacenter !== view.primaryDatacenter
+
 /** Returns the grant that a datacenter lacks to write an entry, as a sentence. */
 export function missingGrantOf(datacenter: string, entry: ConfigEntry, view: FederationView): string | undefined {
   const member = view.members.find((each) => each.Datacenter === datacenter && each.Status === 'active')
@@ -92,9 +96,10 @@ export function missingGrantOf(datacenter: string, entry: ConfigEntry, view: Fed
   return isLimited ? findMissingGrant(datacenter, member.ConfigWritePrefixes, entry) : undefined
 }
 
-/** Whether a cluster's datacenter is known to have left the federation, or to lack the grant for an entry. */
+/** Whether a cluster's datacenter is known to have left the federation, or to lack the permission for an entry. */
 export function isBarred(owner: string, entry: ConfigEntry, view: FederationView): boolean {
   const datacenter = datacenterOfOwner(owner)
+  if (isReservedForPrimary(datacenter, entry, view)) return true
   return hasLeft(datacenter, view.members) || missingGrantOf(datacenter, entry, view) !== undefined
 }
 

@@ -16,6 +16,7 @@ import {
   hasSameContent,
   isBarred,
   isManagedByThisCluster,
+  isReservedForPrimary,
   isSameEntry,
   isSilent,
   mayPredateTakeover,
@@ -89,6 +90,7 @@ export async function publishEntry(
   { object, wasSynced, onPublished }: Source,
   { client, place, defaults, narrows }: PrimaryAccess,
 ): Promise<string | undefined> {
+  if (isReservedForPrimary(place.datacenter, entry, place)) return compareProvider(entry, there, place)
   const write = async (next: ConfigEntry) => {
     await writeConfigEntry(next, there, place, client)
     await onPublished?.(next)
@@ -123,6 +125,15 @@ export async function publishEntry(
   if (defaults.localEntries && !narrows) await write(next)
   else await writeOrKeepLastGood(next, there, narrows && (owner === self || isListed), write)
   return undefined
+}
+
+/** @returns the note for a secondary's JWTProvider. @throws NotSyncedError unless the federation has the same provider */
+function compareProvider(entry: ConfigEntry, there: ConfigEntry | undefined, place: FederationView): string {
+  const rule = `only the primary datacenter "${place.primaryDatacenter}" defines JWT providers`
+  if (there === undefined)
+    throw new NotSyncedError('NotGrantedError', `this resource has no effect: ${rule}, so apply it there`)
+  if (isSameEntry({ ...there, Meta: null }, { ...entry, Meta: null })) return `identical to the federation's provider`
+  throw new NotSyncedError('OverriddenError', `the federation's different provider applies instead: ${rule}`)
 }
 
 /** Gives up this cluster's part in an entry, and deletes the entry if that was its last copy. */
