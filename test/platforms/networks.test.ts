@@ -34,13 +34,13 @@ test('federate finds the values that both clusters need, and the example of the 
   assertReadmeCalls(clusters)
 })
 
-test('on its own, a secondary skips the split, and learns the value for mesh names', (t) => {
+test('on its own, a secondary verifies a split with its own entries, and learns the value for mesh names', (t) => {
   setValues(clusters, { from: 'dc2', values: { 'dns.enableRedirection': false } })
   const found = verify(t, clusters, 'hanse k8s verify -context dc2')
   for (const each of found) if (each.values) setValues(clusters, each)
   assert.deepEqual(
     found.map((each) => `${each.level} ${nameOf(each)}`),
-    ['warning dc2: split', 'problem dc2: mesh names'],
+    ['problem dc2: mesh names'],
   )
 })
 
