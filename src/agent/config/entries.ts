@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { errorMessageOf } from '#base'
 import { CONFIG_ENTRY_SCHEMAS, type ConfigEntry, configEntryName, findRepeatedKeys } from '#codec'
-import { decodeEntryValue, normalizeAndHashEntry, validateEntry } from '#mesh'
+import { decodeEntryValue, findNoEffectWarnings, normalizeAndHashEntry, validateEntry } from '#mesh'
 import { type ConfigProblems, configError } from './errors.ts'
 import type { ConfigTreeReader } from './read.ts'
 
@@ -37,6 +37,7 @@ export function buildConfigEntries(
         warnings.push(`"${key}", config entry ${index + 1}: ${conflict}, and only the last value applies`)
       })
       validateEntry(normalizeAndHashEntry(entry))
+      for (const each of findNoEffectWarnings(entry)) warnings.push(`"${key}", config entry ${index + 1}: ${each}`)
       const path = `${key}[${entry.Kind}/${configEntryName(entry)}]`
       const isRepeated = !isDeepStrictEqual(earlier.get(path) ?? entry, entry)
       earlier.set(path, entry)

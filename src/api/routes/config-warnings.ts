@@ -4,12 +4,20 @@
 import { HanseError } from '#base'
 import { type ConfigEntry, LocalEntryQuery } from '#codec'
 import { configEntry, egressDefaultsOf } from '#endpoints'
-import { egressCounterpartOf, findEgressWarnings } from '#mesh'
+import { egressCounterpartOf, findEgressWarnings, findNoEffectWarnings } from '#mesh'
 import type { ApiRequest } from '../http/request.ts'
 import type { RouteContext } from './read-route.ts'
 
-/** It reads the other entries with the request's token, so a warning reveals no entry that the token may not read. */
 export async function findWriteWarnings(
+  context: RouteContext,
+  request: ApiRequest,
+  entry: ConfigEntry,
+): Promise<readonly string[]> {
+  return [...findNoEffectWarnings(entry), ...(await readEgressWarnings(context, request, entry))]
+}
+
+/** It reads the other entries with the request's token, so a warning reveals no entry that the token may not read. */
+async function readEgressWarnings(
   { endpoints }: RouteContext,
   request: ApiRequest,
   entry: ConfigEntry,

@@ -11,9 +11,11 @@ import {
   IntentionRequest,
   list,
   pointer,
+  ServiceIntentions,
+  SourceIntention,
 } from '#codec'
 import { intention as intentions } from '#endpoints'
-import { entryAfterIntention, matchBlocks, withBlockDenies } from '#mesh'
+import { entryAfterIntention, findNoEffectWarnings, matchBlocks, withBlockDenies } from '#mesh'
 import { apiError } from '../errors.ts'
 import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
 import { type ApiRequest, decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
@@ -158,7 +160,8 @@ function putExact(context: RouteContext): RouteHandler {
       throw apiError('BAD_PARAMETER', { text: 'SourcePeer in the body and the peer in ?source must be the same' })
     }
     const intention = { ...given, ...pair, SourcePeer }
-    warn(await undoWarningsOf(context, request, intention, false))
+    const alone = ServiceIntentions.of({ Sources: [SourceIntention.of({ Peer: SourcePeer })] })
+    warn([...findNoEffectWarnings(alone), ...(await undoWarningsOf(context, request, intention, false))])
     await write(context, request, 'upsert', intention)
     return jsonResponse(true, request.pretty)
   })

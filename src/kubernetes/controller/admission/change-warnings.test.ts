@@ -12,7 +12,7 @@ import type { CustomResourceObject } from '../../definitions/custom-resources.ts
 import { FLAT_SERVICE_NAMING } from '../../definitions/naming.ts'
 import { type AppliedEntries, readAppliedEntries } from './applied-entries.ts'
 import type { ReviewContext } from './change-warnings.ts'
-import { changeWarnings, findEntryChanges } from './resource-review.ts'
+import { admitCustomResource, changeWarnings, findEntryChanges } from './resource-review.ts'
 
 type Spec = Readonly<Record<string, unknown>> | undefined
 
@@ -131,4 +131,12 @@ test("a router is not offered to the federation if the release's default scope k
   const isNew = (annotations: Record<string, string>) =>
     findEntryChanges('ServiceRouter', { after: { metadata: { name: 'api', annotations } } }, 'dc1', naming)[0]?.isNew
   assert.deepEqual([isNew({}), isNew({ 'hanse/scope': 'federation' })], [false, true])
+})
+
+test('a resource with a setting without effect is admitted with a warning', () => {
+  const spec = { protocol: 'tcp', rateLimits: { instanceLevel: { requestsPerSecond: 5 } } }
+  const object = { metadata: { name: 'db' }, spec }
+  const { rejection, warnings } = admitCustomResource('ServiceDefaults', object, null, 'dc1', FLAT_SERVICE_NAMING)
+  assert.equal(rejection, undefined)
+  assert.match(warnings.join(), /^RateLimits has no effect: Protocol is "tcp"/)
 })

@@ -2,7 +2,7 @@
  * The validating webhook's decision on a custom resource. No I/O.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { findIntroducedEnvoyProblem, findProxyTypeWarnings } from '#mesh'
+import { findIntroducedEnvoyProblem, findNoEffectWarnings, findProxyTypeWarnings } from '#mesh'
 import {
   CUSTOM_RESOURCE_KINDS,
   type CustomResourceObject,
@@ -64,14 +64,14 @@ export function admitCustomResource(
       `spec.destination.name: cannot change from "${old.name}" to "${next?.name}": delete this object and create a new one`,
     )
   }
-  const ambiguous = next?.entry ? findProxyTypeWarnings(next.entry) : []
+  const doubts = next?.entry ? [...findNoEffectWarnings(next.entry), ...findProxyTypeWarnings(next.entry)] : []
   const scope = `annotation ${SCOPE_ANNOTATION}: "cluster" needs global.defaults 0.5`
   const lacksScope = isClusterScoped(object, kind, naming) && !hasLocalEntries
   // The defaults may have been lowered since, and the controller must still be able to change the finalizers.
   if (lacksScope && !(before && isClusterScoped(before, kind, naming))) return rejected(scope)
   return {
     rejection: undefined,
-    warnings: [...(lacksScope ? [scope] : []), ...ambiguous, ...warnings].slice(0, MAX_WARNINGS),
+    warnings: [...(lacksScope ? [scope] : []), ...doubts, ...warnings].slice(0, MAX_WARNINGS),
   }
 }
 

@@ -1,0 +1,98 @@
+/**
+ * Tests that each way to write a config entry warns of settings without effect, on a real server.
+ */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { testServers } from '../../../test/support/servers.ts'
+import { terminalOf } from '../troubleshoot/testing/mesh-fixture.ts'
+
+const RateLimits = { InstanceLevel: { RequestsPerSecond: 5 } }
+const lua = (Listener: string) => ({ Name: 'builtin/lua', Arguments: { Listener, Script: 'return' } })
+const CipherSuites = ['TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256']
+const JWT = { Providers: [{ Name: 'accounts' }] }
+const ingress = (listener: object, service: object = {}) => ({
+  Listeners: [{ Port: 80, Services: [{ Name: 'db', ...service }], ...listener }],
+})
+const gateway = (listener: object) => ({ Listeners: [{ Name: 'a', Port: 80, Protocol: 'http', ...listener }] })
+
+/** A kind, an entry's fields, and the settings that the warning names, if there is one. */
+const CASES: readonly (readonly [string, object, string?])[] = [
+  ['service-resolver', { Failover: { '*': { Targets: [{ Peer: 'east' }] } } }, 'Failover.Targets[].Peer'],
+  ['service-resolver', { Redirect: { Peer: 'east' } }, 'Redirect.Peer'],
+  ['service-intentions', { Sources: [{ Name: 'web', Peer: 'east', Action: 'deny' }] }, 'Sources[].Peer'],
+  [
+    'service-defaults',
+    { UpstreamConfig: { Overrides: [{ Name: 'db', Peer: 'east' }] } },
+    'UpstreamConfig.Overrides[].Peer',
+  ],
+  ['exported-services', { Name: 'default', Services: [{ Name: 'db', Consumers: [{ Peer: 'east' }] }] }, 'Services'],
+  ['mesh', { Peering: { PeerThroughMeshGateways: true } }, 'Peering.PeerThroughMeshGateways'],
+  ['service-resolver', { Failover: { '*': { Targets: [{ Datacenter: 'dc2' }] } } }],
+  ['service-defaults', { Protocol: 'TCP', RateLimits, LocalRequestTimeoutMs: 5 }, 'RateLimits, LocalRequestTimeoutMs'],
+  ['service-defaults', { Protocol: 'tcp', RateLimits: { InstanceLevel: {} }, MaxInboundConnections: 5 }],
+  ['service-defaults', { RateLimits }],
+  [
+    'service-defaults',
+    { Protocol: 'tcp', EnvoyExtensions: [lua('inbound')] },
+    'An inbound HTTP filter in EnvoyExtensions',
+  ],
+  ['service-defaults', { Protocol: 'tcp', EnvoyExtensions: [lua('outbound')] }],
+  [
+    'service-defaults',
+    { EnvoyExtensions: [{ ...lua('inbound'), ConsulVersion: '>= 9' }] },
+    'EnvoyExtensions[].ConsulVersion',
+  ],
+  [
+    'service-defaults',
+    { UpstreamConfig: { Defaults: { Protocol: 'tcp', Limits: { MaxConcurrentRequests: 5 } } } },
+    'Limits.MaxConcurrentRequests',
+  ],
+  ['service-defaults', { Destination: { Addresses: ['a.test'], Port: 443 }, RateLimits }, 'RateLimits'],
+  ['proxy-defaults', { Name: 'global', FailoverPolicy: { Mode: 'order-by-locality' } }, 'FailoverPolicy'],
+  ['proxy-defaults', { Name: 'global', PrioritizeByLocality: { Mode: 'zone' } }, 'PrioritizeByLocality.Mode'],
+  ['mesh', { ValidateClusters: true }, 'ValidateClusters'],
+  ['mesh', { TLS: { Incoming: { TLSMinVersion: 'TLSv1_3', CipherSuites } } }, 'TLS.Incoming.CipherSuites'],
+  ['mesh', { TLS: { Incoming: { TLSMinVersion: 'TLSv1_2', CipherSuites } } }],
+  ['ingress-gateway', { TLS: { SDS: { ClusterName: 'a', CertResource: 'b' } } }, 'TLS.SDS'],
+  ['ingress-gateway', ingress({ TLS: { TLSMinVersion: 'TLSv1_2' } }), 'A TLS version or cipher suite'],
+  ['ingress-gateway', { TLS: { TLSMinVersion: 'TLSv1_2' }, ...ingress({ TLS: { Enabled: true } }) }],
+  ['ingress-gateway', ingress({}, { RequestHeaders: { Remove: ['x-user'] } }), 'RequestHeaders'],
+  ['api-gateway', gateway({ TLS: { MinVersion: 'TLSv1_2' } }), 'A TLS version or cipher suite'],
+  ['api-gateway', gateway({ Protocol: 'tcp', Override: { JWT } }), 'JWT'],
+]
+
+test('a write succeeds, and warns of the settings that have no effect', async (context) => {
+  const server = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
+  const folder = mkdtempSync(join(tmpdir(), 'hanse-warnings-'))
+  context.after(() => rmSync(folder, { recursive: true }))
+  const write = (entry: object, flags = '') => {
+    writeFileSync(join(folder, 'entry.json'), JSON.stringify(entry))
+    return terminalOf(server)(`config write ${flags} ${join(folder, 'entry.json')}`)
+  }
+  const settingsIn = (text: string) => /^Warning: (.*) ha(?:s|ve) no effect: /m.exec(text)?.[1]
+
+  for (const [index, [Kind, fields, settings]] of CASES.entries()) {
+    const entry = { Kind, ...(Kind !== 'mesh' && { Name: `s${index}` }), ...fields }
+    const { status, stdout, stderr } = await write(entry)
+    assert.deepEqual([status, settingsIn(stderr)], [0, settings], `${JSON.stringify(entry)}: ${stderr}`)
+    assert.match(stdout, /^Config entry written: \S+\s*$/)
+  }
+  const local = await write({ Kind: 'service-defaults', Name: 'db', Protocol: 'tcp', RateLimits }, '-local')
+  assert.equal(settingsIn(local.stderr), 'RateLimits')
+  const { headers } = await server.client.expect('PUT', '/v1/connect/intentions/exact', {
+    query: { source: 'peer:east/web', destination: 'db' },
+    body: { Action: 'deny' },
+  })
+  assert.match(String(headers['x-hanse-warnings']), /^Sources\[\]\.Peer has no effect/)
+
+  for (const rejected of [
+    { Kind: 'control-plane-request-limit', Name: 'global' },
+    { Kind: 'sameness-group', Name: 'all' },
+    { Kind: 'service-resolver', Name: 'a', Redirect: { Service: 'b', Partition: 'other' } },
+    { Kind: 'service-intentions', Name: 'a', JWT, Sources: [{ Name: 'b', Action: 'allow' }] },
+  ])
+    assert.equal((await write(rejected)).status, 1, JSON.stringify(rejected))
+})

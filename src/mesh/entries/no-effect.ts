@@ -1,0 +1,146 @@
+/**
+ * The settings of config entries that are valid and stored, but that no proxy applies. Writes and the admission webhook
+ * warn of them. They are not rejected, because Consul accepts them. docs/reference/input-checks.md lists the rows.
+ */
+import { foldCase } from '#base'
+import type { ConfigEntry, ConfigEntryKind, ConfigEntryOfKind, EnvoyExtension, ServiceDefaults } from '#codec'
+import { appliesToProxyKind, parseExtension, targetsOutboundListeners } from '../extensions/parse-extension.ts'
+import { msgpackToJsonObject } from '../opaque-config.ts'
+
+/** Field names, each with a value that is truthy if the field is set in vain. The names contain no text of the user. */
+type Fields = Readonly<Record<string, unknown>>
+
+function row<K extends ConfigEntryKind>(kind: K, reason: string, fieldsOf: (entry: ConfigEntryOfKind<K>) => Fields) {
+  return (entry: ConfigEntry): string[] => {
+    // The cast is safe: `Kind` selects the entry's type.
+    const fields = entry.Kind === kind ? fieldsOf(entry as ConfigEntryOfKind<K>) : {}
+    const names = Object.keys(fields).filter((name) => fields[name])
+    return names.length === 0 ? [] : [`${names.join(', ')} ${names.length > 1 ? 'have' : 'has'} no effect: ${reason}`]
+  }
+}
+
+const isTcp = ({ Protocol }: { readonly Protocol: string }) => foldCase(Protocol) === 'tcp'
+
+const hasRateLimits = ({ RateLimits }: ServiceDefaults) =>
+  RateLimits && Object.values(RateLimits.InstanceLevel).some((each) => (Array.isArray(each) ? each.length : each))
+
+function filtersInboundHttp({ Name, Arguments }: EnvoyExtension): boolean {
+  const configured = { Name, Arguments: msgpackToJsonObject(Arguments ?? {}) }
+  const read = parseExtension(configured)
+  if ('problems' in read || targetsOutboundListeners(configured)) return false
+  if (!appliesToProxyKind(configured, 'connect-proxy')) return false
+  const { extension } = read
+  if (extension.name === 'builtin/wasm') return extension.arguments.Protocol === 'http'
+  return extension.name === 'builtin/lua' || extension.name === 'builtin/http/localratelimit'
+}
+
+const extensionVersions = ({ EnvoyExtensions }: Pick<ServiceDefaults, 'EnvoyExtensions'>): Fields => ({
+  'EnvoyExtensions[].ConsulVersion': EnvoyExtensions?.some(({ ConsulVersion }) => ConsulVersion),
+})
+
+interface TlsSettings {
+  readonly TLSMinVersion?: string
+  readonly TLSMaxVersion?: string
+  readonly MinVersion?: string
+  readonly MaxVersion?: string
+  readonly CipherSuites: readonly string[] | null
+}
+
+const restrictsTls = (tls: TlsSettings | null) =>
+  tls && (tls.TLSMinVersion || tls.TLSMaxVersion || tls.MinVersion || tls.MaxVersion || tls.CipherSuites?.length)
+
+const hasUnusedSuites = (tls: TlsSettings | null | undefined) =>
+  (tls?.TLSMinVersion ?? tls?.MinVersion) === 'TLSv1_3' && tls?.CipherSuites?.length
+
+const NO_PEERING = 'Hanse does not support cluster peering'
+const ONLY_TLS_13 = 'the minimum version is TLS 1.3, whose cipher suites are fixed'
+const ANY_VERSION = 'the extension applies whatever the version of the servers'
+
+const PEERING = [
+  row('service-resolver', `${NO_PEERING}, so the target never has endpoints`, ({ Redirect, Failover }) => ({
+    'Redirect.Peer': Redirect?.Peer,
+    'Failover.Targets[].Peer': Object.values(Failover ?? {}).some(({ Targets }) => Targets?.some(({ Peer }) => Peer)),
+  })),
+  row('service-intentions', `${NO_PEERING}, so the source matches no caller`, ({ Sources }) => ({
+    'Sources[].Peer': Sources?.some((source) => source?.Peer),
+  })),
+  row('service-defaults', `${NO_PEERING}, so the override matches no upstream`, ({ UpstreamConfig }) => ({
+    'UpstreamConfig.Overrides[].Peer': UpstreamConfig?.Overrides?.some(({ Peer }) => Peer),
+  })),
+  row('exported-services', `${NO_PEERING}, and federated datacenters need no exports`, ({ Services }) => ({
+    Services: Services?.length,
+  })),
+  row('mesh', NO_PEERING, ({ Peering }) => ({ 'Peering.PeerThroughMeshGateways': Peering?.PeerThroughMeshGateways })),
+]
+
+const SETTINGS_WITHOUT_EFFECT = [
+  ...PEERING,
+  // Without an explicit protocol, a port's `appProtocol` or proxy-defaults may select HTTP.
+  row('service-defaults', 'Protocol is "tcp", and sidecars see requests only on HTTP and gRPC ports', (entry) => ({
+    RateLimits: isTcp(entry) && hasRateLimits(entry),
+    LocalRequestTimeoutMs: isTcp(entry) && entry.LocalRequestTimeoutMs,
+    'An inbound HTTP filter in EnvoyExtensions': isTcp(entry) && entry.EnvoyExtensions?.some(filtersInboundHttp),
+  })),
+  row('service-defaults', 'the upstream has Protocol "tcp", so set MaxConnections', ({ UpstreamConfig: all }) => ({
+    'Limits.MaxConcurrentRequests': [all?.Defaults, ...(all?.Overrides ?? [])].some(
+      (each) => each && isTcp(each) && each.Limits?.MaxConcurrentRequests,
+    ),
+  })),
+  row('service-defaults', "a Destination has no sidecar, so set limits in its callers' UpstreamConfig", (entry) => ({
+    RateLimits: entry.Destination && hasRateLimits(entry),
+    MaxInboundConnections: entry.Destination && entry.MaxInboundConnections,
+    LocalRequestTimeoutMs: entry.Destination && entry.LocalRequestTimeoutMs,
+    'An inbound HTTP filter in EnvoyExtensions': entry.Destination && entry.EnvoyExtensions?.some(filtersInboundHttp),
+  })),
+  row('service-defaults', ANY_VERSION, extensionVersions),
+  row('proxy-defaults', ANY_VERSION, extensionVersions),
+  row('proxy-defaults', 'callers fail over in the order of the service-resolver', ({ FailoverPolicy }) => ({
+    FailoverPolicy: FailoverPolicy?.Mode || FailoverPolicy?.Regions?.length,
+  })),
+  row('proxy-defaults', 'the modes are "failover" and "none"', ({ PrioritizeByLocality }) => ({
+    'PrioritizeByLocality.Mode': !['', 'failover', 'none'].includes(PrioritizeByLocality?.Mode ?? ''),
+  })),
+  row('mesh', 'Envoy accepts a route before its cluster exists', ({ ValidateClusters }) => ({ ValidateClusters })),
+  row('mesh', ONLY_TLS_13, ({ TLS }) => ({
+    'TLS.Incoming.CipherSuites': hasUnusedSuites(TLS?.Incoming),
+    'TLS.Outgoing.CipherSuites': hasUnusedSuites(TLS?.Outgoing),
+  })),
+  row('ingress-gateway', 'gateways load no certificates from an SDS server', ({ TLS, Listeners }) => ({
+    'TLS.SDS': TLS.SDS || Listeners?.some((each) => each.TLS?.SDS || each.Services?.some((one) => one.TLS?.SDS)),
+  })),
+  row('ingress-gateway', 'without TLS.Enabled, the listener serves plaintext', ({ TLS, Listeners }) => ({
+    'A TLS version or cipher suite':
+      !TLS.Enabled &&
+      ((restrictsTls(TLS) && !Listeners?.some((each) => each.TLS?.Enabled)) ||
+        Listeners?.some((each) => restrictsTls(each.TLS) && !each.TLS?.Enabled)),
+  })),
+  row('ingress-gateway', ONLY_TLS_13, ({ TLS, Listeners }) => ({
+    'TLS.CipherSuites': hasUnusedSuites(TLS) || Listeners?.some((each) => hasUnusedSuites(each.TLS)),
+  })),
+  row('ingress-gateway', 'the listener has Protocol "tcp", so the gateway sees no requests', ({ Listeners }) => {
+    const services = (Listeners ?? []).flatMap((each) => (!each.Protocol || isTcp(each) ? (each.Services ?? []) : []))
+    const isUsed = (modifiers: object | null) =>
+      Object.values(modifiers ?? {}).some((each) => Object.keys(each ?? {}).length)
+    return {
+      RequestHeaders: services.some(({ RequestHeaders }) => isUsed(RequestHeaders)),
+      ResponseHeaders: services.some(({ ResponseHeaders }) => isUsed(ResponseHeaders)),
+      MaxConcurrentRequests: services.some(({ MaxConcurrentRequests }) => MaxConcurrentRequests),
+    }
+  }),
+  row('api-gateway', 'without TLS.Certificates, the port serves plaintext', ({ Listeners }) => {
+    const tlsPorts = new Set(Listeners?.flatMap(({ Port, TLS }) => (TLS.Certificates?.length ? Port : [])))
+    return {
+      'A TLS version or cipher suite': Listeners?.some(({ Port, TLS }) => restrictsTls(TLS) && !tlsPorts.has(Port)),
+    }
+  }),
+  row('api-gateway', ONLY_TLS_13, ({ Listeners }) => ({
+    'TLS.CipherSuites': Listeners?.some(({ TLS }) => hasUnusedSuites(TLS)),
+  })),
+  row('api-gateway', 'the listener has Protocol "tcp", so the gateway sees no tokens', ({ Listeners }) => ({
+    JWT: Listeners?.some((each) => isTcp(each) && (each.Override?.JWT || each.Default?.JWT)),
+  })),
+]
+
+/** Returns one warning for each reason why settings of an entry have no effect. */
+export const findNoEffectWarnings = (entry: ConfigEntry): string[] =>
+  SETTINGS_WITHOUT_EFFECT.flatMap((warningsOf) => warningsOf(entry))
