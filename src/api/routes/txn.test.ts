@@ -75,6 +75,24 @@ test('a transaction is routed to the named datacenter, and reads report their co
   assert.equal(both.status, 400)
 })
 
+test('zero weights, which Go clients send for unset ones, read back as the defaults', async () => {
+  for (const [Passing, Warning, expected] of [
+    [0, 0, { Passing: 1, Warning: 1 }],
+    [0, 5, { Passing: 1, Warning: 1 }],
+    [3, 0, { Passing: 3, Warning: 0 }],
+  ] as const) {
+    const service = (ID: string) => ({ ID, Service: 'weighted', Weights: { Passing, Warning } })
+    await put('/v1/catalog/register', JSON.stringify({ Node: 's1', SkipNodeUpdate: true, Service: service('a') }))
+    await put('/v1/txn', JSON.stringify([{ Service: { Verb: 'set', Node: 's1', Service: service('b') } }]))
+    const { body } = await httpRequest(port, 'GET', '/v1/catalog/service/weighted')
+    const instances: { ServiceWeights: object }[] = JSON.parse(body.toString())
+    assert.deepEqual(
+      instances.map(({ ServiceWeights }) => ServiceWeights),
+      [expected, expected],
+    )
+  }
+})
+
 const WHOLE = JSON.stringify([
   { KV: { Verb: 'set', Key: 'fuzz/a', Value: 'dg==', Flags: 7, Index: 1, Session: 's' } },
   { KV: { Verb: 'get-tree', Key: 'fuzz/' } },

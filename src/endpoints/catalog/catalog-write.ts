@@ -99,7 +99,8 @@ export function normalizeServiceRegistration(service: NodeService): NodeService 
   return {
     ...service,
     ID: service.ID === '' ? service.Service : service.ID,
-    Weights: weights ?? DEFAULT_WEIGHTS,
+    // Go clients send zeros for weights that the user has not set. As in Consul, `Passing` decides for both.
+    Weights: weights?.Passing ? weights : DEFAULT_WEIGHTS,
   }
 }
 
