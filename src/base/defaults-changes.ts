@@ -176,6 +176,7 @@ export const DEFAULTS_CHANGES: Readonly<Record<keyof Defaults, DefaultsChange>> 
   preservesHttp: mesh(
     'restarted proxies keep the spelling of header names, forward "Expect" and interim responses, and add no "server", "x-request-id" or "x-envoy-" header; gateways have no default request timeout',
   ),
+  omitsDefaultTtls: server('the CA configuration reads back without the TTLs that its last write omitted'),
   refusesUncheckedEdits: server(
     "commands refuse to edit or delete a controller's config entry even if the servers cannot check its resource",
   ),

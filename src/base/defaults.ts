@@ -194,6 +194,8 @@ export function resolveDefaults(generation = '') {
     strictNetworkPolicyCheck: since('0.6'),
     /** Commands also refuse to edit a controller's entry if its resource cannot be checked, instead of warning. */
     refusesUncheckedEdits: since('0.6'),
+    /** The CA configuration reads back without the TTLs that its writer omitted. */
+    omitsDefaultTtls: since('0.6'),
     /** Sidecars close connections to unlisted addresses among the virtual IPs, where a cluster may have real ones. */
     closesVirtualIps: since('0.6'),
     /** Envoy balances HTTP/2 by least request, closes it after 7 silent seconds, and ejects up to half of the instances. */

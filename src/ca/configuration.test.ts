@@ -77,6 +77,10 @@ test('validateCAConfiguration() accepts snake_case keys and numbers as strings',
   assert.ok(check({}, { ForceWithoutCrossSigning: true }).settings.forceWithoutCrossSigning)
 })
 
+test('validateCAConfiguration() shows only the TTLs that were written', () => {
+  assert.deepEqual(check({ LeafCertTTL: '24h' }).shown.Config, { LeafCertTTL: '24h' })
+})
+
 test('validateCAConfiguration() omits the private key from the displayed configuration', () => {
   const { settings, shown } = check({ PrivateKey: 'KEY', RootCert: 'CERT' })
   assert.deepEqual(settings.given, { keyPem: 'KEY', rootPem: 'CERT' })

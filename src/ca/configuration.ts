@@ -49,7 +49,7 @@ export interface CASettings {
 
 export interface ValidatedCAConfiguration {
   readonly settings: CASettings
-  /** The configuration to store and show: with the effective TTLs, without a private key. */
+  /** The configuration to store and show: without a private key, and without defaults, which would be drift to its writer. */
   readonly shown: CAConfiguration
 }
 
@@ -227,8 +227,18 @@ export function validateCAConfiguration(configuration: CAConfiguration): Validat
   const { PrivateKey: _secret, ...kept } = values
   return {
     settings,
-    shown: CAConfiguration.of({ ...configuration, Config: { ...DEFAULT_TTLS, ...withoutEmpty(kept) } }),
+    shown: CAConfiguration.of({ ...configuration, Config: withoutEmpty(kept) }),
   }
+}
+
+/** Adds the TTLs that a validated configuration leaves to their defaults. */
+export const withDefaultTtls = (shown: CAConfiguration): CAConfiguration =>
+  CAConfiguration.of({ ...shown, Config: { ...DEFAULT_TTLS, ...shown.Config } })
+
+/** Validates the configuration that a CA starts with. As in Consul, it shows all TTLs. */
+export function validateInitialCAConfiguration(configuration: CAConfiguration): ValidatedCAConfiguration {
+  const { settings, shown } = validateCAConfiguration(configuration)
+  return { settings, shown: withDefaultTtls(shown) }
 }
 
 /**

@@ -17,6 +17,7 @@ export {
   VAULT_CA_PROVIDER,
   type VaultKey,
   validateCAConfiguration,
+  withDefaultTtls,
   withoutVaultSettings,
 } from './configuration.ts'
 export { convertConsulCA, type ImportedCA } from './consul-ca.ts'

@@ -50,6 +50,7 @@ import {
   DEFAULT_CA_CONFIGURATION,
   type ValidatedCAConfiguration,
   validateCAConfiguration,
+  validateInitialCAConfiguration,
   validateRequestedCAConfiguration,
 } from './configuration.ts'
 import { caError } from './errors.ts'
@@ -141,7 +142,7 @@ export function newPrimaryCA(
   isFederated = true,
 ): PrimaryCA {
   return {
-    ...newCommonCAState(place, validateCAConfiguration(configuration), nowMs),
+    ...newCommonCAState(place, validateInitialCAConfiguration(configuration), nowMs),
     kind: 'primary',
     isFederated,
     making: undefined,

@@ -52,6 +52,7 @@ import {
   BUILT_IN_CA_PROVIDER,
   DEFAULT_CA_CONFIGURATION,
   validateCAConfiguration,
+  validateInitialCAConfiguration,
   validateRequestedCAConfiguration,
 } from './configuration.ts'
 import { caError } from './errors.ts'
@@ -144,7 +145,7 @@ export function newSecondaryCA(
   configuration = DEFAULT_CA_CONFIGURATION,
 ): SecondaryCA {
   return {
-    ...newCommonCAState(place, validateCAConfiguration(configuration), nowMs),
+    ...newCommonCAState(place, validateInitialCAConfiguration(configuration), nowMs),
     kind: 'secondary',
     primaryRoots: [],
     primaryClusterId: '',

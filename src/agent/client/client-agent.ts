@@ -174,6 +174,7 @@ function createEndpoints(context: ClientContext): ForwardingEndpoints {
     responses: {
       NumericJWKSTimeout: config.defaults.consulResponses,
       RejectsCARoots: false,
+      OmitsDefaultTTLs: false,
       ResolvesDestinations: false,
       VerifiesOriginatedTLS: false,
       RefusesUncheckedEdits: false,

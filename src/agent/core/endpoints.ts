@@ -71,6 +71,7 @@ export function createServerRpcEndpoints(
     responses: {
       NumericJWKSTimeout: config.defaults.consulResponses,
       RejectsCARoots: config.defaults.consulResponses && !config.connect.enabled,
+      OmitsDefaultTTLs: config.defaults.omitsDefaultTtls,
       ResolvesDestinations: config.defaults.resolvesDestinations,
       VerifiesOriginatedTLS: config.defaults.verifiesOriginatedTls,
       RefusesUncheckedEdits: config.defaults.refusesUncheckedEdits,

@@ -8,6 +8,7 @@ import { ACLPolicy } from './acl.ts'
 export const ResponseOptions = struct('ResponseOptions', {
   NumericJWKSTimeout: bool,
   RejectsCARoots: bool,
+  OmitsDefaultTTLs: bool,
   /** The options of the generation on which warnings about Destinations and terminating gateways depend. */
   ResolvesDestinations: bool,
   VerifiesOriginatedTLS: bool,

@@ -16,6 +16,7 @@ import {
   readCARootsForClients,
   suspendedDatacenters,
   trustDomainForClusterId,
+  withDefaultTtls,
   withSuspended,
 } from '#ca'
 import {
@@ -92,7 +93,8 @@ export const configurationGet = defineCallOperation({
     const stored = context.state.read((tx) => tx.caRoots()).value
     if (!stored) return CAConfiguration.of()
     const { ClusterID, Configuration, CreateIndex, ModifyIndex } = stored
-    return CAConfiguration.of({ ...Configuration, ClusterID, CreateIndex, ModifyIndex })
+    const shown = context.responses.OmitsDefaultTTLs ? Configuration : withDefaultTtls(Configuration)
+    return CAConfiguration.of({ ...shown, ClusterID, CreateIndex, ModifyIndex })
   },
 })
 
