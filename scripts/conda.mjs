@@ -24,6 +24,9 @@ export const ECOSYSTEM = [
   { from: 'traefik', version: '3.7.1', program: 'traefik', variable: 'HANSE_TRAEFIK' },
   // Debian's build lacks `consul_sd_configs`.
   { from: 'prometheus', version: '2.34', program: 'prometheus', variable: 'HANSE_PROMETHEUS' },
+  { from: 'opentofu', version: '1.11.5', program: 'tofu', variable: 'HANSE_OPENTOFU' },
+  // OpenTofu takes the directory of plugins, which is beside `bin`.
+  { from: 'terraform-provider-consul', version: '2.23.0', program: '../plugins', variable: 'HANSE_TERRAFORM_PLUGINS' },
 ]
 
 /**

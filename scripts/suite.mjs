@@ -154,7 +154,7 @@ const SUITES = {
     root: true,
   },
   ecosystem: {
-    about: 'Nomad, Vault, Patroni, Traefik and Prometheus, through client agents with ACLs and TLS',
+    about: 'Nomad, Vault, Patroni, Traefik, Prometheus and OpenTofu, through client agents with ACLs and TLS',
     programs: {
       ip: 'iproute2',
       go: 'golang-go',

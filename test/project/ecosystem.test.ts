@@ -16,7 +16,7 @@ test('the manual lists the versions that the ecosystem suite installs', async ()
   const ofConda = ECOSYSTEM.map(
     ({ from, version }: { from: string; version: string }) => `${from}==${version.replace(/^v/, '')}`,
   )
-  const listed = [...page.matchAll(/^\| (\w+) \| ([\d.]+) \|/gm)].map(([, name, version]) => `${name}==${version}`)
+  const listed = [...page.matchAll(/^\| ([\w-]+) \| ([\d.]+) \|/gm)].map(([, name, version]) => `${name}==${version}`)
   assert.deepEqual(listed.sort(), [...ofConda, PATRONI.from].sort())
 })
 
