@@ -24,6 +24,14 @@ export const CERT_MANAGER = {
   variable: 'HANSE_CERT_MANAGER',
   onlyFor: 'test/kube/trust-guide.test.ts',
 }
+/** Flagger's controller, which takes as long to build. */
+export const FLAGGER = {
+  from: 'test/kube/flagger',
+  package: 'github.com/fluxcd/flagger/cmd/flagger',
+  command: ['build', ...UNOPTIMIZED],
+  variable: 'HANSE_FLAGGER',
+  onlyFor: 'test/kube/manual-automated-canary.test.ts',
+}
 
 /** Prevents Go from downloading another toolchain or modifying go.mod and go.sum. */
 const ENVIRONMENT = ['CGO_ENABLED=0', 'GOFLAGS=-mod=readonly', 'GOTOOLCHAIN=local']

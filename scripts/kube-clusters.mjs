@@ -52,6 +52,7 @@ export const OF_THE_HARNESS = kubeTests(
 /** Tests that use a single cluster and can run in parallel. The slowest come first, to shorten the total time. */
 export const OF_ONE_CLUSTER = kubeTests(
   'missing-objects',
+  'manual-automated-canary',
   'client-agents',
   'client-agents-external',
   'own-pki',

@@ -36,7 +36,7 @@ export const LONG_TESTS = [
   ),
   ...inFolder(
     'kube',
-    'manual-federation manual-gateways manual-intentions manual-machines manual-operations manual-pods manual-start manual-traffic',
+    'manual-automated-canary manual-federation manual-gateways manual-intentions manual-machines manual-operations manual-pods manual-start manual-traffic',
   ),
   ...inFolder('compat', 'accepted-entries all-pairs envoy-load-balancer join-in-use outbound-promotion'),
   ...inFolder(
@@ -59,7 +59,7 @@ const KUBE_TAKING_TURNS = [...OF_ONE_CLUSTER, 'test/kube/upgrade.test.ts']
 const TOO_SLOW_FOR_A_TURN = [
   ...inFolder('netns', 'all-faults outbound-only-operations'),
   ...inFolder('compat', 'all-pairs'),
-  ...inFolder('kube', 'missing-objects'),
+  ...inFolder('kube', 'manual-automated-canary missing-objects'),
 ]
 const TAKING_TURNS = LONG_TESTS.filter(
   (file) => !TOO_SLOW_FOR_A_TURN.includes(file) && (!file.startsWith('test/kube/') || KUBE_TAKING_TURNS.includes(file)),
