@@ -15,6 +15,13 @@ export const ACTIONLINT = { from: 'actionlint', program: 'actionlint', variable:
 export const COSIGN = { from: 'cosign', version: '3.0.4', program: 'cosign', variable: 'HANSE_COSIGN' }
 /** The real peer of the takeover tests. It is the only version in conda-forge, and is licensed under the MPL. */
 export const CONSUL = { from: 'consul', version: '1.7.3', program: 'consul', variable: 'HANSE_CONSUL' }
+/** The authorization service of the gateway tests. */
+export const OAUTH2_PROXY = {
+  from: 'oauth2-proxy',
+  version: '7.15.1',
+  program: 'oauth2-proxy',
+  variable: 'HANSE_OAUTH2_PROXY',
+}
 /** A program of `test:applications`. Debian does not ship it. */
 export const MONGODB = { from: 'mongodb', version: '7.0', program: 'mongod', variable: 'HANSE_MONGOD' }
 /** The programs of `test:ecosystem`. Use only versions of Nomad and Vault that are licensed under the MPL. */

@@ -62,6 +62,10 @@ const NEWER_FIELDS = {
   'envoy/config/route/v3/route_components.proto': [
     'message VirtualHost {',
     'google.protobuf.UInt64Value request_body_buffer_limit = 25;',
+    'message RouteMatch {',
+    'repeated type.matcher.v3.FilterStateMatcher filter_state = 16;',
+    'package envoy.config.route.v3;',
+    'import "envoy/type/matcher/v3/filter_state.proto";',
   ],
   'envoy/config/rbac/v3/rbac.proto': [
     'message Permission {',

@@ -72,7 +72,7 @@ export {
   readControllerSettings,
   type SecretKeyRef,
 } from './controller/settings.ts'
-export { crdManifest, portExceptionManifest } from './definitions/crd-manifests.ts'
+export { crdManifest, gatewayJwtManifests, portExceptionManifest } from './definitions/crd-manifests.ts'
 export {
   CONSUL_API_GROUP,
   CUSTOM_RESOURCE_KINDS,

@@ -35,7 +35,7 @@ export const RECORD_APIS = {
     path: '/v1/internal/gateway-api',
     kind: struct('GatewayApiRecords', { Gateways: list(KubernetesGateway), Routes: list(KubernetesRoute) }),
     since: '0.2.0',
-    newerFields: ['Grants', 'Source', 'Plaintext'],
+    newerFields: ['Grants', 'Source', 'Plaintext', 'Access'],
   },
   multiClusterServices: { path: '/v1/internal/multi-cluster-services', kind: MultiClusterServices, since: '0.2.0' },
   namespacePolicies: {
@@ -60,7 +60,7 @@ export async function readRecords<T>(client: HttpClient, api: RecordApi<T>): Pro
 
 /**
  * Writes records, without the newer fields that the server rejects. The first resync after its upgrade adds them.
- * @param body - JSON; newer fields are omitted from it, and from the records in its lists, such as `PutRoutes`
+ * @param body - JSON; newer fields are omitted from it, and from the records in its lists, at any depth
  * @param onOmitted - called for each omitted field
  * @throws the servers' errors
  */
@@ -86,7 +86,7 @@ export async function writeRecords<T>(
 const isObject = (json: unknown): json is object => typeof json === 'object' && json !== null
 
 function withoutField(body: object, field: string): object {
-  const strip = (item: unknown) => (isObject(item) ? { ...item, [field]: undefined } : item)
+  const strip = (item: unknown) => (isObject(item) && !Array.isArray(item) ? withoutField(item, field) : item)
   return Object.fromEntries(
     Object.entries(body)
       .filter(([name]) => name !== field)

@@ -91,10 +91,12 @@ export {
   parseExtension,
   targetsOutboundListeners,
 } from './extensions/parse-extension.ts'
+export * from './gateway-api/access.ts'
 export { withoutGeneratedEntries } from './gateway-api/entry-routes.ts'
 export {
   estimateRouteBytesPerHost,
   findGatewayForEnvoyProblem,
+  findJwtRequirementProblem,
   findRouteForEnvoyProblem,
 } from './gateway-api/envoy-problems.ts'
 export * from './gateway-api/final-targets.ts'
@@ -334,6 +336,7 @@ export type * from './proxy-config/edge-gateway-types.ts'
 export { allInstancesTarget, type EndpointSources, instancesToEndpoints } from './proxy-config/endpoints.ts'
 export { destinationServiceId, exposedPaths, exposedPathsAndChecks, exposesChecks } from './proxy-config/exposed.ts'
 export { FREEBIND_WAN_CONFIG_KEY, usesIpFreebind } from './proxy-config/gateway-binds.ts'
+export * from './proxy-config/gateway-checks.ts'
 export {
   ANY_NODE,
   buildImplicitUpstreamRoutes,
@@ -432,7 +435,12 @@ export {
 export { resolveHeaderModifiers, resolveMethodMatch, resolveValueMatch } from './routes/chain-routes.ts'
 export type * from './routes/model.ts'
 export { DEFAULT_RETRY, FAILOVER_RETRY, resolveTimeout } from './routes/policies.ts'
-export { backendTlsClusterName, resolveTableRoute, resolveUpstreamRoutes } from './routes/table-routes.ts'
+export {
+  backendTlsClusterName,
+  largestClusterOf,
+  resolveTableRoute,
+  resolveUpstreamRoutes,
+} from './routes/table-routes.ts'
 export * from './synced-instances.ts'
 export { isHealthyGateway, TunnelTopology } from './tunnel-topology.ts'
 export * from './tunnels.ts'

@@ -39,6 +39,7 @@ import {
 } from '#mesh'
 import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
 import type { ProxyWatchServer } from './dependencies.ts'
+import { GatewayChecksWatch } from './gateway-checks-watch.ts'
 import { withoutUnauthorizedPrivateKeys } from './gateway-keys.ts'
 import { HostLeafWatch, LeafCertWatch } from './leaf-watch.ts'
 import { plaintextCallPredicate } from './plaintext-calls.ts'
@@ -59,6 +60,7 @@ export class IngressWatch {
   readonly #hostLeaf: HostLeafWatch
   /** Everything but the clusters, so that a change of endpoints builds no listener or route. */
   readonly #rules = new Memo<IngressConfig>()
+  readonly #checks: GatewayChecksWatch
   #warnings: readonly string[] = []
 
   constructor(factory: WatchFactory) {
@@ -70,6 +72,7 @@ export class IngressWatch {
     this.#upstreams = new UpstreamWatch(factory)
     this.#leafs = new LeafCertWatch(factory)
     this.#hostLeaf = new HostLeafWatch(factory)
+    this.#checks = new GatewayChecksWatch(factory)
   }
 
   /**
@@ -120,12 +123,17 @@ export class IngressWatch {
       ...this.#upstreams.warnings,
       ...localityWarnings(clusters, place),
     ])
-    return { ...rules, Clusters: rankEndpointsByLocality(clusters, place), Unsupported: this.#warnings }
+    return {
+      ...rules,
+      ...this.#checks.get(rules, clusters),
+      Clusters: rankEndpointsByLocality(clusters, place),
+      Unsupported: this.#warnings,
+    }
   }
 
   /** Stops all watches. */
   end(): void {
-    const tables = [this.#caRoots, this.#defaults, this.#mesh, this.#plan]
+    const tables = [this.#caRoots, this.#defaults, this.#mesh, this.#plan, this.#checks]
     for (const part of [...tables, this.#upstreams, this.#leafs, this.#hostLeaf]) part.end()
   }
 }

@@ -2,9 +2,11 @@
  * Diagnoses a service-to-service call from the gathered facts: lists every hop in order, and reports the first broken
  * hop with its cause and fix. Performs no I/O.
  */
+
 import { formatHostPort } from '#base'
 import type { IndexedCARoots, NodeService } from '#codec'
 import { concludeCall } from '#mesh'
+import { diagnoseApiGateway } from './diagnose-api-gateway.ts'
 import { diagnoseIntention } from './diagnose-intention.ts'
 import { diagnoseIssuerTrust } from './diagnose-issuer.ts'
 import {
@@ -71,8 +73,9 @@ export interface CallDiagnosis {
 /** Diagnoses a call from its facts. */
 export function diagnoseCall(facts: CallFacts): CallDiagnosis {
   const { source: Source, destination: Destination, datacenter: Datacenter } = facts.question
-  if (facts.outside) {
-    const Hops = callerHops(facts, false)
+  const ofGateway = diagnoseApiGateway(facts.caller)
+  if (facts.outside || ofGateway) {
+    const Hops = ofGateway ?? callerHops(facts, false)
     return {
       Source,
       Destination,

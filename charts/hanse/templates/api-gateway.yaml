@@ -30,6 +30,12 @@ rules:
     resources:
       [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status, tcproutes/status, tlsroutes/status, backendtlspolicies/status]
     verbs: [patch]
+  - apiGroups: [consul.hashicorp.com]
+    resources: [gatewaypolicies, routeauthfilters]
+    verbs: [list, watch]
+  - apiGroups: [consul.hashicorp.com]
+    resources: [gatewaypolicies/status, routeauthfilters/status]
+    verbs: [patch]
   # The controller creates the GatewayClass once its CRD exists. This ClusterRole owns the class.
   - apiGroups: [gateway.networking.k8s.io]
     resources: [gatewayclasses]

@@ -2138,4 +2138,256 @@ spec:
                   format: date-time
                 neverPublished:
                   type: boolean
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: routeauthfilters.consul.hashicorp.com
+  labels:
+    component: crd
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  group: consul.hashicorp.com
+  scope: Namespaced
+  names:
+    kind: RouteAuthFilter
+    listKind: RouteAuthFilterList
+    plural: routeauthfilters
+    singular: routeauthfilter
+    shortNames:
+      - route-auth-filter
+  versions:
+    - name: v1alpha1
+      served: true
+      storage: true
+      subresources:
+        status: {}
+      additionalPrinterColumns:
+        - name: Accepted
+          type: string
+          jsonPath: .status.conditions[?(@.type=="Accepted")].status
+        - name: ResolvedRefs
+          type: string
+          jsonPath: .status.conditions[?(@.type=="ResolvedRefs")].status
+        - name: Age
+          type: date
+          jsonPath: .metadata.creationTimestamp
+      schema:
+        openAPIV3Schema:
+          type: object
+          description: Requires a JWT on the route rules that refer to it
+          required:
+            - spec
+          properties:
+            apiVersion:
+              type: string
+            kind:
+              type: string
+            metadata:
+              type: object
+            spec:
+              type: object
+              properties:
+                jwt:
+                  type: object
+                  properties:
+                    providers:
+                      type: array
+                      items:
+                        type: object
+                        properties:
+                          name:
+                            type: string
+                          verifyClaims:
+                            type: array
+                            items:
+                              type: object
+                              properties:
+                                path:
+                                  type: array
+                                  items:
+                                    type: string
+                                value:
+                                  type: string
+                                match:
+                                  type: string
+            status:
+              type: object
+              properties:
+                conditions:
+                  type: array
+                  items:
+                    type: object
+                    required:
+                      - status
+                      - type
+                    properties:
+                      type:
+                        type: string
+                      status:
+                        type: string
+                      reason:
+                        type: string
+                      message:
+                        type: string
+                      lastTransitionTime:
+                        type: string
+                      observedGeneration:
+                        type: integer
+                lastSyncedTime:
+                  type: string
+                  format: date-time
+                neverPublished:
+                  type: boolean
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: gatewaypolicies.consul.hashicorp.com
+  labels:
+    component: crd
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  group: consul.hashicorp.com
+  scope: Namespaced
+  names:
+    kind: GatewayPolicy
+    listKind: GatewayPolicyList
+    plural: gatewaypolicies
+    singular: gatewaypolicy
+    shortNames:
+      - gateway-policy
+  versions:
+    - name: v1alpha1
+      served: true
+      storage: true
+      subresources:
+        status: {}
+      additionalPrinterColumns:
+        - name: Accepted
+          type: string
+          jsonPath: .status.conditions[?(@.type=="Accepted")].status
+        - name: ResolvedRefs
+          type: string
+          jsonPath: .status.conditions[?(@.type=="ResolvedRefs")].status
+        - name: Age
+          type: date
+          jsonPath: .metadata.creationTimestamp
+      schema:
+        openAPIV3Schema:
+          type: object
+          description: Requires a JWT on a Gateway's listeners
+          required:
+            - spec
+          properties:
+            apiVersion:
+              type: string
+            kind:
+              type: string
+            metadata:
+              type: object
+            spec:
+              type: object
+              required:
+                - targetRef
+              properties:
+                targetRef:
+                  type: object
+                  required:
+                    - name
+                  properties:
+                    group:
+                      type: string
+                    kind:
+                      type: string
+                      enum:
+                        - Gateway
+                    name:
+                      type: string
+                    namespace:
+                      type: string
+                    sectionName:
+                      type: string
+                override:
+                  type: object
+                  properties:
+                    jwt:
+                      type: object
+                      properties:
+                        providers:
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              name:
+                                type: string
+                              verifyClaims:
+                                type: array
+                                items:
+                                  type: object
+                                  properties:
+                                    path:
+                                      type: array
+                                      items:
+                                        type: string
+                                    value:
+                                      type: string
+                                    match:
+                                      type: string
+                default:
+                  type: object
+                  properties:
+                    jwt:
+                      type: object
+                      properties:
+                        providers:
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              name:
+                                type: string
+                              verifyClaims:
+                                type: array
+                                items:
+                                  type: object
+                                  properties:
+                                    path:
+                                      type: array
+                                      items:
+                                        type: string
+                                    value:
+                                      type: string
+                                    match:
+                                      type: string
+            status:
+              type: object
+              properties:
+                conditions:
+                  type: array
+                  items:
+                    type: object
+                    required:
+                      - status
+                      - type
+                    properties:
+                      type:
+                        type: string
+                      status:
+                        type: string
+                      reason:
+                        type: string
+                      message:
+                        type: string
+                      lastTransitionTime:
+                        type: string
+                      observedGeneration:
+                        type: integer
+                lastSyncedTime:
+                  type: string
+                  format: date-time
+                neverPublished:
+                  type: boolean
 {{- end }}

@@ -152,6 +152,10 @@ function ofEnvoy(
         Reason: unknownReason,
       })),
     upstreams: () => upstreamsOf(sentTo(node, id)),
+    failingChecks() {
+      const current = config()
+      return current?.Kind === 'api-gateway' ? current.FailingChecks : undefined
+    },
     acknowledgedPorts: (service) => servedPortsOf(envoy.acknowledged, service),
     additional: () => additionalOf(progress.behindSinceMs === undefined ? config() : (sentTo(node, id) ?? config())),
   }

@@ -6,6 +6,7 @@
  */
 import { bool, float, int, jsonOmitEmpty, list, map, pointer, string, struct, wireOmitEmpty } from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
+import { JwtRequirement } from './config-entries-intentions.ts'
 
 /** A condition on a path, a header or a query parameter. */
 export const GatewayValueMatch = struct('GatewayValueMatch', {
@@ -141,6 +142,30 @@ export type GatewayBackend = ReturnType<typeof GatewayBackend.of>
 export const GatewayRetry = struct('GatewayRetry', { Attempts: int, Codes: list(int), BackoffMs: int })
 export type GatewayRetry = ReturnType<typeof GatewayRetry.of>
 
+/** Asks a service whether to allow each request. */
+export const GatewayExternalAuth = struct('GatewayExternalAuth', {
+  Target: GatewayTarget,
+  /** Whether the service speaks Envoy's ext_authz protocol, rather than plain HTTP. */
+  IsGrpc: bool,
+  PathPrefix: string,
+  RequestHeaders: list(string),
+  ResponseHeaders: list(string),
+  MaxBodyBytes: int,
+})
+export type GatewayExternalAuth = ReturnType<typeof GatewayExternalAuth.of>
+
+/**
+ * The checks that a rule's requests must pass. The rule's weights and redirect are stored here, so that a server which
+ * drops this field is left with a rule that fails.
+ */
+export const GatewayRuleAccess = struct('GatewayRuleAccess', {
+  JWT: list(JwtRequirement),
+  ExternalAuth: pointer(GatewayExternalAuth),
+  Weights: list(int),
+  Redirect: pointer(GatewayRedirect),
+})
+export type GatewayRuleAccess = ReturnType<typeof GatewayRuleAccess.of>
+
 /**
  * A rule of a route. If it has neither a redirect nor a backend with a weight above 0, matching requests get status
  * 500.
@@ -155,6 +180,7 @@ export const GatewayRule = struct('GatewayRule', {
   RequestTimeoutMs: int,
   BackendTimeoutMs: int,
   Retry: pointer(GatewayRetry),
+  Access: wireOmitEmpty(jsonOmitEmpty(pointer(GatewayRuleAccess))),
 })
 export type GatewayRule = ReturnType<typeof GatewayRule.of>
 
@@ -229,6 +255,17 @@ export const GatewayCertificate = struct('GatewayCertificate', {
 })
 export type GatewayCertificate = ReturnType<typeof GatewayCertificate.of>
 
+/**
+ * The tokens that a listener requires. The listener's protocol is stored here, and its own is `TCP`, so that a server
+ * which drops this field serves no request on it.
+ */
+export const GatewayListenerAccess = struct('GatewayListenerAccess', {
+  Protocol: string,
+  Override: list(JwtRequirement),
+  Default: list(JwtRequirement),
+})
+export type GatewayListenerAccess = ReturnType<typeof GatewayListenerAccess.of>
+
 /** An accepted listener of a Gateway or of one of its ListenerSets. */
 export const KubernetesListener = struct('KubernetesListener', {
   /** The listener's name, which is unique within the gateway. */
@@ -251,6 +288,7 @@ export const KubernetesListener = struct('KubernetesListener', {
   ClientCAs: string,
   /** Whether clients without a valid certificate are admitted anyway. */
   AllowsInsecureClients: bool,
+  Access: wireOmitEmpty(jsonOmitEmpty(pointer(GatewayListenerAccess))),
 })
 export type KubernetesListener = ReturnType<typeof KubernetesListener.of>
 

@@ -73,6 +73,8 @@ export const ProxyStatus = struct('ProxyStatus', {
   Refusals: list(ProxyNack),
   /** The service's application ports in the last configuration that Envoy acknowledged. Only in a query by service. */
   AcknowledgedPorts: jsonOmitEmpty(wireOmitEmpty(list(int))),
+  /** Why an API gateway's JWT requirements or authorization services refuse requests. Only in a query by service. */
+  FailingChecks: jsonOmitEmpty(wireOmitEmpty(list(string))),
   /** A ProxyState. Servers before 0.4.0 leave it empty. */
   State: string,
   /** Since when the proxy has had this state, in RFC 3339. Empty if unknown. */

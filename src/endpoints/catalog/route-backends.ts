@@ -4,6 +4,7 @@
  * It needs the same permission as a traffic query, so it works wherever that does, also for a local token of another
  * datacenter. The reply therefore holds only names: a route's matches and filters may contain secrets.
  */
+
 import {
   DCSpecificRequest,
   GatewayBackend,
@@ -16,6 +17,7 @@ import {
   KubernetesRoute,
   ServiceParentRef,
 } from '#codec'
+import { unsealRule } from '#mesh'
 import { defineReadOperation } from '../operation.ts'
 import { filterVisibleItems } from '../permissions.ts'
 
@@ -30,7 +32,7 @@ const onlyNames = ({ ID, Cluster, Gateways, Services, Rules }: KubernetesRoute) 
     Cluster,
     Gateways: (Gateways ?? []).map(({ Gateway }) => GatewayParentRef.of({ Gateway })),
     Services: (Services ?? []).map(({ Service, CallerNamespace }) => ServiceParentRef.of({ Service, CallerNamespace })),
-    Rules: (Rules ?? []).map(({ Filters, Backends }) =>
+    Rules: (Rules ?? []).map(unsealRule).map(({ Filters, Backends }) =>
       GatewayRule.of({
         Filters: onlyMirrors(Filters),
         Backends: (Backends ?? []).map(({ Target, Weight, Filters: own }) =>

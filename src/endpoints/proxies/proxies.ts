@@ -197,6 +197,7 @@ function visible(
       Upstreams: args.OmitUpstreams ? [] : proxy.upstreams(),
       Refusals: proxy.refusals.map((each) => ({ ...each, Reason: each.Reason.slice(0, MAX_REASON_CHARACTERS) })),
       AcknowledgedPorts: (args.Service !== '' && proxy.acknowledgedPorts?.(Service)) || null,
+      FailingChecks: (args.Service !== '' && proxy.failingChecks?.()) || null,
       State: state,
       StateSince: new Date(sinceMs).toISOString(),
       Reason: registered ? reason : 'it is not registered',

@@ -5,8 +5,9 @@
  * Source: structural schemas,
  * https://kubernetes.io/docs/tasks/extend-kubernetes/custom-resources/custom-resource-definitions/
  */
-import { configEntryFields, type Kind } from '#codec'
+import { configEntryFields, JwtRequirement, type Kind } from '#codec'
 import type { KubeResourceType } from '../api/kube-api.ts'
+import { GATEWAY_POLICIES, ROUTE_AUTH_FILTERS } from '../gateway-api/jwt-policies.ts'
 import { CONSUL_API_GROUP, type CustomResourceKind } from './custom-resources.ts'
 import { PORT_EXCEPTIONS } from './port-exceptions.ts'
 
@@ -185,6 +186,31 @@ export const portExceptionManifest = (): object =>
       { name: 'Synced', type: 'string', jsonPath: '.status.conditions[?(@.type=="Synced")].status' },
     ],
   })
+
+/** Returns the CRDs with which API gateways require JWTs. */
+export function gatewayJwtManifests(): readonly object[] {
+  const jwt = { type: 'object', properties: { jwt: schemaOf(JwtRequirement) } }
+  const text = { type: 'string' }
+  const columns = ['Accepted', 'ResolvedRefs'].map((name) => ({
+    ...{ name, type: 'string', jsonPath: `.status.conditions[?(@.type=="${name}")].status` },
+  }))
+  const targetRef = {
+    type: 'object',
+    required: ['name'],
+    properties: { group: text, kind: { ...text, enum: ['Gateway'] }, name: text, namespace: text, sectionName: text },
+  }
+  return [
+    manifestOf(ROUTE_AUTH_FILTERS, {
+      ...{ shortNames: ['route-auth-filter'], spec: jwt, columns },
+      root: { description: 'Requires a JWT on the route rules that refer to it', required: ['spec'] },
+    }),
+    manifestOf(GATEWAY_POLICIES, {
+      ...{ shortNames: ['gateway-policy'], columns },
+      root: { description: "Requires a JWT on a Gateway's listeners", required: ['spec'] },
+      spec: { type: 'object', required: ['targetRef'], properties: { targetRef, override: jwt, default: jwt } },
+    }),
+  ]
+}
 
 interface ManifestParts {
   readonly shortNames: readonly string[]

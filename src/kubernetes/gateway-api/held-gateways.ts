@@ -2,8 +2,10 @@
  * Computes the record of a held Gateway: its stored record, without the listeners and certificates that have since been
  * withdrawn. An unedited listener follows its Secrets and ConfigMaps, if they are readable. See unknown-kinds.ts. No I/O.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import type { GatewayCertificate, KubernetesGateway, KubernetesListener } from '#codec'
+import { sealListener } from '#mesh'
 import {
   type CertificateReferrer,
   type CertificateResolverInputs,
@@ -35,7 +37,13 @@ export function heldGatewayRecord(plan: GatewayPlan, objects: HeldRecordInputs):
   const original = objects.unknown.storedGateway(plan.name)
   if (original === undefined) return undefined
   const stored = withCurrentReferences(original, plan, objects)
-  const retained = (stored.Listeners ?? []).filter(({ Name }) => retainsListener(plan, Name, objects))
+  const retained = (stored.Listeners ?? [])
+    .filter(({ Name }) => retainsListener(plan, Name, objects))
+    .map((listener) => {
+      // A new or changed GatewayPolicy does not wait.
+      const access = plan.record?.Listeners?.find(({ Name }) => Name === listener.Name)?.Access
+      return access ? sealListener(listener, access) : listener
+    })
   const Certificates = (stored.Certificates ?? []).flatMap((certificate) => {
     const referrers = retained.flatMap(({ Name, Certificates }) =>
       Certificates?.includes(certificate.Name) ? [listenerSetOf(Name)] : [],

@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { splitQualifiedName } from '#base'
-import { type GatewayFilters, type GatewayParentRef, GatewayTarget, type KubernetesRoute } from '#codec'
+import { type GatewayFilters, type GatewayParentRef, GatewayRule, GatewayTarget, KubernetesRoute } from '#codec'
 import { intersectHostnames, NAMESPACE_SEPARATOR, routeTraitsOf } from '#mesh'
 import { BACKEND_SERVICE_IMPORTS } from './backends.ts'
 import { decodeSource } from './last-good.ts'
@@ -12,6 +12,7 @@ import { routeTargets } from './mesh-route-budget.ts'
 import { type Condition, GATEWAY_API_GROUP } from './objects.ts'
 import { withPlaintextBackends } from './plaintext-backends.ts'
 import { type RouteParentPlan, type RoutePlan, routeIdOf } from './planned-route.ts'
+import { hasAccessFilter } from './route-access.ts'
 import type { ParentReference, Route, RouteBackendRef } from './route-objects.ts'
 import type { RouteReferenceResolver } from './route-plan.ts'
 import { GATEWAY_CONTROLLER_NAME } from './statuses.ts'
@@ -38,7 +39,7 @@ export function holdRoute(plan: RoutePlan, inputs: HeldRouteInputs): HeldRoute {
   const stored = inputs.unknown.stored.routes.get(routeIdOf(plan))
   const attached = stored && withRetainedParents(stored, plan, inputs)
   const references = inputs.referencesOf(kind, route, attached ? grantlessNamespaces(attached, route) : [])
-  const record = attached && withRetainedBackends(attached, route, references, inputs.unknown)
+  const record = attached && withRetainedBackends(withCurrentChecks(attached, plan), route, references, inputs.unknown)
   const denial = references.problems.find(({ reason }) => reason === 'RefNotPermitted')
   const parents = parentsOf(plan, stored, record, denial, inputs.unknown)
   const held = { ...plan, record, entry: undefined, parents }
@@ -46,9 +47,36 @@ export function holdRoute(plan: RoutePlan, inputs: HeldRouteInputs): HeldRoute {
   const hasDeniedBackend =
     backendRefsOf(route).some((each) => each.weight !== 0 && references.targetOf(each).Service === '') ||
     record?.Rules?.some(({ Backends }) => Backends?.some(({ Weight, Target }) => Weight > 0 && Target.Service === ''))
-  if (hasDeniedBackend) return { plan: held, entryParents: [] }
+  if (hasDeniedBackend || hasAccessFilter(route)) return { plan: held, entryParents: [] }
   if (stored) return { plan: held, entryParents: record?.Gateways ?? [] }
   return { plan: held, entryParents: plan.heldBy?.includes('Gateway') ? undefined : (plan.record?.Gateways ?? []) }
+}
+
+/** A new or changed check must not wait behind the stored rules, so their requests fail until the hold ends. */
+function withCurrentChecks(stored: KubernetesRoute, { route, record: planned }: RoutePlan): KubernetesRoute {
+  const checksOf = (record: KubernetesRoute | undefined) =>
+    JSON.stringify(
+      record?.Rules?.flatMap(({ Matches, Access }) =>
+        Access
+          ? [
+              [
+                Matches,
+                Access.JWT,
+                Access.ExternalAuth && { ...Access.ExternalAuth, Target: Access.ExternalAuth.Target.Service },
+              ],
+            ]
+          : [],
+      ),
+      (_, value) => (Array.isArray(value) && value.length === 0 ? null : value),
+    )
+  const wire = planned && KubernetesRoute.fromJson(KubernetesRoute.toJson(planned), '', { unknownKeys: 'refuse' })
+  const same = KubernetesRoute.fromJson(KubernetesRoute.toJson(stored), '', { unknownKeys: 'refuse' })
+  if (
+    !hasAccessFilter(route) ||
+    (wire ? checksOf(wire) === checksOf(same) : stored.Rules?.some(({ Access }) => Access))
+  )
+    return stored
+  return { ...stored, Rules: (stored.Rules ?? []).map(({ Name, Matches }) => GatewayRule.of({ Name, Matches })) }
 }
 
 const isSame = (a: unknown) => (b: unknown) => isDeepStrictEqual(a, b)
@@ -122,7 +150,10 @@ function commonHostnames(old: readonly string[], now: readonly string[]): readon
 const backendRefsOf = ({ spec }: Route): readonly RouteBackendRef[] =>
   (spec.rules ?? []).flatMap(({ backendRefs = [], filters = [] }) => {
     const all = [...filters, ...backendRefs.flatMap((backend) => backend.filters ?? [])]
-    return [...backendRefs, ...all.flatMap(({ requestMirror }) => requestMirror?.backendRef ?? [])]
+    return [
+      ...backendRefs,
+      ...all.flatMap(({ requestMirror, externalAuth }) => (requestMirror ?? externalAuth)?.backendRef ?? []),
+    ]
   })
 
 /** Returns the backendRefs that a stored target may have come from. */
@@ -171,6 +202,12 @@ function withRetainedBackends(
   const Rules = (stored.Rules ?? []).map((rule) => ({
     ...rule,
     Filters: filtersOf(rule.Filters),
+    Access: rule.Access?.ExternalAuth
+      ? {
+          ...rule.Access,
+          ExternalAuth: { ...rule.Access.ExternalAuth, Target: retained(rule.Access.ExternalAuth.Target) },
+        }
+      : rule.Access,
     Backends: (rule.Backends ?? []).map((each) => ({
       ...each,
       Target: retained(each.Target),

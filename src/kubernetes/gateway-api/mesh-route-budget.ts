@@ -6,7 +6,7 @@
  */
 
 import type { GatewayTarget, KubernetesRoute } from '#codec'
-import { estimateRouteBytesPerHost } from '#mesh'
+import { estimateRouteBytesPerHost, externalAuthOf } from '#mesh'
 import { NamespaceQuota } from '../api/namespace-quota.ts'
 import { type Condition, createCondition } from './objects.ts'
 
@@ -16,11 +16,12 @@ const MAX_BACKENDS = 2_000
 const MAX_CLUSTER_BYTES = 16 * MAX_BYTES
 const MAX_CLUSTER_BACKENDS = 16 * MAX_BACKENDS
 
-/** Returns the targets of a route's backends and mirrors. */
+/** Returns the targets of a route's backends, mirrors and authorization services. */
 export function routeTargets({ Rules }: KubernetesRoute): readonly GatewayTarget[] {
-  return (Rules ?? []).flatMap(({ Backends, Filters }) => {
+  return (Rules ?? []).flatMap((rule) => {
+    const { Backends, Filters } = rule
     const filters = [Filters, ...(Backends ?? []).map((backend) => backend.Filters)]
-    const all = [...(Backends ?? []), ...filters.flatMap(({ Mirrors }) => Mirrors ?? [])]
+    const all = [...(Backends ?? []), ...filters.flatMap(({ Mirrors }) => Mirrors ?? []), ...externalAuthOf(rule)]
     return all.map(({ Target }) => Target)
   })
 }

@@ -31,6 +31,7 @@ import {
 import { restoreBrokenListeners, restoreGateway } from './gateway-fallback.ts'
 import { deriveGatewayWorkloadNames, type GatewayWorkloadNames } from './gateway-names.ts'
 import { requestedTrafficPolicy } from './infrastructure.ts'
+import { type JwtPolicyInputs, withGatewayPolicies } from './jwt-policies.ts'
 import { decodeSource, encodeSource, withAttachedSources } from './last-good.ts'
 import {
   type ListenerSetPlan,
@@ -55,7 +56,7 @@ import { type Holdable, listenerSetOf, UnknownKinds } from './unknown-kinds.ts'
 const REPLACED = 'the api-gateway config entry for this Gateway was written by an operator or another cluster'
 
 /** All inputs of planGateways(). */
-export interface GatewayApiPlanInputs extends ConfigEntryBuildContext, ListenerSetPlanInputs {
+export interface GatewayApiPlanInputs extends ConfigEntryBuildContext, ListenerSetPlanInputs, JwtPolicyInputs {
   /** How mesh services are named. Defaults to flat names, which have no namespace. */
   readonly naming?: ServiceNaming
   /** The name prefix of the release's objects; defaults to `consul`. */
@@ -130,7 +131,9 @@ export function planGateways(objects: GatewayApiPlanInputs): GatewayApiPlan {
       gatewayPlan(version, placement, listenerSets.get(`${namespace}/${name}`) ?? [], problem, objects)
     const plan = planOf(gateway, rejection ?? classProblem)
     // A Gateway that has lost the right to its name or namespace must not keep running.
-    return withSource(good && rejection === undefined ? withFallback(plan, good, planOf) : plan)
+    return withSource(
+      withGatewayPolicies(good && rejection === undefined ? withFallback(plan, good, planOf) : plan, objects),
+    )
   }
   const gateways = objects.gateways.toSorted(compareOldestFirst).map((gateway) => {
     const plan = unknown.track(() => planGateway(gateway))

@@ -9,6 +9,7 @@ import { GATEWAY_API_LIMITS, intersectHostnames, ROUTE_KINDS } from '#mesh'
 import { decodeSource, encodeSource, fallbackCondition, type SourceLookup } from './last-good.ts'
 import { type Condition, createCondition } from './objects.ts'
 import { type RoutePlan, routeIdOf } from './planned-route.ts'
+import { routeFiltersOf } from './route-access.ts'
 import { unsupportedRouteFields, unsupportedRuleFields } from './route-fields.ts'
 import type { Route } from './route-objects.ts'
 import type { RouteParent } from './route-parents.ts'
@@ -90,12 +91,14 @@ function findFallbacks(plans: readonly RoutePlan[], stored: StoredRoutes): Reado
   return fallbacks
 }
 
-/** Whether a route has a field or filter that Hanse lacks, and that may be meant to protect its backends. */
-function hasUnsupportedRestriction({ kind, route }: RoutePlan): boolean {
+/** Whether a route has a filter that protects its backends, or an unknown field that may be meant to. */
+function hasRestriction({ kind, route }: RoutePlan): boolean {
   const { rules = [] } = route.spec
   const fields = [unsupportedRouteFields(route), ...rules.map((rule) => unsupportedRuleFields(kind, rule, ''))]
-  const filters = rules.flatMap((rule) => [rule, ...(rule.backendRefs ?? [])]).flatMap((each) => each.filters ?? [])
-  return fields.some(({ rejected }) => rejected.length > 0) || filters.some(({ type }) => type === 'ExtensionRef')
+  return (
+    fields.some(({ rejected }) => rejected.length > 0) ||
+    routeFiltersOf(route).some(({ type }) => type === 'ExtensionRef' || type === 'ExternalAuth')
+  )
 }
 
 /**
@@ -114,7 +117,7 @@ function restoreRoute(edit: RoutePlan, good: Route): Route | undefined {
   const losesMatch = oldRules.some(
     (rule, at) => !(isInPlace && edit.invalidRules?.includes(at)) && !(rule.matches ?? [{}]).every(isRetained),
   )
-  if (rules.length < oldRules.length || losesMatch || hasUnsupportedRestriction(edit)) return undefined
+  if (rules.length < oldRules.length || losesMatch || hasRestriction(edit)) return undefined
   const parentRefs = oldParents.filter((parent) => newParents.some((each) => isDeepStrictEqual(each, parent)))
   // An empty list matches every hostname.
   const hostnames =

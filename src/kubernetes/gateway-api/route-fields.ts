@@ -30,6 +30,13 @@ const FILTER: FieldAllowlist = {
     fraction: allowFields('numerator', 'denominator'),
   },
   cors: allowFields('allowOrigins', 'allowMethods', 'allowHeaders', 'exposeHeaders', 'allowCredentials', 'maxAge'),
+  externalAuth: {
+    protocol: true,
+    backendRef: { ...OBJECT_REFERENCE_FIELDS, port: true },
+    http: allowFields('path', 'allowedHeaders', 'allowedResponseHeaders'),
+    grpc: allowFields('allowedHeaders'),
+    forwardBody: allowFields('maxSize'),
+  },
   extensionRef: true,
 }
 const BACKEND: FieldAllowlist = { ...OBJECT_REFERENCE_FIELDS, ...allowFields('port', 'weight') }

@@ -55,6 +55,17 @@ export interface RouteFilter {
     readonly allowCredentials?: boolean
     readonly maxAge?: number
   }
+  readonly externalAuth?: {
+    readonly protocol?: string
+    readonly backendRef?: RouteBackendRef
+    readonly http?: {
+      readonly path?: string
+      readonly allowedHeaders?: readonly string[]
+      readonly allowedResponseHeaders?: readonly string[]
+    }
+    readonly grpc?: { readonly allowedHeaders?: readonly string[] }
+    readonly forwardBody?: { readonly maxSize?: number }
+  }
   readonly extensionRef?: ObjectReference
 }
 

@@ -7,6 +7,7 @@ import {
   type ConfigEntrySource,
   findUngrantedTargets,
   GATEWAY_API_LIMITS,
+  jwtProviderNames,
   permittedServices,
   ROUTE_KIND_TRAITS,
   ROUTE_KINDS,
@@ -22,6 +23,7 @@ import {
   type ResolvedBackend,
 } from './backends.ts'
 import type { ConfigEntryBuildContext } from './entries.ts'
+import { type JwtPolicyInputs, resolveAuthFilter } from './jwt-policies.ts'
 import { MeshRouteSizeLimiter } from './mesh-route-budget.ts'
 import {
   acceptedCondition,
@@ -34,6 +36,7 @@ import {
 } from './objects.ts'
 import { type PlaintextEndpointLookup, withPlaintextBackends } from './plaintext-backends.ts'
 import type { RoutePlan, ServicePortRef } from './planned-route.ts'
+import { hasAccessFilter } from './route-access.ts'
 import { enforceRouteSizeLimits } from './route-budgets.ts'
 import { buildRouteConfigEntry } from './route-entries.ts'
 import { createRouteGrantLookup, type RouteGrantLookup, ungrantedTargetsCondition } from './route-grants.ts'
@@ -63,7 +66,11 @@ export interface ServiceRouteAttachment {
   readonly isPending?: boolean
 }
 
-export interface RoutePlanInputs extends BackendResolverInputs, ConfigEntryBuildContext, BackendTlsPolicyInputs {
+export interface RoutePlanInputs
+  extends BackendResolverInputs,
+    ConfigEntryBuildContext,
+    BackendTlsPolicyInputs,
+    JwtPolicyInputs {
   readonly routes: Readonly<Partial<Record<RouteKind, readonly Route[]>>>
   readonly labelsOf: NamespaceLabelLookup
   /**
@@ -108,6 +115,12 @@ const PARENT_KINDS = ['Gateway', 'ListenerSet']
 const MAX_LISTED_PROBLEMS = 8
 const PLAINTEXT_NOTE =
   'a backend has no sidecars: it gets plaintext, and only from callers that intentions allow without L7 permissions'
+const ONLY_GATEWAYS = createCondition(
+  'Accepted',
+  false,
+  'UnsupportedValue',
+  "ExternalAuth and RouteAuthFilter need a Gateway as the parent: the caller's sidecar fails the requests of these rules",
+)
 const NO_PORT = { endpoints: [], problem: 'a Service of type ExternalName must list the port in spec.ports' }
 
 function contextOf(parents: readonly RouteParent[], objects: RoutePlanInputs): Context {
@@ -156,7 +169,9 @@ function attachmentsOf(kind: RouteKind, route: Route, { objects, parents }: Cont
     const { group = GATEWAY_API_GROUP, kind: of = 'Gateway', name, namespace = route.metadata.namespace } = parentRef
     if (group !== GATEWAY_API_GROUP) {
       const attachment = objects.attachToService?.(kind, route, parentRef)
-      return attachment ? [{ ...attachment, parentRef, listeners: [] }] : []
+      // The parent stays in the record, so that sidecars fail the protected rules instead of skipping the route.
+      const refused = hasAccessFilter(route) && { accepted: ONLY_GATEWAYS }
+      return attachment ? [{ ...attachment, ...refused, parentRef, listeners: [] }] : []
     }
     const parent = parents.get(`${of}/${namespace}/${name}`)
     if (parent === undefined) {
@@ -237,6 +252,7 @@ function referencesOf(
   context: Context,
 ) {
   const { isMeshService = () => false, reroutingEntries, datacenter, plaintextOf, protocolOf } = context.objects
+  const { hasJwtProvider = () => true } = context.objects
   const gateways = accepted.flatMap(({ parent }) => parent ?? [])
   const grantless = gateways.length > 0 ? [] : accepted.flatMap((each) => each.grantless ?? [])
   const resolved = new Map<RouteBackendRef, ResolvedBackend>()
@@ -283,6 +299,12 @@ function referencesOf(
     problems,
     pending,
     report: (problem: Condition) => void problems.push(problem),
+    jwtOf(filter: string) {
+      const { requirement, problem } = resolveAuthFilter(route.metadata.namespace, filter, context.objects)
+      if (problem) problems.push(problem)
+      pending.push(...jwtProviderNames([requirement]).filter((name) => hasJwtProvider(name) === undefined))
+      return requirement
+    },
     targetOf(backend: RouteBackendRef): GatewayTarget {
       const found = context.resolve(kind, route, backend, grantless)
       const { target, problem, service, port } = found

@@ -5,9 +5,11 @@
 import { GatewayRule, KubernetesRoute } from '#codec'
 import { findKubernetesRouteProblem, findRouteForEnvoyProblem, ROUTE_KIND_TRAITS, type RouteKind } from '#mesh'
 import { type Condition, createCondition } from './objects.ts'
+import { hasAccessFilter } from './route-access.ts'
 import { unsupportedRouteFields, unsupportedRuleFields } from './route-fields.ts'
 import type { Route, RouteRule } from './route-objects.ts'
-import { buildGatewayRule, InvalidRuleError, type RuleBackendResolver, translateRuleMatches } from './route-rules.ts'
+import { buildGatewayRule, translateRuleMatches } from './route-rules.ts'
+import { InvalidRuleError, type RuleBackendResolver } from './rule-references.ts'
 
 export interface TranslatedRoute {
   /** The record without its parents. */
@@ -58,7 +60,9 @@ export function translateRoute(kind: RouteKind, route: Route, references: RuleBa
       : served
   const faults = translated.flatMap(({ path, problem }) => (problem ? [{ path, problem }] : []))
   const whole = rejected[0] === undefined ? problemOf({ Hostnames, Rules }) : `${rejected[0]} is not supported`
-  const fatal = whole ? new InvalidRuleError(whole) : faults.length === rules.length ? faults[0]?.problem : undefined
+  // A protected route keeps its failing rules, or another route could serve its requests unchecked.
+  const isUseless = faults.length === rules.length && !(served.length > 0 && hasAccessFilter(route))
+  const fatal = whole ? new InvalidRuleError(whole) : isUseless ? faults[0]?.problem : undefined
   const dropped = faults.map(({ path, problem }) => `${path}: ${problem.message}`).join('; ')
   return {
     record: { ...base, Hostnames, Rules },

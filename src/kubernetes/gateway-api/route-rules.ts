@@ -9,39 +9,15 @@ import {
   type GatewayPathChange,
   GatewayRouteMatch,
   GatewayRule,
-  type GatewayTarget,
   type GatewayValueMatch,
 } from '#codec'
-import { ROUTE_KIND_TRAITS, type RouteKind } from '#mesh'
-import { type Condition, createCondition } from './objects.ts'
-import type {
-  GrpcMethod,
-  HttpHeaderFilter,
-  PathModifier,
-  RouteBackendRef,
-  RouteFilter,
-  RouteRule,
-  ValueMatch,
-} from './route-objects.ts'
-
-/** The error for a rule that cannot be served. */
-export class InvalidRuleError extends Error {
-  /** The reason of the condition that reports the problem. */
-  readonly reason: string
-
-  constructor(message: string, reason = 'UnsupportedValue') {
-    super(message)
-    this.reason = reason
-  }
-}
+import { ROUTE_KIND_TRAITS, type RouteKind, sealRule } from '#mesh'
+import { createCondition } from './objects.ts'
+import { isAccessFilter, translateAccessFilters } from './route-access.ts'
+import type { GrpcMethod, HttpHeaderFilter, PathModifier, RouteFilter, RouteRule, ValueMatch } from './route-objects.ts'
+import { InvalidRuleError, type RuleBackendResolver } from './rule-references.ts'
 
 const unsupported = (what: string) => new InvalidRuleError(`${what} is not supported`)
-
-export interface RuleBackendResolver {
-  targetOf(backend: RouteBackendRef): GatewayTarget
-  /** Reports an unresolvable reference as a `ResolvedRefs=False` condition. */
-  report(problem: Condition): void
-}
 
 /**
  * Header match added to GRPCRoutes, so that they do not capture requests meant for an HTTPRoute with the same hostname.
@@ -108,15 +84,21 @@ export function buildGatewayRule(
     const Filters = filtersOf(backend.filters ?? [], Matches, references)
     return GatewayBackend.of({ Weight: backend.weight ?? 1, ...(Filters && { Target, Filters }) })
   })
-  const Filters = filtersOf(filters, Matches, references)
+  const checks = translateAccessFilters(filters, references)
+  const Filters = filtersOf(
+    filters.filter((each) => !isAccessFilter(each)),
+    Matches,
+    references,
+  )
   if (Filters === undefined) return GatewayRule.of({ Name, Matches })
   const { attempts = 1, codes = [], backoff = '0s' } = retry ?? {}
-  return GatewayRule.of({
+  const built = GatewayRule.of({
     ...{ Name, Matches, Filters, Backends },
     RequestTimeoutMs: timeoutOf(timeouts.request),
     BackendTimeoutMs: timeoutOf(timeouts.backendRequest),
     Retry: retry && attempts > 0 ? { Attempts: attempts, Codes: codes, BackoffMs: millisecondsOf(backoff) } : null,
   })
+  return checks ? sealRule(built, checks) : built
 }
 
 /** Converts a timeout to milliseconds: 0 if unset, and -1 (disabled) for the Gateway API's zero duration. */
@@ -131,14 +113,19 @@ function millisecondsOf(duration: string): number {
 
 /**
  * Translates the filters of a rule or backend.
- * @returns undefined if there is an `ExtensionRef` filter. Such filters are unsupported, and the Gateway API requires
- *   the affected requests to fail.
+ * @returns undefined if a filter cannot be resolved, in which case the Gateway API requires the
+ *   affected requests to fail.
  */
 function filtersOf(
   filters: readonly RouteFilter[],
   matches: readonly GatewayRouteMatch[],
   references: RuleBackendResolver,
 ): GatewayFilters | undefined {
+  if (filters.some(isAccessFilter)) {
+    const message = 'ExternalAuth and RouteAuthFilter belong in the filters of a rule, not of a backend'
+    references.report(createCondition('ResolvedRefs', false, 'UnsupportedValue', message))
+    return undefined
+  }
   const custom = filters.find(({ type }) => type === 'ExtensionRef')
   if (custom !== undefined) {
     const { kind = '', name = '' } = custom.extensionRef ?? {}

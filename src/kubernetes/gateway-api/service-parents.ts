@@ -9,7 +9,14 @@
  * Source: GEP-1294 and GEP-1748 of the Gateway API.
  */
 import { GatewayTarget, type KubernetesService, ServiceParentRef } from '#codec'
-import { isL7Protocol, qualifiedName, ROUTE_KIND_TRAITS, type RouteKind, resolvePortProtocol } from '#mesh'
+import {
+  isL7Protocol,
+  qualifiedName,
+  ROUTE_KIND_TRAITS,
+  type RouteKind,
+  resolvePortProtocol,
+  UNMEETABLE_JWT,
+} from '#mesh'
 import { BACKEND_SERVICE_IMPORTS, type BackendPort, type BackendService } from './backends.ts'
 import { type Condition, createCondition } from './objects.ts'
 import type { ParentReference, Route } from './route-objects.ts'
@@ -90,7 +97,7 @@ const validity = new WeakMap<Route, boolean>()
  * because an invalid backend never causes the route to be rejected.
  */
 function isValid(route: Route): boolean {
-  const references = { report: () => {}, targetOf: () => GatewayTarget.of({}) }
+  const references = { report: () => {}, jwtOf: () => UNMEETABLE_JWT, targetOf: () => GatewayTarget.of({}) }
   if (!validity.has(route)) validity.set(route, !translateRoute('GRPCRoute', route, references).rejection)
   return validity.get(route)!
 }

@@ -64,7 +64,6 @@ export function convertHttpRouteEntry({ Name, Hostnames, Rules }: HttpRoute): Co
     rules,
     hostnames: Hostnames ?? [],
     routes: [...rules].map(([Upstream, rule]) => ({ Upstream, Match: rankedMatch(rule), IsGrpc: false })),
-    closesHosts: single.some(({ Filters }) => Filters.JWT),
   }
 }
 

@@ -2,6 +2,7 @@
  * Finds values in Gateway API records that Envoy would reject. Routes from many tenants share one RouteConfiguration,
  * so a single invalid value would block updates to all of those routes.
  */
+
 import {
   type GatewayBackendTls,
   type GatewayCors,
@@ -10,13 +11,16 @@ import {
   type GatewayPathChange,
   type GatewayRouteMatch,
   type GatewayRule,
+  type GatewayRuleAccess,
   type GatewayTarget,
   InlineCertificate,
+  type JwtRequirement,
   type KubernetesGateway,
   type KubernetesRoute,
 } from '#codec'
 import { findTlsVersionsProblems } from '../entries/defaults.ts'
 import { findInlineCertificateProblems, parsePemCertificates } from '../entries/envoy/keys.ts'
+import { claimProblems } from '../entries/envoy/routing.ts'
 import {
   EntryValidationContext,
   findRequiredProblem,
@@ -37,6 +41,7 @@ import {
   findPortNumberProblem,
 } from '../entries/field-checks.ts'
 import { findHeaderSecretLeak } from '../entries/format-string.ts'
+import { unsealRule } from './access.ts'
 
 /**
  * Maximum number of headers that one filter adds. It keeps a rule's filter plus a backend's filter below Envoy's limit
@@ -57,6 +62,8 @@ const MAX_BACKOFF_MS = MAX_ENVOY_DURATION_MS / 100
  * Size limit for one route's Envoy configuration, in which filters are repeated for each hostname, match and backend.
  */
 const MAX_EXPANDED_BYTES = 16 * 1024 * 1024
+/** The Gateway API's limit on `forwardBody.maxSize`. */
+const MAX_AUTH_BODY_BYTES = 65_535
 const REDIRECT_CODES: readonly number[] = [0, 301, 302, 303, 307, 308]
 
 /** Returns the first reason why Envoy would reject a route, starting with the field's name, or undefined. */
@@ -68,6 +75,12 @@ export function findRouteForEnvoyProblem(route: KubernetesRoute): string | undef
 /** Returns the first reason why Envoy would reject a gateway, or undefined. The reason never includes a private key. */
 export function findGatewayForEnvoyProblem(gateway: KubernetesGateway): string | undefined {
   const [problem] = gatewayProblems(gateway)
+  return problem
+}
+
+/** Returns the first reason why a JWT requirement is invalid, or undefined. */
+export function findJwtRequirementProblem(name: string, requirement: JwtRequirement): string | undefined {
+  const [problem] = claimProblems(name, requirement)
   return problem
 }
 
@@ -95,7 +108,12 @@ function hasOnlyCertificates(pem: string): boolean {
 }
 
 function* gatewayProblems({ Listeners, Certificates, ClientCertificate }: KubernetesGateway): ValidationProblems {
-  for (const [at, { Hostname, MinVersion, MaxVersion, ClientCAs }] of itemsWithFieldPaths('Listeners', Listeners)) {
+  for (const [at, { Hostname, MinVersion, MaxVersion, ClientCAs, Access }] of itemsWithFieldPaths(
+    'Listeners',
+    Listeners,
+  )) {
+    for (const each of [...(Access?.Override ?? []), ...(Access?.Default ?? [])])
+      yield* claimProblems(`${at}.Access`, each)
     yield* yieldFirstFieldProblem(`${at}.Hostname`, hostProblem(Hostname, true))
     yield* yieldFirstFieldProblem(`${at}.ClientCAs`, caProblem(ClientCAs))
     for (const problem of findTlsVersionsProblems(MinVersion, MaxVersion)) yield `${at}: ${problem}`
@@ -113,14 +131,15 @@ function* gatewayProblems({ Listeners, Certificates, ClientCertificate }: Kubern
 }
 
 /** Estimates the size of a rule in one virtual host: in the worst case, an Envoy route per match and backend. */
-function expandedBytes({ Matches, Filters, Backends }: GatewayRule): number {
+function expandedBytes({ Matches, Filters, Backends, Access }: GatewayRule): number {
   // Count an empty list as null. An empty list can become null in transit, and the controller and the servers must
   // compute the same size.
   const counted = (key: string, each: unknown) =>
     key === 'TLS' ? undefined : Array.isArray(each) && each.length === 0 ? null : each
   const sizeOf = (value: unknown) => JSON.stringify(value, counted).length
   const copies = Backends?.length || 1
-  const filters = copies * sizeOf(Filters) + sizeOf(Backends?.map((each) => each.Filters) ?? [])
+  const filters =
+    copies * (sizeOf(Filters) + (Access ? sizeOf(Access) : 0)) + sizeOf(Backends?.map((each) => each.Filters) ?? [])
   return (Matches?.length || 1) * filters + copies * sizeOf(Matches)
 }
 
@@ -135,7 +154,8 @@ function* routeProblems({ Hostnames, Rules }: KubernetesRoute, check: EntryValid
   }
   for (const [at, host] of itemsWithFieldPaths('Hostnames', Hostnames))
     yield* yieldFirstFieldProblem(at, findRequiredProblem(host), hostProblem(host, true))
-  for (const [name, rule] of itemsWithFieldPaths('Rules', Rules)) {
+  for (const [name, rule] of itemsWithFieldPaths('Rules', Rules?.map(unsealRule))) {
+    if (rule.Access) yield* accessProblems(`${name}.Access`, rule.Access)
     for (const [at, match] of itemsWithFieldPaths(`${name}.Matches`, rule.Matches))
       yield* matchProblems(at, match, check)
     yield* filterProblems(`${name}.Filters`, rule.Filters, rule)
@@ -150,6 +170,31 @@ function* routeProblems({ Hostnames, Rules }: KubernetesRoute, check: EntryValid
     yield* yieldFirstFieldProblem(`${name}.Retry.BackoffMs`, findIntegerRangeProblem(BackoffMs, 0, MAX_BACKOFF_MS))
     for (const [at, code] of itemsWithFieldPaths(`${name}.Retry.Codes`, Codes))
       yield* yieldFirstFieldProblem(at, findIntegerRangeProblem(code, 100, 999))
+  }
+}
+
+function* accessProblems(name: string, { JWT, ExternalAuth: auth }: GatewayRuleAccess): ValidationProblems {
+  for (const [at, requirement] of itemsWithFieldPaths(`${name}.JWT`, JWT)) yield* claimProblems(at, requirement)
+  if (!auth) return
+  const field = `${name}.ExternalAuth`
+  yield* targetProblems(`${field}.Target`, auth.Target)
+  yield* yieldFirstFieldProblem(
+    `${field}.PathPrefix`,
+    textProblem(auth.PathPrefix),
+    /^(?:\/[!-~]*)?$/.test(auth.PathPrefix)
+      ? undefined
+      : 'must start with "/" and contain only visible ASCII characters',
+  )
+  yield* yieldFirstFieldProblem(
+    `${field}.MaxBodyBytes`,
+    findIntegerRangeProblem(auth.MaxBodyBytes, 0, MAX_AUTH_BODY_BYTES),
+  )
+  for (const [list, nameProblem] of [
+    ['RequestHeaders', findMatchedHeaderNameProblem],
+    ['ResponseHeaders', findModifiedHeaderNameProblem],
+  ] as const) {
+    for (const [at, header] of itemsWithFieldPaths(`${field}.${list}`, auth[list]))
+      yield* yieldFirstFieldProblem(at, findRequiredProblem(header), textProblem(header), nameProblem(header))
   }
 }
 

@@ -9,6 +9,7 @@ import { buildVirtualHostUpstream } from '../proxy-config/api-gateway-chain.ts'
 import { backendUpstreamQuery, type IngressPlan } from '../proxy-config/build-ingress.ts'
 import type { IngressListenerConfig, IngressTls, IngressVirtualHost } from '../proxy-config/edge-gateway-types.ts'
 import type { UpstreamContext, UpstreamQuery } from '../proxy-config/upstreams.ts'
+import { unsealListener } from './access.ts'
 import {
   bindConfigEntryRoutes,
   type ConfigEntryRoute,
@@ -54,17 +55,18 @@ export function isConfiguredByKubernetesGateway(
   if (service !== Service) return false
   const entry = entries.get('api-gateway', service)
   // A config entry written by an operator or another cluster overrides the record. The exception is a record that
-  // verifies client certificates, which a config entry cannot express.
+  // verifies client certificates or tokens, which the entry must not turn off.
   return (
     !entry ||
     isGeneratedByLocalController(entry, datacenter) ||
-    (Listeners ?? []).some(({ ClientCAs }) => ClientCAs !== '')
+    (Listeners ?? []).some(({ ClientCAs, Access }) => ClientCAs !== '' || Access)
   )
 }
 
 /** Resolves a Gateway's record into its listeners and upstream queries. */
 export function planKubernetesGateway(inputs: KubernetesGatewayInputs): IngressPlan {
-  const { built, refused } = withinInheritanceLimit((budget) => new Planner(inputs, budget).plan())
+  const gateway = { ...inputs.gateway, Listeners: inputs.gateway.Listeners?.map(unsealListener) ?? null }
+  const { built, refused } = withinInheritanceLimit((budget) => new Planner({ ...inputs, gateway }, budget).plan())
   if (refused.size === 0) return built
   const limit = `more than ${MAX_INHERITED_ROUTES} route matches inherited from wildcard hostnames`
   return {
@@ -124,7 +126,6 @@ function routesByListener(service: string, routes: readonly KubernetesRoute[]) {
 const attachedRouteOf = (record: KubernetesRoute, routes: AttachedRoute['routes']): AttachedRoute => ({
   hostnames: record.Hostnames ?? [],
   routes,
-  closesHosts: false,
   namespace: record.Namespace,
   bytes: estimateRouteBytes(record),
 })
@@ -252,7 +253,17 @@ class Planner {
     const names = new Set([...byHostname.keys(), ...foreign])
     const servers = [...byHostname].map(([Hostname, same]) => {
       const attached = [...new Set(same.flatMap(({ Name }) => this.#attachedTo(Name)))]
-      return { Hostname, TLS: this.#tlsOf(same), Hosts: buildVirtualHosts(Hostname, attached, names, this.#budget) }
+      const hosts = buildVirtualHosts(Hostname, attached, names, this.#budget)
+      const policies = same.flatMap(({ Access }) => Access ?? [])
+      const JWT = {
+        Override: policies.flatMap(({ Override }) => Override ?? []),
+        Default: policies.flatMap(({ Default }) => Default ?? []),
+      }
+      return {
+        Hostname,
+        TLS: this.#tlsOf(same),
+        Hosts: policies.length > 0 ? hosts.map((host) => ({ ...host, JWT })) : hosts,
+      }
     })
     const TLS = this.#tlsOf(together)
     if (!TLS.Enabled) return { TLS, Hosts: servers.flatMap(({ Hosts }) => Hosts) }
@@ -306,9 +317,6 @@ class Planner {
     const known = this.#entryRoutes.get(entry.Name)
     if (known) return known
     const route = convertHttpRouteEntry(entry)
-    if (route.closesHosts) {
-      this.#unsupported.push(`requests for the hosts of "${entry.Name}" require a JSON Web Token and are rejected`)
-    }
     for (const { Services } of entry.Rules ?? []) for (const { Name } of Services ?? []) this.#query(Name)
     this.#entryRoutes.set(entry.Name, route)
     return route

@@ -2,9 +2,11 @@
  * The limits and the validation of KubernetesGateway and KubernetesRoute records. The servers reject invalid records.
  * The controller runs the same checks first, so that one invalid object does not fail a whole batch of writes.
  */
+
 import { isIP } from 'node:net'
 import { encode, type GatewayTarget, KubernetesGateway, KubernetesRoute } from '#codec'
 import { isNamespaceName } from '../namespaces.ts'
+import { externalAuthOf, unsealListener } from './access.ts'
 import { ROUTE_KINDS, routeTraitsOf } from './route-kinds.ts'
 
 /** Limits of the Gateway API records of one datacenter. */
@@ -80,7 +82,7 @@ export function findKubernetesGatewayProblem(gateway: KubernetesGateway): string
     sizeProblem(encode(KubernetesGateway, gateway).length, GATEWAY_API_LIMITS.gatewayBytes) ??
     duplicateProblem('Listeners', gateway.Listeners) ??
     duplicateProblem('Certificates', gateway.Certificates) ??
-    firstProblem(gateway.Listeners, ({ Port, Protocol }) =>
+    firstProblem(gateway.Listeners?.map(unsealListener) ?? null, ({ Port, Protocol }) =>
       PROTOCOLS.includes(Protocol) ? portProblem(Port, 1) : `protocol ${quoted(Protocol)} is not HTTP, HTTPS or TCP`,
     )
   )
@@ -108,9 +110,14 @@ export function findKubernetesRouteProblem(route: KubernetesRoute): string | und
       route.Services,
       ({ Service, Port }) => serviceProblem('Services.Service', Service) ?? portProblem(Port, 0),
     ) ??
-    firstProblem(route.Rules, ({ Backends, Filters }) => {
+    firstProblem(route.Rules, (rule) => {
+      const { Backends, Filters } = rule
       const filters = [Filters, ...(Backends ?? []).map((backend) => backend.Filters)]
-      const targeting = [...(Backends ?? []), ...filters.flatMap(({ Mirrors }) => Mirrors ?? [])]
+      const targeting = [
+        ...(Backends ?? []),
+        ...filters.flatMap(({ Mirrors }) => Mirrors ?? []),
+        ...externalAuthOf(rule),
+      ]
       return firstProblem(targeting, ({ Target }) => targetProblem(Target))
     })
   )

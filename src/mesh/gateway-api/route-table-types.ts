@@ -1,7 +1,14 @@
 /**
  * The types of a route table, which holds the rules of Gateway API routes in a proxy config. route-table.ts builds it.
  */
-import type { GatewayBackendTls, GatewayFilters, GatewayRouteMatch, GatewayRule } from '#codec'
+import type {
+  GatewayBackendTls,
+  GatewayExternalAuth,
+  GatewayFilters,
+  GatewayRouteMatch,
+  GatewayRule,
+  JwtRequirement,
+} from '#codec'
 
 /** The routes for one virtual host of a gateway, or for one upstream of a sidecar. */
 export interface RouteTable {
@@ -27,7 +34,13 @@ export interface RouteTableEntry extends Pick<GatewayRule, 'RequestTimeoutMs' | 
   readonly Filters: RouteTableFilters
   /** The backends whose weight is above 0. */
   readonly Backends: readonly RouteTableBackend[]
+  /** The rule's own JWT requirements and its authorization service. Only a gateway's table has them. */
+  readonly JWT?: readonly JwtRequirement[]
+  readonly ExternalAuth?: RouteTableExternalAuth
 }
+
+/** An authorization service. If its `Upstream` is empty, the rule's requests fail. */
+export type RouteTableExternalAuth = RouteTableTarget & GatewayExternalAuth
 
 /** The filters of a rule or a backend. Mirrors with an invalid target are omitted. */
 export interface RouteTableFilters extends Omit<GatewayFilters, 'Mirrors'> {

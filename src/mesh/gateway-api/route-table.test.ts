@@ -110,12 +110,12 @@ test('a ServiceImport is a valid backend only on its own ports', () => {
   assert.equal(called({ ...imported, Port: 80, Service: 'unexported' }), undefined)
 })
 
-function hostsOf(left: number, closesHosts = false) {
-  const attached = (name: string, hostnames: readonly string[], closes = false) => ({
-    ...{ hostnames, closesHosts: closes },
+function hostsOf(left: number) {
+  const attached = (name: string, hostnames: readonly string[]) => ({
+    hostnames,
     routes: tableOf(route(name, '', path('prefix', `/${name}`))),
   })
-  const all = [attached('any', []), attached('wild', ['*.a.test'], closesHosts), attached('x', ['x.a.test', 'b.test'])]
+  const all = [attached('any', []), attached('wild', ['*.a.test']), attached('x', ['x.a.test', 'b.test'])]
   const hosts = buildVirtualHosts('*', all, new Set(['*', 'b.test']), { left })
   return hosts.map(({ Name, Routes = [] }) => `${Name}: ${Routes.map(({ Match }) => Match.Path.Value).join(' ')}`)
 }
@@ -123,8 +123,4 @@ function hostsOf(left: number, closesHosts = false) {
 test("a host inherits the routes of less specific hostnames within a limit, and never gets another listener's", () => {
   assert.deepEqual(hostsOf(3), ['*: /any', '*.a.test: /wild /any', 'x.a.test: /x /wild /any'])
   assert.deepEqual(hostsOf(2), ['*: /any', '*.a.test: /wild /any', 'x.a.test: /x'])
-})
-
-test('no host inherits past a hostname that must reject its requests', () => {
-  assert.deepEqual(hostsOf(9, true), ['*: /any', '*.a.test: ', 'x.a.test: /x'])
 })

@@ -6,6 +6,7 @@
  */
 import type { GatewayFilters, GatewayRouteMatch, GatewayTarget, GatewayValueMatch, KubernetesRoute } from '#codec'
 import type { UpstreamQuery } from '../proxy-config/upstreams.ts'
+import { unsealRule } from './access.ts'
 import { routeTraitsOf } from './route-kinds.ts'
 import type { RouteTableEntry, RouteTableFilters, RouteTableTarget } from './route-table-types.ts'
 
@@ -37,7 +38,8 @@ export const compareRoutesOldestFirst = (a: KubernetesRoute, b: KubernetesRoute)
  * Compiles Gateway API routes, given in any order, into route table entries sorted by precedence. Does not filter by
  * hostname or parent. Each rule of an L4 route becomes a route that matches everything.
  *
- * @param options.originatesTls - whether the proxy applies a backend's `TLS` and `InvalidTLS` (true for gateways only)
+ * @param options.originatesTls - whether the proxy applies a backend's `TLS` and `InvalidTLS`, and a rule's `Access`
+ *   (true for gateways only)
  */
 export function compileRoutes<Q extends Pick<UpstreamQuery, 'id'>>(
   records: readonly KubernetesRoute[],
@@ -47,9 +49,9 @@ export function compileRoutes<Q extends Pick<UpstreamQuery, 'id'>>(
   const queries = new Map<string, Q>()
   const routes = records.toSorted(compareRoutesOldestFirst).flatMap((record) => {
     const { ID, Kind, Rules } = record
-    const targetOf = (given: GatewayTarget): RouteTableTarget => {
+    const targetOf = (given: GatewayTarget, route = record): RouteTableTarget => {
       const target = originatesTls ? given : { ...given, TLS: null }
-      const query = originatesTls && given.InvalidTLS ? undefined : resolve(target, record)
+      const query = originatesTls && given.InvalidTLS ? undefined : resolve(target, route)
       if (query) queries.set(query.id, query)
       return query ? { Upstream: query.id, TLS: target.TLS } : { Upstream: '', TLS: null }
     }
@@ -59,7 +61,9 @@ export function compileRoutes<Q extends Pick<UpstreamQuery, 'id'>>(
         .flatMap(({ Target, Percent }) => (Percent > 0 ? [{ ...targetOf(Target), Percent }] : []))
         .filter(({ Upstream }) => Upstream !== ''),
     })
-    return (Rules ?? []).flatMap(({ Name: _, Matches, Filters, Backends, ...settings }, Rule) => {
+    const rules = (Rules ?? []).map((rule) => (originatesTls ? unsealRule(rule) : { ...rule, Access: null }))
+    return rules.flatMap(({ Name: _, Matches, Filters, Backends, Access, ...settings }, Rule) => {
+      const auth = Access?.ExternalAuth
       const rule = {
         ...settings,
         Route: ID,
@@ -69,6 +73,14 @@ export function compileRoutes<Q extends Pick<UpstreamQuery, 'id'>>(
         Backends: (Backends ?? [])
           .filter(({ Weight }) => Weight > 0)
           .map(({ Target, Weight, Filters: own }) => ({ ...targetOf(Target), Weight, Filters: filtersOf(own) })),
+        ...(Access?.JWT?.length && { JWT: Access.JWT }),
+        // The filter's protocol decides the HTTP version, as a route's kind does for its backends.
+        ...(auth && {
+          ExternalAuth: {
+            ...auth,
+            ...targetOf(auth.Target, { ...record, Kind: auth.IsGrpc ? 'GRPCRoute' : 'HTTPRoute' }),
+          },
+        }),
       }
       return (Matches?.length ? Matches : [ANY_REQUEST]).map((match) => ({ ...rule, Match: normalized(match) }))
     })

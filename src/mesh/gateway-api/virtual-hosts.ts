@@ -16,11 +16,6 @@ export const ANY_HOST = '*'
 export interface AttachedRoute {
   readonly hostnames: readonly string[]
   readonly routes: readonly VirtualHostRoute[]
-  /**
-   * Whether all requests for the route's hostnames must be rejected, because the route requires JWT verification, which
-   * gateways do not implement.
-   */
-  readonly closesHosts: boolean
   /** The route's estimated size in one virtual host. */
   readonly bytes?: number
   /** Unset for a config entry. */
@@ -114,12 +109,8 @@ export function buildVirtualHosts(
   const weights = new Map(
     [...byHost].map(([host, all]) => [host, [...all].reduce((sum, each) => sum + weightOf(each), 0)]),
   )
-  const closed = new Set([...byHost].flatMap(([host, all]) => ([...all].some((each) => each.closesHosts) ? host : [])))
   return [...tables].map(([host, table]) => {
-    const names = coveringNames(host)
-    const end = names.findIndex((name) => closed.has(name))
-    if (end === 0) return hostOf(host, [host], [])
-    const covering = names.slice(1, end < 0 ? undefined : end)
+    const covering = coveringNames(host).slice(1)
     const inherited = covering.map((name) => tables.get(name) ?? [])
     const count = covering.reduce((sum, name) => sum + (weights.get(name) ?? 0), 0)
     if (count === 0 || table.some(matchesEverything)) return hostOf(host, [host], table)

@@ -5,8 +5,10 @@
  * - the service that the application dialed, because a transparent proxy has routes only to services that it may call;
  * - the other targets of the same split or failover, because the next call may go to any of them.
  */
+
 import { DEFAULT_NAMESPACE, foldCase, splitQualifiedName } from '#base'
 import type { ConfigEntry, KubernetesRoute } from '#codec'
+import { unsealRule } from '../gateway-api/access.ts'
 
 /** A calling service and its datacenter. */
 export interface CallingService {
@@ -84,7 +86,7 @@ function routeLinks({ ID, Services, Gateways, Rules }: KubernetesRoute, datacent
   const usesRoute = (caller: CallingService) =>
     (Services ?? []).some(({ CallerNamespace }) => ofParent(CallerNamespace)(caller)) ||
     (caller.datacenter === datacenter && (Gateways ?? []).some(({ Gateway }) => Gateway === caller.name))
-  return (Rules ?? []).flatMap(({ Backends, Filters }, index) => {
+  return (Rules ?? []).map(unsealRule).flatMap(({ Backends, Filters }, index) => {
     const rule = `${RULE_PREFIX}${datacenter}/${ID}/${index}`
     const backends = (Backends ?? []).filter(({ Weight }) => Weight > 0)
     const mirrors = [Filters, ...backends.map((each) => each.Filters)].flatMap(({ Mirrors }) => Mirrors ?? [])

@@ -18,6 +18,7 @@ import {
   ServiceSplit,
 } from '#codec'
 import { inheritHeaderModifiers } from '../chains/routes.ts'
+import { entryRuleJwtRequirements } from '../gateway-api/access.ts'
 import type { ResolvedUpstream } from './types.ts'
 
 /** One rule of an http-route: request matches and their backend services. */
@@ -43,7 +44,11 @@ export function buildVirtualHostUpstream(
     const { next, own } = nextNode(`splitter:${id}:${index}`, rule, byName, nodes)
     const Destination = destinationOf(own ? [rule, own] : [rule])
     const matches = rule.Matches?.length ? rule.Matches : [undefined]
-    return matches.map((match) => ({ match, route: routeOf(match, Destination, next) }))
+    return matches.map((match) => ({
+      match,
+      jwt: entryRuleJwtRequirements(rule),
+      route: routeOf(match, Destination, next),
+    }))
   })
   const start = `router:${id}`
   const Routes = routes.sort((a, b) => compare(rankOf(a.match), rankOf(b.match))).map(({ route }) => route)
@@ -65,6 +70,7 @@ export function buildVirtualHostUpstream(
     Limits: { MaxConnections: 0, MaxPendingRequests: 0, MaxConcurrentRequests: 0 },
     Config: {},
     IsHttpRoute: true,
+    ...(routes.some(({ jwt }) => jwt.length > 0) && { RouteJWTs: routes.map(({ jwt }) => jwt) }),
   }
 }
 

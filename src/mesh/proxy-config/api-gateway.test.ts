@@ -42,23 +42,6 @@ test('split weights of several services always sum to 100%', () => {
   )
 })
 
-test('requests to a route with an unsupported JWT filter are denied', () => {
-  const Rules = [{ Filters: { JWT: { Providers: [{ Name: 'okta' }] } }, Services: [{ Name: 'api' }] }]
-  const { listeners, unsupported, upstreams } = planned(
-    gateway(listener()),
-    route('open', { Hostnames: ['a.example.com'] }),
-    route('shut', { Hostnames: ['b.example.com'], Rules }),
-  )
-  assert.deepEqual(
-    listeners[0]?.Hosts.map(({ Domains, Upstream }) => [Domains[0], upstreams.some(({ ID }) => ID === Upstream)]),
-    [
-      ['a.example.com', true],
-      ['b.example.com', false],
-    ],
-  )
-  assert.match(unsupported.join(), /"b.example.com".* rejected/)
-})
-
 test('a port gets one listener, and a TLS port only if it has a certificate', () => {
   const TLS = { Certificates: [{ Kind: 'file-system-certificate', Name: 'shop' }] }
   const entries = [gateway(listener({ TLS }), listener({ Name: 'more', Hostname: '*.example.com', TLS })), route('r')]

@@ -10,6 +10,7 @@ import { wildcardAddress } from '#base'
 import type { ApiGateway, HttpRoute, Node, TcpRoute } from '#codec'
 import { bindApiGateway, hostnamePatternMatches, intersectHostnames } from '../entries/bind-api-gateways.ts'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
+import type { ListenerTokens } from '../gateway-api/access.ts'
 import { buildVirtualHostUpstream, type HttpRouteEntryRule } from './api-gateway-chain.ts'
 import { backendUpstreamQuery, type IngressPlan, virtualHostDomains, withoutDuplicateDomains } from './build-ingress.ts'
 import type { IngressCertificate, IngressListenerConfig, IngressTls, IngressVirtualHost } from './edge-gateway-types.ts'
@@ -89,15 +90,13 @@ export function planApiGateway(inputs: ApiGatewayInputs): IngressPlan {
         return [{ ...common, Name, Hosts: [hostOf(Name, [])] }]
       }
       const hosts = same.flatMap((each) => ownedHosts(proxy.Service, each, same))
-      for (const { id, host, all, needsToken } of hosts) {
-        if (needsToken)
-          unsupported.push(`requests for "${host}" on port ${Port} require a JSON Web Token and are rejected`)
-        else rules.set(id, all)
+      for (const { id, all } of hosts) {
+        rules.set(id, all)
         for (const { Services } of all) for (const { Name } of Services ?? []) addQuery(Name, Name)
       }
-      const Hosts = hosts.map(({ id, host, needsToken }) => ({
+      const Hosts = hosts.map(({ id, host, JWT }) => ({
         ...hostOf(id, virtualHostDomains([host], Port)),
-        ...(needsToken ? { Upstream: '' } : {}),
+        ...(JWT && { JWT }),
       }))
       return [{ ...common, Name: `${Protocol}:${Address}:${Port}`, Hosts: withoutDuplicateDomains(Hosts) }]
     },
@@ -121,7 +120,7 @@ interface RoutedHost {
   readonly id: string
   readonly host: string
   readonly all: readonly HttpRouteEntryRule[]
-  readonly needsToken: boolean
+  readonly JWT?: ListenerTokens | undefined
 }
 
 const hostnameOf = ({ listener }: BoundListener): string => listener.Hostname || '*'
@@ -146,7 +145,7 @@ function ownedHosts(gateway: string, bound: BoundListener, ofPort: readonly Boun
       hostsOf(gateway, each).some(({ host }) => hostnamePatternMatches(host, own)),
   )
   if (!hasBroader || isRouted) return hosts
-  return [...hosts, { id: hostId(gateway, bound.listener, own), host: own, all: [], needsToken: false }]
+  return [...hosts, { id: hostId(gateway, bound.listener, own), host: own, all: [] }]
 }
 
 const hostId = (gateway: string, { Name }: Listener, host: string): string =>
@@ -160,7 +159,9 @@ function hostsOf(gateway: string, { listener, http }: BoundListener): readonly R
     const here = named.flatMap((host) => intersectHostnames(own, host) ?? [])
     return [...new Set(here.map((host) => host.toLowerCase()))].map((host) => ({ host, rules: route.Rules ?? [] }))
   })
-  const needsToken = [listener.Override, listener.Default].some((policy) => policy?.JWT)
+  const [override, byDefault] = [listener.Override?.JWT, listener.Default?.JWT]
+  const JWT =
+    override || byDefault ? { Override: override ? [override] : [], Default: byDefault ? [byDefault] : [] } : undefined
   const ids = new Set<string>()
   return [...Map.groupBy(routed, ({ host }) => host)].map(([host, routes]) => {
     const all = routes.flatMap(({ rules }) => rules)
@@ -169,7 +170,7 @@ function hostsOf(gateway: string, { listener, http }: BoundListener): readonly R
     // neither gets the other's routes.
     const id = ids.has(short) ? `${short}~${host}` : short
     ids.add(id)
-    return { id, host, all, needsToken: needsToken || all.some(({ Filters }) => Filters.JWT) }
+    return { id, host, all, JWT }
   })
 }
 

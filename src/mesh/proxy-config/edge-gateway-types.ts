@@ -6,6 +6,7 @@
  */
 import type { HeaderModifiers, JwtProvider, LoadBalancer } from '#codec'
 import type { ClientAddressSettings } from '../entries/client-address.ts'
+import type { ListenerTokens } from '../gateway-api/access.ts'
 import type { RouteTableEntry } from '../gateway-api/route-table-types.ts'
 import type { InboundHttpSettings } from './inbound-http.ts'
 import type {
@@ -38,6 +39,10 @@ export interface IngressConfig extends CommonMtlsProxyConfig {
   readonly Certificates: readonly IngressCertificate[]
   /** The name of the client certificate that the gateway presents when it originates TLS to a backend application. */
   readonly ClientCertificate?: string
+  /** The existing JWT providers that listeners and routes refer to. */
+  readonly JwtProviders?: readonly JwtProvider[]
+  /** Why JWT requirements or authorization services refuse requests. */
+  readonly FailingChecks?: readonly string[]
   /** The upstreams that listeners reference by `ID`. */
   readonly Upstreams: readonly ResolvedUpstream[]
   /** The clusters of all upstreams, deduplicated and sorted by name. */
@@ -110,6 +115,8 @@ export interface IngressVirtualHost {
   readonly Routes?: readonly VirtualHostRoute[]
   /** Whether the domains belong to another listener on the port, so that their requests get status 421. */
   readonly IsMisdirected?: boolean
+  /** The JWT requirements of the host's listener. */
+  readonly JWT?: ListenerTokens
 }
 
 /**

@@ -303,6 +303,8 @@ export interface ResolvedUpstream {
   readonly IsDenied?: boolean
   /** Set if `Chain` is compiled from `http-route` entries, whose PrefixRewrite is a URLRewrite filter. Envoy only. */
   readonly IsHttpRoute?: boolean
+  /** The JWT requirements of each route of that chain, in the routes' order. */
+  readonly RouteJWTs?: readonly (readonly JwtRequirement[])[]
   /** Gateway API routes that replace the routing of `Chain`, and the upstreams that they refer to. Envoy only. */
   readonly Routing?: { readonly Table: RouteTable; readonly Upstreams: readonly ResolvedUpstream[] }
 }

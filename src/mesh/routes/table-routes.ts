@@ -78,10 +78,9 @@ function branchesOf(entry: RouteTableEntry, table: Table, fraction: number, back
   const shared = {
     hostRewrite: own?.Rewrite?.Hostname || rule.Rewrite?.Hostname || undefined,
     pathRewrite: pathRewriteOf(own?.Rewrite?.Path ?? rule.Rewrite?.Path, entry),
-    // A mirror has a single cluster, so if the service has a service-splitter, its largest split gets the copies.
     mirrors: [...rule.Mirrors, ...(own?.Mirrors ?? [])].flatMap((mirror) => {
-      const [largest] = clustersOf(mirror, entry, table).sort((a, b) => b.percent - a.percent)
-      return largest ? { cluster: largest.name, percent: mirror.Percent } : []
+      const cluster = largestClusterOf(mirror, entry, table)
+      return cluster ? { cluster, percent: mirror.Percent } : []
     }),
   }
   return clusters.map(({ name, percent, headers, resolver }) => {
@@ -95,8 +94,16 @@ function branchesOf(entry: RouteTableEntry, table: Table, fraction: number, back
   })
 }
 
+/** A mirror or an authorization service has a single cluster: with a service-splitter, that of the largest split. */
+export const largestClusterOf = (...args: Parameters<typeof clustersOf>): string | undefined =>
+  clustersOf(...args).sort((a, b) => b.percent - a.percent)[0]?.name
+
 /** Returns the clusters of a backend or a mirror; empty if the target is invalid. */
-function clustersOf({ Upstream, TLS }: RouteTableTarget, { IsGrpc }: RouteTableEntry, { upstreams }: Table) {
+function clustersOf(
+  { Upstream, TLS }: RouteTableTarget,
+  { IsGrpc }: Pick<RouteTableEntry, 'IsGrpc'>,
+  { upstreams }: Pick<Table, 'upstreams'>,
+) {
   const upstream = upstreams.get(Upstream)
   if (!upstream) return []
   const clusters = chainClusters(upstream, firstChainNodeAfterRouter(upstream)).filter(({ percent }) => percent)

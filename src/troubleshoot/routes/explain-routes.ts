@@ -3,7 +3,7 @@
  */
 import { formatDuration, NS_PER_MS } from '#base'
 import type { GatewayRouteMatch, GatewayTarget, GatewayValueMatch } from '#codec'
-import { type RouteTableEntry, type RouteTableFilters, routeTraitsOf } from '#mesh'
+import { jwtProviderNames, type RouteTableEntry, type RouteTableFilters, routeTraitsOf } from '#mesh'
 import type { ExplanationLine } from '../explained-line.ts'
 import type { PortRoutes, RouteFacts, RouteList } from './route-facts.ts'
 
@@ -54,7 +54,11 @@ function ruleLines({ routes, targets }: RouteList): readonly ExplanationLine[] {
     const { Route, Match, Filters, Backends } = route
     const [kind = ''] = Route.split('/')
     const requests = routeTraitsOf(kind)?.layer === 'L4' ? 'all connections' : describeRequests(Match)
-    const head = line(1, [requests, ...describeFilters(Filters, targets), ...describeLimits(route)].join(', '), Route)
+    const head = line(
+      1,
+      [requests, ...describeChecks(route), ...describeFilters(Filters, targets), ...describeLimits(route)].join(', '),
+      Route,
+    )
     if (Filters.Redirect) return [head]
     if (Backends.length === 0) return [head, line(2, 'fail, because the rule has no backend', Route)]
     const total = Backends.reduce((sum, { Weight }) => sum + Weight, 0)
@@ -85,6 +89,14 @@ function describeRequests({ Path, Method, Headers, Query }: GatewayRouteMatch): 
     ...(Query ?? []).map(value('parameter')),
   ].filter((text) => text !== '')
   return conditions.length === 0 ? ALL : `requests with ${conditions.join(', ')}`
+}
+
+function describeChecks({ JWT = [], ExternalAuth: auth }: RouteTableEntry): readonly string[] {
+  const tokens = JWT.map(
+    (each) => `only with a JWT from ${jwtProviderNames([each]).join(' or ') || 'no valid provider'}`,
+  )
+  if (!auth) return tokens
+  return [...tokens, `only if ${auth.Upstream ? describeBackend(auth.Target) : 'an invalid backend'} allows them`]
 }
 
 function describeFilters(filters: RouteTableFilters, targets: RouteList['targets']): readonly string[] {

@@ -2,9 +2,11 @@
  * Decides whether open connections may stay on an earlier version of a filter chain. Only the differences that are
  * listed here are harmless. Any other might be a new restriction, such as a JWT or an extension, and drains the chain.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import { typeUrlOf } from '../messages.ts'
 import { ISSUER_FILTER_NAME } from '../resources/authorization/issuer-rbac.ts'
+import { ACCESS_FILTER_NAMES } from '../resources/gateways/ingress-access.ts'
 import { HTTP2_WINDOWS } from '../resources/hops.ts'
 import { RATE_LIMIT_FILTER_NAME } from '../resources/inbound/rate-limits.ts'
 import type { Filter, FilterChain } from '../resources/kinds.ts'
@@ -44,6 +46,8 @@ export function isHarmlessChange(earlier: FilterChain, current: FilterChain, sco
   const ignored = new Set([
     ...[CONNECTION_LIMIT, ...OPTIONAL_HTTP_FILTERS],
     ...(reconnects ? [RATE_LIMIT_FILTER_NAME] : []),
+    // A gateway's protected routes refuse the connections that lack these filters.
+    ...(reconnects ? ACCESS_FILTER_NAMES : []),
     ...(ignoresIssuer ? [ISSUER_FILTER_NAME] : []),
   ])
   const matters = ({ name = '' }: Filter) => !ignored.has(name) && !name.startsWith(RECONNECT_FILTER_PREFIX)

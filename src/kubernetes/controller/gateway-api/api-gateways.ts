@@ -21,6 +21,7 @@ import { GatewayApiInformers } from './gateway-api-informers.ts'
 import { GatewayApiRecordSync } from './gateway-api-records.ts'
 import { GatewayApiRouteReconciler } from './gateway-api-routes.ts'
 import { type DesiredGateway, GatewayReconciler } from './gateway-workloads.ts'
+import { JwtPolicyReconciler } from './jwt-policies.ts'
 import { NewBackendGate } from './new-backends.ts'
 import type { ServiceEndpointsLookup } from './plaintext-backends.ts'
 import type { ServiceRecordLookup } from './service-parents.ts'
@@ -39,6 +40,7 @@ export class GatewayApiController {
   readonly #informers: GatewayApiInformers
   readonly #gateways: GatewayReconciler
   readonly #routes: GatewayApiRouteReconciler
+  readonly #jwt: JwtPolicyReconciler
   readonly #entries: GatewayApiConfigEntrySync
   readonly #records = new GatewayApiRecordSync()
   readonly #newBackends = new NewBackendGate()
@@ -52,6 +54,7 @@ export class GatewayApiController {
     this.#informers = new GatewayApiInformers(dependencies, onChange)
     this.#gateways = new GatewayReconciler(settings, dependencies, this.#informers)
     this.#routes = new GatewayApiRouteReconciler(settings, dependencies, this.#informers)
+    this.#jwt = new JwtPolicyReconciler(dependencies, this.#informers)
     this.#entries = new GatewayApiConfigEntrySync(onChange)
   }
 
@@ -107,6 +110,7 @@ export class GatewayApiController {
     const before = this.#plan && this.wanted
     const shared = {
       ...this.#routes.shared(),
+      ...this.#jwt.inputs(),
       unknown: new UnknownKinds(unknownKinds, this.#records.records),
       foreignEntries: this.#entries.foreign,
       gatewaySourceOf: this.#records.gatewaySourceOf,
@@ -146,7 +150,13 @@ export class GatewayApiController {
     const routes = settled.map((plan) =>
       rejectUnservableParents(applyServerRejection(plan, this.#rejectionOf(plan)), gaps),
     )
-    await this.#routes.updateStatus({ routes, policies: this.#plan.policies }, this.#gateways.parentsOfOtherReleases())
+    const { policies, gateways, records } = this.#plan
+    const theirs = this.#gateways.parentsOfOtherReleases()
+    await this.#routes.updateStatus({ routes, policies }, theirs)
+    const isStored = records.every(
+      (each) => !each.Listeners?.some(({ Access }) => Access) || this.#records.isStored(each),
+    )
+    await this.#jwt.updateStatus(isStored && this.knowsGateways ? gateways : undefined, theirs)
   }
 
   /** Writes the planned config entries to the primary datacenter, and deletes obsolete ones. */
@@ -206,13 +216,18 @@ export class GatewayApiController {
    * Queries the servers for the inputs to route status: whether each backend without a Kubernetes Service exists in the
    * mesh, and which config entries exist for the Services that routes use as a `parentRef` or as a backend.
    */
-  readMeshNames(client: HttpClient): Promise<void> {
-    return this.#routes.readMeshNames(client)
+  async readMeshNames(client: HttpClient): Promise<void> {
+    await this.#routes.readMeshNames(client)
+    await this.#jwt.readProviders(client)
   }
 
   /** Whether readMeshNames() must run before the status of some route can be computed. */
   get needsMeshNames(): boolean {
-    return this.#routes.hasNewParents || this.#plan?.routes.some(({ isPending }) => isPending) === true
+    return (
+      this.#routes.hasNewParents ||
+      this.#jwt.needsProviders ||
+      this.#plan?.routes.some(({ isPending }) => isPending) === true
+    )
   }
 
   get #hasAskedServers(): boolean {

@@ -16,6 +16,7 @@ import { findFileCertificateProblems, findInlineCertificateProblems, findJwtProv
 import { findMeshEntryProblems, findProxyDefaultsProblems, findServiceDefaultsProblems } from './proxies.ts'
 import {
   findHttpRouteProblems,
+  findListenerJwtProblems,
   findServiceIntentionsProblems,
   findServiceResolverProblems,
   findServiceRouterProblems,
@@ -46,7 +47,7 @@ export function findConfigEntryForEnvoyProblems(entry: ConfigEntry, datacenter: 
     case 'terminating-gateway':
       return findTerminatingGatewayProblems(entry, check)
     case 'api-gateway':
-      return findApiGatewayProblems(entry)
+      return [...findApiGatewayProblems(entry), ...findListenerJwtProblems(entry)]
     case 'http-route':
       return findHttpRouteProblems(entry, check)
     case 'tcp-route':

@@ -2,6 +2,7 @@
  * Finds values that Envoy would reject in intentions, routers, splitters, resolvers and HTTP routes.
  */
 import type {
+  ApiGateway,
   HttpPermission,
   HttpRoute,
   JwtRequirement,
@@ -187,6 +188,13 @@ function* balancerProblems({
 type Rule = NonNullable<HttpRoute['Rules']>[number]
 type Filtered = Pick<Rule, 'Filters' | 'ResponseFilters'>
 
+export function* findListenerJwtProblems({ Listeners }: ApiGateway): ValidationProblems {
+  for (const [at, listener] of itemsWithFieldPaths('Listeners', Listeners)) {
+    for (const policy of ['Override', 'Default'] as const)
+      yield* claimProblems(`${at}.${policy}.JWT`, listener[policy]?.JWT ?? null)
+  }
+}
+
 export function* findHttpRouteProblems(entry: HttpRoute, check: EntryValidationContext): ValidationProblems {
   for (const [at, host] of itemsWithFieldPaths('Hostnames', entry.Hostnames))
     yield* yieldFirstFieldProblem(at, findVirtualHostDomainProblem(host))
@@ -194,11 +202,13 @@ export function* findHttpRouteProblems(entry: HttpRoute, check: EntryValidationC
     for (const [at, match] of itemsWithFieldPaths(`${name}.Matches`, rule.Matches))
       yield* ruleMatchProblems(at, match, check)
     yield* filterProblems(name, rule)
+    yield* claimProblems(`${name}.Filters.JWT`, rule.Filters.JWT)
     for (const [at, service] of itemsWithFieldPaths(`${name}.Services`, rule.Services)) {
       yield* yieldFirstFieldProblem(`${at}.Name`, findRequiredProblem(service.Name))
       yield* check.service(`${at}.Name`, service.Name)
       yield* yieldFirstFieldProblem(`${at}.Weight`, findUint32Problem(service.Weight))
       yield* filterProblems(at, service)
+      yield* claimProblems(`${at}.Filters.JWT`, service.Filters.JWT)
     }
     for (const side of ['Filters', 'ResponseFilters'] as const) {
       const all = [rule, ...(rule.Services ?? [])].flatMap((each: Filtered) => each[side].Headers ?? [])

@@ -2,7 +2,9 @@
  * The route configurations (RDS) of an ingress or API gateway: one per port, and one per hostname that an SNI selects.
  */
 import type { Defaults } from '#base'
+import type { JwtProvider } from '#codec'
 import {
+  effectiveJwtRequirements,
   type IngressListenerConfig,
   type IngressVirtualHost,
   type ResolvedUpstream,
@@ -12,6 +14,7 @@ import {
 } from '#mesh'
 import type { Route, RouteConfiguration } from '../kinds.ts'
 import { renderHostHeaders, renderRoute } from '../routes/routes.ts'
+import { withChecks } from './ingress-access.ts'
 
 type Upstreams = ReadonlyMap<string, ResolvedUpstream>
 
@@ -36,6 +39,7 @@ export function ingressRoutes(
   listener: IngressListenerConfig,
   upstreams: Upstreams,
   defaults?: Defaults,
+  providers: readonly JwtProvider[] = [],
 ): RouteConfiguration[] {
   const { Port, TLS, Servers = [] } = listener
   const table = { Port, IsTls: TLS.Enabled, Untimed: false, upstreams }
@@ -45,10 +49,14 @@ export function ingressRoutes(
     (host.Routes ?? [host]).flatMap((route) => {
       if (!('Backends' in route)) {
         const upstream = upstreams.get(route.Upstream)
-        return upstream ? resolveUpstreamRoutes(upstream, defaults).flatMap(renderRoute) : []
+        return (upstream ? resolveUpstreamRoutes(upstream, defaults) : []).flatMap((each, at) => {
+          const tokens = effectiveJwtRequirements(host.JWT, upstream?.RouteJWTs?.[at])
+          return withChecks(renderRoute(each), { tokens, auth: undefined }, providers, upstreams)
+        })
       }
       if (!rendered.has(route)) rendered.set(route, renderRoute(resolveTableRoute(route, table)))
-      return rendered.get(route) ?? []
+      const checks = { tokens: effectiveJwtRequirements(host.JWT, route.JWT), auth: route.ExternalAuth }
+      return withChecks(rendered.get(route) ?? [], checks, providers, upstreams)
     })
   const configuration = (hosts: readonly IngressVirtualHost[], server?: string): RouteConfiguration => {
     const ignoresPorts = !hosts.some(dependsOnPort)

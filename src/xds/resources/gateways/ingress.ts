@@ -12,9 +12,11 @@ import {
   type IngressVirtualHost,
   isL7Protocol,
   listBackendsAndMirrors,
+  listGatewayChecks,
   type ResolvedUpstream,
   type RouteTableEntry,
 } from '#mesh'
+import { jwksClusters } from '../authorization/json-web-tokens.ts'
 import { buildCluster } from '../cluster.ts'
 import { CLOSE_CONNECTION_FILTER, tcpProxyFilter, weightedTcpDestination } from '../http-manager.ts'
 import { inboundConnectionManager } from '../inbound/inbound-http.ts'
@@ -27,6 +29,7 @@ import { outboundIdentityOf } from '../sidecar-parts.ts'
 import { backendTlsResources } from '../tls/backend-tls.ts'
 import { meshTlsSecrets } from '../tls/tls.ts'
 import { buildEnvoyAddress } from '../values.ts'
+import { ACCESS_HTTP_FILTERS, ACCESS_MARK_FILTER, jwtVerifierConfig } from './ingress-access.ts'
 import { withClientAddressDetection, withClientAddressHeader } from './ingress-client-address.ts'
 import { ingressRouteConfigName, ingressRoutes } from './ingress-routes.ts'
 import { ingressSecrets, ingressTlsSocket, sniFilterChainMatching } from './ingress-tls.ts'
@@ -41,11 +44,12 @@ export function gatewayRoutesOf(Listeners: IngressConfig['Listeners']) {
 
 /** Returns the resources of an ingress or API gateway, except for its upstream clusters. */
 export function ingressResources(proxyConfig: IngressConfig, context: RenderContext): ProxyResources {
-  const { Listeners, Upstreams, Service, Leaf, HostLeaf = Leaf } = proxyConfig
+  const { Listeners, Upstreams, Service, Leaf, HostLeaf = Leaf, JwtProviders = [] } = proxyConfig
   const upstreams = new Map(Upstreams.map((upstream) => [upstream.ID, upstream]))
-  const targets = gatewayRoutesOf(Listeners).flatMap((route) =>
-    listBackendsAndMirrors(route).map((target) => ({ ...target, IsGrpc: route.IsGrpc })),
-  )
+  const targets = gatewayRoutesOf(Listeners).flatMap((route) => [
+    ...listBackendsAndMirrors(route).map((target) => ({ ...target, IsGrpc: route.IsGrpc })),
+    ...(route.ExternalAuth ? [route.ExternalAuth] : []),
+  ])
   const backendTls = backendTlsResources(proxyConfig, targets, upstreams)
   const hasTcpRoute = Listeners.some(
     ({ Protocol, Hosts, Servers }) =>
@@ -57,7 +61,8 @@ export function ingressResources(proxyConfig: IngressConfig, context: RenderCont
       ...meshTlsSecrets({ [Service]: HostLeaf, [outboundIdentityOf(proxyConfig)]: Leaf }, proxyConfig.Roots),
       ...ingressSecrets(proxyConfig, context),
     ],
-    clusters: [...backendTls.clusters, ...noBackend],
+    clusters: [...backendTls.clusters, ...noBackend, ...jwksClusters({ JwtProviders })],
+    ...(hasChecks(Listeners, upstreams) && { extensionConfigs: [jwtVerifierConfig(JwtProviders)] }),
     endpoints: [],
     listeners: [
       ...Listeners.flatMap((listener) => ingressListener(proxyConfig, listener, upstreams) ?? []).map((listener) =>
@@ -66,7 +71,7 @@ export function ingressResources(proxyConfig: IngressConfig, context: RenderCont
       ...backendTls.listeners,
     ],
     routes: Listeners.filter(({ Protocol }) => isL7Protocol(Protocol)).flatMap((each) =>
-      ingressRoutes(each, upstreams, context.defaults).map((routes) =>
+      ingressRoutes(each, upstreams, context.defaults, JwtProviders).map((routes) =>
         withClientAddressHeader(proxyConfig, routes, context),
       ),
     ),
@@ -76,19 +81,28 @@ export function ingressResources(proxyConfig: IngressConfig, context: RenderCont
 const tableRoutesOf = ({ Routes = [] }: IngressVirtualHost): readonly RouteTableEntry[] =>
   Routes.filter((route) => 'Backends' in route)
 
+function hasChecks(listeners: readonly IngressListenerConfig[], upstreams: Upstreams): boolean {
+  const { tokens, authorized } = listGatewayChecks(listeners, upstreams)
+  return tokens.length + authorized.length > 0
+}
+
 function ingressListener(
   proxyConfig: IngressConfig,
   listener: IngressListenerConfig,
   upstreams: Upstreams,
 ): Listener | undefined {
   const { Protocol, Servers } = listener
-  const filter = isL7Protocol(Protocol) ? httpFilter(proxyConfig, listener) : tcpFilter(listener, upstreams)
+  const isChecked = hasChecks([listener], upstreams)
+  const filter = isL7Protocol(Protocol) ? httpFilter(proxyConfig, listener, isChecked) : tcpFilter(listener, upstreams)
   if (!filter && !Servers) return undefined
   const chainOf = (
     terminal: Filter | undefined,
     own: Pick<IngressListenerConfig, 'Protocol' | 'TLS'>,
   ): FilterChain => ({
-    filters: [terminal ?? CLOSE_CONNECTION_FILTER],
+    filters: [
+      ...(isChecked && terminal && isL7Protocol(own.Protocol) ? [ACCESS_MARK_FILTER] : []),
+      terminal ?? CLOSE_CONNECTION_FILTER,
+    ],
     ...(terminal && own.TLS.Enabled ? { transport_socket: ingressTlsSocket(proxyConfig, own) } : {}),
   })
   const chain = {
@@ -100,7 +114,7 @@ function ingressListener(
       const own = { Protocol: 'tcp', Hosts, TLS }
       return [Hostname, { ...chainOf(tcpFilter(own, upstreams), own), ...denialMetadata(Hosts, upstreams, 'some') }]
     }
-    const manager = TLS.Certificates.length > 0 ? httpFilter(proxyConfig, listener, Hostname) : undefined
+    const manager = TLS.Certificates.length > 0 ? httpFilter(proxyConfig, listener, isChecked, Hostname) : undefined
     return [Hostname, chainOf(manager, { Protocol, TLS })]
   })
   return {
@@ -129,13 +143,18 @@ function denialMetadata(
   return isDenied ? { metadata: { filter_metadata: { hanse: { denied_backends } } } } : {}
 }
 
-function httpFilter({ HTTP: mesh }: IngressConfig, listener: IngressListenerConfig, server?: string): Filter {
+function httpFilter(
+  { HTTP: mesh }: IngressConfig,
+  listener: IngressListenerConfig,
+  isChecked: boolean,
+  server?: string,
+): Filter {
   const { Port, Protocol: protocol, Hosts } = listener
   return inboundConnectionManager('ingress', {
     ...{ statPrefix: `ingress_upstream_${Port}`, protocol, routes: ingressRouteConfigName(listener, server) },
     ...{ mesh, access: undefined, forwardsCaller: false },
     // Install the CORS filter even if no route uses CORS yet, because adding it later would drain the listener.
-    filters: Hosts.some(({ Routes }) => Routes) ? [CORS_FILTER] : [],
+    filters: [...(Hosts.some(({ Routes }) => Routes) ? [CORS_FILTER] : []), ...(isChecked ? ACCESS_HTTP_FILTERS : [])],
   })
 }
 

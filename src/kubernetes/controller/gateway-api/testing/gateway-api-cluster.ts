@@ -72,7 +72,8 @@ export async function startGatewayApiCluster(context: TestContext, { allNamespac
   // The fake API server has no status subresource.
   api.apply = ((...[resource, object, subresource]: Parameters<typeof apply>) => {
     if (subresource === undefined) return apply(resource, object)
-    const path = `${GROUP}/${resource.plural}/${object.metadata.name}`
+    const root = resource.group === group ? GROUP : `/apis/${resource.group}/${resource.version}`
+    const path = `${root}/${resource.plural}/${object.metadata.name}`
     const there = kube.objects.get(path)
     return Promise.resolve(there && kube.put(path, { ...there, ...object, metadata: there.metadata }))
   }) as typeof apply

@@ -1,0 +1,140 @@
+/**
+ * Tests how ExternalAuth filters, RouteAuthFilters and GatewayPolicies reach the servers, and that their faults fail closed.
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { KubernetesRoute } from '#codec'
+import { compileRoutes, unsealRule } from '#mesh'
+import { eventually } from '../../../../test/support/eventually.ts'
+import type { Condition } from '../../gateway-api/objects.ts'
+import { RECORD_APIS, readRecords } from '../../record-client.ts'
+import { startGatewayApiCluster } from './testing/gateway-api-cluster.ts'
+
+const ROUTE = '/apis/gateway.networking.k8s.io/v1/httproutes/simple'
+const FILTER = '/apis/consul.hashicorp.com/v1alpha1/routeauthfilters/admins'
+const POLICY = '/apis/consul.hashicorp.com/v1alpha1/gatewaypolicies/tokens'
+const jwt = { providers: [{ name: 'okta', verifyClaims: [{ path: ['groups'], value: 'admin', match: 'contains' }] }] }
+const ADMINS = {
+  type: 'ExtensionRef',
+  extensionRef: { group: 'consul.hashicorp.com', kind: 'RouteAuthFilter', name: 'admins' },
+}
+const external = (more: object = {}) => ({
+  type: 'ExternalAuth',
+  externalAuth: { protocol: 'HTTP', backendRef: { name: 'ledger', namespace: 'bank', port: 80 }, ...more },
+})
+
+async function start(context: TestContext) {
+  const cluster = await startGatewayApiCluster(context, { allNamespaces: false })
+  await cluster.reset()
+  const records = async () => (await readRecords(cluster.client, RECORD_APIS.gatewayApi))!
+  return {
+    ...cluster,
+    /** Gives the route `simple` these filters, and returns its stored record. */
+    async route(
+      filters: readonly object[],
+      { forbidden = '', parent = { name: 'plain', sectionName: 'http' } as object } = {},
+    ) {
+      cluster.put(ROUTE, {
+        spec: { parentRefs: [parent], rules: [{ filters, backendRefs: [{ name: 'web', port: 80 }] }] },
+      })
+      await cluster.restart(forbidden)
+      return (await records()).Routes!.find(({ Name }) => Name === 'simple')!
+    },
+    async listeners(forbidden = '') {
+      await cluster.restart(forbidden)
+      const { Listeners } = (await records()).Gateways!.find(({ Name }) => Name === 'plain')!
+      return Listeners!.flatMap(({ Name, Protocol, Access }) =>
+        Access ? `${Name} ${Protocol} ${Access.Override?.[0]?.Providers?.[0]?.Name}` : [],
+      )
+    },
+    faults(path: string) {
+      const { status } = cluster.kube.objects.get(path) as {
+        status?: { conditions?: Condition[]; parents?: { conditions: Condition[] }[] }
+      }
+      const conditions = status?.conditions ?? status?.parents?.[0]?.conditions ?? assert.fail('no status')
+      return conditions.flatMap(({ status, reason }) => (status === 'False' ? reason : []))
+    },
+    addProvider: () =>
+      cluster.client.expect('PUT', '/v1/config', {
+        body: { Kind: 'jwt-provider', Name: 'okta', JSONWebKeySet: { Remote: { URI: 'https://okta.test/keys' } } },
+      }),
+  }
+}
+
+const backendsOf = (record: KubernetesRoute, originatesTls: boolean) =>
+  compileRoutes([record], ({ Service }) => ({ id: Service }), { originatesTls }).routes[0]!.Backends.length
+
+test('a protected rule is served only by a gateway that knows its checks, and no fault restores the open rule', async (context) => {
+  const cluster = await start(context)
+  assert.equal(backendsOf(await cluster.route([external()], { forbidden: 'ReferenceGrant' }), true), 0)
+  const record = await cluster.route([external({ http: { allowedResponseHeaders: ['X-User'] } })])
+  assert.partialDeepStrictEqual(record.Rules![0]!.Access?.ExternalAuth, {
+    Target: { Service: 'ledger' },
+    ResponseHeaders: ['X-User'],
+  })
+  assert.deepEqual(cluster.faults(ROUTE), [])
+  const older = KubernetesRoute.of({ ...record, Rules: record.Rules!.map((rule) => ({ ...rule, Access: null })) })
+  assert.deepEqual([backendsOf(record, true), backendsOf(record, false), backendsOf(older, true)], [1, 0, 0])
+  assert.ok(!(await cluster.facts()).some((fact) => fact.startsWith('entry team.simple')))
+  const held = await cluster.route([external({ http: { allowedResponseHeaders: ['X-User'] } })], {
+    forbidden: 'ReferenceGrant',
+  })
+  assert.equal(backendsOf(held, true), 1)
+
+  const ungranted = await cluster.route([external({ backendRef: { name: 'safe', namespace: 'vip', port: 80 } })])
+  assert.equal(ungranted.Rules![0]!.Access?.ExternalAuth?.Target.Service, '')
+  assert.deepEqual(cluster.faults(ROUTE), ['RefNotPermitted'])
+  for (const fault of [
+    { http: { path: 'no slash' } },
+    { http: { allowedResponseHeaders: ['Host'] } },
+    { future: true },
+  ]) {
+    await cluster.route([])
+    assert.equal(backendsOf(await cluster.route([external(fault)]), true), 0)
+  }
+  await cluster.route([external()], { parent: { group: '', kind: 'Service', name: 'web' } })
+  assert.deepEqual(cluster.faults(ROUTE), ['UnsupportedValue'])
+})
+
+test('a RouteAuthFilter that is missing or invalid, or lacks its provider, admits no token and shows in the status', async (context) => {
+  const cluster = await start(context)
+  const providers = async () => unsealRule((await cluster.route([ADMINS])).Rules![0]!).Access!.JWT![0]!.Providers ?? []
+  assert.deepEqual([await providers(), cluster.faults(ROUTE)], [[], ['FilterNotFound']])
+  cluster.put(FILTER, { spec: { jwt } })
+  assert.partialDeepStrictEqual(await providers(), [
+    { Name: 'okta', VerifyClaims: [{ Path: ['groups'], Value: 'admin', Match: 'contains' }] },
+  ])
+  assert.deepEqual([cluster.faults(ROUTE), cluster.faults(FILTER)], [['JWTProviderNotFound'], ['JWTProviderNotFound']])
+  await cluster.addProvider()
+  await eventually('the provider is found', async () => {
+    await providers()
+    assert.deepEqual([cluster.faults(ROUTE), cluster.faults(FILTER)], [[], []])
+  })
+  cluster.put(FILTER, { spec: { jwt: { providers: [{ name: 'okta', verifyClaims: [{ path: [''] }] }] } } })
+  assert.deepEqual([await providers(), cluster.faults(ROUTE), cluster.faults(FILTER)], [[], ['Invalid'], ['Invalid']])
+})
+
+test("a GatewayPolicy protects its listener, all listeners if that one is missing, and no other namespace's", async (context) => {
+  const cluster = await start(context)
+  await cluster.addProvider()
+  const put = (target: object, namespace?: string) =>
+    cluster.put(
+      POLICY,
+      { spec: { targetRef: { kind: 'Gateway', name: 'plain', ...target }, override: { jwt } } },
+      namespace,
+    )
+  put({ namespace: 'team' }, 'bank')
+  assert.deepEqual([await cluster.listeners(), cluster.faults(POLICY)], [[], ['TargetNotFound']])
+  put({ sectionName: 'http' })
+  assert.deepEqual(await cluster.listeners('ServiceAccount'), ['http TCP okta'])
+  assert.deepEqual([await cluster.listeners(), cluster.faults(POLICY)], [['http TCP okta'], []])
+  assert.ok(!(await cluster.facts()).includes('entry plain/http'))
+  assert.deepEqual(await cluster.listeners('GatewayPolicy'), ['http TCP okta'])
+  put({ sectionName: 'htp' })
+  assert.deepEqual(
+    [await cluster.listeners(), cluster.faults(POLICY)],
+    [['http TCP okta', 'selective TCP okta'], ['TargetNotFound']],
+  )
+  cluster.delete(POLICY)
+  assert.deepEqual(await cluster.listeners(), [])
+})

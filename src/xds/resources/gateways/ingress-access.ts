@@ -1,0 +1,209 @@
+/**
+ * Checks the requests of an API gateway: JWTs, and then an external authorization service.
+ *
+ * A port with any check gets the same filters, all disabled. Each route enables and configures those that it needs, and
+ * the JWT providers come by ECDS. No edit therefore changes the listener, or affects another route.
+ */
+import { escapeRegex } from '#base'
+import type { JwtProvider, JwtRequirement } from '#codec'
+import { largestClusterOf, type ResolvedUpstream, type RouteTableExternalAuth } from '#mesh'
+import { type AnyMessage, type Message, packAny, typeUrlOf } from '../../messages.ts'
+import { discoveredFilter } from '../../stability/filter-discovery.ts'
+import { buildJwtProvider, JWT_FILTER_NAME, jwtConditionsByProvider } from '../authorization/json-web-tokens.ts'
+import type { ExtensionConfig, Filter, HttpFilter, Route } from '../kinds.ts'
+
+type ExtAuthz = Message<'envoy.extensions.filters.http.ext_authz.v3.ExtAuthz'>
+
+const MARK = 'hanse_access'
+const VERIFY = 'hanse_access_jwt'
+const CHALLENGE = 'hanse_access_challenge'
+const CLAIMS = 'hanse_access_claims'
+const STRIP = 'hanse_access_strip'
+const ASK = 'hanse_access_external'
+export const ACCESS_FILTER_NAMES = [MARK, VERIFY, CHALLENGE, CLAIMS, STRIP, ASK]
+
+const JWT_TYPE = 'envoy.extensions.filters.http.jwt_authn.v3.JwtAuthentication'
+const AUTH_TIMEOUT = '5s'
+
+/**
+ * Marks the connections that have the filters. Those from before the port's first check get the same routes, and must
+ * not pass them unchecked.
+ */
+export const ACCESS_MARK_FILTER: Filter = {
+  name: MARK,
+  typed_config: packAny('envoy.extensions.filters.network.set_filter_state.v3.Config', {
+    on_new_connection: [
+      { object_key: MARK, factory_key: 'envoy.string', format_string: { text_format_source: { inline_string: 'on' } } },
+    ],
+  }),
+}
+
+/**
+ * Responds with 401 unless each requirement has a verified token, which RBAC alone would answer with 403. It must change
+ * no header, because Envoy would then select the route again.
+ */
+const CHALLENGE_SCRIPT = `function envoy_on_request(h)
+  local verified = h:streamInfo():dynamicMetadata():get("${JWT_FILTER_NAME}") or {}
+  for _, keys in ipairs(h:metadata():get("tokens")) do
+    local found = false
+    for _, key in ipairs(keys) do found = found or verified[key] ~= nil end
+    if not found then
+      local challenge = h:headers():get("authorization") and 'Bearer error="invalid_token"' or "Bearer"
+      h:respond({[":status"] = "401", ["www-authenticate"] = challenge}, "a valid JWT is required")
+    end
+  end
+end`
+
+export const ACCESS_HTTP_FILTERS: readonly HttpFilter[] = [
+  discoveredFilter(VERIFY, packAny(JWT_TYPE, {}), [typeUrlOf(JWT_TYPE)]).filter,
+  {
+    name: CHALLENGE,
+    typed_config: packAny('envoy.extensions.filters.http.lua.v3.Lua', {
+      source_codes: { [CHALLENGE]: { inline_string: CHALLENGE_SCRIPT } },
+    }),
+  },
+  { name: CLAIMS, typed_config: packAny('envoy.extensions.filters.http.rbac.v3.RBAC', {}) },
+  { name: STRIP, typed_config: packAny('envoy.extensions.filters.http.header_mutation.v3.HeaderMutation', {}) },
+  {
+    name: ASK,
+    typed_config: packAny('envoy.extensions.common.matching.v3.ExtensionWithMatcher', {
+      extension_config: {
+        name: ASK,
+        typed_config: packAny('envoy.extensions.filters.http.composite.v3.Composite', {}),
+      },
+    }),
+  },
+].map((filter) => ({ ...filter, disabled: true }))
+
+/** Returns the filter that verifies tokens. It rejects none, so that it need not change with a route's requirements. */
+export function jwtVerifierConfig(providers: readonly JwtProvider[]): ExtensionConfig {
+  const lenient = { allow_missing_or_failed: {} }
+  const each = providers.map(({ Name }) => ({ requires_any: { requirements: [{ provider_name: Name }, lenient] } }))
+  return {
+    name: VERIFY,
+    typed_config: packAny(JWT_TYPE, {
+      providers: Object.fromEntries(providers.map((provider) => [provider.Name, gatewayProvider(provider)])),
+      requirement_map: { [VERIFY]: each.length > 1 ? { requires_all: { requirements: each } } : (each[0] ?? lenient) },
+    }),
+  }
+}
+
+function gatewayProvider(provider: JwtProvider) {
+  const built = { ...buildJwtProvider(provider), forward: true }
+  const remote = built.remote_jwks
+  if (!remote?.async_fetch) return built
+  // A filter from ECDS must not register with the init manager: see filter-discovery.ts.
+  return { ...built, remote_jwks: { ...remote, async_fetch: { ...remote.async_fetch, fast_listener: true } } }
+}
+
+export interface RouteChecks {
+  readonly tokens: readonly JwtRequirement[]
+  readonly auth: RouteTableExternalAuth | undefined
+}
+
+/** Adds checks to a rule's Envoy routes. If a check cannot be made, the rule's requests get status 500. */
+export function withChecks(
+  routes: readonly Route[],
+  { tokens, auth }: RouteChecks,
+  providers: readonly JwtProvider[],
+  upstreams: ReadonlyMap<string, ResolvedUpstream>,
+): readonly Route[] {
+  if (tokens.length === 0 && !auth) return routes
+  const required = tokens.map((requirement) => jwtConditionsByProvider(requirement, providers))
+  const upstream = upstreams.get(auth?.Upstream ?? '')
+  const cluster = auth && !upstream?.IsDenied ? largestClusterOf(auth, auth, { upstreams }) : undefined
+  if (required.some(({ length }) => length === 0) || (auth && !cluster)) return routes.map((each) => failing(each, 500))
+  const filters = {
+    ...(tokens.length > 0 && tokenFilters(required)),
+    ...(auth && cluster && authFilters(auth, cluster)),
+  }
+  // The first condition for a provider reads the metadata that only a verified token has.
+  const keys = required.map((alternatives) => alternatives.map(([isVerified]) => isVerified?.path?.[0]?.key))
+  return routes.flatMap((route) => [
+    {
+      ...route,
+      match: { ...route.match, filter_state: [{ key: MARK, string_match: { exact: 'on' } }] },
+      typed_per_filter_config: { ...route.typed_per_filter_config, ...filters },
+      ...(tokens.length > 0 && {
+        metadata: { filter_metadata: { ...route.metadata?.filter_metadata, [CHALLENGE]: { tokens: keys } } },
+      }),
+    },
+    failing(route, 503),
+  ])
+}
+
+const failing = ({ match }: Route, status: number): Route => ({ match, direct_response: { status } })
+
+function tokenFilters(required: readonly ReturnType<typeof jwtConditionsByProvider>[]): Record<string, AnyMessage> {
+  const ids = required.map((alternatives) => ({
+    or_ids: { ids: alternatives.map((all) => ({ and_ids: { ids: all.map((metadata) => ({ metadata })) } })) },
+  }))
+  const claims = { permissions: [{ any: true }], principals: [{ and_ids: { ids } }] }
+  return {
+    [VERIFY]: packAny('envoy.extensions.filters.http.jwt_authn.v3.PerRouteConfig', { requirement_name: VERIFY }),
+    [CHALLENGE]: packAny('envoy.extensions.filters.http.lua.v3.LuaPerRoute', { name: CHALLENGE }),
+    [CLAIMS]: packAny('envoy.extensions.filters.http.rbac.v3.RBACPerRoute', {
+      rbac: { rules: { policies: { claims } } },
+    }),
+  }
+}
+
+/** The authorization service needs the client's credentials, even if it replaces them. */
+const CREDENTIALS = ['authorization', 'cookie']
+/** Headers that describe the service's own response, and would corrupt the request. */
+const RESPONSE_ONLY = 'content-.*|transfer-encoding|connection|keep-alive|upgrade|date|server|set-cookie'
+
+function authFilters(auth: RouteTableExternalAuth, cluster: string): Record<string, AnyMessage> {
+  // CGI and WSGI applications cannot distinguish underscores from dashes.
+  const request_mutations = (auth.ResponseHeaders ?? [])
+    .map((name) => name.toLowerCase())
+    .filter((name) => !CREDENTIALS.includes(name))
+    .map((name) => name.split(/[-_]/).map(escapeRegex).join('[-_]'))
+    .map((regex) => ({ remove_on_match: { key_matcher: { safe_regex: { regex } } } }))
+  const action = packAny('envoy.extensions.filters.http.composite.v3.ExecuteFilterAction', {
+    typed_config: {
+      name: 'envoy.filters.http.ext_authz',
+      typed_config: packAny('envoy.extensions.filters.http.ext_authz.v3.ExtAuthz', extAuthz(auth, cluster)),
+    },
+  })
+  return {
+    [STRIP]: packAny('envoy.extensions.filters.http.header_mutation.v3.HeaderMutationPerRoute', {
+      mutations: { request_mutations },
+    }),
+    [ASK]: packAny('envoy.extensions.common.matching.v3.ExtensionWithMatcherPerRoute', {
+      xds_matcher: { on_no_match: { action: { name: ASK, typed_config: action } } },
+    }),
+  }
+}
+
+const named = (names: readonly string[]) => ({ patterns: names.map((exact) => ({ exact, ignore_case: true })) })
+
+function extAuthz(auth: RouteTableExternalAuth, cluster: string): ExtAuthz {
+  const { IsGrpc, PathPrefix, RequestHeaders, ResponseHeaders, MaxBodyBytes } = auth
+  const common: ExtAuthz = {
+    transport_api_version: 'V3',
+    status_on_error: { code: 'ServiceUnavailable' },
+    validate_mutations: true,
+    ...(RequestHeaders?.length && { allowed_headers: named(RequestHeaders) }),
+    ...(MaxBodyBytes > 0 && { with_request_body: { max_request_bytes: MaxBodyBytes, pack_as_bytes: IsGrpc } }),
+  }
+  if (IsGrpc) {
+    const envoy_grpc = { cluster_name: cluster, authority: 'ext-authz' }
+    return { ...common, grpc_service: { envoy_grpc, timeout: AUTH_TIMEOUT } }
+  }
+  return {
+    ...common,
+    decoder_header_mutation_rules: { disallow_expression: { regex: RESPONSE_ONLY } },
+    http_service: {
+      server_uri: { uri: 'http://ext-authz', cluster, timeout: AUTH_TIMEOUT },
+      path_prefix: PathPrefix,
+      authorization_response: {
+        allowed_upstream_headers: ResponseHeaders?.length
+          ? named(ResponseHeaders)
+          : { patterns: [{ safe_regex: { regex: '[^:].*' } }] },
+        // A service that has refreshed a session must be able to store it.
+        allowed_client_headers_on_success: named(['set-cookie']),
+      },
+    },
+  }
+}

@@ -1,0 +1,259 @@
+/**
+ * JWTs and external authorization at a real Envoy gateway, with a real oauth2-proxy. The long form uses the oldest
+ * supported Envoy.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { Agent, createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
+import { createServer as createHttp2Server } from 'node:http2'
+import { buffer, text } from 'node:stream/consumers'
+import { after, before, test } from 'node:test'
+import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
+import { eventually } from '../support/eventually.ts'
+import { createTokenIssuer, startOauth2Proxy } from '../support/gateway-tokens.ts'
+import { LONG } from '../support/long.ts'
+import { GatewayWorld, LOOPBACK } from './gateway-world.ts'
+
+const world = new GatewayWorld()
+const [okta, other] = [createTokenIssuer('okta'), createTokenIssuer('other')]
+const agent = new Agent({ keepAlive: true, maxSockets: 1 })
+const streams: ServerResponse[] = []
+let ports: Record<'edge' | 'guarded' | 'entries', number>
+let keysUrl: string
+
+async function call(path: string, headers: Record<string, string> = {}, { port = ports.edge, body = '' } = {}) {
+  const sent = request({ host: LOOPBACK, port, path, headers, agent, method: body ? 'POST' : 'GET' }).end(body)
+  const [response] = (await once(sent, 'response')) as [IncomingMessage]
+  const { socket } = sent
+  const content = await text(response)
+  const seen = response.statusCode === 200 ? JSON.parse(content) : {}
+  return { status: response.statusCode, headers: response.headers, seen, socket }
+}
+const statusOf = async (...args: Parameters<typeof call>) => (await call(...args)).status
+const becomes = (status: number, ...args: Parameters<typeof call>) =>
+  eventually(`${args[0]} gets ${status}`, async () => assert.equal(await statusOf(...args), status))
+
+const jwt = (Name: string, ...VerifyClaims: object[]) => ({ Providers: [{ Name, VerifyClaims }] })
+const ADMINS = { Path: ['groups'], Value: 'admin', Match: 'contains' }
+const rule = (Value: string, Access?: object) => ({
+  Matches: [{ Path: { Type: 'prefix', Value } }],
+  Backends: [{ Target: { Service: 'app' }, Weight: Access ? 0 : 1 }],
+  ...(Access && { Access: { Weights: [1], ...Access } }),
+})
+const asking = (Service: string, more: object = {}) => ({ ExternalAuth: { Target: { Service }, ...more } })
+const publish = (Name: string, Rules: readonly object[], Listener = 'edge') =>
+  world.put('internal/gateway-api', {
+    PutRoutes: [
+      {
+        ID: `HTTPRoute/shop/${Name}`,
+        Kind: 'HTTPRoute',
+        Namespace: 'shop',
+        Name,
+        Rules,
+        Gateways: [{ Gateway: 'edge', Listener }],
+      },
+    ],
+  })
+const diagnosed = (pattern: RegExp) =>
+  eventually(`troubleshoot reports ${pattern}`, async () => {
+    const { body } = await world.datacenter.client.expect(
+      'GET',
+      '/v1/internal/troubleshoot/call?source=edge&destination=app',
+    )
+    assert.match(String(body), pattern)
+  })
+
+/** Allows a CheckRequest that contains the password. */
+const grpcAuthorizer = () =>
+  createHttp2Server().on('stream', async (stream) => {
+    const code = (await buffer(stream)).includes('open-sesame') ? 0 : 7
+    stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true })
+    stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }))
+    stream.end(Buffer.from([0, 0, 0, 0, 4, 0x0a, 2, 0x08, code]))
+  })
+
+before(async () => {
+  await world.start()
+  ports = { edge: world.port(), guarded: world.port(), entries: world.port() }
+  keysUrl = `http://${LOOPBACK}:${await world.listen(okta.keyServer)}/keys`
+  const app = createServer(async (asked, response) => {
+    if (asked.url !== '/stream') return void response.end(JSON.stringify({ ...asked.headers, body: await text(asked) }))
+    streams.push(response)
+    response.write('a')
+  })
+  const oauth2Port = world.port()
+  const Access = {
+    Protocol: 'HTTP',
+    Override: [jwt('okta', { Path: ['aud'], Value: 'shop' })],
+    Default: [jwt('okta', ADMINS)],
+  }
+  const Listeners = [
+    { Name: 'edge', Port: ports.edge, Protocol: 'HTTP' },
+    { Name: 'guarded', Port: ports.guarded, Protocol: 'TCP', Access },
+  ]
+  await world.put('internal/gateway-api', {
+    PutGateways: [{ Service: 'edge', Namespace: 'shop', Name: 'edge', Listeners }],
+  })
+  await world.write(okta.entry(keysUrl), other.entry(), { Kind: 'service-defaults', Name: 'app', Protocol: 'http' })
+  await publish('open', [rule('/')])
+  const binary = LONG ? OLD_ENVOY : ENVOY
+  await Promise.all([
+    startOauth2Proxy(world.bed.programs, oauth2Port, okta.Issuer, keysUrl),
+    world.sidecar('app', await world.listen(app)),
+    world.sidecar('oauth2', oauth2Port),
+    world.sidecar('authz', await world.listen(grpcAuthorizer())),
+    world.gateway('api-gateway', 'edge', { binary }),
+    world.gateway('api-gateway', 'entries', { binary }),
+  ])
+  await becomes(200, '/')
+})
+after(async () => {
+  agent.destroy()
+  await world.stop()
+})
+
+test('the first check never lets an earlier connection pass unchecked, and neither it nor its removal ends a stream', async () => {
+  const sent = request({ host: LOOPBACK, port: ports.edge, path: '/stream', agent: false }).end()
+  const [stream] = (await once(sent, 'response')) as [IncomingMessage]
+  const earlier = new Agent({ keepAlive: true })
+  const statusOn = async (via: Agent | false) => {
+    const [response] = await once(
+      request({ host: LOOPBACK, port: ports.edge, path: '/first', agent: via }).end(),
+      'response',
+    )
+    await text(response)
+    return response.statusCode
+  }
+  assert.equal(await statusOn(earlier), 200)
+  await publish('first', [rule('/first', { JWT: [jwt('okta')] })])
+  await eventually('a new connection is checked', async () => assert.equal(await statusOn(false), 401))
+  assert.equal(await statusOn(earlier), 503)
+  await eventually('the client reconnects', async () => assert.equal(await statusOn(earlier), 401))
+  await publish('first', [rule('/first')])
+  await eventually('the check is gone', async () => assert.equal(await statusOn(earlier), 200))
+  earlier.destroy()
+  const { body } = await world.envoys.get('edge')!.admin.expect('GET', '/stats?filter=total_filter_chains_draining')
+  // The oldest Envoy cannot make clients reconnect without a drain.
+  if (!LONG) assert.match(String(body), /: 0$/m)
+  streams[0]!.end('b')
+  assert.equal(await text(stream), 'ab')
+})
+
+test('a rule that requires a token responds with 401 or 403, and passes a good token on', async () => {
+  await world.write({
+    Kind: 'jwt-provider',
+    Name: 'file',
+    JSONWebKeySet: { Local: { Filename: world.file('keys', '') } },
+  })
+  const broken = [rule('/lost', { JWT: [jwt('lost')] }), rule('/file', { JWT: [jwt('file')] })]
+  await publish('tokens', [rule('/admin', { JWT: [jwt('okta', ADMINS)] }), ...broken])
+  const admin = okta.bearer({ groups: ['staff', 'admin'] })
+  await becomes(401, '/admin')
+  await becomes(200, '/admin', admin)
+  assert.equal((await call('/admin', admin)).seen.authorization, admin.authorization)
+  assert.equal((await call('/admin')).headers['www-authenticate'], 'Bearer')
+  for (const bad of [
+    okta.bearer({ groups: ['admin'], exp: 1 }),
+    other.bearer({ groups: ['admin'] }),
+    { authorization: 'Bearer x' },
+  ]) {
+    const { status, headers } = await call('/admin', bad)
+    assert.deepEqual([status, headers['www-authenticate']], [401, 'Bearer error="invalid_token"'])
+    assert.equal((await call('/', bad)).seen.authorization, bad.authorization)
+  }
+  assert.equal(await statusOf('/admin', okta.bearer({ groups: ['staff'] })), 403)
+  assert.deepEqual([await statusOf('/lost', admin), await statusOf('/file', admin)], [500, 500])
+  await diagnosed(/JWT provider \\"lost\\" does not exist/)
+})
+
+test("a rule's requirement replaces its listener's default, but not the override", async () => {
+  await publish('guarded', [rule('/'), rule('/own', { JWT: [jwt('okta')] })], 'guarded')
+  const on = { port: ports.guarded }
+  await becomes(200, '/', okta.bearer({ groups: ['admin'] }), on)
+  assert.equal(await statusOf('/', {}, on), 401)
+  assert.equal(await statusOf('/', okta.bearer(), on), 403)
+  assert.equal(await statusOf('/own', okta.bearer(), on), 200)
+  assert.equal(await statusOf('/own', okta.bearer({ aud: 'bank' }), on), 403)
+})
+
+test('config entries require tokens by listener, rule and service', async () => {
+  const at = (Value: string, Filters: object, own: object = {}) => ({
+    ...{ Matches: [{ Path: { Match: 'prefix', Value } }], Filters, Services: [{ Name: 'app', Filters: own }] },
+  })
+  await world.write(
+    {
+      Kind: 'api-gateway',
+      Name: 'entries',
+      Listeners: [{ Name: 'http', Port: ports.entries, Protocol: 'http', Default: { JWT: jwt('okta') } }],
+    },
+    {
+      ...{ Kind: 'http-route', Name: 'app', Parents: [{ Kind: 'api-gateway', Name: 'entries' }] },
+      Rules: [at('/', {}), at('/rule', { JWT: jwt('other') }), at('/service', {}, { JWT: jwt('other') })],
+    },
+  )
+  const on = { port: ports.entries }
+  await becomes(200, '/', okta.bearer(), on)
+  assert.equal(await statusOf('/', other.bearer(), on), 401)
+  for (const path of ['/rule', '/service'])
+    assert.deepEqual([await statusOf(path, okta.bearer(), on), await statusOf(path, other.bearer(), on)], [401, 200])
+})
+
+const ADA = okta.bearer({ email: 'ada@example.com' })
+const OAUTH2 = asking('oauth2', { ResponseHeaders: ['X-Auth-Request-Email', 'X-Auth-Request-Groups'] })
+
+test('oauth2-proxy decides, and clients cannot supply its headers', async () => {
+  await publish('external', [rule('/sso', OAUTH2), rule('/all', asking('oauth2'))])
+  await becomes(302, '/sso')
+  assert.match((await call('/sso')).headers.location ?? '', /^https:..okta.test.login/)
+  const own = { 'x-auth-request-email': 'eve', 'x-auth-request-groups': 'admin', x_auth_request_groups: 'admin' }
+  const { seen } = await call('/sso', { ...ADA, ...own }, { body: 'order' })
+  assert.deepEqual(
+    [...Object.keys(own).map((name) => seen[name]), seen.body],
+    ['ada@example.com', undefined, undefined, 'order'],
+  )
+  assert.notEqual(await statusOf('/sso', okta.bearer({ email: 'eve@other.test' })), 200)
+  const all = (await call('/all', ADA, { body: 'order' })).seen
+  assert.deepEqual([all['x-auth-request-email'], all.body, all['content-length']], ['ada@example.com', 'order', '5'])
+})
+
+test('a gRPC service gets the allowed headers and the body', async () => {
+  await publish('grpc', [rule('/grpc', asking('authz', { IsGrpc: true, RequestHeaders: ['x-key'], MaxBodyBytes: 16 }))])
+  await becomes(403, '/grpc')
+  assert.equal(await statusOf('/grpc', { 'x-key': 'open-sesame' }), 200)
+  assert.equal(await statusOf('/grpc', { 'x-other': 'open-sesame' }), 403)
+  assert.equal(await statusOf('/grpc', {}, { body: 'open-sesame' }), 200)
+  assert.equal(await statusOf('/grpc', {}, { body: 'open-sesame'.repeat(2) }), 413)
+})
+
+test("edits of keys, claims and authorization services fail no other caller's call, and close no connection", async () => {
+  const admin = okta.bearer({ groups: ['admin'] })
+  const { socket } = await call('/')
+  const until = (status: number, path: string, headers = {}) =>
+    eventually(`${path} gets ${status}`, async () => {
+      for (const each of [await call('/'), await call('/admin', admin), await call('/sso', ADA)])
+        results.add(`${each.status} ${each.socket === socket}`)
+      assert.equal(await statusOf(path, headers), status)
+    })
+  const results = new Set<string>()
+  const either = { Providers: [{ Name: 'okta', VerifyClaims: [ADMINS] }, { Name: 'other' }] }
+  await publish('tokens', [rule('/admin', { JWT: [either] })])
+  await until(200, '/admin', other.bearer())
+  await world.write(createTokenIssuer('other').entry())
+  await until(401, '/admin', other.bearer())
+  await publish('grpc', [rule('/grpc', OAUTH2)])
+  await until(302, '/grpc')
+  assert.deepEqual([...results], ['200 true'])
+})
+
+test('requests fail if the service is invalid, down or denied, and troubleshoot names the cause', async () => {
+  await publish('broken', [rule('/invalid', asking('')), rule('/down', asking('nobody'))])
+  await becomes(500, '/invalid', ADA)
+  assert.equal(await statusOf('/down', ADA), 503)
+  await diagnosed(/rule 1 of HTTPRoute.shop.broken fail: .* needs a ReferenceGrant/)
+  await diagnosed(/service nobody has no healthy endpoint/)
+  assert.equal(await statusOf('/sso', ADA), 200)
+  await world.write({ Kind: 'service-intentions', Name: 'oauth2', Sources: [{ Name: 'edge', Action: 'deny' }] })
+  await becomes(503, '/sso', ADA)
+  await diagnosed(/no intention allows edge to call its authorization service oauth2/)
+  assert.equal(await statusOf('/'), 200)
+})
