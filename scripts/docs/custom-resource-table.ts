@@ -330,7 +330,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
   },
   JWTProvider: {
     purpose:
-      "An issuer of JSON Web Tokens that [intentions can require](intentions.md#require-a-jwt). Apply it in the release's namespace, in the primary datacenter. A copy in a secondary has no effect, and is `Synced` only while it equals the federation's provider.",
+      "An issuer of JSON Web Tokens that [intentions can require](jwt.md). Apply it in the release's namespace, in the primary datacenter. A copy in a secondary has no effect, and is `Synced` only while it equals the federation's provider.",
     named: 'the provider',
     name: 'login',
     spec: {

@@ -85,6 +85,8 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
     gracefulTermination: stableListeners,
     /** A sidecar marks refused requests, which needs CEL in format strings, and TCP proxies pause between attempts. */
     retryListeners: stableListeners && build.retries === true && since(1, 36),
+    /** The JWT filter is in ECDS, keeps its keys and forwards tokens, and a request that lacks one gets status 401. */
+    completesTokenChecks: stableListeners && build.retries === true,
     /** A sidecar can admit plaintext, for audit mode and port exceptions. */
     plaintextPorts: stableListeners,
     /** Ingress and API gateways detect the client's address, also without a `ClientAddress` setting. */

@@ -4,7 +4,7 @@
 
 export * from './attached-clusters.ts'
 export { concludeCall } from './call-verdict.ts'
-export { authorizeConnection, authorizeRequest } from './calls/authorize.ts'
+export { type AuthorizationConfig, authorizeConnection, authorizeRequest } from './calls/authorize.ts'
 export {
   deniesPreviouslyAllowedCaller,
   type InboundIntentionPolicy,

@@ -14,8 +14,9 @@ const PROXY_LIMITS = [
   'BuiltInConnections',
   'BuiltInHandshakes',
   'Lanes',
+  'JwtKeys',
 ] as const
-/** A limit of a proxy, named after its setting. The `BuiltIn` limits and `Lanes` are fixed. */
+/** A limit of a proxy, named after its setting. The `BuiltIn` limits and `Lanes` are fixed. `JwtKeys` means missing keys. */
 export type ProxyLimit = (typeof PROXY_LIMITS)[number]
 /** Whether this version knows a reported limit. */
 export const isProxyLimit = (name: string): name is ProxyLimit => PROXY_LIMITS.some((each) => each === name)

@@ -14,16 +14,15 @@ import {
   serviceSpiffeId,
 } from '#mesh'
 import { diagnoseFailedQuery, sidecarRegistrationOf } from './diagnose-service.ts'
+import { diagnoseToken, findTokenRequirements } from './diagnose-token.ts'
 import { type CallFacts, fetchedValueOr, type TargetFacts } from './facts.ts'
 import { brokenHop, type HopDiagnosis, type Remedy, shellQuote, unknownHop, workingHop } from './hop.ts'
 import { destinationProtocol, findServicePort } from './protocol.ts'
 import { findUpstream } from './upstream.ts'
 
 /** Returns the decision that the destination's sidecar makes for this call. */
-export function diagnoseIntention(
-  facts: CallFacts,
-  { target, service, ports, intentions, isAllowed, allowsSomeRequests, block, intentionsEntry }: TargetFacts,
-): HopDiagnosis {
+export function diagnoseIntention(facts: CallFacts, end: TargetFacts): HopDiagnosis {
+  const { target, service, ports, intentions, isAllowed, allowsSomeRequests, block, intentionsEntry } = end
   const { source, datacenter, request } = facts.question
   const name = target.Service
   if (block) return diagnoseBlock(block, target.Datacenter)
@@ -101,7 +100,8 @@ export function diagnoseIntention(
       Protocol: protocol,
     },
   }
-  const passes = authorizeRequest(rules, serviceSpiffeId(trustDomain, datacenter, source), request)
+  const caller = serviceSpiffeId(trustDomain, datacenter, source)
+  const passes = authorizeRequest(rules, caller, request)
   const which = `the intention from ${callersOf(intention)} to "${intention.DestinationName}"`
   if (!decidesByRequest(intention)) {
     if (passes) return workingHop('intention', `${which} allows it`)
@@ -115,9 +115,9 @@ export function diagnoseIntention(
   }
   const what = `${request.method} ${request.target}`
   if (passes) return workingHop('intention', `${which} has L7 permissions, which allow ${what}`)
-  const Hint = intention.JWT
-    ? 'some requests are allowed only with a JWT'
-    : 'a different request may be allowed: try -method and -path'
+  const tokens = findTokenRequirements(rules, caller, request)
+  if (tokens.length > 0) return diagnoseToken(`${which} allows ${what}`, tokens, end, facts.nowMs)
+  const Hint = 'a different request may be allowed: try -method and -path'
   return denied(`${which} does not allow ${what}`, { Hint, Command: readCommand(intention) }, intention)
 }
 

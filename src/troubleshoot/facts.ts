@@ -108,6 +108,8 @@ export interface TargetFacts {
   readonly block?: IntentionBlock | undefined
   /** The service's entry of intentions in the target's datacenter, with its origin. */
   readonly intentionsEntry?: EffectiveEntry | undefined
+  /** When a proxy of the service last denied a request because it had no keys for its JWT. */
+  readonly lackedKeysAt?: string | undefined
   /** For a subset, the caller's datacenter, if that has its own resolver for the service. */
   readonly ownResolverIn?: string | undefined
 }

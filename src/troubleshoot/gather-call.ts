@@ -264,8 +264,13 @@ async function targetFacts(
       allows(client, question, target, true),
       client.entry('service-intentions', Service, Datacenter),
     ])
+  const needsTokens = fetchedValueOr(intentions, []).some(
+    ({ JWT, Permissions }) => JWT || Permissions?.some((each) => each?.JWT),
+  )
+  const status = needsTokens ? fetchedValueOr(await client.federationStatus(Datacenter), undefined) : undefined
   return {
     target,
+    lackedKeysAt: status?.ReachedLimits.find((each) => each.Limit === 'JwtKeys' && each.Service === Service)?.LastAt,
     service: known,
     ports,
     chosen,

@@ -13,6 +13,7 @@ import { withIssuerChecks } from './issuer-checks.ts'
 import { completeHandover, type Handover, type ListenerContext, renderOutboundParts } from './outbound-pipeline.ts'
 import { withPlaintextPorts } from './plaintext.ts'
 import { Refusals, withRefusalClusters } from './refusals.ts'
+import { withTokenChecks } from './resources/authorization/token-checks.ts'
 import { withEscapeHatches } from './resources/escape-hatches.ts'
 import { withHopSettings, withListenerSockets } from './resources/hop-settings.ts'
 import { joinPortGroups } from './resources/inbound/join-groups.ts'
@@ -67,6 +68,8 @@ const STAGES: readonly ProxyStage[] = [
 
   // Escape hatches and extensions are done, so they cannot remove what the following stages add.
 
+  // After extensions, which find the JWT filter by its usual name.
+  when(({ envoy }) => envoy.completesTokenChecks, [withTokenChecks]),
   // Before issuer checks, which replace the roots by which this stage recognizes mesh TLS. The fallback keeps these
   // logs, because removing a listener's access log would drain all of its filter chains.
   when(({ envoy }) => envoy.denialLogs, [withDenialLogs]),

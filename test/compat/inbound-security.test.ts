@@ -140,8 +140,10 @@ test('a path that needs a JWT needs it in all its spellings', async () => {
   const envoys = [world.envoy, world.oldEnvoy, world.gateway]
   for (const to of envoys) await responds(to, { path: '/admin/a%2Fb', headers: bearer(secret) }, web, 200)
   for (const path of ['/admin', '//admin', '/%2561dmin', '/x/..%2fadmin', '/;x/admin', '/admin/..%2fx']) {
-    await assertStatus(403, { path })
-    await assertStatus(403, { path, headers: bearer(randomBytes(32)) })
+    for (const headers of [{}, bearer(randomBytes(32))]) {
+      for (const to of world.inbound)
+        assert.match(`${(await send(to, { path, headers }, web)).status}`, /^40[13]$/, `${to.name}: ${path}`)
+    }
   }
   await assertStatus(200, { path: '/x/a%2Fb' })
 })

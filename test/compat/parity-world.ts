@@ -83,6 +83,7 @@ export class ParityWorld {
   readonly #root = createCertificateAuthority({ days: 3_650, clusterId: CLUSTER_ID })
   readonly #applications: Server[] = []
   #revision = 0
+  #httpPort = 0
   datacenter!: Datacenter
   envoy!: Sidecar
   oldEnvoy!: Sidecar
@@ -102,6 +103,7 @@ export class ParityWorld {
   async start(defaultPolicy: 'allow' | 'deny'): Promise<void> {
     const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, exit = 0, ...ports] =
       await findFreePorts(16)
+    this.#httpPort = http
     const ca_config = { cluster_id: CLUSTER_ID, private_key: this.#root.keyPem, root_cert: this.#root.certPem }
     this.datacenter = await this.bed.make({
       ...{ name: 'dc1', token: ROOT_TOKEN, ports: { http, dns, server, serf_lan, serf_wan, grpc } },
@@ -172,6 +174,12 @@ export class ParityWorld {
     const envoy = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, binary, token, extraStats })
     this.envoys.set(id, envoy)
     return envoy
+  }
+
+  /** Runs a command with the management token. */
+  hanse(line: string) {
+    const env = { CONSUL_HTTP_ADDR: `${LOOPBACK}:${this.#httpPort}`, CONSUL_HTTP_TOKEN: ROOT_TOKEN }
+    return this.bed.programs.hanse(line.split(' '), env)
   }
 
   write(entry: object): Promise<unknown> {

@@ -30,6 +30,8 @@ const HINTS: Readonly<Record<ProxyLimit, (reached: ReachedLimit) => string>> = {
   BuiltInConnections: () => "the built-in proxy's connection limit is fixed: add instances, or use Envoy",
   BuiltInHandshakes: () =>
     "the built-in proxy's limit for pending TLS handshakes is fixed: look for clients that stall, or add instances",
+  JwtKeys: () =>
+    "check the jwt-provider's Remote.URI and trusted CA, and that the proxy can resolve and reach that host",
   Lanes: ({ Service }) =>
     `some callers share a lane, so a deny of one also closes the others' connections. Allow the important callers of "${Service}" by name, or allow fewer`,
 }
@@ -44,6 +46,8 @@ export const describeReachedLimits = (records: readonly ReachedLimit[]): readonl
     const Message =
       Limit === 'Lanes'
         ? `Service "${Service}" has more callers than lanes, last seen at ${LastAt}`
-        : `Service "${Service}" reached ${Limit}${upstream} ${Count === 1 ? 'once' : `${Count} times`}, last at ${LastAt}`
+        : Limit === 'JwtKeys'
+          ? `Service "${Service}" denied requests because its proxy cannot fetch the keys for their JWTs, last at ${LastAt}`
+          : `Service "${Service}" reached ${Limit}${upstream} ${Count === 1 ? 'once' : `${Count} times`}, last at ${LastAt}`
     return { Service, Limit, Upstream, Count, LastAt, Message, Hint: HINTS[Limit](reached) }
   })

@@ -106,16 +106,6 @@ export const DRAINING_CHANGES: readonly (readonly [change: string, kinds: readon
     (before, after, protocol) => loses('TransparentProxy.MeshDestinationsOnly')(after, before, protocol),
   ],
   [
-    'Changing the required JWT providers',
-    ['service-intentions'],
-    changes('JWT.Providers.Name', 'Sources.Permissions.JWT.Providers.Name'),
-  ],
-  [
-    'Changing a JWT provider',
-    ['jwt-provider'],
-    edits('Issuer', 'Audiences', 'JSONWebKeySet', 'Locations', 'Forwarding', 'ClockSkewSeconds', 'CacheConfig'),
-  ],
-  [
     'Changing or removing a gateway listener',
     ['ingress-gateway', 'api-gateway'],
     (...all) => loses('Listeners', 'Port', 'Protocol', ...TLS_FIELDS)(...all) || edits(...TLS_FIELDS)(...all),

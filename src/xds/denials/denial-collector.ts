@@ -18,7 +18,7 @@ import {
 import { clusterOfInstance } from '#mesh'
 import { authorizeAdditionalProxies, type PodDialers, readIssuerPolicy, withAdditionalProxies } from '#proxy-watch'
 import type { ReadTx, State } from '#state'
-import type { EgressCalls, OutsideCallers, TrafficSink } from '#traffic'
+import type { EgressCalls, OutsideCallers, ReachedLimits, TrafficSink } from '#traffic'
 import { type ReportingProxy, serviceOfProxy } from '../traffic/report-streams.ts'
 import { egressSamplesOf } from './egress-samples.ts'
 import { FilteredConnections } from './filtered-connections.ts'
@@ -39,6 +39,7 @@ export interface DenialCollectorDependencies {
   readonly sink: Pick<TrafficSink, 'reportDenials'> & {
     readonly outsideCallers?: OutsideCallers
     readonly egress?: EgressCalls
+    readonly reachedLimits?: Pick<ReachedLimits, 'report'>
   }
   /** Whether a call that no intention covers is allowed. */
   readonly defaultAllow: boolean
@@ -154,6 +155,8 @@ export class DenialCollector {
     if (entry.egress) return undefined
     const call = deniedCallFromLogEntry(entry, facts)
     if (call) {
+      const missingKeys = { Limit: 'JwtKeys', Upstream: '', Count: Denied }
+      if (entry.lacksKeys) this.#dependencies.sink.reachedLimits?.report(call.service, proxy.Kind, [missingKeys])
       const counts = { Denied, Requests: entry.isHttp ? Denied : 0 }
       const peer = { Peer: call.caller, PeerDatacenter: call.callerDatacenter, IsInbound: true }
       return { service: call.service, sample: TrafficSample.of({ ...peer, ...counts }) }

@@ -5,6 +5,8 @@
  * Source: Envoy's als.proto (StreamAccessLogsMessage) and data/accesslog/v3/accesslog.proto.
  */
 import { BinaryReader, WireType } from '@bufbuild/protobuf/wire'
+import { JWT_FILTER_NAME } from '../resources/authorization/json-web-tokens.ts'
+import { NO_KEYS_MESSAGE } from '../resources/authorization/token-checks.ts'
 import { PASSTHROUGH_CLUSTER } from '../resources/values.ts'
 
 /** Maximum entries in one message. Envoy sends a message once it has buffered 16 kB, which is about 100 entries. */
@@ -48,6 +50,8 @@ export interface AccessLogEntry {
   readonly destinationPort: number
   /** Whether the destination answered the proxy's SYN with a reset. */
   readonly isConnectRefused?: true
+  /** Whether the proxy had no keys to verify the request's JWT. */
+  readonly lacksKeys?: true
   readonly plaintext?: PlaintextConnection
   /** The unverified TLS server name that the client sent. */
   readonly serverName: string
@@ -99,12 +103,23 @@ function numberOf(field: number, message: Uint8Array = new Uint8Array()): number
   return 0
 }
 
+/** Searches only the JWT filter's metadata, because other filters record what the caller has sent. */
+function lacksKeys(metadata: Uint8Array | undefined): boolean {
+  let isFound = false
+  eachField(metadata, (_, entry) => {
+    const { 1: filter, 2: values } = fieldsOf(entry)
+    if (values && text(filter) === JWT_FILTER_NAME) isFound ||= Buffer.from(values).includes(NO_KEYS_MESSAGE)
+  })
+  return isFound
+}
+
 function readEntry(bytes: Uint8Array, isHttp: boolean): AccessLogEntry {
   const { 1: commonProperties, 4: response } = fieldsOf(bytes)
   const {
     3: localAddress,
     4: tls,
     15: cluster,
+    17: metadata,
     18: upstreamFailure,
     19: route,
     20: remoteAddress,
@@ -140,6 +155,7 @@ function readEntry(bytes: Uint8Array, isHttp: boolean): AccessLogEntry {
     isPassthrough: text(cluster) === PASSTHROUGH_CLUSTER,
     ...(egress && { egress }),
     ...(CONNECTION_REFUSED.test(text(upstreamFailure)) && { isConnectRefused: true }),
+    ...(lacksKeys(metadata) && { lacksKeys: true }),
     ...(plaintext && { plaintext }),
   }
 }

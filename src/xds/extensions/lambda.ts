@@ -7,6 +7,7 @@ import { LAMBDA_ARN_PATTERN, type ResolvedUpstream } from '#mesh'
 import { packAny } from '../messages.ts'
 import { buildCluster } from '../resources/cluster.ts'
 import type { Cluster } from '../resources/kinds.ts'
+import { DNS_LOOKUP_FAMILY } from '../resources/outbound/discovery.ts'
 import { candidateRouteConfigNames } from '../resources/outbound/outbound.ts'
 import { externalServerTlsSocket } from '../resources/tls/tls.ts'
 import { buildEnvoyAddress } from '../resources/values.ts'
@@ -61,7 +62,7 @@ const ownClusters = ({ Name, Chain, ClusterOfNode }: ResolvedUpstream): readonly
 const functionCluster = ({ name = '', alt_stat_name = name }: Cluster, host: string): Cluster =>
   buildCluster('externalService', {
     name,
-    discovery: { alt_stat_name, type: 'LOGICAL_DNS' },
+    discovery: { alt_stat_name, type: 'LOGICAL_DNS', dns_lookup_family: DNS_LOOKUP_FAMILY },
     endpoints: [{ address: buildEnvoyAddress({ Address: host, Port: 443 }) }],
     transport_socket: externalServerTlsSocket(host),
     // This metadata tells the filter that the cluster is a Lambda endpoint.

@@ -93,7 +93,8 @@ function rbacOverridesOf(
     }
     if (config?.['@type'] !== RBAC_TYPE_URL) return []
     const { '@type': _, ...own } = config as Rbac & { '@type': string }
-    const rbac = denied && own.rules ? { ...own, rules: denying(own.rules, denied) } : own
+    const shadow = denied && own.shadow_rules && { shadow_rules: denying(own.shadow_rules, denied) }
+    const rbac = denied && own.rules ? { ...own, rules: denying(own.rules, denied) } : { ...own, ...shadow }
     return [[name, packAny('envoy.extensions.filters.http.rbac.v3.RBACPerRoute', { rbac })] as const]
   })
   return found.length === 0 ? undefined : Object.fromEntries(found)

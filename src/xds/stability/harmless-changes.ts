@@ -1,11 +1,12 @@
 /**
  * Decides whether open connections may stay on an earlier version of a filter chain. Only the differences that are
- * listed here are harmless. Any other might be a new restriction, such as a JWT or an extension, and drains the chain.
+ * listed here are harmless. Any other might be a new restriction, such as an extension, and drains the chain.
  */
 
 import { isDeepStrictEqual } from 'node:util'
 import { typeUrlOf } from '../messages.ts'
 import { ISSUER_FILTER_NAME } from '../resources/authorization/issuer-rbac.ts'
+import { DISCOVERED_JWT_PREFIX } from '../resources/authorization/token-checks.ts'
 import { ACCESS_FILTER_NAMES } from '../resources/gateways/ingress-access.ts'
 import { HTTP2_WINDOWS } from '../resources/hops.ts'
 import { RATE_LIMIT_FILTER_NAME } from '../resources/inbound/rate-limits.ts'
@@ -50,7 +51,10 @@ export function isHarmlessChange(earlier: FilterChain, current: FilterChain, sco
     ...(reconnects ? ACCESS_FILTER_NAMES : []),
     ...(ignoresIssuer ? [ISSUER_FILTER_NAME] : []),
   ])
-  const matters = ({ name = '' }: Filter) => !ignored.has(name) && !name.startsWith(RECONNECT_FILTER_PREFIX)
+  const matters = ({ name = '' }: Filter) =>
+    !ignored.has(name) &&
+    !name.startsWith(RECONNECT_FILTER_PREFIX) &&
+    !(reconnects && name.startsWith(DISCOVERED_JWT_PREFIX))
   // An outbound TCP connection was routed when it was opened. That also holds if its port gets an HTTPRoute.
   const isRouted = scope.isOutbound && !isHttpChain(earlier)
   const essenceOf = ({ name: _, filters = [], transport_socket: socket, ...rest }: FilterChain) => ({

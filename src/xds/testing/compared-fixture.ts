@@ -44,11 +44,11 @@ const withoutLastResort = (resources: readonly object[]): readonly object[] =>
     return value.filter((each) => !/^failover-target~0\d/.test(each?.name ?? each?.cluster_name ?? each))
   })
 
-/** Consul fetches JWKS without checking the server's name, and truncates timeouts to whole seconds. */
+/** Consul fetches JWKS preferring IPv6, without checking the server's name, and truncates timeouts to whole seconds. */
 function withoutNames(resource: object): unknown {
   if (!('name' in resource) || !String(resource.name).startsWith('jwks_cluster_')) return resource
   return JSON.parse(JSON.stringify(resource), (key, value: unknown) =>
-    key === 'sni' || key === 'match_typed_subject_alt_names' ? undefined : value,
+    ['sni', 'match_typed_subject_alt_names', 'dns_lookup_family'].includes(key) ? undefined : value,
   )
 }
 

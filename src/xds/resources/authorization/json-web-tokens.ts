@@ -179,12 +179,14 @@ export const jwtConditionsByProvider = (
     const claims = (wanted.VerifyClaims ?? []).filter((claim) => claim !== null)
     const isVerified: MetadataMatcher =
       provider.Issuer === ''
-        ? matcher([headerOf(provider.Name), 'alg'], { present_match: true })
-        : matcher([payloadOf(provider.Name), 'iss'], { string_match: { exact: provider.Issuer } })
+        ? jwtMetadataMatcher([headerOf(provider.Name), 'alg'], { present_match: true })
+        : jwtMetadataMatcher([payloadOf(provider.Name), 'iss'], { string_match: { exact: provider.Issuer } })
     return [
       [
         isVerified,
-        ...claims.map((claim) => matcher([payloadOf(provider.Name), ...(claim.Path ?? [])], claimMatcher(claim))),
+        ...claims.map((claim) =>
+          jwtMetadataMatcher([payloadOf(provider.Name), ...(claim.Path ?? [])], claimMatcher(claim)),
+        ),
       ],
     ]
   })
@@ -213,7 +215,8 @@ function claimMatcher({ Path, Value, Match }: JwtClaim): ValueMatcher {
   return { or_match: { value_matchers } }
 }
 
-const matcher = (path: readonly string[], value: ValueMatcher): MetadataMatcher => ({
+/** Matches what the filter has recorded about a request's tokens. */
+export const jwtMetadataMatcher = (path: readonly string[], value: ValueMatcher): MetadataMatcher => ({
   filter: JWT_FILTER_NAME,
   path: path.map((key) => ({ key })),
   value,

@@ -40,7 +40,7 @@ export function clusterDiscoverySettings(
 }
 
 /** Prefers IPv4, because many hosts can resolve a name to IPv6 addresses but have no route to them. */
-const DNS_LOOKUP_FAMILY = 'V4_PREFERRED'
+export const DNS_LOOKUP_FAMILY = 'V4_PREFERRED'
 const DNS_CLUSTER_TYPE = 'envoy.clusters.dns'
 
 /** Settings for a cluster that Envoy resolves with DNS. */

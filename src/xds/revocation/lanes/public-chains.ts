@@ -6,6 +6,7 @@ import { CALLER_IP_STATE } from '../../caller-ip.ts'
 import { packAny } from '../../messages.ts'
 import { httpRbacFilter, NETWORK_RBAC_STAT_PREFIX } from '../../resources/authorization/intentions.ts'
 import { intentionLuaFilter } from '../../resources/authorization/request-reader.ts'
+import { challengeFilter } from '../../resources/authorization/token-checks.ts'
 import type { ExtensionConfig, Filter, FilterChain, Secret } from '../../resources/kinds.ts'
 import { mapTerminalFilters } from '../../resources/listener-settings.ts'
 import { handshakeSecretName } from '../../resources/tls/issuer-secrets.ts'
@@ -42,6 +43,7 @@ export const storingCaller = (chain: FilterChain, withIP: boolean): FilterChain 
 /** These filters deny every request, unless the route table overrides them (route-rbac.ts). */
 const DENY_ALL = [
   intentionLuaFilter([]),
+  challengeFilter(),
   httpRbacFilter({ Rules: [], DefaultAllow: false, Protocol: 'http', JwtProviders: [] }),
 ]
 

@@ -1,0 +1,159 @@
+/**
+ * Completes the JWT filter of sidecars and terminating gateways. Only Envoys with a bootstrap of 0.6.0 or later get
+ * these changes, because they would drain the filter chains of a running proxy in a server upgrade.
+ *
+ * - The filter's configuration moves to ECDS, so that editing a provider drains nothing.
+ * - RBAC shadow rules tell whether a token would have admitted a denied request, which then gets 401 instead of 403.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import type { ProxyConfig } from '#mesh'
+import { type AnyMessage, type Message, packAny } from '../../messages.ts'
+import { discoveredFilter } from '../../stability/filter-discovery.ts'
+import type { ExtensionConfig, FilterChain, HttpFilter, ProxyResources } from '../kinds.ts'
+import { type HttpConnectionManagerConfig, mapFilterChains, mapTerminalFilters } from '../listener-settings.ts'
+import { commonTlsContextOf } from '../tls/tls.ts'
+import { JWT_FILTER_NAME, jwtMetadataMatcher } from './json-web-tokens.ts'
+
+const JWT_TYPE = 'envoy.extensions.filters.http.jwt_authn.v3.JwtAuthentication'
+type Provider = Message<'envoy.extensions.filters.http.jwt_authn.v3.JwtProvider'>
+type Rules = Message<'envoy.config.rbac.v3.RBAC'>
+type Manager = AnyMessage & HttpConnectionManagerConfig
+
+/** Starts the names of the filters that this file adds. */
+export const DISCOVERED_JWT_PREFIX = 'jwt_authn:'
+/** Envoy's reason for rejecting a token for whose provider it has no keys. */
+export const NO_KEYS_MESSAGE = 'Jwks remote fetch is failed'
+const RBAC_FILTER = 'envoy.filters.http.rbac'
+/** Envoy does not fetch keys when it sees an unknown key ID, so a rotation takes this long to reach it. */
+const KEY_REFRESH = '60s'
+const KEY_RETRY = '5s'
+const BEARER_SPELLINGS = ['Bearer ', 'bearer ', 'BEARER ']
+
+/** Makes a provider keep its keys while its key server fails, accept `bearer`, and by default forward the token. */
+export function withProviderDefaults(provider: Provider): Provider {
+  const { remote_jwks: remote, from_headers, from_params, from_cookies } = provider
+  const isDefault = !from_headers && !from_params && !from_cookies
+  const headers = isDefault ? [{ name: 'Authorization', value_prefix: 'Bearer ' }] : from_headers
+  return {
+    ...provider,
+    ...(isDefault && { from_params: ['access_token'], forward: true }),
+    ...(headers && {
+      from_headers: headers.flatMap((header) =>
+        header.value_prefix === 'Bearer '
+          ? BEARER_SPELLINGS.map((value_prefix) => ({ ...header, value_prefix }))
+          : header,
+      ),
+    }),
+    // Keys that were fetched in the background never expire. `fast_listener` keeps the filter out of the init manager.
+    ...(remote && {
+      remote_jwks: {
+        cache_duration: KEY_REFRESH,
+        ...remote,
+        async_fetch: { fast_listener: true, failed_refetch_duration: KEY_RETRY },
+      },
+    }),
+    failed_status_in_metadata: `${provider.payload_in_metadata}`.replace('payload', 'failure'),
+  }
+}
+
+/** Returns the rules as if the request had every token, provided that it has no valid one and Envoy has the keys. */
+function shadowRules(rules: Rules, providers: readonly Provider[]): Rules {
+  const known = providers
+    .flatMap(({ header_in_metadata: header, payload_in_metadata: payload = '', failed_status_in_metadata = '' }) => [
+      jwtMetadataMatcher(header ? [header, 'alg'] : [payload, 'iss'], { present_match: true }),
+      jwtMetadataMatcher([failed_status_in_metadata, 'message'], { string_match: { exact: NO_KEYS_MESSAGE } }),
+    ])
+    .map((metadata) => ({ metadata }))
+  const replacing = <T>(conditions: T, instead: object): T =>
+    JSON.parse(JSON.stringify(conditions), (_, value) =>
+      value?.metadata?.filter === JWT_FILTER_NAME ? instead : value,
+    )
+  const policies = Object.entries(rules.policies ?? {}).map(([name, { permissions, principals }]) => [
+    name,
+    {
+      permissions: replacing(permissions, { not_rule: { or_rules: { rules: known } } }),
+      principals: replacing(principals, { not_id: { or_ids: { ids: known } } }),
+    },
+  ])
+  return { ...rules, policies: Object.fromEntries(policies) }
+}
+
+/** The filter that evaluates the shadow rules. The enforcing filter would record their result only after its response. */
+export const challengeFilter = (shadow_rules?: Rules): HttpFilter => ({
+  name: `${DISCOVERED_JWT_PREFIX}challenge`,
+  typed_config: packAny('envoy.extensions.filters.http.rbac.v3.RBAC', shadow_rules ? { shadow_rules } : {}),
+})
+
+const rbacResult = (key: string, exact: string, match_if_key_not_found: boolean) => ({
+  metadata_filter: {
+    matcher: { filter: RBAC_FILTER, path: [{ key }], value: { string_match: { exact } } },
+    match_if_key_not_found,
+  },
+})
+/** The enforcing filter comes next, so a response without its result is its denial. */
+const NEEDS_TOKEN = [
+  rbacResult('shadow_engine_result', 'allowed', false),
+  rbacResult('enforced_engine_result', 'denied', true),
+]
+const HAS_TOKEN = { header_filter: { header: { name: 'authorization', present_match: true } } }
+
+/** The challenges of RFC 6750, section 3. Envoy derives gRPC's UNAUTHENTICATED from the status. */
+function withChallenges({ local_reply_config: replies }: Manager): Manager['local_reply_config'] {
+  const mappers = replies?.mappers ?? []
+  // Envoy applies only the first mapper that matches.
+  const server = mappers.at(-1)?.headers_to_add?.filter(({ header }) => header?.key === 'server') ?? []
+  const challenge = (value: string, ...more: (typeof HAS_TOKEN)[]) => ({
+    filter: { and_filter: { filters: [...NEEDS_TOKEN, ...more] } },
+    status_code: 401,
+    body: { inline_string: 'a valid JWT is required' },
+    headers_to_add: [{ header: { key: 'www-authenticate', value } }, ...server],
+  })
+  return {
+    ...replies,
+    mappers: [challenge('Bearer error="invalid_token"', HAS_TOKEN), challenge('Bearer'), ...mappers],
+  }
+}
+
+/** Names a chain's filter after its service and its destination, which no edit of an intention or a provider changes. */
+function filterNameOf(chain: FilterChain, { rds, route_config }: Manager): string {
+  const leaf = commonTlsContextOf(chain.transport_socket)?.tls_certificate_sds_secret_configs?.[0]?.name
+  const destination = rds?.route_config_name ?? route_config?.virtual_hosts?.[0]?.routes?.at(-1)?.route?.cluster
+  return `${DISCOVERED_JWT_PREFIX}${leaf}:${destination}`
+}
+
+/** The pipeline's stage. It skips escape hatches, whose RBAC filter has another name. */
+export function withTokenChecks({ Kind }: ProxyConfig, resources: ProxyResources): ProxyResources {
+  if (Kind !== 'connect-proxy' && Kind !== 'terminating-gateway') return resources
+  const configs = new Map<string, ExtensionConfig>()
+  const discovered = (name: string, typed_config: AnyMessage): HttpFilter => {
+    const { filter, resource } = discoveredFilter(name, typed_config)
+    if (!isDeepStrictEqual(configs.get(name) ?? resource, resource)) return { name: JWT_FILTER_NAME, typed_config }
+    configs.set(name, resource)
+    // Without its resource, the filter would fail every request. This default verifies no token instead.
+    return { ...filter, config_discovery: { ...filter.config_discovery, default_config: packAny(JWT_TYPE, {}) } }
+  }
+  const complete = (chain: FilterChain, manager: Manager): AnyMessage => {
+    const filters = manager.http_filters ?? []
+    const [jwt, rbac] = [JWT_FILTER_NAME, RBAC_FILTER].map((wanted) => filters.find(({ name }) => name === wanted))
+    if (!jwt?.typed_config || !rbac?.typed_config || filters.some(({ name }) => name === 'connect_authz'))
+      return manager
+    const own = jwt.typed_config as Message<typeof JWT_TYPE>
+    const providers = Object.fromEntries(
+      Object.entries(own.providers ?? {}).map(([name, provider]) => [name, withProviderDefaults(provider)]),
+    )
+    const shadow_rules = shadowRules(rbac.typed_config['rules'] as Rules, Object.values(providers))
+    const replaced = new Map([
+      [jwt, [discovered(filterNameOf(chain, manager), { ...jwt.typed_config, providers })]],
+      [rbac, [challengeFilter(shadow_rules), rbac]],
+    ])
+    const http_filters = filters.flatMap((each) => replaced.get(each) ?? each)
+    return { ...manager, http_filters, local_reply_config: withChallenges(manager) }
+  }
+  const listeners = resources.listeners.map((listener) =>
+    mapFilterChains(listener, (chain) =>
+      chain.filters ? mapTerminalFilters(chain, (manager) => complete(chain, manager)) : chain,
+    ),
+  )
+  if (configs.size === 0) return resources
+  return { ...resources, listeners, extensionConfigs: [...(resources.extensionConfigs ?? []), ...configs.values()] }
+}

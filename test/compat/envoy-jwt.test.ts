@@ -1,0 +1,196 @@
+/**
+ * JWT rules with the tokens and key rotations of a real provider, at Envoy sidecars and a terminating gateway.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { connect } from 'node:http2'
+import { Agent, request } from 'node:https'
+import { after, before, test } from 'node:test'
+import { eventually } from '../support/eventually.ts'
+import { startTokenIssuer, TOKEN_AUDIENCE, type TokenIssuer, type TokenRequest } from '../support/token-issuer.ts'
+import { type Listener, LOOPBACK, ParityWorld, responds, send, tlsOptions } from './parity-world.ts'
+
+const world = new ParityWorld()
+const [web, partner] = [world.leaf('web'), world.leaf('partner')]
+const envoys = () => [world.envoy, world.oldEnvoy, world.gateway]
+let issuer: TokenIssuer
+
+const login = (more = {}) => ({
+  ...issuer.entry('login', { CacheDuration: '1s', RequestTimeoutMs: 500 }),
+  Forwarding: { HeaderName: 'x-claims' },
+  ...more,
+})
+const bearer = async (wanted?: TokenRequest) => ({ authorization: `Bearer ${await issuer.token(wanted)}` })
+const needs = (PathExact: string, VerifyClaims: object[] = [], Name = 'login') => ({
+  Action: 'allow',
+  HTTP: { PathExact },
+  JWT: { Providers: [{ Name, VerifyClaims }] },
+})
+const contains = (path: string, Value: string) => [{ Path: path.split('.'), Value, Match: 'contains' }]
+const PERMISSIONS = [
+  needs('/any'),
+  needs('/exact', [{ Path: ['groups'], Value: 'admin' }]),
+  needs('/groups', contains('groups', 'admin')),
+  needs('/roles', contains('realm.roles', 'admin')),
+  needs('/verified', contains('verified', 'true')),
+  needs('/level', contains('level', '3')),
+  needs('/aud', contains('aud', 'billing')),
+  needs('/scope', contains('scope', 'read')),
+]
+const permit = (...more: object[]) =>
+  world.intend([
+    { Name: 'web', Action: 'allow' },
+    { Name: 'partner', Permissions: [...PERMISSIONS, ...more] },
+  ])
+
+async function assertStatus(status: number, path: string, headers = {}, listeners: readonly Listener[] = envoys()) {
+  for (const to of listeners)
+    assert.equal((await send(to, { path, headers }, partner)).status, status, `${to.name}: ${path}`)
+}
+
+async function awaitAccepted(headers: Record<string, string>, path = '/any') {
+  for (const to of envoys()) await responds(to, { path, headers }, partner, 200)
+}
+
+async function respond(to: Listener, headers: Record<string, string>, as = partner, agent?: Agent) {
+  const outgoing = request({ host: LOOPBACK, port: to.port, path: '/any', headers, agent, ...tlsOptions(to, as) })
+  const [response] = await once(outgoing.end(), 'response')
+  await once(response.resume(), 'end')
+  return { status: response.statusCode, headers: response.headers, isReused: outgoing.reusedSocket }
+}
+
+before(async () => {
+  issuer = await startTokenIssuer()
+  await world.start('deny')
+  await world.write(login())
+})
+after(async () => {
+  await world.stop()
+  issuer.close()
+})
+
+test("adding, editing and removing JWT rules and providers fails no other caller's call", async () => {
+  await world.intend([{ Name: 'web', Action: 'allow' }])
+  const agent = new Agent({ keepAlive: true })
+  const headers = await bearer()
+  let [isRunning, connections] = [true, 0]
+  const failures: unknown[] = []
+  const calls = [world.envoy, world.gateway].map(async (to) => {
+    while (isRunning) {
+      const { status, isReused } = await respond(to, headers, web, agent).catch((status) => ({
+        status,
+        isReused: true,
+      }))
+      if (status !== 200) failures.push(status)
+      if (!isReused) connections++
+    }
+  })
+  try {
+    await permit()
+    await awaitAccepted(headers)
+    await permit(needs('/more'))
+    const afterFirst = connections
+    await world.write(login({ Audiences: [TOKEN_AUDIENCE, 'other'] }))
+    await awaitAccepted(await bearer({ claims: { aud: 'other' } }))
+    await world.write(issuer.entry('second'))
+    await permit(needs('/second', [], 'second'))
+    await awaitAccepted(headers, '/second')
+    assert.equal(connections, afterFirst)
+    await world.intend([{ Name: 'web', Action: 'allow' }])
+    await permit()
+    await awaitAccepted(headers)
+  } finally {
+    isRunning = false
+    await Promise.all(calls)
+    agent.destroy()
+  }
+  assert.deepEqual(failures, [])
+})
+
+test('`contains` matches lists, booleans, numbers and one word of the scope, and a plain value only a string', async () => {
+  const cases: readonly (readonly [path: string, allowed: TokenRequest, denied: TokenRequest])[] = [
+    ['/exact', { claims: { groups: 'admin' } }, { claims: { groups: ['admin'] } }],
+    ['/groups', { claims: { groups: ['staff', 'admin'] } }, { claims: { groups: ['admins'] } }],
+    ['/groups', { claims: { groups: 'admin' } }, { claims: { groups: 'former admin' } }],
+    ['/roles', { claims: { realm: { roles: ['admin'] } } }, {}],
+    ['/verified', { claims: { verified: true } }, { claims: { verified: false } }],
+    ['/level', { claims: { level: 3 } }, { claims: { level: 30 } }],
+    ['/aud', { claims: { aud: [TOKEN_AUDIENCE, 'billing'] } }, {}],
+    ['/scope', { scope: 'write read' }, { scope: 'write read:all' }],
+  ]
+  for (const [path, allowed, denied] of cases) {
+    await assertStatus(200, path, await bearer(allowed))
+    await assertStatus(403, path, await bearer(denied))
+  }
+})
+
+test('the application gets the token, and only verified claims in the payload header', async () => {
+  const authorization = `bearer ${await issuer.token()}`
+  const forged = { 'x-claims': 'forged' }
+  for (const to of envoys()) {
+    for (const as of [web, partner]) {
+      const { received } = await send(to, { path: '/any', headers: { authorization, ...forged } }, as)
+      assert.equal(received?.headers.authorization, authorization, to.name)
+      assert.equal(JSON.parse(Buffer.from(`${received?.headers['x-claims']}`, 'base64url').toString()).iss, issuer.url)
+    }
+    for (const headers of [forged, { ...forged, ...(await bearer({ isExpired: true })) }]) {
+      const { status, received } = await send(to, { path: '/any', headers }, web)
+      assert.deepEqual([status, received?.headers['x-claims']], [200, undefined], to.name)
+    }
+  }
+})
+
+test('a request gets 401 only if a token would have admitted it', async () => {
+  const expired = await bearer({ isExpired: true })
+  const invalid = 'Bearer error="invalid_token"'
+  for (const to of envoys()) {
+    for (const [sent, challenge] of [
+      [{}, 'Bearer'],
+      [expired, invalid],
+      [{ authorization: 'Bearer nonsense' }, invalid],
+    ] as const) {
+      const { status, headers } = await respond(to, sent)
+      assert.deepEqual([status, headers['www-authenticate']], [401, challenge], to.name)
+    }
+    assert.equal((await respond(to, expired, world.leaf('stranger'))).status, 403)
+  }
+  await assertStatus(403, '/unlisted', expired)
+  const session = connect(`https://${LOOPBACK}:${world.envoy.port}`, tlsOptions(world.envoy, partner))
+  const call = session.request({ ':method': 'POST', ':path': '/any', 'content-type': 'application/grpc', ...expired })
+  const [headers] = await once(call.end(), 'response')
+  session.destroy()
+  assert.equal(headers['grpc-status'], '16')
+})
+
+test('proxies keep their keys while the key server fails and intentions change, and follow a rotation', async () => {
+  for (const trouble of ['error', 'reset', 'silence'] as const) {
+    issuer.trouble = trouble
+    const earlier = issuer.keyRequests
+    await permit(needs(`/${trouble}`))
+    await eventually('the key server has failed a request', async () => assert.ok(issuer.keyRequests > earlier))
+    // Without lanes, an edit of an intention replaces the filter chain.
+    await assertStatus(200, `/${trouble}`, await bearer(), [world.envoy, world.gateway])
+  }
+  issuer.trouble = undefined
+  const first = await bearer()
+  issuer.rotate()
+  issuer.rotate()
+  await awaitAccepted(await bearer())
+  for (const to of envoys()) await responds(to, { path: '/any', headers: first }, partner, 401)
+})
+
+test('a proxy without keys denies, and troubleshoot names the cause', async () => {
+  await world.register({
+    Name: 'partner',
+    Port: 1,
+    Connect: { SidecarService: { Proxy: { Upstreams: [{ DestinationName: 'api', LocalBindPort: 2 }] } } },
+  })
+  const troubleshoot = async () => (await world.hanse('troubleshoot call -path /groups partner api')).output
+  assert.match(await troubleshoot(), /only with a JWT from "login" in which groups contains "admin"/)
+  await world.write(issuer.entry('login', { URI: `${issuer.url}/misspelt` }))
+  const headers = await bearer()
+  await eventually('troubleshoot names the keys', async () => {
+    await assertStatus(403, '/any', headers)
+    assert.match(await troubleshoot(), /cannot fetch the provider's keys/)
+  })
+})
