@@ -81,6 +81,25 @@ const RATE_LIMIT: FieldDescriptions = {
   requestsMaxBurst: 'The largest burst. Default and minimum: `requestsPerSecond`.',
 }
 
+const KEYED_RATE_LIMITS: FieldDescriptions = {
+  ...under('perCaller', {
+    ...RATE_LIMIT,
+    requestsPerSecond:
+      'The average request rate that each instance accepts from [each calling service](traffic-management.md#rate-limits-for-each-caller-or-address).',
+  }),
+  callers: 'Up to 64 callers with a limit of their own, which replaces `perCaller`.',
+  ...under('callers[]', {
+    ...RATE_LIMIT,
+    name: 'The calling service.',
+    requestsPerSecond: 'The average request rate that each instance accepts from this caller.',
+  }),
+  ...under('perAddress', {
+    ...RATE_LIMIT,
+    requestsPerSecond:
+      'Only for an ingress or API gateway: the average request rate that each instance accepts from each client address.',
+  }),
+}
+
 /** Resources by kind, in the order of the page. */
 export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
   ServiceDefaults: {
@@ -103,9 +122,9 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
       localConnectTimeoutMs: "The sidecar's timeout for connecting to its application, in milliseconds. Default 5000.",
       localRequestTimeoutMs: `The sidecar's timeout for requests to its application, in milliseconds. ${TIMEOUT}`,
       balanceInboundConnections: "`exact_balance` spreads inbound connections evenly over Envoy's worker threads.",
-      ...under('rateLimits.instanceLevel', RATE_LIMIT),
+      ...under('rateLimits.instanceLevel', { ...RATE_LIMIT, ...KEYED_RATE_LIMITS }),
       'rateLimits.instanceLevel.routes': 'Rate limits for individual paths.',
-      ...under('rateLimits.instanceLevel.routes[]', RATE_LIMIT),
+      ...under('rateLimits.instanceLevel.routes[]', { ...RATE_LIMIT, ...KEYED_RATE_LIMITS }),
     },
   },
   ServiceIntentions: {
@@ -179,6 +198,9 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
         'ringHashConfig.minimumRingSize': 'The minimum ring size for `ring_hash`. Default 1024.',
         'ringHashConfig.maximumRingSize': 'The maximum ring size for `ring_hash`. Default and limit 8,388,608.',
         'leastRequestConfig.choiceCount': 'The number of instances that `least_request` compares, from 2 to 10,000.',
+        'slowStart.window':
+          'How long the weight of a new instance [grows](traffic-management.md#slow-start), from `1s` to `1h`.',
+        'slowStart.minWeightPercent': 'The weight with which a new instance starts, from 1 to 100. Default 10.',
         hashPolicies: 'The request properties that `ring_hash` and `maglev` hash.',
         ...under('hashPolicies[]', {
           field: '`header`, `cookie` or `query_parameter`. Set either `field` or `sourceIP`.',

@@ -95,6 +95,7 @@ export function startGrpcServices(
       const collector = new EnvoyTrafficCollector({
         sink: traffic,
         limits: traffic.reachedLimits,
+        limitedCallers: traffic.limitedCallers,
         instances: traffic.instances,
         state,
         clock,

@@ -94,6 +94,8 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
     /** A mesh gateway's filter chains depend neither on the local servers nor on whether it advertises instance SNIs. */
     constantGatewayChains: stableListeners,
 
+    /** The local rate limit filter keeps a bucket for each caller or address. */
+    keyedRateLimits: since(1, 36),
     /** A mesh gateway can forward an instance SNI to its service. */
     acceptsInstanceSni: since(1, 36),
     /** A mesh gateway selects the instance that an SNI names, instead of any healthy instance. */

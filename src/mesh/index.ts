@@ -73,6 +73,14 @@ export { ENTRY_KINDS, getEntryKindDefinition } from './entries/kinds.ts'
 export { findMissingGrant, isNameGranted } from './entries/member-grants.ts'
 export { findNoEffectWarnings } from './entries/no-effect.ts'
 export { entryHash, normalizeAndHashEntry, normalizeEntry } from './entries/normalize.ts'
+export {
+  gatewayRateLimits,
+  isKeyedRateLimit,
+  rateLimitsOf,
+  sidecarRateLimits,
+  withoutKeyedRateLimits,
+} from './entries/rate-limits.ts'
+export { slowStartOf } from './entries/resolver.ts'
 export { findProxyTypeWarnings } from './entries/spellings.ts'
 export { MAX_ENTRY_LIST_ITEMS, validateEntry } from './entries/validate.ts'
 export {

@@ -13,6 +13,7 @@ import {
   type MeshGatewayServiceTarget,
   namedPorts,
   podHostName,
+  slowStartOf,
 } from '#mesh'
 import type { ReadTx } from '#state'
 import { withoutPortConflicts } from './port-conflicts.ts'
@@ -159,7 +160,12 @@ export class GatewayServicesWatch implements WatchHandle {
     const links = this.#links.get(name) ?? NO_LINKS
     const { service, instances, resolver } = entry.inputs.get([links], (tx) => this.#read(tx, name, links))
     const subsets = entry.subsets.get(resolver, (subset) => this.#exists(foldCase(`${subset}.${name}`)))
-    const of = { datacenter: here.datacenter, trustDomain: this.#trustDomain, service }
+    const of = {
+      datacenter: here.datacenter,
+      trustDomain: this.#trustDomain,
+      service,
+      slowStart: slowStartOf(resolver?.LoadBalancer),
+    }
     const targets = instances.length > 0 ? withSubsets(of, instances, subsets, resolver?.DefaultSubset) : []
     if (entry.position !== positionOf(instances[0])) this.#targets = undefined
     entry.position = positionOf(instances[0])
@@ -202,7 +208,7 @@ export class GatewayServicesWatch implements WatchHandle {
 
 /** Returns SNI targets for the service, each subset and each pod, on the default port and on every named port. */
 function withSubsets(
-  of: Pick<MeshGatewayServiceInputs, 'datacenter' | 'trustDomain' | 'service'>,
+  of: Pick<MeshGatewayServiceInputs, 'datacenter' | 'trustDomain' | 'service' | 'slowStart'>,
   instances: readonly CheckServiceNode[],
   all: Subsets,
   defaultSubset = '',

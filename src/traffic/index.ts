@@ -14,6 +14,7 @@ export {
 } from './egress-calls.ts'
 export { GRPC_SERVER_ERRORS } from './grpc-errors.ts'
 export { type InstanceTrafficStore, parseInstanceSource } from './instances.ts'
+export { isValidRateLimitRecord, type LimitedCallers, mergeRateLimitRecords } from './limited-callers.ts'
 export {
   isValidOutsideCaller,
   mergeOutsideCallers,

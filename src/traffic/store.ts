@@ -10,6 +10,7 @@ import { COUNTER_INDEX_BY_FIELD, type EdgeServicePair, TrafficAccumulator } from
 import { EgressCalls } from './egress-calls.ts'
 import { TrafficHistory } from './history.ts'
 import { type InstanceLimits, InstanceTrafficStore } from './instances.ts'
+import { LimitedCallers } from './limited-callers.ts'
 import { OutsideCallers } from './outside-callers.ts'
 import { FairShareQuota, type QuotaLimits, type ServiceQuotaUsage } from './quota.ts'
 import { ReachedLimits, type ReachedLimitsOptions } from './reached-limits.ts'
@@ -155,6 +156,7 @@ interface Proxy {
 export class TrafficStore implements TrafficSink {
   readonly reachedLimits: ReachedLimits
   readonly outsideCallers: OutsideCallers
+  readonly limitedCallers: LimitedCallers
   readonly egress: EgressCalls
   readonly instances: InstanceTrafficStore
   readonly #options: TrafficStoreOptions
@@ -179,6 +181,7 @@ export class TrafficStore implements TrafficSink {
     this.#options = options
     this.reachedLimits = new ReachedLimits(options)
     this.outsideCallers = new OutsideCallers(options)
+    this.limitedCallers = new LimitedCallers(options)
     this.egress = new EgressCalls(options)
     this.#quotas = {
       edges: new FairShareQuota(edges),

@@ -9,6 +9,7 @@ import { concludeCall } from '#mesh'
 import { diagnoseApiGateway } from './diagnose-api-gateway.ts'
 import { diagnoseIntention } from './diagnose-intention.ts'
 import { diagnoseIssuerTrust } from './diagnose-issuer.ts'
+import { diagnoseRateLimits } from './diagnose-limits.ts'
 import {
   diagnoseFailedQuery,
   diagnoseRegistration,
@@ -109,7 +110,12 @@ export function diagnoseCall(facts: CallFacts): CallDiagnosis {
   // skip the check if a Gateway API route handles the call, because proxies do not report the clusters of route
   // backends.
   const isChecked = !facts.routed && !found.some(({ State }) => State === 'broken')
-  const Hops = [...found, ...(isChecked ? proxyConfigHops(facts).map(observed) : []), traffic]
+  const Hops = [
+    ...found,
+    ...(isChecked ? proxyConfigHops(facts).map(observed) : []),
+    ...distinct(diagnoseRateLimits(facts)),
+    traffic,
+  ]
   const { Verdict, Text, Evidence } = concludeCall(Source, Destination, Hops)
   const Targets = facts.clusters.flatMap(({ targets }) =>
     targets.map(({ target }) => ({ Service: target.Service, Datacenter: target.Datacenter })),

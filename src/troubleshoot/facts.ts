@@ -110,6 +110,8 @@ export interface TargetFacts {
   readonly intentionsEntry?: EffectiveEntry | undefined
   /** When a proxy of the service last denied a request because it had no keys for its JWT. */
   readonly lackedKeysAt?: string | undefined
+  /** The service's service-defaults in the target's datacenter. */
+  readonly defaults?: EffectiveEntry | undefined
   /** For a subset, the caller's datacenter, if that has its own resolver for the service. */
   readonly ownResolverIn?: string | undefined
 }
@@ -169,6 +171,8 @@ export interface CallFacts {
    * Service.
    */
   readonly mayCallParent: FetchResult<boolean> | undefined
+  /** The source's service-defaults, if it is an ingress or API gateway. */
+  readonly gatewayDefaults?: EffectiveEntry | undefined
   readonly clusters: readonly ClusterFacts[]
   readonly foreign: readonly ForeignEntry[]
   /** The mesh gateways as seen from the source service's datacenter. */

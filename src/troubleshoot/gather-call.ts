@@ -115,6 +115,9 @@ export async function gatherCallFacts(
     })),
   )
   const [ways, foreign] = await Promise.all([ofWays, foreignEntries])
+  const isGateway = fetchedValueOr(callers.instances, []).some(({ Service }) =>
+    /^(?:ingress|api)-gateway$/.test(Service?.Kind ?? ''),
+  )
   const { allowsWithoutIntention } = client
   const known = { question, nowMs: clock.wallMs(), allowsWithoutIntention, caller, upstreamId, authority, chain }
   const upstream = { upstreamDatacenter: overrides.datacenter, ports, protocol, received, traffic: observed }
@@ -127,6 +130,7 @@ export async function gatherCallFacts(
     unreadableRoutes,
     routed,
     mayCallParent,
+    gatewayDefaults: isGateway ? await client.entry('service-defaults', source, datacenter) : undefined,
     clusters: ways,
     foreign,
     gateways,
@@ -239,7 +243,7 @@ async function targetFacts(
   const { Service, Datacenter, Subset } = target
   const service = serviceFacts(client, Service, Datacenter, clock)
   const resolver = Subset.Filter === '' ? undefined : client.entry('service-resolver', Service, question.datacenter)
-  const [known, ports, chosen, authority, gateways, intentions, check, allowsSomeRequests, intentionsEntry] =
+  const [known, ports, chosen, authority, gateways, intentions, check, allowsSomeRequests, intentionsEntry, defaults] =
     await Promise.all([
       service,
       fetchProtocolFacts(client, Service, Datacenter),
@@ -263,6 +267,7 @@ async function targetFacts(
       checkCall(client, question, target),
       allows(client, question, target, true),
       client.entry('service-intentions', Service, Datacenter),
+      client.entry('service-defaults', Service, Datacenter),
     ])
   const needsTokens = fetchedValueOr(intentions, []).some(
     ({ JWT, Permissions }) => JWT || Permissions?.some((each) => each?.JWT),
@@ -281,6 +286,7 @@ async function targetFacts(
     allowsSomeRequests,
     block: 'value' in check ? (check.value.Block ?? undefined) : undefined,
     intentionsEntry,
+    defaults,
     ownResolverIn: ((await resolver)?.Origin ?? 'federation') === 'federation' ? undefined : question.datacenter,
   }
 }

@@ -14,6 +14,7 @@ export type HopName =
   | 'intention'
   | 'gateway'
   | 'endpoints'
+  | 'limit'
   | 'traffic'
 
 /**

@@ -246,6 +246,7 @@ export class RandomEntries {
       Subsets: { v1: { Filter }, [this.#odd('v2', ['x'.repeat(63)])]: {} },
       ...this.#pick([{}, {}, { Redirect: elsewhere }, { Failover: { '*': { Targets: [elsewhere] } } }]),
       LoadBalancer: this.#pick([
+        { SlowStart: { Window: '30s', MinWeightPercent: this.#pick(NUMBERS) } },
         { Policy: 'least_request', LeastRequestConfig: { ChoiceCount: this.#pick(NUMBERS) } },
         {
           Policy: 'ring_hash',
@@ -284,7 +285,13 @@ export class RandomEntries {
       Limits: this.#limits(),
       PassiveHealthCheck: this.#healthCheck(),
     }
-    const limit = () => ({ ...this.#path(), RequestsPerSecond: this.#number(5) })
+    const rate = () => ({ RequestsPerSecond: this.#number(5) })
+    const limit = () => ({
+      ...this.#path(),
+      ...rate(),
+      PerCaller: this.#maybe(rate),
+      Callers: this.#maybe(() => this.#some(() => ({ Name: this.#odd('web', HOSTS), ...rate() }))),
+    })
     return {
       Protocol: 'http',
       MaxInboundConnections: this.#number(10),

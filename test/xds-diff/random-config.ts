@@ -144,7 +144,13 @@ export function serviceDefaults(c: Choices, Name: string, Protocol: string): obj
     TransparentProxy: { DialedDirectly: true },
     ExternalSNI: c.maybe('external.test', 5),
     UpstreamConfig: c.fields({ Defaults: upstream(), Overrides: [{ Name: c.service(), ...upstream() }] }),
-    RateLimits: { InstanceLevel: { ...c.maybe(rate()), Routes: c.maybe([{ ...path(c), ...rate() }]) } },
+    RateLimits: {
+      InstanceLevel: {
+        ...c.maybe(rate()),
+        ...c.fields({ PerCaller: rate(), Callers: [{ Name: c.service(), ...rate() }] }),
+        Routes: c.maybe([{ ...path(c), ...rate() }]),
+      },
+    },
     MaxInboundConnections: 20,
     LocalRequestTimeoutMs: 2500,
   }
@@ -238,6 +244,7 @@ export function resolver(c: Choices, Name: string): object {
     Failover: { [c.pick('*', '*', 'v1')]: c.pick({ Datacenters: ['dc2', 'dc3'] }, { Targets: c.some(2, elsewhere) }) },
     LoadBalancer: c.pick(
       { Policy: c.pick('random', 'round_robin', 'least_request') },
+      { Policy: c.pick('', 'least_request'), SlowStart: { Window: '30s' } },
       { Policy: 'maglev', HashPolicies },
       { Policy: 'ring_hash', HashPolicies, RingHashConfig: c.fields({ MinimumRingSize: 64, MaximumRingSize: 2048 }) },
     ),

@@ -593,6 +593,56 @@ spec:
                                 type: integer
                               requestsMaxBurst:
                                 type: integer
+                              perCaller:
+                                type: object
+                                properties:
+                                  requestsPerSecond:
+                                    type: integer
+                                  requestsMaxBurst:
+                                    type: integer
+                              callers:
+                                type: array
+                                items:
+                                  type: object
+                                  properties:
+                                    name:
+                                      type: string
+                                    requestsPerSecond:
+                                      type: integer
+                                    requestsMaxBurst:
+                                      type: integer
+                              perAddress:
+                                type: object
+                                properties:
+                                  requestsPerSecond:
+                                    type: integer
+                                  requestsMaxBurst:
+                                    type: integer
+                        perCaller:
+                          type: object
+                          properties:
+                            requestsPerSecond:
+                              type: integer
+                            requestsMaxBurst:
+                              type: integer
+                        callers:
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              name:
+                                type: string
+                              requestsPerSecond:
+                                type: integer
+                              requestsMaxBurst:
+                                type: integer
+                        perAddress:
+                          type: object
+                          properties:
+                            requestsPerSecond:
+                              type: integer
+                            requestsMaxBurst:
+                              type: integer
                 envoyExtensions:
                   type: array
                   items:
@@ -817,6 +867,15 @@ spec:
                             type: boolean
                           terminal:
                             type: boolean
+                    slowStart:
+                      type: object
+                      properties:
+                        window:
+                          x-kubernetes-int-or-string: true
+                          description: A duration such as "30s" or "1m30s"
+                        minWeightPercent:
+                          type: integer
+                          minimum: 0
             status:
               type: object
               properties:

@@ -127,7 +127,12 @@ function allEntries(context: RouteContext) {
     operation: configEntry.listAll,
     format: 'config entries',
     args: (_, target) =>
-      ConfigEntryListAllRequest.of({ ...target, Kinds: CONFIG_ENTRY_KINDS, NamespaceWildcards: true }),
+      ConfigEntryListAllRequest.of({
+        ...target,
+        Kinds: CONFIG_ENTRY_KINDS,
+        NamespaceWildcards: true,
+        TrafficPolicies: true,
+      }),
     present: ({ Entries }) =>
       lazyJsonListContent(
         () => Entries,

@@ -238,6 +238,20 @@ export const describeProtocolErrors = (edges: readonly TrafficEdge[]): string[] 
         `connections from ${displayServiceName(Source)} to ${displayServiceName(Destination)} failed with protocol errors: the caller sent TLS or other non-HTTP bytes to an HTTP or gRPC port; set that port's protocol to tcp`,
     )
 
+/** Names the callers whose requests a rate limit has rejected. A service's total is shown if no caller is known. */
+function describeRateLimited({ RateLimited }: TrafficSummary): string[] {
+  const nameOf = (service: string, datacenter: string) => `${displayServiceName(service)} in ${datacenter}`
+  const byService = Map.groupBy(RateLimited ?? [], ({ Service, Datacenter }) => nameOf(Service, Datacenter))
+  return [...byService].map(([service, rows]) => {
+    const callers = rows
+      .filter(({ Caller }) => Caller !== '')
+      .sort((a, b) => b.Requests - a.Requests)
+      .map(({ Caller, CallerDatacenter }) => nameOf(Caller, CallerDatacenter))
+    const last = formatTimestamp(Math.max(...rows.map(({ LastMs }) => LastMs)))
+    return `${service}: a rate limit rejected requests from ${namesText(callers) || 'its clients'}, last at ${last}`
+  })
+}
+
 /** Says what a table of figures leaves out. */
 function omissions({ Edges, OutsideCallers, Datacenters }: TrafficSummary, tcpPorts: readonly TcpPort[]): string[] {
   const portsText = (rows: readonly Pick<TcpPort, 'Service' | 'Port'>[]) =>
@@ -273,7 +287,7 @@ export function formatTrafficSummary(summary: TrafficSummary, options: TrafficTe
   // `MeshDestinationsOnly` blocks calls without any label, and must not change the output that its users' scripts read.
   const appendsEgress = hasFigures && (summary.Egress ?? []).some(({ IsBlocked }) => !IsBlocked)
   const notes = [
-    ...(hasFigures ? omissions(summary, tcpPorts) : []),
+    ...(hasFigures ? [...describeRateLimited(summary), ...omissions(summary, tcpPorts)] : []),
     ...(appendsEgress || view === 'egress' ? describeEgressGaps(summary) : []),
     ...describeTrafficDataGaps(summary),
     ...findPartialTrafficCoverage([summary]).map(formatPartialTrafficCoverage),

@@ -141,20 +141,31 @@ function withoutExtensions(destination: Destination): Destination | null {
   return Addresses.length === 0 ? null : { ...destination, Addresses, TargetPort: 0 }
 }
 
+const rate = { RequestsPerSecond: omitEmpty(lenientInt), RequestsMaxBurst: omitEmpty(lenientInt) }
+const RequestRate = lenientStruct('RequestRate', rate)
+export type RequestRate = ReturnType<typeof RequestRate.of>
+/** Hanse extension: limits with a token bucket for each caller, or at a gateway for each client address. */
+const keyedLimits = {
+  PerCaller: wireOmitEmpty(omitEmpty(pointer(RequestRate))),
+  Callers: wireOmitEmpty(omitEmpty(list(lenientStruct('CallerRateLimit', { Name: text, ...rate })))),
+  PerAddress: wireOmitEmpty(omitEmpty(pointer(RequestRate))),
+}
 const RouteRateLimits = lenientStruct('InstanceLevelRouteRateLimits', {
   PathExact: omitEmpty(text),
   PathPrefix: omitEmpty(text),
   PathRegex: omitEmpty(text),
-  RequestsPerSecond: omitEmpty(lenientInt),
-  RequestsMaxBurst: omitEmpty(lenientInt),
+  ...rate,
+  ...keyedLimits,
 })
+export type RouteRateLimits = ReturnType<typeof RouteRateLimits.of>
 export const RateLimits = lenientStruct('RateLimits', {
   InstanceLevel: lenientStruct('InstanceLevelRateLimits', {
-    RequestsPerSecond: omitEmpty(lenientInt),
-    RequestsMaxBurst: omitEmpty(lenientInt),
+    ...rate,
     Routes: omitEmpty(list(RouteRateLimits)),
+    ...keyedLimits,
   }),
 })
+export type RateLimits = ReturnType<typeof RateLimits.of>
 
 const serviceDefaults = lenientStruct('ServiceConfigEntry', {
   Kind: constant('service-defaults'),

@@ -1,7 +1,7 @@
 /**
  * Config entry schemas for traffic management: service-router, service-splitter and service-resolver.
  */
-import { pointer } from '../schema/schema.ts'
+import { pointer, wireOmitEmpty } from '../schema/schema.ts'
 import { commonConfigEntryFields, FailoverPolicy, PrioritizeByLocality } from './config-entries-defaults.ts'
 import {
   constant,
@@ -159,6 +159,8 @@ const HashPolicy = lenientStruct('HashPolicy', {
   SourceIP: omitEmpty(lenientBool),
   Terminal: omitEmpty(lenientBool),
 })
+/** Hanse extension: a new instance's share of the calls grows over `Window`. */
+const SlowStart = lenientStruct('SlowStart', { Window: duration, MinWeightPercent: omitEmpty(lenientUint) })
 /** The load-balancing policy across a service's instances. */
 export const LoadBalancer = lenientStruct('LoadBalancer', {
   Policy: omitEmpty(text),
@@ -172,6 +174,7 @@ export const LoadBalancer = lenientStruct('LoadBalancer', {
   ),
   LeastRequestConfig: omitEmpty(pointer(lenientStruct('LeastRequestConfig', { ChoiceCount: omitEmpty(lenientUint) }))),
   HashPolicies: omitEmpty(list(HashPolicy)),
+  SlowStart: wireOmitEmpty(omitEmpty(pointer(SlowStart))),
 })
 export type LoadBalancer = ReturnType<typeof LoadBalancer.of>
 

@@ -267,6 +267,8 @@ export const ConfigEntryListAllRequest = struct('ConfigEntryListAllRequest', {
   Datacenter: string,
   /** Whether the client supports namespace wildcards as the destination of intentions. */
   NamespaceWildcards: wireOmitEmpty(bool),
+  /** Whether the client supports slow start, and rate limits for each caller or address. */
+  TrafficPolicies: wireOmitEmpty(bool),
   ...queryOptions,
 })
 export type ConfigEntryListAllRequest = ReturnType<typeof ConfigEntryListAllRequest.of>

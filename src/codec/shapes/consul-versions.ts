@@ -82,6 +82,7 @@ export const CONSUL_ENTRY_HISTORY: Readonly<Record<ConfigEntryKind, KindHistory>
       '1.14.0': ['Redirect.Peer', 'Failover.Targets'],
       '1.16.0': ['RequestTimeout', 'Failover.Policy', ...under(['Redirect', 'Failover'], 'SamenessGroup')],
       '1.17.0': ['PrioritizeByLocality'],
+      [NEVER]: ['LoadBalancer.SlowStart'],
     },
   },
   'ingress-gateway': {

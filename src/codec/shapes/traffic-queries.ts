@@ -4,7 +4,7 @@
  */
 import { bool, list, string, struct, uint } from '../schema/schema.ts'
 import { OutsideCaller } from './namespace-policy.ts'
-import { EgressCall, TrafficEdgeCounters } from './traffic.ts'
+import { EgressCall, RateLimitRecord, TrafficEdgeCounters } from './traffic.ts'
 
 /**
  * The filter fields of a traffic query. A source or destination service matches if it satisfies every non-empty field.
@@ -51,6 +51,8 @@ export const TrafficSubqueryRequest = struct('TrafficPartRequest', {
   WantsOutsideCallers: bool,
   /** Unset by servers of earlier releases, for the same reason. */
   WantsEgress: bool,
+  /** Unset by servers of earlier releases, for the same reason. */
+  WantsRateLimited: bool,
 })
 export type TrafficSubqueryRequest = ReturnType<typeof TrafficSubqueryRequest.of>
 
@@ -78,6 +80,7 @@ export const ServerTrafficResult = struct('ServerTrafficPart', {
   ReachedLimits: list(ReachedLimit),
   Tallies: list(TrafficEdgeCounters),
   OutsideCallers: list(OutsideCaller),
+  RateLimited: list(RateLimitRecord),
   ...egress,
   IsTruncated: bool,
 })
@@ -107,6 +110,7 @@ export const DatacenterTrafficResult = struct('DatacenterTrafficPart', {
   IsAnonymous: bool,
   Tallies: list(TrafficEdgeCounters),
   OutsideCallers: list(OutsideCaller),
+  RateLimited: list(RateLimitRecord),
   ...egress,
 })
 export type DatacenterTrafficResult = ReturnType<typeof DatacenterTrafficResult.of>

@@ -176,6 +176,22 @@ export const EgressCall = struct('EgressCall', {
 })
 export type EgressCall = ReturnType<typeof EgressCall.of>
 
+const limitedCaller = {
+  Service: string,
+  Datacenter: string,
+  /** Empty for the total of all callers, or of a gateway's clients. */
+  Caller: string,
+  CallerDatacenter: string,
+  FirstMs: uint,
+  LastMs: uint,
+}
+/** The requests that a service's rate limits rejected between `FirstMs` and `LastMs`. A flood is not counted in full. */
+export const RateLimitedCaller = struct('RateLimitedCaller', { ...limitedCaller, Requests: uint })
+export type RateLimitedCaller = ReturnType<typeof RateLimitedCaller.of>
+/** The same between servers, where all records of logged calls have their count in `Connections`. */
+export const RateLimitRecord = struct('RateLimitRecord', { ...limitedCaller, Connections: uint })
+export type RateLimitRecord = ReturnType<typeof RateLimitRecord.of>
+
 /** Describes how complete the traffic data is for calls that originate in one datacenter. */
 export const TrafficCoverage = struct('TrafficCoverage', {
   Datacenter: string,
@@ -230,6 +246,7 @@ export const TrafficSummary = struct('TrafficSummary', {
   Edges: list(TrafficEdge),
   OutsideCallers: jsonOmitEmpty(list(OutsideCaller)),
   Egress: jsonOmitEmpty(list(EgressCall)),
+  RateLimited: jsonOmitEmpty(list(RateLimitedCaller)),
   /** Only with the parameter `pods`. */
   Instances: jsonOmitEmpty(list(InstanceTraffic)),
 })

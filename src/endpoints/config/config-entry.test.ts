@@ -186,6 +186,23 @@ test('a Consul secondary gets resolvers without PrioritizeByLocality', async () 
   )
 })
 
+test('a secondary of an earlier release gets resolvers without SlowStart, under another hash', async () => {
+  const balanced = (LoadBalancer: object) => ServiceResolver.fromJson({ Name: 'api', LoadBalancer }, '', {})
+  const listed = async (TrafficPolicies: boolean) => {
+    const args = ConfigEntryListAllRequest.of({
+      Kinds: ['service-resolver'],
+      NamespaceWildcards: true,
+      TrafficPolicies,
+    })
+    return { ...(await dc1.endpoints.call(configEntry.listAll, args)).Entries[0], ModifyIndex: 0 }
+  }
+  await apply(dc1, balanced({ Policy: 'round_robin' }))
+  const before = await listed(false)
+  await apply(dc1, balanced({ Policy: 'round_robin', SlowStart: { Window: '30s' } }))
+  assert.deepEqual(await listed(false), before)
+  assert.notEqual((await listed(true)).Hash, before.Hash)
+})
+
 test('a blocking query for one entry wakes only for that entry, including its deletion', async () => {
   await apply(dc1, web())
   const ask = (MinQueryIndex: number) =>

@@ -24,11 +24,14 @@ import {
   ServiceConfigResponse,
 } from '#codec'
 import {
+  isKeyedRateLimit,
   meshError,
   normalizeAndHashEntry,
+  rateLimitsOf,
   validateConfigEntryDelete,
   validateConfigEntryWrite,
   validateEntry,
+  withoutKeyedRateLimits,
 } from '#mesh'
 import { authorizeDestination } from '../address-claims.ts'
 import { QUERY_META_FIELDS, structWithCustomEncoding } from '../encoded-body.ts'
@@ -214,6 +217,18 @@ function withoutLocality(entry: ConfigEntry): ConfigEntry {
 }
 
 /**
+ * Removes the fields that Consul and releases before 0.6.0 lack. The new hash makes a secondary replace its replica
+ * after its upgrade.
+ */
+function withoutTrafficPolicies(entry: ConfigEntry): ConfigEntry {
+  if (entry.Kind === 'service-resolver' && entry.LoadBalancer?.SlowStart)
+    return normalizeAndHashEntry({ ...entry, LoadBalancer: { ...entry.LoadBalancer, SlowStart: null } })
+  if (entry.Kind === 'service-defaults' && entry.RateLimits && rateLimitsOf(entry.RateLimits).some(isKeyedRateLimit))
+    return normalizeAndHashEntry({ ...entry, RateLimits: withoutKeyedRateLimits(entry.RateLimits) })
+  return entry
+}
+
+/**
  * Lists the entries of the kinds that the client supports. A client cannot decode the response at all if it contains
  * even one entry of an unknown kind.
  */
@@ -222,9 +237,10 @@ export const listAll = defineReadOperation({
   args: ConfigEntryListAllRequest,
   reply: structWithCustomEncoding(IndexedGenericConfigEntries, { Entries: true, ...QUERY_META_FIELDS }),
   scope: 'datacenter',
-  query: (tx, { Kinds, NamespaceWildcards }) => {
+  query: (tx, { Kinds, NamespaceWildcards, TrafficPolicies }) => {
     const known: ReadonlySet<string> = new Set(Kinds?.length ? Kinds : LEGACY_KINDS)
-    const all = tx.federationEntries.all().filter(({ Kind }) => known.has(Kind))
+    const stored = tx.federationEntries.all().filter(({ Kind }) => known.has(Kind))
+    const all = TrafficPolicies ? stored : stored.map(withoutTrafficPolicies)
     const Entries = NamespaceWildcards ? all : downgradeNamespaceDestinations(all).map(withoutLocality)
     return { ...IndexedGenericConfigEntries.zero(), Entries }
   },

@@ -10,6 +10,7 @@ import {
   type DatacenterTrafficResult,
   type EgressCall,
   type OutsideCaller,
+  type RateLimitRecord,
   TrafficCoverage,
   type TrafficEdgeCounters,
   TrafficSubqueryRequest,
@@ -17,6 +18,7 @@ import {
 import {
   isValidEgressCall,
   isValidOutsideCaller,
+  isValidRateLimitRecord,
   isValidTrafficPeer,
   MAX_CONNECTION_RECORDS_PER_RESPONSE,
   sanitizeDatacenterCounters,
@@ -59,6 +61,7 @@ interface Contribution {
   readonly instances?: readonly TrafficEdgeCounters[]
   readonly outside?: readonly OutsideCaller[]
   readonly egress?: readonly EgressCall[]
+  readonly limited?: readonly RateLimitRecord[]
   readonly firstSinceMs?: number
 }
 
@@ -70,6 +73,7 @@ export interface MergedTraffic {
   readonly instances: readonly TrafficEdgeCounters[]
   readonly outside: readonly OutsideCaller[]
   readonly egress: readonly EgressCall[]
+  readonly limited: readonly RateLimitRecord[]
   readonly view: TrafficEdgeFilter
   /** The time at which each responding datacenter started collecting traffic data. */
   readonly firstSinceMs: ReadonlyMap<string, number | undefined>
@@ -96,6 +100,7 @@ export async function queryTrafficInAllDatacenters(
     BoundsMs: bounds,
     WantsOutsideCallers: bounds.length === 2,
     WantsEgress: bounds.length === 2,
+    WantsRateLimited: bounds.length === 2,
     WantsInstances,
     MaxTallies,
   })
@@ -124,6 +129,7 @@ export async function queryTrafficInAllDatacenters(
     egress: contributions
       .flatMap((each) => each.egress ?? [])
       .filter(({ Service, Datacenter }) => view.showsEgress(Service, Datacenter)),
+    limited: contributions.flatMap((each) => each.limited ?? []).filter((each) => view.showsRateLimited(each)),
     tallies: view.apply(contributions.flatMap(({ tallies }) => tallies)),
     view,
     firstSinceMs,
@@ -155,7 +161,7 @@ async function queryDatacenter(
   // Skip Consul datacenters, whose servers would log an error for each call to this unknown RPC method.
   if (requireTrafficQueryState(context).runsConsul(datacenter))
     return failedContribution(datacenter, 'unsupported', 'its servers run Consul')
-  const records = (args.WantsInstances ? 2 : 1) * args.MaxTallies + 2 * MAX_CONNECTION_RECORDS_PER_RESPONSE + 1
+  const records = (args.WantsInstances ? 2 : 1) * args.MaxTallies + 3 * MAX_CONNECTION_RECORDS_PER_RESPONSE + 1
   const replyLimits = { records, values: records * MAX_VALUES_PER_RECORD + MAX_NON_REPORTING_SERVICES }
   const to = { datacenter, timeoutMs: RPC_TIMEOUT_MS, repeatable: true, replyLimits }
   try {
@@ -207,7 +213,10 @@ function validatedContribution(
   const egress = (part.Egress ?? [])
     .filter((each) => each.Datacenter === datacenter && isValidEgressCall(each))
     .slice(0, MAX_CONNECTION_RECORDS_PER_RESPONSE)
-  return { coverage, tallies, outside, egress, instances, firstSinceMs: part.FirstSinceMs }
+  const limited = (part.RateLimited ?? [])
+    .filter((each) => each.Datacenter === datacenter && isValidRateLimitRecord(each))
+    .slice(0, MAX_CONNECTION_RECORDS_PER_RESPONSE)
+  return { coverage, tallies, outside, egress, limited, instances, firstSinceMs: part.FirstSinceMs }
 }
 
 /**

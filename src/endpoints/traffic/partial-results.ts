@@ -23,6 +23,7 @@ import {
   mergeEdgeCounters,
   mergeEgressCalls,
   mergeOutsideCallers,
+  mergeRateLimitRecords,
   mergeReachedLimits,
 } from '#traffic'
 import { ANY_DATACENTER, type CallContext, defineCallOperation } from '../operation.ts'
@@ -104,6 +105,7 @@ async function readLocalTraffic(context: CallContext, args: TrafficSubqueryReque
       args.BoundsMs ?? [],
       (service) => args.WantsEgress && view.showsEgress(service, context.datacenter),
     )
+    const limited = traffic.limitedCallers.read(args.BoundsMs ?? [], () => args.WantsRateLimited).records
     const reporting = state.read((tx) => countReportingProxiesByService(tx, traffic.reporters())).value
     return ServerTrafficResult.of({
       SinceMs: sinceMs,
@@ -112,6 +114,7 @@ async function readLocalTraffic(context: CallContext, args: TrafficSubqueryReque
       Reporting: reporting.filter(({ Service }) => view.canRead(Service)),
       Tallies: view.apply(tallies),
       OutsideCallers: view.outsideCallers(outside.records),
+      RateLimited: limited.filter((each) => view.showsRateLimited(each)),
       Egress: egress.records,
       IsEgressTruncated: egress.isTruncated,
       IsTruncated: isTruncated || outside.isTruncated,
@@ -200,6 +203,7 @@ export function collectDatacenterTraffic(
         FirstSinceMs: parts.length === 0 ? 0 : Math.min(...parts.map(({ SinceMs }) => SinceMs)),
         Proxies: proxies,
         OutsideCallers: limitConnectionRecords(outside),
+        RateLimited: limitConnectionRecords(mergeRateLimitRecords(parts.flatMap((each) => each.RateLimited ?? []))),
         Egress: limitConnectionRecords(egress),
         IsEgressTruncated:
           egress.length > MAX_CONNECTION_RECORDS_PER_RESPONSE ||

@@ -46,11 +46,8 @@ export const summary = defineCallOperation({
   run: (context, args) =>
     shared(requireTrafficQueryState(context).summaries, context, args, async () => {
       const [StartMs, EndMs] = alignQueryWindow(...periodOf(context, args))
-      const { coverage, tallies, instances, outside, egress, view, firstSinceMs } = await queryTrafficInAllDatacenters(
-        context,
-        args,
-        [StartMs, EndMs],
-      )
+      const { coverage, tallies, instances, outside, egress, limited, view, firstSinceMs } =
+        await queryTrafficInAllDatacenters(context, args, [StartMs, EndMs])
       const figures = (edges: readonly TrafficEdgeCounters[]) => figuresOver(edges, StartMs, EndMs, firstSinceMs)
       const { IsGroupedByDatacenter } = args
       const received = tallies.filter((edge) => view.matches(edge.Destination, edge.DestinationDatacenter))
@@ -77,6 +74,10 @@ export const summary = defineCallOperation({
         Edges: edges,
         OutsideCallers: IsGroupedByDatacenter || outside.length === 0 ? null : outside,
         Egress: IsGroupedByDatacenter || egress.length === 0 ? null : egress,
+        RateLimited:
+          IsGroupedByDatacenter || limited.length === 0
+            ? null
+            : limited.map(({ Connections, ...each }) => ({ ...each, Requests: Connections })),
         Instances,
       })
     }),

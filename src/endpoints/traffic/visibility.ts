@@ -7,7 +7,7 @@
  * otherwise use filters to identify it.
  */
 import { foldCase, isNamespaceName, splitQualifiedName } from '#base'
-import type { OutsideCaller, TrafficEdgeCounters, TrafficQueryRequest } from '#codec'
+import type { OutsideCaller, RateLimitRecord, TrafficEdgeCounters, TrafficQueryRequest } from '#codec'
 import { type EdgeServicePair, MAX_PEER_NAME_LENGTH, mergeEdgeCounters, parseInstanceSource } from '#traffic'
 import type { AclPermissions, TokenAgnosticPermissions } from '../permissions.ts'
 import { trafficError } from './errors.ts'
@@ -92,6 +92,12 @@ export class TrafficEdgeFilter {
         PortServices: (each.PortServices ?? []).filter((name) => this.canRead(name)),
         ...(each.Caller !== '' && !this.canRead(each.Caller) && { Caller: REDACTED_SOURCE_SERVICE, Address: '' }),
       }))
+  }
+
+  /** Whether a record of rejected requests is shown. The service's total covers the callers that the token may not read. */
+  showsRateLimited({ Service, Datacenter, Caller, CallerDatacenter }: RateLimitRecord): boolean {
+    if (!this.canRead(Service) || (Caller !== '' && !this.canRead(Caller))) return false
+    return this.matches(Service, Datacenter) || (Caller !== '' && this.matches(Caller, CallerDatacenter))
   }
 
   /** Whether a caller's egress is shown. It has no destination service, so the token must be able to read the caller. */

@@ -164,6 +164,7 @@ export class ReplicationManager {
           ...queryOptions(minIndex),
           Kinds: CONFIG_ENTRY_KINDS,
           NamespaceWildcards: true,
+          TrafficPolicies: true,
         })
         const reply = await endpoints.call(configEntry.listAll, args, round)
         // Reject a list that was filtered by ACLs, because the omitted records would be mistaken for deleted records.

@@ -200,6 +200,15 @@ function migrationSpec(resource: CustomResource, naming: ServiceNaming, form: 'f
     const key = entryKind === 'service-intentions' ? 'sources' : 'services'
     return Array.isArray(both[key]) ? { ...both, [key]: withoutDuplicates(both[key]) } : both
   }
+  if (entryKind === 'service-defaults') {
+    // A rate limit must find its caller under either name.
+    return rewriteServiceReferences(entryKind, spec, (reference) => {
+      if (reference.field.includes('.callers[')) return bothNames(reference)
+      return [
+        reference.renamed(form === 'flat' ? reference.name : qualifyServiceReference(reference, resource, naming)),
+      ]
+    })
+  }
   if (form === 'flat')
     return rewriteServiceReferences(entryKind, spec, (reference) => [reference.renamed(reference.name)])
   return entryKind === 'ingress-gateway' ? ingressSpecWithFlatHosts(resource, naming) : qualifiedSpec(resource, naming)

@@ -34,7 +34,12 @@ const EXTENSION_TARGETS = [
  */
 const REFERENCE_PATHS: Partial<Record<ConfigEntry['Kind'], readonly string[]>> = {
   'proxy-defaults': EXTENSION_TARGETS,
-  'service-defaults': ['upstreamConfig.overrides.name', ...EXTENSION_TARGETS],
+  'service-defaults': [
+    'upstreamConfig.overrides.name',
+    'rateLimits.instanceLevel.callers.name',
+    'rateLimits.instanceLevel.routes.callers.name',
+    ...EXTENSION_TARGETS,
+  ],
   'service-resolver': ['redirect.service', 'failover.*.service', 'failover.*.targets.service'],
   'service-router': ['routes.destination.service'],
   'service-splitter': ['splits.service'],

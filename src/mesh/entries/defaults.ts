@@ -12,12 +12,11 @@ import {
 import { BUILTIN_EXTENSION_NAMES } from '../extensions/parse-extension.ts'
 import type { EntryKindDefinition } from './kind.ts'
 import { formatMultiError } from './multierror.ts'
+import { rateLimitProblems } from './rate-limits.ts'
 
 const LOG_TYPES: ReadonlySet<string> = new Set(['', 'stdout', 'stderr', 'file'])
 const MUTUAL_TLS_MODES: ReadonlySet<string> = new Set(['', 'strict', 'permissive'])
 const PROTOCOLS: ReadonlySet<string> = new Set(['', 'tcp', 'http', 'http2', 'grpc'])
-/** Maximum rate limit that Envoy supports (uint32). */
-const MAX_RATE = 2 ** 32 - 1
 const BALANCE: ReadonlySet<string> = new Set(['', 'exact_balance'])
 
 function* proxyDefaultsProblems(entry: ProxyDefaults): Generator<string> {
@@ -53,31 +52,6 @@ const extensionProblems = (extensions: readonly EnvoyExtension[] | null): string
       ? []
       : [`invalid EnvoyExtensions[${index}][${Name}]: name ${JSON.stringify(Name)} is not a built-in extension`],
   )
-
-function* rateLimitProblems({ InstanceLevel }: NonNullable<ServiceDefaults['RateLimits']>): Generator<string> {
-  const { Routes, ...whole } = InstanceLevel
-  const routes = Routes ?? []
-  if (whole.RequestsPerSecond !== 0 || whole.RequestsMaxBurst !== 0) yield* rateProblems(whole)
-  for (const [index, route] of routes.entries()) {
-    const at = `Routes[${index}]`
-    const paths = [route.PathExact, route.PathPrefix, route.PathRegex].filter((path) => path !== '')
-    if (paths.length !== 1) yield `${at} needs exactly one of PathExact, PathPrefix and PathRegex`
-    for (const problem of rateProblems(route)) yield `${at}: ${problem}`
-  }
-}
-
-function* rateProblems({
-  RequestsPerSecond: rate,
-  RequestsMaxBurst: burst,
-}: {
-  readonly RequestsPerSecond: number
-  readonly RequestsMaxBurst: number
-}): Generator<string> {
-  if (rate < 1 || rate > MAX_RATE) yield `RequestsPerSecond must be from 1 to ${MAX_RATE}`
-  else if (burst !== 0 && (burst < rate || burst > MAX_RATE)) {
-    yield `RequestsMaxBurst must be between RequestsPerSecond and ${MAX_RATE}`
-  }
-}
 
 const mutualTlsMode = (mode: string) =>
   `invalid MutualTLSMode ${JSON.stringify(mode)}: must be "strict" or "permissive"`

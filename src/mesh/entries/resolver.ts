@@ -1,8 +1,9 @@
 /**
  * The service-resolver config entry: subsets, redirects, failover and load balancing.
  */
-import { formatDuration, HanseError } from '#base'
+import { formatDuration, HanseError, HOUR_MS, NS_PER_MS } from '#base'
 import { checkFilterSyntax, type LoadBalancer, type ResolverFailover, type ServiceResolver } from '#codec'
+import type { SlowStartSettings } from '../proxy-config/types.ts'
 import type { EntryKindDefinition } from './kind.ts'
 
 /** The values of `PrioritizeByLocality.Mode`. */
@@ -123,6 +124,19 @@ const POLICIES: ReadonlySet<string> = new Set(['', 'random', 'round_robin', 'lea
 const HASHING: ReadonlySet<string> = new Set(['ring_hash', 'maglev'])
 const HASH_FIELDS: ReadonlySet<string> = new Set(['', 'header', 'cookie', 'query_parameter'])
 
+const SLOW_START_POLICIES: ReadonlySet<string> = new Set(['', 'round_robin', 'least_request'])
+const DEFAULT_MIN_WEIGHT_PERCENT = 10
+
+/** Returns a load balancer's slow start with its defaults; null if it has none. */
+export function slowStartOf(balancer: LoadBalancer | null | undefined): SlowStartSettings | null {
+  if (!balancer?.SlowStart) return null
+  const { Window, MinWeightPercent } = balancer.SlowStart
+  return {
+    WindowMs: Math.floor(Number(Window) / NS_PER_MS),
+    MinWeightPercent: MinWeightPercent || DEFAULT_MIN_WEIGHT_PERCENT,
+  }
+}
+
 function* balancerProblems(balancer: LoadBalancer): Generator<string> {
   const { Policy, RingHashConfig, LeastRequestConfig, HashPolicies } = balancer
   if (!POLICIES.has(Policy)) yield `Bad LoadBalancer policy: ${quoted(Policy)} is not supported`
@@ -130,6 +144,13 @@ function* balancerProblems(balancer: LoadBalancer): Generator<string> {
     `Bad LoadBalancer configuration. ${what} specified for incompatible load balancing policy ${quoted(Policy)}`
   if (RingHashConfig !== null && Policy !== 'ring_hash') yield incompatible('RingHashConfig')
   if (LeastRequestConfig !== null && Policy !== 'least_request') yield incompatible('LeastRequestConfig')
+  const slowStart = slowStartOf(balancer)
+  if (slowStart) {
+    if (!SLOW_START_POLICIES.has(Policy)) yield incompatible('SlowStart')
+    if (slowStart.WindowMs < 1_000 || slowStart.WindowMs > HOUR_MS)
+      yield 'LoadBalancer.SlowStart.Window must be from 1s to 1h'
+    if (slowStart.MinWeightPercent > 100) yield 'LoadBalancer.SlowStart.MinWeightPercent must be from 1 to 100'
+  }
   const policies = HashPolicies ?? []
   if (policies.length > 0 && !HASHING.has(Policy)) {
     yield `Bad LoadBalancer configuration: HashPolicies specified for non-hash-based Policy: ${quoted(Policy)}`

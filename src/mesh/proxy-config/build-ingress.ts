@@ -4,6 +4,7 @@
 import type { MeshConfigEntry, MsgpackValue, Node } from '#codec'
 import { readClientAddressSettings } from '../entries/client-address.ts'
 import { deepFreeze } from '../entries/deep-freeze.ts'
+import { gatewayRateLimits } from '../entries/rate-limits.ts'
 import { appliesToProxyKind } from '../extensions/parse-extension.ts'
 import { mergeOpaqueConfigs, msgpackToJsonObject } from '../opaque-config.ts'
 import {
@@ -58,6 +59,7 @@ export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
   const own = inputs.upstreams.map(({ upstream }) => upstream)
   const hasExtensions = kind === 'api-gateway'
   const { settings: ClientAddress, problems } = readClientAddressSettings(plan.meta)
+  const RateLimits = gatewayRateLimits(defaults.RateLimits)
   return deepFreeze({
     Kind: kind,
     ProxyID: proxy.ID,
@@ -70,6 +72,7 @@ export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
     ...meshTlsSettings(inputs),
     HTTP: inboundHttpSettings(inputs.mesh),
     ClientAddress,
+    ...(RateLimits.length > 0 && { RateLimits }),
     AccessLogs: resolveAccessLogSettings(inputs),
     Extensions: hasExtensions ? resolveEnvoyExtensions(inputs, (each) => appliesToProxyKind(each, kind)) : [],
     Config: msgpackToJsonObject(mergeOpaqueConfigs(defaults.ProxyConfig, proxy.Proxy.Config)),

@@ -21,7 +21,12 @@ import { resolveAccessLogSettings } from './build-sidecar.ts'
 import { instancesToEndpoints, withTerminatingFallback } from './endpoints.ts'
 import { gatewayBindAddresses } from './gateway-binds.ts'
 import { selectInstancesByPodHostName } from './pods.ts'
-import type { MeshGatewayProxyConfig, MeshGatewayServiceTarget, RemoteDatacenterGateways } from './types.ts'
+import type {
+  MeshGatewayProxyConfig,
+  MeshGatewayServiceTarget,
+  RemoteDatacenterGateways,
+  SlowStartSettings,
+} from './types.ts'
 import { readOpaqueNumber } from './upstreams.ts'
 
 /** The mesh endpoints of a service or subset: sidecars and connect-native instances. */
@@ -37,6 +42,7 @@ export interface MeshGatewayServiceInputs {
   readonly port: string
   readonly onlyPassing: boolean
   readonly instances: readonly CheckServiceNode[]
+  readonly slowStart?: SlowStartSettings | null
 }
 
 /** Inputs to a mesh gateway's proxy config. */
@@ -121,6 +127,7 @@ export function buildMeshGatewayService(of: MeshGatewayServiceInputs): MeshGatew
       'plain',
       of.onlyPassing,
     ),
+    SlowStart: of.slowStart ?? null,
   }
   return deepFreeze(withTerminatingFallback([target])[0]!)
 }

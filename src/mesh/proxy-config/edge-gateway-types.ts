@@ -16,6 +16,7 @@ import type {
   MeshTlsParams,
   ProxyExtension,
   ProxyLeafCertificate,
+  RateLimit,
   ResolvedCluster,
   ResolvedEndpoint,
   ResolvedUpstream,
@@ -32,6 +33,8 @@ export interface IngressConfig extends CommonMtlsProxyConfig {
   readonly HostLeaf?: ProxyLeafCertificate
   readonly HTTP: InboundHttpSettings
   readonly ClientAddress?: ClientAddressSettings
+  /** The first limit that matches a request applies. */
+  readonly RateLimits?: readonly RateLimit[]
   /** Envoy extensions, in the order in which they are applied. */
   readonly Extensions: readonly ProxyExtension[]
   readonly Listeners: readonly IngressListenerConfig[]

@@ -5,6 +5,7 @@
 import { isIP } from 'node:net'
 import { wildcardAddress } from '#base'
 import type { Intention, JwtProvider, MeshConfigEntry, MsgpackValue, Node, NodeService, ServicePort } from '#codec'
+import { sidecarRateLimits } from '../entries/rate-limits.ts'
 import { namedPorts } from '../named-ports.ts'
 import { isL7Protocol, namedPortSni } from '../names.ts'
 import { mergeOpaqueConfigs } from '../opaque-config.ts'
@@ -14,7 +15,7 @@ import { effectivePortProtocol } from '../port-protocols.ts'
 import { inboundHttpSettings } from './inbound-http.ts'
 import { buildIntentionRules } from './intention-rules.ts'
 import { LOCAL_SOURCE_CONFIG_KEY, localSourceFields } from './local-source.ts'
-import type { LocalApp, NamedPort, PublicListener, RateLimit } from './types.ts'
+import type { LocalApp, NamedPort, PublicListener } from './types.ts'
 import { readOpaqueNumber, readOpaqueString, type UpstreamContext } from './upstreams.ts'
 
 /** Inputs to the inbound side of a sidecar registration. */
@@ -98,7 +99,7 @@ export function buildPublicListener(inputs: PublicListenerInputs, isTransparent:
     Shared: additionalProxyIds(proxy) !== undefined,
     Host: proxy.Meta?.[POD_HOSTNAME_META_KEY] ?? '',
     MaxInboundConnections: Math.max(0, readOpaqueNumber(config, 'max_inbound_connections')),
-    RateLimits: rateLimits(inputs),
+    RateLimits: sidecarRateLimits(inputs.defaults.RateLimits),
     Permissive: isTransparent && isPermissiveMtls(inputs),
     DefaultAllow: inputs.defaultAllow,
     Rules: buildIntentionRules(inputs.trustDomain, inputs.intentions),
@@ -121,20 +122,6 @@ function protocolOf(port: ServicePort, all: readonly ServicePort[]): Pick<NamedP
   const alias = all.find((each) => each.Port === port.Port && isL7Protocol(each.Protocol))
   const Protocol = declaredProtocol(port) || declaredProtocol(alias) || 'tcp'
   return { Protocol, Untimed: isL7Protocol(Protocol) }
-}
-
-/**
- * Returns the rate limits in match order. Per-path limits come first, so that the instance-wide limit covers the
- * remaining requests.
- */
-function rateLimits({ defaults }: UpstreamContext): RateLimit[] {
-  const { Routes, ...others } = defaults.RateLimits.InstanceLevel
-  const all = [...(Routes ?? []), { ...others, PathExact: '', PathPrefix: '', PathRegex: '' }]
-  return all.flatMap(({ RequestsPerSecond, RequestsMaxBurst, ...path }) =>
-    RequestsPerSecond > 0
-      ? [{ ...path, PerSecond: RequestsPerSecond, Burst: RequestsMaxBurst || RequestsPerSecond }]
-      : [],
-  )
 }
 
 function localApp({ Proxy: sidecar }: NodeService, config: Config): LocalApp {

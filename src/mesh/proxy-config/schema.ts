@@ -157,12 +157,18 @@ const LocalApp: Struct<ruleset.LocalApp> = struct('LocalApp', {
   RequestTimeoutMs: number,
   IdleTimeoutMs: number,
 })
+/** A field that earlier releases neither send nor expect. */
+const added = <T>(kind: Kind<T>): Kind<T> => jsonOmitEmpty(wireOmitEmpty(kind))
+const rate = { PerSecond: number, Burst: number }
+const TokenRate = added(pointer(struct('TokenRate', rate)))
 const RateLimit: Struct<ruleset.RateLimit> = struct('RateLimit', {
   PathExact: string,
   PathPrefix: string,
   PathRegex: string,
-  PerSecond: number,
-  Burst: number,
+  ...rate,
+  PerCaller: TokenRate,
+  Callers: added(items(struct('CallerRate', { Name: string, ...rate }))),
+  PerAddress: TokenRate,
 })
 const NamedPort: Struct<ruleset.NamedPort> = struct('NamedPort', {
   Name: string,
@@ -337,6 +343,7 @@ const GatewayService: Struct<ruleset.MeshGatewayServiceTarget> = struct('Gateway
   SNI: string,
   InstanceSNI: jsonOmitEmpty(wireOmitEmpty(string)),
   Endpoints: items(Endpoint),
+  SlowStart: added(pointer(struct('SlowStart', { WindowMs: number, MinWeightPercent: number }))),
 })
 const GatewayDatacenter: Struct<ruleset.RemoteDatacenterGateways> = struct('GatewayDatacenter', {
   Name: string,

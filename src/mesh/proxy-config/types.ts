@@ -201,14 +201,25 @@ export interface PlaintextAccess {
   readonly Identities: readonly string[]
 }
 
-/** A request rate limit for one path, or for all requests if no path is set. */
-export interface RateLimit {
-  readonly PathExact: string
-  readonly PathPrefix: string
-  readonly PathRegex: string
+/** The size and the refill rate of a token bucket. */
+export interface TokenRate {
   readonly PerSecond: number
   /** Maximum burst size. */
   readonly Burst: number
+}
+
+/**
+ * The request rate limits for one path, or for all requests if no path is set. Its own rate is the total of all
+ * callers, and 0 if that is unlimited.
+ */
+export interface RateLimit extends TokenRate {
+  readonly PathExact: string
+  readonly PathPrefix: string
+  readonly PathRegex: string
+  readonly PerCaller: TokenRate | null
+  /** The first item with a caller's name replaces `PerCaller`. */
+  readonly Callers: readonly (TokenRate & { readonly Name: string })[]
+  readonly PerAddress: TokenRate | null
 }
 
 /** A named port of the application. On an L4 port, an intention with L7 permissions counts as a deny. */
@@ -573,6 +584,13 @@ export interface MeshGatewayServiceTarget {
   /** The wildcard for the SNIs of single instances (instance-routing.ts); empty or unset if there are none. */
   readonly InstanceSNI?: string
   readonly Endpoints: readonly ResolvedEndpoint[]
+  readonly SlowStart?: SlowStartSettings | null
+}
+
+/** How a new instance's share of the calls grows. */
+export interface SlowStartSettings {
+  readonly WindowMs: number
+  readonly MinWeightPercent: number
 }
 
 /** The next hop to another datacenter: its mesh gateways, those of a hub, or the gateway's own tunnel agent. */

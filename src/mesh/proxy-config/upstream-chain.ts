@@ -268,9 +268,12 @@ const BY_SOURCE_IP = LoadBalancer.of({
   HashPolicies: [{ SourceIP: true, Field: '', FieldValue: '', CookieConfig: null, Terminal: false }],
 })
 
+/** Slow start alone chooses no policy, so it must not turn a Service's session affinity off. */
+const orBySourceIp = (own: LoadBalancer | null) => (own && (own.Policy !== '' || !own.SlowStart) ? own : BY_SOURCE_IP)
+
 const withAffinity = (chain: CompiledDiscoveryChain): CompiledDiscoveryChain => ({
   ...chain,
   Nodes: mapValues(chain.Nodes, (node) =>
-    node.Resolver ? { ...node, LoadBalancer: node.LoadBalancer ?? BY_SOURCE_IP } : node,
+    node.Resolver ? { ...node, LoadBalancer: orBySourceIp(node.LoadBalancer) } : node,
   ),
 })

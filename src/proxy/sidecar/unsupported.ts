@@ -62,6 +62,7 @@ function unsupportedOfUpstream({ Chain, Config, Limits, Protocol }: ResolvedUpst
     ...(Limits.MaxPendingRequests > 0 ? ['MaxPendingRequests'] : []),
     ...((Chain.EnvoyExtensions ?? []).length > 0 ? ['EnvoyExtensions'] : []),
     ...policies.filter((policy) => !POLICIES.has(policy)).map((policy) => `load balancing by ${policy}`),
+    ...(nodes.some(({ LoadBalancer }) => LoadBalancer?.SlowStart) ? ['SlowStart'] : []),
     ...routes.flatMap((route) => unsupportedOfRoute(route, Protocol)),
     ...changes.flatMap((each) => [each?.RequestHeaders, each?.ResponseHeaders].flatMap(unsupportedOfHeaders)),
   ]

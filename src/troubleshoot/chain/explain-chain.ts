@@ -2,7 +2,7 @@
  * Explains a discovery chain in plain language, as a tree of lines. Each line names the config entry that is
  * responsible for the behavior.
  */
-import { formatDuration } from '#base'
+import { formatDuration, NS_PER_MS } from '#base'
 import type {
   ConfigEntryKind,
   ConfigEntryOfKind,
@@ -12,7 +12,7 @@ import type {
   EffectiveEntry,
   RouteDestination,
 } from '#codec'
-import { datacenterRoute, localityPreferenceOf } from '#mesh'
+import { datacenterRoute, localityPreferenceOf, slowStartOf } from '#mesh'
 import type { ExplanationLine } from '../explained-line.ts'
 import type { ForeignEntry } from '../facts.ts'
 import { describeProtocol } from '../protocol.ts'
@@ -150,6 +150,12 @@ class Explanation {
     }
     if (Number(resolver.RequestTimeout) < 0) this.#addLine(depth + 1, 'requests have no timeout', entry)
     if (LoadBalancer?.Policy) this.#addLine(depth + 1, `load balancing policy ${LoadBalancer.Policy}`, entry)
+    const slowStart = slowStartOf(LoadBalancer)
+    if (slowStart) {
+      const window = formatDuration(slowStart.WindowMs * NS_PER_MS)
+      const text = `slow start: a new instance's weight grows from ${slowStart.MinWeightPercent}% over ${window}`
+      this.#addLine(depth + 1, text, entry)
+    }
     for (const other of others) this.#target(depth + 1, 'failover if none is healthy: ', other, entry)
   }
 

@@ -18,11 +18,11 @@ import {
 import { clusterOfInstance } from '#mesh'
 import { authorizeAdditionalProxies, type PodDialers, readIssuerPolicy, withAdditionalProxies } from '#proxy-watch'
 import type { ReadTx, State } from '#state'
-import type { EgressCalls, OutsideCallers, ReachedLimits, TrafficSink } from '#traffic'
+import type { EgressCalls, LimitedCallers, OutsideCallers, ReachedLimits, TrafficSink } from '#traffic'
 import { type ReportingProxy, serviceOfProxy } from '../traffic/report-streams.ts'
 import { egressSamplesOf } from './egress-samples.ts'
 import { FilteredConnections } from './filtered-connections.ts'
-import { deniedCallFromLogEntry, type InboundDenialContext } from './inbound-denials.ts'
+import { deniedCallFromLogEntry, type InboundDenialContext, limitedCallFromLogEntry } from './inbound-denials.ts'
 import { type AccessLogEntry, decodeAccessLogEntries, isOutboundConnection } from './log-entries.ts'
 import { PlaintextCallerResolver } from './plaintext-callers.ts'
 
@@ -40,6 +40,7 @@ export interface DenialCollectorDependencies {
     readonly outsideCallers?: OutsideCallers
     readonly egress?: EgressCalls
     readonly reachedLimits?: Pick<ReachedLimits, 'report'>
+    readonly limitedCallers?: LimitedCallers
   }
   /** Whether a call that no intention covers is allowed. */
   readonly defaultAllow: boolean
@@ -153,6 +154,12 @@ export class DenialCollector {
 
   #sampleOf(entry: AccessLogEntry, Denied: number, { service: proxy }: ReportingProxy, facts: InboundDenialContext) {
     if (entry.egress) return undefined
+    const limited = limitedCallFromLogEntry(entry, facts)
+    if (limited) {
+      const { service: Service, caller: Caller, callerDatacenter: CallerDatacenter } = limited
+      this.#dependencies.sink.limitedCallers?.report({ Service, Caller, CallerDatacenter, Connections: Denied })
+      return undefined
+    }
     const call = deniedCallFromLogEntry(entry, facts)
     if (call) {
       const missingKeys = { Limit: 'JwtKeys', Upstream: '', Count: Denied }

@@ -13,6 +13,7 @@
 
 import type { ProxyConfig } from '#mesh'
 import { type AnyMessage, type Message, packAny } from '../messages.ts'
+import { limitsCallers } from '../resources/inbound/rate-limits.ts'
 import type { FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
 import { mapFilterChains, mapTerminalFilters, withAccessLog } from '../resources/listener-settings.ts'
 import { hasSelected, isAddressTable, NO_CLUSTER } from '../resources/outbound/table-chains.ts'
@@ -108,7 +109,13 @@ const UNROUTED_CONNECTIONS = connectionLog(
   ),
 )
 
-const loggingDenials = (manager: AnyMessage) => withAccessLog(manager, DENIED_REQUESTS)
+const RATE_LIMITED_REQUESTS = serverAccessLog('Http', { response_flag_filter: { flags: ['RL'] } })
+
+/** Only limits for callers add their log, because it would change the listeners of services with earlier limits. */
+function loggingDenials(manager: AnyMessage): AnyMessage {
+  const logging = withAccessLog(manager, DENIED_REQUESTS)
+  return limitsCallers(manager) ? withAccessLog(logging, RATE_LIMITED_REQUESTS) : logging
+}
 const loggingPassthrough = (proxy: AnyMessage) =>
   proxy['cluster'] === PASSTHROUGH_CLUSTER ? withAccessLog(proxy, UNANSWERED_CONNECTIONS) : proxy
 

@@ -40,6 +40,15 @@ function hasRejectedIssuer(policy: ProxyIssuerPolicy, issuer: string, datacenter
   return policy.Enforced && !own.some(({ Subject }) => withoutGeneration(Subject) === withoutGeneration(issuer))
 }
 
+/** Returns the call that an entry describes, if a rate limit rejected it. Such a call has passed the intentions. */
+export function limitedCallFromLogEntry(entry: AccessLogEntry, facts: InboundDenialContext): InboundCall | undefined {
+  if (entry.details !== 'local_rate_limited') return undefined
+  const service = facts.ownService(parseServiceSpiffeId(entry.localUri)?.service ?? '')
+  const caller = parseServiceSpiffeId(entry.peerUri)
+  if (service === undefined || !caller) return undefined
+  return { service, caller: caller.service, callerDatacenter: caller.datacenter.toLowerCase() }
+}
+
 /** Returns the call that an entry describes, if an intention denied it. */
 export function deniedCallFromLogEntry(entry: AccessLogEntry, facts: InboundDenialContext): InboundCall | undefined {
   const { trustDomain, issuers } = facts

@@ -24,19 +24,23 @@ import { meshTlsSecrets } from './tls/tls.ts'
 
 /** Returns the resources of a gateway, or the inbound resources of one port group of a sidecar. */
 export function renderBaseResources(proxyConfig: ProxyConfig, context: RenderContext): ProxyResources {
-  if (proxyConfig.Kind === 'connect-proxy') return sidecarResources(proxyConfig, context.group!)
+  if (proxyConfig.Kind === 'connect-proxy') return sidecarResources(proxyConfig, context.group!, context)
   if (proxyConfig.Kind === 'mesh-gateway') return meshGatewayResources(proxyConfig, context.envoy, context.defaults)
   return proxyConfig.Kind === 'terminating-gateway'
     ? terminatingGatewayResources(proxyConfig, context)
     : ingressResources(proxyConfig, context)
 }
 
-function sidecarResources(proxyConfig: SidecarConfig, { ports, isPrimary }: InboundPortGroup): ProxyResources {
+function sidecarResources(
+  proxyConfig: SidecarConfig,
+  { ports, isPrimary }: InboundPortGroup,
+  context: RenderContext,
+): ProxyResources {
   const shared = isPrimary ? sidecarWideResources(proxyConfig) : NO_RESOURCES
   return {
     ...shared,
     clusters: [...inboundPortClusters(ports), ...shared.clusters],
-    listeners: [withDualStack(proxyConfig, publicListener(proxyConfig, ports)), ...shared.listeners],
+    listeners: [withDualStack(proxyConfig, publicListener(proxyConfig, ports, context)), ...shared.listeners],
   }
 }
 

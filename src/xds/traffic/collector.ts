@@ -7,7 +7,13 @@ import { configEntrySourceForReads, resolvePreparedQuery } from '#endpoints'
 import { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from '#mesh'
 import type { PodDialers } from '#proxy-watch'
 import type { ReadTx, State } from '#state'
-import { type InstanceTrafficStore, proxyInstanceKey, type ReachedLimits, type TrafficSink } from '#traffic'
+import {
+  type InstanceTrafficStore,
+  type LimitedCallers,
+  proxyInstanceKey,
+  type ReachedLimits,
+  type TrafficSink,
+} from '#traffic'
 import { PODS_CLUSTER_PREFIX } from '../resources/outbound/transparent.ts'
 import { type CalledService, findServiceForCluster } from './callees.ts'
 import { overflowToSample, servicesWithLimit } from './limit-samples.ts'
@@ -51,6 +57,7 @@ interface KnownCallee {
 export interface TrafficCollectorDependencies {
   readonly sink: TrafficSink
   readonly limits: Pick<ReachedLimits, 'report'>
+  readonly limitedCallers?: Pick<LimitedCallers, 'report'>
   readonly instances?: Pick<InstanceTrafficStore, 'report'>
   readonly podDialers?: Pick<PodDialers, 'reportCall'> | undefined
   readonly state: State
@@ -173,12 +180,17 @@ export class EnvoyTrafficCollector {
   }
 
   #reportLimits(proxy: ReportingProxy, overflows: readonly Overflow[]): void {
-    const { limits, state } = this.#dependencies
+    const { limits, limitedCallers, state } = this.#dependencies
     const proxies = [proxy.service, ...this.#additionalProxies(proxy)]
     const samples = overflows.map((overflow) => overflowToSample(overflow, (name) => this.#lookUp(name).callee))
     for (const [limit, same] of Map.groupBy(samples, ({ Limit }) => Limit)) {
       const services = state.read((tx) => servicesWithLimit(tx, proxies, limit)).value
       for (const service of services) limits.report(service, proxy.service.Kind, same)
+      // A shared sidecar's counter does not say which of several services has rejected the requests.
+      if (limit !== 'RateLimits' || services.length !== 1) continue
+      const total = { Service: services[0]!, Caller: '', CallerDatacenter: '' }
+      for (const { Count } of same)
+        if (Count > 0 && Number.isSafeInteger(Count)) limitedCallers?.report({ ...total, Connections: Count })
     }
   }
 

@@ -20,6 +20,7 @@ import { jwksClusters } from '../authorization/json-web-tokens.ts'
 import { buildCluster } from '../cluster.ts'
 import { CLOSE_CONNECTION_FILTER, tcpProxyFilter, weightedTcpDestination } from '../http-manager.ts'
 import { inboundConnectionManager } from '../inbound/inbound-http.ts'
+import { rateLimitFilter, supportedRateLimits, withGatewayRateLimits } from '../inbound/rate-limits.ts'
 import type { Filter, FilterChain, Listener, ProxyResources } from '../kinds.ts'
 import { serviceImportTcpRetries } from '../outbound/cluster-set.ts'
 import { upstreamNetworkFilter, upstreamStatPrefix } from '../outbound/outbound.ts'
@@ -43,7 +44,8 @@ export function gatewayRoutesOf(Listeners: IngressConfig['Listeners']) {
 }
 
 /** Returns the resources of an ingress or API gateway, except for its upstream clusters. */
-export function ingressResources(proxyConfig: IngressConfig, context: RenderContext): ProxyResources {
+export function ingressResources(config: IngressConfig, context: RenderContext): ProxyResources {
+  const proxyConfig = { ...config, RateLimits: supportedRateLimits(config.RateLimits ?? [], context) }
   const { Listeners, Upstreams, Service, Leaf, HostLeaf = Leaf, JwtProviders = [] } = proxyConfig
   const upstreams = new Map(Upstreams.map((upstream) => [upstream.ID, upstream]))
   const targets = gatewayRoutesOf(Listeners).flatMap((route) => [
@@ -72,7 +74,7 @@ export function ingressResources(proxyConfig: IngressConfig, context: RenderCont
     ],
     routes: Listeners.filter(({ Protocol }) => isL7Protocol(Protocol)).flatMap((each) =>
       ingressRoutes(each, upstreams, context.defaults, JwtProviders).map((routes) =>
-        withClientAddressHeader(proxyConfig, routes, context),
+        withClientAddressHeader(proxyConfig, withGatewayRateLimits(routes, proxyConfig.RateLimits), context),
       ),
     ),
   }
@@ -144,7 +146,7 @@ function denialMetadata(
 }
 
 function httpFilter(
-  { HTTP: mesh }: IngressConfig,
+  { HTTP: mesh, RateLimits = [] }: IngressConfig,
   listener: IngressListenerConfig,
   isChecked: boolean,
   server?: string,
@@ -154,7 +156,12 @@ function httpFilter(
     ...{ statPrefix: `ingress_upstream_${Port}`, protocol, routes: ingressRouteConfigName(listener, server) },
     ...{ mesh, access: undefined, forwardsCaller: false },
     // Install the CORS filter even if no route uses CORS yet, because adding it later would drain the listener.
-    filters: [...(Hosts.some(({ Routes }) => Routes) ? [CORS_FILTER] : []), ...(isChecked ? ACCESS_HTTP_FILTERS : [])],
+    filters: [
+      ...(Hosts.some(({ Routes }) => Routes) ? [CORS_FILTER] : []),
+      // Limits come first, so that one client cannot flood the authorization service.
+      ...rateLimitFilter(RateLimits),
+      ...(isChecked ? ACCESS_HTTP_FILTERS : []),
+    ],
   })
 }
 

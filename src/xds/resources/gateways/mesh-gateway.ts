@@ -13,6 +13,7 @@ import {
   type MeshGatewayProxyConfig,
   type MeshGatewayServiceTarget,
   type ResolvedEndpoint,
+  type SlowStartSettings,
   serverSni,
   tunnelSni,
   usesIpFreebind,
@@ -23,6 +24,7 @@ import { withServerSettings } from '../hop-clusters.ts'
 import { type Hop, REPLACEABLE } from '../hops.ts'
 import { CLOSE_CONNECTION_FILTER, type TcpDestination, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from '../kinds.ts'
+import { roundRobinConfig } from '../outbound/clusters.ts'
 import {
   clusterDiscoverySettings,
   dnsClusterSettings,
@@ -122,7 +124,10 @@ function serviceResources(targets: readonly MeshGatewayServiceTarget[], settings
     if (known) return known
     const [name, endpoints] = [target.SNI.toLowerCase(), target.Endpoints]
     const instances = settings.routesInstances ? instanceCluster(target, settings) : undefined
-    const clusters = [localCluster(settings, { name, endpoints }), ...(instances ? [instances.cluster] : [])]
+    const clusters = [
+      localCluster(settings, { name, endpoints }, target.SlowStart),
+      ...(instances ? [instances.cluster] : []),
+    ]
     const rendered = {
       settings: key,
       clusters: clusters.map((each) => withServerSettings(each, settings.envoy, settings.Config)),
@@ -232,8 +237,13 @@ const sniChains = (hop: Hop, destinations: readonly NamedDestination[]): FilterC
 const localTimeoutMs = (configuredMs: number, endpoints: readonly ResolvedEndpoint[]): number =>
   configuredMs || (healthyCount(endpoints) > 1 ? REPLACEABLE.gatewayConnectTimeoutMs : 0)
 
-const localCluster = ({ Config, ConnectTimeoutMs }: ClusterSettings, { name, endpoints }: Destination) =>
+const localCluster = (
+  { Config, ConnectTimeoutMs }: ClusterSettings,
+  { name, endpoints }: Destination,
+  slowStart?: SlowStartSettings | null,
+) =>
   buildCluster('gatewayToLocal', {
+    ...roundRobinConfig(slowStart),
     name,
     discovery: clusterDiscoverySettings(name, endpoints, dnsDiscoveryType(Config, 'STRICT_DNS')),
     connectTimeoutMs: localTimeoutMs(ConnectTimeoutMs, endpoints),

@@ -18,6 +18,7 @@ import { networkRbacFilter } from '../authorization/intentions.ts'
 import { withClientHttpVersion } from '../cluster.ts'
 import { singleClusterRoutes, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Filter, FilterChain, HttpFilter, Listener } from '../kinds.ts'
+import type { RenderContext } from '../render-context.ts'
 import { alpnProtocols, downstreamMtlsSocket } from '../tls/tls.ts'
 import { buildEnvoyAddress, connectionBalanceConfig, msToProtoDuration, ORIGINAL_DST_FILTER } from '../values.ts'
 import { inboundPortClusterName, usesPerServiceResourceNames } from './inbound-groups.ts'
@@ -31,7 +32,7 @@ import {
   selectsInboundPortBySni,
 } from './inbound-selection.ts'
 import { LOCAL_APP_CLUSTER, localAppAtPort, localAppCluster } from './local-cluster.ts'
-import { rateLimitFilter, withRateLimits } from './rate-limits.ts'
+import { rateLimitFilter, supportedRateLimits, withRateLimits } from './rate-limits.ts'
 
 const PUBLIC_LISTENER = 'public_listener'
 export const PERMISSIVE_STAT_PREFIX = 'permissive_public_listener'
@@ -43,29 +44,37 @@ const CALLER_SPIFFE_ID_REGEX = '.*URI=spiffe://([^/]+.[^/]+)(?:/ap/([^/]+))?/ns/
 const CALLER_PARTS = ['trust-domain', 'partition', 'namespace', 'datacenter', 'service']
 
 /** Builds the public listener, which accepts mTLS connections from the mesh. */
-export function publicListener(proxyConfig: SidecarConfig, ports: readonly InboundPort[]): Listener {
+export function publicListener(
+  proxyConfig: SidecarConfig,
+  ports: readonly InboundPort[],
+  context: RenderContext,
+): Listener {
   const { Public, Config } = primaryService(proxyConfig)
   return {
     name: Public.Name,
     address: buildEnvoyAddress(Public),
     ...(selectsInboundPortBySni(proxyConfig)
-      ? selectedChains(proxyConfig, ports)
-      : mainPortChains(proxyConfig, ports[0])),
+      ? selectedChains(proxyConfig, ports, context)
+      : mainPortChains(proxyConfig, ports[0], context)),
     traffic_direction: 'INBOUND',
     ...connectionBalanceConfig(Config['balance_inbound_connections']),
   }
 }
 
-function mainPortChains(proxyConfig: SidecarConfig, main: InboundPort | undefined): Listener {
+function mainPortChains(proxyConfig: SidecarConfig, main: InboundPort | undefined, context: RenderContext): Listener {
   if (!main) return { filter_chains: [CLOSE_CONNECTION_CHAIN] }
-  if (!acceptsPlaintext(main)) return { filter_chains: [meshChain(proxyConfig, main)] }
+  if (!acceptsPlaintext(main)) return { filter_chains: [meshChain(proxyConfig, main, context)] }
   const atOwnPort = { filter_chain_match: { destination_port: main.port }, ...plaintextChain(main) }
-  return { filter_chains: [meshChain(proxyConfig, main), atOwnPort], listener_filters: [ORIGINAL_DST_FILTER] }
+  return { filter_chains: [meshChain(proxyConfig, main, context), atOwnPort], listener_filters: [ORIGINAL_DST_FILTER] }
 }
 
-const selectedChains = (proxyConfig: SidecarConfig, ports: readonly InboundPort[]): Listener => ({
+const selectedChains = (
+  proxyConfig: SidecarConfig,
+  ports: readonly InboundPort[],
+  context: RenderContext,
+): Listener => ({
   filter_chains: [
-    ...ports.map((port) => ({ name: inboundFilterChainName(port), ...meshChain(proxyConfig, port) })),
+    ...ports.map((port) => ({ name: inboundFilterChainName(port), ...meshChain(proxyConfig, port, context) })),
     ...ports
       .filter(acceptsPlaintext)
       .map((port) => ({ name: permissiveFilterChainName(port), ...plaintextChain(port) })),
@@ -79,11 +88,12 @@ const plaintextChain = (port: InboundPort): FilterChain => ({
 })
 
 /** The filter chain for mTLS connections to one port. */
-function meshChain(proxyConfig: SidecarConfig, port: InboundPort): FilterChain {
+function meshChain(proxyConfig: SidecarConfig, port: InboundPort, context: RenderContext): FilterChain {
   const { TLS, TrustDomain } = proxyConfig
   const { Service } = port.service
   const Public = inboundPolicyOf(port).listener
-  const listener = { ...Public, Protocol: port.protocol, Untimed: port.isUntimed }
+  const RateLimits = supportedRateLimits(Public.RateLimits, context)
+  const listener = { ...Public, RateLimits, Protocol: port.protocol, Untimed: port.isUntimed }
   const callers = isL7Protocol(port.protocol)
     ? anyServiceSanMatchers(TrustDomain)
     : callerSanMatchers(Public, TrustDomain)

@@ -1,9 +1,13 @@
 /**
- * Local rate limits for the requests to one instance, across all downstream services. Excess requests get status 429.
+ * Local rate limits for the requests to one instance: in total, for each caller, and at a gateway for each client
+ * address. Excess requests get status 429. The limits are in the route tables, so that an edit changes no listener.
  */
-import type { RateLimit } from '#mesh'
+import { isKeyedRateLimit, type RateLimit, type TokenRate } from '#mesh'
 import { type AnyMessage, packAny } from '../../messages.ts'
+import { typedStruct } from '../authorization/issuer-rbac.ts'
 import type { HttpFilter, Route, RouteConfiguration } from '../kinds.ts'
+import type { HttpConnectionManagerConfig } from '../listener-settings.ts'
+import type { RenderContext } from '../render-context.ts'
 import { msToProtoDuration } from '../values.ts'
 
 /** The filter name that routes refer to. The rate limit extension uses a different name and has its own limit. */
@@ -69,7 +73,7 @@ function limitedRoutes(route: Route, limits: readonly RateLimit[]): readonly Rou
     ...route,
     match: matchOf(limit) ?? route.match ?? {},
     typed_per_filter_config: {
-      [RATE_LIMIT_FILTER_NAME]: localRateLimitConfig({ max: limit.Burst, perFill: limit.PerSecond, fillMs: 1_000 }),
+      [RATE_LIMIT_FILTER_NAME]: isKeyedRateLimit(limit) ? callerLimits(limit) : totalLimit(limit),
     },
   }))
   return limits.some((limit) => !matchOf(limit)) ? routes : [...routes, route]
@@ -80,4 +84,103 @@ function matchOf({ PathExact, PathPrefix, PathRegex }: RateLimit): Route['match'
   if (PathExact !== '') return { path: PathExact }
   if (PathPrefix !== '') return { prefix: PathPrefix }
   return PathRegex === '' ? undefined : { safe_regex: { regex: PathRegex } }
+}
+
+const totalLimit = ({ Burst, PerSecond }: TokenRate): AnyMessage =>
+  localRateLimitConfig({ max: Burst, perFill: PerSecond, fillMs: 1_000 })
+
+/** Returns the limits that an Envoy can apply, and reports the others. */
+export function supportedRateLimits(limits: readonly RateLimit[], { envoy, onProblem }: RenderContext) {
+  if (envoy.keyedRateLimits || !limits.some(isKeyedRateLimit)) return limits
+  const reason = 'not supported: RateLimits for each caller or address, which need Envoy 1.36 or later'
+  onProblem({ kind: 'listeners', names: [], reason })
+  // A gateway's totals are descriptors too.
+  if (limits.some(({ PerAddress }) => PerAddress)) return []
+  return limits
+    .filter(({ PerSecond }) => PerSecond > 0)
+    .map((limit) => ({ ...limit, PerCaller: null, Callers: [], PerAddress: null }))
+}
+
+/** Envoy requires a default bucket. */
+const UNLIMITED: TokenRate = { PerSecond: 1e9, Burst: 1e9 }
+/** The buckets of one descriptor. Envoy evicts the least recently used one, whose key then starts with a full bucket. */
+const MAX_BUCKETS = 10_000
+/** The descriptor key whose value selects a limit, so that no request matches two descriptors with a wildcard. */
+const RULE = 'rule'
+
+/**
+ * A request takes a token from its descriptors' buckets before it takes one from `total`, so a caller's rejected
+ * requests cost the others nothing. The generated definitions lack the fields for this.
+ *
+ * @param actions - each item makes one descriptor from a request
+ */
+function keyedLimits(total: TokenRate, actions: readonly object[][], descriptors: readonly object[]): AnyMessage {
+  const { '@type': _, ...config } = totalLimit(total.PerSecond > 0 ? total : UNLIMITED)
+  return typedStruct('envoy.extensions.filters.http.local_ratelimit.v3.LocalRateLimit', {
+    ...config,
+    rate_limits: actions.map((each) => ({ actions: each })),
+    descriptors,
+    max_dynamic_descriptors: MAX_BUCKETS,
+  })
+}
+
+/** @param eachOf - the key for whose every value Envoy keeps a bucket */
+const descriptor = (rule: number, { Burst, PerSecond }: TokenRate, eachOf?: string) => ({
+  entries: [{ key: RULE, value: String(rule) }, ...(eachOf ? [{ key: eachOf }] : [])],
+  token_bucket: { max_tokens: Burst, tokens_per_fill: PerSecond, fill_interval: '1s' },
+})
+
+/** A `generic_key` would accept a format string too, but put all requests in one bucket. */
+const celAction = (descriptor_key: string, text: string) => ({
+  extension: {
+    name: 'envoy.rate_limit_descriptors.expr',
+    typed_config: packAny('envoy.extensions.rate_limit_descriptors.expr.v3.Descriptor', { descriptor_key, text }),
+  },
+})
+
+/**
+ * Returns a CEL expression for the index of the first true condition, or for their number if none is true. It is a
+ * balanced tree, because CEL limits nesting.
+ */
+function firstTrue(conditions: readonly string[], offset = 0): string {
+  if (conditions.length === 0) return `'${offset}'`
+  const half = Math.ceil(conditions.length / 2)
+  const [left, right] = [conditions.slice(0, half), conditions.slice(half)]
+  return `(${left.join(' || ')} ? ${firstTrue(left.slice(0, -1), offset)} : ${firstTrue(right, offset + half)})`
+}
+
+const CALLER_ID = 'connection.uri_san_peer_certificate'
+
+/** A name matches the end of a SPIFFE ID, and so applies in every datacenter and trust domain. */
+function callerLimits(limit: RateLimit): AnyMessage {
+  const { Callers, PerCaller } = limit
+  const rule = firstTrue(Callers.map(({ Name }) => `${CALLER_ID}.endsWith(${JSON.stringify(`/svc/${Name}`)})`))
+  return keyedLimits(
+    limit,
+    [[celAction(RULE, rule), celAction('caller', CALLER_ID)]],
+    [...Callers, ...(PerCaller ? [PerCaller] : [])].map((rate, index) => descriptor(index, rate, 'caller')),
+  )
+}
+
+/** Whether a connection manager's inline routes have a limit for callers. */
+export const limitsCallers = ({ route_config }: AnyMessage & HttpConnectionManagerConfig): boolean =>
+  (route_config?.virtual_hosts ?? []).some(({ routes = [] }) =>
+    routes.some((route) => route.typed_per_filter_config?.[RATE_LIMIT_FILTER_NAME]?.['type_url']),
+  )
+
+/** Adds a gateway's limits to a route table. All hosts and routes of the table share the buckets. */
+export function withGatewayRateLimits(routes: RouteConfiguration, limits: readonly RateLimit[]): RouteConfiguration {
+  if (limits.length === 0) return routes
+  const conditions = limits.flatMap(({ PathExact, PathPrefix }) => {
+    if (PathExact !== '') return `request.url_path == ${JSON.stringify(PathExact)}`
+    return PathPrefix === '' ? [] : `request.url_path.startsWith(${JSON.stringify(PathPrefix)})`
+  })
+  const rule = celAction(RULE, firstTrue(conditions))
+  // Envoy tries the slower bucket first, so an address's rejected requests do not use up the total.
+  const descriptors = limits.flatMap((limit, index) => [
+    ...(limit.PerAddress ? [descriptor(index, limit.PerAddress, 'remote_address')] : []),
+    ...(limit.PerSecond > 0 ? [descriptor(index, limit)] : []),
+  ])
+  const config = keyedLimits(UNLIMITED, [[rule, { remote_address: {} }], [rule]], descriptors)
+  return { ...routes, typed_per_filter_config: { ...routes.typed_per_filter_config, [RATE_LIMIT_FILTER_NAME]: config } }
 }

@@ -11,6 +11,8 @@ import {
   type ResolvedTarget,
   type ResolvedUpstream,
   type SidecarConfig,
+  type SlowStartSettings,
+  slowStartOf,
   usesClientHttpVersion,
 } from '#mesh'
 import { buildCluster, withClientHttpVersion } from '../cluster.ts'
@@ -18,7 +20,7 @@ import type { Cluster, LoadAssignment } from '../kinds.ts'
 import type { RenderContext } from '../render-context.ts'
 import type { ClusterUse } from '../sidecar-parts.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
-import { PANIC_MODE_DISABLED, speaksHttp2 } from '../values.ts'
+import { msToProtoDuration, PANIC_MODE_DISABLED, speaksHttp2 } from '../values.ts'
 import { aggregateOf, exportOverprovisioningFactor, PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
 import { clusterDiscoverySettings, edsResourcesOf, withLocalityPriorities } from './discovery.ts'
 import { renderedTargets } from './last-resort.ts'
@@ -120,7 +122,7 @@ function clustersOf(
         ConnectTimeoutMs === DEFAULT_CONNECT_TIMEOUT_NS / NS_PER_MS &&
         outliers[index] !== undefined &&
         (healthyCount(Endpoints) > 1 || index < cluster.Targets.length - 1),
-      ...(avoidsStuck ? { lb_policy: 'LEAST_REQUEST' as const } : loadBalancingConfig(balancer)),
+      ...loadBalancingConfig(balancer, avoidsStuck ? 'least_request' : ''),
       circuit_breakers: Object.keys(thresholds).length === 0 ? {} : { thresholds: [thresholds] },
       ...(!target.IsPlaintext && { transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing) }),
       ...(cluster.ClusterSet ? PANIC_IF_ALL_EJECTED : PANIC_MODE_DISABLED),
@@ -200,16 +202,27 @@ const POLICIES: Readonly<Record<string, NonNullable<Cluster['lb_policy']>>> = {
   maglev: 'MAGLEV',
 }
 
+const slowStartConfig = ({ WindowMs, MinWeightPercent }: SlowStartSettings) => ({
+  slow_start_config: {
+    slow_start_window: msToProtoDuration(WindowMs),
+    min_weight_percent: { value: MinWeightPercent },
+  },
+})
+
+/** The settings of Envoy's default policy. */
+export const roundRobinConfig = (slowStart: SlowStartSettings | null | undefined): Partial<Cluster> =>
+  slowStart ? { round_robin_lb_config: slowStartConfig(slowStart) } : {}
+
 /** The load balancing policy of a cluster, from a service's resolver. */
-export function loadBalancingConfig(balancer: LoadBalancer | null): Partial<Cluster> {
-  const policy = POLICIES[balancer?.Policy ?? '']
-  if (!balancer || !policy) return {}
-  const { LeastRequestConfig: least, RingHashConfig: ring } = balancer
+export function loadBalancingConfig(balancer: LoadBalancer | null, defaultPolicy = ''): Partial<Cluster> {
+  const policy = POLICIES[balancer?.Policy || defaultPolicy]
+  const slowStart = slowStartOf(balancer)
+  if (!policy) return roundRobinConfig(slowStart)
+  const [choice_count, ring] = [balancer?.LeastRequestConfig?.ChoiceCount, balancer?.RingHashConfig]
+  const least = { ...(choice_count ? { choice_count } : {}), ...(slowStart && slowStartConfig(slowStart)) }
   return {
     lb_policy: policy,
-    ...(policy === 'LEAST_REQUEST' && least?.ChoiceCount
-      ? { least_request_lb_config: { choice_count: least.ChoiceCount } }
-      : {}),
+    ...(policy === 'LEAST_REQUEST' && (choice_count || slowStart) ? { least_request_lb_config: least } : {}),
     ...(policy === 'RING_HASH' && ring
       ? {
           ring_hash_lb_config: {

@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { RateLimits } from '#codec'
+import { gatewayRateLimits, rateLimitProblems, sidecarRateLimits, withoutKeyedRateLimits } from './rate-limits.ts'
+
+const limitsOf = (InstanceLevel: object) => RateLimits.fromJson({ InstanceLevel }, '', {})
+const rate = { RequestsPerSecond: 5 }
+
+test('rateLimitProblems() rejects the limits that Envoy could not apply', () => {
+  const problems = (limits: object) => [...rateLimitProblems(limitsOf(limits))].join('\n')
+  assert.equal(problems({ Routes: [{ PathRegex: '/a.*', PerCaller: rate }] }), '')
+  assert.match(problems({ PerCaller: {} }), /^PerCaller.RequestsPerSecond must be from 1/)
+  assert.match(problems({ Callers: [{ Name: '*', ...rate }] }), /Name must name one service/)
+  assert.match(problems({ Callers: Array(65).fill({ Name: 'web', ...rate }) }), /at most 64 Callers/)
+  assert.match(problems({ PerAddress: rate, Routes: [{ PathRegex: '/a', ...rate }] }), /PathExact or PathPrefix/)
+})
+
+test('a gateway has limits only with PerAddress, which a sidecar ignores', () => {
+  assert.deepEqual(gatewayRateLimits(limitsOf({ ...rate, PerCaller: rate })), [])
+  assert.equal(gatewayRateLimits(limitsOf({ ...rate, PerAddress: rate }))[0]?.PerSecond, 5)
+  assert.deepEqual(sidecarRateLimits(limitsOf({ PerAddress: rate })), [])
+})
+
+test('withoutKeyedRateLimits() keeps the totals, and no route that an earlier release would reject', () => {
+  const total = { PathExact: '/b', ...rate }
+  const Routes = [
+    { PathExact: '/a', PerCaller: rate },
+    { ...total, PerAddress: rate },
+  ]
+  assert.deepEqual(
+    withoutKeyedRateLimits(limitsOf({ ...rate, PerCaller: rate, Routes })),
+    limitsOf({ ...rate, Routes: [total] }),
+  )
+})

@@ -1,0 +1,80 @@
+/**
+ * Names the rate limits that apply to a call, and says whether they have recently rejected requests.
+ */
+import type { EffectiveEntry, RateLimitedCaller } from '#codec'
+import {
+  gatewayRateLimits,
+  isFullRegexMatch,
+  isL7Protocol,
+  type RateLimit,
+  sidecarRateLimits,
+  type TokenRate,
+} from '#mesh'
+import { TRAFFIC_PERIODS } from './diagnose-traffic.ts'
+import { type CallFacts, type FetchResult, fetchedValueOr, type TargetFacts } from './facts.ts'
+import { type HopDiagnosis, observed, warningHop, workingHop } from './hop.ts'
+
+/** Returns the limit that a proxy selects for the request. */
+function limitFor({ question }: CallFacts, defaults: EffectiveEntry | undefined, limitsOf: typeof sidecarRateLimits) {
+  const entry = defaults?.Entry
+  if (entry?.Kind !== 'service-defaults' || !entry.RateLimits) return undefined
+  const [path = ''] = question.request.target.split('?')
+  return limitsOf(entry.RateLimits).find(({ PathExact, PathPrefix, PathRegex }) => {
+    if (PathRegex !== '') return isFullRegexMatch(PathRegex, path, false)
+    return PathExact === '' ? path.startsWith(PathPrefix) : path === PathExact
+  })
+}
+
+const rateText = (rate: TokenRate | null, who: string): string[] =>
+  rate?.PerSecond ? [`${rate.PerSecond} requests/s (burst ${rate.Burst}) from ${who}`] : []
+
+const recordsOf = (summary: FetchResult<{ RateLimited: readonly RateLimitedCaller[] | null }> | undefined) =>
+  (summary && fetchedValueOr(summary, undefined)?.RateLimited) ?? []
+
+/** @param rejected - what the proxies have reported; empty if nothing */
+function hopOf(service: string, limit: RateLimit, own: readonly string[], rejected: string): HopDiagnosis[] {
+  const rates = [...own, ...rateText(limit, 'all clients together')]
+  if (rates.length === 0) return []
+  const path = limit.PathExact || limit.PathPrefix || limit.PathRegex
+  const text = `each instance of ${service} accepts ${rates.join(', and ')}${path && ` for ${path}`}`
+  if (rejected === '') return [workingHop('limit', text)]
+  const Hint = `they got status 429; send fewer, add instances, or raise RateLimits in service-defaults/${service}`
+  return [observed(warningHop('limit', `${text}; a rate limit rejected ${rejected}`, { Hint }))]
+}
+
+const LONGEST_PERIOD = TRAFFIC_PERIODS.at(-1)?.text
+
+function gatewayHops(facts: CallFacts): HopDiagnosis[] {
+  const { source, datacenter } = facts.question
+  const limit = limitFor(facts, facts.gatewayDefaults, gatewayRateLimits)
+  if (!limit) return []
+  const isReached = recordsOf(facts.traffic.at(-1)).some(
+    ({ Service, Datacenter }) => Service === source && Datacenter === datacenter,
+  )
+  const rejected = isReached ? `requests from its clients in ${LONGEST_PERIOD}` : ''
+  return hopOf(source, limit, rateText(limit.PerAddress, 'each client address'), rejected)
+}
+
+function sidecarHops(facts: CallFacts, { target, defaults, service }: TargetFacts): HopDiagnosis[] {
+  const { source, datacenter } = facts.question
+  const limit = limitFor(facts, defaults, sidecarRateLimits)
+  const hasSidecar = fetchedValueOr(service.meshEndpoints, []).some(({ Service }) => Service?.Kind === 'connect-proxy')
+  if (!limit || !hasSidecar) return []
+  const ofTarget = ({ Service, Datacenter }: RateLimitedCaller) =>
+    Service === target.Service && Datacenter === target.Datacenter
+  const own = rateText(limit.Callers.find(({ Name }) => Name === source) ?? limit.PerCaller, source)
+  const isOwnReached = recordsOf(facts.traffic.at(-1))
+    .filter(ofTarget)
+    .some(({ Caller, CallerDatacenter }) => Caller === source && CallerDatacenter === datacenter)
+  if (isOwnReached) return hopOf(target.Service, limit, own, `requests from ${source} in ${LONGEST_PERIOD}`)
+  // Without a limit for callers, a sidecar reports only the total.
+  const isReached = !limit.PerCaller && limit.Callers.length === 0 && recordsOf(facts.received).some(ofTarget)
+  return hopOf(target.Service, limit, own, isReached ? `some callers' requests in ${TRAFFIC_PERIODS[0].text}` : '')
+}
+
+/** Returns a hop for the limits of a calling gateway, and for those of each destination. */
+export function diagnoseRateLimits(facts: CallFacts): HopDiagnosis[] {
+  if (!isL7Protocol(facts.protocol.protocol) && !facts.routed) return []
+  const targets = facts.clusters.flatMap((cluster) => cluster.targets)
+  return [...gatewayHops(facts), ...targets.flatMap((target) => sidecarHops(facts, target))]
+}
