@@ -143,6 +143,7 @@ function withoutExtensions(destination: Destination): Destination | null {
 
 const rate = { RequestsPerSecond: omitEmpty(lenientInt), RequestsMaxBurst: omitEmpty(lenientInt) }
 const RequestRate = lenientStruct('RequestRate', rate)
+/** An average request rate, and the largest burst. */
 export type RequestRate = ReturnType<typeof RequestRate.of>
 /** Hanse extension: limits with a token bucket for each caller, or at a gateway for each client address. */
 const keyedLimits = {
@@ -157,7 +158,9 @@ const RouteRateLimits = lenientStruct('InstanceLevelRouteRateLimits', {
   ...rate,
   ...keyedLimits,
 })
+/** The rate limits of the requests whose path matches. */
 export type RouteRateLimits = ReturnType<typeof RouteRateLimits.of>
+/** The request rate limits of each instance of a service. */
 export const RateLimits = lenientStruct('RateLimits', {
   InstanceLevel: lenientStruct('InstanceLevelRateLimits', {
     ...rate,

@@ -187,7 +187,8 @@ test('a Consul secondary gets resolvers without PrioritizeByLocality', async () 
 })
 
 test('a secondary of an earlier release gets resolvers without SlowStart, under another hash', async () => {
-  const balanced = (LoadBalancer: object) => ServiceResolver.fromJson({ Name: 'api', LoadBalancer }, '', {})
+  const balanced = (LoadBalancer: object) =>
+    ServiceResolver.fromJson({ Name: 'api', LoadBalancer }, '', { unknownKeys: 'refuse' })
   const listed = async (TrafficPolicies: boolean) => {
     const args = ConfigEntryListAllRequest.of({
       Kinds: ['service-resolver'],
@@ -200,7 +201,9 @@ test('a secondary of an earlier release gets resolvers without SlowStart, under 
   const before = await listed(false)
   await apply(dc1, balanced({ Policy: 'round_robin', SlowStart: { Window: '30s' } }))
   assert.deepEqual(await listed(false), before)
-  assert.notEqual((await listed(true)).Hash, before.Hash)
+  const after = await listed(true)
+  assert.ok('Hash' in after && 'Hash' in before)
+  assert.notEqual(after.Hash, before.Hash)
 })
 
 test('a blocking query for one entry wakes only for that entry, including its deletion', async () => {

@@ -1,9 +1,12 @@
+/**
+ * Tests the validation of rate limits, and which of them each kind of proxy and each release receives.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { RateLimits } from '#codec'
 import { gatewayRateLimits, rateLimitProblems, sidecarRateLimits, withoutKeyedRateLimits } from './rate-limits.ts'
 
-const limitsOf = (InstanceLevel: object) => RateLimits.fromJson({ InstanceLevel }, '', {})
+const limitsOf = (InstanceLevel: object) => RateLimits.fromJson({ InstanceLevel }, '', { unknownKeys: 'refuse' })
 const rate = { RequestsPerSecond: 5 }
 
 test('rateLimitProblems() rejects the limits that Envoy could not apply', () => {
