@@ -35,3 +35,21 @@ test('withoutKeyedRateLimits() keeps the totals, and no route that an earlier re
     limitsOf({ ...rate, Routes: [total] }),
   )
 })
+
+test('a route keeps the limits that it does not set', () => {
+  const of = (RequestsPerSecond: number) => ({ RequestsPerSecond })
+  const Routes = [
+    { PathExact: '/total', ...of(50) },
+    { PathExact: '/each', PerCaller: of(1) },
+    { PathExact: '/named', Callers: [{ Name: 'web', ...of(2) }] },
+  ]
+  const limits = sidecarRateLimits(
+    limitsOf({ ...of(100), PerCaller: rate, Callers: [{ Name: 'vip', ...of(20) }], Routes }),
+  )
+  assert.deepEqual(
+    limits.map((each) => [each.PerSecond, each.PerCaller?.PerSecond, ...each.Callers.map(({ Name }) => Name)].join()),
+    ['50,5,vip', '100,1', '100,5,web,vip', '100,5,vip'],
+  )
+  const [route] = gatewayRateLimits(limitsOf({ PerAddress: rate, Routes: Routes.slice(0, 1) }))
+  assert.equal(route?.PerAddress?.PerSecond, 5)
+})

@@ -28,6 +28,8 @@ export function* rateLimitProblems({ InstanceLevel }: RateLimits): Generator<str
       yield `${at}: with PerAddress, a route needs a PathExact or PathPrefix of at most 256 visible ASCII characters`
     const isKeyed = route.PerCaller || route.PerAddress || route.Callers?.length
     for (const problem of limitProblems(route, !isKeyed)) yield `${at}: ${problem}`
+    if (route.Callers?.length && (withInherited(route, InstanceLevel).Callers?.length ?? 0) > MAX_CALLERS)
+      yield `${at}: there can be at most ${MAX_CALLERS} Callers, including those of InstanceLevel`
   }
 }
 
@@ -60,9 +62,25 @@ const tokenRate = ({ RequestsPerSecond, RequestsMaxBurst }: RequestRate): TokenR
 export const isKeyedRateLimit = ({ PerCaller, Callers, PerAddress }: RateLimit): boolean =>
   Boolean(PerCaller || Callers?.length || PerAddress)
 
+/** Fills in the limits that a route leaves unset. Otherwise a limit for a path would lift the other limits there. */
+function withInherited(route: RouteRateLimits, instance: Limits): RouteRateLimits {
+  const { RequestsPerSecond, RequestsMaxBurst } = route.RequestsPerSecond === 0 ? instance : route
+  return {
+    ...route,
+    RequestsPerSecond,
+    RequestsMaxBurst,
+    PerCaller: route.PerCaller ?? instance.PerCaller,
+    Callers: [...(route.Callers ?? []), ...((!route.PerCaller && instance.Callers) || [])],
+    PerAddress: route.PerAddress ?? instance.PerAddress,
+  }
+}
+
 /** Returns the limits in match order: those of paths, and then the one for all other requests. */
 export function rateLimitsOf({ InstanceLevel: { Routes, ...others } }: RateLimits): RateLimit[] {
-  return [...(Routes ?? []), { ...others, PathExact: '', PathPrefix: '', PathRegex: '' }]
+  return [
+    ...(Routes ?? []).map((route) => withInherited(route, others)),
+    { ...others, PathExact: '', PathPrefix: '', PathRegex: '' },
+  ]
     .map(({ PathExact, PathPrefix, PathRegex, PerCaller, Callers, PerAddress, ...total }) => ({
       PathExact,
       PathPrefix,
