@@ -24,14 +24,11 @@ import {
   ServiceConfigResponse,
 } from '#codec'
 import {
-  isKeyedRateLimit,
   meshError,
   normalizeAndHashEntry,
-  rateLimitsOf,
   validateConfigEntryDelete,
   validateConfigEntryWrite,
   validateEntry,
-  withoutKeyedRateLimits,
 } from '#mesh'
 import { authorizeDestination } from '../address-claims.ts'
 import { QUERY_META_FIELDS, structWithCustomEncoding } from '../encoded-body.ts'
@@ -47,6 +44,7 @@ import { requireMembersKnowRestrictions, requirePrimaryKnowsEntry } from './cons
 import { requireMembersServeDestination, requirePrimaryServesDestination } from './destination-support.ts'
 import { configEntrySourceForReads, configEntrySourceForWrites } from './entry-source.ts'
 import { validateResolverSubsets } from './subset-checks.ts'
+import { requirePrimaryStoresTrafficPolicies, withoutTrafficPolicies } from './traffic-policy-support.ts'
 import { hasCurrentDefaults, keepHashIfUnchanged, resolveDefaults } from './unchanged-defaults.ts'
 
 export { listEntryResources } from './entry-resources.ts'
@@ -103,6 +101,7 @@ export const apply = defineWriteOperation({
     if (Entry === null || Op.startsWith('delete')) return
     requirePrimaryKnowsEntry(ports, datacenter, Entry)
     requirePrimaryServesDestination(ports, datacenter, Entry)
+    requirePrimaryStoresTrafficPolicies(ports, datacenter, Entry)
   },
   async run(context, args) {
     const given = entryOf(args)
@@ -214,18 +213,6 @@ export const list = defineReadOperation({
 function withoutLocality(entry: ConfigEntry): ConfigEntry {
   if (entry.Kind !== 'service-resolver' || entry.PrioritizeByLocality === null) return entry
   return normalizeAndHashEntry({ ...entry, PrioritizeByLocality: null })
-}
-
-/**
- * Removes the fields that Consul and releases before 0.6.0 lack. The new hash makes a secondary replace its replica
- * after its upgrade.
- */
-function withoutTrafficPolicies(entry: ConfigEntry): ConfigEntry {
-  if (entry.Kind === 'service-resolver' && entry.LoadBalancer?.SlowStart)
-    return normalizeAndHashEntry({ ...entry, LoadBalancer: { ...entry.LoadBalancer, SlowStart: null } })
-  if (entry.Kind === 'service-defaults' && entry.RateLimits && rateLimitsOf(entry.RateLimits).some(isKeyedRateLimit))
-    return normalizeAndHashEntry({ ...entry, RateLimits: withoutKeyedRateLimits(entry.RateLimits) })
-  return entry
 }
 
 /**
