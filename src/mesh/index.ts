@@ -72,6 +72,11 @@ export type { EntryAclResource } from './entries/kind.ts'
 export { ENTRY_KINDS, getEntryKindDefinition } from './entries/kinds.ts'
 export { findMissingGrant, isNameGranted } from './entries/member-grants.ts'
 export { findNoEffectWarnings } from './entries/no-effect.ts'
+export {
+  findNoEffectOnService,
+  findSlowStartUnderAffinity,
+  findUnusedRateLimits,
+} from './entries/no-effect-on-service.ts'
 export { entryHash, normalizeAndHashEntry, normalizeEntry } from './entries/normalize.ts'
 export {
   gatewayRateLimits,

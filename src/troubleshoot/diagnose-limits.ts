@@ -1,17 +1,22 @@
 /**
- * Names the rate limits that apply to a call, and says whether they have recently rejected requests.
+ * Names the rate limits and the slow start that apply to a call, and says whether the limits have recently rejected
+ * requests.
  */
 import type { EffectiveEntry, RateLimitedCaller } from '#codec'
 import {
+  findSlowStartUnderAffinity,
+  findUnusedRateLimits,
   gatewayRateLimits,
   isFullRegexMatch,
   isL7Protocol,
   type RateLimit,
   sidecarRateLimits,
+  slowStartOf,
   type TokenRate,
 } from '#mesh'
+import { describeSlowStart } from './chain/explain-chain.ts'
 import { TRAFFIC_PERIODS } from './diagnose-traffic.ts'
-import { type CallFacts, type FetchResult, fetchedValueOr, type TargetFacts } from './facts.ts'
+import { type CallFacts, type FetchResult, fetchedValueOr, type ServiceFacts, type TargetFacts } from './facts.ts'
 import { type HopDiagnosis, observed, warningHop, workingHop } from './hop.ts'
 
 /** Returns the limit that a proxy selects for the request. */
@@ -58,8 +63,12 @@ function gatewayHops(facts: CallFacts): HopDiagnosis[] {
 function sidecarHops(facts: CallFacts, { target, defaults, service }: TargetFacts): HopDiagnosis[] {
   const { source, datacenter } = facts.question
   const limit = limitFor(facts, defaults, sidecarRateLimits)
-  const hasSidecar = fetchedValueOr(service.meshEndpoints, []).some(({ Service }) => Service?.Kind === 'connect-proxy')
-  if (!limit || !hasSidecar) return []
+  const kinds = fetchedValueOr(service.meshEndpoints, []).map(({ Service }) => Service?.Kind)
+  if (!limit) return []
+  if (!kinds.includes('connect-proxy')) {
+    const text = `${target.Service}: RateLimits has no effect: a terminating gateway serves it, and limits no requests`
+    return kinds.includes('terminating-gateway') ? [warningHop('limit', text)] : []
+  }
   const ofTarget = ({ Service, Datacenter }: RateLimitedCaller) =>
     Service === target.Service && Datacenter === target.Datacenter
   const own = rateText(limit.Callers.find(({ Name }) => Name === source) ?? limit.PerCaller, source)
@@ -72,9 +81,25 @@ function sidecarHops(facts: CallFacts, { target, defaults, service }: TargetFact
   return hopOf(target.Service, limit, own, isReached ? `some callers' requests in ${TRAFFIC_PERIODS[0].text}` : '')
 }
 
-/** Returns a hop for the limits of a calling gateway, and for those of each destination. */
+const unusedLimitHops = ({ name, instances }: ServiceFacts, defaults: EffectiveEntry | undefined): HopDiagnosis[] =>
+  findUnusedRateLimits(defaults?.Entry, fetchedValueOr(instances, [])).map((text) =>
+    warningHop('limit', `${name}: ${text}`),
+  )
+
+function slowStartHops({ target: { Service }, balancer, kubernetesServices = [] }: TargetFacts): HopDiagnosis[] {
+  const slowStart = slowStartOf(balancer)
+  if (!slowStart) return []
+  const [unused] = findSlowStartUnderAffinity(Service, kubernetesServices)
+  return [(unused ? warningHop : workingHop)('limit', `${Service}: ${unused ?? describeSlowStart(slowStart)}`)]
+}
+
+/** Returns a hop for the limits of a calling gateway, and for the limits and the slow start of each destination. */
 export function diagnoseRateLimits(facts: CallFacts): HopDiagnosis[] {
-  if (!isL7Protocol(facts.protocol.protocol) && !facts.routed) return []
   const targets = facts.clusters.flatMap((cluster) => cluster.targets)
-  return [...gatewayHops(facts), ...targets.flatMap((target) => sidecarHops(facts, target))]
+  const hasRequests = isL7Protocol(facts.protocol.protocol) || facts.routed
+  return [
+    ...(hasRequests ? [...gatewayHops(facts), ...targets.flatMap((target) => sidecarHops(facts, target))] : []),
+    ...unusedLimitHops(facts.caller, facts.gatewayDefaults),
+    ...targets.flatMap((target) => [...unusedLimitHops(target.service, target.defaults), ...slowStartHops(target)]),
+  ]
 }

@@ -11,6 +11,8 @@ import type {
   IndexedCARoots,
   Intention,
   IntentionBlock,
+  KubernetesService,
+  LoadBalancer,
   PortProtocol,
   ProxiesReply,
   TrafficSummary,
@@ -112,6 +114,10 @@ export interface TargetFacts {
   readonly lackedKeysAt?: string | undefined
   /** The service's service-defaults in the target's datacenter. */
   readonly defaults?: EffectiveEntry | undefined
+  /** The load balancer of the service's resolver in the caller's datacenter. */
+  readonly balancer?: LoadBalancer | null | undefined
+  /** Set if the Services' session affinity could override that load balancer. */
+  readonly kubernetesServices?: readonly KubernetesService[] | undefined
   /** For a subset, the caller's datacenter, if that has its own resolver for the service. */
   readonly ownResolverIn?: string | undefined
 }

@@ -13,7 +13,7 @@ import {
   ServiceSpecificRequest,
   TrafficQueryRequest,
 } from '#codec'
-import { connectCa, federationState, health, intention, traffic } from '#endpoints'
+import { catalog, connectCa, federationState, health, intention, traffic } from '#endpoints'
 import { applyChainRouter, firstChainNodeAfterRouter, isL7Protocol, TunnelTopology } from '#mesh'
 import { callerCluster, pickSidecar, withinCluster } from './caller-cluster.ts'
 import { fetchUpstreamChain } from './chain/gather-chain.ts'
@@ -242,7 +242,7 @@ async function targetFacts(
 ): Promise<TargetFacts> {
   const { Service, Datacenter, Subset } = target
   const service = serviceFacts(client, Service, Datacenter, clock)
-  const resolver = Subset.Filter === '' ? undefined : client.entry('service-resolver', Service, question.datacenter)
+  const resolver = client.entry('service-resolver', Service, question.datacenter)
   const [known, ports, chosen, authority, gateways, intentions, check, allowsSomeRequests, intentionsEntry, defaults] =
     await Promise.all([
       service,
@@ -269,6 +269,16 @@ async function targetFacts(
       client.entry('service-intentions', Service, Datacenter),
       client.entry('service-defaults', Service, Datacenter),
     ])
+  const { Entry, Origin = 'federation' } = (await resolver) ?? {}
+  const balancer = Entry?.Kind === 'service-resolver' ? Entry.LoadBalancer : null
+  const records =
+    balancer?.SlowStart && balancer.Policy === ''
+      ? await client.read(
+          catalog.listKubernetesServices,
+          DCSpecificRequest.of({ Datacenter }),
+          ({ Services }) => Services ?? [],
+        )
+      : undefined
   const needsTokens = fetchedValueOr(intentions, []).some(
     ({ JWT, Permissions }) => JWT || Permissions?.some((each) => each?.JWT),
   )
@@ -287,7 +297,9 @@ async function targetFacts(
     block: 'value' in check ? (check.value.Block ?? undefined) : undefined,
     intentionsEntry,
     defaults,
-    ownResolverIn: ((await resolver)?.Origin ?? 'federation') === 'federation' ? undefined : question.datacenter,
+    balancer,
+    kubernetesServices: records && fetchedValueOr(records, []),
+    ownResolverIn: Subset.Filter === '' || Origin === 'federation' ? undefined : question.datacenter,
   }
 }
 

@@ -148,12 +148,16 @@ async function limitsAddresses(age: string, binary: string): Promise<void> {
     { PathExact: '/login', PerAddress: burst(2) },
     { PathPrefix: '/"odd\\', ...burst(1) },
     { PathPrefix: '/total', ...burst(4) },
+    { PathPrefix: '/wide', RequestsPerSecond: 1_000 },
   ]
   await limit(name, { PerAddress: burst(5), Routes })
   await eventually('the limit applies', async () => assert.equal((await send(from(1))).status, 429), { pollMs: 10 })
   await assertAccepts(5, from(2))
   await assertAccepts(2, from(2, { path: '/login?again' }))
   await assertAccepts(4, from(2, { path: '/total/x' }))
+  await assertAccepts(5, from(2, { path: '/wide' }))
+  // Another spelling of a path takes from the same bucket.
+  await assertAccepts(2, from(6, { path: '/a/../%6cogin' }))
   const forwarded = (address: string) => ({ headers: { 'x-forwarded-for': address } })
   await assertAccepts(5, from(9, forwarded('192.0.2.1')))
   await assertAccepts(5, from(9, forwarded('192.0.2.2')))
@@ -195,6 +199,7 @@ async function startsSlowly(): Promise<void> {
   const agent = new Agent({ keepAlive: true })
   await eventually('the first instance serves', async () => assert.equal((await send({ port, agent })).body, 'warm'))
   await prints('config explain jvm', /slow start: .* from 1% over 3s/)
+  await prints('troubleshoot call web jvm', /jvm: slow start: .* from 1% over 3s/)
   await addInstance('second')
   const countOf = async (id: string) => {
     const responses = await Promise.all(Array.from({ length: 30 }, () => send({ port, agent })))

@@ -2,21 +2,46 @@
  * Finds the warnings for a written config entry. The agent does so, because a client does not know the generation of defaults.
  */
 import { HanseError } from '#base'
-import { type ConfigEntry, LocalEntryQuery } from '#codec'
-import { configEntry, egressDefaultsOf } from '#endpoints'
-import { egressCounterpartOf, findEgressWarnings, findNoEffectWarnings } from '#mesh'
+import { type ConfigEntry, DCSpecificRequest, LocalEntryQuery, ServiceSpecificRequest } from '#codec'
+import { catalog, configEntry, egressDefaultsOf, health } from '#endpoints'
+import { egressCounterpartOf, findEgressWarnings, findNoEffectOnService, findNoEffectWarnings } from '#mesh'
 import type { ApiRequest } from '../http/request.ts'
 import type { RouteContext } from './read-route.ts'
 
+/** It reads with the request's token, so a warning reveals nothing that the token may not read. */
 export async function findWriteWarnings(
   context: RouteContext,
   request: ApiRequest,
   entry: ConfigEntry,
 ): Promise<readonly string[]> {
-  return [...findNoEffectWarnings(entry), ...(await readEgressWarnings(context, request, entry))]
+  const found = await Promise.all(
+    [readServiceWarnings, readEgressWarnings].map((read) =>
+      read(context, request, entry).catch((error) => {
+        // The write has succeeded, and must not look failed.
+        if (!(error instanceof HanseError)) throw error
+        return []
+      }),
+    ),
+  )
+  return [...findNoEffectWarnings(entry), ...found.flat()]
 }
 
-/** It reads the other entries with the request's token, so a warning reveals no entry that the token may not read. */
+function readServiceWarnings({ endpoints }: RouteContext, request: ApiRequest, entry: ConfigEntry) {
+  const target = { Datacenter: request.datacenter, AllowStale: true }
+  return findNoEffectOnService(entry, {
+    async instances(ServiceName) {
+      const query = ServiceSpecificRequest.of({ ...target, ServiceName })
+      return (await endpoints.call(health.serviceNodes, query, request)).Nodes ?? []
+    },
+    async serviceDefaults(Name) {
+      const query = LocalEntryQuery.of({ ...target, Kind: 'service-defaults', Name })
+      return (await endpoints.call(configEntry.listEffectiveEntries, query, request)).Entries?.[0]?.Entry
+    },
+    kubernetesServices: async () =>
+      (await endpoints.call(catalog.listKubernetesServices, DCSpecificRequest.of(target), request)).Services ?? [],
+  })
+}
+
 async function readEgressWarnings(
   { endpoints }: RouteContext,
   request: ApiRequest,
@@ -24,15 +49,9 @@ async function readEgressWarnings(
 ): Promise<readonly string[]> {
   const Kind = egressCounterpartOf(entry)
   if (Kind === undefined) return []
-  try {
-    const query = LocalEntryQuery.of({ Kind, Datacenter: request.datacenter, AllowStale: true })
-    const { Entries } = await endpoints.call(configEntry.listEffectiveEntries, query, request)
-    // A client agent that has just started learns its servers' settings when it first resolves a token.
-    if (endpoints.isClientAgent) await endpoints.permissionsOf('', request.remoteAddress)
-    return findEgressWarnings(entry, Entries?.map(({ Entry }) => Entry) ?? [], egressDefaultsOf(endpoints))
-  } catch (error) {
-    // The write has succeeded, and must not look failed.
-    if (!(error instanceof HanseError)) throw error
-    return []
-  }
+  const query = LocalEntryQuery.of({ Kind, Datacenter: request.datacenter, AllowStale: true })
+  const { Entries } = await endpoints.call(configEntry.listEffectiveEntries, query, request)
+  // A client agent that has just started learns its servers' settings when it first resolves a token.
+  if (endpoints.isClientAgent) await endpoints.permissionsOf('', request.remoteAddress)
+  return findEgressWarnings(entry, Entries?.map(({ Entry }) => Entry) ?? [], egressDefaultsOf(endpoints))
 }

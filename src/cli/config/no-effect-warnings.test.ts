@@ -9,7 +9,9 @@ import { test } from 'node:test'
 import { testServers } from '../../../test/support/servers.ts'
 import { terminalOf } from '../troubleshoot/testing/mesh-fixture.ts'
 
-const RateLimits = { InstanceLevel: { RequestsPerSecond: 5 } }
+const rate = { RequestsPerSecond: 5 }
+const limits = (InstanceLevel: object) => ({ RateLimits: { InstanceLevel } })
+const { RateLimits } = limits(rate)
 const lua = (Listener: string) => ({ Name: 'builtin/lua', Arguments: { Listener, Script: 'return' } })
 const CipherSuites = ['TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256']
 const JWT = { Providers: [{ Name: 'accounts' }] }
@@ -34,6 +36,7 @@ const CASES: readonly (readonly [string, object, string?])[] = [
   ['service-defaults', { Protocol: 'TCP', RateLimits, LocalRequestTimeoutMs: 5 }, 'RateLimits, LocalRequestTimeoutMs'],
   ['service-defaults', { Protocol: 'tcp', RateLimits: { InstanceLevel: {} }, MaxInboundConnections: 5 }],
   ['service-defaults', { RateLimits }],
+  ['service-defaults', limits({ Callers: Array(2).fill({ Name: 'web', ...rate }) }), 'A repeated name in Callers'],
   [
     'service-defaults',
     { Protocol: 'tcp', EnvoyExtensions: [lua('inbound')] },
@@ -64,6 +67,18 @@ const CASES: readonly (readonly [string, object, string?])[] = [
   ['api-gateway', gateway({ Protocol: 'tcp', Override: { JWT } }), 'JWT'],
 ]
 
+/** A registered service, its limits, and the settings that the warning names, if there is one. */
+const SERVICE_CASES: readonly (readonly [object, object, string?])[] = [
+  [{}, { ...rate, PerCaller: rate }],
+  [{}, { PerAddress: rate }, 'PerAddress'],
+  [{ Connect: { Native: true } }, rate, 'RateLimits'],
+  [{ Kind: 'mesh-gateway' }, rate, 'RateLimits'],
+  [{ Kind: 'terminating-gateway' }, rate, 'RateLimits'],
+  [{ Kind: 'ingress-gateway' }, rate, 'RateLimits'],
+  [{ Kind: 'api-gateway' }, { ...rate, PerAddress: rate }],
+  [{ Kind: 'api-gateway' }, { PerCaller: rate, PerAddress: rate }, 'PerCaller and Callers'],
+]
+
 test('a write succeeds, and warns of the settings that have no effect', async (context) => {
   const server = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
   const folder = mkdtempSync(join(tmpdir(), 'hanse-warnings-'))
@@ -82,6 +97,24 @@ test('a write succeeds, and warns of the settings that have no effect', async (c
   }
   const local = await write({ Kind: 'service-defaults', Name: 'db', Protocol: 'tcp', RateLimits }, '-local')
   assert.equal(settingsIn(local.stderr), 'RateLimits')
+  for (const [index, [service, InstanceLevel, settings]] of SERVICE_CASES.entries()) {
+    const Service = { Service: `r${index}`, Port: 80, ...service }
+    await server.client.expect('PUT', '/v1/catalog/register', { body: { Node: 'n', Address: '::1', Service } })
+    const { status, stderr } = await write({ Kind: 'service-defaults', Name: `r${index}`, ...limits(InstanceLevel) })
+    assert.deepEqual([status, settingsIn(stderr)], [0, settings], `${JSON.stringify(Service)}: ${stderr}`)
+  }
+  const balance = async (Name: string, LoadBalancer: object) =>
+    settingsIn((await write({ Kind: 'service-resolver', Name, LoadBalancer })).stderr)
+  const byHeader = { Policy: 'maglev', HashPolicies: [{ Field: 'header', FieldValue: 'x-user' }] }
+  assert.equal(await balance('db', byHeader), 'LoadBalancer.HashPolicies[].Field')
+  assert.equal(await balance('r0', byHeader), undefined)
+  await server.client.expect('PUT', '/v1/internal/kubernetes-services', {
+    body: { Put: [{ ID: 'default/r0', Namespace: 'default', Name: 'r0', Service: 'r0', SessionAffinity: true }] },
+  })
+  const SlowStart = { Window: '30s' }
+  assert.equal(await balance('r0', { SlowStart }), 'LoadBalancer.SlowStart')
+  assert.equal(await balance('r0', { SlowStart, Policy: 'round_robin' }), undefined)
+
   const { headers } = await server.client.expect('PUT', '/v1/connect/intentions/exact', {
     query: { source: 'peer:east/web', destination: 'db' },
     body: { Action: 'deny' },

@@ -92,6 +92,11 @@ const SETTINGS_WITHOUT_EFFECT = [
     LocalRequestTimeoutMs: entry.Destination && entry.LocalRequestTimeoutMs,
     'An inbound HTTP filter in EnvoyExtensions': entry.Destination && entry.EnvoyExtensions?.some(filtersInboundHttp),
   })),
+  row('service-defaults', 'the first item with a name applies', ({ RateLimits }) => ({
+    'A repeated name in Callers': [RateLimits?.InstanceLevel, ...(RateLimits?.InstanceLevel.Routes ?? [])]
+      .map((each) => each?.Callers?.map(({ Name }) => Name) ?? [])
+      .some((names) => new Set(names).size < names.length),
+  })),
   row('service-defaults', ANY_VERSION, extensionVersions),
   row('proxy-defaults', ANY_VERSION, extensionVersions),
   row('proxy-defaults', 'callers fail over in the order of the service-resolver', ({ FailoverPolicy }) => ({

@@ -12,7 +12,7 @@ import type {
   EffectiveEntry,
   RouteDestination,
 } from '#codec'
-import { datacenterRoute, localityPreferenceOf, slowStartOf } from '#mesh'
+import { datacenterRoute, localityPreferenceOf, type SlowStartSettings, slowStartOf } from '#mesh'
 import type { ExplanationLine } from '../explained-line.ts'
 import type { ForeignEntry } from '../facts.ts'
 import { describeProtocol } from '../protocol.ts'
@@ -151,11 +151,7 @@ class Explanation {
     if (Number(resolver.RequestTimeout) < 0) this.#addLine(depth + 1, 'requests have no timeout', entry)
     if (LoadBalancer?.Policy) this.#addLine(depth + 1, `load balancing policy ${LoadBalancer.Policy}`, entry)
     const slowStart = slowStartOf(LoadBalancer)
-    if (slowStart) {
-      const window = formatDuration(slowStart.WindowMs * NS_PER_MS)
-      const text = `slow start: a new instance's weight grows from ${slowStart.MinWeightPercent}% over ${window}`
-      this.#addLine(depth + 1, text, entry)
-    }
+    if (slowStart) this.#addLine(depth + 1, describeSlowStart(slowStart), entry)
     for (const other of others) this.#target(depth + 1, 'failover if none is healthy: ', other, entry)
   }
 
@@ -206,3 +202,6 @@ function describeDestination(destination: RouteDestination | null): readonly str
     ...(NumRetries > 0 ? [`retried up to ${NumRetries} times`] : []),
   ]
 }
+
+export const describeSlowStart = ({ WindowMs, MinWeightPercent }: SlowStartSettings): string =>
+  `slow start: a new instance's weight grows from ${MinWeightPercent}% over ${formatDuration(WindowMs * NS_PER_MS)}`

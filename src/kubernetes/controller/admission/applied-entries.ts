@@ -11,9 +11,11 @@ import {
   nonNullList,
   readControllers,
   readServiceLocations,
+  serviceHealthResource,
 } from '#client'
 import { anyConfigEntry, type ConfigEntry, string } from '#codec'
-import { normalizeEntry } from '#mesh'
+import { findNoEffectOnService, normalizeEntry } from '#mesh'
+import { RECORD_APIS } from '../../record-client.ts'
 import { type FederationMembersReply, readFederationMembers } from '../federation/trust-api.ts'
 
 const TIMEOUT_MS = SECOND_MS
@@ -39,6 +41,8 @@ export interface AppliedEntries {
   readonly proxyDefaults: ConfigEntry | undefined
   /** The entries of the further kind that was requested; empty if they could not be read. */
   readonly related: readonly ConfigEntry[]
+  /** The warnings about the settings of the written entry that have no effect on its service. */
+  readonly noEffect?: readonly string[]
 }
 
 async function readEntry(client: HttpClient, kind: string, name: string, signal: AbortSignal): Promise<AppliedEntry> {
@@ -65,16 +69,24 @@ async function readEntry(client: HttpClient, kind: string, name: string, signal:
   }
 }
 
+const readNoEffect = (client: HttpClient, entry: ConfigEntry, signal: AbortSignal) =>
+  findNoEffectOnService(entry, {
+    instances: (service) => client.get(serviceHealthResource(service), { signal }),
+    serviceDefaults: async (service) => (await readEntry(client, 'service-defaults', service, signal)).effective,
+    kubernetesServices: () => client.get(RECORD_APIS.services, { signal }),
+  })
+
 /** Reads the entries of one kind with the given names. @returns undefined if the servers do not respond in time */
 export async function readAppliedEntries(
   connect: () => HttpClient,
   kind: string,
   names: readonly string[],
   relatedKind?: string,
+  written?: ConfigEntry,
 ): Promise<AppliedEntries | undefined> {
   const signal = AbortSignal.timeout(TIMEOUT_MS)
   const read = async (client: HttpClient) => {
-    const [datacenters, entries, inherited, related, members, controllers] = await Promise.all([
+    const [datacenters, entries, inherited, related, members, controllers, noEffect] = await Promise.all([
       client.get({ path: '/v1/catalog/datacenters', kind: nonNullList(string) }, { signal }),
       Promise.all(names.map(async (name) => [name, await readEntry(client, kind, name, signal)] as const)),
       kind === 'service-defaults' ? readEntry(client, 'proxy-defaults', 'global', signal) : undefined,
@@ -82,6 +94,7 @@ export async function readAppliedEntries(
       // A token without `operator:read` costs only the warnings that need these.
       readFederationMembers(client).catch(() => undefined),
       readControllers(client, { signal }).catch(() => undefined),
+      written ? readNoEffect(client, written, signal).catch(() => []) : [],
     ])
     const active = members?.Members.flatMap(({ Datacenter, Status }) => (Status === 'active' ? Datacenter : []))
     return {
@@ -91,6 +104,7 @@ export async function readAppliedEntries(
       byName: new Map(entries),
       proxyDefaults: inherited?.effective,
       related: related.map(({ Entry }) => Entry),
+      noEffect,
     }
   }
   try {

@@ -28,13 +28,20 @@ test('the warnings about a change compare it with what the servers apply', { tim
     const [before = null, after = null] = [from, to].map((spec) => spec && { metadata: { name: 'api' }, spec })
     const changes = findEntryChanges(kind, { before, after }, 'dc1', FLAT_SERVICE_NAMING)
     const entryKind = (changes[0]?.before ?? changes[0]?.after)?.Kind
-    const applied = entryKind && (await readAppliedEntries(() => client, entryKind, ['api'], 'terminating-gateway'))
+    const applied =
+      entryKind &&
+      (await readAppliedEntries(() => client, entryKind, ['api'], 'terminating-gateway', changes[0]?.after))
     const place = { datacenter: 'dc1', hasLocalEntries: true, isSecondary: true }
     return changeWarnings(changes, { ...place, applied, ...more }).join('\n')
   }
   const [http, grpc] = [{ protocol: 'http' }, { protocol: 'grpc' }]
 
   await put('dc2', { Kind: 'service-defaults', Protocol: 'http' })
+  await client.expect('PUT', '/v1/catalog/register', {
+    body: { Node: 'n', Address: '::1', Service: { Service: 'api' } },
+  })
+  const rateLimits = { instanceLevel: { perAddress: { requestsPerSecond: 5 } } }
+  assert.match(await warn('ServiceDefaults', http, { ...http, rateLimits }), /^PerAddress has no effect/m)
   assert.equal(await warn('ServiceDefaults', undefined, http), '', 'an identical copy changes nothing')
   assert.equal(await warn('ServiceDefaults', http, http), '')
   assert.match(await warn('ServiceDefaults', http, grpc), /drain.*\n.*protocol must be the same/)

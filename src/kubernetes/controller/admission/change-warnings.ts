@@ -95,6 +95,7 @@ export function findChangeWarnings(change: EntryChange, context: ReviewContext):
     isBound && after?.Kind === federation.Kind ? mergeLocalIntentions(after, [federation], false) : undefined
   const next = merged?.entry ?? after ?? (keeper ? federation : undefined)
   const warnings = known?.isHidden ? [] : findDrainWarnings(old, next, proxyDefaults)
+  if (after) warnings.push(...(context.applied?.noEffect ?? []))
   if (after && context.defaults)
     warnings.push(...findEgressWarnings(after, context.applied?.related ?? [], context.defaults))
   if (isLocal && keeper && !after && !known?.isHidden)

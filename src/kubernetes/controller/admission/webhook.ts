@@ -10,7 +10,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { createServer, type Server } from 'node:https'
 import { errorMessageOf, type Logger } from '#base'
-import type { PemCertAndKey } from '#codec'
+import type { ConfigEntry, PemCertAndKey } from '#codec'
 import { egressCounterpartOf } from '#mesh'
 import { listenOn, RateLimitedLog } from '#net'
 import type { CustomResourceObject } from '../../definitions/custom-resources.ts'
@@ -71,6 +71,7 @@ interface WebhookOptions extends Omit<ReviewContext, 'applied'> {
     kind: string,
     names: readonly string[],
     relatedKind?: string,
+    written?: ConfigEntry,
   ) => Promise<AppliedEntries | undefined>
   /** How mesh services are named. Defaults to flat names, which have no namespace. */
   readonly naming?: ServiceNaming
@@ -191,7 +192,8 @@ export class AdmissionWebhook {
     const entryKind = (changes[0]?.after ?? changes[0]?.before)?.Kind
     const names = changes.map(({ name }) => name)
     const [relatedKind] = changes.flatMap((each) => (each.after && egressCounterpartOf(each.after)) ?? [])
-    const applied = entryKind && (await readApplied?.(entryKind, names, relatedKind))
+    const applied =
+      entryKind && (await readApplied?.(entryKind, names, relatedKind, changes.find((each) => each.after)?.after))
     return allowed([...changeWarnings(changes, { ...this.#options, applied }), ...warnings])
   }
 }
