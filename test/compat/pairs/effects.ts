@@ -6,6 +6,7 @@ import { isIP } from 'node:net'
 import { nonNullList } from '#client'
 import { CheckServiceNode, string } from '#codec'
 import { memberOf } from '../../support/invited.ts'
+import type { Edge } from './edge.ts'
 import { assertCompanyCas } from './keys.ts'
 import type { Site } from './site.ts'
 import type { Row } from './table.ts'
@@ -28,7 +29,36 @@ function proxiesOf({ row }: World, { server }: Site) {
   )
 }
 
-export const EFFECTS: Readonly<Record<keyof Row, Check>> = {
+type RequestColumn = 'jwt' | 'limits' | 'slowStart' | 'externalAuth'
+
+/** More than either limit's burst. */
+const FLOOD = 12
+
+export const REQUEST_EFFECTS: Readonly<Record<RequestColumn, (edge: Edge, isOn: boolean) => Promise<void>>> = {
+  async jwt(edge, isOn) {
+    for (const path of ['/token/gateway', '/token/sidecar']) {
+      assert.equal(await edge.statusOf(path), isOn ? 401 : 200, path)
+      assert.equal(await edge.statusOf(path, await edge.tokenOf('staff')), isOn ? 403 : 200, path)
+      assert.equal(await edge.statusOf(path, await edge.tokenOf('admin')), 200, path)
+    }
+  },
+  async limits(edge, isOn) {
+    for (const path of ['/limit/gateway', '/limit/sidecar']) {
+      const statuses = await Promise.all(Array.from({ length: FLOOD }, () => edge.statusOf(path)))
+      assert.deepEqual([...new Set(statuses)].sort(), isOn ? [200, 429] : [200], path)
+    }
+  },
+  async slowStart(edge, isOn) {
+    assert.equal(await edge.statusOf('/'), 200)
+    assert.equal((await edge.clusters()).includes('slow_start_window'), isOn)
+  },
+  async externalAuth(edge, isOn) {
+    assert.equal(await edge.statusOf('/login'), isOn ? 401 : 200)
+    assert.equal(await edge.statusOf('/login', await edge.tokenOf('staff')), 200)
+  },
+}
+
+export const EFFECTS: Readonly<Record<Exclude<keyof Row, RequestColumn>, Check>> = {
   ca: (world, _, callers) => assertCompanyCas(world, callers, world.row.ca === 'company'),
   async member({ row, primary }, site) {
     const { Tunnel } = await site.server.statusOf(site === primary ? 'dc2' : 'dc1')
@@ -50,7 +80,9 @@ export const EFFECTS: Readonly<Record<keyof Row, Check>> = {
       for (const address of [Node?.Address, Service?.Address]) assert.equal(`IPv${isIP(address ?? '')}`, world.row.ip)
   },
   async names({ row }, { server }) {
-    const intentions = (await server.client.json('GET', '/v1/connect/intentions')) as { SourceName: string }[]
+    const intentions = (await server.client.json('GET', '/v1/connect/intentions', {
+      query: { filter: 'DestinationName not contains "api"' },
+    })) as { SourceName: string }[]
     const expected = row.names === 'namespaces'
     assert.deepEqual(
       intentions.map(({ SourceName }) => SourceName.endsWith('_*')),

@@ -5,7 +5,8 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { seconds } from '../../support/eventually.ts'
 import type { HeldConnection } from '../../support/held-connection.ts'
-import { EFFECTS } from './effects.ts'
+import { type Edge, startEdge } from './edge.ts'
+import { EFFECTS, REQUEST_EFFECTS } from './effects.ts'
 import { rotate } from './keys.ts'
 import { cellsOf, type Row } from './table.ts'
 import { until } from './until.ts'
@@ -32,6 +33,11 @@ async function assertDenied(callers: readonly Caller[]): Promise<void> {
   for (const { title, call } of callers) assert.ok(!(await call()), `${title} is not denied`)
 }
 
+async function untilRequestsWork({ row }: World, edge: Edge): Promise<void> {
+  for (const column of Object.keys(REQUEST_EFFECTS) as (keyof typeof REQUEST_EFFECTS)[])
+    await until(`"${column}" is in effect`, () => REQUEST_EFFECTS[column](edge, row[column]))
+}
+
 async function play(t: TestContext, world: World): Promise<void> {
   const startedMs = performance.now()
   const passed = (step: string) => t.diagnostic(`${step}: passed after ${seconds(performance.now() - startedMs)}`)
@@ -42,11 +48,13 @@ async function play(t: TestContext, world: World): Promise<void> {
   const webs = await Promise.all(sites.map((site) => startCaller(t, world, site, 'web')))
   const jobs = await Promise.all(sites.map((site) => startCaller(t, world, site, 'job')))
   const all = [...webs, ...jobs]
+  const edge = await startEdge(t, world)
   passed('start')
 
   const [ofWebs, ofJobs] = [await open(webs), await open(jobs)]
   for (const [column, check] of Object.entries(EFFECTS))
     for (const site of sites) await until(`"${column}" is in effect in ${site.name}`, () => check(world, site, all))
+  await untilRequestsWork(world, edge)
   await assertOpen(ofJobs)
   passed('call')
 
@@ -77,6 +85,7 @@ async function play(t: TestContext, world: World): Promise<void> {
   await assertDenied(jobs)
   await setIntentions(world, 'allow')
   await open(all)
+  await untilRequestsWork(world, edge)
   await untilHealthy(world)
   passed('call')
 }

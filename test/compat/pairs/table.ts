@@ -17,6 +17,11 @@ export const COLUMNS = {
   ip: ['IPv4', 'IPv6'],
   /** With `namespaces`, services have qualified names, and intentions use namespace wildcards. */
   names: ['flat', 'namespaces'],
+  /** The remaining columns apply to requests from an API gateway in the primary to a service in the member. */
+  jwt: [false, true],
+  limits: [false, true],
+  slowStart: [false, true],
+  externalAuth: [false, true],
 } as const
 
 export type Row = { readonly [Column in keyof typeof COLUMNS]: (typeof COLUMNS)[Column][number] }
@@ -37,16 +42,21 @@ export const FULLEST_ROW: Row = {
   agents: 'clients',
   ip: 'IPv6',
   names: 'namespaces',
+  jwt: true,
+  limits: true,
+  slowStart: true,
+  externalAuth: true,
 }
 
 // biome-ignore format: one line for each row
 export const OTHER_ROWS: readonly Row[] = [
-  { ca: 'moved', member: 'outbound-only', join: 'invitation', servers: 1, agents: 'none', ip: 'IPv4', names: 'namespaces' },
-  { ca: 'generated', member: 'reachable', join: 'invitation', servers: 1, agents: 'none', ip: 'IPv6', names: 'flat' },
-  { ca: 'moved', member: 'reachable', join: 'secret', servers: 3, agents: 'clients', ip: 'IPv6', names: 'flat' },
-  { ca: 'generated', member: 'reachable', join: 'secret', servers: 1, agents: 'clients', ip: 'IPv4', names: 'namespaces' },
-  { ca: 'company', member: 'reachable', join: 'secret', servers: 1, agents: 'none', ip: 'IPv4', names: 'flat' },
-  { ca: 'generated', member: 'outbound-only', join: 'invitation', servers: 3, agents: 'none', ip: 'IPv4', names: 'flat' },
+  { ca: 'moved', member: 'outbound-only', join: 'invitation', servers: 1, agents: 'none', ip: 'IPv4', names: 'namespaces', jwt: false, limits: true, slowStart: true, externalAuth: true },
+  { ca: 'generated', member: 'reachable', join: 'invitation', servers: 1, agents: 'none', ip: 'IPv6', names: 'flat', jwt: false, limits: false, slowStart: true, externalAuth: true },
+  { ca: 'moved', member: 'reachable', join: 'secret', servers: 3, agents: 'clients', ip: 'IPv6', names: 'flat', jwt: true, limits: false, slowStart: false, externalAuth: false },
+  { ca: 'generated', member: 'reachable', join: 'secret', servers: 1, agents: 'clients', ip: 'IPv4', names: 'namespaces', jwt: true, limits: true, slowStart: false, externalAuth: false },
+  { ca: 'company', member: 'reachable', join: 'secret', servers: 1, agents: 'none', ip: 'IPv4', names: 'flat', jwt: true, limits: true, slowStart: false, externalAuth: true },
+  { ca: 'generated', member: 'outbound-only', join: 'invitation', servers: 3, agents: 'none', ip: 'IPv4', names: 'flat', jwt: false, limits: false, slowStart: false, externalAuth: false },
+  { ca: 'company', member: 'reachable', join: 'secret', servers: 1, agents: 'clients', ip: 'IPv4', names: 'namespaces', jwt: false, limits: false, slowStart: true, externalAuth: false },
 ]
 
 /** Returns the cells of a row, such as `ip=IPv6`. */
