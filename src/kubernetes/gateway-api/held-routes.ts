@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { splitQualifiedName } from '#base'
-import { type GatewayFilters, type GatewayParentRef, GatewayRule, GatewayTarget, KubernetesRoute } from '#codec'
+import { type GatewayFilters, type GatewayParentRef, GatewayTarget, KubernetesRoute } from '#codec'
 import { intersectHostnames, NAMESPACE_SEPARATOR, routeTraitsOf } from '#mesh'
 import { BACKEND_SERVICE_IMPORTS } from './backends.ts'
 import { decodeSource } from './last-good.ts'
@@ -12,7 +12,7 @@ import { routeTargets } from './mesh-route-budget.ts'
 import { type Condition, GATEWAY_API_GROUP } from './objects.ts'
 import { withPlaintextBackends } from './plaintext-backends.ts'
 import { type RouteParentPlan, type RoutePlan, routeIdOf } from './planned-route.ts'
-import { hasAccessFilter } from './route-access.ts'
+import { hasAccessFilter, withFailingRules } from './route-access.ts'
 import type { ParentReference, Route, RouteBackendRef } from './route-objects.ts'
 import type { RouteReferenceResolver } from './route-plan.ts'
 import { GATEWAY_CONTROLLER_NAME } from './statuses.ts'
@@ -76,7 +76,7 @@ function withCurrentChecks(stored: KubernetesRoute, { route, record: planned }: 
     (wire ? checksOf(wire) === checksOf(same) : stored.Rules?.some(({ Access }) => Access))
   )
     return stored
-  return { ...stored, Rules: (stored.Rules ?? []).map(({ Name, Matches }) => GatewayRule.of({ Name, Matches })) }
+  return withFailingRules(stored)
 }
 
 const isSame = (a: unknown) => (b: unknown) => isDeepStrictEqual(a, b)

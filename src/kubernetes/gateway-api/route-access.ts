@@ -1,7 +1,7 @@
 /**
  * Translates the filters that protect a rule: `ExternalAuth`, and `ExtensionRef` to a RouteAuthFilter. No I/O.
  */
-import { GatewayExternalAuth, type GatewayRuleAccess } from '#codec'
+import { GatewayExternalAuth, GatewayRule, type GatewayRuleAccess, type KubernetesRoute } from '#codec'
 import { CONSUL_API_GROUP } from '../definitions/custom-resources.ts'
 import { ROUTE_AUTH_FILTERS } from './jwt-policies.ts'
 import type { Route, RouteFilter } from './route-objects.ts'
@@ -16,6 +16,13 @@ export const routeFiltersOf = ({ spec: { rules = [] } }: Route): readonly RouteF
   rules.flatMap((rule) => [rule, ...(rule.backendRefs ?? [])]).flatMap(({ filters = [] }) => filters)
 
 export const hasAccessFilter = (route: Route): boolean => routeFiltersOf(route).some(isAccessFilter)
+
+/** Returns a record whose rules fail their requests, so that no other route serves them unchecked. */
+export const withFailingRules = (record: KubernetesRoute): KubernetesRoute => ({
+  ...record,
+  Rules: (record.Rules ?? []).map(({ Name, Matches }) => GatewayRule.of({ Name, Matches })),
+  Plaintext: null,
+})
 
 /** Returns a rule's checks; undefined if it has none. @throws InvalidRuleError */
 export function translateAccessFilters(

@@ -15,6 +15,7 @@ import {
 import { NamespaceQuota } from '../api/namespace-quota.ts'
 import { createCondition, WILDCARD_FALLBACK_CONDITION } from './objects.ts'
 import type { RoutePlan } from './planned-route.ts'
+import { hasAccessFilter, withFailingRules } from './route-access.ts'
 import type { RouteParent } from './route-parents.ts'
 import { markParentNotAccepted } from './route-status.ts'
 
@@ -30,6 +31,9 @@ const MAX_CLUSTER_BYTES = 8 * MAX_NAMESPACE_BYTES
 const tooLarge = (what: string, limit: number): string =>
   `${what} would take more than ${limit / 1024 ** 2} MiB of configuration once expanded for each listener, hostname, match and backend`
 
+const FAILING =
+  'the routes of a Gateway, the namespace or the cluster are too large, so the requests of this route fail'
+
 const NO_FALLBACK = createCondition(
   WILDCARD_FALLBACK_CONDITION,
   false,
@@ -41,13 +45,29 @@ const gatewaysOf = ({ Gateways }: KubernetesRoute) => new Set(Gateways?.map(({ G
 
 /**
  * Detaches each route from the gateways on which it exceeds a size limit, and decrements the affected listeners' route
- * counts. Returns the updated plans.
+ * counts. A route with checks stays attached with failing rules, if those fit. Returns the updated plans.
  *
  * @param plans - from the oldest route to the newest
  */
 export function enforceRouteSizeLimits(
   plans: readonly RoutePlan[],
   parents: readonly RouteParent[],
+): readonly RoutePlan[] {
+  const attachments = ({ record }: RoutePlan) => record?.Gateways?.length ?? 0
+  const trial = plans.some(({ route }) => hasAccessFilter(route)) ? detachOversized(plans, parents, false) : plans
+  const reduced = plans.map((plan, at) => {
+    const { record, route } = plan
+    if (!record || !hasAccessFilter(route) || attachments(trial[at]!) === attachments(plan)) return plan
+    const refused = plan.parents.map((parent) => markParentNotAccepted(parent, 'LimitExceeded', FAILING))
+    return { ...plan, parents: refused, record: withFailingRules(record), entry: undefined }
+  })
+  return detachOversized(reduced, parents, true)
+}
+
+function detachOversized(
+  plans: readonly RoutePlan[],
+  parents: readonly RouteParent[],
+  updatesCounts: boolean,
 ): readonly RoutePlan[] {
   const records = plans.flatMap(({ record }) => record ?? [])
   const attached = Map.groupBy(
@@ -102,7 +122,7 @@ export function enforceRouteSizeLimits(
     if (reasons.size === 0) return { ...plan, parents: warned }
     for (const { Gateway, Listener } of record.Gateways ?? []) {
       const listener = gateways.get(Gateway)?.listeners.get(Listener)
-      if (listener && reasons.has(Gateway)) listener.routes--
+      if (updatesCounts && listener && listener.routes > 0 && reasons.has(Gateway)) listener.routes--
     }
     const Gateways = record.Gateways?.filter(({ Gateway }) => !reasons.has(Gateway)) ?? []
     return {

@@ -213,15 +213,19 @@ function planRoute(kind: RouteKind, route: Route, context: Context): RoutePlan {
     fault: translated.rejection ?? translated.partial,
     isPending: references.pending.length > 0 || accepted.some((each) => each.isPending),
   }
-  if (rejection !== undefined) return plan
   // Deduplicate, because several parentRefs can select the same listener.
   const listeners = [
     ...new Map(accepted.flatMap(({ parent, listeners }) => listeners.map((each) => [each, parent?.service ?? '']))),
   ]
-  for (const [listener] of listeners) listener.plan.routes++
   const Gateways = listeners.flatMap(([{ recordName }, Gateway]) =>
     recordName === undefined ? [] : [{ Gateway, Listener: recordName }],
   )
+  if (rejection !== undefined) {
+    const { placeholder } = translated
+    const isStored = placeholder && Gateways.length > 0 && takeRecord(route, context.counts) === undefined
+    return isStored ? { ...plan, record: { ...placeholder, Gateways } } : plan
+  }
+  for (const [listener] of listeners) listener.plan.routes++
   const Services = overBudget ? [] : ports
   const entryParents = listeners.flatMap(([{ isInEntry, plan }, Name]) =>
     isInEntry ? [{ Name, SectionName: plan.listener.name }] : [],

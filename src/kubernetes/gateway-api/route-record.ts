@@ -5,7 +5,7 @@
 import { GatewayRule, KubernetesRoute } from '#codec'
 import { findKubernetesRouteProblem, findRouteForEnvoyProblem, ROUTE_KIND_TRAITS, type RouteKind } from '#mesh'
 import { type Condition, createCondition } from './objects.ts'
-import { hasAccessFilter } from './route-access.ts'
+import { hasAccessFilter, isAccessFilter, withFailingRules } from './route-access.ts'
 import { unsupportedRouteFields, unsupportedRuleFields } from './route-fields.ts'
 import type { Route, RouteRule } from './route-objects.ts'
 import { buildGatewayRule, translateRuleMatches } from './route-rules.ts'
@@ -16,6 +16,8 @@ export interface TranslatedRoute {
   readonly record: KubernetesRoute
   /** The `Accepted` condition if nothing of the route can be served. */
   readonly rejection: Condition | undefined
+  /** What the gateways get in place of a rejected route that has checks. */
+  readonly placeholder: KubernetesRoute | undefined
   /** The `PartiallyInvalid` condition if only some rules can be served. */
   readonly partial: Condition | undefined
   /** The indexes of the invalid rules. */
@@ -64,8 +66,11 @@ export function translateRoute(kind: RouteKind, route: Route, references: RuleBa
   const isUseless = faults.length === rules.length && !(served.length > 0 && hasAccessFilter(route))
   const fatal = whole ? new InvalidRuleError(whole) : isUseless ? faults[0]?.problem : undefined
   const dropped = faults.map(({ path, problem }) => `${path}: ${problem.message}`).join('; ')
+  const record = { ...base, Hostnames, Rules }
+  const failing = fatal && served.length > 0 && hasAccessFilter(route) ? withFailingRules(record) : undefined
   return {
-    record: { ...base, Hostnames, Rules },
+    record,
+    placeholder: failing && problemOf({ Hostnames, Rules: failing.Rules }) === undefined ? failing : undefined,
     rejection: fatal && createCondition('Accepted', false, fatal.reason, fatal.message),
     partial:
       faults[0] && createCondition('PartiallyInvalid', true, faults[0].problem.reason, `Dropped Rule ${dropped}`),
@@ -100,7 +105,19 @@ function translateRule(
     failing = check(GatewayRule.of({ Name: source.name ?? '', Matches }), inMatches)
     return { rule: check(buildGatewayRule(source, Matches, references), rejected[0]) }
   } catch (error) {
-    if (error instanceof InvalidRuleError) return { rule: failing, problem: error }
-    throw error
+    if (!(error instanceof InvalidRuleError)) throw error
+    if (failing || !source.filters?.some(isAccessFilter)) return { rule: failing, problem: error }
+    // A protected rule keeps each valid match, and the path of each invalid one.
+    const valid = (match: NonNullable<RouteRule['matches']>[number]) => {
+      try {
+        return check(GatewayRule.of({ Matches: translateRuleMatches(kind, { matches: [match] }) }), undefined).Matches
+      } catch {
+        return undefined
+      }
+    }
+    const Matches = (source.matches ?? []).flatMap(
+      (match) => valid(match) ?? valid({ ...match, headers: [], queryParams: [] }) ?? [],
+    )
+    return { rule: Matches.length > 0 ? GatewayRule.of({ Matches }) : undefined, problem: error }
   }
 }

@@ -32,10 +32,14 @@ async function start(context: TestContext) {
     /** Gives the route `simple` these filters, and returns its stored record. */
     async route(
       filters: readonly object[],
-      { forbidden = '', parent = { name: 'plain', sectionName: 'http' } as object } = {},
+      { forbidden = '', parent = { name: 'plain', sectionName: 'http' } as object, spec = {}, rule = {} } = {},
     ) {
       cluster.put(ROUTE, {
-        spec: { parentRefs: [parent], rules: [{ filters, backendRefs: [{ name: 'web', port: 80 }] }] },
+        spec: {
+          parentRefs: [parent],
+          rules: [{ filters, backendRefs: [{ name: 'web', port: 80 }], ...rule }],
+          ...spec,
+        },
       })
       await cluster.restart(forbidden)
       return (await records()).Routes!.find(({ Name }) => Name === 'simple')!
@@ -94,6 +98,31 @@ test('a protected rule is served only by a gateway that knows its checks, and no
   }
   await cluster.route([external()], { parent: { group: '', kind: 'Service', name: 'web' } })
   assert.deepEqual(cluster.faults(ROUTE), ['UnsupportedValue'])
+})
+
+test('a protected route that is rejected as a whole, or has an invalid match, still fails its requests', async (context) => {
+  const cluster = await start(context)
+  const path = { type: 'PathPrefix', value: '/admin' }
+  const headers = [{ type: 'RegularExpression', name: 'x', value: '(' }]
+  const many = (count: number) => Array.from({ length: count }, (_, at) => `h${at}.${'x'.repeat(60)}.example.com`)
+  const large = { http: { allowedHeaders: many(60) } }
+  const cases = [
+    { filters: [external()], spec: { future: true }, rule: { matches: [{ path }] } },
+    { filters: [external()], rule: { matches: [{ path, headers }] } },
+    {
+      filters: [external(large)],
+      spec: { hostnames: many(16) },
+      rule: { matches: Array(64).fill({ path }), backendRefs: Array(16).fill({ name: 'web', port: 80 }) },
+    },
+  ]
+  for (const { filters, ...edit } of cases) {
+    assert.equal(backendsOf(await cluster.route([external()]), true), 1)
+    const record = await cluster.route(filters, edit)
+    assert.deepEqual(
+      [record.Rules![0]!.Matches![0]!.Path.Value, record.Gateways?.length, backendsOf(record, true)],
+      ['/admin', 1, 0],
+    )
+  }
 })
 
 test('a RouteAuthFilter that is missing or invalid, or lacks its provider, admits no token and shows in the status', async (context) => {
