@@ -5,6 +5,7 @@
 import type { JwtProvider } from '#codec'
 import { checkEnforcedIntention, configEntrySourceForReads } from '#endpoints'
 import {
+  type ConfigEntrySource,
   type GatewayChecks,
   type IngressConfig,
   jwtProviderNames,
@@ -20,6 +21,35 @@ const MAX_WARNINGS = 16
 
 const isKubernetesGateway = ({ Listeners }: IngressConfig) =>
   Listeners.some(({ Hosts }) => Hosts.some(({ Routes }) => Routes))
+
+const SYSTEM_CA_FILE = '/etc/ssl/certs/ca-certificates.crt'
+
+/** Whether a provider needs something that a Gateway's pods lack. Envoy would reject resources that all routes share. */
+function needsOwnPod({ JSONWebKeySet: keys }: JwtProvider): boolean {
+  const { TrustedCA: ca, CaCertificateProviderInstance } = keys?.Remote?.JWKSCluster?.TLSCertificates ?? {}
+  const needsFile = keys?.Local?.Filename || (ca?.Filename && ca.Filename !== SYSTEM_CA_FILE)
+  return Boolean(needsFile || ca?.EnvironmentVariable || CaCertificateProviderInstance)
+}
+
+const hasSecretKey = ({ JSONWebKeySet: keys }: JwtProvider): boolean =>
+  Buffer.from(keys?.Local?.JWKS ?? '', 'base64').includes('"oct"')
+
+/**
+ * Envoy forgets all keys when the set of providers changes. A Gateway that uses any provider therefore gets the others
+ * too, so that one tenant's edit cannot cost another its keys.
+ */
+function providersOf(
+  entries: ConfigEntrySource,
+  names: readonly string[],
+  config: IngressConfig,
+): readonly JwtProvider[] {
+  if (names.length === 0) return []
+  const isShared = isKubernetesGateway(config)
+  return [...entries.all('jwt-provider')]
+    .filter((each) => names.includes(each.Name) || (isShared && !hasSecretKey(each)))
+    .filter((each) => !isShared || !needsOwnPod(each))
+    .sort((a, b) => (a.Name < b.Name ? -1 : 1))
+}
 
 export class GatewayChecksWatch {
   readonly #factory: WatchFactory
@@ -46,12 +76,7 @@ export class GatewayChecksWatch {
     const { datacenter, defaultAllow } = this.#factory.here
     const source = config.Service
     const { found, denied } = this.#stored.get([checks], (tx) => ({
-      found: names.flatMap((name) => {
-        const provider = configEntrySourceForReads(tx).get('jwt-provider', name)
-        // A Gateway's pods lack the file, and Envoy would reject the filter that all of its routes share.
-        const isUnreadable = provider?.JSONWebKeySet?.Local?.Filename && isKubernetesGateway(config)
-        return provider?.Name === name && !isUnreadable ? provider : []
-      }),
+      found: providersOf(configEntrySourceForReads(tx), names, config),
       denied: [...new Set(authorized.flatMap(({ ExternalAuth }) => ExternalAuth?.Target.Service || []))].filter(
         (destination) => {
           const { allowed, intention } = checkEnforcedIntention(tx, { source, destination, datacenter, defaultAllow })
@@ -75,7 +100,7 @@ export class GatewayChecksWatch {
         .filter((name) => !found.some(({ Name }) => Name === name))
         .map(
           (name) =>
-            `the JWT provider ${JSON.stringify(name)} does not exist or has its keys in a file, so its tokens are refused`,
+            `the JWT provider ${JSON.stringify(name)} does not exist or needs a file that the gateway lacks, so its tokens are refused`,
         ),
       ...(tokens.some(({ Providers }) => !Providers?.length)
         ? [

@@ -74,9 +74,9 @@ export interface CallDiagnosis {
 /** Diagnoses a call from its facts. */
 export function diagnoseCall(facts: CallFacts): CallDiagnosis {
   const { source: Source, destination: Destination, datacenter: Datacenter } = facts.question
-  const ofGateway = diagnoseApiGateway(facts.caller)
+  const ofGateway = diagnoseApiGateway(facts)
   if (facts.outside || ofGateway) {
-    const Hops = ofGateway ?? callerHops(facts, false)
+    const Hops = ofGateway ? [...ofGateway, ...distinct(diagnoseRateLimits(facts))] : callerHops(facts, false)
     return {
       Source,
       Destination,

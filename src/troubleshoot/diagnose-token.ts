@@ -41,6 +41,22 @@ const describeRequirement = ({ Providers }: JwtRequirement): string =>
     })
     .join(', or ') || 'a JWT, but names no provider'
 
+/** Returns undefined unless a proxy of the service has lacked keys recently. */
+export function diagnoseMissingKeys(
+  hop: Parameters<typeof brokenHop>[0],
+  service: string,
+  lackedKeysAt: string | undefined,
+  nowMs: number,
+  Command: string,
+): HopDiagnosis | undefined {
+  if (lackedKeysAt !== undefined && nowMs - Date.parse(lackedKeysAt) < RECENT_MS) {
+    const text = `a proxy of ${service} denies requests with a JWT, because it cannot fetch the provider's keys`
+    const Hint = "check the provider's Remote.URI and trusted CA, and that the proxy can resolve and reach that host"
+    return observed(brokenHop(hop, text, { Hint, Command }))
+  }
+  return undefined
+}
+
 /** @param allowance - such as `the intention from "web" to "api" allows GET /` */
 export function diagnoseToken(
   allowance: string,
@@ -50,11 +66,8 @@ export function diagnoseToken(
 ): HopDiagnosis {
   const provider = requirements[0]?.Providers?.[0]?.Name ?? ''
   const Command = `hanse config read -kind jwt-provider -name ${shellQuote(provider)}`
-  if (lackedKeysAt !== undefined && nowMs - Date.parse(lackedKeysAt) < RECENT_MS) {
-    const text = `a proxy of ${target.Service} denies requests with a JWT, because it cannot fetch the provider's keys`
-    const Hint = "check the provider's Remote.URI and trusted CA, and that the proxy can resolve and reach that host"
-    return observed(brokenHop('intention', text, { Hint, Command }))
-  }
+  const keyless = diagnoseMissingKeys('intention', target.Service, lackedKeysAt, nowMs, Command)
+  if (keyless) return keyless
   const needed = [...new Set(requirements.map(describeRequirement))].join(', and with ')
   const Hint =
     'status 401 means a missing, expired or invalid token, and 403 one without these claims. A list, boolean or scope needs Match = "contains"'

@@ -3,6 +3,7 @@
  * supported Envoy.
  */
 import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { Agent, createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
 import { createServer as createHttp2Server } from 'node:http2'
@@ -10,16 +11,20 @@ import { buffer, text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
 import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
-import { createTokenIssuer, startOauth2Proxy } from '../support/gateway-tokens.ts'
+import { startOauth2Proxy } from '../support/gateway-tokens.ts'
 import { LONG } from '../support/long.ts'
+import { startTokenIssuer, type TokenIssuer } from '../support/token-issuer.ts'
 import { GatewayWorld, LOOPBACK } from './gateway-world.ts'
 
 const world = new GatewayWorld()
-const [okta, other] = [createTokenIssuer('okta'), createTokenIssuer('other')]
+const [okta, other] = await Promise.all([startTokenIssuer(), startTokenIssuer()])
+const bearer = async (issuer: TokenIssuer, claims = {}, isExpired = false) => ({
+  authorization: `Bearer ${await issuer.token({ claims, isExpired })}`,
+})
+const ADA = await bearer(okta, { email: 'ada@example.com' })
 const agent = new Agent({ keepAlive: true, maxSockets: 1 })
 const streams: ServerResponse[] = []
 let ports: Record<'edge' | 'guarded' | 'entries', number>
-let keysUrl: string
 
 async function call(path: string, headers: Record<string, string> = {}, { port = ports.edge, body = '' } = {}) {
   const sent = request({ host: LOOPBACK, port, path, headers, agent, method: body ? 'POST' : 'GET' }).end(body)
@@ -73,9 +78,17 @@ const grpcAuthorizer = () =>
   })
 
 before(async () => {
-  await world.start()
+  const root = randomUUID()
+  const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: root } }
+  await world.start({ acl }, root)
+  const tokenOf = async (ServiceName: string) => {
+    const token = randomUUID()
+    await world.put('acl/token', { SecretID: token, ServiceIdentities: [{ ServiceName }] })
+    return { token }
+  }
+  const Sources = ['edge', 'entries'].map((Name) => ({ Name, Action: 'allow' }))
+  await world.write({ Kind: 'service-intentions', Name: '*', Sources })
   ports = { edge: world.port(), guarded: world.port(), entries: world.port() }
-  keysUrl = `http://${LOOPBACK}:${await world.listen(okta.keyServer)}/keys`
   const app = createServer(async (asked, response) => {
     if (asked.url !== '/stream') return void response.end(JSON.stringify({ ...asked.headers, body: await text(asked) }))
     streams.push(response)
@@ -84,7 +97,7 @@ before(async () => {
   const oauth2Port = world.port()
   const Access = {
     Protocol: 'HTTP',
-    Override: [jwt('okta', { Path: ['aud'], Value: 'shop' })],
+    Override: [jwt('okta', { Path: ['client_id'], Value: 'app' })],
     Default: [jwt('okta', ADMINS)],
   }
   const Listeners = [
@@ -94,21 +107,26 @@ before(async () => {
   await world.put('internal/gateway-api', {
     PutGateways: [{ Service: 'edge', Namespace: 'shop', Name: 'edge', Listeners }],
   })
-  await world.write(okta.entry(keysUrl), other.entry(), { Kind: 'service-defaults', Name: 'app', Protocol: 'http' })
+  await world.write(okta.entry('okta', { CacheDuration: '1s' }), other.entry('other'), {
+    Kind: 'service-defaults',
+    Name: 'app',
+    Protocol: 'http',
+  })
   await publish('open', [rule('/')])
   const binary = LONG ? OLD_ENVOY : ENVOY
   await Promise.all([
-    startOauth2Proxy(world.bed.programs, oauth2Port, okta.Issuer, keysUrl),
-    world.sidecar('app', await world.listen(app)),
-    world.sidecar('oauth2', oauth2Port),
-    world.sidecar('authz', await world.listen(grpcAuthorizer())),
-    world.gateway('api-gateway', 'edge', { binary }),
-    world.gateway('api-gateway', 'entries', { binary }),
+    startOauth2Proxy(world.bed.programs, oauth2Port, okta.url),
+    world.sidecar('app', await world.listen(app), [], await tokenOf('app')),
+    world.sidecar('oauth2', oauth2Port, [], await tokenOf('oauth2')),
+    world.sidecar('authz', await world.listen(grpcAuthorizer()), [], await tokenOf('authz')),
+    world.gateway('api-gateway', 'edge', { binary, ...(await tokenOf('edge')) }),
+    world.gateway('api-gateway', 'entries', { binary, ...(await tokenOf('entries')) }),
   ])
   await becomes(200, '/')
 })
 after(async () => {
   agent.destroy()
+  for (const issuer of [okta, other]) issuer.close()
   await world.stop()
 })
 
@@ -145,35 +163,69 @@ test('a rule that requires a token responds with 401 or 403, and passes a good t
     Name: 'file',
     JSONWebKeySet: { Local: { Filename: world.file('keys', '') } },
   })
-  const broken = [rule('/lost', { JWT: [jwt('lost')] }), rule('/file', { JWT: [jwt('file')] })]
+  const JWKSCluster = { TLSCertificates: { TrustedCA: { Filename: '/missing/ca.pem' } } }
+  await world.write(okta.entry('ca', { URI: `https://${LOOPBACK}:${world.port()}/jwks`, JWKSCluster }))
+  const broken = [
+    rule('/ca', { JWT: [jwt('ca')] }),
+    rule('/lost', { JWT: [jwt('lost')] }),
+    rule('/file', { JWT: [jwt('file')] }),
+  ]
   await publish('tokens', [rule('/admin', { JWT: [jwt('okta', ADMINS)] }), ...broken])
-  const admin = okta.bearer({ groups: ['staff', 'admin'] })
+  const admin = await bearer(okta, { groups: ['staff', 'admin'] })
   await becomes(401, '/admin')
   await becomes(200, '/admin', admin)
   assert.equal((await call('/admin', admin)).seen.authorization, admin.authorization)
   assert.equal((await call('/admin')).headers['www-authenticate'], 'Bearer')
   for (const bad of [
-    okta.bearer({ groups: ['admin'], exp: 1 }),
-    other.bearer({ groups: ['admin'] }),
+    await bearer(okta, { groups: ['admin'] }, true),
+    await bearer(other, { groups: ['admin'] }),
     { authorization: 'Bearer x' },
   ]) {
     const { status, headers } = await call('/admin', bad)
     assert.deepEqual([status, headers['www-authenticate']], [401, 'Bearer error="invalid_token"'])
     assert.equal((await call('/', bad)).seen.authorization, bad.authorization)
   }
-  assert.equal(await statusOf('/admin', okta.bearer({ groups: ['staff'] })), 403)
+  assert.equal(await statusOf('/admin', await bearer(okta, { groups: ['staff'] })), 403)
   assert.deepEqual([await statusOf('/lost', admin), await statusOf('/file', admin)], [500, 500])
+  assert.equal(await statusOf('/ca', admin), 500)
+  assert.equal(await statusOf('/admin', { authorization: admin.authorization.replace('B', 'b') }), 200)
   await diagnosed(/JWT provider \\"lost\\" does not exist/)
+})
+
+test('no other spelling of a protected path reaches an open rule', async () => {
+  for (const path of ['//admin', '/admin;x', '/admin%2Fusers', '/x/..%2Fadmin', '//admin/%', '//lost'])
+    assert.equal(await statusOf(path), 403, path)
+  for (const path of ['/x/../admin', '/%61dmin', '/admin/a%2Fb']) assert.equal(await statusOf(path), 401, path)
+  for (const path of ['/a%2Fb', '//administrator', '/x;y?to=//admin']) assert.equal(await statusOf(path), 200, path)
+  assert.equal(await statusOf('/admin', { connection: 'upgrade', upgrade: 'websocket' }), 401)
+  assert.equal(await statusOf('/admin/a%2Fb', await bearer(okta, { groups: ['admin'] })), 200)
+})
+
+test("keys outlast their server's failure and another route's edit, and a lack of keys is named", async (context) => {
+  context.after(() => {
+    okta.trouble = other.trouble = undefined
+  })
+  okta.trouble = other.trouble = 'error'
+  const before = okta.keyRequests
+  await eventually('a refresh fails', async () => assert.ok(okta.keyRequests > before))
+  await publish('tenant', [rule('/tenant', { JWT: [jwt('other')] })])
+  await becomes(401, '/tenant')
+  assert.equal(await statusOf('/tenant', await bearer(other)), 200)
+  assert.equal(await statusOf('/admin', await bearer(okta, { groups: ['admin'] })), 200)
+  okta.trouble = undefined
+  await world.write(other.entry('other', { RequestTimeoutMs: 4_000 }))
+  await becomes(503, '/tenant', await bearer(other))
+  await diagnosed(/a proxy of edge denies requests with a JWT, because it cannot fetch/)
 })
 
 test("a rule's requirement replaces its listener's default, but not the override", async () => {
   await publish('guarded', [rule('/'), rule('/own', { JWT: [jwt('okta')] })], 'guarded')
   const on = { port: ports.guarded }
-  await becomes(200, '/', okta.bearer({ groups: ['admin'] }), on)
+  await becomes(200, '/', await bearer(okta, { groups: ['admin'] }), on)
   assert.equal(await statusOf('/', {}, on), 401)
-  assert.equal(await statusOf('/', okta.bearer(), on), 403)
-  assert.equal(await statusOf('/own', okta.bearer(), on), 200)
-  assert.equal(await statusOf('/own', okta.bearer({ aud: 'bank' }), on), 403)
+  assert.equal(await statusOf('/', await bearer(okta), on), 403)
+  assert.equal(await statusOf('/own', await bearer(okta), on), 200)
+  assert.equal(await statusOf('/own', await bearer(okta, { client_id: 'bank' }), on), 403)
 })
 
 test('config entries require tokens by listener, rule and service', async () => {
@@ -192,26 +244,28 @@ test('config entries require tokens by listener, rule and service', async () => 
     },
   )
   const on = { port: ports.entries }
-  await becomes(200, '/', okta.bearer(), on)
-  assert.equal(await statusOf('/', other.bearer(), on), 401)
+  await becomes(200, '/', await bearer(okta), on)
+  assert.equal(await statusOf('/', await bearer(other), on), 401)
   for (const path of ['/rule', '/service'])
-    assert.deepEqual([await statusOf(path, okta.bearer(), on), await statusOf(path, other.bearer(), on)], [401, 200])
+    assert.deepEqual(
+      [await statusOf(path, await bearer(okta), on), await statusOf(path, await bearer(other), on)],
+      [401, 200],
+    )
 })
 
-const ADA = okta.bearer({ email: 'ada@example.com' })
 const OAUTH2 = asking('oauth2', { ResponseHeaders: ['X-Auth-Request-Email', 'X-Auth-Request-Groups'] })
 
 test('oauth2-proxy decides, and clients cannot supply its headers', async () => {
   await publish('external', [rule('/sso', OAUTH2), rule('/all', asking('oauth2'))])
   await becomes(302, '/sso')
-  assert.match((await call('/sso')).headers.location ?? '', /^https:..okta.test.login/)
+  assert.ok((await call('/sso')).headers.location?.startsWith(`${okta.url}/login`))
   const own = { 'x-auth-request-email': 'eve', 'x-auth-request-groups': 'admin', x_auth_request_groups: 'admin' }
   const { seen } = await call('/sso', { ...ADA, ...own }, { body: 'order' })
   assert.deepEqual(
     [...Object.keys(own).map((name) => seen[name]), seen.body],
     ['ada@example.com', undefined, undefined, 'order'],
   )
-  assert.notEqual(await statusOf('/sso', okta.bearer({ email: 'eve@other.test' })), 200)
+  assert.notEqual(await statusOf('/sso', await bearer(okta, { email: 'eve@other.test' })), 200)
   const all = (await call('/all', ADA, { body: 'order' })).seen
   assert.deepEqual([all['x-auth-request-email'], all.body, all['content-length']], ['ada@example.com', 'order', '5'])
 })
@@ -226,7 +280,7 @@ test('a gRPC service gets the allowed headers and the body', async () => {
 })
 
 test("edits of keys, claims and authorization services fail no other caller's call, and close no connection", async () => {
-  const admin = okta.bearer({ groups: ['admin'] })
+  const admin = await bearer(okta, { groups: ['admin'] })
   const { socket } = await call('/')
   const until = (status: number, path: string, headers = {}) =>
     eventually(`${path} gets ${status}`, async () => {
@@ -237,9 +291,9 @@ test("edits of keys, claims and authorization services fail no other caller's ca
   const results = new Set<string>()
   const either = { Providers: [{ Name: 'okta', VerifyClaims: [ADMINS] }, { Name: 'other' }] }
   await publish('tokens', [rule('/admin', { JWT: [either] })])
-  await until(200, '/admin', other.bearer())
-  await world.write(createTokenIssuer('other').entry())
-  await until(401, '/admin', other.bearer())
+  await until(200, '/admin', await bearer(other))
+  await world.write({ ...other.entry('other'), Audiences: ['bank'] })
+  await until(401, '/admin', await bearer(other))
   await publish('grpc', [rule('/grpc', OAUTH2)])
   await until(302, '/grpc')
   assert.deepEqual([...results], ['200 true'])
@@ -256,4 +310,23 @@ test('requests fail if the service is invalid, down or denied, and troubleshoot 
   await becomes(503, '/sso', ADA)
   await diagnosed(/no intention allows edge to call its authorization service oauth2/)
   assert.equal(await statusOf('/'), 200)
+})
+
+test('a rate limit and a token both apply', async () => {
+  const admin = await bearer(okta, { groups: ['admin'] })
+  const Routes = [{ PathExact: '/admin/limited', PerAddress: { RequestsPerSecond: 1, RequestsMaxBurst: 2 } }]
+  await world.write({
+    Kind: 'service-defaults',
+    Name: 'edge',
+    Protocol: 'http',
+    RateLimits: { InstanceLevel: { Routes } },
+  })
+  await eventually('the limit applies', async () => assert.equal(await statusOf('/admin/limited', admin), 429), {
+    pollMs: 10,
+  })
+  await becomes(401, '/admin/limited')
+  assert.deepEqual(
+    [await statusOf('/admin'), await statusOf('/admin', admin), await statusOf('//admin')],
+    [401, 200, 403],
+  )
 })

@@ -24,11 +24,11 @@ export class GatewayWorld {
   #ports: number[] = []
   datacenter!: Datacenter
 
-  async start(settings: Readonly<Record<string, unknown>> = {}): Promise<void> {
+  async start(settings: Readonly<Record<string, unknown>> = {}, token?: string): Promise<void> {
     this.#ports = [...(await findFreePorts(FREE_PORTS))]
     const port = () => this.port()
     const ports = { http: port(), dns: port(), server: port(), serf_lan: port(), serf_wan: port(), grpc: port() }
-    this.datacenter = await this.bed.make({ name: 'dc1', ports, settings })
+    this.datacenter = await this.bed.make({ name: 'dc1', ports, settings, ...(token && { token }) })
     this.datacenter.startServer()
     await this.datacenter.ready()
   }

@@ -161,9 +161,10 @@ export class DenialCollector {
       return undefined
     }
     const call = deniedCallFromLogEntry(entry, facts)
+    const refuser = proxy.Kind === 'api-gateway' ? proxy.Service : call?.service
+    const missingKeys = { Limit: 'JwtKeys', Upstream: '', Count: Denied }
+    if (refuser && entry.lacksKeys) this.#dependencies.sink.reachedLimits?.report(refuser, proxy.Kind, [missingKeys])
     if (call) {
-      const missingKeys = { Limit: 'JwtKeys', Upstream: '', Count: Denied }
-      if (entry.lacksKeys) this.#dependencies.sink.reachedLimits?.report(call.service, proxy.Kind, [missingKeys])
       const counts = { Denied, Requests: entry.isHttp ? Denied : 0 }
       const peer = { Peer: call.caller, PeerDatacenter: call.callerDatacenter, IsInbound: true }
       return { service: call.service, sample: TrafficSample.of({ ...peer, ...counts }) }

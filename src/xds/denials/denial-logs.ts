@@ -13,6 +13,7 @@
 
 import type { ProxyConfig } from '#mesh'
 import { type AnyMessage, type Message, packAny } from '../messages.ts'
+import { ACCESS_MARK_FILTER, LACKS_KEYS } from '../resources/gateways/ingress-access.ts'
 import { limitsCallers } from '../resources/inbound/rate-limits.ts'
 import type { FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
 import { mapFilterChains, mapTerminalFilters, withAccessLog } from '../resources/listener-settings.ts'
@@ -146,5 +147,18 @@ function withLogs(listener: Listener): Listener {
   }
 }
 
-export const withDenialLogs = (config: Pick<ProxyConfig, 'Kind'>, resources: ProxyResources): ProxyResources =>
-  enforcesIntentions(config) ? { ...resources, listeners: resources.listeners.map(withLogs) } : resources
+const MISSING_KEYS = serverAccessLog('Http', {
+  metadata_filter: { matcher: LACKS_KEYS, match_if_key_not_found: false },
+})
+
+const withGatewayLogs = (listener: Listener): Listener =>
+  mapFilterChains(listener, (chain) =>
+    chain.filters?.some(({ name }) => name === ACCESS_MARK_FILTER.name)
+      ? mapTerminalFilters(chain, (manager) => withAccessLog(manager, MISSING_KEYS))
+      : chain,
+  )
+
+export const withDenialLogs = (config: Pick<ProxyConfig, 'Kind'>, resources: ProxyResources): ProxyResources => {
+  const logging = config.Kind === 'api-gateway' ? withGatewayLogs : enforcesIntentions(config) && withLogs
+  return logging ? { ...resources, listeners: resources.listeners.map(logging) } : resources
+}

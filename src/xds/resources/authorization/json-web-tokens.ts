@@ -31,15 +31,18 @@ const payloadOf = (provider: string) => `jwt_payload_${provider}`
 const headerOf = (provider: string) => `jwt_header_${provider}`
 const clusterOf = (provider: string) => `jwks_cluster_${provider}`
 
+/** Verifies the tokens of each provider, and rejects no request. */
+export function lenientJwtRequirement(providers: readonly string[]): Requirement {
+  const each = providers.map((provider_name) => ({
+    requires_any: { requirements: [{ provider_name }, { allow_missing_or_failed: {} }] },
+  }))
+  return each.length === 1 ? each[0]! : { requires_all: { requirements: each } }
+}
+
 /** Returns the jwt_authn filter for the providers that the intentions reference; empty if there are none. */
 export function jwtAuthnFilter({ JwtProviders }: Pick<PublicListener, 'JwtProviders'>): HttpFilter[] {
   if (JwtProviders.length === 0) return []
-  const each = JwtProviders.map(
-    ({ Name }): Requirement => ({
-      requires_any: { requirements: [{ provider_name: Name }, { allow_missing_or_failed: {} }] },
-    }),
-  )
-  const requires = each.length === 1 ? each[0]! : { requires_all: { requirements: each } }
+  const requires = lenientJwtRequirement(JwtProviders.map(({ Name }) => Name))
   return [
     {
       name: JWT_FILTER_NAME,

@@ -155,3 +155,6 @@ function envoy_on_request(handle)
   if not pcall(read, handle) then set(handle, "${REQUEST_METADATA_KEYS.invalid}", true) end
 end
 `
+
+/** The script for a filter that reads only the path. */
+export const PATH_READER_SCRIPT = `local HEADERS = {}\n${SCRIPT}`

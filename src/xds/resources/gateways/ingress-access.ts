@@ -6,11 +6,18 @@
  */
 import { escapeRegex } from '#base'
 import type { JwtProvider, JwtRequirement } from '#codec'
-import { largestClusterOf, type ResolvedUpstream, type RouteTableExternalAuth } from '#mesh'
+import { jwtProviderNames, largestClusterOf, type ResolvedUpstream, type RouteTableExternalAuth } from '#mesh'
 import { type AnyMessage, type Message, packAny, typeUrlOf } from '../../messages.ts'
 import { discoveredFilter } from '../../stability/filter-discovery.ts'
-import { buildJwtProvider, JWT_FILTER_NAME, jwtConditionsByProvider } from '../authorization/json-web-tokens.ts'
+import {
+  buildJwtProvider,
+  JWT_FILTER_NAME,
+  jwtConditionsByProvider,
+  lenientJwtRequirement,
+} from '../authorization/json-web-tokens.ts'
+import { NO_KEYS_MESSAGE, withProviderDefaults } from '../authorization/token-checks.ts'
 import type { ExtensionConfig, Filter, HttpFilter, Route } from '../kinds.ts'
+import { PATH_FILTERS } from './ingress-paths.ts'
 
 type ExtAuthz = Message<'envoy.extensions.filters.http.ext_authz.v3.ExtAuthz'>
 
@@ -20,7 +27,15 @@ const CHALLENGE = 'hanse_access_challenge'
 const CLAIMS = 'hanse_access_claims'
 const STRIP = 'hanse_access_strip'
 const ASK = 'hanse_access_external'
-export const ACCESS_FILTER_NAMES = [MARK, VERIFY, CHALLENGE, CLAIMS, STRIP, ASK]
+export const ACCESS_FILTER_NAMES = [
+  MARK,
+  VERIFY,
+  CHALLENGE,
+  CLAIMS,
+  STRIP,
+  ASK,
+  ...PATH_FILTERS.map(({ name }) => name),
+]
 
 const JWT_TYPE = 'envoy.extensions.filters.http.jwt_authn.v3.JwtAuthentication'
 const AUTH_TIMEOUT = '5s'
@@ -48,6 +63,13 @@ const CHALLENGE_SCRIPT = `function envoy_on_request(h)
     local found = false
     for _, key in ipairs(keys) do found = found or verified[key] ~= nil end
     if not found then
+      for _, key in ipairs(keys) do
+        local failure = verified[(key:gsub("^jwt_%a+_", "jwt_failure_"))]
+        if failure and failure.message == "${NO_KEYS_MESSAGE}" then
+          h:streamInfo():dynamicMetadata():set("${CHALLENGE}", "lacks_keys", true)
+          h:respond({[":status"] = "503"}, "the gateway cannot fetch the keys to verify this JWT")
+        end
+      end
       local challenge = h:headers():get("authorization") and 'Bearer error="invalid_token"' or "Bearer"
       h:respond({[":status"] = "401", ["www-authenticate"] = challenge}, "a valid JWT is required")
     end
@@ -55,6 +77,7 @@ const CHALLENGE_SCRIPT = `function envoy_on_request(h)
 end`
 
 export const ACCESS_HTTP_FILTERS: readonly HttpFilter[] = [
+  ...PATH_FILTERS,
   discoveredFilter(VERIFY, packAny(JWT_TYPE, {}), [typeUrlOf(JWT_TYPE)]).filter,
   {
     name: CHALLENGE,
@@ -75,26 +98,29 @@ export const ACCESS_HTTP_FILTERS: readonly HttpFilter[] = [
   },
 ].map((filter) => ({ ...filter, disabled: true }))
 
+/** Matches the requests that a gateway refused because it has no keys for their token. */
+export const LACKS_KEYS = { filter: CHALLENGE, path: [{ key: 'lacks_keys' }], value: { bool_match: true } }
+
+/** A route with one provider verifies only that one's tokens, so that it never waits for another's key server. */
+const requirementNameOf = ([name, ...others]: readonly string[]) => (others.length > 0 ? VERIFY : `provider:${name}`)
+
 /** Returns the filter that verifies tokens. It rejects none, so that it need not change with a route's requirements. */
 export function jwtVerifierConfig(providers: readonly JwtProvider[]): ExtensionConfig {
-  const lenient = { allow_missing_or_failed: {} }
-  const each = providers.map(({ Name }) => ({ requires_any: { requirements: [{ provider_name: Name }, lenient] } }))
+  const built = providers.map((each) => [each.Name, { ...withProviderDefaults(buildJwtProvider(each)), forward: true }])
+  const names = providers.map(({ Name }) => Name)
+  const sets = [...names.map((name) => [name]), ...(names.length > 1 ? [names] : [])]
   return {
     name: VERIFY,
     typed_config: packAny(JWT_TYPE, {
-      providers: Object.fromEntries(providers.map((provider) => [provider.Name, gatewayProvider(provider)])),
-      requirement_map: { [VERIFY]: each.length > 1 ? { requires_all: { requirements: each } } : (each[0] ?? lenient) },
+      providers: Object.fromEntries(built),
+      requirement_map: Object.fromEntries(sets.map((set) => [requirementNameOf(set), lenientJwtRequirement(set)])),
     }),
   }
 }
 
-function gatewayProvider(provider: JwtProvider) {
-  const built = { ...buildJwtProvider(provider), forward: true }
-  const remote = built.remote_jwks
-  if (!remote?.async_fetch) return built
-  // A filter from ECDS must not register with the init manager: see filter-discovery.ts.
-  return { ...built, remote_jwks: { ...remote, async_fetch: { ...remote.async_fetch, fast_listener: true } } }
-}
+/** Whether a route of withChecks() is protected. */
+export const isCheckedRoute = ({ match }: Route): boolean =>
+  match?.filter_state?.some(({ key }) => key === MARK) === true
 
 export interface RouteChecks {
   readonly tokens: readonly JwtRequirement[]
@@ -112,17 +138,18 @@ export function withChecks(
   const required = tokens.map((requirement) => jwtConditionsByProvider(requirement, providers))
   const upstream = upstreams.get(auth?.Upstream ?? '')
   const cluster = auth && !upstream?.IsDenied ? largestClusterOf(auth, auth, { upstreams }) : undefined
-  if (required.some(({ length }) => length === 0) || (auth && !cluster)) return routes.map((each) => failing(each, 500))
+  if (required.some(({ length }) => length === 0) || (auth && !cluster))
+    return routes.flatMap((each) => [failing(marked(each), 500), failing(each, 500)])
+  const names = jwtProviderNames(tokens).filter((name) => providers.some(({ Name }) => Name === name))
   const filters = {
-    ...(tokens.length > 0 && tokenFilters(required)),
+    ...(tokens.length > 0 && tokenFilters(required, requirementNameOf(names))),
     ...(auth && cluster && authFilters(auth, cluster)),
   }
   // The first condition for a provider reads the metadata that only a verified token has.
   const keys = required.map((alternatives) => alternatives.map(([isVerified]) => isVerified?.path?.[0]?.key))
   return routes.flatMap((route) => [
     {
-      ...route,
-      match: { ...route.match, filter_state: [{ key: MARK, string_match: { exact: 'on' } }] },
+      ...marked(route),
       typed_per_filter_config: { ...route.typed_per_filter_config, ...filters },
       ...(tokens.length > 0 && {
         metadata: { filter_metadata: { ...route.metadata?.filter_metadata, [CHALLENGE]: { tokens: keys } } },
@@ -132,15 +159,23 @@ export function withChecks(
   ])
 }
 
+const marked = (route: Route): Route => ({
+  ...route,
+  match: { ...route.match, filter_state: [{ key: MARK, string_match: { exact: 'on' } }] },
+})
+
 const failing = ({ match }: Route, status: number): Route => ({ match, direct_response: { status } })
 
-function tokenFilters(required: readonly ReturnType<typeof jwtConditionsByProvider>[]): Record<string, AnyMessage> {
+function tokenFilters(
+  required: readonly ReturnType<typeof jwtConditionsByProvider>[],
+  requirement_name: string,
+): Record<string, AnyMessage> {
   const ids = required.map((alternatives) => ({
     or_ids: { ids: alternatives.map((all) => ({ and_ids: { ids: all.map((metadata) => ({ metadata })) } })) },
   }))
   const claims = { permissions: [{ any: true }], principals: [{ and_ids: { ids } }] }
   return {
-    [VERIFY]: packAny('envoy.extensions.filters.http.jwt_authn.v3.PerRouteConfig', { requirement_name: VERIFY }),
+    [VERIFY]: packAny('envoy.extensions.filters.http.jwt_authn.v3.PerRouteConfig', { requirement_name }),
     [CHALLENGE]: packAny('envoy.extensions.filters.http.lua.v3.LuaPerRoute', { name: CHALLENGE }),
     [CLAIMS]: packAny('envoy.extensions.filters.http.rbac.v3.RBACPerRoute', {
       rbac: { rules: { policies: { claims } } },

@@ -14,7 +14,8 @@ import {
 } from '#mesh'
 import type { Route, RouteConfiguration } from '../kinds.ts'
 import { renderHostHeaders, renderRoute } from '../routes/routes.ts'
-import { withChecks } from './ingress-access.ts'
+import { isCheckedRoute, withChecks } from './ingress-access.ts'
+import { protectedPathFields } from './ingress-paths.ts'
 
 type Upstreams = ReadonlyMap<string, ResolvedUpstream>
 
@@ -63,12 +64,16 @@ export function ingressRoutes(
     const taken = new Set(hosts.flatMap(({ Domains }) => Domains))
     return {
       name: ingressRouteConfigName(listener, server),
-      virtual_hosts: hosts.map((host) => ({
-        name: host.Name,
-        domains: ignoresPorts ? host.Domains : withPorts(host.Domains, Port, taken),
-        routes: host.IsMisdirected ? [MISDIRECTED] : hostRoutes(host),
-        ...renderHostHeaders(resolveHeaderModifiers(host)),
-      })),
+      virtual_hosts: hosts.map((host) => {
+        const routes = host.IsMisdirected ? [MISDIRECTED] : hostRoutes(host)
+        return {
+          name: host.Name,
+          domains: ignoresPorts ? host.Domains : withPorts(host.Domains, Port, taken),
+          routes,
+          ...protectedPathFields(routes.filter(isCheckedRoute)),
+          ...renderHostHeaders(resolveHeaderModifiers(host)),
+        }
+      }),
       validate_clusters: true,
       // Ignore the Host header's port, because clients may reach the listener through a different port, such as a
       // NodePort.
