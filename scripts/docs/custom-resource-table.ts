@@ -370,6 +370,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
         requestTimeoutMs: 'The timeout of a fetch, in milliseconds.',
         cacheDuration: 'How long a proxy uses the keys before it fetches them again.',
         fetchAsynchronously: 'Fetches the keys before a request needs them.',
+        useSNI: "Accepted for Consul's resources. A proxy always sends the key server's host name in SNI.",
         'retryPolicy.numRetries': 'How often a proxy retries a failed fetch.',
         'retryPolicy.retryPolicyBackOff.baseInterval': 'The first pause between retries.',
         'retryPolicy.retryPolicyBackOff.maxInterval': 'The longest pause between retries.',

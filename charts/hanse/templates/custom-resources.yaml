@@ -1984,6 +1984,8 @@ spec:
                           description: A duration such as "30s" or "1m30s"
                         fetchAsynchronously:
                           type: boolean
+                        useSNI:
+                          type: boolean
                         retryPolicy:
                           type: object
                           properties:

@@ -5,7 +5,7 @@
  * A datacenter stores and replicates all of these kinds, even those that it does not act on. Every kind needs a schema
  * here, because decoding drops entries of unknown kinds.
  */
-import { jsonOnly, pointer, bytes as rawBytes, withJsonCodec } from '../schema/schema.ts'
+import { jsonOnly, pointer, bytes as rawBytes, wireOmitEmpty, withJsonCodec } from '../schema/schema.ts'
 import { commonConfigEntryFields, PassiveHealthCheck } from './config-entries-defaults.ts'
 import { HeaderModifiers } from './config-entries-routing.ts'
 import {
@@ -146,6 +146,8 @@ const RemoteJwks = lenientStruct('RemoteJWKS', {
   RequestTimeoutMs: omitEmpty(lenientInt),
   CacheDuration: omitEmpty(numericDurationNs),
   FetchAsynchronously: omitEmpty(lenientBool),
+  /** Only stored: Envoy always sends the key server's host name. */
+  UseSNI: wireOmitEmpty(omitEmpty(lenientBool)),
   RetryPolicy: omitEmpty(
     pointer(
       lenientStruct('JWKSRetryPolicy', {

@@ -148,7 +148,11 @@ export const CONSUL_ENTRY_HISTORY: Readonly<Record<ConfigEntryKind, KindHistory>
   'tcp-route': { since: '1.15.0' },
   'file-system-certificate': { since: '1.19.0' },
   'inline-certificate': { since: '1.15.0' },
-  'jwt-provider': { since: '1.16.0', restrictions: { '1.17.0': ['JSONWebKeySet.Remote.JWKSCluster'] } },
+  'jwt-provider': {
+    since: '1.16.0',
+    restrictions: { '1.17.0': ['JSONWebKeySet.Remote.JWKSCluster'] },
+    others: { '1.21.0': ['JSONWebKeySet.Remote.UseSNI'] },
+  },
 }
 
 /** The extensions that are newer than the field `EnvoyExtensions`. */

@@ -94,6 +94,7 @@ const GOOD: Readonly<Record<string, object>> = {
       remote: {
         uri: 'https://login.example.com/keys',
         cacheDuration: '10m',
+        useSNI: true,
         retryPolicy: { numRetries: 2, retryPolicyBackOff: { baseInterval: '1s', maxInterval: '10s' } },
         jwksCluster: { connectTimeout: '5s', tlsCertificates: { trustedCA: { filename: '/etc/ssl/ca.pem' } } },
       },
