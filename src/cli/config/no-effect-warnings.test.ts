@@ -15,6 +15,12 @@ const { RateLimits } = limits(rate)
 const lua = (Listener: string) => ({ Name: 'builtin/lua', Arguments: { Listener, Script: 'return' } })
 const CipherSuites = ['TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256']
 const JWT = { Providers: [{ Name: 'accounts' }] }
+const withToken = (Action: string) => ({
+  Name: 'shop',
+  Sources: [
+    { Name: 'web', Permissions: [{ Action, HTTP: { PathPrefix: '/' }, JWT: { Providers: [{ Name: 'login' }] } }] },
+  ],
+})
 const ingress = (listener: object, service: object = {}) => ({
   Listeners: [{ Port: 80, Services: [{ Name: 'db', ...service }], ...listener }],
 })
@@ -32,6 +38,10 @@ const CASES: readonly (readonly [string, object, string?])[] = [
   ],
   ['exported-services', { Name: 'default', Services: [{ Name: 'db', Consumers: [{ Peer: 'east' }] }] }, 'Services'],
   ['mesh', { Peering: { PeerThroughMeshGateways: true } }, 'Peering.PeerThroughMeshGateways'],
+  ['service-defaults', { Name: 'shop', Protocol: 'http' }],
+  ['jwt-provider', { Name: 'login', JSONWebKeySet: { Remote: { URI: 'https://login.test/keys', UseSNI: true } } }],
+  ['service-intentions', withToken('deny'), 'Sources[].Permissions[].JWT'],
+  ['service-intentions', withToken('allow')],
   ['service-resolver', { Failover: { '*': { Targets: [{ Datacenter: 'dc2' }] } } }],
   ['service-defaults', { Protocol: 'TCP', RateLimits, LocalRequestTimeoutMs: 5 }, 'RateLimits, LocalRequestTimeoutMs'],
   ['service-defaults', { Protocol: 'tcp', RateLimits: { InstanceLevel: {} }, MaxInboundConnections: 5 }],

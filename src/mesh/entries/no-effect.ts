@@ -97,6 +97,11 @@ const SETTINGS_WITHOUT_EFFECT = [
       .map((each) => each?.Callers?.map(({ Name }) => Name) ?? [])
       .some((names) => new Set(names).size < names.length),
   })),
+  row('service-intentions', 'a deny permission denies requests with or without a token', ({ Sources }) => ({
+    'Sources[].Permissions[].JWT': Sources?.some((source) =>
+      source?.Permissions?.some((each) => each?.Action === 'deny' && each.JWT),
+    ),
+  })),
   row('service-defaults', ANY_VERSION, extensionVersions),
   row('proxy-defaults', ANY_VERSION, extensionVersions),
   row('proxy-defaults', 'callers fail over in the order of the service-resolver', ({ FailoverPolicy }) => ({
