@@ -106,6 +106,16 @@ export const DRAINING_CHANGES: readonly (readonly [change: string, kinds: readon
     (before, after, protocol) => loses('TransparentProxy.MeshDestinationsOnly')(after, before, protocol),
   ],
   [
+    'With proxies of an earlier release, changing the required JWT providers',
+    ['service-intentions'],
+    changes('JWT.Providers.Name', 'Sources.Permissions.JWT.Providers.Name'),
+  ],
+  [
+    'With proxies of an earlier release, changing a JWT provider',
+    ['jwt-provider'],
+    edits('Issuer', 'Audiences', 'JSONWebKeySet', 'Locations', 'Forwarding', 'ClockSkewSeconds', 'CacheConfig'),
+  ],
+  [
     'Changing or removing a gateway listener',
     ['ingress-gateway', 'api-gateway'],
     (...all) => loses('Listeners', 'Port', 'Protocol', ...TLS_FIELDS)(...all) || edits(...TLS_FIELDS)(...all),

@@ -172,6 +172,7 @@ export const ROUTINE_EVENTS: Readonly<Record<string, MeshEvent>> = {
   },
 }
 
+const PROVIDER = readScenario('inbound-jwt').inputs[0]!.body
 const LUA = { ProxyType: 'connect-proxy', Listener: 'inbound', Script: 'function envoy_on_request(h) end' }
 const CUSTOM_LISTENER = readScenario('escape-public-listener')
   .inputs.map(({ body }) => Object(body['Proxy']).Config)
@@ -201,6 +202,14 @@ export const DRAINING_EVENTS: Readonly<Record<string, MeshEvent>> = {
   'Changing the certificate header': on(HTTP, global({ Config: { xfcc_certificates: false } })),
   'Changing HTTP settings': on(HTTP, mesh({ HTTP: { SanitizeXForwardedClientCert: true } })),
   'Allowing only mesh destinations': calling(mesh({ TransparentProxy: { MeshDestinationsOnly: true } })),
+  'With proxies of an earlier release, changing the required JWT providers': on(HTTP, PROVIDER, {
+    ...intentions('front', { web: 'allow' }),
+    JWT: { Providers: [{ Name: 'idp' }] },
+  }),
+  'With proxies of an earlier release, changing a JWT provider': on('inbound-jwt', {
+    ...PROVIDER,
+    Audiences: ['other'],
+  }),
   'Changing or removing a gateway listener': on('ingress-tls', ingress(8443, 'api')),
   'Changing client address detection': {
     ...on('ingress-tls', { ...ingress(80, 'api'), Meta: { 'hanse/proxy-protocol': 'optional' } }),
