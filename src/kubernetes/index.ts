@@ -117,6 +117,7 @@ export {
   isGatewayClassOfRelease,
 } from './gateway-api/class-owner.ts'
 export { deriveGatewayWorkloadNames } from './gateway-api/gateway-names.ts'
+export { GATEWAY_POLICIES, ROUTE_AUTH_FILTERS } from './gateway-api/jwt-policies.ts'
 export {
   type Condition,
   createCondition,

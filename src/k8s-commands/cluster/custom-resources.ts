@@ -3,11 +3,8 @@
  */
 import { errorMessageOf } from '#base'
 import { CONSUL_API_GROUP, type CustomResourceObject, type KubeResourceType } from '#kubernetes'
-import type { ClusterTools } from './cluster-tools.ts'
+import { type ClusterTools, KIND_NOT_SERVED } from './cluster-tools.ts'
 import { listObjects } from './mesh-pods.ts'
-
-/** kubectl's errors for a raw request and for a named kind. The former does not say which kind is missing. */
-const MISSING_KIND = /NotFound|have a resource type/
 
 /** Lists the resources of these kinds in all namespaces. Releases before 0.6.0 have no CRD for JWTProviders. */
 export async function listCustomResources(
@@ -18,8 +15,9 @@ export async function listCustomResources(
     const names = kinds.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`)
     return await listObjects<CustomResourceObject>(tools, names.join(','), '--all-namespaces')
   } catch (error) {
+    // The error of a raw request does not say which kind is missing.
     const others = kinds.filter(({ plural }) => plural !== 'jwtproviders')
-    if (others.length === kinds.length || !MISSING_KIND.test(errorMessageOf(error))) throw error
+    if (others.length === kinds.length || !KIND_NOT_SERVED.test(errorMessageOf(error))) throw error
     return await listCustomResources(tools, others)
   }
 }

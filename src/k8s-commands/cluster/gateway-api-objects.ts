@@ -11,9 +11,10 @@ import { type ClusterTools, KIND_NOT_SERVED } from './cluster-tools.ts'
 export async function listGatewayApiObjects<T>(
   tools: Pick<ClusterTools, 'listTrimmed'>,
   plural: string,
+  group: string = GATEWAY_API_GROUP,
 ): Promise<readonly T[] | undefined> {
   try {
-    return await tools.listTrimmed<T>([`${plural}.${GATEWAY_API_GROUP}`, '--all-namespaces'], (object) => object)
+    return await tools.listTrimmed<T>([`${plural}.${group}`, '--all-namespaces'], (object) => object)
   } catch (error) {
     if (kubernetesError.is(error, 'TOOL_FAILED') && KIND_NOT_SERVED.test(error.message)) return undefined
     throw error

@@ -7,8 +7,10 @@ import {
   type ControllerSettings,
   FIELDS_SUPPORTED_CONDITION,
   GATEWAY_CONTROLLER_NAME,
+  GATEWAY_POLICIES,
   isGatewayClassOfRelease,
   type KubeObject,
+  ROUTE_AUTH_FILTERS,
   WILDCARD_FALLBACK_CONDITION,
 } from '#kubernetes'
 import { ROUTE_KINDS } from '#mesh'
@@ -66,13 +68,21 @@ export async function checkApiGatewayStatus(
   tools: Pick<ClusterTools, 'listTrimmed'>,
 ): Promise<readonly Finding[]> {
   const unreadable: Finding[] = []
-  const list = (kind: string) =>
-    listGatewayApiObjects<ApiObject>(tools, pluralOf(kind)).catch((error: unknown) => {
+  const list = (kind: string, plural = pluralOf(kind), group?: string) =>
+    listGatewayApiObjects<ApiObject>(tools, plural, group).catch((error: unknown) => {
       if (REQUIRED_KINDS.includes(kind)) throw error
       unreadable.push({ level: 'warning', what: kind, text: `not checked: ${errorMessageOf(error)}` })
       return []
     })
   const objects = new Map(await Promise.all(KINDS.map(async (kind) => [kind, await list(kind)] as const)))
+  // Releases before 0.6.0 lack these CRDs.
+  const jwtPolicies = await Promise.all(
+    [GATEWAY_POLICIES, ROUTE_AUTH_FILTERS].map(async ({ kind, plural, group }) =>
+      ((await list(kind, plural, group)) ?? []).flatMap((each) =>
+        findingsOf(`${kind} ${nameOf(each)}`, each.status?.conditions),
+      ),
+    ),
+  )
   const classes = (objects.get('GatewayClass') ?? []).filter((each) => isGatewayClassOfRelease(each, release))
   const foreign = checkGatewayClassConflict(apiGateways.className, release, objects.get('GatewayClass') ?? [])
   const classNames = [
@@ -94,6 +104,7 @@ export async function checkApiGatewayStatus(
     ...gateways.flatMap(gatewayFindings),
     ...listenerSets.flatMap((each) => listenerFindings('ListenerSet', each)),
     ...ATTACHING_KINDS.flatMap((kind) => (objects.get(kind) ?? []).flatMap((each) => attachmentFindings(kind, each))),
+    ...jwtPolicies.flat(),
   ]
 }
 

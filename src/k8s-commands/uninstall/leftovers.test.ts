@@ -2,6 +2,7 @@
  * Tests what `hanse k8s uninstall` removes and lists after Helm has removed the release.
  */
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { MANAGED_BY_LABELS, releaseFieldManager } from '#kubernetes'
 import { addServerBlock } from '../dns/cluster-dns.ts'
@@ -143,4 +144,19 @@ test("Consul's servers are recognized if Argo CD or a parent chart installed the
   }
   cluster.releases = [{ chart: 'hanse-0.6.0', status: 'failed' }]
   assert.doesNotMatch(await cluster.uninstall(), /Consul's/)
+})
+
+test('an uninstall reports every CRD that the chart retains', async () => {
+  const chart = readFileSync(new URL('../../../charts/hanse/templates/custom-resources.yaml', import.meta.url), 'utf8')
+  const names = chart.match(/(?<=^ {2}name: )\w+\.consul\.hashicorp\.com$/gm) ?? []
+  const annotations = { 'meta.helm.sh/release-name': 'consul', 'meta.helm.sh/release-namespace': 'consul' }
+  const cluster = new WithoutRelease()
+  const kubectl = cluster.kubectl.bind(cluster)
+  cluster.kubectl = (args) => {
+    const asked = names.filter((name) => args.includes(name))
+    cluster.lists['customresourcedefinitions'] = asked.map((name) => ({ metadata: { name, annotations } }))
+    return kubectl(args)
+  }
+  const reported = (await cluster.uninstall()).match(/(?<=customresourcedefinition\/)\S+/g)
+  assert.deepEqual(reported, names)
 })

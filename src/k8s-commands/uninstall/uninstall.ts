@@ -8,6 +8,7 @@ import {
   CONSUL_API_GROUP,
   type ControllerSettings,
   CUSTOM_RESOURCE_KINDS,
+  GATEWAY_POLICIES,
   type HelmReleaseRef,
   hasExternalServers,
   isLegacyGeneratedSecret,
@@ -16,6 +17,7 @@ import {
   MANAGED_BY_LABELS,
   NON_HELM_SECRETS_SELECTOR,
   PORT_EXCEPTIONS,
+  ROUTE_AUTH_FILTERS,
   releaseFieldManager,
   secretNames,
 } from '#kubernetes'
@@ -262,7 +264,8 @@ async function definitionsOf(
   tools: ClusterTools,
 ): Promise<readonly string[]> {
   if (others.some(({ customResources }) => customResources)) return []
-  const names = [...CUSTOM_RESOURCE_KINDS, PORT_EXCEPTIONS].map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`)
+  const kinds = [...CUSTOM_RESOURCE_KINDS, PORT_EXCEPTIONS, ROUTE_AUTH_FILTERS, GATEWAY_POLICIES]
+  const names = kinds.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`)
   const all = (await tools.get<List>(['customresourcedefinitions', ...names]))?.items ?? []
   const isOwn = (owner: HelmReleaseRef | undefined) =>
     owner === undefined ? isFromManifests : isSameRelease(owner, own)
