@@ -187,6 +187,8 @@ test('a proxy without keys denies, and troubleshoot names the cause', async () =
   })
   const troubleshoot = async () => (await world.hanse('troubleshoot call -path /groups partner api')).output
   assert.match(await troubleshoot(), /only with a JWT from "login" in which groups contains "admin"/)
+  const { output } = await world.hanse('troubleshoot call -path /exact partner api')
+  assert.match(output, /groups is the string "admin".*A list, boolean or scope needs Match = "contains"/s)
   await world.write(issuer.entry('login', { URI: `${issuer.url}/misspelt` }))
   const headers = await bearer()
   await eventually('troubleshoot names the keys', async () => {
