@@ -605,6 +605,12 @@ spec:
                                 items:
                                   type: object
                                   properties:
+                                    namespace:
+                                      type: string
+                                      description: The namespace of the service. Requires global.enableConsulNamespaces
+                                    partition:
+                                      type: string
+                                      description: There is only "default"
                                     name:
                                       type: string
                                     requestsPerSecond:
@@ -630,6 +636,12 @@ spec:
                           items:
                             type: object
                             properties:
+                              namespace:
+                                type: string
+                                description: The namespace of the service. Requires global.enableConsulNamespaces
+                              partition:
+                                type: string
+                                description: There is only "default"
                               name:
                                 type: string
                               requestsPerSecond:

@@ -55,7 +55,7 @@ const ENUM_VALUES: Readonly<Record<string, readonly string[]>> = {
  * `partition` fields. Kubernetes prunes fields that a CRD does not declare, so without those two fields a rule meant
  * for one partition would apply to all partitions.
  */
-const TENANCY_LISTS = new Set(['Sources[]', 'Overrides[]', 'Services[]'])
+const TENANCY_LISTS = new Set(['Sources[]', 'Overrides[]', 'Services[]', 'Callers[]'])
 const TENANCY_FIELDS = {
   namespace: { type: 'string', description: 'The namespace of the service. Requires global.enableConsulNamespaces' },
   partition: { type: 'string', description: 'There is only "default"' },

@@ -7,6 +7,7 @@ import { NAMING_MODES, type NamingMode } from '#base'
 import { type ConfigEntry, configEntryName, configEntryToJson } from '#codec'
 import { destinationNamespaceOf } from '#mesh'
 import { admitCustomResource } from '../controller/admission/resource-review.ts'
+import { crdManifest } from './crd-manifests.ts'
 import { CUSTOM_RESOURCE_KINDS } from './custom-resources.ts'
 import { buildDesiredConfigEntries } from './desired-entries.ts'
 import { findRequiredMigrationEdits } from './migration-edits.ts'
@@ -217,4 +218,15 @@ test("a tenant's Destination is confined to its namespace under its qualified na
   assert.match(edit?.text ?? '', /only to the pods of namespace "shop"/)
   const { kind, object } = external('shop/db', '127.0.0.1')
   assert.match(admitCustomResource(kind.kind, object, undefined, 'dc1', confining()).rejection ?? '', /loopback/)
+})
+
+test('a rate limit names a caller in any namespace', () => {
+  const callers = [{ name: 'web' }, { name: 'jobs', namespace: 'billing' }].map((each) => ({
+    ...each,
+    requestsPerSecond: 5,
+  }))
+  const limited = resource('ServiceDefaults', 'shop/api', { rateLimits: { instanceLevel: { callers } } })
+  assert.deepEqual(namesIn(limited), ['shop_api: billing_jobs shop_web'])
+  // Kubernetes would prune a field that the CRD lacks.
+  assert.match(JSON.stringify(crdManifest(limited.kind)), /"callers":(?:(?!"perAddress").)*"namespace"/)
 })
