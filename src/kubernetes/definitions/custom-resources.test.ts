@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { admitCustomResource } from '../controller/admission/resource-review.ts'
-import { crdManifest, toCrdFieldName } from './crd-manifests.ts'
+import { crdManifest, gatewayJwtManifests, portExceptionManifest, toCrdFieldName } from './crd-manifests.ts'
 import {
   CUSTOM_RESOURCE_KINDS,
   type CustomResourceKind,
@@ -239,4 +239,11 @@ test('admission validates the scope, and rejects a new one that the defaults wou
   assert.match(withOlderDefaults().rejection ?? '', /needs global.defaults 0.5/)
   assert.equal(withOlderDefaults(web).rejection, undefined)
   assert.match(withOlderDefaults(web).warnings.join(), /needs global.defaults 0.5/)
+})
+
+test('admission accepts the kinds that have no config entry', () => {
+  for (const manifest of [portExceptionManifest(), ...gatewayJwtManifests()]) {
+    const { kind } = (manifest as { spec: { names: { kind: string } } }).spec.names
+    assert.equal(validateCustomResource(kind, { metadata: { name: 'a' }, spec: {} }, 'dc1'), undefined, kind)
+  }
 })

@@ -12,12 +12,16 @@ import {
 import { buildDesiredConfigEntries, type DesiredConfigEntries } from '../../definitions/desired-entries.ts'
 import type { ServiceNaming } from '../../definitions/naming.ts'
 import { PORT_EXCEPTIONS } from '../../definitions/port-exceptions.ts'
+import { GATEWAY_POLICIES, ROUTE_AUTH_FILTERS } from '../../gateway-api/jwt-policies.ts'
 import { hasFinalizer, takesOver } from '../entries/entry-claims.ts'
 import { isSameEntry } from '../entries/entry-copies.ts'
 import { type EntryChange, findChangeWarnings, type ReviewContext } from './change-warnings.ts'
 
 /** Maximum number of admission warnings. The Kubernetes API server would truncate a long list anyway. */
 const MAX_WARNINGS = 10
+
+/** These kinds have no config entry to validate. */
+const WITHOUT_ENTRY = [PORT_EXCEPTIONS, GATEWAY_POLICIES, ROUTE_AUTH_FILTERS]
 
 const contentOf = ({ spec, metadata }: CustomResourceObject) => [spec, metadata.annotations]
 
@@ -36,7 +40,7 @@ export function admitCustomResource(
 ): Omit<DesiredConfigEntries, 'entries'> {
   const rejected = (rejection: string) => ({ rejection, warnings: [] })
   const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === kindName)
-  if (kindName === PORT_EXCEPTIONS.kind) return { rejection: undefined, warnings: [] }
+  if (WITHOUT_ENTRY.some((each) => each.kind === kindName)) return { rejection: undefined, warnings: [] }
   if (kind === undefined) return rejected(`unknown kind "${kindName}"`)
   // An invalid resource that was admitted while the webhook was down needs the finalizer for its fail-closed entry.
   const gainsFinalizer = before && !hasFinalizer(before) && hasFinalizer(object)
