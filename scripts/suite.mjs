@@ -138,7 +138,7 @@ const SUITES = {
     },
     wheels: { envoy: NEWEST_ENVOY },
     builds: { 'cert-manager': CERT_MANAGER, flagger: FLAGGER },
-    conda: [CONSUL, HELM_4, ...ECOSYSTEM.filter(({ program }) => program === 'vault')],
+    conda: [CONSUL, HELM_4, OAUTH2_PROXY, ...ECOSYSTEM.filter(({ program }) => program === 'vault')],
     clusters: true,
     root: false,
   },

@@ -5,12 +5,15 @@ import { fileURLToPath } from 'node:url'
 import type { Clusters } from './clusters.ts'
 
 const MODULE = fileURLToPath(new URL('./gateway-api/', import.meta.url))
+/** This module pins the newest version. */
+const CONFORMANCE = fileURLToPath(new URL('../conformance/', import.meta.url))
 const KINDS = ['gatewayclasses', 'gateways', 'httproutes', 'tcproutes', 'tlsroutes', 'referencegrants']
 
 /** Installs the CRDs in a cluster. */
-export function installGatewayApi(clusters: Clusters, context: string): void {
+export function installGatewayApi(clusters: Clusters, context: string, { isNewest = false } = {}): void {
+  const module = isNewest ? CONFORMANCE : MODULE
   const { Dir: folder }: { readonly Dir: string } = JSON.parse(
-    clusters.sh(`GOTOOLCHAIN=local go -C ${MODULE} mod download -json sigs.k8s.io/gateway-api`),
+    clusters.sh(`GOTOOLCHAIN=local go -C ${module} mod download -json sigs.k8s.io/gateway-api`),
   )
   const files = KINDS.map(
     (kind) => `--filename ${folder}/config/crd/experimental/gateway.networking.k8s.io_${kind}.yaml`,

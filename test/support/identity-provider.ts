@@ -38,12 +38,15 @@ export interface IdentityProvider {
   close(): void
 }
 
-export async function startIdentityProvider(redirectUris: readonly string[]): Promise<IdentityProvider> {
+export async function startIdentityProvider(
+  redirectUris: readonly string[],
+  host = '127.0.0.1',
+): Promise<IdentityProvider> {
   const ca = createCertificateAuthority()
-  const leaf = createCertificate({ ca, commonName: 'provider', ipAddresses: ['127.0.0.1'], serverAuth: true })
-  const server = createServer({ cert: leaf.certPem, key: leaf.keyPem }).listen(0, '127.0.0.1')
+  const leaf = createCertificate({ ca, commonName: 'provider', ipAddresses: [host], serverAuth: true })
+  const server = createServer({ cert: leaf.certPem, key: leaf.keyPem }).listen(0, host)
   await once(server, 'listening')
-  const issuer = `https://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const issuer = `https://${host}:${(server.address() as AddressInfo).port}`
   const signer = generateKeyPairSync('rsa', { modulusLength: 2048 })
   const provider = new Provider(issuer, {
     clients: [

@@ -1,5 +1,5 @@
 /**
- * A real OAuth server on loopback that issues JWT access tokens, rotates its keys, and can fail.
+ * A real OAuth server that issues JWT access tokens, rotates its keys, and can fail.
  */
 import { generateKeyPairSync, randomUUID } from 'node:crypto'
 import { once } from 'node:events'
@@ -65,10 +65,10 @@ function createProvider(url: string, keys: readonly object[], requests: Readonly
   }).callback()
 }
 
-export async function startTokenIssuer(): Promise<TokenIssuer> {
-  const server = createServer().listen(0, '127.0.0.1')
+export async function startTokenIssuer(host = '127.0.0.1'): Promise<TokenIssuer> {
+  const server = createServer().listen(0, host)
   await once(server, 'listening')
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const url = `http://${host}:${(server.address() as AddressInfo).port}`
   const requests = new Map<string, TokenRequest>()
   let key = newKey()
   let handle = createProvider(url, [key], requests)
