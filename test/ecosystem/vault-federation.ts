@@ -29,6 +29,7 @@ import { commandEnv, connectEnvoy } from '../support/tunnel-gateways.ts'
 const ROW: Row = {
   ...{ ca: 'generated', member: 'reachable', join: 'invitation' },
   ...{ servers: 1, agents: 'none', ip: 'IPv4', names: 'flat' },
+  ...{ jwt: false, limits: false, slowStart: false, externalAuth: false },
 }
 const PAUSE_MS = 200
 const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]+-----END [A-Z ]*PRIVATE KEY-----/g
