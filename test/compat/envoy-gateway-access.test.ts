@@ -201,6 +201,16 @@ test('no other spelling of a protected path reaches an open rule', async () => {
   assert.equal(await statusOf('/admin/a%2Fb', await bearer(okta, { groups: ['admin'] })), 200)
 })
 
+test('no path leaves an open prefix for the protected one around it', async () => {
+  await publish('around', [rule('/site', { JWT: [jwt('okta')] }), rule('/site/public')])
+  await becomes(401, '/site')
+  for (const path of ['/site/public/..%2Fusers', '/site/public/..%252Fusers'])
+    assert.equal(await statusOf(path), 403, path)
+  assert.ok([401, 403].includes(Number(await statusOf('/site/public/..;/users'))))
+  for (const path of ['/site/public/a%2Fb', '/site/public/a;b', '/site/public/a%20b', '/site/public/.a'])
+    assert.equal(await statusOf(path), 200, path)
+})
+
 test("keys outlast their server's failure and another route's edit, and a lack of keys is named", async (context) => {
   context.after(() => {
     okta.trouble = other.trouble = undefined

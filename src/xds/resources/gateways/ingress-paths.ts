@@ -11,6 +11,7 @@ import {
 import type { HttpFilter, Route } from '../kinds.ts'
 
 type StringMatcher = Message<'envoy.type.matcher.v3.StringMatcher'>
+type Permission = Message<'envoy.config.rbac.v3.Permission'>
 
 const READ = 'hanse_access_read_path'
 const DENY = 'hanse_access_deny_path'
@@ -39,20 +40,43 @@ const reading = (key: string, value: Message<'envoy.type.matcher.v3.ValueMatcher
 })
 const anyOf = <T>(rules: readonly T[]) => ({ or_rules: { rules } })
 
-/** Returns the fields of a virtual host with these protected routes. */
-export function protectedPathFields(routes: readonly Route[]): Pick<Route, 'typed_per_filter_config'> {
-  const { exact, generous, invalid } = REQUEST_METADATA_KEYS
-  const distinct = new Map(routes.map(pathsOf).map((paths) => [JSON.stringify(paths), paths]))
-  const respelled = [...distinct.values()]
-    .filter(({ length }) => length > 0)
-    .map((paths) => ({
-      and_rules: {
-        rules: [
-          anyOf([exact, generous].flatMap((key) => paths.map((string_match) => reading(key, { string_match })))),
-          { not_rule: anyOf(paths.map((path) => ({ url_path: { path } }))) },
-        ],
-      },
-    }))
+const READINGS = [REQUEST_METADATA_KEYS.exact, REQUEST_METADATA_KEYS.generous]
+const readsAs = (keys: readonly string[], paths: readonly StringMatcher[]) =>
+  anyOf(keys.flatMap((key) => paths.map((string_match) => reading(key, { string_match }))))
+const isSentAs = (paths: readonly StringMatcher[]) => anyOf(paths.map((path) => ({ url_path: { path } })))
+const allOf = (...rules: Permission[]): Permission => ({ and_rules: { rules } })
+const distinctPaths = (routes: readonly Route[]) => [
+  ...new Map(routes.map(pathsOf).map((paths) => [JSON.stringify(paths), paths])).values(),
+]
+
+/** Matches the requests that leave an open prefix for a protected path, as `/public/..%2Fadmin` does. */
+function leavingOpenPrefixes(open: readonly Route[], guarded: readonly (readonly StringMatcher[])[]): Permission[] {
+  // No reading would match a prefix that is itself ambiguous.
+  const leaving = distinctPaths(open)
+    .filter((paths) => paths.some(({ prefix }) => prefix && !/[%;]|\/\//.test(prefix)))
+    .flatMap((paths) =>
+      READINGS.map((key) =>
+        allOf(reading(key, { present_match: true }), isSentAs(paths), { not_rule: readsAs([key], paths) }),
+      ),
+    )
+  if (leaving.length === 0 || guarded.length === 0) return []
+  const guardsAll = guarded.some(({ length }) => length === 0)
+  return [guardsAll ? anyOf(leaving) : allOf(anyOf(leaving), readsAs(READINGS, guarded.flat()))]
+}
+
+/** Returns the fields of a virtual host with these protected routes, and these routes that forward without a check. */
+export function protectedPathFields(
+  routes: readonly Route[],
+  open: readonly Route[],
+): Pick<Route, 'typed_per_filter_config'> {
+  const { invalid } = REQUEST_METADATA_KEYS
+  const guarded = distinctPaths(routes)
+  const respelled = [
+    ...guarded
+      .filter(({ length }) => length > 0)
+      .map((paths) => allOf(readsAs(READINGS, paths), { not_rule: isSentAs(paths) })),
+    ...leavingOpenPrefixes(open, guarded),
+  ]
   if (respelled.length === 0) return {}
   const paths = { permissions: [reading(invalid, { present_match: true }), ...respelled], principals: [{ any: true }] }
   return {

@@ -70,7 +70,10 @@ export function ingressRoutes(
           name: host.Name,
           domains: ignoresPorts ? host.Domains : withPorts(host.Domains, Port, taken),
           routes,
-          ...protectedPathFields(routes.filter(isCheckedRoute)),
+          ...protectedPathFields(
+            routes.filter(isCheckedRoute),
+            routes.filter((each) => each.route && !isCheckedRoute(each)),
+          ),
           ...renderHostHeaders(resolveHeaderModifiers(host)),
         }
       }),
