@@ -297,6 +297,7 @@ export {
 export * from './namespaces.ts'
 export * from './node-owners.ts'
 export { withNormalizedKeys } from './opaque-config.ts'
+export * from './peering.ts'
 export * from './pod-facts.ts'
 export * from './pod-listeners.ts'
 export * from './pod-registration.ts'

@@ -22,6 +22,7 @@ import type {
   FederationTrust,
   FollowedPrimary,
   HealthCheck,
+  ImportedService,
   IntentionBlock,
   Json,
   KubernetesCluster,
@@ -35,6 +36,9 @@ import type {
   Node,
   NodeCoordinate,
   NodeService,
+  Peering,
+  PeeringSecrets,
+  PeeringStream,
   PreparedQuery,
   ReplicationTerm,
   ReservedVirtualIps,
@@ -99,6 +103,12 @@ import { caRootsTable, type StoredRoots, type StoredSigningCa, signingCaTable } 
 import { configEntriesTable } from './mesh/config-entry-declarations.ts'
 import { intentionBlocksTable } from './mesh/intention-block-declarations.ts'
 import { localEntriesTable, localIntentionsTable } from './mesh/local-entry-declarations.ts'
+import {
+  importedServicesTable,
+  peeringSecretsTable,
+  peeringStreamsTable,
+  peeringsTable,
+} from './peering/peering-declarations.ts'
 import { decodeRecord, withoutIndexFields } from './records.ts'
 import { RevisionSlots } from './slots.ts'
 import { type ChangeTracker, type Row, rowValues, Table, type TableDeclaration } from './table.ts'
@@ -183,6 +193,10 @@ export class Tables {
   readonly federationTrust: Table<FederationTrust>
   readonly memberReports: Table<MemberTrustReport>
   readonly trustSecrets: Table<TrustSecret>
+  readonly peerings: Table<Peering>
+  readonly peeringSecrets: Table<PeeringSecrets>
+  readonly peeringStreams: Table<PeeringStream>
+  readonly importedServices: Table<ImportedService>
   readonly names: ServiceNameIndex
   readonly #appliers = new Map<string, Applier>()
 
@@ -244,6 +258,10 @@ export class Tables {
     this.federationTrust = this.#add(federationTrustTable)
     this.memberReports = this.#add(memberReportsTable)
     this.trustSecrets = this.#add(trustSecretsTable)
+    this.peerings = this.#add(peeringsTable)
+    this.peeringSecrets = this.#add(peeringSecretsTable)
+    this.peeringStreams = this.#add(peeringStreamsTable)
+    this.importedServices = this.#add(importedServicesTable)
     this.names = new ServiceNameIndex(this.services)
   }
 

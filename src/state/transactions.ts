@@ -21,6 +21,7 @@ import type { SessionReaders, SessionWriters } from './kv/session-accessors.ts'
 import type { CaReaders, CaWriters } from './mesh/ca-accessors.ts'
 import type { ConfigEntryReaders, ConfigEntryWriters } from './mesh/config-entry-accessors.ts'
 import type { IntentionBlockReaders, IntentionBlockWriters } from './mesh/intention-block-accessors.ts'
+import type { PeeringReaders, PeeringWriters } from './peering/peering-accessors.ts'
 import type { Watch } from './watches.ts'
 
 /** The result of a read, with the index and the watch that a blocking query needs. */
@@ -37,6 +38,7 @@ export interface ReadTx
     KvReaders,
     ConfigEntryReaders,
     IntentionBlockReaders,
+    PeeringReaders,
     OperatorReaders,
     FederatedServiceReaders,
     TrustReaders,
@@ -66,6 +68,7 @@ export interface WriteTx
     KvWriters,
     ConfigEntryWriters,
     IntentionBlockWriters,
+    PeeringWriters,
     OperatorWriters,
     FederatedServiceWriters,
     TrustWriters,

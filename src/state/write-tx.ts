@@ -17,6 +17,7 @@ import { createSessionWriters } from './kv/session-accessors.ts'
 import { createCaWriters } from './mesh/ca-accessors.ts'
 import { createConfigEntryWriters } from './mesh/config-entry-accessors.ts'
 import { createIntentionBlockWriters } from './mesh/intention-block-accessors.ts'
+import { createPeeringWriters } from './peering/peering-accessors.ts'
 import type { WritePlan } from './plan.ts'
 import { createReadTx } from './reads.ts'
 import type { WriteTx } from './transactions.ts'
@@ -40,6 +41,7 @@ export function createWriteTx(datacenter: string, plan: WritePlan): WriteTx {
     ...createKubernetesServiceWriters(plan),
     ...createGatewayApiWriters(plan),
     ...createMultiClusterWriters(plan),
+    ...createPeeringWriters(plan),
     get pendingIndex() {
       return plan.pendingIndex
     },
