@@ -71,8 +71,8 @@ export type SubscribeRequest = InferProtobufMessage<typeof SubscribeRequest>
 const EmptyMessage = message({})
 const EMPTY_MESSAGE_VALUE = {}
 const RaftIndexMessage = message({ CreateIndex: uintField(1), ModifyIndex: uintField(2) })
-const WeightsMessage = message({ Passing: int32(1), Warning: int32(2) })
-const AddressMessage = message({ Address: textField(1), Port: int32(2) })
+export const WeightsMessage = message({ Passing: int32(1), Warning: int32(2) })
+export const AddressMessage = message({ Address: textField(1), Port: int32(2) })
 const MeshGatewayMessage = message({ Mode: textField(1) })
 /**
  * A check definition. Its four nested messages are always present, and were always empty in the recorded Consul
