@@ -13,6 +13,7 @@ import {
 } from '#mesh'
 import type { ReadTx, State, StateReadResult } from '#state'
 import { callableDestinationPredicate } from '../config/callable-destinations.ts'
+import { PEERS_DATACENTER } from '../peering/import-virtual-ips.ts'
 import { isPermissiveService, podSidecarsAt, redirectedPortsOf } from './pod-addresses.ts'
 import { findClusterSetService } from './service-imports.ts'
 import { readVirtualIpRanges } from './virtual-ip-pool.ts'
@@ -109,7 +110,8 @@ export class DeniedDestinationResolver {
     return this.#state.read((tx) => {
       const owners = this.#ownersAt(tx, known, cluster, canonicalHost(address), port)
       const [owner] = owners
-      if (!owner) return undefined
+      // Only the peer knows its intentions.
+      if (!owner || owner.datacenter === PEERS_DATACENTER) return undefined
       const { service, datacenter, isVirtual } = owner
       const query = { source, datacenter: here, defaultAllow: this.#defaultAllow, allowsRequests: true }
       const isCallable = callableDestinationPredicate(tx, query)

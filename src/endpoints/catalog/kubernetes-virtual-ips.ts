@@ -6,6 +6,7 @@ import { foldCase } from '#base'
 import type { KubernetesService } from '#codec'
 import { CLUSTER_SET_DOMAIN, joinServiceAndPodHostName, joinServiceAndPortName, parseUpstreamId } from '#mesh'
 import type { ReadTx } from '#state'
+import { ImportVirtualIps } from '../peering/import-virtual-ips.ts'
 import { readRemoteService } from './remote-services.ts'
 
 /**
@@ -96,6 +97,7 @@ export class VirtualIpRetention {
   /** When each retained name was first seen unused, oldest first. */
   #unusedSince = new Map<string, number>()
   #withoutInstances: ReadonlySet<string> = new Set()
+  readonly imports = new ImportVirtualIps()
 
   /**
    * Returns the case-folded names that keep their virtual IP.
@@ -135,8 +137,9 @@ export class VirtualIpRetention {
 
   /** The time at which the next retained virtual IP is due for release, if there is one. */
   get nextReleaseMs(): number | undefined {
-    const [oldest] = this.#unusedSince.values()
-    return oldest === undefined ? undefined : oldest + VIRTUAL_IP_RETENTION_MS
+    const [oldest = Infinity] = this.#unusedSince.values()
+    const next = Math.min(oldest + VIRTUAL_IP_RETENTION_MS, this.imports.nextReleaseMs)
+    return next === Infinity ? undefined : next
   }
 }
 

@@ -41,6 +41,7 @@ import { requireServiceRead } from '../acl-filters.ts'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
 import { defineCallOperation } from '../operation.ts'
+import { MAX_VIRTUAL_IPS_PER_PEER, readImportVirtualIpNames, virtualIpOfImport } from '../peering/import-virtual-ips.ts'
 import { listGatewayLinks } from './gateway-links.ts'
 import {
   isServiceImportVirtualIpName,
@@ -82,9 +83,12 @@ export const virtualIpForService = defineCallOperation({
   scope: 'datacenter',
   authorize: (args, permissions) =>
     requireServiceRead({ ...args, ServiceName: parseUpstreamId(args.ServiceName, '').service }, permissions),
-  run: async ({ state, datacenter }, { ServiceName: id }) =>
-    state.read((tx) => (tx.virtualAddresses.get(id) ?? virtualIpOfRenamedPort(tx, id, datacenter))?.Address ?? '')
-      .value,
+  run: async ({ state, datacenter }, { ServiceName: id, PeerName }) =>
+    state.read((tx) =>
+      PeerName === ''
+        ? (tx.virtualAddresses.get(id) ?? virtualIpOfRenamedPort(tx, id, datacenter))
+        : virtualIpOfImport(tx, PeerName, id),
+    ).value?.Address ?? '',
 })
 
 /** A renamed port of a Kubernetes Service keeps the virtual IP of its first name. */
@@ -162,6 +166,7 @@ function namesWithAddresses(
   want(configured)
   want(namesOfOtherDatacenters(tx, here))
   want(namesOfAbsentMembers(tx, held))
+  want(retained.imports.select(tx, [...held.keys()], nowMs))
   want(tx.reservedVirtualIps()?.IdleServices?.filter((name) => held.has(foldCase(name))) ?? [])
   want([...held].flatMap(([key, name]) => (!wanted.has(key) && tx.services.named(name).length > 0 ? [name] : [])))
 
@@ -201,6 +206,7 @@ const namesOfOtherDatacenters = (tx: ReadTx, here: string): readonly string[] =>
 /** Reads the inputs of pendingChanges() that do not belong to one local service. */
 const readSharedInputs = (tx: ReadTx, here: string): unknown => [
   namesOfOtherDatacenters(tx, here),
+  readImportVirtualIpNames(tx),
   routeParentNames(tx),
   listLinkedServiceNames(tx),
   tx.federationEntries.ofKind('terminating-gateway'),
@@ -340,6 +346,7 @@ export function startVirtualIpReconciler(
   let unwatch = () => {}
   let isStopped = false
   let reported = ''
+  let reportedPeers = ''
   /** Undefined while a complete pass is due. */
   let inputs: Settled['inputs'] | undefined
   const changed = new Set<string>()
@@ -361,6 +368,11 @@ export function startVirtualIpReconciler(
       log.warn('too many pods with host names, so some pods are not allocated a virtual IP', { namespaces, ...limits })
     }
     reported = namespaces
+    const peers = retained.imports.overLimit.join(', ')
+    if (peers !== '') metrics.count('hanse.catalog.limit_reached', 1, { limit: 'virtual_ips' })
+    if (peers !== '' && peers !== reportedPeers)
+      log.warn('too many imported services, so some get no virtual IP', { peers, perPeer: MAX_VIRTUAL_IPS_PER_PEER })
+    reportedPeers = peers
   }
   const reconcile = async () => {
     if (needsPass()) inputs = undefined
