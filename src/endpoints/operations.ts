@@ -24,6 +24,7 @@ import { mergePlan } from './operator/invited-merge.ts'
 import * as operator from './operator/operator.ts'
 import * as status from './operator/status.ts'
 import * as takeover from './operator/takeover.ts'
+import { listPeerings, readPeering } from './peering/peerings.ts'
 import { proxyAcknowledgements } from './proxies/acknowledgements.ts'
 import * as proxies from './proxies/proxies.ts'
 import { ownProxySurvey } from './proxies/survey.ts'
@@ -170,6 +171,8 @@ export const allRpcOperations: readonly AnyOperation[] = [
   operator.autopilotSetConfiguration,
   operator.serverHealth,
   operator.autopilotState,
+  listPeerings,
+  readPeering,
   proxies.listDatacenterProxies,
   proxies.listLocalProxies,
   ownProxySurvey,

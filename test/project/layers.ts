@@ -31,6 +31,7 @@ export const LAYERS = [
   'proxy-watch',
   'troubleshoot',
   'federation',
+  'peering',
   'xds',
   'proxy',
   'tunnel',

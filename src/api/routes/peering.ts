@@ -1,13 +1,10 @@
 /**
  * /v1/peerings, /v1/peering and /v1/exported-services: cluster peerings and their exported services.
- *
- * Consul's web interface and configuration tools request these routes. Hanse datacenters have no peers, but the exports
- * of a Consul datacenter in the federation are passed through.
  */
-import { DCSpecificRequest } from '#codec'
-import { internal } from '#endpoints'
+import { DCSpecificRequest, PeeringInfo, PeeringRequest } from '#codec'
+import { internal, listPeerings, readPeering } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { lazyJsonContent } from '../http/read-plan.ts'
+import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
 import { type Route, uncachedHandler } from '../http/route.ts'
 import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 
@@ -21,16 +18,22 @@ export function peeringRoutes(context: RouteContext): Route[] {
     args: (_, target) => DCSpecificRequest.of(target),
     present: ({ Services }) => lazyJsonContent(() => byService(Services ?? {})),
   })
-  /** Lists peerings. Always reads the local datacenter, regardless of `?dc=`. */
   const peerings = createReadHandler(context, {
-    operation: internal.exportedPeeredServices,
+    operation: listPeerings,
     format: 'peerings',
-    args: (_, target) => DCSpecificRequest.of({ ...target, Datacenter: context.endpoints.datacenter }),
-    present: () => lazyJsonContent(() => []),
+    args: (_, target) => DCSpecificRequest.of(target),
+    present: ({ Peerings }) => lazyJsonListContent(() => Peerings, PeeringInfo.toJson),
   })
-  const one = uncachedHandler((request) => {
-    const name = requireNameInPath(request, 'Must specify a name to fetch.')
-    throw apiError('PEERING_UNKNOWN', { name })
+  const one = createReadHandler(context, {
+    operation: readPeering,
+    format: 'peering',
+    args: (request, target) =>
+      PeeringRequest.of({ ...target, PeerName: requireNameInPath(request, 'Must specify a name to fetch.') }),
+    present({ Peerings }, { rest: name }) {
+      const peering = Peerings?.[0]
+      if (!peering) throw apiError('PEERING_UNKNOWN', { name })
+      return lazyJsonContent(() => PeeringInfo.toJson(peering))
+    },
   })
   const establish = uncachedHandler(() => {
     throw apiError('PEERING_UNSUPPORTED', {})

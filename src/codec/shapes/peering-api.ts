@@ -1,0 +1,71 @@
+/**
+ * Schemas of the operations on peerings. Their JSON is that of Consul's HTTP API, with two more fields.
+ */
+import { bool, jsonOmitEmpty, list, map, pointer, string, struct, time, wireOnly } from '../schema/schema.ts'
+import { queryMeta, queryOptions, raftIndex } from './common.ts'
+
+/** The datacenter at the other end of a peering. */
+export const PeeringRemote = struct('PeeringRemote', { Partition: string, Datacenter: string })
+
+/** What has passed on a peering's stream. Empty lists and unset times are null. */
+export const PeeringStreamStatus = struct('PeeringStreamStatus', {
+  ImportedServices: list(string),
+  ExportedServices: list(string),
+  LastHeartbeat: pointer(time),
+  LastReceive: pointer(time),
+  LastSend: pointer(time),
+  /** A Hanse extension. */
+  LastError: jsonOmitEmpty(string),
+})
+
+/** A peering, as `/v1/peering/<name>` returns it. */
+export const PeeringInfo = struct('PeeringInfo', {
+  ID: string,
+  Name: string,
+  Meta: jsonOmitEmpty(map(string)),
+  /** PENDING, ESTABLISHING, ACTIVE, FAILING or TERMINATED. */
+  State: string,
+  /** Only the dialer has it. */
+  PeerID: jsonOmitEmpty(string),
+  PeerCAPems: jsonOmitEmpty(list(string)),
+  PeerServerName: jsonOmitEmpty(string),
+  PeerServerAddresses: jsonOmitEmpty(list(string)),
+  /** A Hanse extension. */
+  PeerTrustDomain: jsonOmitEmpty(string),
+  StreamStatus: PeeringStreamStatus,
+  ...raftIndex,
+  Remote: PeeringRemote,
+})
+export type PeeringInfo = ReturnType<typeof PeeringInfo.of>
+
+/** Names a peering, to read or delete it. */
+export const PeeringRequest = struct('PeeringRequest', { Datacenter: string, PeerName: string, ...queryOptions })
+export type PeeringRequest = ReturnType<typeof PeeringRequest.of>
+
+/** Peerings, sorted by name. */
+export const IndexedPeerings = struct('IndexedPeerings', { Peerings: list(PeeringInfo), ...queryMeta })
+export type IndexedPeerings = ReturnType<typeof IndexedPeerings.of>
+
+/** The body of `POST /v1/peering/token` and `/v1/peering/establish`. */
+export const PeeringWriteRequest = struct('PeeringWriteRequest', {
+  Datacenter: wireOnly(string),
+  PeerName: string,
+  Meta: map(string),
+  /** For a token: the addresses that the dialer uses instead of those of the servers or mesh gateways. */
+  ServerExternalAddresses: list(string),
+  /** To establish: the acceptor's token. */
+  PeeringToken: string,
+  ...queryOptions,
+})
+export type PeeringWriteRequest = ReturnType<typeof PeeringWriteRequest.of>
+
+/** The response of `POST /v1/peering/token` and `/v1/peering/establish`. */
+export const PeeringWriteReply = struct('PeeringWriteReply', {
+  PeeringToken: jsonOmitEmpty(string),
+  /** A Hanse extension. */
+  Warnings: jsonOmitEmpty(list(string)),
+})
+export type PeeringWriteReply = ReturnType<typeof PeeringWriteReply.of>
+
+/** Whether the peering existed. */
+export const PeeringDeleteReply = struct('PeeringDeleteReply', { Deleted: bool })
