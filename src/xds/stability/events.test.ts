@@ -140,11 +140,8 @@ for (const [change] of DRAINING_CHANGES) {
         [change],
       )
     }
-    assert.ok(
-      readFileSync(new URL('../../../docs/reference/connections.md', import.meta.url), 'utf8').includes(
-        `| ${change} |`,
-      ),
-    )
+    const page = change.includes('earlier release') ? 'upgrading/from-earlier-releases' : 'reference/connections'
+    assert.ok(readFileSync(new URL(`../../../docs/${page}.md`, import.meta.url), 'utf8').includes(`| ${change} |`))
   })
 }
 
