@@ -127,7 +127,7 @@ const UPSTREAM_CLUSTER_STAGES: readonly Stage<UpstreamClusterConfig, RenderConte
   (config, none, context) => ({
     ...none,
     clusters: renderUpstreamCluster(config, config.cluster, config.use, context),
-    endpoints: clusterEndpoints(config.cluster, context.defaults),
+    endpoints: clusterEndpoints(config.cluster, config.use, context.defaults),
   }),
   withHopSettings,
   ({ overriding, cluster }, ...rest) => withCustomUpstreamClusters(overriding, cluster, ...rest),

@@ -8,6 +8,7 @@ import { createServer as createTlsServer, Agent as TlsAgent, request as tlsReque
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
 import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
 import { ENVOY, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
@@ -180,11 +181,12 @@ async function limitsAddresses(age: string, binary: string): Promise<void> {
 async function startsSlowly(): Promise<void> {
   const [port = 0, Port] = await findFreePorts(2)
   const identity = await identityOf(datacenter, 'jvm')
-  const addInstance = async (ID: string) => {
+  const addInstance = async (ID: string, Status: string) => {
     const server = createTlsServer(identity, (_, response) => response.end(ID)).unref()
     await once(server.listen(0, LOOPBACK), 'listening')
     const { port: Port } = server.address() as AddressInfo
-    await put('agent/service/register', { ID, Name: 'jvm', Address: LOOPBACK, Port, Connect: { Native: true } })
+    const Check = { CheckID: ID, TTL: '10m', Status }
+    await put('agent/service/register', { ID, Name: 'jvm', Address: LOOPBACK, Port, Check, Connect: { Native: true } })
   }
   await write('service-defaults', 'jvm', { Protocol: 'http' })
   await write('service-resolver', 'jvm', { LoadBalancer: { SlowStart: { Window: '3s', MinWeightPercent: 1 } } })
@@ -194,19 +196,21 @@ async function startsSlowly(): Promise<void> {
     Port: 1,
     Connect: { SidecarService: { Port, Proxy: { Upstreams } } },
   })
-  await addInstance('warm')
+  await addInstance('warm', 'passing')
   await start('web-sidecar-proxy')
   const agent = new Agent({ keepAlive: true })
   await eventually('the first instance serves', async () => assert.equal((await send({ port, agent })).body, 'warm'))
   await prints('config explain jvm', /slow start: .* from 1% over 3s/)
   await prints('troubleshoot call web jvm', /jvm: slow start: .* from 1% over 3s/)
-  await addInstance('second')
+  await addInstance('cold', 'critical')
   const countOf = async (id: string) => {
     const responses = await Promise.all(Array.from({ length: 30 }, () => send({ port, agent })))
     return responses.filter(({ body }) => body === id).length
   }
-  await eventually('the second instance has its full share', async () => assert.ok((await countOf('second')) >= 14))
-  await addInstance('cold')
+  // Envoy has no event for the end of the first instance's window.
+  await delay(3_000)
+  assert.equal(await countOf('cold'), 0)
+  await put('agent/check/update/cold', { Status: 'passing' })
   let first = 0
   await eventually(
     'the new instance gets a call',
@@ -219,7 +223,7 @@ async function startsSlowly(): Promise<void> {
   let later = 0
   await eventually('its share grows', async () => {
     later = await countOf('cold')
-    assert.ok(later >= 10)
+    assert.ok(later >= 14)
   })
-  assert.ok(first < 7, `the new instance got ${first} of 30 calls at once`)
+  assert.ok(first < 10, `the new instance got ${first} of 30 calls at once`)
 }

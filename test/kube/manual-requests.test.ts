@@ -213,6 +213,6 @@ test('a new pod gets few calls at first', async (t) => {
   const counts = await page.until('count', clusters)
   const [, fewest, pod = ''] = /(\d+) hello from (\S+)/.exec(counts) ?? []
   t.diagnostic(counts)
-  // An even spread would give 33.
-  assert.ok(!old.includes(pod) && Number(fewest) <= 25, counts)
+  // An even spread would give 50.
+  assert.ok(!old.includes(pod) && Number(fewest) <= 38, counts)
 })

@@ -108,3 +108,16 @@ test("with defaults 0.5, only servers' names get an idle timeout, and the filter
     ['dc2', 'dc3', 'dc4', 'dc1'].map((name) => [[`*.server.${name}.consul`, `server.${name}.consul`], '300s']),
   )
 })
+
+test("a service's cluster with slow start does not depend on its instances, and lists the healthy ones", () => {
+  const envoy = resolveEnvoyFeatures({ version: '1.40.0', tls: '' })
+  const clusters = [[true], [true, false, false], [true, true], [true, true, true]].map((health) => {
+    const Endpoints = health.map((Healthy, index) => ({ ...endpoint(`10.0.1.${index}`), Healthy }))
+    const Services = [{ SNI: 'web', Endpoints, SlowStart: { WindowMs: 60_000, MinWeightPercent: 10 } }]
+    const { clusters, endpoints } = meshGatewayResources({ ...proxyConfig, Services }, envoy)
+    assert.equal(endpoints.at(-1)?.endpoints?.[0]?.lb_endpoints?.length, health.filter(Boolean).length)
+    return clusters.at(-1)
+  })
+  assert.ok(clusters[0]?.round_robin_lb_config)
+  for (const each of clusters) assert.deepEqual(each, clusters[0])
+})

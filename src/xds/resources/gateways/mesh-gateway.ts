@@ -24,6 +24,7 @@ import { withServerSettings } from '../hop-clusters.ts'
 import { type Hop, REPLACEABLE } from '../hops.ts'
 import { CLOSE_CONNECTION_FILTER, type TcpDestination, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from '../kinds.ts'
+import { PANIC_IF_ALL_EJECTED } from '../outbound/cluster-set.ts'
 import { roundRobinConfig } from '../outbound/clusters.ts'
 import {
   clusterDiscoverySettings,
@@ -32,7 +33,7 @@ import {
   edsResourcesOf,
   fastRefreshDnsClusterSettings,
 } from '../outbound/discovery.ts'
-import { healthyCount, instanceOutlierDetection } from '../outbound/outlier-detection.ts'
+import { instanceOutlierDetection, listedEndpoints, mayHaveSeveral } from '../outbound/outlier-detection.ts'
 import { buildEnvoyAddress, PANIC_MODE_DISABLED, TLS_INSPECTOR } from '../values.ts'
 import { instanceClusterFields, instanceSelectionFilters, keyedLoadAssignment } from './instance-selection.ts'
 
@@ -122,7 +123,7 @@ function serviceResources(targets: readonly MeshGatewayServiceTarget[], settings
     const variants = renderedServices.get(target) ?? []
     const known = variants.find((each) => each.settings === key)
     if (known) return known
-    const [name, endpoints] = [target.SNI.toLowerCase(), target.Endpoints]
+    const [name, endpoints] = [target.SNI.toLowerCase(), listedEndpoints(target.Endpoints, Boolean(target.SlowStart))]
     const instances = settings.routesInstances ? instanceCluster(target, settings) : undefined
     const clusters = [
       localCluster(settings, { name, endpoints }, target.SlowStart),
@@ -234,8 +235,8 @@ const sniChains = (hop: Hop, destinations: readonly NamedDestination[]): FilterC
   })
 
 /** Returns the configured timeout, or a short one if another instance can take the connection. */
-const localTimeoutMs = (configuredMs: number, endpoints: readonly ResolvedEndpoint[]): number =>
-  configuredMs || (healthyCount(endpoints) > 1 ? REPLACEABLE.gatewayConnectTimeoutMs : 0)
+const localTimeoutMs = (configuredMs: number, endpoints: readonly ResolvedEndpoint[], hasSlowStart = false): number =>
+  configuredMs || (mayHaveSeveral(endpoints, hasSlowStart) ? REPLACEABLE.gatewayConnectTimeoutMs : 0)
 
 const localCluster = (
   { Config, ConnectTimeoutMs }: ClusterSettings,
@@ -246,9 +247,9 @@ const localCluster = (
     ...roundRobinConfig(slowStart),
     name,
     discovery: clusterDiscoverySettings(name, endpoints, dnsDiscoveryType(Config, 'STRICT_DNS')),
-    connectTimeoutMs: localTimeoutMs(ConnectTimeoutMs, endpoints),
-    outlier_detection: instanceOutlierDetection(endpoints),
-    ...PANIC_MODE_DISABLED,
+    connectTimeoutMs: localTimeoutMs(ConnectTimeoutMs, endpoints, Boolean(slowStart)),
+    outlier_detection: instanceOutlierDetection(endpoints, false, Boolean(slowStart)),
+    ...(slowStart ? PANIC_IF_ALL_EJECTED : PANIC_MODE_DISABLED),
   })
 
 /**

@@ -39,7 +39,7 @@ import {
   dnsDiscoveryType,
   edsResourcesOf,
 } from '../outbound/discovery.ts'
-import { healthyCount, instanceOutlierDetection, isHashed } from '../outbound/outlier-detection.ts'
+import { instanceOutlierDetection, isHashed, listedEndpoints, mayHaveSeveral } from '../outbound/outlier-detection.ts'
 import type { RenderContext } from '../render-context.ts'
 import { renderForwarding } from '../routes/routes.ts'
 import { downstreamMtlsSocket, meshTlsSecrets } from '../tls/tls.ts'
@@ -91,7 +91,9 @@ export function terminatingGatewayResources(
       ...distinctByName(exits.map(({ cluster }) => cluster)),
       ...keys.values(),
     ],
-    endpoints: targets.flatMap(({ target }) => (target.IsAddress ? [] : edsResourcesOf(target.SNI, target.Endpoints))),
+    endpoints: targets.flatMap(({ service, target }) =>
+      target.IsAddress ? [] : edsResourcesOf(target.SNI, listedEndpoints(target.Endpoints, hasSlowStart(service))),
+    ),
     listeners: [
       // First, so that an exit exists when its target gets a connection.
       ...exits.map(({ listener }) => listener),
@@ -178,12 +180,15 @@ const routesTo = (
   validate_clusters: true,
 })
 
+const hasSlowStart = ({ LoadBalancer }: LinkedServiceConfig): boolean => Boolean(LoadBalancer?.SlowStart)
+
 function clusterOf(
   proxyConfig: TerminatingGatewayConfig,
   service: LinkedServiceConfig,
   target: LinkedServiceTarget,
 ): Cluster {
-  const { SNI: name, IsAddress, Endpoints, Exit } = target
+  const { SNI: name, IsAddress, Exit } = target
+  const Endpoints = listedEndpoints(target.Endpoints, hasSlowStart(service))
   const tls = service.CAFile === '' ? undefined : tlsOriginationSocket(service, target)
   const dnsType = dnsDiscoveryType(proxyConfig.Config, 'LOGICAL_DNS')
   const connectTimeoutMs = proxyConfig.ConnectTimeoutMs || service.ConnectTimeoutMs
@@ -199,9 +204,9 @@ function clusterOf(
     // Envoy replaces a cluster whenever its settings change, and tcp-close.ts cannot close the connections of a
     // replaced cluster when a deny intention is added.
     outlier_detection: isL7Protocol(service.Protocol)
-      ? instanceOutlierDetection(Endpoints, isHashed(service.LoadBalancer))
+      ? instanceOutlierDetection(Endpoints, isHashed(service.LoadBalancer), hasSlowStart(service))
       : {},
-    isReplaceable: isL7Protocol(protocol) && !connectTimeoutMs && healthyCount(Endpoints) > 1,
+    isReplaceable: isL7Protocol(protocol) && !connectTimeoutMs && mayHaveSeveral(Endpoints, hasSlowStart(service)),
     ...(tls && { transport_socket: tls }),
     protocol,
   })

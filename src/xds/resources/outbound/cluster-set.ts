@@ -87,7 +87,7 @@ export const serviceImportTcpRetries = (upstreams: readonly (ResolvedUpstream | 
 
 /**
  * Enables panic mode for the case that outlier detection ejects every endpoint of every exporter. Envoy then ignores
- * the ejections instead of failing all calls. That is safe because an exporter's cluster lists only healthy endpoints.
+ * the ejections instead of failing all calls. That is safe for any cluster that lists only healthy endpoints.
  */
 export const PANIC_IF_ALL_EJECTED: Pick<Cluster, 'common_lb_config'> = {
   common_lb_config: { healthy_panic_threshold: { value: 1 } },

@@ -24,7 +24,13 @@ import { msToProtoDuration, PANIC_MODE_DISABLED, speaksHttp2 } from '../values.t
 import { aggregateOf, exportOverprovisioningFactor, PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
 import { clusterDiscoverySettings, edsResourcesOf, withLocalityPriorities } from './discovery.ts'
 import { renderedTargets } from './last-resort.ts'
-import { healthyCount, isHashed, isInRemoteDatacenter, targetOutlierDetection } from './outlier-detection.ts'
+import {
+  isHashed,
+  isInRemoteDatacenter,
+  listedEndpoints,
+  mayHaveSeveral,
+  targetOutlierDetection,
+} from './outlier-detection.ts'
 import {
   choosingInstances,
   connectionRenewal,
@@ -71,6 +77,26 @@ export function clusterUses(
   return uses
 }
 
+function balancerOf({ Name }: ResolvedCluster, { owner }: ClusterUse): LoadBalancer | null {
+  const [node = ''] = Object.entries(owner.ClusterOfNode).find(([, name]) => name === Name) ?? []
+  return owner.Chain.Nodes?.[node]?.LoadBalancer ?? null
+}
+
+const listedCache = new ObjectIdentityMemo<ResolvedCluster>()
+
+/** Returns a cluster with only the endpoints that Envoy gets. */
+function asListed(cluster: ResolvedCluster, use: ClusterUse): ResolvedCluster {
+  if (!slowStartOf(balancerOf(cluster, use))) return cluster
+  return listedCache.get([cluster], () => ({
+    ...cluster,
+    Targets: cluster.Targets.map((target) => ({
+      ...target,
+      Endpoints: listedEndpoints(target.Endpoints, true),
+      ...(target.Tiers && { Tiers: target.Tiers.map((tier) => listedEndpoints(tier, true)) }),
+    })),
+  }))
+}
+
 /** Returns the Envoy clusters of one upstream cluster. A sticky one still needs withOwnMemberOrder(). */
 export function renderUpstreamCluster(
   caller: Caller,
@@ -78,10 +104,8 @@ export function renderUpstreamCluster(
   use: ClusterUse,
   context: RenderContext,
 ): Cluster[] {
-  const { owner, isRetried } = use
-  const [node = ''] = Object.entries(owner.ClusterOfNode).find(([, name]) => name === cluster.Name) ?? []
-  return clustersOf(caller, cluster, use, owner.Chain.Nodes?.[node]?.LoadBalancer ?? null, context).map((each) => {
-    if (!(isRetried || context.defaults?.budgetsRetries) || each.name !== cluster.Name) return each
+  return clustersOf(caller, asListed(cluster, use), use, balancerOf(cluster, use), context).map((each) => {
+    if (!(use.isRetried || context.defaults?.budgetsRetries) || each.name !== cluster.Name) return each
     const thresholds = [{ ...each.circuit_breakers?.thresholds?.[0], ...RETRY_BUDGET }]
     return { ...each, circuit_breakers: { thresholds } }
   })
@@ -97,11 +121,13 @@ function clustersOf(
 ): Cluster[] {
   const hasInstances = envoy.remoteInstances ? hasInstanceEndpoints : undefined
   const all = renderedTargets(cluster)
+  const hasSlowStart = slowStartOf(balancer) !== null
   const outliers = targetOutlierDetection(proxyConfig.Datacenter, cluster, upstream, {
     hasInstances,
     hasSessions: isHashed(balancer),
     ejectsHalf: defaults?.leavesSilentPeers,
     isTcp: !isL7Protocol(upstream.Protocol) && !isRouted,
+    hasSlowStart,
   })
   const { Service, Datacenter, TLS } = proxyConfig
   const thresholds = circuitBreakerThresholds(upstream)
@@ -121,11 +147,11 @@ function clustersOf(
       isReplaceable:
         ConnectTimeoutMs === DEFAULT_CONNECT_TIMEOUT_NS / NS_PER_MS &&
         outliers[index] !== undefined &&
-        (healthyCount(Endpoints) > 1 || index < cluster.Targets.length - 1),
+        (mayHaveSeveral(Endpoints, hasSlowStart) || index < cluster.Targets.length - 1),
       ...loadBalancingConfig(balancer, avoidsStuck ? 'least_request' : ''),
       circuit_breakers: Object.keys(thresholds).length === 0 ? {} : { thresholds: [thresholds] },
       ...(!target.IsPlaintext && { transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing) }),
-      ...(cluster.ClusterSet ? PANIC_IF_ALL_EJECTED : PANIC_MODE_DISABLED),
+      ...(cluster.ClusterSet || hasSlowStart ? PANIC_IF_ALL_EJECTED : PANIC_MODE_DISABLED),
       alt_stat_name: Name,
       protocol: upstream.Protocol,
     }
@@ -184,7 +210,13 @@ const ranked = (assignment: LoadAssignment, { Tiers }: ResolvedTarget): LoadAssi
 const endpointsCache = new ObjectIdentityMemo<readonly LoadAssignment[]>()
 
 /** Returns the endpoints of one cluster. Memoized, so that all proxies with the cluster share the same objects. */
-export const clusterEndpoints = (cluster: ResolvedCluster, defaults: Defaults | undefined): readonly LoadAssignment[] =>
+export const clusterEndpoints = (
+  cluster: ResolvedCluster,
+  use: ClusterUse,
+  defaults: Defaults | undefined,
+): readonly LoadAssignment[] => assignmentsOf(asListed(cluster, use), defaults)
+
+const assignmentsOf = (cluster: ResolvedCluster, defaults: Defaults | undefined): readonly LoadAssignment[] =>
   endpointsCache.get(defaults ? [defaults, cluster] : [cluster], () =>
     renderedTargets(cluster).flatMap((target) => {
       const own = [

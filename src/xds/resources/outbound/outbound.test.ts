@@ -1,10 +1,14 @@
 /**
- * Tests when Gateway API routes change an upstream's network filter, which makes Envoy drain its connections.
+ * Tests when Gateway API routes change an upstream's network filter, which makes Envoy drain its connections,
+ * and when instances change its cluster.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CompiledDiscoveryChain, GatewayCors, GatewayFilters, GatewayRule, KubernetesRoute } from '#codec'
-import { compileRoutes, type ResolvedUpstream, withRouteTable } from '#mesh'
+import { compileRoutes, type ResolvedUpstream, resolveEnvoyFeatures, withRouteTable } from '#mesh'
+import { sidecarFromJson } from '../../testing/sidecar-fixture.ts'
+import type { RenderContext } from '../render-context.ts'
+import { clusterEndpoints, renderUpstreamCluster } from './clusters.ts'
 import { upstreamNetworkFilter } from './outbound.ts'
 
 const upstream = (Protocol: string): ResolvedUpstream => ({
@@ -26,4 +30,23 @@ test("a route leaves an HTTP port's filter unchanged unless it needs CORS, and m
   assert.deepEqual(routedFilter('http'), plain)
   assert.deepEqual(routedFilter('tcp'), plain)
   assert.match(JSON.stringify(routedFilter('http', GatewayFilters.of({ CORS: GatewayCors.of() }))), /http\.cors/)
+})
+
+test('a cluster with slow start does not depend on its instances, and lists the healthy ones', () => {
+  const Nodes = { api: { Type: 'resolver', LoadBalancer: { SlowStart: { Window: '1m' } } } }
+  const Chain = CompiledDiscoveryChain.fromJson({ Nodes }, '', { unknownKeys: 'refuse' })
+  const owner = { ...upstream('http'), Chain, ClusterOfNode: { api: 'api' } }
+  const use = { owner, isRouted: false, isRetried: false, upstreams: [owner] }
+  const context = { envoy: resolveEnvoyFeatures({ version: '1.40.0', tls: '' }) } as RenderContext
+  const named = { Name: 'api', ConnectTimeoutMs: 5_000 }
+  const target = { ...named, TargetID: 'api', Datacenter: 'dc1', SNI: 'api', SpiffeIDs: [], Pending: false }
+  const rendered = [[true], [true, false, false], [true, true], [true, true, true]].map((health) => {
+    const Endpoints = health.map((Healthy, index) => ({ Address: `10.0.1.${index}`, Port: 80, Weight: 1, Healthy }))
+    const cluster = { ...named, Targets: [{ ...target, Gateway: 'none' as const, Endpoints }] }
+    const [listed] = clusterEndpoints(cluster, use, undefined)
+    assert.equal(listed?.endpoints?.[0]?.lb_endpoints?.length, health.filter(Boolean).length)
+    return renderUpstreamCluster(sidecarFromJson({ Service: 'web' }), cluster, use, context)
+  })
+  assert.ok(rendered[0]?.[0]?.round_robin_lb_config)
+  for (const each of rendered) assert.deepEqual(each, rendered[0])
 })

@@ -5,6 +5,9 @@
  * counts unhealthy endpoints too when it applies `max_ejection_percent`. The limits here therefore depend on how many
  * endpoints are healthy. They always leave one healthy endpoint in the cluster, unless a failover target can take the
  * requests (see last-resort.ts).
+ *
+ * Envoy replaces a cluster whose settings change, which restarts every slow start window. A cluster with slow start
+ * therefore lists only healthy endpoints, and has constant limits.
  */
 import { ChunkedListMemo } from '#base'
 import type { LoadBalancer } from '#codec'
@@ -66,8 +69,11 @@ export const isHashed = (balancer: LoadBalancer | null | undefined): boolean =>
  * Outlier detection for a cluster of service instances. Ejects a failing instance even if the cluster has only two
  * instances.
  */
-export const instanceOutlierDetection = (endpoints: Endpoints, hasSessions = false): OutlierDetection =>
-  leavingOneHealthyEndpoint(endpoints, hasSessions ? TOLERATE_BROKEN_PAGE : {})
+export const instanceOutlierDetection = (
+  endpoints: Endpoints,
+  hasSessions = false,
+  hasSlowStart = false,
+): OutlierDetection => limited(endpoints, hasSlowStart, hasSessions ? TOLERATE_BROKEN_PAGE : {})
 
 /**
  * Outlier detection for a cluster of gateways: ejects unreachable gateways, but always keeps one gateway. A gateway
@@ -100,9 +106,9 @@ const EJECT_REMOTE_INSTANCES: OutlierDetection = {
  * Outlier detection for a remote target that calls can leave. With several endpoints, each is ejected after one
  * failure, so that a call can fail over from an unreachable datacenter before it runs out of attempts.
  */
-const leavingDatacenter = (mayHaveSeveral: boolean): OutlierDetection => ({
+const leavingDatacenter = (hasSeveral: boolean): OutlierDetection => ({
   ...EJECT_FOR_FAILOVER,
-  ...(mayHaveSeveral ? { consecutive_local_origin_failure: 1 } : {}),
+  ...(hasSeveral ? { consecutive_local_origin_failure: 1 } : {}),
 })
 
 /**
@@ -132,10 +138,11 @@ export function targetOutlierDetection(
     hasSessions?: boolean
     ejectsHalf?: boolean
     isTcp?: boolean
+    hasSlowStart?: boolean
   } = {},
 ): OutlierDetection[] {
   const { Targets, ClusterSet } = cluster
-  const { hasInstances, hasSessions, ejectsHalf, isTcp } = options
+  const { hasInstances, hasSessions, ejectsHalf, isTcp, hasSlowStart = false } = options
   const sessions = hasSessions ? TOLERATE_BROKEN_PAGE : undefined
   const tcp = isTcp ? ONE_CONNECT_FAILURE : undefined
   const configured = configuredOutlierDetection(upstream)
@@ -152,15 +159,15 @@ export function targetOutlierDetection(
     if (!canLeave) {
       if (instances)
         return isConfigured ? { ...ALWAYS_EJECT_ONE_HOST, ...configured } : { ...EJECT_REMOTE_INSTANCES, ...sessions }
-      if (remote && !isConfigured) return { ...gatewayOutlierDetection(Endpoints), ...tcp }
-      if (isConfigured) return leavingOneHealthyEndpoint(Endpoints, { ...zoneEjection(target), ...configured })
+      if (remote && !isConfigured) return { ...limited(Endpoints, hasSlowStart, EJECT_UNREACHABLE), ...tcp }
+      if (isConfigured) return limited(Endpoints, hasSlowStart, { ...zoneEjection(target), ...configured })
       const thresholds = { ...(sessions ?? (target.Tiers && UNAVAILABLE_FIRST)), ...tcp }
-      return leavingOneHealthyEndpoint(Endpoints, { ...(ejectsHalf ? HALF : zoneEjection(target)), ...thresholds })
+      return limited(Endpoints, hasSlowStart, { ...(ejectsHalf ? HALF : zoneEjection(target)), ...thresholds })
     }
     if (isConfigured) return { max_ejection_percent: ALL, ...ALWAYS_EJECT_ONE_HOST, ...configured }
     if (ClusterSet && !remote) return EJECT_UNREACHABLE
     return {
-      ...(remote ? leavingDatacenter(instances || healthyCount(Endpoints) > 1) : EJECT_FOR_FAILOVER),
+      ...(remote ? leavingDatacenter(instances || mayHaveSeveral(Endpoints, hasSlowStart)) : EJECT_FOR_FAILOVER),
       ...tcp,
       ...(canReturn && { ...ALSO_FOR_5XX, ...(sessions ?? UNAVAILABLE_FIRST) }),
     }
@@ -172,6 +179,12 @@ export function targetOutlierDetection(
  * than ten endpoints.
  */
 const ALWAYS_EJECT_ONE_HOST: OutlierDetection = { always_eject_one_host: true }
+
+function limited(endpoints: Endpoints, hasSlowStart: boolean, detection: OutlierDetection): OutlierDetection {
+  if (!hasSlowStart) return leavingOneHealthyEndpoint(endpoints, detection)
+  const isLower = (detection.max_ejection_percent ?? ALL) < ALL / 2
+  return { ...detection, ...(isLower ? ALWAYS_EJECT_ONE_HOST : HALF) }
+}
 
 function leavingOneHealthyEndpoint(endpoints: Endpoints, detection: OutlierDetection): OutlierDetection {
   const safe = safePercent(endpoints)
@@ -187,7 +200,17 @@ const safePercent = (endpoints: Endpoints): number =>
   Math.ceil((ALL * Math.max(healthyCount(endpoints), 1)) / Math.max(hostCounts(endpoints).all, 1)) - 1
 
 /** The number of healthy endpoints that Envoy sees. */
-export const healthyCount = (endpoints: Endpoints): number => hostCounts(endpoints).healthy
+const healthyCount = (endpoints: Endpoints): number => hostCounts(endpoints).healthy
+
+/** Whether a cluster gets the settings for several healthy endpoints. Slow start is of use only with several. */
+export const mayHaveSeveral = (endpoints: Endpoints, hasSlowStart: boolean): boolean =>
+  hasSlowStart || healthyCount(endpoints) > 1
+
+const healthy = new ChunkedListMemo((endpoints: Endpoints) => endpoints.filter(({ Healthy }) => Healthy))
+
+/** The endpoints that a cluster lists. */
+export const listedEndpoints = (endpoints: Endpoints, hasSlowStart: boolean): Endpoints =>
+  hasSlowStart ? healthy.get(endpoints) : endpoints
 
 interface HostCounts {
   readonly all: number
