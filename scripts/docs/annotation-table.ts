@@ -37,9 +37,9 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
       "Whether a Job's pod gets its [identity](identities.md#pod-identities) from the Job's owner.",
     ],
     'connect-service-upstreams': [
-      'list of `NAME[.NAMESPACE]:PORT[:DATACENTER]`, `NAME.svc[.NAMESPACE.ns][.DATACENTER.dc]:PORT` or `prepared_query:NAME:PORT`',
+      'list of `NAME[.NAMESPACE]:PORT[:DATACENTER]`, `NAME.svc[.NAMESPACE.ns][.DATACENTER.dc]:PORT`, `NAME.svc[.NAMESPACE.ns].PEER.peer:PORT` or `prepared_query:NAME:PORT`',
       'none',
-      "Explicit upstreams. The application reaches each one at `127.0.0.1:PORT`. `NAMESPACE` requires `global.enableConsulNamespaces`, and defaults to the pod's namespace.",
+      "Explicit upstreams. The application reaches each one at `127.0.0.1:PORT`. `NAMESPACE` requires `global.enableConsulNamespaces`, and defaults to the pod's namespace. With `PEER`, it is the peer's namespace, and has no default.",
     ],
     'kubernetes-service': [
       'Service name',

@@ -135,7 +135,9 @@ async function followCall(call: PodToServiceCall, connection: ClusterConnection)
   const { upstreams, transparentProxy } = resolvePodMeshOptions(pod, {}, settings.injection)
   const byName = inferDestinationFromHostName(address, settings)
   const isRemote = call.datacenter !== undefined && call.datacenter !== settings.datacenter
-  const upstream = upstreams.find(({ kind, name }) => kind === 'service' && byName.services.includes(name))
+  const upstream = upstreams.find(
+    ({ kind, name, peer }) => kind === 'service' && !peer && byName.services.includes(name),
+  )
   const hasNamespace = async (each: string) => (await readNamespace(each, tools)) !== undefined
   const destination =
     isRemote || !transparentProxy || upstream

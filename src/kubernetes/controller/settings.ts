@@ -61,6 +61,8 @@ export const ControllerSettings = struct('ControllerSettings', {
   accessRoles: bool,
   /** Whether the release runs a client agent on each node. */
   clientAgents: bool,
+  /** `global.peering.enabled`: whether PeeringAcceptors and PeeringDialers take effect. */
+  peering: bool,
   logJson: bool,
   namespace: string,
   datacenter: string,

@@ -230,3 +230,33 @@ test('a rate limit names a caller in any namespace', () => {
   // Kubernetes would prune a field that the CRD lacks.
   assert.match(JSON.stringify(crdManifest(limited.kind)), /"callers":(?:(?!"perAddress").)*"namespace"/)
 })
+
+test("a reference with a peer names the peer's service, in every naming mode", () => {
+  const ofPeer = (name: string, namespace = '') => ({ ...allow(name, namespace), peer: 'partner' })
+  const sources = [ofPeer('web'), ofPeer('cart', 'store'), ofPeer('*'), ofPeer('vm', 'default')]
+  const rules = intentions('shop', { name: 'api' }, sources)
+  const resolver = resource('ServiceResolver', 'shop/api', {
+    failover: { '*': { targets: [{ peer: 'partner', service: 'api', namespace: 'store' }] } },
+  })
+  for (const mode of ['flat', 'prepare', 'switch', 'qualified'] as const) {
+    const referred = (of: CustomResource) => [...new Set(namesIn(of, mode).map((line) => line.split(': ')[1]))]
+    assert.deepEqual(referred(rules), ['* store_cart vm web'], mode)
+    assert.deepEqual(referred(resolver), ['store_api'], mode)
+  }
+  assert.match(
+    review(intentions('shop', { name: 'api' }, [ofPeer('*', 'batch')])).rejection ?? '',
+    /namespace wildcard/,
+  )
+  assert.equal(review(rules).warnings.filter((each) => each.includes('outside any namespace')).length, 1)
+})
+
+test('with peering, a tenant cannot export a service in any naming mode', () => {
+  const spec = { services: [{ name: 'api', consumers: [{ peer: 'partner' }] }] }
+  for (const mode of ['flat', 'prepare', 'switch', 'qualified'] as const) {
+    const build = (key: string) =>
+      buildDesiredConfigEntries(resource('ExportedServices', key, spec), 'dc1', { ...naming(mode), hasPeering: true })
+    assert.deepEqual(build('shop/default').entries, [], mode)
+    assert.match(build('shop/default').rejection ?? '', /not allowed in namespace "shop"/)
+    assert.equal(build('mesh/default').rejection, undefined)
+  }
+})

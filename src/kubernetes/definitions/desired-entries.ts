@@ -11,6 +11,7 @@ import {
   DESTINATION_NAMESPACE_META_KEY,
   isL7Protocol,
   MIGRATION_ALIAS_DESCRIPTION,
+  NAMESPACE_SEPARATOR,
   SOURCE_RESOURCE_META_KEY,
 } from '#mesh'
 import { configEntryNameForResource, resourceToConfigEntry } from './custom-resources.ts'
@@ -78,7 +79,10 @@ export function buildDesiredConfigEntries(
       if (kind.onlyName !== undefined && object.metadata.name !== kind.onlyName) {
         return { name, problem: `metadata.name: must be "${kind.onlyName}"` }
       }
-      if (!naming.hasQualifiedNames) return { name, entry: resourceToConfigEntry(kind, object, datacenter) }
+      if (!naming.hasQualifiedNames) {
+        const spec = specWithPeerNames(resource, naming)
+        return { name, entry: resourceToConfigEntry(kind, { ...object, spec }, datacenter) }
+      }
       const entry = resourceToConfigEntry(kind, renamedObject(resource, name, specOf()), datacenter, name)
       const isConfined = confinement !== '' && entry.Kind === 'service-defaults' && entry.Destination !== null
       const Meta = {
@@ -93,7 +97,11 @@ export function buildDesiredConfigEntries(
   }
   const flatForm = () =>
     formOf(
-      () => configEntryNameForResource(kind, object),
+      // A tenant must not export the services of other namespaces.
+      () =>
+        naming.hasPeering && kind.entryKind === 'exported-services'
+          ? qualifiedEntryName(resource, naming)
+          : configEntryNameForResource(kind, object),
       () => migrationSpec(resource, naming, 'flat'),
     )
   // A flat name belongs to no namespace, and its callers must keep their Destination during a migration.
@@ -164,6 +172,14 @@ const qualifiedSpec = (resource: CustomResource, naming: ServiceNaming): SpecObj
     reference.renamed(qualifyServiceReference(reference, resource, naming)),
   ])
 
+/** Qualifies only the references to the services of peers, whose names do not depend on this cluster's naming. */
+const specWithPeerNames = (resource: CustomResource, naming: ServiceNaming): SpecObject =>
+  rewriteServiceReferences(resource.kind.entryKind, resource.object.spec ?? {}, (reference) => [
+    reference.rest['peer']
+      ? reference.renamed(qualifyServiceReference(reference, resource, naming))
+      : reference.original,
+  ])
+
 /**
  * Whether a reference can be written with a flat name. "All services of namespace X" cannot, because dropping the
  * namespace would extend the rule to all services.
@@ -174,7 +190,7 @@ const hasFlatForm = ({ name, namespace }: Pick<ServiceReference, 'name' | 'names
 /** Rewrites a spec for one of the two entries that a resource has during a migration. */
 function migrationSpec(resource: CustomResource, naming: ServiceNaming, form: 'flat' | 'qualified'): SpecObject {
   const { entryKind } = resource.kind
-  const spec = resource.object.spec ?? {}
+  const spec = specWithPeerNames(resource, naming)
   const bothNames = (reference: ServiceReference): readonly SpecObject[] => {
     const names = hasFlatForm(reference) ? [reference.name] : []
     try {
@@ -254,7 +270,12 @@ function referenceWarnings(resource: CustomResource, naming: ServiceNaming): rea
   const implied = defaultReferenceNamespace(resource)
   const impliesGateways = implied === DEFAULT_NAMESPACE || implied === naming.releaseNamespace
   return findServiceReferences(resource.kind.entryKind, resource.object.spec ?? {}).flatMap((reference) => {
-    const { field, name, namespace } = reference
+    const { field, name, namespace, rest } = reference
+    if (rest['peer']) {
+      return namespace === '' && name !== '' && name !== '*' && !name.includes(NAMESPACE_SEPARATOR)
+        ? `${field} refers to the peer's service "${name}" outside any namespace: add its namespace in the peer, or "namespace: default" if the peer has flat names`
+        : []
+    }
     if (namespace === '' && !impliesGateways && isReservedServiceName(name, naming)) {
       return `${field} refers to the service "${name}" in namespace "${implied}"; to refer to the chart's gateway instead, add "namespace: default"`
     }

@@ -103,7 +103,8 @@ function resourceFindings(resource: CustomResource, locate: Locate, naming: Serv
     return [{ level: 'warning', text }]
   }
   const wildcard = isServiceIntentionsKind(kind) && subject.name === '*' ? [subject] : []
-  return [...wildcard, ...references].flatMap((reference) => referenceFindings(reference, implied, locate))
+  const local = references.filter(({ rest }) => !rest['peer'])
+  return [...wildcard, ...local].flatMap((reference) => referenceFindings(reference, implied, locate))
 }
 
 function referenceFindings(

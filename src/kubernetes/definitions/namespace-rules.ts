@@ -131,7 +131,8 @@ export function qualifyServiceReference(
   // Only routing entries may omit the service. Elsewhere the entry's validation reports the missing name.
   const isRouting = !isMeshWideKind(resource.kind) && !/^service-(?:intentions|defaults)$/.test(resource.kind.entryKind)
   const name = reference.name || (isRouting && reference.namespace !== '' ? resource.object.metadata.name : '')
-  if (name === '' || (name === '*' && rest['peer'])) return name
+  // The namespace is the peer's, which may have none, so this cluster implies nothing about it.
+  if (name === '' || (rest['peer'] && reference.namespace === '')) return name
   const namespace = reference.namespace.toLowerCase() || defaultReferenceNamespace(resource)
   if (name === '*' && namespace !== '*' && !isServiceIntentionsKind(resource.kind)) {
     throw violation(
@@ -139,5 +140,5 @@ export function qualifyServiceReference(
       `list the services, or set ${field}.namespace to "*" for all namespaces`,
     )
   }
-  return qualify(field, namespace, name, naming)
+  return qualify(field, namespace, name, rest['peer'] ? { ...naming, reservedNames: [] } : naming)
 }

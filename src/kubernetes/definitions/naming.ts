@@ -15,6 +15,8 @@ export interface ServiceNaming extends NamingOptions {
   readonly reservedNames: readonly string[]
   /** Whether the Destinations of other namespaces than the release's apply only there. It needs qualified names. */
   readonly confinesDestinations?: boolean
+  /** Whether ExportedServices is confined to the release's namespace also with flat names. */
+  readonly hasPeering?: boolean
   /** The kinds whose resources have the scope `cluster`, unless they are annotated otherwise. */
   readonly clusterScopedKinds?: readonly ConfigEntryKind[]
 }
@@ -29,6 +31,7 @@ export function serviceNamingFromSettings({
   gateways,
   defaults,
   routingScope,
+  peering,
 }: ControllerSettings): ServiceNaming {
   const names = [...SYSTEM_SERVICE_NAMES, meshGateway.service, ...gateways.map(({ name }) => name)]
   const { confinesDestinations } = resolveForeignDefaults(defaults)
@@ -37,6 +40,7 @@ export function serviceNamingFromSettings({
     releaseNamespace: namespace,
     reservedNames: names.map(foldCase),
     confinesDestinations,
+    ...(peering && { hasPeering: true }),
     ...(routingScope === 'cluster' && { clusterScopedKinds: ['service-router', 'service-splitter'] }),
   }
 }

@@ -15,6 +15,8 @@ export interface ServiceReference {
   readonly name: string
   /** The service's namespace; empty if the reference omits it. */
   readonly namespace: string
+  /** The object as it is written. */
+  readonly original: SpecObject
   /** The object's other fields. */
   readonly rest: SpecObject
   /** Returns the object with another service name and no namespace. */
@@ -68,7 +70,7 @@ export function parseServiceReference(object: SpecObject, nameKey: string, field
   const textOf = (wanted: string) => String(fields.findLast(([key]) => isKey(key, wanted))?.[1] ?? '')
   const rest = Object.fromEntries(fields.filter(([key]) => !isKey(key, nameKey) && !isKey(key, 'namespace')))
   const renamed = (name: string) => ({ ...rest, [nameKey]: name })
-  return { field, name: textOf(nameKey), namespace: textOf('namespace'), rest, renamed }
+  return { field, name: textOf(nameKey), namespace: textOf('namespace'), original: object, rest, renamed }
 }
 
 function rewriteAt(value: unknown, path: readonly string[], field: string, rewrite: Rewrite): readonly unknown[] {

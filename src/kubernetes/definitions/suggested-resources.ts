@@ -215,7 +215,7 @@ export class ResourceWriter {
   #sourceOf(source: SourceIntention, implied: string): SpecObject {
     const { name, namespace } = this.reference(source.Name)
     const json = inSpecCase(SourceIntention.toJson(source))
-    const isImplied = namespace === implied || (name === '*' && source.Peer !== '')
+    const isImplied = source.Peer === '' ? namespace === implied : source.Name === '*'
     const { name: _, ...rest } = isSpecObject(json) ? json : {}
     return { name, ...(isImplied ? {} : { namespace }), ...rest }
   }
@@ -282,7 +282,8 @@ export class ResourceWriter {
     const keyOf = (...parts: readonly unknown[]) => foldCase(JSON.stringify(parts))
     const keys = sources.map((source) => {
       const reference = parseServiceReference(source, 'name', '')
-      const name = this.#isQualified ? qualifyServiceReference(reference, resource, naming) : reference.name
+      const name =
+        this.#isQualified || source['peer'] ? qualifyServiceReference(reference, resource, naming) : reference.name
       return keyOf(name, source['datacenter'] ?? '', source['peer'] ?? '')
     })
     const implied = this.#isQualified ? defaultReferenceNamespace(resource) : DEFAULT_NAMESPACE

@@ -136,7 +136,7 @@ test("a namespaced pod's upstreams have qualified names, by default in the pod's
   assert.equal(upstreamsOf('db.svc:1, db.svc.dc2.dc:2, db.svc.prod.ns.dc2.dc:3'), 'shop_db@ shop_db@dc2 prod_db@dc2')
   assert.equal(upstreamsOf('prepared_query:near:1'), 'near@')
   assert.equal(upstreamsOf('db.prod:1', { ...NAMESPACED, nameMigration: 'prepare' }), 'db@')
-  for (const text of ['db.a_b:1', 'db.:1', 'db.prod.part:1', 'db.svc.prod.ns.other.peer:1', 'db.svc.prod.ns:1:dc2'])
+  for (const text of ['db.a_b:1', 'db.:1', 'db.prod.part:1', 'db.svc.prod.ns.other.ap:1', 'db.svc.prod.ns:1:dc2'])
     assert.throws(() => upstreamsOf(text), /expected NAME\[\.NAMESPACE\]/, text)
   assert.throws(() => upstreamsOf('db.prod:1', CONTEXT.settings), /requires global\.enableConsulNamespaces/)
 })

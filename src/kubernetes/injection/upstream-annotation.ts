@@ -1,10 +1,10 @@
 /**
  * Parses the upstreams annotation, a comma-separated list of `db:5000`, `db.shop:5000`, `pay:5001:dc2`,
- * `prepared_query:near:5002`, or the labeled form `db.svc.shop.ns.dc2.dc:5000`.
+ * `prepared_query:near:5002`, or the labeled forms `db.svc.shop.ns.dc2.dc:5000` and `db.svc.shop.ns.partner.peer:5000`.
  *
  * Source: Consul's documentation of the annotation connect-service-upstreams.
  */
-import { isNamespaceName, qualifiedName } from '#mesh'
+import { isNamespaceName, isPeerName, qualifiedName } from '#mesh'
 import { type AnnotationReader, invalidAnnotationError } from './annotations.ts'
 
 /** An explicit upstream, which the pod calls on a localhost port. */
@@ -16,6 +16,8 @@ export interface PodUpstream {
   readonly shortName: string
   /** The upstream's datacenter; empty for the pod's own datacenter. */
   readonly datacenter: string
+  /** The peer that exports the service, if any. */
+  readonly peer?: string
   readonly port: number
 }
 
@@ -28,9 +30,9 @@ export interface UpstreamNaming {
 }
 
 const NAME = 'connect-service-upstreams'
-const FORM = 'NAME:PORT, NAME:PORT:DATACENTER, prepared_query:NAME:PORT or NAME.svc[.DATACENTER.dc]:PORT'
+const FORM = 'NAME:PORT, NAME:PORT:DATACENTER, prepared_query:NAME:PORT or NAME.svc[.DATACENTER.dc|.PEER.peer]:PORT'
 const NAMESPACED_FORM =
-  'NAME[.NAMESPACE]:PORT[:DATACENTER], prepared_query:NAME:PORT or NAME.svc[.NAMESPACE.ns][.DATACENTER.dc]:PORT'
+  'NAME[.NAMESPACE]:PORT[:DATACENTER], prepared_query:NAME:PORT or NAME.svc[.NAMESPACE.ns][.DATACENTER.dc|.PEER.peer]:PORT'
 
 /**
  * Parses a pod's upstreams annotation.
@@ -56,8 +58,14 @@ function upstreamOf(text: string, naming: UpstreamNaming | undefined): PodUpstre
   const [shortName = '', ...labels] = place.split('.')
   const location = locationOf(labels, behind)
   if (shortName === '' || location === undefined) throw bad()
-  const { namespace, datacenter } = location
+  const { namespace, datacenter, peer } = location
   if (namespace !== undefined && !isNamespaceName(namespace)) throw bad()
+  if (peer !== undefined) {
+    if (!isPeerName(peer)) throw bad()
+    // The namespace is the peer's, so neither the pod's namespace nor this cluster's naming applies.
+    const name = namespace === undefined ? shortName : qualifiedName(namespace, shortName)
+    return { kind: 'service', name, shortName, datacenter, peer, port }
+  }
   if (namespace !== undefined && !naming)
     throw bad(`${FORM}; specifying a namespace requires global.enableConsulNamespaces`)
   const name = !naming || naming.usesFlatNames ? shortName : qualifiedName(namespace ?? naming.namespace, shortName)
@@ -65,15 +73,17 @@ function upstreamOf(text: string, naming: UpstreamNaming | undefined): PodUpstre
 }
 
 /**
- * Parses the dot-separated parts after the service name, such as `svc.shop.ns.dc2.dc`. Returns undefined for peers and
+ * Parses the dot-separated parts after the service name, such as `svc.shop.ns.dc2.dc`. Returns undefined for
  * partitions, which are not supported.
  *
  * @param behind - the datacenter given after the port, such as `dc2` in `pay:5001:dc2`
  */
 function locationOf(labels: readonly string[], behind: string) {
   if (labels[0] !== 'svc') return labels.length > 1 ? undefined : { namespace: labels[0], datacenter: behind }
-  const match = /^svc(?:\.([^.]+)\.ns)?(?:\.([^.]+)\.dc)?$/.exec(labels.join('.'))
-  return match === null || behind !== '' ? undefined : { namespace: match[1], datacenter: match[2] ?? '' }
+  const match = /^svc(?:\.([^.]+)\.ns)?(?:\.([^.]+)\.dc|\.([^.]+)\.peer)?$/.exec(labels.join('.'))
+  return match === null || behind !== ''
+    ? undefined
+    : { namespace: match[1], datacenter: match[2] ?? '', peer: match[3] }
 }
 
 /** The environment variables that give the application its upstreams' addresses. */

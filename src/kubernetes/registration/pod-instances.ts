@@ -187,7 +187,8 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
       DestinationType: upstream.kind,
       // Use the unqualified name if Consul namespaces are disabled, even if they were enabled when the pod was
       // injected.
-      DestinationName: hasQualifiedNames ? upstream.name : upstream.shortName,
+      DestinationName: hasQualifiedNames || upstream.peer ? upstream.name : upstream.shortName,
+      ...(upstream.peer && { DestinationPeer: upstream.peer }),
       LocalBindPort: upstream.port,
       ...(upstream.datacenter === '' ? {} : { Datacenter: upstream.datacenter }),
     })),

@@ -66,7 +66,7 @@ function restrictionsOf(entry: Entry): readonly string[] {
     (each) => each?.Action === 'deny' || each?.Permissions?.some((permission) => permission?.Action === 'deny'),
   )
   return [
-    ...denied.map((each) => `the deny for "${each?.Name}"`),
+    ...denied.map((each) => `the deny for "${each?.Name}"${each?.Peer ? ` of peer "${each.Peer}"` : ''}`),
     ...(entry.JWT?.Providers ?? []).map((each) => `the JWT requirement "${each?.Name}"`),
   ]
 }

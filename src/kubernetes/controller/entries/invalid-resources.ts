@@ -30,8 +30,13 @@ function readableIntentions({ destination, jwt, sources }: SpecObject, convert: 
     if (!isSpecObject(source)) return UNREADABLE
     const valid = guarded && withSource(source)
     if (valid) return valid.Sources ?? []
-    const { name, namespace } = source
-    const denied = withSource({ name, ...(namespace !== undefined && { namespace }), action: 'deny' })
+    const { name, namespace, peer } = source
+    const denied = withSource({
+      name,
+      ...(namespace !== undefined && { namespace }),
+      ...(peer !== undefined && { peer }),
+      action: 'deny',
+    })
     return [...(denied?.Sources ?? []), UNREADABLE]
   })
   return { ...base, Sources: written.length > MAX_ENTRY_LIST_ITEMS ? [UNREADABLE, ...Sources] : Sources }
