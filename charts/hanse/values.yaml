@@ -219,7 +219,7 @@ global:
     k8sAuthMethodHost: null
 
   peering:
-    # Cluster peering. (further values)
+    # Install the resources PeeringAcceptor and PeeringDialer, which connect this datacenter with other meshes. Requires meshGateway.enabled.
     enabled: false
 
   secretsBackend:

@@ -202,6 +202,16 @@ export const kubernetesError = errorTable({
     message: ({ reason }: { reason: string; advice: string }) => `Nothing was upgraded: ${reason}`,
     hint: ({ advice }: { reason: string; advice: string }) => advice,
   },
+  PEER_REFUSED: {
+    status: 400,
+    message: ({ reason }: { reason: string; advice: string }) => `Cannot peer the clusters: ${reason}`,
+    hint: ({ advice }: { reason: string; advice: string }) => advice,
+  },
+  PEER_UNVERIFIED: {
+    status: 500,
+    message: () => 'The clusters are peered, but a check of the calls between them failed',
+    hint: () => 'fix the problems above, and run the command again',
+  },
   VERIFY_FAILED: {
     status: 500,
     message: ({ clusters }: { clusters: number }) =>

@@ -40,6 +40,7 @@ export {
 } from './controller/federation/trust-api.ts'
 export { LEASE_DURATION_SECONDS } from './controller/leader.ts'
 export { currentTermOf } from './controller/lease-terms.ts'
+export { readPeering } from './controller/peering/peering-api.ts'
 export { reservedServiceNames } from './controller/pod-release.ts'
 export { ACLS_BOOTSTRAPPED_ANNOTATION } from './controller/readiness.ts'
 export {
@@ -72,7 +73,12 @@ export {
   readControllerSettings,
   type SecretKeyRef,
 } from './controller/settings.ts'
-export { crdManifest, gatewayJwtManifests, portExceptionManifest } from './definitions/crd-manifests.ts'
+export {
+  crdManifest,
+  gatewayJwtManifests,
+  peeringManifests,
+  portExceptionManifest,
+} from './definitions/crd-manifests.ts'
 export {
   CONSUL_API_GROUP,
   CUSTOM_RESOURCE_KINDS,
@@ -83,6 +89,14 @@ export {
 export { buildDesiredConfigEntries } from './definitions/desired-entries.ts'
 export { findRequiredMigrationEdits, type NameMigrationInputs } from './definitions/migration-edits.ts'
 export { meshServiceName, serviceNamingFromSettings } from './definitions/naming.ts'
+export {
+  PEERING_ACCEPTORS,
+  PEERING_DIALERS,
+  PEERING_KINDS,
+  PEERING_VERSION_ANNOTATION,
+  type PeeringResource,
+  peeringVersionOf,
+} from './definitions/peering-resources.ts'
 export {
   AUDIT_LABEL,
   BYPASS_CONDITION,

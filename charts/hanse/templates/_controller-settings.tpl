@@ -28,6 +28,7 @@ still be running during an upgrade. Settings added since then therefore go in a 
         "scrapePath" $inject.metrics.defaultPrometheusScrapePath "merged" $inject.metrics.defaultEnableMerging)) -}}
 {{- if .Values.server.backup.recipients -}}{{- $_ := set $settings "backup" (include "hanse.backupSettings" . | fromJson) -}}{{- end -}}
 {{- if include "hanse.hasAccessRoles" . -}}{{- $_ := set $settings "accessRoles" true -}}{{- end -}}
+{{- if include "hanse.hasPeering" . -}}{{- $_ := set $settings "peering" true -}}{{- end -}}
 {{- if include "hanse.runsClients" . -}}{{- $_ := set $settings "clientAgents" true -}}{{- end -}}
 {{- if include "hanse.ownServerCert" . -}}{{- $_ := set $settings "serverCert" (include "hanse.serverCertSettings" . | fromJson) -}}{{- end -}}
 {{- if .Values.global.disruptionBudgets -}}{{- $_ := set $settings "disruptionBudgets" true -}}{{- end -}}
@@ -59,6 +60,9 @@ still be running during an upgrade. Settings added since then therefore go in a 
 {{- end -}}
 {{- if include "hanse.syncsCatalog" . -}}{{- $_ := set $settings "catalogSync" (include "hanse.catalogSyncSettings" . | fromJson) -}}{{- end -}}
 {{- toJson $settings }}
+{{- end -}}
+{{- define "hanse.hasPeering" -}}
+{{- if and .Values.global.peering.enabled .Values.meshGateway.enabled .Values.controller.enabled -}}true{{- end -}}
 {{- end -}}
 {{- define "hanse.canRedirectDns" -}}
 {{- if and (include "hanse.offers" (list . "dnsRedirection")) .Values.connectInject.enabled (include "hanse.isOn" (list .Values.dns.enabled .)) (ne (toString .Values.dns.clusterIP) "None") -}}true{{- end -}}

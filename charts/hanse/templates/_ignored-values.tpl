@@ -14,7 +14,7 @@ A line has a value's name and the reason, but never the value, which may be a se
 {{- $lines = append $lines (printf "global.gossipEncryption.secretKey: requires global.gossipEncryption.secretName; %s" (ternary "the key comes from autoGenerate" "the chart does not encrypt gossip" $global.gossipEncryption.autoGenerate)) }}
 {{- end }}
 {{- if and $global.openshift.enabled (not (include "hanse.onOpenShift" .)) }}{{- $lines = append $lines "global.openshift.enabled: the cluster has no API security.openshift.io/v1" }}{{- end }}
-{{- if $global.peering.enabled }}{{- $lines = append $lines "global.peering.enabled: cluster peering is not supported yet" }}{{- end }}
+{{- if and $global.peering.enabled (not (include "hanse.hasPeering" .)) }}{{- $lines = append $lines "global.peering.enabled: requires meshGateway.enabled and controller.enabled" }}{{- end }}
 {{- if and .Values.syncCatalog.enabled (not (include "hanse.offers" (list . "catalogSync"))) }}{{- $lines = append $lines "syncCatalog.enabled: requires global.optIn.catalogSync with defaults before 0.4" }}{{- end }}
 {{- $lines = concat $lines (include "hanse.catalogSyncValues" . | fromJson).ignored }}
 {{- if and .Values.ingressGateways.enabled (not .Values.ingressGateways.gateways) }}{{- $lines = append $lines "ingressGateways.enabled: ingressGateways.gateways is empty" }}{{- end }}

@@ -2463,4 +2463,220 @@ spec:
                   format: date-time
                 neverPublished:
                   type: boolean
+{{- if include "hanse.hasPeering" . }}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: peeringacceptors.consul.hashicorp.com
+  labels:
+    component: crd
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  group: consul.hashicorp.com
+  scope: Namespaced
+  names:
+    kind: PeeringAcceptor
+    listKind: PeeringAcceptorList
+    plural: peeringacceptors
+    singular: peeringacceptor
+    shortNames:
+      - peering-acceptor
+  versions:
+    - name: v1alpha1
+      served: true
+      storage: true
+      subresources:
+        status: {}
+      additionalPrinterColumns:
+        - name: Synced
+          type: string
+          jsonPath: .status.conditions[?(@.type=="Synced")].status
+        - name: State
+          type: string
+          jsonPath: .status.state
+        - name: Age
+          type: date
+          jsonPath: .metadata.creationTimestamp
+      schema:
+        openAPIV3Schema:
+          type: object
+          description: Writes the token in a Secret, for the peering with this name
+          required:
+            - spec
+          properties:
+            apiVersion:
+              type: string
+            kind:
+              type: string
+            metadata:
+              type: object
+            spec:
+              type: object
+              required:
+                - peer
+              properties:
+                peer:
+                  type: object
+                  required:
+                    - secret
+                  properties:
+                    secret:
+                      type: object
+                      required:
+                        - name
+                        - key
+                      properties:
+                        name:
+                          type: string
+                        key:
+                          type: string
+                        backend:
+                          type: string
+                          enum:
+                            - kubernetes
+            status:
+              type: object
+              properties:
+                conditions:
+                  type: array
+                  items:
+                    type: object
+                    required:
+                      - status
+                      - type
+                    properties:
+                      type:
+                        type: string
+                      status:
+                        type: string
+                      reason:
+                        type: string
+                      message:
+                        type: string
+                      lastTransitionTime:
+                        type: string
+                      observedGeneration:
+                        type: integer
+                lastSyncedTime:
+                  type: string
+                  format: date-time
+                neverPublished:
+                  type: boolean
+                state:
+                  type: string
+                latestPeeringVersion:
+                  type: integer
+                  format: int64
+                rejectedToken:
+                  type: string
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: peeringdialers.consul.hashicorp.com
+  labels:
+    component: crd
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  group: consul.hashicorp.com
+  scope: Namespaced
+  names:
+    kind: PeeringDialer
+    listKind: PeeringDialerList
+    plural: peeringdialers
+    singular: peeringdialer
+    shortNames:
+      - peering-dialer
+  versions:
+    - name: v1alpha1
+      served: true
+      storage: true
+      subresources:
+        status: {}
+      additionalPrinterColumns:
+        - name: Synced
+          type: string
+          jsonPath: .status.conditions[?(@.type=="Synced")].status
+        - name: State
+          type: string
+          jsonPath: .status.state
+        - name: Age
+          type: date
+          jsonPath: .metadata.creationTimestamp
+      schema:
+        openAPIV3Schema:
+          type: object
+          description: Redeems the token in a Secret, for the peering with this name
+          required:
+            - spec
+          properties:
+            apiVersion:
+              type: string
+            kind:
+              type: string
+            metadata:
+              type: object
+            spec:
+              type: object
+              required:
+                - peer
+              properties:
+                peer:
+                  type: object
+                  required:
+                    - secret
+                  properties:
+                    secret:
+                      type: object
+                      required:
+                        - name
+                        - key
+                      properties:
+                        name:
+                          type: string
+                        key:
+                          type: string
+                        backend:
+                          type: string
+                          enum:
+                            - kubernetes
+            status:
+              type: object
+              properties:
+                conditions:
+                  type: array
+                  items:
+                    type: object
+                    required:
+                      - status
+                      - type
+                    properties:
+                      type:
+                        type: string
+                      status:
+                        type: string
+                      reason:
+                        type: string
+                      message:
+                        type: string
+                      lastTransitionTime:
+                        type: string
+                      observedGeneration:
+                        type: integer
+                lastSyncedTime:
+                  type: string
+                  format: date-time
+                neverPublished:
+                  type: boolean
+                state:
+                  type: string
+                latestPeeringVersion:
+                  type: integer
+                  format: int64
+                rejectedToken:
+                  type: string
+{{- end }}
 {{- end }}

@@ -52,6 +52,7 @@ import { kubernetesHintOf } from './federation-hints.ts'
 import { checkGatewayServices } from './gateway-status.ts'
 import { checkIntentions, SIDECAR_HINT } from './intention-checks.ts'
 import { checkQualifiedNameMigration } from './migration-checks.ts'
+import { checkPeeringResources } from './peering-resources.ts'
 import { checkMeshPods, checkReleasePolicies } from './pod-checks.ts'
 import { checkPodsAndWorkloads, type KubeEvent, type Workload } from './pod-status.ts'
 import { checkReleaseObjects, checkReleaseWithoutSettings, INJECTOR_DIFFERS } from './release-objects.ts'
@@ -190,6 +191,7 @@ async function checkRelease(
     run("the controller's errors", () => allEvents.then(() => [])),
     run('workloads without pods', () => checkFailedCreates(settings, tools, hasPods)),
     customResources && run('config entries', () => configEntryFindings(tools)),
+    settings.peering && run('peering resources', () => checkPeeringResources(tools)),
     customResources && run('restore', () => checkRestore(settings, tools)),
     injection.enabled && run('names', () => dnsFindings(settings, tools)),
     injection.enabled && run('audit mode', () => checkAuditMode(settings, tools)),

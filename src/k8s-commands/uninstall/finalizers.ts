@@ -1,6 +1,6 @@
 /**
  * Removes the controller's finalizer from all custom resources when a release is uninstalled. Without a controller,
- * deleting such a resource, its namespace or its CRD would hang forever. The config entries stay as they are.
+ * deleting such a resource, its namespace or its CRD would hang forever. The config entries and peerings stay as they are.
  */
 import { HanseError } from '#base'
 import {
@@ -10,6 +10,7 @@ import {
   type KubeApi,
   type KubeObject,
   type KubeResourceType,
+  PEERING_KINDS,
   VALIDATING_WEBHOOKS,
 } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
@@ -29,7 +30,7 @@ interface CustomResourceAccess {
 /** @returns the number of changed resources */
 async function removeFinalizers(access: CustomResourceAccess): Promise<number> {
   let removed = 0
-  for (const kind of CUSTOM_RESOURCE_KINDS) {
+  for (const kind of [...CUSTOM_RESOURCE_KINDS, ...PEERING_KINDS]) {
     for (let round = 1; ; round++) {
       const waiting = (await access.list(kind)).filter(hasFinalizer).values()
       const failures: unknown[] = []

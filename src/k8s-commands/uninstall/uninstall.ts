@@ -16,6 +16,7 @@ import {
   type KubeObject,
   MANAGED_BY_LABELS,
   NON_HELM_SECRETS_SELECTOR,
+  PEERING_KINDS,
   PORT_EXCEPTIONS,
   ROUTE_AUTH_FILTERS,
   releaseFieldManager,
@@ -264,7 +265,7 @@ async function definitionsOf(
   tools: ClusterTools,
 ): Promise<readonly string[]> {
   if (others.some(({ customResources }) => customResources)) return []
-  const kinds = [...CUSTOM_RESOURCE_KINDS, PORT_EXCEPTIONS, ROUTE_AUTH_FILTERS, GATEWAY_POLICIES]
+  const kinds = [...CUSTOM_RESOURCE_KINDS, PORT_EXCEPTIONS, ROUTE_AUTH_FILTERS, GATEWAY_POLICIES, ...PEERING_KINDS]
   const names = kinds.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`)
   const all = (await tools.get<List>(['customresourcedefinitions', ...names]))?.items ?? []
   const isOwn = (owner: HelmReleaseRef | undefined) =>

@@ -68,6 +68,7 @@ import { Latch } from './latch.ts'
 import { runWithLeaderElection } from './leader.ts'
 import { LeaderTasks } from './leader-tasks.ts'
 import { startMultiClusterTasks } from './multi-cluster-tasks.ts'
+import { reconcilePeerings } from './peering/peerings.ts'
 import { buildPodRegistrationSettings } from './pod-release.ts'
 import type { Reconciler } from './reconciler.ts'
 import { reportIgnoredValues } from './release-record.ts'
@@ -243,6 +244,7 @@ class Leader {
     startMultiClusterTasks(this.#tasks)
     if (settings.customResources) this.#startCustomResourceTasks(informers)
     else startLocalEntryCleanup(this.#tasks)
+    if (settings.peering) this.#startPeeringTask()
   }
 
   /**
@@ -535,6 +537,16 @@ class Leader {
       () => pods.hasWrittenAll,
     )
     this.#tasks.startTokenCleanup('injected pods', APPLICATION_AUTH_METHOD, () => pods.pods())
+  }
+
+  /** Polls, because a peering's state depends on the time, and a token's Secret can have any name. */
+  #startPeeringTask(): void {
+    const { settings, dependencies, servers, localAclReady } = this.#tasks
+    const run = async () => {
+      await localAclReady.promise
+      await reconcilePeerings(settings, { ...dependencies, client: servers.as('local') })
+    }
+    this.#tasks.start('peerings', 3 * SECOND_MS, run, 3 * SECOND_MS)
   }
 
   #startCustomResourceTasks(informers: RegistrationInformers | undefined): void {

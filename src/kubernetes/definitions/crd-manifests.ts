@@ -9,6 +9,7 @@ import { configEntryFields, JwtRequirement, type Kind } from '#codec'
 import type { KubeResourceType } from '../api/kube-api.ts'
 import { GATEWAY_POLICIES, ROUTE_AUTH_FILTERS } from '../gateway-api/jwt-policies.ts'
 import { CONSUL_API_GROUP, type CustomResourceKind } from './custom-resources.ts'
+import { PEERING_ACCEPTORS, PEERING_KINDS } from './peering-resources.ts'
 import { PORT_EXCEPTIONS } from './port-exceptions.ts'
 
 type Schema = Readonly<Record<string, unknown>>
@@ -212,10 +213,33 @@ export function gatewayJwtManifests(): readonly object[] {
   ]
 }
 
+/** Returns the CRDs of PeeringAcceptor and PeeringDialer. */
+export function peeringManifests(): readonly object[] {
+  const text = { type: 'string' }
+  const properties = { name: text, key: text, backend: { ...text, enum: ['kubernetes'] } }
+  const secret = { type: 'object', required: ['name', 'key'], properties }
+  const peer = { type: 'object', required: ['secret'], properties: { secret } }
+  return PEERING_KINDS.map((kind) => {
+    const [side, action] = kind === PEERING_ACCEPTORS ? ['acceptor', 'Writes'] : ['dialer', 'Redeems']
+    return manifestOf(kind, {
+      shortNames: [`peering-${side}`],
+      root: { description: `${action} the token in a Secret, for the peering with this name`, required: ['spec'] },
+      spec: { type: 'object', required: ['peer'], properties: { peer } },
+      status: { state: text, latestPeeringVersion: { type: 'integer', format: 'int64' }, rejectedToken: text },
+      columns: [
+        { name: 'Synced', type: 'string', jsonPath: '.status.conditions[?(@.type=="Synced")].status' },
+        { name: 'State', type: 'string', jsonPath: '.status.state' },
+      ],
+    })
+  })
+}
+
 interface ManifestParts {
   readonly shortNames: readonly string[]
   readonly root: Schema
   readonly spec: Schema
+  /** Further fields of the status. */
+  readonly status?: Schema
   readonly columns: readonly object[]
   /** They follow `Age`, so that scripts find the columns of earlier releases in their positions. */
   readonly lastColumns?: readonly object[]
@@ -223,7 +247,7 @@ interface ManifestParts {
 
 function manifestOf(
   kind: KubeResourceType,
-  { shortNames, root, spec, columns, lastColumns = [] }: ManifestParts,
+  { shortNames, root, spec, status, columns, lastColumns = [] }: ManifestParts,
 ): object {
   const { plural, version } = kind
   return {
@@ -272,6 +296,7 @@ function manifestOf(
                     conditions: { type: 'array', items: CONDITION },
                     lastSyncedTime: { type: 'string', format: 'date-time' },
                     neverPublished: { type: 'boolean' },
+                    ...status,
                   },
                 },
               },

@@ -11,6 +11,7 @@ import {
 } from '../../definitions/custom-resources.ts'
 import { buildDesiredConfigEntries, type DesiredConfigEntries } from '../../definitions/desired-entries.ts'
 import type { ServiceNaming } from '../../definitions/naming.ts'
+import { findPeeringResourceProblem, PEERING_KINDS } from '../../definitions/peering-resources.ts'
 import { PORT_EXCEPTIONS } from '../../definitions/port-exceptions.ts'
 import { GATEWAY_POLICIES, ROUTE_AUTH_FILTERS } from '../../gateway-api/jwt-policies.ts'
 import { hasFinalizer, takesOver } from '../entries/entry-claims.ts'
@@ -41,6 +42,11 @@ export function admitCustomResource(
   const rejected = (rejection: string) => ({ rejection, warnings: [] })
   const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === kindName)
   if (WITHOUT_ENTRY.some((each) => each.kind === kindName)) return { rejection: undefined, warnings: [] }
+  if (PEERING_KINDS.some((each) => each.kind === kindName)) {
+    // The finalizers of an invalid resource must remain changeable.
+    const isSame = before && isDeepStrictEqual(contentOf(before), contentOf(object))
+    return { rejection: isSame ? undefined : findPeeringResourceProblem(object, naming.releaseNamespace), warnings: [] }
+  }
   if (kind === undefined) return rejected(`unknown kind "${kindName}"`)
   // An invalid resource that was admitted while the webhook was down needs the finalizer for its fail-closed entry.
   const gainsFinalizer = before && !hasFinalizer(before) && hasFinalizer(object)

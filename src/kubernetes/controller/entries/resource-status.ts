@@ -26,6 +26,8 @@ type Reason =
   | 'PrimaryUnreachable'
   | 'ClusterScope'
   | 'NotSynced'
+  | 'TokenMissing'
+  | 'TokenRejected'
 
 /** A failure that needs user action, and so is not retried until something changes. */
 export class NotSyncedError extends Error {
