@@ -321,6 +321,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: () => import('./k8s/install.ts'),
   },
   'k8s federate': { summary: 'Federates two Kubernetes clusters', load: () => import('./k8s/federate.ts') },
+  'k8s peer': { summary: 'Peers two separately installed Kubernetes clusters', load: () => import('./k8s/peer.ts') },
   'k8s pod-init': {
     needsLinux: true,
     summary: 'Prepares an injected pod for its sidecars',

@@ -91,7 +91,7 @@ const WRITES = lines(`acl auth-method create, acl auth-method delete, acl auth-m
   federation follow-primary, federation grant, federation invite, federation join, federation leave,
   federation prepare-promotion, federation promote, federation secret, force-leave, intention block, intention create, intention delete,
   intention unblock, join,
-  k8s cleanup, k8s dns, k8s federate, k8s install, k8s restore, k8s uninstall, k8s upgrade, k8s verify, kv delete, kv import, kv put, leave, lock, login, logout,
+  k8s cleanup, k8s dns, k8s federate, k8s install, k8s peer, k8s restore, k8s uninstall, k8s upgrade, k8s verify, kv delete, kv import, kv put, leave, lock, login, logout,
   operator kubernetes remove, operator kubernetes wait,
   operator autopilot set-config, operator raft remove-peer, operator raft transfer-leader, reload, services deregister,
   services register, snapshot rebuild, snapshot restore, takeover`)

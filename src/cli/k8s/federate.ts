@@ -64,6 +64,14 @@ export const FEDERATION_FLAGS: FlagSpecs = {
 
 const explicit = (flags: Flags, name: string) => (flags.string(name) === undefined ? undefined : flags.bool(name))
 
+/** Reads those of FEDERATION_FLAGS that `hanse k8s peer` has too. */
+export const releaseOptionsOf = ({ flags }: Pick<CommandContext, 'flags'>) => ({
+  allowPublicLoadBalancer: explicit(flags, 'allow-public-load-balancer'),
+  verify: explicit(flags, 'verify'),
+  release: flags.string('release') ?? 'consul',
+  chart: flags.string('chart') ?? BUNDLED_CHART_PATH,
+})
+
 /** Reads `-defaults`, and those of FEDERATION_FLAGS that apply to all clusters. */
 export const federationOptionsOf = ({ flags }: CommandContext) => ({
   defaults: flags.string('defaults') || undefined,
@@ -71,11 +79,8 @@ export const federationOptionsOf = ({ flags }: CommandContext) => ({
   outboundOnly: explicit(flags, 'outbound-only'),
   configWrite: flags.list('config-write'),
   keepData: flags.string('keep-data'),
-  allowPublicLoadBalancer: explicit(flags, 'allow-public-load-balancer'),
   allowPrivileged: flags.bool('allow-privileged'),
-  verify: explicit(flags, 'verify'),
-  release: flags.string('release') ?? 'consul',
-  chart: flags.string('chart') ?? BUNDLED_CHART_PATH,
+  ...releaseOptionsOf({ flags }),
 })
 
 /** Connects an installation to the system and the terminal. */

@@ -19,7 +19,7 @@ export interface FederateDependencies extends InstallDependencies {
 
 /** Returns at once if the gateways' address does not come from a load balancer. @throws STEP_TIMEOUT */
 export async function waitForLoadBalancer(
-  role: 'primary' | 'secondary',
+  role: 'primary' | 'secondary' | 'acceptor' | 'dialer',
   settings: ControllerSettings,
   tools: ClusterTools,
   dependencies: FederateDependencies,

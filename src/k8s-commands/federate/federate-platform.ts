@@ -45,8 +45,15 @@ const apply = (values: FlatValues, reason: string): Decision => ({
   findings: [{ level: 'ok', what, text: `setting ${listed(values)}, because ${reason}` }],
 })
 
+interface PlatformPlan
+  extends Pick<ClusterPlan, 'present' | 'generation' | 'peer' | 'allowPrivileged' | 'allowPublicLoadBalancer'> {
+  readonly cluster: Pick<ClusterPlan['cluster'], 'tools' | 'valuesFiles' | 'set'>
+  /** The prefix of the cluster's flags. */
+  readonly role: string
+}
+
 /** @throws TOOL_FAILED, TOOL_MISSING */
-export async function planPlatformValues(plan: ClusterPlan, settings: ControllerSettings): Promise<Decision> {
+export async function planPlatformValues(plan: PlatformPlan, settings: ControllerSettings): Promise<Decision> {
   const { role, present } = plan
   const { tools, valuesFiles, set } = plan.cluster
   const given = await readUserValues(valuesFiles, set)
@@ -75,7 +82,7 @@ export async function planPlatformValues(plan: ClusterPlan, settings: Controller
 }
 
 /** A Service has only its cluster's first IP family, which the other cluster may lack. A single-stack cluster ignores the value. */
-async function decideIpFamilies({ cluster, peer }: ClusterPlan, values: HelmValues): Promise<Decision> {
+async function decideIpFamilies({ cluster, peer }: PlatformPlan, values: HelmValues): Promise<Decision> {
   if (peer === undefined || at(values, SERVICE_SPEC) !== undefined) return NOTHING
   const [one, other] = await Promise.all([cluster.tools, peer].map((tools) => readFirstIpFamily(tools)))
   if (!one || !other || one === other) return NOTHING

@@ -11,7 +11,7 @@ import type { InstalledRelease } from './federate-merge.ts'
 import type { FederateOptions } from './federate-options.ts'
 
 /** A new cluster may have to add a node, and pull the images there. */
-const POD_TIMEOUT_MS = 150_000
+export const POD_TIMEOUT_MS = 150_000
 
 /** Runs `hanse k8s verify`, and prints its results. */
 export type Verifier = (clusters: readonly ClusterTools[], options: VerifyOptions) => Promise<readonly Finding[]>

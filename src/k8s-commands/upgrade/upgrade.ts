@@ -3,11 +3,11 @@
  */
 import { parseAllDocuments } from 'yaml'
 import { HANSE_VERSION, resolveDefaults } from '#base'
-import { type KubeObject, kubernetesError } from '#kubernetes'
+import { type HelmValues, type KubeObject, kubernetesError } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
 import { findRelease, readHelmValues } from '../cluster/releases.ts'
-import { at } from '../federate/federation-values.ts'
+import { at, merged } from '../federate/federation-values.ts'
 import { type InstallDependencies, install, waitFor } from '../helm/install.ts'
 import { findUnrepeatableValues, readUserValues } from '../helm/user-values.ts'
 import { type PreflightOptions, renderChart, renderUpgrade, runClusterPreflightChecks } from '../preflight/preflight.ts'
@@ -23,6 +23,8 @@ export interface UpgradeOptions {
   readonly valuesFiles: readonly string[]
   /** Individual values in Helm's --set syntax. */
   readonly set: readonly string[]
+  /** Merged into the release's values, before the files. */
+  readonly values?: HelmValues
   /** The generation of defaults. Without it, the release keeps its own. */
   readonly defaults?: string | undefined
   readonly isDryRun: boolean
@@ -57,7 +59,7 @@ export async function upgradeRelease(
   print(`1. Checking the upgrade of release "${release}" in ${tools.name} (Hanse ${versions})`)
   if (installed.status !== 'deployed')
     print(`   Its last revision has the status "${installed.status}". The upgrade keeps that revision's values`)
-  const { values } = installed
+  const values = options.values ? merged(installed.values, options.values) : installed.values
   const checked = { release, chart, valuesFiles, set, values }
   if (installed.version !== HANSE_VERSION) set.push(...(await setImageOfThisVersion(checked, tools)))
   const rendered = await renderUpgrade(checked, tools)

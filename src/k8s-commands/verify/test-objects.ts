@@ -123,7 +123,7 @@ export function applicationObjects(site: Site, run: TestRun) {
   ]
 }
 
-const resource = (kind: string, name: string, spec: object) => ({
+export const resource = (kind: string, name: string, spec: object) => ({
   apiVersion: `${CONSUL_API_GROUP}/v1alpha1`,
   kind,
   metadata: { name },

@@ -36,6 +36,8 @@ export interface Site {
   /** The names of its server and of its split Service. Equal names in a datacenter would make one mesh service. */
   readonly server: string
   readonly split: string
+  /** In a test of a peering: the cluster's name for the other one. */
+  readonly peer?: string | undefined
 }
 
 /** Names one of the run's releases. */
@@ -49,7 +51,7 @@ export function siteOf(release: ControllerSettings, all: readonly ControllerSett
 
 /** Whether another cluster of the run is in the same datacenter. */
 export const sharesDatacenter = (site: Site, { sites }: TestRun): boolean =>
-  sites.some((each) => each !== site && each.datacenter === site.datacenter)
+  site.peer === undefined && sites.some((each) => each !== site && each.datacenter === site.datacenter)
 
 export interface TestRun extends VerifyDependencies {
   /** Tells this run's objects from all others. */

@@ -9,6 +9,7 @@ import { readReleaseSettings } from '../cluster/releases.ts'
 import { runCallChecks } from './call-checks.ts'
 import * as checks from './checks.ts'
 import { checkMeshNames } from './mesh-names.ts'
+import { assertCanExport, checkPeerCall, configureForPeer, removeTestExport } from './peer-checks.ts'
 import { admitPods, awaitPods } from './start-pods.ts'
 import { applyConfig, type TestConfig } from './test-config.ts'
 import { applyObjects, assertNamespaceHasNoServices, assertNamespaceIsFree, deleteNamespace } from './test-namespace.ts'
@@ -39,6 +40,8 @@ export interface VerifyOptions {
   readonly labels?: Readonly<Record<string, string>>
   readonly timeoutMs?: number | undefined
   readonly idleMs?: number | undefined
+  /** Tests only the calls between two peered clusters, each of which knows the other by its name in this list. */
+  readonly peers?: readonly string[]
 }
 
 /**
@@ -54,7 +57,13 @@ export async function verifyClusters(
     given.map(async (tools) => ({ tools, settings: await readReleaseSettings(options.release, tools) })),
   )
   const all = releases.map(({ settings }) => settings)
-  const clusters = releases.map((each) => ({ ...each, site: siteOf(each.settings, all) }))
+  const { peers } = options
+  const clusters = releases.map(({ tools, settings }, at) => ({
+    tools,
+    settings,
+    // The datacenters of two peers can have the same name.
+    site: peers ? { ...siteOf(settings, [settings]), name: tools.name, peer: peers[at] } : siteOf(settings, all),
+  }))
   const id = uuid(dependencies.random).slice(0, 8)
   const { namespace = `hanse-verify-${id}`, labels = {}, timeoutMs = DEFAULT_TIMEOUT_MS, idleMs = 0 } = options
   const run: TestRun = {
@@ -69,10 +78,12 @@ export async function verifyClusters(
   await Promise.all(clusters.map((cluster) => assertNamespaceIsFree(cluster, run)))
   const attached = clusters.filter(({ settings }) => hasExternalServers(settings))
   if (options.namespace) await Promise.all(attached.map((cluster) => assertNamespaceHasNoServices(cluster, run)))
+  if (peers) await Promise.all(clusters.map(assertCanExport))
   run.print(`Starting two pods in the namespace ${namespace} of ${run.sites.map(({ name }) => name).join(' and ')}`)
   try {
-    await runChecks(clusters, run)
+    await (peers ? runPeerChecks : runChecks)(clusters, run)
   } finally {
+    if (peers) await Promise.all(clusters.map((cluster) => removeTestExport(cluster, run)))
     run.print(`Deleting the namespace ${namespace}`)
     await Promise.all(clusters.map((cluster) => deleteNamespace(cluster, run)))
   }
@@ -120,6 +131,17 @@ async function inEach<C extends TestCluster, T>(
   )
   run.signal.throwIfAborted()
   return results.flatMap((result) => (result ? [result] : []))
+}
+
+async function runPeerChecks(clusters: readonly TestCluster[], run: TestRun): Promise<void> {
+  const started = await inEach(clusters, run, async (here) => {
+    if (!(await admitPods(here, run))) return undefined
+    for (const other of clusters) if (other !== here) await configureForPeer(here, other, run)
+    return await awaitPods(here, run)
+  })
+  await inEach(started, run, async (here) => {
+    for (const other of started) if (other !== here) await checkPeerCall(here, other, run)
+  })
 }
 
 async function runChecks(clusters: readonly TestCluster[], run: TestRun): Promise<void> {
