@@ -36,7 +36,7 @@ export const LONG_TESTS = [
   ),
   ...inFolder(
     'kube',
-    'manual-automated-canary manual-federation manual-gateways manual-intentions manual-machines manual-operations manual-pods manual-requests manual-start manual-traffic',
+    'manual-automated-canary manual-federation manual-gateways manual-intentions manual-machines manual-operations manual-peering manual-pods manual-requests manual-start manual-traffic',
   ),
   ...inFolder('compat', 'accepted-entries all-pairs envoy-load-balancer join-in-use outbound-promotion'),
   ...inFolder(
