@@ -233,7 +233,11 @@ export const NON_POD_ANNOTATIONS: PlacedAnnotations = {
   ],
   'migrate-entry': [
     '[custom resource](custom-resources.md) (annotation)',
-    'With `"true"`, the resource takes over an existing config entry of the same kind and name.',
+    'With `"true"`, the resource takes over an existing config entry of the same kind and name, or a peering.',
+  ],
+  'peering-version': [
+    '[PeeringAcceptor or PeeringDialer](custom-resources.md#peeringacceptor-and-peeringdialer) (annotation)',
+    'A whole number. Raising it makes an acceptor issue a new token, and a dialer try a refused token again.',
   ],
 }
 

@@ -16,6 +16,21 @@ import {
 } from './custom-resource-table.ts'
 import { code, findDocMismatches, page, type ReferencePage, table } from './reference.ts'
 
+const PEERING = `These kinds have no config entry. They need the Helm value \`global.peering.enabled\`, and take effect only in the release's namespace.
+\`metadata.name\` is this datacenter's name for the peer. An acceptor writes a token to a new Secret, and a dialer reads it from one.
+\`status.state\` is the peering's state, and deleting the resource ends the peering.
+
+\`\`\`yaml
+apiVersion: consul.hashicorp.com/v1alpha1
+kind: PeeringAcceptor
+metadata:
+  name: partner
+  namespace: consul
+spec:
+  peer:
+    secret: { name: peering-token-partner, key: token, backend: kubernetes }
+\`\`\``
+
 const REASONS = [
   ['`InvalidSpecError`', 'The resource is invalid'],
   ['`DuplicateError`', 'An older resource in the cluster defines the same entry'],
@@ -25,6 +40,7 @@ const REASONS = [
     "The federation's restrictions override a part of it, or an entry from `-local` or from a cluster that shares the servers applies instead",
   ],
   ['`ExternallyManagedConfigError`', "The federation's entry differs, and belongs to another cluster or tool"],
+  ['`TokenMissing`, `TokenRejected`', "A PeeringDialer's Secret has no token, or the peer has refused it"],
   ['`NotGrantedError`', 'The cluster lacks the grant to publish it'],
   ['`PrimaryUnreachable`, `Pending`', 'The primary does not respond, or has not yet'],
   [
@@ -159,6 +175,8 @@ export function customResourceReference(resources = RESOURCES): ReferencePage {
       `\`\`\`yaml\n${stringify(exampleOf(kind, resource))}\`\`\``,
       tables.table(kind.kind),
     ]),
+    '## PeeringAcceptor and PeeringDialer',
+    PEERING,
     '## Shared types',
     ...Object.keys(SHARED_TYPES).flatMap((type) => [`### ${type}`, tables.table(type)]),
   ])
