@@ -17,7 +17,7 @@ export interface ResourceDescription {
 
 const NO_EFFECT = 'Accepted for compatibility with Consul. Has no effect.'
 const ENTERPRISE = 'Not supported (Consul Enterprise). Setting this field is an error.'
-const PEER_TARGET = 'Cluster peering is not supported: a target that sets `peer` has no endpoints.'
+const PEER_TARGET = 'The peer that exports the service. Only Envoy proxies can call it, and only on its main port.'
 const TIMEOUT =
   'Default 15 s; none on sidecars with defaults `0.3`, and on gateways with `0.6`. A negative value turns the timeout off.'
 const SDS = 'Not supported: gateways do not load certificates from an external SDS server.'

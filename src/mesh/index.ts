@@ -354,6 +354,7 @@ export * from './proxy-config/gateway-checks.ts'
 export {
   ANY_NODE,
   buildImplicitUpstreamRoutes,
+  buildPeerUpstreamRoute,
   buildServiceImportRoutes,
   clusterIpsOf,
   explicitUpstreamPortSettings,
@@ -387,6 +388,13 @@ export {
   outboundSettingsOf,
   splitOutboundSettings,
 } from './proxy-config/outbound-settings.ts'
+export {
+  type CallableImport,
+  callableImportOf,
+  peerOfUpstream,
+  peerTargetsOf,
+  withPeerTargetNames,
+} from './proxy-config/peer-targets.ts'
 export {
   HOST_PORT_TAG_PREFIX,
   isExcludedPort,
@@ -432,6 +440,7 @@ export type * from './proxy-config/types.ts'
 export { unavailableAddresses } from './proxy-config/unavailable.ts'
 export { withUpstreamAliases } from './proxy-config/upstream-aliases.ts'
 export {
+  compilePeerChain,
   compileUpstreamChain,
   hasSessionAffinity,
   isPlaceholderChain,

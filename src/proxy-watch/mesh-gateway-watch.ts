@@ -21,6 +21,7 @@ import { buildMeshGatewayConfig, type MeshGatewayProxyConfig, resolveServiceConf
 import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
 import { onePerWanAddress, readLostPrimaries, readMembers } from './datacenter-gateways.ts'
 import { GatewayServicesWatch } from './gateway-services.ts'
+import { PeerRelaysWatch } from './peer-relays.ts'
 import type { WatchRef } from './shared-watches.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { DistinctStateWatch, type QueryWatch, type StateWatch, WatchMap } from './watches.ts'
@@ -47,6 +48,7 @@ const readDatacenters = (tx: ReadTx, { here, allows, dependencies }: WatchFactor
 /** The watches for one mesh gateway. */
 export class MeshGatewayWatch {
   readonly #factory: WatchFactory
+  readonly #relays: PeerRelaysWatch
   readonly #caRoots: StateWatch<StoredRoots | undefined>
   readonly #defaults: StateWatch<ServiceConfigResponse>
   readonly #servers: QueryWatch<IndexedCheckServiceNodes>
@@ -58,6 +60,7 @@ export class MeshGatewayWatch {
   constructor(factory: WatchFactory) {
     const { datacenter: Datacenter } = factory.here
     this.#factory = factory
+    this.#relays = new PeerRelaysWatch(factory)
     this.#caRoots = factory.stateWatch()
     this.#defaults = factory.stateWatch()
     this.#datacenters = new DistinctStateWatch(
@@ -93,6 +96,7 @@ export class MeshGatewayWatch {
       )
     this.#services.keepOnly([trustDomain])
     const services = this.#services.of(trustDomain, watchServices).part.get()
+    const relays = this.#relays.get(proxy.Address || node.Address)
     const [servers, gateways] = await Promise.all([this.#servers.get(), this.#gateways.get()])
     const published = new Map(Object.entries(gateways.DatacenterNodes ?? {}))
     const gatewaysOf = (name: string) => (name === datacenter ? accepting : onePerWanAddress(published.get(name) ?? []))
@@ -106,6 +110,7 @@ export class MeshGatewayWatch {
       servers: servers.Nodes ?? [],
       services,
       gateways: Object.fromEntries(names.map((name) => [name, gatewaysOf(name)])),
+      relays,
       primary,
       lost,
     })
@@ -114,6 +119,7 @@ export class MeshGatewayWatch {
   /** Stops all watches. */
   end(): void {
     for (const part of [
+      this.#relays,
       this.#caRoots,
       this.#defaults,
       this.#datacenters,

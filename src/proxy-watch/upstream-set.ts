@@ -23,12 +23,8 @@ import {
 } from '#mesh'
 import { CallerAddressesWatch } from './address-watch.ts'
 import { type CallableService, type CallIndex, useCallIndex } from './call-index.ts'
-import {
-  type RouteConsumer,
-  type ServiceUpstreams,
-  type ServiceUpstreamsArgs,
-  ServiceUpstreamsWatch,
-} from './service-upstreams.ts'
+import { peerUpstreamsSpec } from './peer-upstreams.ts'
+import { type RouteConsumer, type ServiceUpstreams, ServiceUpstreamsWatch } from './service-upstreams.ts'
 import { type Builder, type Shareable, SharedBuildRef } from './shared-build.ts'
 import type { WatchRef } from './shared-watches.ts'
 import type { WatchFactory } from './watch-factory.ts'
@@ -76,7 +72,7 @@ function buildRules(caller: TransparentCaller, inputs: TransparentProxyInputs) {
 export class UpstreamSetWatch implements Builder<UpstreamSet> {
   readonly #factory: WatchFactory
   readonly #args: UpstreamSetArgs
-  readonly #members: readonly SharedBuildRef<ServiceUpstreamsArgs, ServiceUpstreams>[]
+  readonly #members: readonly Pick<SharedBuildRef<unknown, ServiceUpstreams>, 'current' | 'get' | 'end'>[]
   /** The value of each member from which `#clusters` and `#summary` were built. */
   readonly #values: ServiceUpstreams[] = []
   readonly #addresses: CallerAddressesWatch | undefined
@@ -92,7 +88,7 @@ export class UpstreamSetWatch implements Builder<UpstreamSet> {
     const consumers = new Map(args.consumers)
     const { general, named } = splitOutboundSettings(args.settings)
     const [generalKey, completeKey] = [contentKey(general), contentKey(args.settings)]
-    this.#members = args.services.map(({ name: service, routes, destination }) => {
+    const services = args.services.map(({ name: service, routes, destination }) => {
       // Routes can lead to any service for which the caller has settings.
       const isGeneral = !routes && !named.has(service)
       const consumer = routes && consumers.get(service)
@@ -103,6 +99,7 @@ export class UpstreamSetWatch implements Builder<UpstreamSet> {
         args: { service, settings: isGeneral ? general : args.settings, consumer, external },
       })
     })
+    this.#members = [...services, new SharedBuildRef(factory, peerUpstreamsSpec(args.settings))]
     this.#index = useCallIndex(factory)
     const onAddresses = (isUrgent?: boolean) => {
       this.#lastAddresses.end()

@@ -6,6 +6,7 @@
  * - a target's instances: service health in the target's datacenter; one watch for all upstreams with that target
  * - a datacenter's gateways: see datacenter-gateways.ts
  * - the state of targets behind gateways: see remote-targets-watch.ts
+ * - the imports of targets in peers: see peer-imports.ts
  * - a chain's clusters: the chain, its instances and gateways; shared by all proxies
  * - an upstream: its query and its chain
  */
@@ -22,10 +23,12 @@ import {
   allInstancesTarget,
   buildChainClusters,
   buildUpstreamWithoutClusters,
+  compilePeerChain,
   compileUpstreamChain,
   type DiscoveryChainClusters,
   explicitUpstreamPortSettings,
   isPlaceholderChain,
+  peerTargetsOf,
   placeholderChain,
   type ResolvedUpstream,
   requiredGatewayDatacenters,
@@ -35,11 +38,13 @@ import {
   type UpstreamQuery,
   type UpstreamWithClusters,
   withMatchedTargetPorts,
+  withPeerTargetNames,
   withTrafficDistribution,
 } from '#mesh'
 import type { ReadTx } from '#state'
 import { DatacenterGatewaysWatch } from './datacenter-gateways.ts'
 import { LocalInstancesWatch } from './local-instances.ts'
+import { PeerImportsWatch, readCallableImport } from './peer-imports.ts'
 import { RemoteTargetsWatch } from './remote-targets-watch.ts'
 import type { WatchRef } from './shared-watches.ts'
 import type { DiscoveryChainRef, WatchFactory } from './watch-factory.ts'
@@ -78,7 +83,7 @@ const watchedTargets = (
   here: string,
 ): readonly DiscoveryTarget[] =>
   watched.get([chain], () => [
-    ...Object.values(chain.Targets ?? {}).flatMap((target) => target ?? []),
+    ...Object.values(chain.Targets ?? {}).flatMap((target) => (target?.Peer === '' ? target : [])),
     ...(query.isOptional && targetsWholeService(query) && query.datacenter === here
       ? [allInstancesTarget(query.name, here)]
       : []),
@@ -99,6 +104,7 @@ export class UpstreamWatch {
   /** The mesh gateway watches, keyed by datacenter. */
   readonly #gateways = new WatchMap<Pick<WatchRef<DatacenterGatewaysWatch>, 'part' | 'end'>>()
   readonly #remote: RemoteTargetsWatch
+  readonly #imports: PeerImportsWatch
   #portWarnings: string[] = []
   #tokenWarnings: readonly string[] = []
   /** The services whose discovery chain failed to compile and was replaced by a placeholder. */
@@ -107,6 +113,7 @@ export class UpstreamWatch {
   constructor(factory: WatchFactory) {
     this.#factory = factory
     this.#remote = new RemoteTargetsWatch(factory)
+    this.#imports = new PeerImportsWatch(factory)
   }
 
   /**
@@ -138,6 +145,7 @@ export class UpstreamWatch {
     const targets = queries.map((query, index) => watchedTargets(query, chains[index]!, datacenter))
     // Before the await, so that an end() in the meantime releases these shared watches too.
     const gatewayWatches = this.#watchGateways(chains)
+    const imports = this.#imports.get(chains.flatMap(peerTargetsOf))
     const [instances, states] = await Promise.all([
       this.#instancesOf(targets.flat(), cluster),
       this.#remote.get(queries, chains),
@@ -150,6 +158,7 @@ export class UpstreamWatch {
       const ofDatacenter = (name: string) => (isValid && gatewayWatches.get(name)?.gateways) || NONE
       const inputs = [
         ...targets[index]!.map((target) => states.get(target) ?? ofTarget(target)),
+        ...peerTargetsOf(chain).map((target) => imports.get(target) ?? NONE),
         ...requiredGatewayDatacenters(chain, datacenter).map(ofDatacenter),
       ]
       const upstream = this.#upstreams
@@ -158,7 +167,8 @@ export class UpstreamWatch {
       const isPending = (target: DiscoveryTarget) =>
         routeToTarget(target, datacenter).mode === 'none' && ofTarget(target) === PENDING
       const remote = (id: string) => states.get(chain.Targets![id]!)
-      const sources = { datacenter, cluster, instances: ofTarget, gateways: ofDatacenter, isPending, remote }
+      const imported = (target: DiscoveryTarget) => imports.get(target)
+      const sources = { datacenter, cluster, instances: ofTarget, gateways: ofDatacenter, isPending, remote, imported }
       return { upstream, ...chainClusters.get([chain, ...inputs], () => buildChainClusters(query, chain, sources)) }
     })
   }
@@ -172,6 +182,7 @@ export class UpstreamWatch {
       this.#remoteInstances,
       this.#gateways,
       this.#remote,
+      this.#imports,
     ])
       parts.end()
   }
@@ -260,14 +271,20 @@ function withServicePort(tx: ReadTx, query: UpstreamQuery, here: string, cluster
  */
 function chainOf(tx: ReadTx, query: UpstreamQuery, here: string, cluster: string): CompiledDiscoveryChain {
   const { chain, isOptional } = query
+  const importOf = (peer: string, service: string) => readCallableImport(tx, peer, service)
   try {
+    if (query.peer) {
+      const protocol = importOf(query.peer, query.name)?.protocol ?? 'tcp'
+      return withPeerTargetNames(compilePeerChain(configEntrySourceForReads(tx), query, protocol), importOf)
+    }
     const complete = isOptional || query.servicePort ? query : withServicePort(tx, query, here, cluster)
     const compiled = withMatchedTargetPorts(
       compileWithFallback(tx, chain.service, (source) => compileUpstreamChain(source, complete)),
       complete,
       (service, datacenter) => readKubernetesService(tx, service, datacenter, here, cluster),
     )
-    return withTrafficDistribution(compiled, here, (service) => tx.kubernetesServices.ofService(service, cluster))
+    const named = withPeerTargetNames(compiled, importOf)
+    return withTrafficDistribution(named, here, (service) => tx.kubernetesServices.ofService(service, cluster))
   } catch (error) {
     if (!isOptional) throw error
     return CompiledDiscoveryChain.of({ ServiceName: chain.service, Datacenter: chain.datacenter, Protocol: 'tcp' })

@@ -19,7 +19,12 @@ import { withHopSettings, withListenerSockets } from './resources/hop-settings.t
 import { NO_RESOURCES, type ProxyResources } from './resources/kinds.ts'
 import { type ProxyTelemetry, withListenerSettings } from './resources/listener-settings.ts'
 import { type StickyCluster, withOwnMemberOrder } from './resources/outbound/cluster-set.ts'
-import { clusterEndpoints, clusterUses, renderUpstreamCluster } from './resources/outbound/clusters.ts'
+import {
+  clusterEndpoints,
+  clusterUses,
+  peerRootsSecrets,
+  renderUpstreamCluster,
+} from './resources/outbound/clusters.ts'
 import { externalDestinationEndpoints } from './resources/outbound/destinations.ts'
 import { allUpstreams } from './resources/outbound/outbound.ts'
 import {
@@ -126,6 +131,7 @@ export interface UpstreamClusterConfig extends ClusterSettings {
 const UPSTREAM_CLUSTER_STAGES: readonly Stage<UpstreamClusterConfig, RenderContext>[] = [
   (config, none, context) => ({
     ...none,
+    secrets: peerRootsSecrets(config.cluster),
     clusters: renderUpstreamCluster(config, config.cluster, config.use, context),
     endpoints: clusterEndpoints(config.cluster, config.use, context.defaults),
   }),

@@ -29,7 +29,6 @@ const gateway = (listener: object) => ({ Listeners: [{ Name: 'a', Port: 80, Prot
 /** A kind, an entry's fields, and the settings that the warning names, if there is one. */
 const CASES: readonly (readonly [string, object, string?])[] = [
   ['service-resolver', { Failover: { '*': { Targets: [{ Peer: 'east' }] } } }, 'Failover.Targets[].Peer'],
-  ['service-resolver', { Redirect: { Peer: 'east' } }, 'Redirect.Peer'],
   ['service-intentions', { Sources: [{ Name: 'web', Peer: 'east', Action: 'deny' }] }, 'Sources[].Peer'],
   [
     'service-defaults',

@@ -57,15 +57,8 @@ const ONLY_TLS_13 = 'the minimum version is TLS 1.3, whose cipher suites are fix
 const ANY_VERSION = 'the extension applies whatever the version of the servers'
 
 const PEERING = [
-  row('service-resolver', `${NO_PEERING}, so the target never has endpoints`, ({ Redirect, Failover }) => ({
-    'Redirect.Peer': Redirect?.Peer,
-    'Failover.Targets[].Peer': Object.values(Failover ?? {}).some(({ Targets }) => Targets?.some(({ Peer }) => Peer)),
-  })),
   row('service-intentions', `${NO_PEERING}, so the source matches no caller`, ({ Sources }) => ({
     'Sources[].Peer': Sources?.some((source) => source?.Peer),
-  })),
-  row('service-defaults', `${NO_PEERING}, so the override matches no upstream`, ({ UpstreamConfig }) => ({
-    'UpstreamConfig.Overrides[].Peer': UpstreamConfig?.Overrides?.some(({ Peer }) => Peer),
   })),
   row('exported-services', `${NO_PEERING}, and federated datacenters need no exports`, ({ Services }) => ({
     Services: Services?.length,

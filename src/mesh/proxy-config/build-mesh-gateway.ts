@@ -62,6 +62,8 @@ export interface MeshGatewayInputs {
   readonly services: readonly MeshGatewayServiceTarget[]
   /** The mesh gateways of every datacenter, including the local one, by datacenter name. */
   readonly gateways: Readonly<Record<string, readonly CheckServiceNode[] | null>>
+  /** The routes to services that peers export. */
+  readonly relays?: readonly MeshGatewayServiceTarget[]
   /** The primary datacenter, which is the preferred hub. */
   readonly primary?: string
   /** Former primaries that were replaced as lost. */
@@ -100,7 +102,7 @@ export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayPr
       if (!Node || !Service) return []
       return [{ Node: Node.Node, Address: Service.Address || Node.Address, Port: Service.Port }]
     }),
-    Services: trustDomain === '' ? [] : services,
+    Services: trustDomain === '' ? [] : inputs.relays?.length ? [...services, ...inputs.relays] : services,
     RevokedDatacenters: [],
     OtherDatacenters: Object.keys(gateways).flatMap((Name): RemoteDatacenterGateways[] => {
       if (Name === datacenter) return []

@@ -294,18 +294,11 @@ test("a sidecar without an address listens on the wildcard address of its node's
 test('the proxy config lists unsupported settings of the registration', () => {
   const upstream = (DestinationName: string, more: object) =>
     Upstream.of({ DestinationName, LocalBindPort: 1, ...more })
-  const Upstreams = [
-    upstream('web', {}),
-    upstream('nearest', { DestinationType: 'prepared_query' }),
-    upstream('db', { DestinationPeer: 'east' }),
-  ]
+  const Upstreams = [upstream('web', {}), upstream('nearest', { DestinationType: 'prepared_query' })]
   const asked = { MutualTLSMode: 'permissive', Upstreams }
   const sidecar = { ...FRONT.Proxy, ...asked }
   const proxyConfig = rulesetOf(NodeService.of({ ...FRONT, Proxy: sidecar }))
-  assert.deepEqual(proxyConfig.Unsupported, [
-    'MutualTLSMode permissive without Mode transparent',
-    'upstream "db": a service of peer "east"',
-  ])
+  assert.deepEqual(proxyConfig.Unsupported, ['MutualTLSMode permissive without Mode transparent'])
   assert.deepEqual(
     proxyConfig.Upstreams.map(({ Name }) => Name),
     ['web'],

@@ -258,15 +258,5 @@ function inboundService(own: ServedService, pod: SidecarPod, sidecar: SidecarPar
 
 /** Lists the configured settings that a proxy config cannot express. */
 function unsupported(inputs: SidecarParts): string[] {
-  const { Proxy: proxy } = inputs.proxy
-  const settings: Readonly<Record<string, boolean>> = {
-    'MutualTLSMode permissive without Mode transparent': !inputs.isTransparent && isPermissiveMtls(inputs),
-  }
-  const upstreams = (proxy.Upstreams ?? []).filter(({ DestinationPeer }) => DestinationPeer !== '')
-  return [
-    ...Object.keys(settings).filter((name) => settings[name]),
-    ...upstreams.map(
-      ({ DestinationName, DestinationPeer }) => `upstream "${DestinationName}": a service of peer "${DestinationPeer}"`,
-    ),
-  ]
+  return !inputs.isTransparent && isPermissiveMtls(inputs) ? ['MutualTLSMode permissive without Mode transparent'] : []
 }

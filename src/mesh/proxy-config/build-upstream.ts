@@ -5,7 +5,7 @@
  * apart from their upstream, because all proxies with the same chain share them, and because they change whenever an
  * instance changes.
  */
-import type { CompiledDiscoveryChain } from '#codec'
+import type { CompiledDiscoveryChain, DiscoveryTarget } from '#codec'
 import { deepFreeze } from '../entries/deep-freeze.ts'
 import { sidecarServesNamedPort } from '../named-ports.ts'
 import { msgpackToJsonObject, withNormalizedKeys } from '../opaque-config.ts'
@@ -80,6 +80,7 @@ export function buildUpstreamWithoutClusters(
 export type DiscoveryChainQuery = Pick<
   UpstreamQuery,
   | 'name'
+  | 'peer'
   | 'port'
   | 'host'
   | 'servicePort'
@@ -94,6 +95,7 @@ export type DiscoveryChainQuery = Pick<
 /** Strips the fields that do not affect the chain, so that the serialized result can be used as a cache key. */
 export const toDiscoveryChainQuery = ({
   name,
+  peer,
   port,
   host,
   servicePort,
@@ -105,6 +107,7 @@ export const toDiscoveryChainQuery = ({
   isOptional,
 }: UpstreamQuery): DiscoveryChainQuery => ({
   ...{ name, port, host, servicePort, clusterSet, routeProtocol, excludedFailover, datacenter, chain },
+  ...(peer && { peer }),
   ...(isOptional === undefined ? {} : { isOptional }),
 })
 
@@ -122,7 +125,10 @@ export function buildChainClusters(
     const port = portNameForTarget(query, target)
     return port === '' ? all : all.filter(({ Service }) => sidecarServesNamedPort(Service, port))
   }
-  const clusters = buildResolverClusters(chain, query.chain.trustDomain, { ...sources, instances })
+  // A peer exports only a service's main port.
+  const imported = (target: DiscoveryTarget) =>
+    portNameForTarget(query, target) === '' ? sources.imported?.(target) : undefined
+  const clusters = buildResolverClusters(chain, query.chain.trustDomain, { ...sources, instances, imported })
   let known: InstanceAddresses | undefined
   const addresses = () => {
     known ??= targetsWholeService(query) ? dialableServiceAddresses(name, datacenter, sources) : { shared: [], own: [] }

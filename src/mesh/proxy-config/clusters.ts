@@ -12,6 +12,7 @@ import { serviceSpiffeId } from '../names.ts'
 import { getClusterSetLbPolicy } from './cluster-set.ts'
 import { buildTargetEndpoints, type EndpointSources, withTerminatingFallback } from './endpoints.ts'
 import { localityPreferenceOf } from './locality.ts'
+import { type CallableImport, resolvePeerTarget } from './peer-targets.ts'
 import { type RemoteTargetState, resolveRemoteTarget, withoutVacantTargets } from './remote-targets.ts'
 import type { ResolvedCluster, ResolvedTarget, WeightedCluster } from './types.ts'
 
@@ -21,6 +22,7 @@ type Resolver = NonNullable<DiscoveryGraphNode['Resolver']>
 export interface TargetEndpointSources extends EndpointSources {
   readonly isPending?: (target: DiscoveryTarget) => boolean
   readonly remote?: (targetId: string) => RemoteTargetState | undefined
+  readonly imported?: (target: DiscoveryTarget) => CallableImport | undefined
 }
 
 /** Builds a discovery chain's clusters, keyed by resolver node. */
@@ -101,8 +103,10 @@ function resolveTarget(
   trustDomain: string,
   sources: TargetEndpointSources,
 ): Omit<ResolvedTarget, 'ConnectTimeoutMs'> {
+  if (target.Peer !== '')
+    return resolvePeerTarget(Name, target, sources.imported?.(target), () => sources.gateways(sources.datacenter))
   const remote = sources.remote?.(target.ID)
-  const Endpoints = target.Peer === '' ? buildTargetEndpoints(target, sources) : []
+  const Endpoints = buildTargetEndpoints(target, sources)
   const Prefers = localityPreferenceOf(target, sources.datacenter)
   return {
     Name,
@@ -111,7 +115,7 @@ function resolveTarget(
     SNI: target.SNI,
     // Expect the service's SPIFFE ID even for an external service, because its terminating gateway presents a
     // certificate for that service.
-    SpiffeIDs: target.Peer === '' ? [serviceSpiffeId(trustDomain, target.Datacenter, target.Service)] : [],
+    SpiffeIDs: [serviceSpiffeId(trustDomain, target.Datacenter, target.Service)],
     Gateway: routeToTarget(target, sources.datacenter).mode,
     Endpoints,
     Pending: sources.isPending?.(target) ?? false,

@@ -19,6 +19,8 @@ type PortSelection = Pick<UpstreamQuery, 'port' | 'servicePort' | 'clusterSet'>
 /** One implicit upstream, and the traffic that it receives. */
 export interface ImplicitUpstreamRoute extends PortSelection {
   readonly called: ImplicitUpstream
+  /** Set for an imported service, whose `called.Datacenter` is empty. */
+  readonly peer?: string
   /** For an external destination. */
   readonly resolvedHosts?: ResolvedHosts
   readonly originatesTls?: boolean
@@ -70,6 +72,12 @@ export function explicitUpstreamPortSettings(
   const found = Ports?.find(({ Name, Default }) => (port === '' ? Default : !Default && Name === port))
   return found && servicePortSettings(found, false)
 }
+
+/** Returns the route of an imported service's virtual IP. */
+export const buildPeerUpstreamRoute = (peer: string, Service: string, Address: string): ImplicitUpstreamRoute => ({
+  ...{ id: `${Service}?peer=${peer}`, peer, port: '', isFallback: true, virtualPorts: [], clusterIps: [] },
+  called: ImplicitUpstream.of({ Service, Address }),
+})
 
 /** Returns the routes of one callable service, named port or pod. The first route is the catch-all (`isFallback`). */
 export function buildImplicitUpstreamRoutes(

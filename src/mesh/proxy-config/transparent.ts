@@ -55,7 +55,7 @@ export const isTransparentProxy = ({ proxy, defaults }: Pick<UpstreamContext, 'p
  * apply too.
  */
 export function implicitUpstreamQuery(context: UpstreamContext, route: ImplicitUpstreamRoute): UpstreamQuery {
-  const { id, port, servicePort, clusterSet } = route
+  const { id, port, servicePort, clusterSet, peer = '' } = route
   const { Service, Host, MeshGateway } = route.called
   const Datacenter = route.called.Datacenter || context.datacenter
   const named = context.proxy.Proxy.Upstreams?.find(
@@ -63,10 +63,11 @@ export function implicitUpstreamQuery(context: UpstreamContext, route: ImplicitU
       !clusterSet &&
       hasDiscoveryChain(upstream) &&
       upstream.DestinationName === Service &&
+      upstream.DestinationPeer === peer &&
       upstream.DestinationPort === (servicePort?.isMain ? '' : port) &&
       (upstream.Datacenter || context.datacenter) === Datacenter,
   )
-  const question = buildUpstreamQuery(context, { name: Service, port, datacenter: Datacenter }, named)
+  const question = buildUpstreamQuery(context, { name: Service, port, datacenter: Datacenter, peer }, named)
   const { overrideMeshGatewayMode } = question.chain
   const isAway = Datacenter !== context.datacenter
   return {

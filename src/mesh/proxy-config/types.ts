@@ -482,6 +482,8 @@ export interface ResolvedTarget {
   readonly Tiers?: readonly (readonly ResolvedEndpoint[])[]
   /** Set for some targets whose `Endpoints` are mesh gateways. Envoy only. */
   readonly Remote?: RemoteTarget
+  /** Set for a target in a peer, whose `Datacenter` is empty. It has no roots unless the service is imported. Envoy only. */
+  readonly Peer?: { readonly Name: string; readonly TrustDomain: string; readonly Roots: readonly string[] }
 }
 
 /** The state of a target behind mesh gateways. */

@@ -14,6 +14,8 @@ import {
   type DiscoveryTarget,
   LoadBalancer,
   RouteDestination,
+  ServiceDefaults,
+  ServiceResolver,
   ServiceRoute,
 } from '#codec'
 import { compileDiscoveryChain } from '../chains/compile.ts'
@@ -83,6 +85,28 @@ export function compileUpstreamChain(source: ConfigEntrySource, query: Query): C
   const Targets = mapValues(compiled.Targets, (target) => ({ ...target, Name: target.SNI }))
   // Drop the hash prefix. The cluster of a named port is named after its SNI alone, and dashboards depend on that name.
   return { ...compiled, CustomizationHash: '', Targets }
+}
+
+/**
+ * Compiles the chain of a direct call to an imported service. Of the entries for the local service of that name, only
+ * the mesh gateway mode applies, as it does to a resolver's target in the peer. No entry could lift a timeout here.
+ */
+export function compilePeerChain(
+  source: ConfigEntrySource,
+  { chain, port, peer = '' }: Pick<UpstreamQuery, 'chain' | 'port' | 'peer'>,
+  Protocol: string,
+): CompiledDiscoveryChain {
+  const { MeshGateway } = source.get('service-defaults', chain.service) ?? ServiceDefaults.of()
+  const Redirect = { Service: '', ServiceSubset: '', Namespace: '', Partition: '', Datacenter: '', SamenessGroup: '' }
+  const entries: Readonly<Record<string, unknown>> = {
+    'proxy-defaults': source.get('proxy-defaults', 'global'),
+    'service-defaults': ServiceDefaults.of({ Protocol, MeshGateway }),
+    'service-resolver': ServiceResolver.of({ Redirect: { ...Redirect, Peer: peer } }),
+  }
+  // The cast is safe: each entry is listed under its own kind.
+  const get = ((kind: string) => entries[kind]) as ConfigEntrySource['get']
+  const compiled = withClusterPrefix(compileDiscoveryChain({ get, all: () => [] }, chain), [port && `port_${port}`])
+  return isL7Protocol(compiled.Protocol) ? withoutDefaultTimeouts(compiled) : compiled
 }
 
 /** Returns the named port that an upstream reaches on one target of its compiled chain; empty for the default port. */
@@ -182,7 +206,8 @@ function withRouteProtocol(ofPort: string, ofEntries: string, { routeProtocol }:
   return upstreamCodec(protocol) === 'http2' ? protocol : routeProtocol
 }
 
-const upstreamCodec = (protocol: string): string => (protocol === 'http2' || protocol === 'grpc' ? 'http2' : 'plain')
+export const upstreamCodec = (protocol: string): string =>
+  protocol === 'http2' || protocol === 'grpc' ? 'http2' : 'plain'
 
 /**
  * Compiles a chain as if all its services had the given protocol. Unlike a protocol override, this leaves the

@@ -6,6 +6,7 @@
 import { NS_PER_MS } from '#base'
 import type {
   CompiledDiscoveryChain,
+  DiscoveryTarget,
   KubernetesServicePort,
   MsgpackValue,
   NodeService,
@@ -50,6 +51,8 @@ export interface UpstreamQuery {
   /** The upstream ID, which is also the key of its chain, such as `web` or `web?dc=dc1`. */
   readonly id: string
   readonly name: string
+  /** Set for an imported service. `datacenter` is then empty, so that nothing takes it for the local one of its name. */
+  readonly peer?: string | undefined
   /** A named port; empty for the service as a whole. */
   readonly port: string
   /** The host name of a single pod. */
@@ -90,14 +93,12 @@ export interface UpstreamContext {
 /** Upstream listeners bind to loopback by default, so that only the application can use them. */
 const BIND_ADDRESS_DEFAULT = '127.0.0.1'
 
-/**
- * Returns the queries for a registration's upstreams. Skips prepared queries and peered services, which have no chain
- * here.
- */
+/** Returns the queries for a registration's upstreams. Skips prepared queries, which have no chain. */
 export function buildUpstreamQueries(context: UpstreamContext): UpstreamQuery[] {
   return (context.proxy.Proxy.Upstreams ?? []).filter(hasDiscoveryChain).map((upstream) => {
+    const peer = upstream.DestinationPeer
     const datacenter = upstream.Datacenter || context.datacenter
-    const called = { name: upstream.DestinationName, port: upstream.DestinationPort, datacenter }
+    const called = { name: upstream.DestinationName, port: upstream.DestinationPort, datacenter, peer }
     const query = buildUpstreamQuery(context, called, upstream)
     return { ...query, listener: toUpstreamListener(query.id, upstream) }
   })
@@ -117,16 +118,18 @@ export function toUpstreamListener(id: string, upstream: ReturnType<typeof Upstr
  */
 export function buildUpstreamQuery(
   context: UpstreamContext,
-  { name, port, datacenter }: Pick<UpstreamQuery, 'name' | 'port' | 'datacenter'>,
+  { name, port, datacenter, peer = '' }: Pick<UpstreamQuery, 'name' | 'port' | 'datacenter' | 'peer'>,
   own: Pick<ReturnType<typeof Upstream.of>, 'Config' | 'MeshGateway'> | undefined,
 ): Omit<UpstreamQuery, 'listener'> {
   const { proxy, defaults, trustDomain } = context
-  const config: Config = mergeOpaqueConfigs(centralConfig(context, name), own?.Config)
+  const config: Config = mergeOpaqueConfigs(centralConfig(context, name, peer), own?.Config)
+  const called = joinServiceAndPortName(name, port)
   return {
-    id: upstreamId(joinServiceAndPortName(name, port), datacenter, context.datacenter),
+    id: upstreamId(called, datacenter, context.datacenter),
     name,
     port,
     datacenter,
+    ...(peer !== '' && { id: `${called}?peer=${peer}`, peer, datacenter: '' }),
     chain: {
       service: name,
       datacenter,
@@ -140,15 +143,15 @@ export function buildUpstreamQuery(
   }
 }
 
-/** Whether an upstream has a discovery chain. Prepared queries and peered services do not. */
-export function hasDiscoveryChain({ DestinationType, DestinationPeer }: ReturnType<typeof Upstream.of>): boolean {
-  return DestinationType !== 'prepared_query' && DestinationPeer === ''
+/** Whether an upstream has a discovery chain. A prepared query does not. */
+export function hasDiscoveryChain({ DestinationType }: ReturnType<typeof Upstream.of>): boolean {
+  return DestinationType !== 'prepared_query'
 }
 
-function centralConfig({ defaults }: UpstreamContext, service: string): Config {
-  const found = (name: string) =>
-    defaults.UpstreamConfigs?.find(({ Upstream }) => Upstream.ServiceName.Name === name && Upstream.Peer === '')
-  return (found(service) ?? found('*'))?.Config ?? {}
+function centralConfig({ defaults }: UpstreamContext, service: string, peer: string): Config {
+  const found = (name: string, Peer: string) =>
+    defaults.UpstreamConfigs?.find(({ Upstream }) => Upstream.ServiceName.Name === name && Upstream.Peer === Peer)
+  return (found(service, peer) ?? found('*', ''))?.Config ?? {}
 }
 
 /** Reads a string from an opaque configuration; empty if there is none. */
@@ -174,7 +177,11 @@ function gatewayMode(config: Config): string {
 /** Returns the datacenters whose mesh gateways a proxy in `datacenter` needs for a chain. */
 export function requiredGatewayDatacenters(chain: CompiledDiscoveryChain, datacenter: string): string[] {
   const targets = Object.values(chain.Targets ?? {}).filter((target) => target !== null)
-  return [...new Set(targets.flatMap((target) => routeToTarget(target, datacenter).hops[0]?.datacenter ?? []))].sort()
+  const firstHopOf = (target: DiscoveryTarget) =>
+    target.Peer !== '' && target.MeshGateway.Mode === 'local'
+      ? datacenter
+      : routeToTarget(target, datacenter).hops[0]?.datacenter
+  return [...new Set(targets.flatMap((target) => firstHopOf(target) ?? []))].sort()
 }
 
 /** Returns the settings for calls to a port of a Kubernetes Service. */

@@ -14,6 +14,7 @@ import {
   type ProxyConfig,
   type ProxyExtension,
   parseExtension,
+  peerOfUpstream,
   type SidecarConfig,
 } from '#mesh'
 import type { OverriddenResources } from '../resources/escape-hatches.ts'
@@ -236,7 +237,7 @@ function extensionOf(read: ParsedExtension, isRequired: boolean, scope: Scope): 
     case 'builtin/aws/lambda':
       return createLambdaExtension(
         read.arguments,
-        proxy.upstreams.filter(({ Name }) => Name === upstream),
+        proxy.upstreams.filter((each) => each.Name === upstream && peerOfUpstream(each) === ''),
       )
     case 'builtin/otel-access-logging':
       return createOtelAccessLogExtension(read.arguments, proxy)

@@ -3,7 +3,7 @@
  */
 import { NS_PER_MS, withoutBrackets } from '#base'
 import type { ExtensionGrpcService, ExtensionTarget } from '#codec'
-import type { ProxyExtension, ResolvedCluster, ResolvedUpstream } from '#mesh'
+import { type ProxyExtension, peerOfUpstream, type ResolvedCluster, type ResolvedUpstream } from '#mesh'
 import type { Message } from '../messages.ts'
 import { buildCluster } from '../resources/cluster.ts'
 import { GATEWAY_BUFFERS } from '../resources/flow-control.ts'
@@ -155,7 +155,7 @@ export function resolveTargetCluster(
   const timeoutMs = nanosToMillis(Timeout) || TIMEOUT_MS
   const timeout = msToProtoDuration(timeoutMs)
   if (Service?.Name) {
-    const upstream = upstreams.find(({ Name }) => Name === Service.Name)
+    const upstream = upstreams.find((each) => each.Name === Service.Name && peerOfUpstream(each) === '')
     const [cluster] = Object.values(upstream?.ClusterOfNode ?? {})
     if (!cluster) throw new Error(`"${Service.Name}" is not an upstream of this proxy`)
     return { cluster, timeout, clusters: [] }

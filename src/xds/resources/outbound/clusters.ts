@@ -16,7 +16,7 @@ import {
   usesClientHttpVersion,
 } from '#mesh'
 import { buildCluster, withClientHttpVersion } from '../cluster.ts'
-import type { Cluster, LoadAssignment } from '../kinds.ts'
+import type { Cluster, LoadAssignment, Secret } from '../kinds.ts'
 import type { RenderContext } from '../render-context.ts'
 import type { ClusterUse } from '../sidecar-parts.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
@@ -111,6 +111,17 @@ export function renderUpstreamCluster(
   })
 }
 
+/** A later peer of the same name gets another secret. The stages for mesh TLS leave a socket with this name alone. */
+const peerRootsName = ({ Peer }: ResolvedTarget) => (Peer?.TrustDomain ? `peer-roots:${Peer.TrustDomain}` : undefined)
+
+/** Returns the secrets that verify a cluster's targets in peers. */
+export const peerRootsSecrets = ({ Targets }: ResolvedCluster): Secret[] =>
+  Targets.flatMap((target) => {
+    const name = peerRootsName(target)
+    const inline_string = target.Peer?.Roots.map((pem) => `${pem.trimEnd()}\n`).join('') ?? ''
+    return name ? { name, validation_context: { trusted_ca: { inline_string } } } : []
+  })
+
 /** Returns one cluster per target, plus an aggregate cluster for failover or for the exporters of a ServiceImport. */
 function clustersOf(
   proxyConfig: Caller,
@@ -150,7 +161,9 @@ function clustersOf(
         (mayHaveSeveral(Endpoints, hasSlowStart) || index < cluster.Targets.length - 1),
       ...loadBalancingConfig(balancer, avoidsStuck ? 'least_request' : ''),
       circuit_breakers: Object.keys(thresholds).length === 0 ? {} : { thresholds: [thresholds] },
-      ...(!target.IsPlaintext && { transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing) }),
+      ...(!target.IsPlaintext && {
+        transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing, peerRootsName(target)),
+      }),
       ...(cluster.ClusterSet || hasSlowStart ? PANIC_IF_ALL_EJECTED : PANIC_MODE_DISABLED),
       alt_stat_name: Name,
       protocol: upstream.Protocol,

@@ -5,6 +5,7 @@ import {
   hasSessionAffinity,
   isL7Protocol,
   PREPARED_QUERY_PREFIX,
+  peerOfUpstream,
   type ResolvedUpstream,
   resolveUpstreamRoutes,
   type SidecarConfig,
@@ -95,8 +96,10 @@ const hostOf = ({ ID, Name, Datacenter, Chain }: ResolvedUpstream) =>
     : `${Name}.${Chain.Namespace || 'default'}.${Chain.Partition || 'default'}.${Datacenter}`
 
 /** The prefix of an upstream's Envoy statistics. */
-export const upstreamStatPrefix = (upstream: ResolvedUpstream): string =>
-  `upstream.${hostOf(upstream).replace(':', '_')}`
+export const upstreamStatPrefix = (upstream: ResolvedUpstream): string => {
+  const peer = peerOfUpstream(upstream)
+  return peer ? `upstream_peered.${upstream.Name}.default.${peer}` : `upstream.${hostOf(upstream).replace(':', '_')}`
+}
 
 /**
  * Returns the network filter for connections to an upstream.

@@ -119,8 +119,8 @@ const leavingDatacenter = (hasSeveral: boolean): OutlierDetection => ({
 const zoneEjection = ({ Tiers }: ResolvedTarget): OutlierDetection => (Tiers ? HALF : {})
 
 /** Whether a target is in a different datacenter than the proxy. */
-export const isInRemoteDatacenter = (datacenter: string, { SNI }: ResolvedTarget): boolean =>
-  SNI.includes('.internal.') && !SNI.includes(`.${datacenter}.internal.`)
+export const isInRemoteDatacenter = (datacenter: string, { SNI, Peer }: ResolvedTarget): boolean =>
+  Peer !== undefined || (SNI.includes('.internal.') && !SNI.includes(`.${datacenter}.internal.`))
 
 /**
  * The outlier detection of each target of an upstream's cluster, in failover order.

@@ -41,12 +41,17 @@ export const sdsSecret = (name: string) => ({ name, sds_config: ADS_CONFIG_SOURC
 export type CommonTlsContext = Message<'envoy.extensions.transport_sockets.tls.v3.CommonTlsContext'>
 
 /** The mTLS settings common to client and server. */
-const meshTlsContext = (service: string, params: MeshTlsParams | undefined, peers: SanMatchers): CommonTlsContext => ({
+const meshTlsContext = (
+  service: string,
+  params: MeshTlsParams | undefined,
+  peers: SanMatchers,
+  roots = ROOTS_SECRET_NAME,
+): CommonTlsContext => ({
   tls_params: params ? tlsParameters(params) : {},
   tls_certificate_sds_secret_configs: [sdsSecret(leafSecretName(service))],
   combined_validation_context: {
     default_validation_context: { match_typed_subject_alt_names: peers },
-    validation_context_sds_secret_config: sdsSecret(ROOTS_SECRET_NAME),
+    validation_context_sds_secret_config: sdsSecret(roots),
   },
 })
 
@@ -127,14 +132,19 @@ export const alpnProtocols = (protocol: string, offersHttp2 = false): readonly s
  * Builds the transport socket for mTLS connections to a mesh service.
  *
  * @param spiffeIds - the identities accepted in the upstream's certificate
+ * @param roots - the secret that verifies it, if not the mesh's roots
  */
 export function upstreamMtlsSocket(
   service: string,
   sni: string,
   spiffeIds: readonly string[],
   params?: MeshTlsParams,
+  roots?: string,
 ): TransportSocket {
-  return upstreamTlsSocket({ common_tls_context: meshTlsContext(service, params, exactSans('URI', spiffeIds)), sni })
+  return upstreamTlsSocket({
+    common_tls_context: meshTlsContext(service, params, exactSans('URI', spiffeIds), roots),
+    sni,
+  })
 }
 
 /** The CAs that verify a server outside the mesh. */
