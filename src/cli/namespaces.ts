@@ -6,9 +6,11 @@ import {
   DEFAULT_NAMESPACE,
   foldCase,
   isNamespaceName,
+  joinPeerSource,
   namespaceWildcard,
   parseNamespaceWildcard,
   qualifiedName,
+  splitPeerSource,
   splitQualifiedName,
 } from '#base'
 import { CATALOG_SERVICES_RESOURCE, INTENTIONS_RESOURCE } from '#client'
@@ -54,6 +56,9 @@ export function stripNamespacePrefix(namespace: string | undefined, qualified: s
  * Returns an argument of any other form unchanged.
  */
 function toQualifiedName(argument: string): string {
+  const { peer, name: ofPeer } = splitPeerSource(argument)
+  // Consul puts the namespace `default` before every name.
+  if (peer !== '') return joinPeerSource(peer, toQualifiedName(ofPeer.replace(/^default\/(?=[^/]+$)/, '')))
   const [, namespace = '', name = ''] = /^(?:default\/)?([^/]+)\/([^/]+)$/.exec(argument) ?? []
   if (namespace === '*' && name === '*') return '*'
   return isNamespaceName(namespace) ? nameWithNamespace(namespace.toLowerCase(), name) : argument

@@ -109,11 +109,11 @@ test('with older defaults, it succeeds with one warning', async (t) => {
 
 test('an intention file for another peer, namespace or partition does not allow the local service', async (t) => {
   const { run } = await serve(t, false)
-  const { stderr } = await run(
+  const { stdout } = await run(
     'intention create -file ',
     'SourceName="a" SourcePeer="p" DestinationName="b" Action="allow"',
   )
-  assert.match(stderr, /cannot set SourcePeer/)
+  assert.match(stdout, /^Created: peer:p\/a => b /)
   for (const field of ['SourceNS', 'DestinationNS', 'SourcePartition', 'DestinationPartition']) {
     const create = (value: string) =>
       run('intention create -replace -file ', `SourceName="a" DestinationName="b" Action="allow" ${field}="${value}"`)

@@ -151,6 +151,7 @@ export {
 } from './instance-routing.ts'
 export {
   BLOCK_LIMITS,
+  blockDeniesOfPeer,
   blockOfIntention,
   blocksOfDestinations,
   blocksOfSidecar,
@@ -198,6 +199,7 @@ export {
   findExactIntention,
   type IntentionDecision,
   intentionById,
+  intentionsOfPeer,
   listIntentions,
   matchIntentions,
 } from './intentions/view.ts'
@@ -388,6 +390,7 @@ export {
   outboundSettingsOf,
   splitOutboundSettings,
 } from './proxy-config/outbound-settings.ts'
+export * from './proxy-config/peer-access.ts'
 export {
   type CallableImport,
   callableImportOf,

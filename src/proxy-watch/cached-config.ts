@@ -9,6 +9,7 @@ import { type AuthorizedProxy, isSameProxy } from './additional-proxies.ts'
 import { AsyncMemo } from './async-memo.ts'
 import { useCallerRestrictions } from './caller-restrictions.ts'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
+import { InboundPeersWatch } from './inbound-peers-watch.ts'
 import { IngressWatch } from './ingress-watch.ts'
 import { followsNameMigration } from './known-callers.ts'
 import { MeshGatewayWatch } from './mesh-gateway-watch.ts'
@@ -75,6 +76,7 @@ export class CachedProxyConfig {
   #meshGateway: MeshGatewayWatch | TunnelAgentWatch | undefined
   #ingress: IngressWatch | undefined
   #terminatingGateway: TerminatingGatewayWatch | undefined
+  #peers: InboundPeersWatch | undefined
   #proxy: AuthorizedProxy | undefined
   /** Undefined once an input other than the shared ones has changed. */
   #reusable: ReusableConfig | undefined
@@ -147,6 +149,7 @@ export class CachedProxyConfig {
   end(): void {
     this.#isEnded = true
     for (const parts of [this.#sidecar, this.#meshGateway, this.#ingress, this.#terminatingGateway]) parts?.end()
+    this.#peers?.end()
     this.#restrictions.end()
     this.#namesakes?.end()
     this.#callers?.end()
@@ -179,8 +182,10 @@ export class CachedProxyConfig {
     const built = await this.#buildConfig(proxy)
     const KnownCallers = this.#callers?.part.current
     const config = KnownCallers && built.Kind !== 'mesh-gateway' ? { ...built, KnownCallers } : built
-    const { policy, blocks, renamed } = this.#restrictions.part.get()
-    result.config = withRenamedCallers(withBlocks(config, blocks), renamed)
+    const { policy, blocks, renamed, exports } = this.#restrictions.part.get()
+    if (exports.length > 0) this.#peers ??= new InboundPeersWatch(this.#factory)
+    const exported = this.#peers?.apply(config, exports, this.#callers !== undefined) ?? config
+    result.config = withRenamedCallers(withBlocks(exported, blocks), renamed)
     const restricted = withIssuerPolicy(result.config, policy)
     this.#followsMigration = KnownCallers !== undefined && followsNameMigration(restricted)
     return new ProxyConfigSnapshot(restricted, result.structure)

@@ -6,6 +6,7 @@
  * - defaults: proxy-defaults, service-defaults
  * - servers: the health of the `consul` service
  * - gateways: the federation states of all datacenters, and the local gateways that accept tunnels
+ * - exports: the peerings, exported-services, service-resolvers
  * - services and their subsets: see gateway-services.ts
  */
 import { trustDomainForClusterId } from '#ca'
@@ -16,8 +17,21 @@ import {
   type ServiceConfigResponse,
   ServiceSpecificRequest,
 } from '#codec'
-import { configEntrySourceForReads, federationState, health, listLocalMeshGateways } from '#endpoints'
-import { buildMeshGatewayConfig, type MeshGatewayProxyConfig, resolveServiceConfig, tunnelRoleOf } from '#mesh'
+import {
+  configEntrySourceForReads,
+  federationState,
+  health,
+  listLocalMeshGateways,
+  readPeerExports,
+  servicesExportedTo,
+} from '#endpoints'
+import {
+  buildMeshGatewayConfig,
+  exportedGatewayTargets,
+  type MeshGatewayProxyConfig,
+  resolveServiceConfig,
+  tunnelRoleOf,
+} from '#mesh'
 import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
 import { onePerWanAddress, readLostPrimaries, readMembers } from './datacenter-gateways.ts'
 import { GatewayServicesWatch } from './gateway-services.ts'
@@ -45,6 +59,9 @@ const readDatacenters = (tx: ReadTx, { here, allows, dependencies }: WatchFactor
   ),
 })
 
+const readExports = (tx: ReadTx) =>
+  readPeerExports(tx).map((each) => ({ ...each, names: servicesExportedTo(tx, each.peer.Name) }))
+
 /** The watches for one mesh gateway. */
 export class MeshGatewayWatch {
   readonly #factory: WatchFactory
@@ -54,6 +71,7 @@ export class MeshGatewayWatch {
   readonly #servers: QueryWatch<IndexedCheckServiceNodes>
   readonly #gateways: QueryWatch<DatacenterIndexedCheckServiceNodes>
   readonly #datacenters: DistinctStateWatch<ReturnType<typeof readDatacenters>>
+  readonly #exports: DistinctStateWatch<ReturnType<typeof readExports>>
   /** Has one entry, for the current trust domain. */
   readonly #services = new WatchMap<WatchRef<GatewayServicesWatch>>()
 
@@ -68,6 +86,7 @@ export class MeshGatewayWatch {
       (tx) => readDatacenters(tx, factory),
       () => factory.notify(),
     )
+    this.#exports = new DistinctStateWatch(factory.dependencies.state, readExports, () => factory.notify())
     this.#servers = factory.read(
       health.serviceNodes,
       ServiceSpecificRequest.of({ Datacenter, ServiceName: SERVER_SERVICE }),
@@ -95,7 +114,9 @@ export class MeshGatewayWatch {
         (shared) => new GatewayServicesWatch(shared, trustDomain),
       )
     this.#services.keepOnly([trustDomain])
-    const services = this.#services.of(trustDomain, watchServices).part.get()
+    const local = this.#services.of(trustDomain, watchServices).part.get()
+    const exported = exportedGatewayTargets(this.#exports.get(), local, { trustDomain, datacenter })
+    const services = exported.length === 0 ? local : [...local, ...exported]
     const relays = this.#relays.get(proxy.Address || node.Address)
     const [servers, gateways] = await Promise.all([this.#servers.get(), this.#gateways.get()])
     const published = new Map(Object.entries(gateways.DatacenterNodes ?? {}))
@@ -123,6 +144,7 @@ export class MeshGatewayWatch {
       this.#caRoots,
       this.#defaults,
       this.#datacenters,
+      this.#exports,
       this.#servers,
       this.#gateways,
       this.#services,

@@ -319,6 +319,7 @@ function checkCall(
     SourceType: 'consul',
     AllowsRequests,
     SourceDatacenter: datacenter,
+    SourcePeer: '',
   }
   const args = IntentionQueryRequest.of({ Datacenter, Check })
   return client.call(intention.check, args, (reply) => reply)

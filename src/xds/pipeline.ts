@@ -18,6 +18,7 @@ import { withEscapeHatches } from './resources/escape-hatches.ts'
 import { withHopSettings, withListenerSockets } from './resources/hop-settings.ts'
 import { joinPortGroups } from './resources/inbound/join-groups.ts'
 import { withLocalSource } from './resources/inbound/local-source.ts'
+import { withoutPeers } from './resources/inbound/peer-chains.ts'
 import { withTermination } from './resources/inbound/termination.ts'
 import { distinctByName, joinResources, NO_RESOURCES, type ProxyResources } from './resources/kinds.ts'
 import { type ProxyTelemetry, withListenerSettings } from './resources/listener-settings.ts'
@@ -138,7 +139,14 @@ export function renderOwnResources(
   const telemetry = resolveTelemetry(config, options.telemetryDefaults, options)
   const usedExtensions = new Set(handovers.flatMap((each) => each.usedExtensions))
   const own = config.Kind === 'connect-proxy' ? inboundConfigOf(config) : config
-  return run(STAGES, own, NO_RESOURCES, { ...options, telemetry, handovers, usedExtensions })
+  const served = usesLanes(own, options.envoy) ? own : withoutPeers(own)
+  if (served !== own)
+    options.onProblem({
+      kind: 'listeners',
+      names: [],
+      reason: 'not supported: calls from peers with an inbound escape hatch',
+    })
+  return run(STAGES, served, NO_RESOURCES, { ...options, telemetry, handovers, usedExtensions })
 }
 
 /** Returns the context of a proxy's outbound parts. renderOwnResources() reports its invalid settings. */

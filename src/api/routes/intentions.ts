@@ -11,11 +11,9 @@ import {
   IntentionRequest,
   list,
   pointer,
-  ServiceIntentions,
-  SourceIntention,
 } from '#codec'
 import { intention as intentions } from '#endpoints'
-import { entryAfterIntention, findNoEffectWarnings, matchBlocks, withBlockDenies } from '#mesh'
+import { entryAfterIntention, matchBlocks, withBlockDenies } from '#mesh'
 import { apiError } from '../errors.ts'
 import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
 import { type ApiRequest, decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
@@ -160,8 +158,7 @@ function putExact(context: RouteContext): RouteHandler {
       throw apiError('BAD_PARAMETER', { text: 'SourcePeer in the body and the peer in ?source must be the same' })
     }
     const intention = { ...given, ...pair, SourcePeer }
-    const alone = ServiceIntentions.of({ Sources: [SourceIntention.of({ Peer: SourcePeer })] })
-    warn([...findNoEffectWarnings(alone), ...(await undoWarningsOf(context, request, intention, false))])
+    warn(await undoWarningsOf(context, request, intention, false))
     await write(context, request, 'upsert', intention)
     return jsonResponse(true, request.pretty)
   })
@@ -231,9 +228,7 @@ function checkHandler(context: RouteContext): RouteHandler {
       SourcePartition: '',
       DestinationPartition: '',
     }
-    const { SourcePeer, ...pair } = pairOf(request)
-    if (SourcePeer !== '') throw apiError('BAD_PARAMETER', { text: 'Cannot check calls from a cluster peer' })
-    const Check = { ...spaces, ...pair, SourceType: query.get('source-type') || 'consul' }
+    const Check = { ...spaces, ...pairOf(request), SourceType: query.get('source-type') || 'consul' }
     const args = IntentionQueryRequest.of({ Datacenter: datacenter, Check })
     const decision = await context.endpoints.call(intentions.check, args, request)
     return jsonResponse(IntentionCheckResponse.toJson(decision), pretty)

@@ -2,7 +2,7 @@
  * Finds the callers that a write of service-intentions may have allowed or denied, which decides what `-wait` needs.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { intentionPatternCovers } from '#base'
+import { intentionPatternCovers, joinPeerSource } from '#base'
 import { any, configEntryToJson, list, string, struct } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import type { Change } from '../connect/acknowledgements.ts'
@@ -102,8 +102,11 @@ export function callersThatMayGain(
 /** Returns the callers that some sources name. `*` in all datacenters is a default, and names nobody. */
 export const namedCallers = (sources: readonly Pick<Source, 'Name' | 'Datacenter' | 'Peer'>[]) =>
   sources
-    .filter(({ Name, Datacenter, Peer }) => !Peer && (Name !== '*' || Datacenter))
-    .map(({ Name, Datacenter = '' }) => ({ Name, Datacenter: Datacenter.toLowerCase() }))
+    .filter(({ Name, Datacenter, Peer }) => Name !== '*' || Datacenter || Peer)
+    .map(({ Name, Datacenter = '', Peer = '' }) => ({
+      Name: joinPeerSource(Peer, Name),
+      Datacenter: Datacenter.toLowerCase(),
+    }))
     .slice(0, MAX_CALLERS)
 
 /**
@@ -117,9 +120,9 @@ export function deniedCallers(
   if (!after) return {}
   const [added, removed] = [onlyIn(after, before ?? []), onlyIn(before ?? [], after)]
   const allows = after.filter(({ Action }) => Action !== 'deny')
-  const allowsSomeOf = ({ Name, Datacenter }: Source) =>
+  const allowsSomeOf = ({ Name, Datacenter, Peer = '' }: Source) =>
     allows
-      .filter((each) => intentionPatternCovers(Name, each.Name))
+      .filter((each) => (each.Peer ?? '') === Peer && intentionPatternCovers(Name, each.Name))
       .some((each) => !Datacenter || (each.Datacenter ? each.Datacenter === Datacenter : each.Name !== Name))
   const written = added.length + removed.length === 0 ? after : added
   return {

@@ -29,7 +29,6 @@ const gateway = (listener: object) => ({ Listeners: [{ Name: 'a', Port: 80, Prot
 /** A kind, an entry's fields, and the settings that the warning names, if there is one. */
 const CASES: readonly (readonly [string, object, string?])[] = [
   ['service-resolver', { Failover: { '*': { Targets: [{ Peer: 'east' }] } } }, 'Failover.Targets[].Peer'],
-  ['service-intentions', { Sources: [{ Name: 'web', Peer: 'east', Action: 'deny' }] }, 'Sources[].Peer'],
   [
     'service-defaults',
     { UpstreamConfig: { Overrides: [{ Name: 'db', Peer: 'east' }] } },
@@ -123,12 +122,6 @@ test('a write succeeds, and warns of the settings that have no effect', async (c
   const SlowStart = { Window: '30s' }
   assert.equal(await balance('r0', { SlowStart }), 'LoadBalancer.SlowStart')
   assert.equal(await balance('r0', { SlowStart, Policy: 'round_robin' }), undefined)
-
-  const { headers } = await server.client.expect('PUT', '/v1/connect/intentions/exact', {
-    query: { source: 'peer:east/web', destination: 'db' },
-    body: { Action: 'deny' },
-  })
-  assert.match(String(headers['x-hanse-warnings']), /^Sources\[\]\.Peer has no effect/)
 
   for (const rejected of [
     { Kind: 'control-plane-request-limit', Name: 'global' },

@@ -13,7 +13,7 @@ export const command: Command = {
   usage: 'SOURCE [DESTINATION]',
   help: `Denies all calls from SOURCE in every datacenter, or only those to DESTINATION, and closes its open connections. A block
 outranks every intention, the default policy and audit mode, and only "hanse intention unblock" lifts it. "NAMESPACE/*" matches
-all services in a namespace. The token must be allowed to write all intentions.`,
+all services in a namespace. "peer:PEER/SOURCE" is a service of a cluster peer, and "*" covers peers too. The token must be allowed to write all intentions.`,
   args: [1, 2],
   exits: WAIT_EXITS,
   flags: { ...BLOCK_FLAGS, description: { kind: 'string', value: 'text', help: 'Why the caller is blocked' } },

@@ -1,7 +1,7 @@
 /**
  * `hanse intention create`: creates intentions from arguments or from files.
  */
-import { foldCase } from '#base'
+import { foldCase, splitPeerSource } from '#base'
 import { INTENTIONS_RESOURCE, isOwnEntry } from '#client'
 import { findRepeatedKeys, Intention, ServiceIntentions } from '#codec'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
@@ -30,10 +30,11 @@ import {
   parseSourceAndDestination,
   requireSourceDatacenterSupport,
   SOURCE_DATACENTER_FLAG,
+  sourceOf,
 } from './names.ts'
 
 /** Fields that `bodyOf()` leaves out. Without them, an intention would apply to other callers. */
-const UNSENT_RESTRICTIONS = ['SourcePeer', 'SourceSamenessGroup', 'JWT'] as const
+const UNSENT_RESTRICTIONS = ['SourceSamenessGroup', 'JWT'] as const
 /** Also left out. Servers accept only the values that include the default namespace or partition. */
 const UNSENT_SCOPES = ['SourceNS', 'DestinationNS', 'SourcePartition', 'DestinationPartition'] as const
 
@@ -99,8 +100,9 @@ const errorPrefixOf = (intention: Intention): string => `Error creating intentio
 async function qualified(agent: AgentApi, given: Intention): Promise<Intention> {
   const doing = errorPrefixOf(given)
   const names = [given.SourceName, given.DestinationName]
-  const [SourceName = '', DestinationName = ''] = await resolveServiceArguments(agent, doing, names, true)
-  return { ...given, SourceName, DestinationName }
+  const [source = '', DestinationName = ''] = await resolveServiceArguments(agent, doing, names, true)
+  const { peer: SourcePeer, name: SourceName } = splitPeerSource(source)
+  return { ...given, SourcePeer, SourceName, DestinationName }
 }
 
 /** Returns the request body, without the fields that the server sets. */
@@ -144,15 +146,15 @@ async function findExisting(agent: AgentApi, doing: string, intention: Intention
       foldCase(each.SourceName) === foldCase(SourceName) &&
       each.SourceDatacenter === SourceDatacenter.toLowerCase() &&
       foldCase(each.DestinationName) === foldCase(DestinationName) &&
-      each.SourcePeer === '',
+      each.SourcePeer === intention.SourcePeer,
   )
 }
 
 /** Writes an intention that has no ID. */
 async function putByName(agent: AgentApi, doing: string, intention: Intention): Promise<void> {
-  const { SourceName, SourceDatacenter, DestinationName } = intention
+  const { SourceDatacenter, DestinationName } = intention
   const ofDatacenter = SourceDatacenter === '' ? {} : { 'source-datacenter': SourceDatacenter }
-  const query = { source: SourceName, destination: DestinationName, ...ofDatacenter }
+  const query = { source: sourceOf(intention), destination: DestinationName, ...ofDatacenter }
   await agent.send(doing, 'PUT', EXACT_INTENTION_PATH, { query, body: bodyOf(intention) })
 }
 
@@ -165,7 +167,7 @@ async function putByName(agent: AgentApi, doing: string, intention: Intention): 
 async function replace(agent: AgentApi, doing: string, intention: Intention): Promise<Intention | undefined> {
   const old = await findExisting(agent, `${doing}: failed to look up the intention to replace`, intention)
   if (!old) return undefined
-  if (old.ID === '') await putByName(agent, doing, intention)
+  if (old.ID === '' || old.SourcePeer !== '') await putByName(agent, doing, intention)
   else await agent.send(doing, 'PUT', `${INTENTIONS_RESOURCE.path}/${old.ID}`, { body: bodyOf(intention) })
   return old
 }
@@ -173,8 +175,11 @@ async function replace(agent: AgentApi, doing: string, intention: Intention): Pr
 /** Adds an intention with an ID, as Consul's CLI does. The servers refuse that for an entry whose sources have none. */
 async function add(agent: AgentApi, doing: string, intention: Intention): Promise<void> {
   try {
-    await agent.send(doing, 'POST', INTENTIONS_RESOURCE.path, { body: bodyOf(intention) })
-    return
+    // Consul's API for intentions with an ID knows no peers.
+    if (intention.SourcePeer === '') {
+      await agent.send(doing, 'POST', INTENTIONS_RESOURCE.path, { body: bodyOf(intention) })
+      return
+    }
   } catch (error) {
     if (!bodyOfFailure(error, 500)?.includes('cannot use legacy intention API')) throw error
   }
@@ -206,7 +211,7 @@ async function create(
 export const command: Command = {
   name: 'intention create',
   usage: 'SOURCE DESTINATION',
-  help: 'Creates an intention that allows or denies calls from SOURCE to DESTINATION. "*" matches all services, and "NAMESPACE/*" matches all services in a namespace. With -file, reads the intentions from files. With -local, this datacenter gets its own copy of the intentions for DESTINATION, and only that changes.',
+  help: 'Creates an intention that allows or denies calls from SOURCE to DESTINATION. "*" matches all services, and "NAMESPACE/*" matches all services in a namespace. "peer:PEER/SOURCE" is a service of a cluster peer. With -file, reads the intentions from files. With -local, this datacenter gets its own copy of the intentions for DESTINATION, and only that changes.',
   args: [0, Number.POSITIVE_INFINITY],
   exits: WAIT_EXITS,
   flags: {
@@ -235,7 +240,7 @@ export const command: Command = {
         const write = flags.bool('local') ? createLocally : create
         const effect = await withLocalHints(flags, 'service-intentions', () => write(context, agent, doing, intention))
         print(`Created: ${formatIntention(intention)}`)
-        const callers = intention.Action === 'deny' ? [] : [intention.SourceName]
+        const callers = intention.Action === 'deny' || intention.SourcePeer !== '' ? [] : [intention.SourceName]
         changes.push({
           kind: 'service-intentions',
           name: intention.DestinationName,
@@ -244,7 +249,9 @@ export const command: Command = {
           sourceDatacenter: intention.SourceDatacenter,
           denied:
             intention.Action === 'deny'
-              ? namedCallers([{ Name: intention.SourceName, Datacenter: intention.SourceDatacenter }])
+              ? namedCallers([
+                  { Name: intention.SourceName, Datacenter: intention.SourceDatacenter, Peer: intention.SourcePeer },
+                ])
               : [],
           effect,
         })

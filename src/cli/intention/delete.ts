@@ -1,6 +1,7 @@
 /**
  * `hanse intention delete`: deletes an intention.
  */
+import { splitPeerSource } from '#base'
 import { isOwnEntry } from '#client'
 import { Intention } from '#codec'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
@@ -17,6 +18,7 @@ import {
   parseSourceAndDestination,
   qualifyIntentionArguments,
   SOURCE_DATACENTER_FLAG,
+  sourceOf,
 } from './names.ts'
 
 const ERROR_PREFIX = 'Error deleting the intention'
@@ -44,7 +46,7 @@ async function remove(agent: AgentApi, named: Named, waits: boolean): Promise<Ch
     const mayBeHidden = !isById && bodyOfFailure(error, 404) !== undefined
     if (needsRead && !(mayBeHidden && (await hasOwnEntry(agent, named.args[1])))) throw error
   })
-  const [source = '', name = ''] = found ? [found.SourceName, found.DestinationName] : named.args
+  const [source = '', name = ''] = found ? [sourceOf(found), found.DestinationName] : named.args
   // If the datacenter has its own entry, the read has returned that one's action.
   const isFederationDeny = waits && found?.Action === 'deny' && (await hasOwnEntry(agent, name)) === false
   const sourceDatacenter = found?.SourceDatacenter ?? named.flags.string('source-datacenter') ?? ''
@@ -77,14 +79,20 @@ the intentions for DESTINATION, and only that changes. The copy stays when its l
       const SourceDatacenter = (flags.string('source-datacenter') ?? '').toLowerCase()
       // An entry from a resource has no intention with an ID.
       if (SourceName && DestinationName) {
-        const [, SourcePeer = '', name = SourceName] = /^peer:([^/]+)\/(.+)$/.exec(SourceName) ?? []
+        const { peer: SourcePeer, name } = splitPeerSource(SourceName)
         const intention = Intention.of({ SourceName: name, SourcePeer, SourceDatacenter, DestinationName })
         await requireLastingIntention(context, agent, ERROR_PREFIX, intention, true)
       }
       const change = await withLocalHints(flags, kind, () => {
         if (!flags.bool('local')) return remove(agent, named, timeoutMs !== undefined)
-        const { source: SourceName, destination: DestinationName } = parseSourceAndDestination(named.args)
-        return deleteLocally(context, agent, ERROR_PREFIX, { SourceName, SourceDatacenter, DestinationName })
+        const { source, destination: DestinationName } = parseSourceAndDestination(named.args)
+        const { peer: SourcePeer, name: SourceName } = splitPeerSource(source)
+        return deleteLocally(context, agent, ERROR_PREFIX, {
+          SourcePeer,
+          SourceName,
+          SourceDatacenter,
+          DestinationName,
+        })
       })
       context.print('Intention deleted.')
       return finishChanges(context, agent, change.name === '' ? [] : [change], timeoutMs)

@@ -6,7 +6,13 @@ import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
-import { findIntention, formatIntentionAction, qualifyIntentionArguments, SOURCE_DATACENTER_FLAG } from './names.ts'
+import {
+  findIntention,
+  formatIntentionAction,
+  qualifyIntentionArguments,
+  SOURCE_DATACENTER_FLAG,
+  sourceOf,
+} from './names.ts'
 
 const DAYS = ['Sunday', 'Monday', 'Tuesday', 'Wednesday', 'Thursday', 'Friday', 'Saturday']
 const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec']
@@ -21,9 +27,9 @@ function rfc850(rfc3339: string): string {
 }
 
 function rowsOf(intention: Intention): string[][] {
-  const { SourceName, SourceDatacenter, DestinationName, ID, Description, Meta, CreatedAt } = intention
+  const { SourceDatacenter, DestinationName, ID, Description, Meta, CreatedAt } = intention
   return [
-    ['Source:', SourceName],
+    ['Source:', sourceOf(intention)],
     ...(SourceDatacenter === '' ? [] : [['Source Datacenter:', SourceDatacenter]]),
     ['Destination:', DestinationName],
     ['Action:', formatIntentionAction(intention)],

@@ -8,7 +8,7 @@ import { API_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { listBlocks } from './blocks.ts'
-import { formatIntentionAction } from './names.ts'
+import { formatIntentionAction, sourceOf } from './names.ts'
 
 const ERROR_PREFIX = 'Failed to retrieve the intentions list'
 
@@ -35,9 +35,9 @@ export const command: Command = {
           return ['', SourceName, ...decision, ...optional(SourceDatacenter || 'any'), ...note(since)]
         }),
         ...intentions.map((each) => {
-          const { ID, SourceName, SourceDatacenter, DestinationName, Precedence } = each
+          const { ID, SourceDatacenter, DestinationName, Precedence } = each
           const decision = [formatIntentionAction(each), DestinationName, String(Precedence)]
-          return [ID, SourceName, ...decision, ...optional(SourceDatacenter || 'any'), ...note('')]
+          return [ID, sourceOf(each), ...decision, ...optional(SourceDatacenter || 'any'), ...note('')]
         }),
       ]
       const titles = [

@@ -16,12 +16,12 @@ import { NON_STALE_READ_PARAMS } from '../read-modify-write.ts'
 const KIND = 'service-intentions'
 const MAX_TRIES = 5
 
-type Pair = Pick<Intention, 'SourceName' | 'SourceDatacenter' | 'DestinationName'>
+type Pair = Pick<Intention, 'SourcePeer' | 'SourceName' | 'SourceDatacenter' | 'DestinationName'>
 
 const isSourceOf =
-  ({ SourceName, SourceDatacenter }: Pair) =>
+  ({ SourcePeer, SourceName, SourceDatacenter }: Pair) =>
   (source: SourceIntention | null): boolean =>
-    source?.Peer === '' &&
+    source?.Peer === SourcePeer &&
     foldCase(source.Name) === foldCase(SourceName) &&
     source.Datacenter === SourceDatacenter.toLowerCase()
 
@@ -88,6 +88,7 @@ export async function createLocally(
     throw cliError('ARGUMENTS', { message: 'Cannot use metadata with -local: only the whole entry has Meta' })
   const source = SourceIntention.of({
     Name,
+    Peer: intention.SourcePeer,
     Datacenter: SourceDatacenter.toLowerCase(),
     Action,
     Permissions,

@@ -1,6 +1,7 @@
 /**
  * Helpers shared by the `hanse intention` commands: argument parsing, lookup and formatting.
  */
+import { joinPeerSource } from '#base'
 import { INTENTIONS_RESOURCE, type QueryParams } from '#client'
 import { Intention, pointer } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
@@ -108,11 +109,17 @@ export function formatIntentionAction({ Action, Permissions }: Pick<Intention, '
   return count === 0 ? Action : `${count} permission${count === 1 ? '' : 's'}`
 }
 
+/** Returns an intention's source as commands take it: "web" or "peer:partner/web". */
+export const sourceOf = ({
+  SourcePeer = '',
+  SourceName,
+}: Pick<Intention, 'SourceName'> & { readonly SourcePeer?: string }): string => joinPeerSource(SourcePeer, SourceName)
+
 /** Formats an intention as "web => db (allow)" or "web of dc2 => db (allow)". */
 export function formatIntention(
   intention: Pick<Intention, 'SourceName' | 'SourceDatacenter' | 'DestinationName' | 'Action' | 'Permissions'>,
 ): string {
-  const { SourceName, SourceDatacenter, DestinationName } = intention
-  const source = SourceDatacenter === '' ? SourceName : `${SourceName} of ${SourceDatacenter}`
+  const { SourceDatacenter, DestinationName } = intention
+  const source = SourceDatacenter === '' ? sourceOf(intention) : `${sourceOf(intention)} of ${SourceDatacenter}`
   return `${source} => ${DestinationName} (${formatIntentionAction(intention)})`
 }

@@ -12,11 +12,12 @@ import { foldCase, isNamespaceWildcard } from '#base'
 export interface IntentionServicePair {
   readonly source: string
   readonly destination: string
+  /** The source's cluster peer. The intentions of different peers never override each other. */
+  readonly peer?: string
 }
 
 export interface NamespaceDowngradeAccessors<T> {
-  /** Returns an intention's source and destination, or undefined if its source is in a peered cluster. */
-  endsOf(item: T): IntentionServicePair | undefined
+  endsOf(item: T): IntentionServicePair
   /**
    * Whether the intention allows every call: its action is allow, and it has neither L7 permissions nor a JWT
    * requirement.
@@ -30,8 +31,8 @@ export interface NamespaceDowngradeAccessors<T> {
 }
 
 const widened = (name: string): string => (isNamespaceWildcard(name) ? '*' : name)
-const keyOf = ({ source, destination }: IntentionServicePair): string =>
-  JSON.stringify([foldCase(source), foldCase(destination)])
+const keyOf = ({ source, destination, peer }: IntentionServicePair): string =>
+  JSON.stringify([peer, foldCase(source), foldCase(destination)])
 
 /**
  * Removes namespace wildcards from a list of intentions, preserving the order. An intention with such a wildcard is
@@ -47,22 +48,21 @@ export function downgradeNamespaceIntentions<T>(
   const all = (items ?? []).flatMap((item) => (item === null ? [] : { item, ends: endsOf(item) }))
   const hasWildcard = (ends: IntentionServicePair) =>
     isNamespaceWildcard(ends.source) || isNamespaceWildcard(ends.destination)
-  if (!all.some(({ ends }) => ends && hasWildcard(ends))) return undefined
+  if (!all.some(({ ends }) => hasWildcard(ends))) return undefined
   const denials = new Map<string, { readonly item: T; readonly ends: IntentionServicePair }>()
-  let deniesEverything = false
+  const deniesEverything = new Set<string | undefined>()
   for (const { item, ends } of all) {
-    if (!ends || !hasWildcard(ends) || allowsAll(item)) continue
-    const wider = { source: widened(ends.source), destination: widened(ends.destination) }
+    if (!hasWildcard(ends) || allowsAll(item)) continue
+    const wider = { ...ends, source: widened(ends.source), destination: widened(ends.destination) }
     if (!denials.has(keyOf(wider))) denials.set(keyOf(wider), { item, ends: wider })
     // An intention with a destination such as `prod_*` takes precedence over every intention with the destination `*`.
     // If the `prod_*` intention is downgraded to a deny for all sources, omit the intentions for the destination `*`,
     // which could otherwise override that deny.
-    deniesEverything ||= wider.source === '*' && isNamespaceWildcard(ends.destination)
+    if (wider.source === '*' && isNamespaceWildcard(ends.destination)) deniesEverything.add(ends.peer)
   }
   const replacements = new Map([...denials.values()].map(({ item, ends }) => [item, denied(item, ends)]))
   return all.flatMap(({ item, ends }) => {
-    if (!ends) return [item]
     if (hasWildcard(ends)) return replacements.has(item) ? [replacements.get(item) as T] : []
-    return denials.has(keyOf(ends)) || (deniesEverything && ends.destination === '*') ? [] : [item]
+    return denials.has(keyOf(ends)) || (deniesEverything.has(ends.peer) && ends.destination === '*') ? [] : [item]
   })
 }

@@ -143,7 +143,7 @@ export const placeholderSource = (destination: string): SourceIntention =>
 function sourcesWithoutNamespaces({ Name, Sources, JWT }: ReturnType<typeof entry.of>) {
   const left = downgradeNamespaceIntentions(Sources, {
     // Only sources are downgraded here. Namespace wildcards in destinations are handled in legacy-intention-entries.ts.
-    endsOf: (source) => (source.Peer === '' ? { source: source.Name, destination: '' } : undefined),
+    endsOf: (source) => ({ source: source.Name, destination: '', peer: source.Peer }),
     allowsAll: (source) => isUnconditionalAllow(source, JWT),
     denied: (source) => ({ ...source, Name: '*', Datacenter: '', Action: 'deny', Permissions: null }),
   })
@@ -273,6 +273,8 @@ const IntentionQueryCheck = struct('IntentionQueryCheck', {
   SourceDatacenter: wireOmitEmpty(string),
   /** Hanse extension: whether an intention with L7 permissions counts as an allow. */
   AllowsRequests: wireOmitEmpty(bool),
+  /** Hanse extension: the cluster peer of the source service. */
+  SourcePeer: wireOmitEmpty(string),
 })
 const IntentionQueryExact = struct('IntentionQueryExact', {
   SourceNS: string,
@@ -309,8 +311,11 @@ const legacyIntentions = (intentions: readonly (Intention | null)[] | null) =>
 
 const intentionsWithoutNamespaces = (intentions: readonly (Intention | null)[] | null) =>
   downgradeNamespaceIntentions(intentions, {
-    endsOf: ({ SourcePeer, SourceName, DestinationName }) =>
-      SourcePeer === '' ? { source: SourceName, destination: DestinationName } : undefined,
+    endsOf: ({ SourcePeer, SourceName, DestinationName }) => ({
+      source: SourceName,
+      destination: DestinationName,
+      peer: SourcePeer,
+    }),
     allowsAll: (intention) => isUnconditionalAllow(intention, intention.JWT),
     denied: (intention, { source, destination }) => ({
       ...intention,

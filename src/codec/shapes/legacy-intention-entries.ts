@@ -34,11 +34,11 @@ function mergedEntry(
 ): ServiceIntentions | undefined {
   const items = general.flatMap((entry) => (entry.Sources ?? []).flatMap((source) => (source ? { entry, source } : [])))
   const left = downgradeNamespaceIntentions(items, {
-    endsOf: ({ entry, source }) => (source.Peer === '' ? { source: source.Name, destination: entry.Name } : undefined),
+    endsOf: ({ entry, source }) => ({ source: source.Name, destination: entry.Name, peer: source.Peer }),
     allowsAll: ({ entry, source }) => isUnconditionalAllow(source, entry.JWT),
-    denied: ({ entry }, { source: Name }) => ({
+    denied: ({ entry }, { source: Name, peer: Peer = '' }) => ({
       entry: { ...entry, Name: '*' },
-      source: SourceIntention.of({ Name, Action: 'deny', Type: 'consul', Precedence: Name === '*' ? 5 : 6 }),
+      source: SourceIntention.of({ Name, Peer, Action: 'deny', Type: 'consul', Precedence: Name === '*' ? 5 : 6 }),
     }),
   })
   const Sources = (left ?? items)

@@ -67,7 +67,7 @@ test('an intention with a source datacenter is written, read, checked and delete
   const names = { SourceNS: '', SourceName: 'web', DestinationNS: '', DestinationName: 'api' }
   const rest = { AllowsRequests: false, SourcePartition: '', DestinationPartition: '' }
   const allowed = async (SourceDatacenter: string) => {
-    const Check = { ...names, ...rest, SourceType: '', SourceDatacenter }
+    const Check = { ...names, ...rest, SourceType: '', SourcePeer: '', SourceDatacenter }
     return (await dc1.endpoints.call(intention.check, IntentionQueryRequest.of({ Check }))).Allowed
   }
   assert.deepEqual([await allowed('dc2'), await allowed('dc1'), await allowed('')], [true, false, false])

@@ -2,7 +2,7 @@
  * RPC operations for blocks (mesh/intentions/blocks.ts). The primary stores the federation's, and secondaries replicate
  * them. A local block needs no primary. No member credential may write one, so an invited datacenter blocks only locally.
  */
-import { foldCase, isWildcardName } from '#base'
+import { foldCase, isWildcardName, splitPeerSource } from '#base'
 import {
   DCSpecificRequest,
   IndexedIntentionBlocks,
@@ -56,8 +56,11 @@ export function describeServersWithoutBlocks(
 function warningsOf(context: CallContext, tx: ReadTx, block: IntentionBlock): readonly string[] {
   const { SourceName, SourceDatacenter, Local } = block
   const datacenters = (context.ports.expectedDatacenters?.() ?? [context.datacenter]).map(foldCase)
-  const isUnknown = context.permissions.allows.serviceRead(SourceName) && !isKnownCaller(tx, SourceName)
+  const { peer } = splitPeerSource(SourceName)
+  const isUnknown = peer === '' && context.permissions.allows.serviceRead(SourceName) && !isKnownCaller(tx, SourceName)
+  const lacksPeer = peer !== '' && context.permissions.allows.peeringRead() && !tx.peerings.get(peer)
   return [
+    ...(lacksPeer ? [`Datacenter "${context.datacenter}" has no peer named "${peer}"`] : []),
     ...(isUnknown ? [`No datacenter is known to have a service named "${SourceName}"`] : []),
     ...(['', ...datacenters].includes(SourceDatacenter) ? [] : [`No datacenter is named "${SourceDatacenter}"`]),
     ...describeServersWithoutBlocks(context, tx, Local),

@@ -7,7 +7,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { aclError } from '#acl'
-import { uuid } from '#base'
+import { intentionPatternCovers, splitPeerSource, uuid } from '#base'
 import {
   type ConfigEntry,
   downgradeIntentionsForConsul,
@@ -26,6 +26,7 @@ import {
   blockOfIntention,
   type ConfigEntrySource,
   createLegacyIntention,
+  evaluateIntentions,
   findExactIntention,
   intentionById,
   listIntentions,
@@ -45,6 +46,7 @@ import { checkCasIndex } from '../check-and-set.ts'
 import { endpointError } from '../errors.ts'
 import { intentionFilterFields } from '../filter-fields.ts'
 import { defineCallOperation, defineReadOperation, defineWriteOperation } from '../operation.ts'
+import { readPeerIntentions } from '../peering/peer-access.ts'
 import { type AclPermissions, filterVisibleItems, type TokenAgnosticPermissions } from '../permissions.ts'
 import { applyFilterExpression } from '../selection.ts'
 import { requireEnforceableIntentions, requirePrimarySupportsIntention } from './caller-datacenters.ts'
@@ -293,7 +295,15 @@ export const match = defineReadOperation({
   query(tx, { Match }) {
     const entries = configEntrySourceForReads(tx)
     const by = Match?.Type === 'source' ? 'source' : 'destination'
-    const Matches = (Match?.Entries ?? []).map(({ Name }) => orNull(matchIntentions(entries, { by, name: Name })))
+    const Matches = (Match?.Entries ?? []).map(({ Name }) => {
+      const { peer, name } = splitPeerSource(Name)
+      if (by === 'destination' || peer === '') return orNull(matchIntentions(entries, { by, name: Name }))
+      return orNull(
+        listIntentions(entries).filter(
+          (each) => each.SourcePeer === peer && intentionPatternCovers(each.SourceName, name),
+        ),
+      )
+    })
     const blocks = (Match?.Entries ?? []).flatMap(({ Name }) =>
       matchBlocks(tx.intentionBlocks.all(), { by, name: Name }),
     )
@@ -328,7 +338,11 @@ export const check = defineCallOperation({
     const defaultAllow = intentionPolicy ? intentionPolicy === 'allow' : permissions.allows.intentionDefaultAllow()
     const datacenter = Check.SourceDatacenter || here
     const query = { source, datacenter, destination, defaultAllow, allowsRequests: Check.AllowsRequests }
-    const { value } = state.read((tx) => checkEnforcedIntention(tx, query, here))
+    const { value } = state.read((tx) =>
+      Check.SourcePeer === ''
+        ? checkEnforcedIntention(tx, query, here)
+        : evaluateIntentions(readPeerIntentions(tx, Check.SourcePeer, destination), { ...query, defaultAllow: false }),
+    )
     return { Allowed: value.allowed, Block: blockOfIntention(value.intention) ?? null }
   },
 })

@@ -2,7 +2,14 @@
  * Finds where a caller that a command has denied or blocked can still call. Proxies acknowledge a write, which says
  * nothing about the intentions that outrank it.
  */
-import { foldCase, intentionPatternCovers, isWildcardName, qualifiedName, splitQualifiedName } from '#base'
+import {
+  foldCase,
+  intentionPatternCovers,
+  isWildcardName,
+  qualifiedName,
+  splitPeerSource,
+  splitQualifiedName,
+} from '#base'
 import {
   type AcknowledgementsRequest,
   type DeniedCaller,
@@ -28,6 +35,7 @@ import { readSidecarPolicy } from '../config/audit-mode.ts'
 import { identityOfSidecar, readEnforcedIntentions } from '../config/enforced-intentions.ts'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { isKnownCaller } from '../config/intention-blocks.ts'
+import { readPeerIntentions } from '../peering/peer-access.ts'
 import { registrationsOfProcess } from './proxy-states.ts'
 
 /** Only a token that may read the intentions of `service` may see the text. */
@@ -90,9 +98,12 @@ function findAllows(tx: ReadTx, { Name, Denied }: AcknowledgementsRequest, defau
   const named = entries.flatMap((each) => (intentionPatternCovers(Name, each.Name) ? foldCase(each.Name) : []))
   return [...new Set([...coveredServices(tx, Name), ...named])].sort().flatMap((service) => {
     const ports = readEnforcedIntentions(tx, service, defaultAllow).flat()
-    const texts = (Denied ?? []).flatMap((denied) =>
-      ports.flatMap((intentions) => describeAllow(intentions, denied, service, defaultAllow) ?? []),
-    )
+    const texts = (Denied ?? []).flatMap((denied) => {
+      const { peer, name } = splitPeerSource(denied.Name)
+      if (peer === '') return ports.flatMap((each) => describeAllow(each, denied, service, defaultAllow) ?? [])
+      const text = describeAllow(readPeerIntentions(tx, peer, service), { ...denied, Name: name }, service, false)
+      return text ? `peer "${peer}": ${text}` : []
+    })
     return [...new Set(texts)].map((text) => ({ service, text }))
   })
 }
@@ -198,5 +209,7 @@ function findOtherIdentities(
 export function findOpenCalls(tx: ReadTx, args: AcknowledgementsRequest, defaultAllow: boolean): readonly OpenCall[] {
   if (!args.Denied?.length) return []
   if (!args.IsBlock) return findAllows(tx, args, defaultAllow)
+  // A peer arrives only through mesh gateways, which dial nothing but a sidecar's mTLS port.
+  if (splitPeerSource(requestedBlock(args).SourceName).peer !== '') return []
   return [...findOtherIdentities(tx, requestedBlock(args)), ...findUnauthenticatedAccess(tx, args.Name)]
 }

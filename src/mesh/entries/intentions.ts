@@ -37,7 +37,6 @@ function* sourceProblems(at: string, source: SourceIntention, anyDestination: bo
     }
     if (source.Peer !== '') yield `${at}.Datacenter cannot be set with Peer`
   }
-  if (source.Peer !== '' && isNamespaceWildcard(source.Name)) yield `${at}.Peer cannot be set with a namespace wildcard`
   if (source.SamenessGroup !== '') yield `${at}.SamenessGroup requires Consul Enterprise`
   if (source.Type !== 'consul') yield `${at}.Type must be set to 'consul'`
   if (source.LegacyID === '' && source.LegacyMeta !== null && Object.keys(source.LegacyMeta).length > 0) {

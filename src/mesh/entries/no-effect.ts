@@ -57,9 +57,6 @@ const ONLY_TLS_13 = 'the minimum version is TLS 1.3, whose cipher suites are fix
 const ANY_VERSION = 'the extension applies whatever the version of the servers'
 
 const PEERING = [
-  row('service-intentions', `${NO_PEERING}, so the source matches no caller`, ({ Sources }) => ({
-    'Sources[].Peer': Sources?.some((source) => source?.Peer),
-  })),
   row('exported-services', `${NO_PEERING}, and federated datacenters need no exports`, ({ Services }) => ({
     Services: Services?.length,
   })),

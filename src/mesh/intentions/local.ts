@@ -144,6 +144,12 @@ function permissionCombiner(): Combine {
 
 const MAX_PROBLEMS = 5
 
+/** Returns an entry with only one peer's sources, without their peer, so that they merge like any others. */
+const ofPeer = (entry: ServiceIntentions, peer: string): ServiceIntentions => ({
+  ...entry,
+  Sources: intentionSourcesOf(entry).flatMap((each) => (each.Peer === peer ? { ...each, Peer: '' } : [])),
+})
+
 function describeBinding(caller: string, { source, entry }: FederatedMatch): string {
   const intention = `the federation's intention from "${source.Name}" to "${entry.Name}"`
   if (source.Action === 'deny') return `"${caller}" stays denied by ${intention}`
@@ -211,7 +217,19 @@ export function mergeLocalIntentions(
       }
     }
   }
-  const peers = intentionSourcesOf(isOverlay ? same : local).filter(({ Peer }) => Peer !== '')
+  const named = [local, ...(same ? [same] : [])].flatMap((entry) =>
+    intentionSourcesOf(entry).flatMap(({ Peer }) => Peer || []),
+  )
+  const peers = [...new Set(named)].flatMap((Peer) => {
+    const merged = mergeLocalIntentions(
+      ofPeer(local, Peer),
+      shared.map((each) => each && ofPeer(each, Peer)),
+      isOverlay,
+    )
+    for (const problem of merged.problems)
+      if (problems.size < MAX_PROBLEMS && !problems.has(problem)) problems.add(`peer "${Peer}": ${problem}`)
+    return intentionSourcesOf(merged.entry).map((each) => ({ ...each, Peer }))
+  })
   const Sources = [...result.values(), ...peers].sort((a, b) => breadth(a) - breadth(b))
   return { entry: { ...((isOverlay && same) || local), JWT, Sources }, problems: [...problems] }
 }

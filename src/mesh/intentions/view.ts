@@ -99,6 +99,13 @@ function isOfSource({ SourceName, SourcePeer }: Intention, source: string): bool
   return SourcePeer === '' && intentionPatternCovers(SourceName, source)
 }
 
+/**
+ * Returns the intentions for a peer's callers without their peer, so that they are evaluated like any others. They lose
+ * their descriptions, because one marks the aliases of this mesh's name migration.
+ */
+export const intentionsOfPeer = (intentions: readonly Intention[], peer: string): readonly Intention[] =>
+  intentions.flatMap((each) => (each.SourcePeer === peer ? { ...each, SourcePeer: '', Description: '' } : []))
+
 /** A source service in one datacenter, or in all datacenters if `datacenter` is empty. */
 export interface IntentionSource {
   readonly name: string

@@ -4,12 +4,12 @@
 import { ObjectIdentityMemo } from '#base'
 import type { IntentionBlock } from '#codec'
 import { deepFreeze } from '../entries/deep-freeze.ts'
-import { blockAsIntention, blocksOfDestinations } from '../intentions/blocks.ts'
+import { blockAsIntention, blockDeniesOfPeer, blocksOfDestinations } from '../intentions/blocks.ts'
 import { podFactsIn } from '../pod-facts.ts'
 import { mapInboundRules } from './inbound-policies.ts'
 import { buildIntentionRules } from './intention-rules.ts'
 import type { ProxyConfig } from './proxy-config.ts'
-import type { IntentionRule, SidecarConfig } from './types.ts'
+import type { InboundPeer, IntentionRule, SidecarConfig } from './types.ts'
 
 // The xDS server recognizes the unchanged parts of a config, and the rules that replicas share, by object identity.
 const ruleLists = new ObjectIdentityMemo<Map<string, readonly IntentionRule[]>>()
@@ -41,7 +41,14 @@ export function withBlocks(config: ProxyConfig, all: readonly IntentionBlock[]):
   const blocks = blocksOfDestinations(all, names)
   if (blocks.length === 0) return config
   const [first, ...others] = config.Services
-  const change = (service: typeof first) => mapInboundRules(service, (each) => blocked(each, blocks))
+  const blockedPeer = (peer: InboundPeer): InboundPeer => ({
+    ...peer,
+    Rules: [...buildIntentionRules(peer.TrustDomain, blockDeniesOfPeer(blocks, peer.Name)), ...peer.Rules],
+  })
+  const change = (service: typeof first) => ({
+    ...mapInboundRules(service, (each) => blocked(each, blocks)),
+    ...(service.Peers && { Peers: service.Peers.map(blockedPeer) }),
+  })
   const Services = sidecarServices.get([config.Services, all], () => [change(first), ...others.map(change)])
   return { ...config, Services }
 }

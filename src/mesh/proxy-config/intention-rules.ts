@@ -15,10 +15,7 @@ export const MIGRATION_ALIAS_DESCRIPTION = 'Alias during the migration to qualif
 /** The sidecars of a service share its list of intentions. */
 const built = new ObjectIdentityMemo<Map<string, readonly IntentionRule[]>>()
 
-/**
- * Builds the rules. Intentions whose source is in a peered cluster are omitted, because traffic from cluster peers is
- * not supported.
- */
+/** Builds the rules for the callers in a trust domain. It omits intentions with a peer: see intentionsOfPeer(). */
 export function buildIntentionRules(trustDomain: string, intentions: readonly Intention[]): readonly IntentionRule[] {
   const byDomain = built.get([intentions], () => new Map())
   const rules = byDomain.get(trustDomain) ?? rulesOf(trustDomain, intentions)

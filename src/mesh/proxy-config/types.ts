@@ -82,6 +82,19 @@ export interface InboundService extends Pick<SidecarConfig, 'ProxyID' | 'Service
   readonly Public: PublicListener
   /** Set for a pod with a fixed identity. `Public.Rules` then covers only the main port; see inboundPolicyOf(). */
   readonly PortPolicies?: readonly PortPolicy[]
+  /** The cluster peers that the service is exported to. Omitted if empty. Only for an Envoy with lanes. */
+  readonly Peers?: readonly InboundPeer[]
+}
+
+/** A cluster peer that may connect to a service's main port. A caller that no rule allows is denied. */
+export interface InboundPeer extends Pick<PublicListener, 'Rules' | 'JwtProviders'> {
+  /** The peering's ID. */
+  readonly ID: string
+  readonly Name: string
+  readonly TrustDomain: string
+  readonly Roots: readonly string[]
+  /** The server names with which the peer calls the service. */
+  readonly SNIs: readonly string[]
 }
 
 /** The intention rules of one application port. */

@@ -14,6 +14,7 @@
 import type { ProxyConfig } from '#mesh'
 import { type AnyMessage, type Message, packAny } from '../messages.ts'
 import { ACCESS_MARK_FILTER, LACKS_KEYS } from '../resources/gateways/ingress-access.ts'
+import { isPeerTls } from '../resources/inbound/peer-chains.ts'
 import { limitsCallers } from '../resources/inbound/rate-limits.ts'
 import type { FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
 import { mapFilterChains, mapTerminalFilters, withAccessLog } from '../resources/listener-settings.ts'
@@ -135,7 +136,9 @@ function withLogs(listener: Listener): Listener {
   if (filter_chains.some(({ transport_socket }) => isMeshTls(transport_socket))) {
     // A listener without L4 chains gets the log too: adding it later would drain the chains of all its services.
     return mapFilterChains(withAccessLog(listener, DENIED_CONNECTIONS), (chain) =>
-      isMeshTls(chain.transport_socket) ? mapTerminalFilters(chain, loggingDenials) : chain,
+      isMeshTls(chain.transport_socket) || isPeerTls(chain.transport_socket)
+        ? mapTerminalFilters(chain, loggingDenials)
+        : chain,
     )
   }
   const isRedirected = listener_filters.some(({ name }) => name === ORIGINAL_DST_FILTER.name)

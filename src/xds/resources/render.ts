@@ -12,6 +12,7 @@ import { hopOf } from './hop-settings.ts'
 import { exposedPathClusters, exposedPathListeners } from './inbound/exposed-paths.ts'
 import { inboundPortClusters, publicListener } from './inbound/inbound.ts'
 import type { InboundPortGroup } from './inbound/inbound-groups.ts'
+import { peerRootsSecret } from './inbound/peer-chains.ts'
 import { distinctByName, type FilterChain, NO_RESOURCES, type ProxyResources, type Secret } from './kinds.ts'
 import { mapFilterChains } from './listener-settings.ts'
 import { externalDestinationRoutes } from './outbound/destinations.ts'
@@ -53,10 +54,15 @@ export function sidecarLeafSecrets(proxyConfig: SidecarConfig): readonly Secret[
 
 function sidecarWideResources(proxyConfig: SidecarConfig): ProxyResources {
   const { Services, Roots } = proxyConfig
-  const providers = Services.flatMap(({ Public }) => Public.JwtProviders)
+  const peers = Services.flatMap(({ Peers = [] }) => Peers)
+  const providers = [...Services.map(({ Public }) => Public), ...peers].flatMap(({ JwtProviders }) => JwtProviders)
   return {
     ...NO_RESOURCES,
-    secrets: [...sidecarLeafSecrets(proxyConfig), ...meshTlsSecrets({}, Roots)],
+    secrets: [
+      ...sidecarLeafSecrets(proxyConfig),
+      ...meshTlsSecrets({}, Roots),
+      ...distinctByName(peers.map(peerRootsSecret)),
+    ],
     clusters: [
       ...exposedPathClusters(proxyConfig),
       ...jwksClusters({ JwtProviders: [...new Map(providers.map((each) => [each.Name, each])).values()] }),

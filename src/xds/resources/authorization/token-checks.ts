@@ -9,6 +9,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { ProxyConfig } from '#mesh'
 import { type AnyMessage, type Message, packAny } from '../../messages.ts'
 import { discoveredFilter } from '../../stability/filter-discovery.ts'
+import { peerInName } from '../inbound/peer-chains.ts'
 import type { ExtensionConfig, FilterChain, HttpFilter, ProxyResources } from '../kinds.ts'
 import { type HttpConnectionManagerConfig, mapFilterChains, mapTerminalFilters } from '../listener-settings.ts'
 import { commonTlsContextOf } from '../tls/tls.ts'
@@ -118,7 +119,7 @@ function withChallenges({ local_reply_config: replies }: Manager): Manager['loca
 function filterNameOf(chain: FilterChain, { rds, route_config }: Manager): string {
   const leaf = commonTlsContextOf(chain.transport_socket)?.tls_certificate_sds_secret_configs?.[0]?.name
   const destination = rds?.route_config_name ?? route_config?.virtual_hosts?.[0]?.routes?.at(-1)?.route?.cluster
-  return `${DISCOVERED_JWT_PREFIX}${leaf}:${destination}`
+  return `${DISCOVERED_JWT_PREFIX}${leaf}:${destination}${peerInName(chain.name)?.suffix ?? ''}`
 }
 
 /** The pipeline's stage. It skips escape hatches, whose RBAC filter has another name. */

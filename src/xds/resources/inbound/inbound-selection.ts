@@ -5,12 +5,14 @@
  * The conditions are in the listener's `filter_chain_matcher`, not in the filter chains. Envoy drains a filter chain
  * when any of its fields changes, but replaces the matcher without draining anything.
  */
+import { escapeRegex } from '#base'
 import { ANY_SNI, buildInboundSniRules, type InboundPort, primaryService, type SidecarConfig } from '#mesh'
 import { anyPortOf, matches, selectFilterChainAction, sniPredicate } from '../connection-matchers.ts'
 import { CLOSE_CONNECTION_FILTER } from '../http-manager.ts'
 import type { FilterChain, Listener } from '../kinds.ts'
 import { ORIGINAL_DST_FILTER, TLS_INSPECTOR } from '../values.ts'
 import { inboundPortClusterName, usesPerServiceResourceNames } from './inbound-groups.ts'
+import { peerChainName, peersOfPort } from './peer-chains.ts'
 
 const CLOSED = 'closed'
 /** The filter chain that closes a connection before the TLS handshake, so that the caller tries another instance. */
@@ -18,7 +20,7 @@ export const CLOSE_CONNECTION_CHAIN: FilterChain = { name: CLOSED, filters: [CLO
 
 /** Whether the public listener selects the application port by SNI. If not, the listener serves only the main port. */
 export const selectsInboundPortBySni = ({ Services }: SidecarConfig): boolean =>
-  Services.some(({ Public }) => Public.Shared || Public.Ports.length > 0)
+  Services.some(({ Public, Peers }) => Public.Shared || Public.Ports.length > 0 || Peers)
 
 /**
  * The name of a port's filter chain, which is also the suffix of its route table's name. The chain for a single-service
@@ -58,6 +60,12 @@ export function inboundFilterChainMatching(
     ...(isAllPermissive
       ? [{ predicate: { not_matcher: hasPort(Public.Port) }, on_match: selectFilterChainAction(CLOSED) }]
       : []),
+    ...ports.flatMap((port) =>
+      peersOfPort(port).map((peer) => ({
+        predicate: sniPredicate(peer.SNIs.map(escapeRegex).join('|')),
+        on_match: selectFilterChainAction(peerChainName(port.service, peer)),
+      })),
+    ),
     ...rules.flatMap(({ pattern, on_match }) =>
       pattern === ANY_SNI ? [] : [{ predicate: sniPredicate(pattern), on_match }],
     ),

@@ -2,6 +2,7 @@
  * A sidecar's inbound resources: the public mTLS listener and the clusters for the local application.
  */
 import {
+  type InboundPeer,
   type InboundPort,
   type InboundService,
   inboundPolicyOf,
@@ -32,6 +33,7 @@ import {
   selectsInboundPortBySni,
 } from './inbound-selection.ts'
 import { LOCAL_APP_CLUSTER, localAppAtPort, localAppCluster } from './local-cluster.ts'
+import { asPeerChain, peerListenerOf, peersOfPort } from './peer-chains.ts'
 import { rateLimitFilter, supportedRateLimits, withRateLimits } from './rate-limits.ts'
 
 const PUBLIC_LISTENER = 'public_listener'
@@ -75,6 +77,9 @@ const selectedChains = (
 ): Listener => ({
   filter_chains: [
     ...ports.map((port) => ({ name: inboundFilterChainName(port), ...meshChain(proxyConfig, port, context) })),
+    ...ports.flatMap((port) =>
+      peersOfPort(port).map((peer) => asPeerChain(meshChain(proxyConfig, port, context, peer), port.service, peer)),
+    ),
     ...ports
       .filter(acceptsPlaintext)
       .map((port) => ({ name: permissiveFilterChainName(port), ...plaintextChain(port) })),
@@ -87,11 +92,16 @@ const plaintextChain = (port: InboundPort): FilterChain => ({
   filters: [tcpProxyFilter('application', PERMISSIVE_STAT_PREFIX, { cluster: inboundPortClusterName(port) })],
 })
 
-/** The filter chain for mTLS connections to one port. */
-function meshChain(proxyConfig: SidecarConfig, port: InboundPort, context: RenderContext): FilterChain {
-  const { TLS, TrustDomain } = proxyConfig
+/** The filter chain for mTLS connections to one port, from this mesh or from a peer. */
+function meshChain(
+  proxyConfig: SidecarConfig,
+  port: InboundPort,
+  context: RenderContext,
+  peer?: InboundPeer,
+): FilterChain {
+  const [{ TLS }, { TrustDomain }] = [proxyConfig, peer ?? proxyConfig]
   const { Service } = port.service
-  const Public = inboundPolicyOf(port).listener
+  const Public = peer ? peerListenerOf(port.service, peer) : inboundPolicyOf(port).listener
   const RateLimits = supportedRateLimits(Public.RateLimits, context)
   const listener = { ...Public, RateLimits, Protocol: port.protocol, Untimed: port.isUntimed }
   const callers = isL7Protocol(port.protocol)

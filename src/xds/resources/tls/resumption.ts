@@ -8,6 +8,7 @@
  */
 import type { ProxyConfig } from '#mesh'
 import { checksCertificatePerConnection, typedStruct } from '../authorization/issuer-rbac.ts'
+import { isPeerTls } from '../inbound/peer-chains.ts'
 import type { Cluster, Filter, FilterChain, ProxyResources } from '../kinds.ts'
 import { mapFilterChains } from '../listener-settings.ts'
 import type { RenderContext } from '../render-context.ts'
@@ -90,8 +91,12 @@ export function withExpiryChecks(
   resources: ProxyResources,
   { envoy }: RenderContext,
 ): ProxyResources {
-  if (config.Kind !== 'connect-proxy' || !checksCertificatePerConnection(config, envoy)) return resources
+  if (config.Kind !== 'connect-proxy') return resources
+  const checksAll = checksCertificatePerConnection(config, envoy)
+  if (!checksAll && !config.Services.some(({ Peers }) => Peers)) return resources
   const checked = (chain: FilterChain): FilterChain =>
-    isMeshTls(chain.transport_socket) ? { ...chain, filters: [...EXPIRY_FILTERS, ...(chain.filters ?? [])] } : chain
+    (checksAll && isMeshTls(chain.transport_socket)) || isPeerTls(chain.transport_socket)
+      ? { ...chain, filters: [...EXPIRY_FILTERS, ...(chain.filters ?? [])] }
+      : chain
   return { ...resources, listeners: resources.listeners.map((each) => mapFilterChains(each, checked)) }
 }

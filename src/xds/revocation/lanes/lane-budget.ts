@@ -99,3 +99,9 @@ export function wantedForeignLanes(
     )
     .filter((lane) => isForeignAuditedCaller(port, lane, here))
 }
+
+/** Returns the lanes of a peer's port. Its datacenters and services are unknown, so only its intentions name callers. */
+export const wantedPeerLanes = (grants: Grants): WantedLane[] =>
+  [...new Set([OTHERS, ...grants.sources])]
+    .filter((source) => source === OTHERS || grants.of(OTHERS, source))
+    .map((source) => ({ datacenter: OTHERS, source, limit: source === OTHERS ? Infinity : LANE_LIMITS.named }))

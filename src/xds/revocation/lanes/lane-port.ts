@@ -9,6 +9,7 @@ import { packAny } from '../../messages.ts'
 import { buildCluster, inlineEndpoints, internalUpstreamSocket } from '../../resources/cluster.ts'
 import { withServerSettings } from '../../resources/hop-clusters.ts'
 import { httpConnectionManager, tcpProxyFilter } from '../../resources/http-manager.ts'
+import { PEER_MARK, peerInName } from '../../resources/inbound/peer-chains.ts'
 import { UNSENT_LISTENER } from '../../resources/inbound/unsent-requests.ts'
 import type { Cluster, Filter, Listener, Route, RouteConfiguration } from '../../resources/kinds.ts'
 import type { RenderContext } from '../../resources/render-context.ts'
@@ -114,7 +115,8 @@ export function lanePort(
   const { preservesCallerIP, longPollsLanes, retryListeners } = envoy
   const { name: cluster = '', load_assignment, transport_socket } = destination
   const isL7 = route !== undefined
-  const name = `lanes:${isL7 ? 'http' : 'tcp'}:${cluster}`
+  const { peer, suffix = '' } = peerInName(service) ?? {}
+  const name = `lanes:${isL7 ? 'http' : 'tcp'}:${cluster}${suffix}`
   const endpoints = load_assignment?.endpoints?.flatMap(({ lb_endpoints = [] }) => lb_endpoints) ?? []
   const isDirect = config.Kind === 'connect-proxy' && !transport_socket && endpoints.length === 1
   const exitName = exitNameOf(name)
@@ -153,7 +155,7 @@ export function lanePort(
   const address = { ...pick(entry, 'name', 'transport_socket'), load_assignment: inlineEndpoints(name, named) }
   return {
     ...port,
-    entry: { alt_stat_name: cluster, ...settings, ...address },
+    entry: { alt_stat_name: peer ? cluster + PEER_MARK + peer : cluster, ...settings, ...address },
     ...(podPort ? { connector: connectorOf(connector, destination) } : {}),
   }
 }

@@ -10,6 +10,7 @@ import { shareEqualFields } from '#base'
 import { type EnvoyFeatures, inboundPoliciesOf, inboundPolicyOf, type ProxyConfig } from '#mesh'
 import { chainPolicyName } from '../../resources/inbound/chain-policies.ts'
 import { hasEscapeHatch, inboundPortClusterName } from '../../resources/inbound/inbound-groups.ts'
+import { peerChainName, peerListenerOf } from '../../resources/inbound/peer-chains.ts'
 import { isMigrating, portAliasesOf } from '../../resources/inbound/port-aliases.ts'
 import {
   distinctByName,
@@ -49,9 +50,12 @@ export const laneCheckRoutes = (failing: readonly { readonly serial: number }[])
 function policiesOf(config: EnforcingConfig): ReadonlyMap<string, ServicePolicy> {
   const services =
     config.Kind === 'connect-proxy'
-      ? config.Services.flatMap((service) =>
-          inboundPoliciesOf(service).map(({ name, listener }) => [name, listener, service.Config] as const),
-        )
+      ? config.Services.flatMap((service) => [
+          ...inboundPoliciesOf(service).map(({ name, listener }) => [name, listener, service.Config] as const),
+          ...(service.Peers ?? []).map(
+            (peer) => [peerChainName(service, peer), peerListenerOf(service, peer), {}] as const,
+          ),
+        ])
       : config.Services.map((service) => [service.Name, service, config.Config] as const)
   return new Map(
     services.map(([name, intentions, own]) => [name, { intentions, isGraceful: hasGracefulDefaultDeny(own) }]),

@@ -4,6 +4,7 @@
  */
 import { internString, isWildcardName, matchingIntentionPatterns } from '#base'
 import type { InboundIntentionPolicy, KnownCallers } from '#mesh'
+import { peerInName } from '../../resources/inbound/peer-chains.ts'
 import { REMOVED_CLUSTER_GRACE_MS } from '../retired-clusters.ts'
 import { hasRenamedCallers, remainingNamesOf } from './caller-aliases.ts'
 import { buildCallerTable, type CallerTable } from './caller-table.ts'
@@ -18,6 +19,7 @@ import {
   type WantedLane,
   wantedForeignLanes,
   wantedLanes,
+  wantedPeerLanes,
 } from './lane-budget.ts'
 import type { LanePort } from './lane-port.ts'
 import { decodeLaneRecords, type LaneHeir, type LaneRecord } from './lane-record.ts'
@@ -66,6 +68,12 @@ export interface RoutedPort {
 }
 
 const keyOf = (...parts: readonly [port: string, datacenter: string, source: string]) => parts.join('\n')
+
+const UNEXPORTED: ServicePolicy = { intentions: { DefaultAllow: false, Rules: [] }, isGraceful: false }
+
+/** The connections of a removed port drain, but those of a peer close when its export ends. */
+const policyOf = (policies: LaneInputs['policies'], name: string): ServicePolicy | undefined =>
+  policies.get(name) ?? (peerInName(name) && UNEXPORTED)
 
 /** The lanes of one xDS stream. */
 export class LaneLedger {
@@ -185,8 +193,10 @@ export class LaneLedger {
     for (const each of this.#ports.values()) {
       const { cluster, service, isL7 } = each.port
       // After a change from HTTP to TCP, requests keep arriving over the draining filter chain.
-      each.removal ??= { keepMs: isL7 && clusters.has(cluster) ? DRAIN_MS : REMOVED_CLUSTER_GRACE_MS }
-      const policy = policies.get(service)
+      each.removal ??= {
+        keepMs: isL7 && clusters.has(cluster) && !peerInName(service) ? DRAIN_MS : REMOVED_CLUSTER_GRACE_MS,
+      }
+      const policy = policyOf(policies, service)
       if (policy) each.grants = grantsOf(policy.intentions, isL7)
     }
     for (const port of ports) {
@@ -224,7 +234,7 @@ export class LaneLedger {
     const reviewed = this.#lanes.flatMap((lane) => {
       const { port, isL7, state } = lane.record
       const { service } = this.#inherited.get(port) ?? lane.record
-      const policy = policies.get(service)
+      const policy = policyOf(policies, service)
       const grants = this.#ports.get(port)?.grants ?? (policy && grantsOf(policy.intentions, isL7))
       if (!grants || state === 'revoked') return []
       const losses = lane.review(grants, reviewContextOf(inputs, service, grants))
@@ -242,6 +252,7 @@ export class LaneLedger {
     const ports = [...this.#ports.values()]
     const kindOf = ({ isL7 }: { readonly isL7: boolean }) => (isL7 ? 'http' : 'tcp')
     const wanted = ports.flatMap((each) => {
+      if (peerInName(each.port.service)) return wantedPeerLanes(each.grants).map((lane) => ({ each, lane, turn: 0 }))
       const own = audited.filter((source) => isInNamespaceOf(each.port, source))
       return [
         ...wantedLanes(each.grants, here, known, own).map((lane) => ({ each, lane, turn: 0 })),
@@ -342,7 +353,7 @@ const takesConnections = (record: LaneRecord): boolean =>
 /** A service on a machine learns of a migration only from its intentions. */
 const reviewContextOf = ({ known, heirs }: LaneInputs, service: string, grants: Grants): ReviewContext => ({
   known,
-  isMigrating: heirs !== undefined || grants.hasAliases,
+  isMigrating: !peerInName(service) && (heirs !== undefined || grants.hasAliases),
   names: remainingNamesOf(service, grants),
 })
 

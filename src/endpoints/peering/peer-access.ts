@@ -1,0 +1,55 @@
+/**
+ * Reads what a peer's calls reach in this datacenter, and the intentions that decide them.
+ */
+import { foldCase } from '#base'
+import type { Intention, Peering } from '#codec'
+import {
+  blockDeniesOfPeer,
+  blocksOfDestinations,
+  type ExportRedirect,
+  intentionsOfPeer,
+  isPeeringTrusted,
+  matchIntentions,
+  type PeerExports,
+} from '#mesh'
+import type { ReadTx } from '#state'
+import { configEntrySourceForReads } from '../config/entry-source.ts'
+import { exportPatternsOf } from './exports.ts'
+
+/** Follows a name's redirects. A call that would leave the datacenter reaches nothing, because gateways only pass TLS on. */
+function redirectOf(tx: ReadTx, name: string): ExportRedirect {
+  const seen = new Set<string>()
+  for (let [service, subset] = [name, '']; !seen.has(foldCase(service)); ) {
+    seen.add(foldCase(service))
+    const redirect = configEntrySourceForReads(tx).get('service-resolver', service)?.Redirect
+    if (!redirect) return { name, service, subset }
+    if (redirect.Peer !== '' || !['', tx.datacenter].includes(redirect.Datacenter)) break
+    subset = redirect.ServiceSubset
+    if (foldCase(redirect.Service || service) === foldCase(service)) return { name, service, subset }
+    service = redirect.Service
+  }
+  return { name, service: '', subset: '' }
+}
+
+function exportsOf(tx: ReadTx, { ID, Name, PeerTrustDomain, PeerCAPems }: Peering): PeerExports[] {
+  const patterns = exportPatternsOf(tx, Name).map(foldCase)
+  if (patterns.length === 0) return []
+  const redirects = configEntrySourceForReads(tx)
+    .all('service-resolver')
+    .filter((each) => each.Redirect && (patterns.includes('*') || patterns.includes(foldCase(each.Name))))
+    .map((each) => redirectOf(tx, foldCase(each.Name)))
+  return [{ peer: { ID, Name, TrustDomain: PeerTrustDomain, Roots: PeerCAPems ?? [] }, patterns, redirects }]
+}
+
+/** Returns the peers that may call, with their exports. The result does not depend on the catalog. */
+export const readPeerExports = (tx: ReadTx): readonly PeerExports[] =>
+  tx.peerings
+    .all()
+    .filter(isPeeringTrusted)
+    .flatMap((peering) => exportsOf(tx, peering))
+
+/** Returns the blocks and intentions that decide a peer's calls to a service, without their `SourcePeer`. */
+export const readPeerIntentions = (tx: ReadTx, peer: string, destination: string): readonly Intention[] => [
+  ...blockDeniesOfPeer(blocksOfDestinations(tx.intentionBlocks.all(), [destination]), peer),
+  ...intentionsOfPeer(matchIntentions(configEntrySourceForReads(tx), { by: 'destination', name: destination }), peer),
+]
