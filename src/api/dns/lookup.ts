@@ -3,16 +3,18 @@
  * (`foreign`). The functions are pure.
  */
 import { bytesToIp } from '#base'
-import { CLUSTER_SET_DOMAIN, DEFAULT_NAMESPACE, isNamespaceName, qualifiedName } from '#mesh'
+import { CLUSTER_SET_DOMAIN, DEFAULT_NAMESPACE, isNamespaceName, isPeerName, qualifiedName } from '#mesh'
 import { type ClusterSetLookup, parseClusterSetLookup } from './cluster-set.ts'
 
 /** The fields common to all lookups that are scoped to a datacenter. */
 interface InDatacenter {
   readonly datacenter: string
   readonly domain: string
+  /** The cluster peer among whose exports to look. `datacenter` is then the local one. */
+  readonly peer?: string
   /**
    * The fallback for an ambiguous DNS name, used if `datacenter` does not exist. For example, `shop` in
-   * `web.virtual.shop.consul` is tried as a datacenter first and then as a namespace.
+   * `web.virtual.shop.consul` is tried as a datacenter first, then as a namespace, and then as a peer.
    */
   readonly otherwise?: DatacenterLookup
 }
@@ -84,11 +86,33 @@ function endsWith(labels: readonly string[], suffix: readonly string[]): boolean
  * precedence.
  */
 function inZone(parts: readonly string[], domain: string, zone: DnsZone): DnsLookup {
+  const labeled = parts.at(-1) === 'peer' ? ofPeer(parts.slice(0, -1), domain, zone) : undefined
+  if (labeled !== undefined) return labeled
   const plain = withoutNamespace(parts, domain, zone)
+  if (plain !== undefined && !('datacenter' in plain && plain.datacenter !== zone.datacenter)) return plain
   const namespaced = withLabels(parts, domain, zone) ?? withBareNamespace(parts, domain, zone)
-  if (plain === undefined) return namespaced ?? { kind: 'nothing', domain }
-  const isAmbiguous = namespaced !== undefined && 'datacenter' in plain && plain.datacenter !== zone.datacenter
-  return isAmbiguous ? { ...plain, otherwise: namespaced } : plain
+  const bare = parts.at(-1) === zone.datacenter ? undefined : ofPeer(parts, domain, zone)
+  const readings = [plain, namespaced, bare?.kind === 'virtual' ? bare : undefined].filter((each) => each !== undefined)
+  if (readings.length === 0) return { kind: 'nothing', domain }
+  return readings.reduceRight((otherwise, first) => ({ ...first, otherwise }))
+}
+
+/** Parses `….<kind>[.<namespace>.ns][.<partition>.ap].<peer>` and `<service>.virtual.<namespace>.<peer>`. */
+function ofPeer(parts: readonly string[], domain: string, zone: DnsZone): DatacenterLookup | undefined {
+  const [rest, peer = ''] = [parts.slice(0, -1), parts.at(-1)]
+  if (!isPeerName(peer) || rest.at(-1) === 'dc') return undefined
+  const kind = kindName(rest.at(-1))
+  const lookup = kind
+    ? ofKind(kind, rest.slice(0, -1), zone.datacenter, domain)
+    : rest.at(-2) === 'virtual'
+      ? withBareNamespace(rest, domain, zone)
+      : withLabels(rest, domain, zone)
+  // A peer exports neither named ports nor pods, and its gateways have no DNS name.
+  const isExported =
+    lookup?.kind === 'node' ||
+    (lookup?.kind === 'service' && lookup.of === 'service') ||
+    (lookup?.kind === 'virtual' && lookup.part === '')
+  return isExported ? { ...lookup, peer } : undefined
 }
 
 function withoutNamespace(parts: readonly string[], domain: string, zone: DnsZone): DnsLookup | undefined {

@@ -96,6 +96,9 @@ const NXDOMAIN_ERROR_CODES: ReadonlySet<string> = new Set<ErrorCode<typeof netEr
   'REMOTE_NOT_FOUND',
 ])
 
+/** What follows `.node.` and `.addr.` in the targets of SRV records. */
+type TargetZones = { readonly node: string; readonly address: string }
+
 type Reading<R> = { readonly reply: R; readonly source: CacheValidity | undefined }
 
 export class DnsResolver {
@@ -130,7 +133,7 @@ export class DnsResolver {
   }
 
   /**
-   * Resolves a name in which a label can be a datacenter or a namespace. If a datacenter with that name exists, it
+   * Resolves a name in which a label can be a datacenter, a namespace or a peer. If a datacenter with that name exists, it
    * takes precedence even if it lacks the service, so that creating a namespace cannot hijack the datacenter's DNS
    * names. The result is not cached, because the list of datacenters can change without a state store write that would
    * invalidate the cache.
@@ -148,7 +151,8 @@ export class DnsResolver {
           DatacentersRequest.of({ AllowStale: true }),
           { cache: DNS_CACHE_OPTIONS },
         )
-        if (!known?.some((name) => name.toLowerCase() === plain.datacenter))
+        const isLocal = plain.datacenter === this.#options.endpoints.datacenter
+        if (isLocal || !known?.some((name) => name.toLowerCase() === plain.datacenter))
           found = await this.resolve(question, otherwise, queryContext)
       } catch (thrown) {
         return this.#failure(thrown, plain.domain)
@@ -244,10 +248,10 @@ export class DnsResolver {
 
   #node(
     type: number,
-    { node, datacenter, domain }: Extract<DnsLookup, { kind: 'node' }>,
+    { node, datacenter, domain, peer = '' }: Extract<DnsLookup, { kind: 'node' }>,
     queryContext: DnsQueryContext,
   ): DnsLookupResult | Promise<DnsLookupResult> {
-    const args = NodeSpecificRequest.of({ Datacenter: datacenter, Node: node, AllowStale: true })
+    const args = NodeSpecificRequest.of({ Datacenter: datacenter, Node: node, PeerName: peer, AllowStale: true })
     return this.#read(catalog.nodeServices, args, queryContext, ({ reply, source }) => {
       const sources = source && [source]
       const known = reply.NodeServices?.Node
@@ -278,10 +282,11 @@ export class DnsResolver {
     lookup: Extract<DnsLookup, { kind: 'service' }>,
     queryContext: DnsQueryContext,
   ): DnsLookupResult | Promise<DnsLookupResult> {
-    const { datacenter, domain, service, of, tag } = lookup
+    const { datacenter, domain, service, of, tag, peer = '' } = lookup
     const args = ServiceSpecificRequest.of({
       Datacenter: datacenter,
       ServiceName: service,
+      PeerName: peer,
       Connect: of === 'connect',
       Ingress: of === 'ingress',
       AllowStale: true,
@@ -290,21 +295,25 @@ export class DnsResolver {
       const sources = source && [source]
       const instances = (reply.Nodes ?? []).filter((each) => this.#isServed(each) && hasTag(each, tag))
       const ttl = serviceTtl(this.settings, service)
-      return { ...this.#instances(question, instances, { datacenter, domain, ttl }), sources, choice: 'any' }
+      return { ...this.#instances(question, instances, { datacenter, peer, domain, ttl }), sources, choice: 'any' }
     })
   }
 
   #instances(
     { type, labels }: DnsQuestion,
     instances: readonly CheckServiceNode[],
-    { datacenter, domain, ttl }: { datacenter: string; domain: string; ttl: number },
+    { datacenter, peer, domain, ttl }: { datacenter: string; peer: string; domain: string; ttl: number },
   ): DnsLookupResult {
     if (instances.length === 0) return this.#nameError(domain, [])
     const translated = shouldTranslateWanAddresses(this.#options, datacenter)
       ? instances.map(instanceWithWanAddress)
       : instances
     const shown = translated.map((each) => withoutSelfReference(each, labels))
-    const units = type === RECORD_TYPE.SRV ? this.#targets(shown, datacenter, domain, ttl) : addresses(shown, type, ttl)
+    const zones =
+      peer === ''
+        ? { node: `${datacenter}.${domain}`, address: `${datacenter}.${domain}` }
+        : { node: `${peer}.peer.${domain}`, address: domain }
+    const units = type === RECORD_TYPE.SRV ? this.#targets(shown, zones, ttl) : addresses(shown, type, ttl)
     return createDnsLookupResult({ units, authority: units.length === 0 ? [this.#soa(domain)] : [] })
   }
 
@@ -327,13 +336,13 @@ export class DnsResolver {
       Agent: QuerySource.of({ Datacenter: endpoints.datacenter, Node: this.#options.agentNode ?? '' }),
     })
     return this.#withTimeout(queryContext.signal, async (signal) => {
-      const { Service, Nodes, DNS, Datacenter } = await endpoints.call(preparedQuery.execute, args, {
+      const { Service, Nodes, DNS, Datacenter, PeerName } = await endpoints.call(preparedQuery.execute, args, {
         signal,
         cache: DNS_CACHE_OPTIONS,
       })
       const ownTtl = DNS.TTL === '' ? undefined : parseDuration(DNS.TTL)
       const ttl = ownTtl === undefined ? serviceTtl(this.settings, Service) : Math.floor(ownTtl / NS_PER_SECOND)
-      const where = { datacenter: Datacenter || datacenter, domain, ttl }
+      const where = { datacenter: Datacenter || datacenter, peer: PeerName, domain, ttl }
       return { ...this.#instances(question, Nodes ?? [], where), sources: undefined, choice: 'first' }
     })
   }
@@ -392,7 +401,7 @@ export class DnsResolver {
     return (Checks ?? []).every(({ Status }) => Status === 'passing' || (Status === 'warning' && !onlyPassing))
   }
 
-  #targets(instances: readonly CheckServiceNode[], datacenter: string, domain: string, ttl: number): DnsAnswerGroup[] {
+  #targets(instances: readonly CheckServiceNode[], zones: TargetZones, ttl: number): DnsAnswerGroup[] {
     const units: DnsAnswerGroup[] = []
     for (const { Node, Service, Checks } of instances) {
       if (Node === null || Service === null) continue
@@ -400,9 +409,7 @@ export class DnsResolver {
       // An SRV target must not be an alias (RFC 2782), so a service or node address that is a host name is used as the
       // target itself.
       const isName = ipToBytes(own || Node.Address) === undefined
-      const target = toDnsWireName(
-        targetName(own || (isName ? Node.Address : ''), isName, Node.Node, `${datacenter}.${domain}`),
-      )
+      const target = toDnsWireName(targetName(own || (isName ? Node.Address : ''), isName, Node.Node, zones))
       const hasWarning = (Checks ?? []).some(({ Status }) => Status === 'warning')
       const weight = Math.min(MAX_WEIGHT, (hasWarning ? Service.Weights?.Warning : Service.Weights?.Passing) ?? 1)
       const data = { kind: 'srv', priority: 1, weight, port: Service.Port, target } as const
@@ -468,8 +475,8 @@ function addresses(instances: readonly CheckServiceNode[], type: number, ttl: nu
   return units
 }
 
-function targetName(own: string, isName: boolean, node: string, suffix: string): string {
-  if (own === '') return `${escapeDnsName(node)}.node.${suffix}`
+function targetName(own: string, isName: boolean, node: string, zones: TargetZones): string {
+  if (own === '') return `${escapeDnsName(node)}.node.${zones.node}`
   if (isName) return own
-  return `${ipToBytes(own)?.toString('hex') ?? ''}.addr.${suffix}`
+  return `${ipToBytes(own)?.toString('hex') ?? ''}.addr.${zones.address}`
 }

@@ -24,12 +24,13 @@ const ACL_DENIAL_CODES: ReadonlySet<string> = new Set<ErrorCode<typeof aclError 
  */
 export async function resolveVirtualIp(
   endpoints: Endpoints,
-  { service, part, datacenter }: Extract<DnsLookup, { kind: 'virtual' }>,
+  { service, part, datacenter, peer = '' }: Extract<DnsLookup, { kind: 'virtual' }>,
   { token, signal }: { readonly token: string; readonly signal: AbortSignal },
 ): Promise<string> {
   const addressOf = (name: string) => {
-    const ServiceName = upstreamId(name, datacenter, endpoints.datacenter)
-    const args = ServiceSpecificRequest.of({ ServiceName, Token: token, AllowStale: true })
+    // A server of an earlier release ignores PeerName, and must not return a local service's address.
+    const ServiceName = upstreamId(name, peer === '' ? datacenter : `${peer}.peer`, endpoints.datacenter)
+    const args = ServiceSpecificRequest.of({ ServiceName, PeerName: peer, Token: token, AllowStale: true })
     return endpoints
       .call(catalog.virtualIpForService, args, { signal, cache: DNS_CACHE_OPTIONS })
       .catch((error: unknown) => {

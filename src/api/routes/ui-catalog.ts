@@ -18,9 +18,11 @@ import {
 import { internal, logicalServiceName } from '#endpoints'
 import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
 import { jsonResponse } from '../http/response.ts'
-import { type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
+import { type ReadPlanRequest, type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
 import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 import { SIDECAR_SERVICE_KIND, summarizeService } from './ui-summary.ts'
+
+const peerOf = ({ query }: ReadPlanRequest): string => query.get('peer') ?? ''
 
 /**
  * Returns the catalog routes for Consul's web interface.
@@ -30,20 +32,24 @@ export function uiCatalogRoutes(context: RouteContext, domain: string): Route[] 
   const services = createReadHandler(context, {
     operation: internal.serviceDump,
     format: 'ui services',
-    args: (_, target) => ServiceDumpRequest.of(target),
+    args: (request, target) => ServiceDumpRequest.of({ ...target, PeerName: peerOf(request) }),
     present: (reply) => lazyJsonListContent(() => servicesOf(reply), summaryOf),
   })
   const nodes = createReadHandler(context, {
     operation: internal.nodeDump,
     format: 'ui nodes',
-    args: (_, target) => DCSpecificRequest.of(target),
+    args: (request, target) => DCSpecificRequest.of({ ...target, PeerName: peerOf(request) }),
     present: ({ Dump }) => lazyJsonListContent(() => Dump, nodeJson),
   })
   const node = createReadHandler(context, {
     operation: internal.nodeInfo,
     format: 'ui node',
     args: (request, target) =>
-      NodeSpecificRequest.of({ ...target, Node: requireNameInPath(request, 'Missing node name') }),
+      NodeSpecificRequest.of({
+        ...target,
+        Node: requireNameInPath(request, 'Missing node name'),
+        PeerName: peerOf(request),
+      }),
     present({ Dump }) {
       const [found] = Dump ?? []
       return found === undefined ? { kind: 'bare', status: 404, meta: false } : lazyJsonContent(() => nodeJson(found))
@@ -60,8 +66,15 @@ export function uiCatalogRoutes(context: RouteContext, domain: string): Route[] 
     operation: internal.exportedServicesForPeer,
     format: 'ui exported-services',
     metaOnError: true,
-    args: (request, target) => ServiceDumpRequest.of({ ...target, PeerName: request.query.get('peer') ?? '' }),
-    present: ({ Services }) => lazyJsonContent(() => Services ?? []),
+    args: (request, target) => ServiceDumpRequest.of({ ...target, PeerName: peerOf(request) }),
+    present: ({ Services }, { datacenter }) =>
+      lazyJsonListContent(
+        () => Services,
+        ({ Name }) => ({
+          ...summaryOf({ name: Name, instances: [], sidecars: undefined, isLinked: false }),
+          Datacenter: datacenter || context.endpoints.datacenter,
+        }),
+      ),
   })
   return [
     { pattern: '/v1/internal/ui/exported-services', methods: { GET: exported } },

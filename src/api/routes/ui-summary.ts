@@ -23,6 +23,7 @@ export function summarizeService(
   // A node check appears with each instance on the node but is counted once.
   const checks = new Map(all.flatMap(({ Checks }) => Checks ?? []).map((one) => [`${one.Node} ${one.CheckID}`, one]))
   const count = (state: string) => [...checks.values()].filter(({ Status }) => Status === state).length
+  const PeerName = instances[0]?.Service?.PeerName
   const Kind = instances[0]?.Service?.Kind ?? ''
   return {
     ...(Kind === '' ? {} : { Kind }),
@@ -38,6 +39,7 @@ export function summarizeService(
     GatewayConfig: ingress.length === 0 ? {} : { Addresses: ingress },
     TransparentProxy: sidecars.some(({ Service }) => Service?.Proxy.Mode === 'transparent'),
     ConnectNative: instances.some(({ Service }) => Service?.Connect.Native),
+    ...(PeerName && { PeerName }),
   }
 }
 

@@ -31,7 +31,8 @@ import {
 import { withCentralConfig } from '../config/central-config.ts'
 import { endpointError } from '../errors.ts'
 import { nodeFilterFields, nodeServiceFilterFields, serviceNodeFilterFields } from '../filter-fields.ts'
-import { defineCallOperation, defineReadOperation, type FilterAndSortContext } from '../operation.ts'
+import { defineCallOperation, type FilterAndSortContext } from '../operation.ts'
+import { catalogOf, defineCatalogRead } from '../peering/imported-catalog.ts'
 import { type AclFilteredReply, filterVisibleItems, type TokenAgnosticPermissions } from '../permissions.ts'
 import { applyFilterExpression, createTagMatcher, matchesMetadataFilter, sortByNetworkDistance } from '../selection.ts'
 import { linkedGatewayNames } from './gateway-links.ts'
@@ -62,12 +63,12 @@ export const listDatacenters = defineCallOperation({
   run: async ({ router }) => [...router.datacenters()],
 })
 
-export const listNodes = defineReadOperation({
+export const listNodes = defineCatalogRead({
   name: 'Catalog.ListNodes',
   args: DCSpecificRequest,
   reply: IndexedNodes,
   scope: 'datacenter',
-  query: (tx, args) => IndexedNodes.of({ Nodes: args.PeerName === '' ? tx.nodes.all() : [] }),
+  query: (tx, args) => IndexedNodes.of({ Nodes: catalogOf(tx, args.PeerName).nodes.all() }),
   filter(reply, permissions) {
     const { items: Nodes, filtered } = filterVisibleItems(reply.Nodes, ({ Node }) => permissions.allows.nodeRead(Node))
     return { reply: { ...reply, Nodes }, filtered }
@@ -80,12 +81,13 @@ export const listNodes = defineReadOperation({
 })
 
 /** Lists service names, each with the tags of its instances. */
-export const listServices = defineReadOperation({
+export const listServices = defineCatalogRead({
   name: 'Catalog.ListServices',
   args: DCSpecificRequest,
   reply: IndexedServices,
   scope: 'datacenter',
-  query: (tx) => IndexedServices.of({ Services: Object.fromEntries(tx.services.names()) }),
+  query: (tx, { PeerName }) =>
+    IndexedServices.of({ Services: Object.fromEntries(catalogOf(tx, PeerName).services.names()) }),
   filter(reply, { allows }) {
     const entries = Object.entries(reply.Services ?? {})
     const seen = entries.filter(([name]) => allows.serviceRead(name))
@@ -100,11 +102,11 @@ export const listServices = defineReadOperation({
 
 /** Returns the names and tags of the instances that pass ACL filtering and the request's filters. */
 function namesWithTags(
-  args: Pick<DCSpecificRequest, 'NodeMetaFilters' | 'Filter'>,
+  args: Pick<DCSpecificRequest, 'NodeMetaFilters' | 'Filter' | 'PeerName'>,
   { tx, permissions }: FilterAndSortContext,
 ): ReadonlyMap<string, readonly string[]> {
-  const instances = tx.services
-    .all()
+  const instances = catalogOf(tx, args.PeerName)
+    .services.all()
     .filter(({ node, service }) => canReadInstance(permissions, node.Node, service.Service))
     .filter(({ node }) => matchesMetadataFilter(args.NodeMetaFilters, node.Meta))
   const tags = new Map<string, Set<string>>()
@@ -120,12 +122,13 @@ function namesWithTags(
   return new Map([...tags].map(([name, all]) => [name, [...all]]))
 }
 
-export const serviceList = defineReadOperation({
+export const serviceList = defineCatalogRead({
   name: 'Catalog.ServiceList',
   args: DCSpecificRequest,
   reply: IndexedServiceList,
   scope: 'datacenter',
-  query: (tx) => IndexedServiceList.of({ Services: [...tx.services.names().keys()].map((Name) => ({ Name })) }),
+  query: (tx, { PeerName }) =>
+    IndexedServiceList.of({ Services: [...catalogOf(tx, PeerName).services.names().keys()].map((Name) => ({ Name })) }),
   filter(reply, { allows }) {
     const { items: Services, filtered } = filterVisibleItems(reply.Services, ({ Name }) => allows.serviceRead(Name))
     return { reply: { ...reply, Services }, filtered }
@@ -133,7 +136,7 @@ export const serviceList = defineReadOperation({
 })
 
 /** Lists the instances of a service, or its mesh-capable instances. */
-export const serviceNodes = defineReadOperation({
+export const serviceNodes = defineCatalogRead({
   name: 'Catalog.ServiceNodes',
   args: ServiceSpecificRequest,
   reply: IndexedServiceNodes,
@@ -145,9 +148,10 @@ export const serviceNodes = defineReadOperation({
   },
   query(tx, args) {
     const instances = instancesFor(tx, args)
-    const shown = args.MergeCentralConfig
-      ? instances.map(({ node, service }) => ({ node, service: withCentralConfig(tx, service) }))
-      : instances
+    const shown =
+      args.MergeCentralConfig && args.PeerName === ''
+        ? instances.map(({ node, service }) => ({ node, service: withCentralConfig(tx, service) }))
+        : instances
     return IndexedServiceNodes.of({ ServiceNodes: shown.map(serviceNodeOf) })
   },
   filter(reply, permissions, args) {
@@ -176,16 +180,16 @@ function instancesFor(
   tx: ReadTx,
   args: Pick<ServiceSpecificRequest, 'Ingress' | 'PeerName' | 'ServiceName' | 'Connect'>,
 ): readonly ServiceInstance[] {
-  // Cluster peering is not supported.
-  if (args.PeerName !== '') return []
+  const { services } = catalogOf(tx, args.PeerName)
   const before = (kind: 'ingress-gateway' | 'terminating-gateway') => {
+    if (args.PeerName !== '') return []
     const gateways = linkedGatewayNames(tx, kind, args.ServiceName)
     return gateways.size === 0 ? [] : tx.services.ofKind(kind).filter(({ service }) => gateways.has(service.Service))
   }
   if (args.Ingress) return before('ingress-gateway')
-  if (args.ServiceName === '') return tx.services.all()
-  if (!args.Connect) return tx.services.named(args.ServiceName)
-  return [...tx.services.connectFor(args.ServiceName), ...before('terminating-gateway')]
+  if (args.ServiceName === '') return services.all()
+  if (!args.Connect) return services.named(args.ServiceName)
+  return [...services.connectFor(args.ServiceName), ...before('terminating-gateway')]
 }
 
 /** Flattens an instance and its node into a `ServiceNode`. */
@@ -219,7 +223,7 @@ function serviceNodeOf({ node, service }: ServiceInstance): ServiceNode {
 }
 
 /** Returns a node's services keyed by service ID, or null for an unknown node. */
-export const nodeServices = defineReadOperation({
+export const nodeServices = defineCatalogRead({
   name: 'Catalog.NodeServices',
   args: NodeSpecificRequest,
   reply: IndexedNodeServices,
@@ -252,7 +256,7 @@ export const nodeServices = defineReadOperation({
 })
 
 /** Returns a node's services as a list. */
-export const nodeServiceList = defineReadOperation({
+export const nodeServiceList = defineCatalogRead({
   name: 'Catalog.NodeServiceList',
   args: NodeSpecificRequest,
   reply: IndexedNodeServiceList,
@@ -261,9 +265,10 @@ export const nodeServiceList = defineReadOperation({
   query(tx, args, { bootstrapDefaults }) {
     const found = servicesOn(tx, args)
     if (found === undefined) return IndexedNodeServiceList.of()
-    const Services = args.MergeCentralConfig
-      ? found.services.map((service) => withCentralConfig(tx, service, bootstrapDefaults))
-      : found.services
+    const Services =
+      args.MergeCentralConfig && args.PeerName === ''
+        ? found.services.map((service) => withCentralConfig(tx, service, bootstrapDefaults))
+        : found.services
     return IndexedNodeServiceList.of({ NodeServices: NodeServiceList.of({ Node: found.node, Services }) })
   },
   filter: visibleServiceList,
@@ -302,7 +307,7 @@ function servicesOn(
   tx: ReadTx,
   args: Pick<NodeSpecificRequest, 'Node' | 'PeerName'>,
 ): { node: Node; services: readonly NodeService[] } | undefined {
-  const node = tx.nodes.get(args.Node) ?? tx.nodes.byId(args.Node)
-  if (node === undefined || args.PeerName !== '') return undefined
-  return { node, services: tx.services.ofNode(node.Node) }
+  const { nodes, services } = catalogOf(tx, args.PeerName)
+  const node = nodes.get(args.Node) ?? nodes.byId(args.Node)
+  return node && { node, services: services.ofNode(node.Node) }
 }

@@ -16,7 +16,7 @@ import type { ReadTx, ServiceInstance } from '#state'
 import { aclReadCoverageForNode, filterInstancesByAcl, filterNodeInfosByAcl } from '../acl-filters.ts'
 import { endpointError } from '../errors.ts'
 import { checkServiceNodeFilterFields, nodeInfoFilterFields } from '../filter-fields.ts'
-import { defineReadOperation } from '../operation.ts'
+import { type CatalogView, catalogOf, defineCatalogRead } from '../peering/imported-catalog.ts'
 import { filterVisibleItems } from '../permissions.ts'
 import { applyFilterExpression, matchesMetadataFilter, sortByNetworkDistance } from '../selection.ts'
 import { canReadGatewayLink, listAllGatewayLinks } from './gateway-links.ts'
@@ -25,12 +25,17 @@ import { canReadGatewayLink, listAllGatewayLinks } from './gateway-links.ts'
  * Lists all instances, or the instances of one kind, with their checks. Other datacenters use this to discover mesh
  * gateways.
  */
-export const serviceDump = defineReadOperation({
+export const serviceDump = defineCatalogRead({
   name: 'Internal.ServiceDump',
   args: ServiceDumpRequest,
   reply: IndexedNodesWithGateways,
   scope: 'datacenter',
   query(tx, args) {
+    if (args.PeerName !== '') {
+      const all = catalogOf(tx, args.PeerName).allInstances()
+      const Nodes = all.filter(({ Service }) => !args.UseServiceKind || Service?.Kind === args.ServiceKind)
+      return IndexedNodesWithGateways.of({ Nodes, Gateways: [] })
+    }
     const Nodes = args.UseServiceKind ? instancesOfKind(tx, args.ServiceKind) : tx.allInstances()
     return IndexedNodesWithGateways.of({ Nodes, Gateways: args.UseServiceKind ? [] : listAllGatewayLinks(tx) })
   },
@@ -61,12 +66,15 @@ function checkedInstance(tx: ReadTx, { node, service }: ServiceInstance): CheckS
 }
 
 /** Lists every node with its services and checks. */
-export const nodeDump = defineReadOperation({
+export const nodeDump = defineCatalogRead({
   name: 'Internal.NodeDump',
   args: DCSpecificRequest,
   reply: IndexedNodeDump,
   scope: 'datacenter',
-  query: (tx) => IndexedNodeDump.of({ Dump: tx.nodes.all().map((node) => infoOf(tx, node)) }),
+  query(tx, { PeerName }) {
+    const catalog = catalogOf(tx, PeerName)
+    return IndexedNodeDump.of({ Dump: catalog.nodes.all().map((node) => infoOf(catalog, node)) })
+  },
   filter: filterNodeInfosByAcl,
   select(reply, args) {
     const nodes = (reply.Dump ?? []).filter(({ Meta }) => matchesMetadataFilter(args.NodeMetaFilters, Meta))
@@ -75,7 +83,7 @@ export const nodeDump = defineReadOperation({
 })
 
 /** Reads a node with its services and checks. The reply is empty for an unknown node. */
-export const nodeInfo = defineReadOperation({
+export const nodeInfo = defineCatalogRead({
   name: 'Internal.NodeInfo',
   args: NodeSpecificRequest,
   reply: IndexedNodeDump,
@@ -84,14 +92,15 @@ export const nodeInfo = defineReadOperation({
     if (args.Node === '') throw endpointError('INVALID_REQUEST', { text: 'Must provide node' })
   },
   query(tx, args) {
-    const node = tx.nodes.get(args.Node)
-    return IndexedNodeDump.of({ Dump: node === undefined ? [] : [infoOf(tx, node)] })
+    const catalog = catalogOf(tx, args.PeerName)
+    const node = catalog.nodes.get(args.Node)
+    return IndexedNodeDump.of({ Dump: node === undefined ? [] : [infoOf(catalog, node)] })
   },
   filter: filterNodeInfosByAcl,
   reach: aclReadCoverageForNode,
 })
 
-function infoOf(tx: ReadTx, node: Node): NodeInfo {
+function infoOf({ services, checks }: CatalogView, node: Node): NodeInfo {
   return NodeInfo.of({
     ID: node.ID,
     Node: node.Node,
@@ -100,7 +109,7 @@ function infoOf(tx: ReadTx, node: Node): NodeInfo {
     Address: node.Address,
     TaggedAddresses: node.TaggedAddresses,
     Meta: node.Meta,
-    Services: tx.services.ofNode(node.Node),
-    Checks: tx.checks.ofNode(node.Node),
+    Services: services.ofNode(node.Node),
+    Checks: checks.ofNode(node.Node),
   })
 }

@@ -21,7 +21,8 @@ import {
 import { withCentralConfig } from '../config/central-config.ts'
 import { endpointError } from '../errors.ts'
 import { checkServiceNodeFilterFields, healthCheckFilterFields } from '../filter-fields.ts'
-import { defineReadOperation, type FilterAndSortContext } from '../operation.ts'
+import type { FilterAndSortContext } from '../operation.ts'
+import { type CatalogView, catalogOf, defineCatalogRead } from '../peering/imported-catalog.ts'
 import { applyFilterExpression, createTagMatcher, matchesMetadataFilter, sortByNetworkDistance } from '../selection.ts'
 import { linkedGatewayInstances, listMeshCapableInstances } from './gateway-links.ts'
 
@@ -29,7 +30,7 @@ import { linkedGatewayInstances, listMeshCapableInstances } from './gateway-link
 const EXCLUDE_CRITICAL = 1
 const ONLY_PASSING = 2
 
-export const serviceNodes = defineReadOperation({
+export const serviceNodes = defineCatalogRead({
   name: 'Health.ServiceNodes',
   args: ServiceSpecificRequest,
   reply: IndexedCheckServiceNodes,
@@ -63,8 +64,8 @@ type InstanceQuery = Pick<
 >
 
 function instancesFor(tx: ReadTx, args: InstanceQuery): readonly CheckServiceNode[] {
-  // Cluster peering is not supported.
-  if (args.PeerName !== '') return []
+  if (args.PeerName !== '')
+    return args.Ingress ? [] : catalogOf(tx, args.PeerName).instances(args.ServiceName, { connect: args.Connect })
   if (args.Ingress) return linkedGatewayInstances(tx, 'ingress-gateway', args.ServiceName)
   const instances = args.Connect ? listMeshCapableInstances(tx, args.ServiceName) : tx.instances(args.ServiceName)
   if (!args.MergeCentralConfig) return instances
@@ -80,20 +81,21 @@ function healthTest(type: number): (checks: readonly HealthCheck[] | null) => bo
 }
 
 /** Lists the checks of a service's instances, excluding node checks. */
-export const serviceChecks = defineReadOperation({
+export const serviceChecks = defineCatalogRead({
   name: 'Health.ServiceChecks',
   args: ServiceSpecificRequest,
   reply: IndexedHealthChecks,
   scope: 'datacenter',
   check: requireService,
-  query: (tx, { ServiceName }) => IndexedHealthChecks.of({ HealthChecks: tx.checks.ofService(ServiceName) }),
+  query: (tx, { ServiceName, PeerName }) =>
+    IndexedHealthChecks.of({ HealthChecks: catalogOf(tx, PeerName).checks.ofService(ServiceName) }),
   filter: filterChecksByAcl,
   reach: aclReadCoverageForService,
   select: selectChecks,
 })
 
 /** Lists all checks of a node and its services. */
-export const nodeChecks = defineReadOperation({
+export const nodeChecks = defineCatalogRead({
   name: 'Health.NodeChecks',
   onServed: ({ Node }, ports) => ports.takeover?.noteSync(Node),
   args: NodeSpecificRequest,
@@ -102,7 +104,8 @@ export const nodeChecks = defineReadOperation({
   check(args) {
     if (args.Node === '') throw endpointError('INVALID_REQUEST', { text: 'Must provide node' })
   },
-  query: (tx, { Node }) => IndexedHealthChecks.of({ HealthChecks: tx.checks.ofNode(Node) }),
+  query: (tx, { Node, PeerName }) =>
+    IndexedHealthChecks.of({ HealthChecks: catalogOf(tx, PeerName).checks.ofNode(Node) }),
   filter: filterChecksByAcl,
   reach: aclReadCoverageForNode,
   select: (reply, { Filter }) => ({
@@ -112,12 +115,13 @@ export const nodeChecks = defineReadOperation({
 })
 
 /** Lists the checks in a given state. "any" matches all checks, and an unknown state matches none. */
-export const checksInState = defineReadOperation({
+export const checksInState = defineCatalogRead({
   name: 'Health.ChecksInState',
   args: ChecksInStateRequest,
   reply: IndexedHealthChecks,
   scope: 'datacenter',
-  query: (tx, { State }) => IndexedHealthChecks.of({ HealthChecks: tx.checks.inState(State) }),
+  query: (tx, { State, PeerName }) =>
+    IndexedHealthChecks.of({ HealthChecks: catalogOf(tx, PeerName).checks.inState(State) }),
   filter: filterChecksByAcl,
   // Do not reveal whether checks hidden by ACLs are in this state.
   reach: (_, permissions) => aclReadCoverageForCatalog(permissions),
@@ -127,10 +131,10 @@ export const checksInState = defineReadOperation({
 
 function selectChecks(
   reply: IndexedHealthChecks,
-  args: Pick<ServiceSpecificRequest, 'NodeMetaFilters' | 'Filter' | 'Source'>,
+  args: Pick<ServiceSpecificRequest, 'NodeMetaFilters' | 'Filter' | 'Source' | 'PeerName'>,
   context: FilterAndSortContext,
 ): IndexedHealthChecks {
-  const checks = onNodesWith(context.tx, reply.HealthChecks ?? [], args.NodeMetaFilters)
+  const checks = onNodesWith(catalogOf(context.tx, args.PeerName), reply.HealthChecks ?? [], args.NodeMetaFilters)
   const kept = applyFilterExpression(checks, args.Filter, healthCheckFilterFields)
   return { ...reply, HealthChecks: sortByNetworkDistance(kept, args.Source, context, ({ Node }) => Node) }
 }
@@ -140,10 +144,10 @@ function requireService(args: ServiceSpecificRequest): void {
 }
 
 function onNodesWith(
-  tx: ReadTx,
+  { nodes }: CatalogView,
   checks: readonly HealthCheck[],
   wanted: Readonly<Record<string, string>> | null,
 ): readonly HealthCheck[] {
   if (wanted === null || Object.keys(wanted).length === 0) return checks
-  return checks.filter(({ Node }) => matchesMetadataFilter(wanted, tx.nodes.get(Node)?.Meta ?? null))
+  return checks.filter(({ Node }) => matchesMetadataFilter(wanted, nodes.get(Node)?.Meta ?? null))
 }

@@ -42,6 +42,7 @@ import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
 import { defineCallOperation } from '../operation.ts'
 import { MAX_VIRTUAL_IPS_PER_PEER, readImportVirtualIpNames, virtualIpOfImport } from '../peering/import-virtual-ips.ts'
+import { canReadImports } from '../peering/imported-catalog.ts'
 import { listGatewayLinks } from './gateway-links.ts'
 import {
   isServiceImportVirtualIpName,
@@ -82,12 +83,14 @@ export const virtualIpForService = defineCallOperation({
   reply: string,
   scope: 'datacenter',
   authorize: (args, permissions) =>
-    requireServiceRead({ ...args, ServiceName: parseUpstreamId(args.ServiceName, '').service }, permissions),
+    args.PeerName === ''
+      ? requireServiceRead({ ...args, ServiceName: parseUpstreamId(args.ServiceName, '').service }, permissions)
+      : permissions.need(canReadImports(permissions), 'service:write', 'any service'),
   run: async ({ state, datacenter }, { ServiceName: id, PeerName }) =>
     state.read((tx) =>
       PeerName === ''
         ? (tx.virtualAddresses.get(id) ?? virtualIpOfRenamedPort(tx, id, datacenter))
-        : virtualIpOfImport(tx, PeerName, id),
+        : virtualIpOfImport(tx, PeerName, parseUpstreamId(id, '').service),
     ).value?.Address ?? '',
 })
 

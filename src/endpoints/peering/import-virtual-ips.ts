@@ -70,6 +70,8 @@ export class ImportVirtualIps {
 
   /** When the next withdrawn service loses its address, or Infinity. */
   get nextReleaseMs(): number {
-    return this.#withdrawnSince.values().reduce((a, b) => Math.min(a, b), Infinity) + IMPORT_VIRTUAL_IP_RETENTION_MS
+    return (
+      [...this.#withdrawnSince.values()].reduce((a, b) => Math.min(a, b), Infinity) + IMPORT_VIRTUAL_IP_RETENTION_MS
+    )
   }
 }

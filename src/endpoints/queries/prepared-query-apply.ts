@@ -87,10 +87,10 @@ function checkQuery(query: PreparedQuery): void {
       `Bad Token '${REDACTED_TOKEN_PLACEHOLDER}': this is the placeholder for a redacted token; provide the actual token, or none`,
     )
   }
-  const isForeign = [Service, ...(Failover.Targets ?? [])].some((each) => each.Peer !== '')
-  if (isForeign || Service.SamenessGroup !== '') {
-    throw bad('Cluster peers and sameness groups are not supported: list datacenters in Service.Failover instead')
-  }
+  if (Service.SamenessGroup !== '')
+    throw bad('Sameness groups are not supported: list datacenters and peers in Service.Failover.Targets instead')
+  if (Failover.Targets?.some(({ Peer, Datacenter }) => Peer !== '' && Datacenter !== ''))
+    throw bad('A failover target cannot have both Peer and Datacenter')
   for (const { Partition, Namespace } of [Service, ...(Failover.Targets ?? [])]) {
     if ([Partition, Namespace].some((name) => name !== '' && name !== 'default')) {
       throw bad('Namespaces and partitions are a Consul Enterprise feature')

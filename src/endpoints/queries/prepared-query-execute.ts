@@ -1,6 +1,6 @@
 /**
  * PreparedQuery.Execute and ExecuteRemote: finds the healthy instances that match a query, failing over to the first
- * other datacenter that has any.
+ * other datacenter or cluster peer that has any.
  *
  * Any client may execute a query. Results are filtered by the ACLs of the token stored in the query, or by the client's
  * token if the query has none.
@@ -22,6 +22,7 @@ import { filterInstancesByAcl } from '../acl-filters.ts'
 import { listMeshCapableInstances } from '../catalog/gateway-links.ts'
 import { catchUpWithStore, satisfiesConsistencyMode, toLeaderContact, withLeaderContact } from '../freshness.ts'
 import { type CallContext, defineCallOperation, type ReadOperationArgs, type RpcMethodSchema } from '../operation.ts'
+import { catalogOf, permissionsIn } from '../peering/imported-catalog.ts'
 import type { AclPermissions } from '../permissions.ts'
 import { matchesMetadataFilter } from '../selection.ts'
 import { resolvePreparedQuery } from './query-lookup.ts'
@@ -52,7 +53,7 @@ export const execute = defineCallOperation({
     const request = { ...args, Query: query }
     const reply = found(context, request, permissions, near)
     if (reply.Nodes?.length) return reply
-    return failOver(context, { ...request, Token: query.Token || args.Token }, reply)
+    return failOver(context, { ...request, Token: query.Token || args.Token }, permissions, reply)
   },
 })
 
@@ -83,7 +84,7 @@ async function permissionsWhenFresh(context: CallContext, args: ReadOperationArg
 
 type QueryToRun = Pick<PreparedQueryExecuteRemoteRequest, 'Query' | 'Limit' | 'Connect' | 'Token'>
 
-/** Finds the matching instances in this datacenter, shuffled or sorted nearest first. */
+/** Finds the matching instances in this datacenter or among a peer's exports, shuffled or sorted nearest first. */
 function found(
   context: CallContext,
   { Query, Limit, Connect }: QueryToRun,
@@ -93,20 +94,24 @@ function found(
   const { Service, DNS } = Query
   const isConnect = Connect || Service.Connect
   const { value, index } = context.state.read((tx) =>
-    isConnect ? listMeshCapableInstances(tx, Service.Service) : tx.instances(Service.Service),
+    isConnect && Service.Peer === ''
+      ? listMeshCapableInstances(tx, Service.Service)
+      : catalogOf(tx, Service.Peer).instances(Service.Service, { connect: isConnect }),
   )
+  const reader = permissionsIn(Service.Peer, permissions)
   // A sidecar reveals its destination, so the token must be able to read that service.
-  const maySee = !isConnect || permissions.allows.serviceRead(Service.Service)
-  const seen = maySee ? filterInstancesByAcl({ Nodes: value }, permissions) : { reply: { Nodes: [] }, filtered: true }
+  const maySee = !isConnect || reader.allows.serviceRead(Service.Service)
+  const seen = maySee ? filterInstancesByAcl({ Nodes: value }, reader) : { reply: { Nodes: [] }, filtered: true }
   const fits = seen.reply.Nodes?.filter((instance) => matchesQuery(instance, Service)) ?? []
-  const distanceS = near && context.distancesFrom(near)
+  const distanceS = near && Service.Peer === '' && context.distancesFrom(near)
   const mixed = shuffled(fits, context.random)
   const sorted = distanceS ? mixed.sort((a, b) => order(distanceS(nodeOf(a)), distanceS(nodeOf(b)))) : mixed
   const reply = PreparedQueryExecuteResponse.of({
     Service: Service.Service,
     Nodes: Limit > 0 ? sorted.slice(0, Limit) : sorted,
     DNS,
-    Datacenter: context.datacenter,
+    Datacenter: Service.Peer === '' ? context.datacenter : '',
+    PeerName: Service.Peer,
     Index: index,
     KnownLeader: true,
     ResultsFilteredByACLs: seen.filtered && permissions.authenticated,
@@ -163,28 +168,36 @@ function nodeAt(tx: ReadTx, address: string): string {
 }
 
 /**
- * Returns the failover datacenters: the `NearestN` closest datacenters, then those listed in the query. Duplicates and
- * unknown names are dropped.
+ * Returns the failover targets: the `NearestN` closest datacenters, then those listed in the query. Duplicates and
+ * unknown datacenters are dropped.
  */
-function failoverDatacenters({ Failover }: ServiceQuery, { router, datacenter }: CallContext): readonly string[] {
+function failoverTargets({ Failover }: ServiceQuery, { router, datacenter }: CallContext) {
   const known = router.datacenters().filter((name) => name !== datacenter)
-  const named = [...(Failover.Datacenters ?? []), ...(Failover.Targets ?? []).map((target) => target.Datacenter)]
-  const wanted = [...known.slice(0, Math.max(0, Failover.NearestN)), ...named.map((name) => name.toLowerCase())]
-  return [...new Set(wanted)].filter((name) => known.includes(name))
+  const named = [...known.slice(0, Math.max(0, Failover.NearestN)), ...(Failover.Datacenters ?? [])]
+  const wanted = [...named.map((Datacenter) => ({ Datacenter, Peer: '' })), ...(Failover.Targets ?? [])]
+    .map(({ Datacenter, Peer }) => ({ datacenter: Datacenter.toLowerCase(), Peer }))
+    .filter((each) => each.Peer !== '' || known.includes(each.datacenter))
+  return new Map(wanted.map((each) => [JSON.stringify(each), each])).values()
 }
 
-/** Returns the reply of the first failover datacenter that has instances, or else the last empty reply. */
+/** Returns the reply of the first failover target that has instances, or else the last empty reply. */
 async function failOver(
   context: CallContext,
   request: QueryToRun & ReadOperationArgs,
+  permissions: AclPermissions,
   here: PreparedQueryExecuteResponse,
 ): Promise<PreparedQueryExecuteResponse> {
-  const Query: PreparedQuery = { ...request.Query, Token: '' }
   let Failovers = 0
   let last = here
-  for (const datacenter of failoverDatacenters(Query.Service, context)) {
+  for (const { datacenter, Peer } of failoverTargets(request.Query.Service, context)) {
     if (context.signal()?.aborted) break
     Failovers++
+    const Query: PreparedQuery = { ...request.Query, Token: '', Service: { ...request.Query.Service, Peer } }
+    if (Peer !== '') {
+      last = found(context, { ...request, Query }, permissions, undefined)
+      if (last.Nodes?.length) break
+      continue
+    }
     const args = PreparedQueryExecuteRemoteRequest.of({
       Datacenter: datacenter,
       Query,

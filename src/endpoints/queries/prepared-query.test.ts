@@ -274,7 +274,7 @@ test('apply() rejects queries that could not be executed', async () => {
     [{ Name: 'x'.repeat(254) }, /more than 253 characters/],
     [{ DNS: { TTL: 'soon' } }, /Bad DNS TTL 'soon'/],
     [{ DNS: { TTL: '-5s' } }, /must be >=0/],
-    [{ Service: { Peer: 'p' } }, /Cluster peers/],
+    [{ Service: { SamenessGroup: 'g' } }, /Sameness groups/],
     [{ Service: { Namespace: 'team' } }, /Enterprise/],
     [{ Service: { Failover: QueryFailoverOptions.of({ NearestN: -1 }) } }, /NearestN/],
     [{ Service: { Tags: ['x'.repeat(70_000)] } }, /more than 65536 bytes/],
