@@ -61,7 +61,7 @@ export const snapshotError = errorTable({
   SNAPSHOT_IMPORT_PEERINGS: {
     status: 400,
     message: ({ peers }: { peers: string }) =>
-      `Cannot import the Consul snapshot: Hanse has no cluster peering, so calls to and from these peers would fail: ${peers}. To import without them, pass -drop-peerings`,
+      `Cannot import the Consul snapshot: its cluster peerings cannot be imported, so calls to and from these peers would fail: ${peers}. Import with -drop-peerings, which keeps exports and intentions. Then peer again under the same names: delete the peering on the peer, run "hanse peering generate-token -name NAME" here, and "peering establish" there`,
   },
   SNAPSHOT_IMPORT_ROLE: {
     status: 400,

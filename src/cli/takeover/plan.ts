@@ -181,7 +181,7 @@ function checkData(
   summary: ConsulSnapshotSummary,
 ): void {
   problems.push(...summary.refusals.map((refusal) => `The import would be refused: ${refusal}`))
-  const peerings = `Consul has cluster peerings, which Hanse does not support: ${listNames(summary.peerings)}`
+  const peerings = `Consul has cluster peerings, which must be established again after the takeover: ${listNames(summary.peerings)}. Peers then call exported services without their routers and splitters`
   if (summary.peerings.length > 0 && run.dropPeerings) warnings.push(peerings)
   else if (summary.peerings.length > 0) problems.push(`${peerings}. To lose them, pass -drop-peerings`)
   const data = 'The Hanse servers have keys or services, which the import replaces'
