@@ -402,7 +402,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
   },
   ExportedServices: {
     purpose:
-      'Lists the services that cluster peers may call. Hanse stores the entry, but does not support cluster peering. Federated datacenters need no exports.',
+      'Lists the services that cluster peers may see. Each datacenter has its own. Federated datacenters need no exports.',
     named: '`default`',
     name: 'default',
     spec: { services: [{ name: 'api', consumers: [{ peer: 'partner' }] }] },

@@ -360,11 +360,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
     'GET /v1/peerings': ['Returns an empty list: Hanse does not support cluster peering.', 'none', 'index'],
     'GET /v1/peering/:name': ['Always fails with `PEERING_UNKNOWN`.', 'none'],
     'POST /v1/peering/:action': ['Always fails with `PEERING_UNSUPPORTED`.', 'none'],
-    'GET /v1/exported-services': [
-      'Lists the services exported to peers. Empty for a Hanse datacenter.',
-      'none',
-      'index',
-    ],
+    'GET /v1/exported-services': ['Lists the exported services, each with its peers.', '`mesh:read`', 'index'],
   },
   'Federation trust': {
     'GET /v1/federation/members': [
@@ -652,10 +648,6 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'service:read on the gateway, and intention:read',
       'index',
     ],
-    'GET /v1/internal/ui/exported-services': [
-      'Lists the services exported to a `?peer=`. Empty for a Hanse datacenter.',
-      'none',
-      'index',
-    ],
+    'GET /v1/internal/ui/exported-services': ['Lists the services exported to a `?peer=`.', '`mesh:read`', 'index'],
   },
 }

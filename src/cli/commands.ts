@@ -422,6 +422,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Deregisters services from the agent',
     load: () => import('./services/deregister.ts'),
   },
+  'services export': { summary: 'Exports a service to cluster peers', load: () => import('./services/export.ts') },
   'services register': { summary: 'Registers services with the agent', load: () => import('./services/register.ts') },
   'snapshot decode': {
     summary: 'Prints the contents of a snapshot file as JSON lines',

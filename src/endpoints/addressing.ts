@@ -26,7 +26,12 @@ export interface DatacenterRoutingFields<A> {
   readonly scope: OperationScope
   readonly route?: DatacenterFieldAccessors<A>
   inPrimary?(args: A, facts: AuthorizationContext): boolean
+  isPerDatacenter?(args: A): boolean
 }
+
+/** Returns the scope of one request. */
+export const scopeOf = <A>(operation: DatacenterRoutingFields<A>, args: A): OperationScope =>
+  operation.isPerDatacenter?.(args) ? 'datacenter' : operation.scope
 
 const REMOTE_NOT_FOUND_PATTERN =
   /Cannot find \w[\w ]* to delete|^[^"]*Requested [\w ]+ does not exist: ACL not found|Intention not found$|Query not found$/

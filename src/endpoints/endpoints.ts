@@ -29,6 +29,7 @@ import {
   describeLocalToken,
   isTokenLookupBySecret,
   rpcServiceName,
+  scopeOf,
   tokenFromArgs,
   withFallbackToken,
 } from './addressing.ts'
@@ -484,7 +485,7 @@ export class RpcEndpoints implements Endpoints {
 
   #writesGlobalData<A extends OperationArgs, R>(operation: CallOperation<A, R>, args: A): boolean {
     if (operation.access !== 'write') return false
-    return operation.scope === 'primary' || operation.inPrimary?.(args, this.#facts) === true
+    return scopeOf(operation, args) === 'primary' || operation.inPrimary?.(args, this.#facts) === true
   }
 
   /**

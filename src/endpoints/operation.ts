@@ -66,6 +66,8 @@ export interface OperationBase<A extends OperationArgs, R> {
   readonly isMovable?: boolean
   /** Accessors for the target datacenter, if it is not in the `Datacenter` field. */
   readonly route?: DatacenterFieldAccessors<A>
+  /** Returns whether a request runs in the datacenter that it names, although the scope is `primary`. */
+  isPerDatacenter?(args: A): boolean
   /** Returns whether a request for the local datacenter must be forwarded to the primary. */
   inPrimary?(args: A, facts: AuthorizationContext): boolean
   /**

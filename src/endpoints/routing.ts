@@ -6,16 +6,10 @@
 
 import { errorMessageOf, foldCase, isUnknownRpcMethod } from '#base'
 import { netError } from '#net'
-import { classifyRemoteError, type DatacenterRoutingFields, datacenterFromArgs } from './addressing.ts'
+import { classifyRemoteError, type DatacenterRoutingFields, datacenterFromArgs, scopeOf } from './addressing.ts'
 import { appendCallerDatacenter } from './caller-datacenter.ts'
 import { endpointError } from './errors.ts'
-import {
-  ANY_DATACENTER,
-  type AnyOperation,
-  type OperationArgs,
-  type OperationBase,
-  type OperationScope,
-} from './operation.ts'
+import { ANY_DATACENTER, type AnyOperation, type OperationArgs, type OperationBase } from './operation.ts'
 import type { OperationDependencies } from './operation-dependencies.ts'
 import type { AuthorizationContext } from './permissions.ts'
 
@@ -39,7 +33,7 @@ export function datacenterToForwardTo<A extends OperationArgs>(
   site: RoutingContext,
 ): string | undefined {
   const { datacenter, primaryDatacenter, facts } = site
-  const { scope, route } = operation
+  const [scope, route] = [scopeOf(operation, args), operation.route]
   if (scope === 'here') return undefined
   const named = route === undefined ? datacenterFromArgs(args) : route.get(args)
   const wanted = scope === 'primary' ? primaryDatacenter : named
@@ -54,13 +48,13 @@ export function datacenterToForwardTo<A extends OperationArgs>(
  *
  * @throws HanseError NOT_PRIMARY
  */
-export function rejectMisdirectedPrimaryCall(
-  { name, scope }: { readonly name: string; readonly scope: OperationScope },
-  args: object,
+export function rejectMisdirectedPrimaryCall<A extends object>(
+  operation: DatacenterRoutingFields<A> & { readonly name: string },
+  args: A,
   { datacenter, primaryDatacenter }: Datacenters,
 ): void {
-  if (scope !== 'primary' || datacenterFromArgs(args) !== datacenter) return
-  throw endpointError('NOT_PRIMARY', { operation: name, datacenter, primaryDatacenter })
+  if (scopeOf(operation, args) !== 'primary' || datacenterFromArgs(args) !== datacenter) return
+  throw endpointError('NOT_PRIMARY', { operation: operation.name, datacenter, primaryDatacenter })
 }
 
 /** The identity of an RPC client. */

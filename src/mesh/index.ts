@@ -78,6 +78,7 @@ export {
   findUnusedRateLimits,
 } from './entries/no-effect-on-service.ts'
 export { entryHash, normalizeAndHashEntry, normalizeEntry } from './entries/normalize.ts'
+export { exportPatternOf, isPerDatacenterKind } from './entries/peering.ts'
 export {
   gatewayRateLimits,
   isKeyedRateLimit,

@@ -203,9 +203,11 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Internal.AssignManualServiceVIPs': { needs: [mesh('write')], args: { Service: 'payroll' }, shows: DONE },
   'Internal.CatalogOverview': { needs: [operator('read')], shows: DONE },
   'Internal.EventFire': { needs: [event('write')], args: BY_NAME, shows: DONE },
-  'Internal.ExportedPeeredServices': { open: 'there are no peers' },
-  'Internal.ExportedServicesForPeer': { open: 'there are no peers', args: { PeerName: 'x' } },
-  'Internal.PeeredUpstreams': { open: 'there are no peers' },
+  'Internal.ExportedPeeredServices': { needs: [mesh('read')] },
+  'Internal.ExportedServicesForPeer': { needs: [mesh('read')], args: { PeerName: 'payroll' } },
+  'Internal.PeeredUpstreams': {
+    needs: ['service_prefix "" { policy = "read" }', 'node_prefix "" { policy = "read" }'],
+  },
   'Internal.GatewayIntentions': {
     needs: [exit('read'), intentions('read')],
     args: { Match: { Entries: [{ Name: 'exit' }] } },

@@ -17,10 +17,12 @@ import {
   DirEntry,
   FederationState,
   HealthCheck,
+  ImportedService,
   IntentionBlock,
   KubernetesRoute,
   Node,
   NodeService,
+  Peering,
   PreparedQuery,
   ServiceParentRef,
   ServiceQuery,
@@ -123,6 +125,10 @@ export async function putTeam(state: State): Promise<void> {
     tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue({ Kind: 'service-defaults', Name: 'payroll' })))
     const Sources = [{ Name: 'hr', Action: 'allow', Precedence: 9, Type: 'consul', LegacyID: OWN_ID }]
     tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue({ Kind: 'service-intentions', Name: 'payroll', Sources })))
+    tx.putPeering(Peering.of({ ID: OWN_ID, Name: 'payroll' }))
+    tx.putImportedService(ImportedService.of({ PeeringID: OWN_ID, Name: 'payroll', SNI: 'payroll.test' }))
+    const Services = [{ Name: 'payroll', Consumers: [{ Peer: 'payroll' }] }]
+    tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue({ Kind: 'exported-services', Name: 'default', Services })))
     tx.putIntentionBlock(IntentionBlock.of({ SourceName: 'intruder', DestinationName: 'payroll' }))
     tx.putFederationState(
       FederationState.of({ Datacenter: 'dc9', MeshGateways: [{ Node: node, Service: gateway, Checks: [] }] }),

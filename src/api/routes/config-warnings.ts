@@ -6,6 +6,7 @@ import { type ConfigEntry, DCSpecificRequest, LocalEntryQuery, ServiceSpecificRe
 import { catalog, configEntry, egressDefaultsOf, health } from '#endpoints'
 import { egressCounterpartOf, findEgressWarnings, findNoEffectOnService, findNoEffectWarnings } from '#mesh'
 import type { ApiRequest } from '../http/request.ts'
+import { readExportedRoutingWarnings, readUnknownPeerWarnings } from './export-warnings.ts'
 import type { RouteContext } from './read-route.ts'
 
 /** It reads with the request's token, so a warning reveals nothing that the token may not read. */
@@ -15,7 +16,7 @@ export async function findWriteWarnings(
   entry: ConfigEntry,
 ): Promise<readonly string[]> {
   const found = await Promise.all(
-    [readServiceWarnings, readEgressWarnings].map((read) =>
+    [readServiceWarnings, readEgressWarnings, readExportedRoutingWarnings, readUnknownPeerWarnings].map((read) =>
       read(context, request, entry).catch((error) => {
         // The write has succeeded, and must not look failed.
         if (!(error instanceof HanseError)) throw error

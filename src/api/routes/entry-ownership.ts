@@ -10,6 +10,7 @@ import {
   EXTERNAL_SOURCE_KUBERNETES,
   EXTERNAL_SOURCE_META_KEY,
   findUndoneEdit,
+  isPerDatacenterKind,
   kubernetesOwnerOf,
   presumedResourcesOf,
   SOURCE_DATACENTER_META_KEY,
@@ -29,14 +30,15 @@ function unlessHanseError(error: unknown): undefined {
 
 /** Reads the federation's entry from the queried datacenter, which may lag, or from the primary. */
 async function readEntry({ endpoints }: RouteContext, request: ApiRequest, named: EntryName, inPrimary: boolean) {
-  const Datacenter = inPrimary ? endpoints.primaryDatacenter : request.datacenter
+  const Datacenter = inPrimary && !isPerDatacenterKind(named.Kind) ? endpoints.primaryDatacenter : request.datacenter
   const query = ConfigEntryQuery.of({ ...named, Datacenter, AllowStale: !inPrimary })
   return (await endpoints.call(configEntry.get, query, request)).Entry
 }
 
 /** @param claimed - the owner that the edit names, which counts if the stored entry has none */
 async function ownershipOf({ endpoints }: RouteContext, request: ApiRequest, Entry: ConfigEntry | null, claimed = '') {
-  const PrimaryDatacenter = endpoints.primaryDatacenter
+  const isOwn = isPerDatacenterKind(Entry?.Kind ?? '')
+  const PrimaryDatacenter = isOwn ? request.datacenter || endpoints.datacenter : endpoints.primaryDatacenter
   const isOwned = Entry !== null && kubernetesOwnerOf(Entry, PrimaryDatacenter) !== undefined
   if (Entry === null || (!isOwned && claimed === '')) return EntryOwnership.of({ PrimaryDatacenter })
   const Meta = { [EXTERNAL_SOURCE_META_KEY]: EXTERNAL_SOURCE_KUBERNETES, [SOURCE_DATACENTER_META_KEY]: claimed }

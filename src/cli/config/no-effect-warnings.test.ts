@@ -34,7 +34,11 @@ const CASES: readonly (readonly [string, object, string?])[] = [
     { UpstreamConfig: { Overrides: [{ Name: 'db', Peer: 'east' }] } },
     'UpstreamConfig.Overrides[].Peer',
   ],
-  ['exported-services', { Name: 'default', Services: [{ Name: 'db', Consumers: [{ Peer: 'east' }] }] }, 'Services'],
+  [
+    'exported-services',
+    { Name: 'default', Services: [{ Name: 'db', Consumers: [{ Partition: 'default' }] }] },
+    'A consumer without Peer',
+  ],
   ['mesh', { Peering: { PeerThroughMeshGateways: true } }, 'Peering.PeerThroughMeshGateways'],
   ['service-defaults', { Name: 'shop', Protocol: 'http' }],
   ['jwt-provider', { Name: 'login', JSONWebKeySet: { Remote: { URI: 'https://login.test/keys', UseSNI: true } } }],

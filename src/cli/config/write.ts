@@ -19,7 +19,7 @@ export const command: Command = {
   usage: 'FILE',
   help: `Writes the config entry in FILE (HCL or JSON; - reads standard input). You can run this in any datacenter: the entry is
 written in the primary datacenter and replicated from there. With -local, it applies only in this datacenter, instead of the
-federation's entry, whose denies still hold.`,
+federation's entry, whose denies still hold. An exported-services entry is always this datacenter's own.`,
   args: [1, 1],
   exits: WAIT_EXITS,
   flags: { ...API_FLAGS, ...WAIT_FLAGS, ...CAS_FLAGS, ...LOCAL_FLAG },

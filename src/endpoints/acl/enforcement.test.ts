@@ -108,7 +108,7 @@ test('every operation declares its ACL check, or a reason why it is public', () 
 
 /** The required permissions depend on the arguments, so these operations are covered by their own test files. */
 const BY_ARGUMENTS =
-  /^(?:ConfigEntry|Intention)\.|^(?:AutoEncrypt|ConnectCA)\.Sign$|^PreparedQuery\.(?:Apply|Explain|Get)$|^Internal\.GatewayIntentions$|^Hanse\.(?:Own)?Proxies$|^Hanse\.\w*Traffic/
+  /^(?:ConfigEntry|Intention)\.|^(?:AutoEncrypt|ConnectCA)\.Sign$|^PreparedQuery\.(?:Apply|Explain|Get)$|^Internal\.(?:GatewayIntentions|ExportedServicesForPeer)$|^Hanse\.(?:Own)?Proxies$|^Hanse\.\w*Traffic/
 
 const guarded = allRpcOperations.filter(
   ({ publicReason, name }) => publicReason === undefined && !BY_ARGUMENTS.test(name),
@@ -167,9 +167,6 @@ test('only the listed operations are public', () => {
     'Hanse.DataSet',
     'Hanse.ResolveToken',
     'Hanse.ServerSettings',
-    'Internal.ExportedPeeredServices',
-    'Internal.ExportedServicesForPeer',
-    'Internal.PeeredUpstreams',
     'Status.Leader',
     'Status.Peers',
     'Status.Ping',

@@ -1,6 +1,7 @@
 /**
  * ConfigEntry.*: operations on config entries, by kind and name. They are written only in the primary datacenter and
- * replicated to every secondary, so reads work while the primary is unreachable.
+ * replicated to every secondary, so reads work while the primary is unreachable. Only exported-services is each
+ * datacenter's own.
  *
  * Source: docs/protocol/rpc.md §4, §10, §11.
  */
@@ -24,6 +25,7 @@ import {
   ServiceConfigResponse,
 } from '#codec'
 import {
+  isPerDatacenterKind,
   meshError,
   normalizeAndHashEntry,
   validateConfigEntryDelete,
@@ -79,6 +81,8 @@ function entryOf({ Kind, Entry }: ConfigEntryRequest): ConfigEntry {
   return Entry
 }
 
+const isPerDatacenter = ({ Entry }: ConfigEntryRequest): boolean => isPerDatacenterKind(Entry?.Kind ?? '')
+
 /** Validates the name of a config entry kind. @throws HanseError ENTRY_KIND */
 function kindOf(kind: string): ConfigEntryKind {
   if (!isConfigEntryKind(kind)) throw meshError('ENTRY_KIND', { kind })
@@ -91,6 +95,7 @@ export const apply = defineWriteOperation({
   args: request,
   reply: bool,
   scope: 'primary',
+  isPerDatacenter,
   authorize(args, permissions, facts) {
     const entry = entryOf(args)
     requireConfigEntryWrite(entry, permissions)
@@ -161,6 +166,7 @@ export const destroy = defineWriteOperation({
   args: request,
   reply: ConfigEntryDeleteResponse,
   scope: 'primary',
+  isPerDatacenter,
   authorize: (args, permissions) => requireConfigEntryWrite(entryOf(args), permissions),
   async run(context, args) {
     return { Deleted: await remove(context, entryOf(args), args.Op === 'delete-cas') }

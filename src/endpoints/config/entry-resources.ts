@@ -9,6 +9,7 @@ import {
   contentDigest,
   datacenterOfOwner,
   findMissingGrant,
+  isPerDatacenterKind,
   LOCAL_KINDS,
   ownerNameOf,
   presumedResourcesOf,
@@ -27,6 +28,7 @@ const WIRE = { name: 'Hanse.EntryResources', args: EntryResourcesRequest, reply:
 
 /** Whether a datacenter is still in the federation, with the grant that it needs to write an entry. */
 function canPublish(context: CallContext, tx: ReadTx, datacenter: string, entry: ConfigEntry): boolean {
+  if (isPerDatacenterKind(entry.Kind)) return datacenter === context.datacenter
   if (datacenter === context.primaryDatacenter) return true
   const records = tx.federationTrust()?.Members?.filter(({ Datacenter }) => Datacenter === datacenter) ?? []
   if (records.length === 0)
@@ -87,7 +89,8 @@ export const listEntryResources = defineCallOperation({
   onLeader: true,
   authorize: ({ Entry }, permissions) => requireConfigEntryRead(Entry.Kind, configEntryName(Entry), permissions),
   async run(context, args) {
-    const { state, datacenter: here, primaryDatacenter } = context
+    const { state, datacenter: here } = context
+    const primaryDatacenter = isPerDatacenterKind(args.Entry.Kind) ? here : context.primaryDatacenter
     const { Entry, IsRelayed } = args
     const all = presumedResourcesOf(Entry, primaryDatacenter).slice(0, MAX_RESOURCES)
     const named = Map.groupBy(all, ({ Owner }) => foldCase(datacenterOfOwner(Owner)))

@@ -25,6 +25,7 @@ import {
   contentDigest,
   type EntryLayers,
   enforcedRecord,
+  isPerDatacenterKind,
   LOCAL_KINDS,
   listedLayers,
   meshError,
@@ -225,6 +226,8 @@ export const applyLocalEntry = defineWriteOperation({
     if (!isApi) requireClusterName(Cluster)
     if (!['upsert', 'delete', ...(isApi ? [] : ['withdraw'])].includes(Op))
       throw invalidLocalEntry(`the operation "${Op}" is unknown`)
+    if (isPerDatacenterKind(Entry.Kind))
+      throw invalidLocalEntry(`${Entry.Kind} is always a datacenter's own, so write it without -local`)
     if (!LOCAL_KINDS.includes(Entry.Kind))
       throw invalidLocalEntry(
         `${Entry.Kind} is the same in all datacenters; the local kinds are ${LOCAL_KINDS.join(', ')}`,

@@ -9,7 +9,7 @@ import { sleep } from '#base'
 import { BlockingQueryLimiter, blockingQueryClientKey, DecodedReplyCache, QUERY_CACHE_LIMITS } from '#cache'
 import { decode, encode, type QueryMeta, ResponseOptions, SNAPSHOT_OP, SnapshotRequest } from '#codec'
 import type { AclSettingsAndTokens } from '../acl-settings.ts'
-import { datacenterFromArgs, describeLocalToken, rpcServiceName, withFallbackToken } from '../addressing.ts'
+import { datacenterFromArgs, describeLocalToken, rpcServiceName, scopeOf, withFallbackToken } from '../addressing.ts'
 import type { ConsistencyMode, Endpoints, ServedResult, Snapshots } from '../endpoints-interface.ts'
 import type { CallOptions } from '../endpoints-options.ts'
 import { endpointError } from '../errors.ts'
@@ -216,7 +216,8 @@ export class ForwardingEndpoints implements Endpoints {
 
   /** Names this datacenter in a call for it, because Consul servers do not accept an empty name. */
   #addressed(operation: AnyOperation, args: OperationArgs): OperationArgs {
-    const { route, scope } = operation as CallOperation<OperationArgs, unknown>
+    const call = operation as CallOperation<OperationArgs, unknown>
+    const [route, scope] = [call.route, scopeOf(call, args)]
     if (route !== undefined) return route.get(args) === '' ? route.with(args, this.datacenter) : args
     if (!('Datacenter' in args) || args.Datacenter !== '') return args
     // A server rejects a call for the primary that names the server's own datacenter: see routing.ts.

@@ -1,5 +1,5 @@
 /**
- * Cluster peering queries. Hanse does not support peering, so the correct result is always empty.
+ * Lists the services that this datacenter exports to its cluster peers, and imports from them.
  */
 import {
   DCSpecificRequest,
@@ -9,10 +9,19 @@ import {
   PartitionSpecificRequest,
   ServiceDumpRequest,
 } from '#codec'
+import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { defineReadOperation } from '../operation.ts'
+import { servicesExportedTo } from '../peering/exports.ts'
+import { canReadImports } from '../peering/imported-catalog.ts'
+import type { TokenAgnosticPermissions } from '../permissions.ts'
 
-const NO_PEERS = 'the result is always empty, because there are no peers'
+const livePeers = (tx: ReadTx) => tx.peerings.all().flatMap(({ Name, IsTerminated }) => (IsTerminated ? [] : Name))
+
+const exportsTo = (tx: ReadTx, peer: string) => servicesExportedTo(tx, peer).map((Name) => ({ Name }))
+
+/** A token with `mesh:read` can read the exported-services entry, so these lists hide nothing from it. */
+const canReadExports = ({ allows }: TokenAgnosticPermissions) => allows.meshRead()
 
 /** Lists the services exported to each peer. */
 export const exportedPeeredServices = defineReadOperation({
@@ -20,8 +29,13 @@ export const exportedPeeredServices = defineReadOperation({
   args: DCSpecificRequest,
   reply: IndexedExportedServiceList,
   scope: 'datacenter',
-  publicReason: NO_PEERS,
-  query: () => IndexedExportedServiceList.of({ Services: {} }),
+  query: (tx) =>
+    IndexedExportedServiceList.of({
+      Services: Object.fromEntries(livePeers(tx).map((peer) => [peer, exportsTo(tx, peer)])),
+    }),
+  filter: (reply, permissions) =>
+    canReadExports(permissions) ? { reply, filtered: false } : { reply: { ...reply, Services: {} }, filtered: true },
+  reach: (_, permissions) => (canReadExports(permissions) ? 'all' : 'none'),
 })
 
 /** Lists the services exported to one peer. */
@@ -30,19 +44,31 @@ export const exportedServicesForPeer = defineReadOperation({
   args: ServiceDumpRequest,
   reply: IndexedServiceList,
   scope: 'datacenter',
-  publicReason: NO_PEERS,
   check({ PeerName }) {
     if (PeerName === '') throw endpointError('INVALID_REQUEST', { text: 'must provide PeerName' })
   },
-  query: () => IndexedServiceList.of({ Services: [] }),
+  query: (tx, { PeerName }) =>
+    IndexedServiceList.of({ Services: livePeers(tx).includes(PeerName) ? exportsTo(tx, PeerName) : [] }),
+  filter: (reply, permissions) =>
+    canReadExports(permissions) ? { reply, filtered: false } : { reply: { ...reply, Services: [] }, filtered: true },
+  reach: (_, permissions) => (canReadExports(permissions) ? 'all' : 'none'),
 })
 
-/** Lists the peered services that local sidecars may call. */
+/** Lists the imported services that are in their peer's mesh. */
 export const peeredUpstreams = defineReadOperation({
   name: 'Internal.PeeredUpstreams',
   args: PartitionSpecificRequest,
   reply: IndexedPeeredServiceList,
   scope: 'datacenter',
-  publicReason: NO_PEERS,
-  query: () => IndexedPeeredServiceList.of({ Services: [] }),
+  query: (tx) =>
+    IndexedPeeredServiceList.of({
+      Services: livePeers(tx).flatMap((Peer) =>
+        tx.importedServices
+          .ofPeer(Peer)
+          .flatMap(({ Name, SNI }) => (SNI === '' ? [] : { ServiceName: { Name }, Peer })),
+      ),
+    }),
+  filter: (reply, permissions) =>
+    canReadImports(permissions) ? { reply, filtered: false } : { reply: { ...reply, Services: [] }, filtered: true },
+  reach: (_, permissions) => (canReadImports(permissions) ? 'all' : 'none'),
 })

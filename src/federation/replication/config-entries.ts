@@ -10,6 +10,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { foldCase, intentionWildcardRank } from '#base'
 import { type ConfigEntry, configEntryName } from '#codec'
+import { isPerDatacenterKind } from '#mesh'
 import type { State } from '#state'
 import { applyReplicaChanges, toReplicaChanges } from './replicated-writes.ts'
 import { type ReplicationDiff, type ReplicationSpec, readStringField } from './replication.ts'
@@ -22,7 +23,7 @@ export const CONFIG_ENTRIES_PER_COMMIT = 24
 /** Maximum number of intention entries in one atomic change. */
 const MAX_ATOMIC_INTENTIONS = 512
 
-const isReplicated = ({ Kind }: ConfigEntry): boolean => Kind !== 'exported-services'
+const isReplicated = ({ Kind }: ConfigEntry): boolean => !isPerDatacenterKind(Kind)
 
 /** Returns a config entry's key, "kind/name"; empty if the entry lacks a kind or a name. */
 function keyOf(entry: unknown): string {

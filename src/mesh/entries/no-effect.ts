@@ -57,14 +57,14 @@ const ONLY_TLS_13 = 'the minimum version is TLS 1.3, whose cipher suites are fix
 const ANY_VERSION = 'the extension applies whatever the version of the servers'
 
 const PEERING = [
-  row('exported-services', `${NO_PEERING}, and federated datacenters need no exports`, ({ Services }) => ({
-    Services: Services?.length,
-  })),
   row('mesh', NO_PEERING, ({ Peering }) => ({ 'Peering.PeerThroughMeshGateways': Peering?.PeerThroughMeshGateways })),
 ]
 
 const SETTINGS_WITHOUT_EFFECT = [
   ...PEERING,
+  row('exported-services', 'partitions and sameness groups are Consul Enterprise features', ({ Services }) => ({
+    'A consumer without Peer': Services?.some(({ Consumers }) => Consumers?.some(({ Peer }) => Peer === '')),
+  })),
   // Without an explicit protocol, a port's `appProtocol` or proxy-defaults may select HTTP.
   row('service-defaults', 'Protocol is "tcp", and sidecars see requests only on HTTP and gRPC ports', (entry) => ({
     RateLimits: isTcp(entry) && hasRateLimits(entry),

@@ -75,6 +75,8 @@ export interface ServicesReader {
    * change.
    */
   names(): ReadonlyMap<string, readonly string[]>
+  /** Returns the names that are not those of proxies or gateways. Watches fire as for names(). */
+  ordinaryNames(): readonly string[]
 }
 
 /** Reads health checks. Lists are sorted by node, then by check ID. */
@@ -247,6 +249,12 @@ function servicesReads(source: ReadSource): ServicesReader {
       const { names } = source.tables()
       source.see(names.topic())
       return source.trying ? names.tentativeList() : names.list()
+    },
+    ordinaryNames() {
+      const { services } = source.tables()
+      const isOrdinary = (name: string) =>
+        rowValues(services.bucket('name', foldCase(name))).some(({ Kind }) => Kind === '')
+      return [...this.names().keys()].filter(isOrdinary)
     },
   }
 }

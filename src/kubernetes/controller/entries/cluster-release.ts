@@ -7,7 +7,14 @@
 import { foldCase, HanseError, isWildcardName } from '#base'
 import { ACL_TOKEN_SELF_RESOURCE, clientError, type HttpClient, nonNullList, serviceInstancesResource } from '#client'
 import { type ConfigEntry, type ConfigEntryKind, configEntryName, string } from '#codec'
-import { clusterOfInstance, copiesOf, getEntryKindDefinition, INHERITED_META_KEY, LOCAL_KINDS } from '#mesh'
+import {
+  clusterOfInstance,
+  copiesOf,
+  getEntryKindDefinition,
+  INHERITED_META_KEY,
+  isPerDatacenterKind,
+  LOCAL_KINDS,
+} from '#mesh'
 import { CUSTOM_RESOURCE_KINDS } from '../../definitions/custom-resources.ts'
 import { isVacantOwner, ownerNameOf } from '../../definitions/entry-owners.ts'
 import { RECORD_APIS } from '../../record-client.ts'
@@ -60,9 +67,10 @@ export async function releaseClusterEntries(
   const token = await client.request('GET', ACL_TOKEN_SELF_RESOURCE.path)
   const hasAcls = token.status !== 401
   const isGlobal = !hasAcls || (token.status === 200 && !client.decode(ACL_TOKEN_SELF_RESOURCE, token).Local)
-  const view = { ...place, members, needsGrants: hasAcls }
-  const reasonToKeep = await createUsageCheck(client, view, isGlobal)
+  const federation = { ...place, members, needsGrants: hasAcls }
+  const reasonToKeep = await createUsageCheck(client, federation, isGlobal)
   for (const entryKind of new Set([...SERVICE_KINDS, ...CUSTOM_RESOURCE_KINDS.map((each) => each.entryKind)])) {
+    const view = isPerDatacenterKind(entryKind) ? { ...federation, primaryDatacenter: place.datacenter } : federation
     const records = LOCAL_KINDS.includes(entryKind)
       ? await localEntryStore({ entryKind }, view, client).list()
       : undefined

@@ -4,7 +4,7 @@
  */
 import { errorMessageOf, HOUR_MS, raceWithAbort, resolveDefaults, SECOND_MS, sleep } from '#base'
 import { type SendQuery, watchBlockingQuery, watchWithRetry } from '#client'
-import { LOCAL_KINDS } from '#mesh'
+import { isPerDatacenterKind, LOCAL_KINDS } from '#mesh'
 import { Informer } from '../../api/informer.ts'
 import type { CustomResourceKind, CustomResourceObject } from '../../definitions/custom-resources.ts'
 import { isServiceIntentionsKind } from '../../definitions/namespace-rules.ts'
@@ -92,7 +92,7 @@ export function startConfigEntryTasks(
     silentSinceMs ??= clock.nowMs()
     hasResponded = false
     try {
-      if (await sync.publish(() => entryWriterOf(tasks)).catch(unlessEmpty)) recheckPublisher()
+      if (await sync.publish(() => entryWriterOf(tasks, kind)).catch(unlessEmpty)) recheckPublisher()
     } finally {
       // The next attempt continues an outage, so that `-wait` does not wait for each one again.
       if (hasResponded) silentSinceMs = undefined
@@ -127,7 +127,10 @@ export function startLocalEntryCleanup(tasks: LeaderTasks): void {
 }
 
 /** @throws if the controller has not been able to log in to the primary for a while */
-async function entryWriterOf(tasks: LeaderTasks): Promise<EntryWriter> {
+async function entryWriterOf(tasks: LeaderTasks, { entryKind }: CustomResourceKind): Promise<EntryWriter> {
+  const { datacenter } = tasks.settings
+  if (isPerDatacenterKind(entryKind))
+    return { client: tasks.servers.as('local'), place: { datacenter, primaryDatacenter: datacenter } }
   const { clock, signal } = tasks.dependencies
   const patience = new AbortController()
   const giveUp = () => patience.abort(new Error('the controller has not been able to log in to the primary datacenter'))
