@@ -3,6 +3,7 @@
  * gateways, with the SNI and the SPIFFE IDs that the peer has announced. Pure.
  */
 import type { CheckServiceNode, CompiledDiscoveryChain, DiscoveryTarget, ImportedService, Peering } from '#codec'
+import { findSniProblem } from '../entries/envoy/values.ts'
 import { isL7Protocol } from '../names.ts'
 import { isPeeringTrusted } from '../peering.ts'
 import { instancesToEndpoints } from './endpoints.ts'
@@ -33,6 +34,7 @@ export function callableImportOf(
   const spiffeIds = (service.SpiffeIDs ?? []).filter((id) => id.startsWith(`spiffe://${trustDomain}/`))
   // With no ID, Envoy would accept any.
   if (spiffeIds.length === 0 || !service.SNI.toLowerCase().endsWith(`.external.${trustDomain}`)) return undefined
+  if (findSniProblem(service.SNI)) return undefined
   const gateways = instancesToEndpoints(service.Gateways ?? [], 'wan', false)
   return {
     ...{ trustDomain, roots: PeerCAPems ?? [], sni: service.SNI, spiffeIds, gateways },
