@@ -1,7 +1,7 @@
 /**
  * Watches the routes on which a mesh gateway passes calls in the mode `local` on to the gateways of peers.
  *
- * Whoever reaches the gateway can use such a route, and the peer chooses where it leads. So the routes exist only while
+ * Any client of the gateway can use such a route, and the peer chooses where it leads. So the routes exist only while
  * the datacenter uses that mode, and never lead to an address that is known to be its own.
  */
 import { BlockList, isIP } from 'node:net'
