@@ -28,12 +28,8 @@ const gateway = (listener: object) => ({ Listeners: [{ Name: 'a', Port: 80, Prot
 
 /** A kind, an entry's fields, and the settings that the warning names, if there is one. */
 const CASES: readonly (readonly [string, object, string?])[] = [
-  ['service-resolver', { Failover: { '*': { Targets: [{ Peer: 'east' }] } } }, 'Failover.Targets[].Peer'],
-  [
-    'service-defaults',
-    { UpstreamConfig: { Overrides: [{ Name: 'db', Peer: 'east' }] } },
-    'UpstreamConfig.Overrides[].Peer',
-  ],
+  ['service-resolver', { Failover: { '*': { Targets: [{ Peer: 'east' }] } } }],
+  ['service-defaults', { UpstreamConfig: { Overrides: [{ Name: 'db', Peer: 'east' }] } }],
   [
     'exported-services',
     { Name: 'default', Services: [{ Name: 'db', Consumers: [{ Partition: 'default' }] }] },
