@@ -74,6 +74,8 @@ export function createPeeringWriters(plan: WritePlan): PeeringWriters {
   return {
     putPeering: (peering) => plan.put(plan.tables().peerings, peering.Name, peering),
     deletePeering({ ID, Name }) {
+      // A stream may be writing its first status, which would then outlive the peering.
+      plan.see(plan.tables().peeringStreams.recordTopic(ID))
       plan.delete(plan.tables().peeringSecrets, ID)
       plan.delete(plan.tables().peeringStreams, ID)
       return plan.delete(plan.tables().peerings, Name)
