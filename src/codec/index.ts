@@ -23,7 +23,7 @@ export {
 } from './msgpack/msgpack-reader.ts'
 export { type MsgpackValue, writeMsgpackValue } from './msgpack/msgpack-value.ts'
 export { MsgpackWriter } from './msgpack/msgpack-writer.ts'
-export type { InferProtobufMessage, ProtobufMessage } from './protobuf/protobuf-message.ts'
+export { hasMoreFieldsThan, type InferProtobufMessage, type ProtobufMessage } from './protobuf/protobuf-message.ts'
 export { checkProxyRegex, proxyRegexMatches } from './regex/proxy-regex.ts'
 export { RegexCompileError } from './regex/re2-parse.ts'
 export { compileCapturingRegex } from './regex/regex-groups.ts'

@@ -100,6 +100,16 @@ export function message<F extends Fields>(fields: F): ProtobufMessage<Shape<F>> 
   }
 }
 
+/** Whether a message has more than `limit` fields. It decodes none, so it can guard the decoding of a long list. */
+export function hasMoreFieldsThan(bytes: Uint8Array, limit: number): boolean {
+  const reader = ProtobufReader.outermost(bytes)
+  for (let count = 1, tag = reader.tag(); tag !== 0; count++, tag = reader.tag()) {
+    if (count > limit) return true
+    reader.skip(wireTypeFromTag(tag))
+  }
+  return false
+}
+
 interface Single<T> {
   readonly wire: number
   readonly zero: T
