@@ -1,6 +1,7 @@
 /**
  * The application shell (datacenter selector, navigation and account) and the router that maps URLs to pages.
  */
+
 import { Fragment } from 'preact'
 import { useMemo } from 'preact/hooks'
 import { AclListPage, AclRecordPage, parseAclKind } from './access/access-page.tsx'
@@ -22,6 +23,7 @@ import { Notice, Page } from './parts/parts.tsx'
 import { currentRoute, PAGES, type PageName, pageUrl, type UiRoute } from './parts/router.ts'
 import { serverInfo } from './server/facts.ts'
 import { InstancePage } from './services/instance-page.tsx'
+import { PeersPage } from './services/peers-page.tsx'
 import { ProxiesPage } from './services/proxies-page.tsx'
 import { ServicePage } from './services/service-page.tsx'
 import { ServicesPage } from './services/services-page.tsx'
@@ -30,6 +32,7 @@ import { TrafficPage } from './traffic/traffic-page.tsx'
 
 const TITLES: Readonly<Record<PageName, string>> = {
   federation: 'Federation',
+  peers: 'Peers',
   services: 'Services',
   traffic: 'Traffic',
   proxies: 'Proxies',
@@ -97,6 +100,8 @@ function pageOf({ datacenter, page, names, query }: UiRoute) {
   switch (page) {
     case 'federation':
       return <FederationPage datacenter={datacenter} />
+    case 'peers':
+      return <PeersPage datacenter={datacenter} />
     case 'services':
       if (first === '') return <ServicesPage datacenter={datacenter} />
       if (second === 'instances' && id !== '') {

@@ -9,6 +9,8 @@ const LINES: Readonly<Record<PageName, string>> = {
   federation:
     'M5.6 8a1.9 1.9 0 1 1-3.8 0a1.9 1.9 0 1 1 3.8 0M14 3.7a1.9 1.9 0 1 1-3.8 0a1.9 1.9 0 1 1 3.8 0' +
     'M14 12.3a1.9 1.9 0 1 1-3.8 0a1.9 1.9 0 1 1 3.8 0M5.4 7.2l5-2.6M5.4 8.8l5 2.6',
+  // Two overlapping circles.
+  peers: 'M9.8 8a4 4 0 1 1-8 0a4 4 0 1 1 8 0M14.2 8a4 4 0 1 1-8 0a4 4 0 1 1 8 0',
   // A package.
   services: 'M8 1.8 13.5 4.9v6.2L8 14.2 2.5 11.1V4.9zM2.5 4.9 8 8l5.5-3.1M8 8v6.2',
   // A pulse.

@@ -13,6 +13,24 @@ const timeTo = (operation: string): Metric => summary(`Time to ${operation}.`)
 
 /** The servers' metrics, by section of the page. */
 export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
+  'Cluster peering': {
+    'consul.peering.healthy': gauge(
+      '1 if the peering is active, otherwise 0. Absent until its token is used.',
+      'peer_name',
+      'peer_id',
+    ),
+    'consul.peering.exported_services': gauge(
+      'Number of services that are exported to the peer.',
+      'peer_name',
+      'peer_id',
+    ),
+    'hanse.peering.imported_services': gauge(
+      'Number of services that are imported from the peer.',
+      'peer_name',
+      'peer_id',
+    ),
+    'hanse.peering.imports_age_seconds': gauge("Time since the peer's last recorded message.", 'peer_name', 'peer_id'),
+  },
   'Federation and replication': {
     'hanse.federation.problems': gauge('Number of problems that `hanse federation status` reports on this server.'),
     'hanse.federation.reachable': gauge(

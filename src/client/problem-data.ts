@@ -33,6 +33,7 @@ export type HopCode =
   | 'FEDERATION_PROBLEM'
   | 'SERVICE_NOT_HTTP'
   | 'CALLS_FAILING'
+  | 'PEER_INTENTIONS'
 
 /** Returns only the data of a problem, with every field, as on the wire. */
 export const problemDataOf = ({

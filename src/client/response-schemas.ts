@@ -89,6 +89,30 @@ const ReplicationType = struct('ReplicationType', {
   Unknown,
 })
 
+/** A service that a peer exports, with the numbers of its instances and of the peer's mesh gateways. */
+const ImportStatus = struct('ImportStatus', {
+  Name: string,
+  Protocol: string,
+  Instances: uint,
+  HealthyInstances: uint,
+  Gateways: uint,
+  HealthyGateways: uint,
+})
+
+/** A peering of the responding datacenter. */
+export const PeeringStatus = struct('PeeringStatus', {
+  Name: string,
+  State: string,
+  LastError: string,
+  Imports: nonNullList(ImportStatus),
+  /** The time since the peer's last message, which confirmed the imports. Null if none has arrived. */
+  ImportsAgeSeconds: pointer(uint),
+  Exports: nonNullList(string),
+  /** The number of this datacenter's healthy mesh gateways. */
+  LocalGateways: uint,
+})
+export type PeeringStatus = ReturnType<typeof PeeringStatus.of>
+
 /** A datacenter's part in tunnels, and the tunnels between it and the responding datacenter. */
 export const DatacenterTunnel = struct('DatacenterTunnel', {
   /** "outbound", "accept" for a hub, or empty. */
@@ -186,6 +210,8 @@ export const FederationStatus = struct('FederationStatus', {
   Promotion: pointer(PromotionReadiness),
   Protections: nonNullList(SecurityFeatureStatus),
   Runway: pointer(struct('Runway', { Seconds: int, IsComplete: bool })),
+  /** Null without a peering. If the token lacks `peering:read`, it is null and `Unknown` names it. */
+  Peerings: jsonOmitEmpty(list(PeeringStatus)),
   ...history,
 })
 export type FederationStatus = ReturnType<typeof FederationStatus.of>

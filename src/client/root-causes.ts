@@ -142,7 +142,11 @@ const RULES: readonly Rule[] = [
   },
   { causes: ['MEMBER_DATA_LOST'], effects: ['CONTROLLER_POD_DOWN', 'NO_GATEWAY_READY'], when: [isOnlyUnready] },
   { causes: ['DNS_PROXY_POD_DOWN'], effects: ['NO_DNS_PROXY_READY'], when: [] },
-  { causes: ['NO_GATEWAY_READY'], effects: ['GATEWAY_MISSING', 'GATEWAY_UNREACHABLE'], when: [] },
+  {
+    causes: ['NO_GATEWAY_READY'],
+    effects: ['GATEWAY_MISSING', 'GATEWAY_UNREACHABLE', 'PEERING_GATEWAY_MISSING'],
+    when: [],
+  },
   { causes: ['NO_GATEWAY_READY'], effects: ['TUNNEL_GATEWAY_MISSING'], when: [isLocal] },
   { causes: NO_CONNECTION, effects: NO_RECONCILIATION, when: [reportsNoPath] },
 ]

@@ -27,8 +27,9 @@ export function listTunnels({ Datacenter: own, Datacenters }: FederationStatus):
   )
 }
 
-/** Returns a status as the HTTP API serves it: only a datacenter with a part in tunnels has the field `Tunnel`. */
-export const withoutEmptyTunnels = (status: FederationStatus): object => ({
+/** Returns a status as the HTTP API serves it: without the fields `Tunnel` and `Peerings` where they are empty. */
+export const withoutEmptyTunnels = ({ Peerings, ...status }: FederationStatus): object => ({
   ...status,
+  ...(Peerings?.length && { Peerings }),
   Datacenters: status.Datacenters.map(({ Tunnel, ...rest }) => (Tunnel ? { ...rest, Tunnel } : rest)),
 })

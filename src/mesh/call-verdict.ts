@@ -11,6 +11,7 @@ interface CallHop {
   readonly Command: string
   readonly Evidence: string
   readonly Doubt: string
+  readonly Code?: string
 }
 
 /** The hops that report real calls: the application's, and those of `-live`. */
@@ -34,7 +35,10 @@ export function concludeCall(source: string, destination: string, hops: readonly
     const Evidence = hasFailed ? 'observed' : 'inferred'
     return { Verdict: 'broken', Text: `${source} cannot call ${destination}: ${certain.Text}`, Evidence }
   }
-  const hop = broken[0] ?? hops.find(({ State }) => State === 'unknown')
+  // Only a call that has passed shows what a cluster peer's intentions allow.
+  const isAdmitted = isAnswered || hops.some((each) => each.Name === 'traffic' && each.State === 'works')
+  const hop =
+    broken[0] ?? hops.find(({ State, Code }) => State === 'unknown' && !(isAdmitted && Code === 'PEER_INTENTIONS'))
   if (hop) {
     const Text = `cannot determine whether ${source} can call ${destination}: ${hop.Text}${hop.Doubt && `, but ${hop.Doubt}`}`
     return { Verdict: 'unknown', Text, Evidence: 'inferred' }

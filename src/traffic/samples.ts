@@ -3,7 +3,7 @@
  */
 import { isIP } from 'node:net'
 import { isWildcardName } from '#base'
-import type { TrafficSample } from '#codec'
+import { peerOfLocation, type TrafficSample } from '#codec'
 import { COUNTER_INDEX_BY_FIELD, type TrafficAccumulator } from './edge-counters.ts'
 
 /** Maximum number of samples that the store reads from one report. */
@@ -74,8 +74,8 @@ export function fillAccumulatorFromSample(tally: TrafficAccumulator, sample: Tra
   if (sample.IsInbound) {
     counts[COUNTER_INDEX_BY_FIELD.DeniedAtCallee] = Math.round(sample.Denied)
     counts[COUNTER_INDEX_BY_FIELD.DeniedRequests] = Math.round(Math.min(sample.Requests, sample.Denied))
-    return
-  }
+    if (peerOfLocation(sample.PeerDatacenter) === '') return
+  } else counts[COUNTER_INDEX_BY_FIELD.DeniedAtCaller] = Math.round(sample.Denied)
   counts[COUNTER_INDEX_BY_FIELD.OpenConnections] = Math.round(sample.OpenConnections)
   counts[COUNTER_INDEX_BY_FIELD.Requests] = Math.round(sample.Requests)
   counts[COUNTER_INDEX_BY_FIELD.Errors] = Math.round(sample.Errors)
@@ -84,7 +84,6 @@ export function fillAccumulatorFromSample(tally: TrafficAccumulator, sample: Tra
   counts[COUNTER_INDEX_BY_FIELD.ProtocolErrors] = Math.round(sample.ProtocolErrors)
   counts[COUNTER_INDEX_BY_FIELD.BytesSent] = Math.round(sample.BytesSent)
   counts[COUNTER_INDEX_BY_FIELD.BytesReceived] = Math.round(sample.BytesReceived)
-  counts[COUNTER_INDEX_BY_FIELD.DeniedAtCaller] = Math.round(sample.Denied)
   for (const { Code, Count } of sample.Statuses ?? []) tally.statuses.add(Code, Math.round(Count))
   let carry = offset
   for (const { Ms, Count } of sample.Latency ?? []) {

@@ -3,7 +3,7 @@
  * see: request rates, success rates and latency percentiles.
  */
 import { SECOND_MS } from '#base'
-import type { TrafficEdgeCounters, TrafficStats } from '#codec'
+import { peerOfLocation, type TrafficEdgeCounters, type TrafficStats } from '#codec'
 import { CALLEE_COUNTER_FIELDS, CALLER_COUNTER_FIELDS, COUNTER_FIELDS } from './edge-counters.ts'
 import { VarintWriter } from './packing.ts'
 import { isValidTrafficPeer } from './samples.ts'
@@ -59,8 +59,10 @@ export function sanitizeDatacenterCounters(
   steps: number,
 ): TrafficEdgeCounters[] {
   return tallies.flatMap((tally) => {
-    const isCaller = tally.SourceDatacenter === datacenter
     const isCallee = tally.DestinationDatacenter === datacenter
+    // The callee's proxy counts a cluster peer's calls.
+    const isCaller =
+      tally.SourceDatacenter === datacenter || (isCallee && peerOfLocation(tally.SourceDatacenter) !== '')
     const isValid =
       isValidTrafficPeer(tally.Source, tally.SourceDatacenter) &&
       isValidTrafficPeer(tally.Destination, tally.DestinationDatacenter) &&

@@ -7,7 +7,7 @@ import { clusterOfInstance } from '#mesh'
 import { type CallDiagnosisQuery, type FetchResult, fetchedValueOr, type ServiceFacts } from './facts.ts'
 import { findUpstream } from './upstream.ts'
 
-type Question = Pick<CallDiagnosisQuery, 'destination' | 'datacenter' | 'target' | 'cluster'>
+type Question = Pick<CallDiagnosisQuery, 'destination' | 'datacenter' | 'target' | 'cluster' | 'peer'>
 
 /** Picks a sidecar of the requested cluster. Without one, machines and the cluster that runs the servers come first. */
 export function pickSidecar(endpoints: readonly CheckServiceNode[], question: Question): NodeService | undefined {

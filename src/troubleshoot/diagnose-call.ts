@@ -3,8 +3,8 @@
  * hop with its cause and fix. Performs no I/O.
  */
 
-import { formatHostPort } from '#base'
-import type { IndexedCARoots, NodeService } from '#codec'
+import { formatHostPort, joinPeerSource } from '#base'
+import type { DiscoveryTarget, IndexedCARoots, NodeService } from '#codec'
 import { concludeCall } from '#mesh'
 import { diagnoseApiGateway } from './diagnose-api-gateway.ts'
 import { diagnoseIntention } from './diagnose-intention.ts'
@@ -45,6 +45,8 @@ import {
   warningHop,
   workingHop,
 } from './hop.ts'
+import { diagnosePeerTarget, isImportHealthy } from './peers/diagnose-peering.ts'
+import { endOfTarget } from './peers/peer-names.ts'
 import { describeProtocol, findServicePort } from './protocol.ts'
 import { diagnoseRoutes } from './routes/routed-call.ts'
 import { findUpstream } from './upstream.ts'
@@ -73,7 +75,8 @@ export interface CallDiagnosis {
 
 /** Diagnoses a call from its facts. */
 export function diagnoseCall(facts: CallFacts): CallDiagnosis {
-  const { source: Source, destination: Destination, datacenter: Datacenter } = facts.question
+  const { source: Source, destination, datacenter: Datacenter, peer } = facts.question
+  const Destination = joinPeerSource(peer ?? '', destination)
   const ofGateway = diagnoseApiGateway(facts)
   if (facts.outside || ofGateway) {
     const Hops = ofGateway ? [...ofGateway, ...distinct(diagnoseRateLimits(facts))] : callerHops(facts, false)
@@ -108,8 +111,9 @@ export function diagnoseCall(facts: CallFacts): CallDiagnosis {
   ])
   // Check the proxy's config only if no earlier hop is broken, because the config depends on all of those hops. Also
   // skip the check if a Gateway API route handles the call, because proxies do not report the clusters of route
-  // backends.
-  const isChecked = !facts.routed && !found.some(({ State }) => State === 'broken')
+  // backends. The name of a peer's cluster is not among the facts.
+  const isOfPeer = facts.clusters.some(({ allTargets }) => allTargets[0]?.Peer)
+  const isChecked = !facts.routed && !isOfPeer && !found.some(({ State }) => State === 'broken')
   const Hops = [
     ...found,
     ...(isChecked ? proxyConfigHops(facts).map(observed) : []),
@@ -117,9 +121,7 @@ export function diagnoseCall(facts: CallFacts): CallDiagnosis {
     traffic,
   ]
   const { Verdict, Text, Evidence } = concludeCall(Source, Destination, Hops)
-  const Targets = facts.clusters.flatMap(({ targets }) =>
-    targets.map(({ target }) => ({ Service: target.Service, Datacenter: target.Datacenter })),
-  )
+  const Targets = facts.clusters.flatMap(({ allTargets }) => allTargets.map(endOfTarget))
   const Protocol = facts.routed ? 'http' : facts.protocol.protocol
   const way = { Protocol, Targets, Dialed: dialedAddressesOf(facts), ForeignEntries: facts.foreign }
   return { Source, Destination, Datacenter, Hops, Verdict, Text, Evidence, ...way }
@@ -177,9 +179,14 @@ function upstreamHop({ question }: CallFacts, sidecars: readonly NodeService[]):
   return workingHop('upstream', `${source} calls ${destination} at ${at}`)
 }
 
-function upstreamRemedy({ source, destination, datacenter, target }: CallFacts['question']) {
+function upstreamRemedy({ source, destination, datacenter, target, peer }: CallFacts['question']) {
   const where = target === '' || target === datacenter ? {} : { datacenter: target }
-  const upstream = { destination_name: destination, ...where, local_bind_port: 9191 }
+  const upstream = {
+    destination_name: destination,
+    ...where,
+    ...(peer && { destination_peer: peer }),
+    local_bind_port: 9191,
+  }
   const proxy = JSON.stringify({ proxy: { upstreams: [upstream] } })
   const file = `${source.replaceAll(/[^\w.-]/g, '-')}.json`
   return {
@@ -256,39 +263,53 @@ function chainHops({ question, chain, clusters: ways, protocol, ports }: CallFac
   const { source, destination, target } = question
   const Command = `hanse config explain ${shellQuote(destination)} -from ${shellQuote(source)}`
   if (!('value' in chain)) return [diagnoseFailedQuery('chain', `the discovery chain of ${destination}`, chain)]
-  const targets = ways.flatMap((way) => way.targets)
+  const targets = ways.flatMap((way) => way.allTargets).map(endOfTarget)
   if (targets.length === 0)
     return [brokenHop('chain', `the config entries of ${destination} resolve to no target`, { Command })]
-  if (target !== '' && !targets.some((each) => each.target.Datacenter === target)) {
-    const places = [...new Set(targets.map((each) => each.target.Datacenter))].join(', ')
+  if (target !== '' && !targets.some((each) => each.Datacenter === target)) {
+    const places = [...new Set(targets.map((each) => each.Datacenter))].join(', ')
     const text = `the upstream ${destination} of ${source} resolves to ${places}, not to ${target}`
     return [brokenHop('upstream', text, upstreamRemedy(question))]
   }
   if (question.port !== 0 && !findServicePort(ports, question.port))
     return [unknownHop('chain', `no Kubernetes Service of ${destination} is known to have port ${question.port}`)]
-  const ends = [...new Set(ways.flatMap((way) => way.targets[0] ?? []).map(describeTarget))].join(', ')
+  const ends = [...new Set(ways.flatMap((way) => way.allTargets[0] ?? []).map(describeTarget))].join(', ')
   if (chain.value.Default)
-    return [workingHop('chain', describeProtocol(destination, protocol, ` in ${targets[0]?.target.Datacenter}`))]
+    return [workingHop('chain', describeProtocol(destination, protocol, ` in ${targets[0]?.Datacenter}`))]
   return [
     workingHop('chain', `${describeProtocol(destination, protocol)}; config entries route to ${ends}`, { Command }),
   ]
 }
 
-function describeTarget({ target: { Service, ServiceSubset, Datacenter } }: TargetFacts): string {
-  return `${Service}${ServiceSubset && ` (${ServiceSubset})`} in ${Datacenter}`
+function describeTarget({ Service, ServiceSubset, Datacenter, Peer }: DiscoveryTarget): string {
+  return `${Service}${ServiceSubset && ` (${ServiceSubset})`} in ${Peer === '' ? Datacenter : `peer "${Peer}"`}`
 }
 
 /**
  * Diagnoses one Envoy cluster. Checks the target that receives the traffic, which is the first target in failover order
  * that has a healthy instance.
  */
-function clusterHops(facts: CallFacts, { targets }: ClusterFacts): readonly HopDiagnosis[] {
-  const [first] = targets
+function clusterHops(facts: CallFacts, { targets, allTargets }: ClusterFacts): readonly HopDiagnosis[] {
+  const { status, question } = facts
+  const ends = allTargets.map((target) => {
+    const own = targets.find((each) => each.target === target)
+    const isHealthy = own ? healthyInstancesOf(own).length > 0 : isImportHealthy(status, target)
+    const hops = own ? targetHops(facts, own) : diagnosePeerTarget(status, target, question.source, question.datacenter)
+    const cause = own ? diagnoseTargetHealth(own) : hops.find(({ State }) => State === 'broken')
+    return { name: describeTarget(target), isOfPeer: !own, isHealthy, hops, cause: cause?.Text ?? '' }
+  })
+  const [first, ...others] = ends
   if (!first) return []
-  const end = targets.find((each) => healthyInstancesOf(each).length > 0) ?? first
-  if (end === first) return targetHops(facts, end)
-  const text = `${describeTarget(first)} has no healthy instance: calls fail over to ${describeTarget(end)}`
-  return [warningHop('endpoints', text, { Hint: diagnoseTargetHealth(first).Text }), ...targetHops(facts, end)]
+  const end = ends.find(({ isHealthy }) => isHealthy) ?? first
+  if (end !== first) {
+    const text = `${first.name} has no healthy instance: calls fail over to ${end.name}`
+    return [warningHop('endpoints', text, { Hint: first.cause }), ...end.hops]
+  }
+  const unusable = others.filter(({ isOfPeer, isHealthy }) => isOfPeer && !isHealthy)
+  return [
+    ...end.hops,
+    ...unusable.map(({ name, cause }) => warningHop('peering', `calls cannot fail over to ${name}: ${cause}`)),
+  ]
 }
 
 function targetHops(facts: CallFacts, end: TargetFacts): readonly HopDiagnosis[] {

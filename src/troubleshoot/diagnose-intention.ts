@@ -121,7 +121,8 @@ export function diagnoseIntention(facts: CallFacts, end: TargetFacts): HopDiagno
   return denied(`${which} does not allow ${what}`, { Hint, Command: readCommand(intention) }, intention)
 }
 
-function diagnoseBlock(block: IntentionBlock, datacenter: string): HopDiagnosis {
+/** Returns the hop of a call that a block denies. */
+export function diagnoseBlock(block: IntentionBlock, datacenter: string): HopDiagnosis {
   const { SourceName, SourceDatacenter, DestinationName, Local } = block
   const words = [
     ...(Local ? ['-local', '-datacenter', datacenter] : []),
@@ -138,7 +139,7 @@ function diagnoseBlock(block: IntentionBlock, datacenter: string): HopDiagnosis 
 }
 
 /** Points a remedy at the datacenter's own entry, because a change of the federation's would not allow the call there. */
-function forOwnEntry(remedy: Remedy, applied: EffectiveEntry | undefined, datacenter: string): Remedy {
+export function forOwnEntry(remedy: Remedy, applied: EffectiveEntry | undefined, datacenter: string): Remedy {
   if (!applied || applied.Origin === 'federation' || applied.IsOverlay) return remedy
   const isApi = applied.Origin === 'api'
   const own = `${datacenter} has its own intentions for this service, ${isApi ? 'written with -local' : 'from a ServiceIntentions resource'}`

@@ -1,6 +1,7 @@
 /**
  * Diagnoses a call from the calls that the proxies have reported.
  */
+
 import type { PortProtocol, TrafficStats, TrafficSummary } from '#codec'
 import { isL7Protocol } from '#mesh'
 import { TRAFFIC_REPORT_INTERVAL_MS } from '#traffic'
@@ -16,6 +17,7 @@ import {
   warningHop,
   workingHop,
 } from './hop.ts'
+import { endOfTarget } from './peers/peer-names.ts'
 
 /**
  * The periods to examine, and the state of a hop whose calls all failed. Only the shortest period with calls counts, so
@@ -92,7 +94,7 @@ function outcomesOf(edges: readonly TrafficStats[]): Outcomes {
 function edgesOfCall({ question, upstreamDatacenter, clusters }: CallFacts, { Edges }: TrafficSummary) {
   const ends = [
     { Service: question.destination, Datacenter: upstreamDatacenter },
-    ...clusters.flatMap(({ targets }) => targets.map(({ target }) => target)),
+    ...clusters.flatMap(({ allTargets }) => allTargets.map(endOfTarget)),
   ]
   return (Edges ?? [])
     .filter(({ Source, SourceDatacenter }) => Source === question.source && SourceDatacenter === question.datacenter)

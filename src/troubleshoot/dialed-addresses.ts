@@ -41,11 +41,14 @@ export function dialedAddressesOf({
     }
     if (Service.Proxy.Mode !== 'transparent') return []
     const { namespace, name } = splitQualifiedName(question.destination)
+    const host = question.peer
+      ? `${question.destination}.virtual.${question.peer}.peer`
+      : `${name}.virtual.${namespace}.ns.${upstreamDatacenter}.dc`
     const port = question.port || findServicePort(ports, 0)?.Port || ANY_PORT
     return [
       {
         ...node,
-        Address: `${name}.virtual.${namespace}.ns.${upstreamDatacenter}.dc.consul:${port}`,
+        Address: `${host}.consul:${port}`,
         IsListener: false,
       },
     ]

@@ -56,6 +56,8 @@ export interface CallDiagnosisQuery {
    * is used.
    */
   readonly target: string
+  /** Set if the destination is a service of this cluster peer. */
+  readonly peer?: string
   /** The dialed port of the destination's Kubernetes Service; 0 for the main port. */
   readonly port: number
   /** The HTTP request to diagnose. Used only if the destination is an HTTP service. */
@@ -125,7 +127,9 @@ export interface TargetFacts {
 /** One cluster that the call may be routed to, with its targets in failover order. */
 export interface ClusterFacts {
   readonly cluster: string
+  /** Without the targets in cluster peers, which `status` describes. */
   readonly targets: readonly TargetFacts[]
+  readonly allTargets: readonly DiscoveryTarget[]
 }
 
 /** An entry that comes from another cluster or datacenter. */

@@ -2,7 +2,7 @@
  * Gathers the facts about a call from the servers of both datacenters, using the user's token for every query.
  */
 
-import { type Clock, sleep } from '#base'
+import { type Clock, sleep, splitPeerSource } from '#base'
 import {
   type CompiledDiscoveryChain,
   DCSpecificRequest,
@@ -16,7 +16,7 @@ import {
 import { catalog, connectCa, federationState, health, intention, traffic } from '#endpoints'
 import { applyChainRouter, firstChainNodeAfterRouter, isL7Protocol, TunnelTopology } from '#mesh'
 import { callerCluster, pickSidecar, withinCluster } from './caller-cluster.ts'
-import { fetchUpstreamChain } from './chain/gather-chain.ts'
+import { fetchPeerUpstream, fetchUpstreamChain } from './chain/gather-chain.ts'
 import type { TroubleshootClient } from './client.ts'
 import { TRAFFIC_PERIODS } from './diagnose-traffic.ts'
 import { fetchEgressFacts } from './egress/gather-egress.ts'
@@ -29,6 +29,8 @@ import {
   type TargetFacts,
 } from './facts.ts'
 import { fetchForeignEntries } from './origins.ts'
+import { findImport } from './peers/diagnose-peering.ts'
+import { findCalledPeer } from './peers/peer-names.ts'
 import { callerProtocol, fetchProtocolFacts } from './protocol.ts'
 import { fetchGatewayApiRoutes } from './routes/gather-routes.ts'
 import { matchCallToRoute, whyRoutesAreIgnored } from './routes/routed-call.ts'
@@ -49,17 +51,28 @@ export async function gatherCallFacts(
   clock: Clock,
 ): Promise<CallFacts> {
   const { source, datacenter } = asked
-  const { external, outside } = await fetchEgressFacts(client, asked, {
-    instances: (name) => instancesOf(client, name, { Datacenter: datacenter }),
-    meshEndpoints: (name) => instancesOf(client, name, { Datacenter: datacenter, Connect: true }),
-    mayCall: (Service) => allows(client, asked, { Service, Datacenter: datacenter }, true),
-  })
-  const question = external ? { ...asked, destination: external.entry.Name, port: 0 } : asked
-  const [callers, authority, gateways, status, received, ...observed] = await Promise.all([
+  const [callers, status] = await Promise.all([
     serviceFacts(client, source, datacenter, clock),
+    client.federationStatus(datacenter),
+  ])
+  const called = await findCalledPeer(
+    asked,
+    fetchedValueOr(callers.meshEndpoints, []),
+    fetchedValueOr(status, undefined),
+    async () => fetchedValueOr(await instancesOf(client, asked.destination, { Datacenter: datacenter }), []).length > 0,
+  )
+  const { external, outside }: Awaited<ReturnType<typeof fetchEgressFacts>> = called
+    ? {}
+    : await fetchEgressFacts(client, asked, {
+        instances: (name) => instancesOf(client, name, { Datacenter: datacenter }),
+        meshEndpoints: (name) => instancesOf(client, name, { Datacenter: datacenter, Connect: true }),
+        mayCall: (Service) => allows(client, asked, { Service, Datacenter: datacenter }, true),
+      })
+  const named = called ? { ...asked, destination: called.service, peer: called.peer, target: '', port: 0 } : asked
+  const question = external ? { ...asked, destination: external.entry.Name, port: 0 } : named
+  const [authority, gateways, received, ...observed] = await Promise.all([
     caRootsOf(client, datacenter),
     gatewaysOf(client, datacenter),
-    client.federationStatus(datacenter),
     client.call(
       traffic.summary,
       TrafficQueryRequest.of({
@@ -77,12 +90,20 @@ export async function gatherCallFacts(
   const ownCluster = callerCluster(question, sidecar)
   const caller = sidecar || ownCluster !== '' ? withinCluster(callers, ownCluster) : callers
   const trustDomain = fetchedValueOr(authority, undefined)?.TrustDomain ?? ''
-  const { id: upstreamId, overrides, chain } = await fetchUpstreamChain(client, question, { sidecar, trustDomain })
+  const imported = called && findImport(status, { Peer: called.peer, Service: called.service })
+  const toPeer = called && (await fetchPeerUpstream(client, question, sidecar, imported?.Protocol || 'tcp'))
+  const {
+    id: upstreamId,
+    overrides,
+    chain,
+  } = toPeer ?? (await fetchUpstreamChain(client, question, { sidecar, trustDomain }))
   const isExplicit = sidecar !== undefined && findUpstream(sidecar, question) !== undefined
-  const ports = await fetchProtocolFacts(client, question.destination, overrides.datacenter, {
-    isExplicit,
-    cluster: overrides.datacenter === datacenter ? ownCluster : undefined,
-  })
+  const ports = toPeer
+    ? { ofService: '', ofMesh: '', ports: [] }
+    : await fetchProtocolFacts(client, question.destination, overrides.datacenter, {
+        isExplicit,
+        cluster: overrides.datacenter === datacenter ? ownCluster : undefined,
+      })
   const ofChain = fetchedValueOr(chain, undefined)?.Protocol ?? 'tcp'
   const protocol = callerProtocol(ports, question.port, ofChain, overrides.overrideProtocol)
   const routes =
@@ -97,20 +118,27 @@ export async function gatherCallFacts(
     // Skip the service-router in the backend's discovery chain, because the Gateway API route replaces that router.
     return 'value' in own ? clustersFrom(own.value, firstChainNodeAfterRouter({ Chain: own.value })) : []
   })
-  const ofEntries = 'value' in chain && !routed ? findClustersForRequest(chain.value, question) : []
-  const found = [...ofEntries, ...(await Promise.all(ofBackends)).flat()].slice(0, MAX_CLUSTERS)
+  const ofEntries = 'value' in chain && !routed && !toPeer ? findClustersForRequest(chain.value, question) : []
+  const ofPeer = toPeer ? [{ cluster: upstreamId, targets: [toPeer.target] }] : []
+  const found = [...ofPeer, ...ofEntries, ...(await Promise.all(ofBackends)).flat()]
+    .slice(0, MAX_CLUSTERS)
+    .map(({ cluster, targets }) => ({
+      cluster,
+      allTargets: targets,
+      targets: targets.filter(({ Peer }) => Peer === ''),
+    }))
   const isImplicit = sidecar !== undefined && !isExplicit
   const parent = { Service: question.destination, Datacenter: datacenter }
   const mayCallParent = routed && isImplicit ? await allows(client, question, parent) : undefined
   const foreignEntries = fetchForeignEntries(client, question, {
-    chain: fetchedValueOr(chain, undefined),
+    chain: toPeer ? undefined : fetchedValueOr(chain, undefined),
     targets: found.flatMap(({ targets }) => targets),
     cluster: ownCluster,
     gateways: external?.gatewayEntries ?? [],
   })
   const ofWays = Promise.all(
-    found.map(async ({ cluster, targets }) => ({
-      cluster,
+    found.map(async ({ targets, ...way }) => ({
+      ...way,
       targets: await Promise.all(targets.map((target) => targetFacts(client, question, target, clock))),
     })),
   )
@@ -234,7 +262,8 @@ const gatewaysOf = (client: TroubleshootClient, Datacenter: string) =>
     ({ DatacenterNodes }) => DatacenterNodes ?? {},
   )
 
-async function targetFacts(
+/** Gathers the facts about one service that a call may reach. */
+export async function targetFacts(
   client: TroubleshootClient,
   question: CallDiagnosisQuery,
   target: DiscoveryTarget,
@@ -311,7 +340,8 @@ function checkCall(
 ): Promise<FetchResult<IntentionCheckResponse>> {
   const Check = {
     SourceNS: 'default',
-    SourceName: source,
+    SourceName: splitPeerSource(source).name,
+    SourcePeer: splitPeerSource(source).peer,
     DestinationNS: 'default',
     DestinationName: Service,
     SourcePartition: '',
@@ -319,7 +349,6 @@ function checkCall(
     SourceType: 'consul',
     AllowsRequests,
     SourceDatacenter: datacenter,
-    SourcePeer: '',
   }
   const args = IntentionQueryRequest.of({ Datacenter, Check })
   return client.call(intention.check, args, (reply) => reply)

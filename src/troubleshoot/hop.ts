@@ -11,6 +11,7 @@ export type HopName =
   | 'destination'
   | 'certificate'
   | 'chain'
+  | 'peering'
   | 'intention'
   | 'gateway'
   | 'endpoints'

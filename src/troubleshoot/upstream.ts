@@ -7,7 +7,7 @@ import { ConnectProxyConfig, NodeService, type ServiceConfigResponse, Upstream }
 import { buildUpstreamQueries, type UpstreamQuery } from '#mesh'
 import type { CallDiagnosisQuery } from './facts.ts'
 
-type UpstreamSelector = Pick<CallDiagnosisQuery, 'destination' | 'datacenter' | 'target'>
+type UpstreamSelector = Pick<CallDiagnosisQuery, 'destination' | 'datacenter' | 'target' | 'peer'>
 
 /**
  * Returns the sidecar's upstream for the destination service in the expected datacenter. If there is no such upstream,
@@ -20,7 +20,7 @@ export function findUpstream({ Proxy: { Upstreams } }: NodeService, call: Upstre
       foldCase(DestinationName) === foldCase(call.destination) &&
       DestinationPort === '' &&
       DestinationType !== 'prepared_query' &&
-      DestinationPeer === '',
+      DestinationPeer === (call.peer ?? ''),
   )
   const isIn = (datacenter: string) => (upstream: Upstream) => (upstream.Datacenter || call.datacenter) === datacenter
   const own = named.find(isIn(call.datacenter))

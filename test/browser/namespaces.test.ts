@@ -59,3 +59,25 @@ test('an intention for a namespace is created in the form, is listed, and outran
   const topology = await federation.open('/ui/dc1/services/test_api/topology')
   await topology.getByRole('listitem').filter({ hasText: 'prod/shop' }).getByText('allowed').waitFor()
 })
+
+test("a peer is listed, and its intention keeps the peer in an edit and is not taken for the local service's", async () => {
+  const { client } = federation
+  await client.expect('POST', '/v1/peering/token', { body: { PeerName: 'east' } })
+  const Services = [{ Name: 'my_db', Consumers: [{ Peer: 'east' }] }]
+  await client.expect('PUT', '/v1/config', { body: { Kind: 'exported-services', Name: 'default', Services } })
+  const peers = await federation.open('/ui/dc1/peers')
+  await peers.getByRole('row', { name: /east.*pending.*my_db/ }).waitFor()
+  await assertUsable(peers, 'the list of peers')
+
+  const Sources = ['', 'east'].map((Peer) => ({ Name: 'billing', Peer, Action: 'allow' }))
+  await client.expect('PUT', '/v1/config', { body: { Kind: 'service-intentions', Name: 'my_db', Sources } })
+  const page = await federation.open('/ui/dc1/intentions?search=billing')
+  await page.getByRole('link', { name: 'billing of peer east' }).click()
+  await page.getByLabel('denied').check()
+  await button(page, 'Save').click()
+  await shows(page, 'Saved.')
+  const stored: typeof Sources = JSON.parse(
+    String((await client.expect('GET', '/v1/config/service-intentions/my_db')).body),
+  ).Sources
+  assert.deepEqual(stored.map(({ Peer = '', Action }) => `${Peer} ${Action}`).sort(), [' allow', 'east deny'])
+})

@@ -49,7 +49,8 @@ export function IntentionFields({ draft, isNamed, onChange }: FieldsProps) {
           <p class="soft" id="every">
             Suggestions include services from all datacenters; * matches every service. A service in a namespace is
             named <code>namespace_service</code>, and <code>namespace_*</code> matches all services in that namespace;{' '}
-            <code>default_*</code> matches the services without such a prefix.
+            <code>default_*</code> matches the services without such a prefix. A cluster peer's service is the source{' '}
+            <code>peer:PEER/SERVICE</code>.
           </p>
           <ServiceNameDatalist />
         </>

@@ -44,7 +44,8 @@ export function toIntentionDraft(intention: Partial<Intention>): IntentionDraft 
 }
 
 /** Without its peer, a source would select the intention of the local service with the same name. */
-const sourceParameter = (name: string, peer: string | undefined): string => (peer ? `peer:${peer}/${name}` : name)
+export const sourceParameter = (name: string, peer: string | undefined): string =>
+  peer ? `peer:${peer}/${name}` : name
 
 type Callers = Pick<IntentionDraft, 'source' | 'sourceDatacenter' | 'destination'>
 
@@ -122,10 +123,11 @@ export function appliesToDatacenter({ SourceDatacenter }: Intention, datacenter:
 
 /** The display name of an intention's source. */
 export function intentionSourceLabel(
-  { SourceName, SourceDatacenter }: Pick<Intention, 'SourceName' | 'SourceDatacenter'>,
+  { SourceName, SourcePeer, SourceDatacenter }: Pick<Intention, 'SourceName' | 'SourcePeer' | 'SourceDatacenter'>,
   namespaceOf?: NamespaceLookup,
 ): string {
   const name = intentionServiceLabel(SourceName, namespaceOf)
+  if (SourcePeer) return `${name} of peer ${SourcePeer}`
   return SourceDatacenter ? `${name} in ${SourceDatacenter}` : name
 }
 

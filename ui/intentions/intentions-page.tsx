@@ -96,7 +96,7 @@ function List({ datacenter, intentions, namespaceOf, namespaces }: ListProps) {
     () =>
       intentions
         .filter((each) =>
-          `${each.SourceName} ${each.SourceDatacenter ?? ''} ${each.DestinationName} ${labelsOf(each).join(' ')}`
+          `${each.SourceName} ${each.SourcePeer ?? ''} ${each.SourceDatacenter ?? ''} ${each.DestinationName} ${labelsOf(each).join(' ')}`
             .toLowerCase()
             .includes(text),
         )
@@ -111,7 +111,7 @@ function List({ datacenter, intentions, namespaceOf, namespaces }: ListProps) {
       one="intention"
       label="Intentions"
       items={shown}
-      keyOf={(each) => `${each.SourceName} ${each.DestinationName} ${each.SourceDatacenter ?? ''}`}
+      keyOf={(each) => intentionPageUrl(datacenter, each)}
     >
       {(intention) => (
         <IntentionRow

@@ -2,11 +2,14 @@
  * Client-side routing. URLs have the form `/ui/<datacenter>/<page>/<names…>`, as in Consul, so existing bookmarks still
  * work.
  */
+
 import { computed, signal } from '@preact/signals'
 import { serverInfo } from '../server/facts.ts'
+import { peerOfLocation } from '../server/traffic.ts'
 
 export const PAGES = [
   'federation',
+  'peers',
   'services',
   'traffic',
   'proxies',
@@ -23,9 +26,8 @@ export type PageName = (typeof PAGES)[number]
 /** Aliases for Consul UI pages that have a different name here. */
 const PAGE_ALIASES: ReadonlyMap<string, PageName> = new Map([
   ['setting', 'settings'],
-  // Consul's pages for server health and for linked datacenters.
+  // Consul's page for server health.
   ['overview', 'federation'],
-  ['peers', 'federation'],
 ])
 
 /** The current route. */
@@ -115,3 +117,9 @@ export function interceptLinks(): void {
     navigateTo(link.pathname + link.search)
   })
 }
+
+/** The URL of one end of a call. A cluster peer's service has no page, so it leads to the list of peers. */
+export const calledServiceUrl = (datacenter: string, ...names: readonly string[]): string =>
+  peerOfLocation(datacenter)
+    ? pageUrl(currentRoute.value.datacenter, 'peers')
+    : pageUrl(datacenter, 'services', ...names)

@@ -43,6 +43,9 @@ export interface TrafficEdge {
   readonly Figures: TrafficStats
 }
 
+/** Returns the cluster peer that the datacenter of an edge names, as `peer:NAME`; otherwise empty. */
+export const peerOfLocation = (datacenter: string): string => /^peer:(.*)$/.exec(datacenter)?.[1] ?? ''
+
 /** The calls that one service received in one datacenter. */
 export interface ServiceTraffic {
   readonly Service: string

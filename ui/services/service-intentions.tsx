@@ -2,7 +2,7 @@
  * The intentions tab of a service: which services may call this service, and which services this service may call.
  */
 
-import { appliesToDatacenter } from '../intentions/intention.ts'
+import { appliesToDatacenter, intentionPageUrl } from '../intentions/intention.ts'
 import { IntentionRow, sourceAndDestinationNames } from '../intentions/intentions-page.tsx'
 import { useNamespaces } from '../intentions/namespaces.ts'
 import { QueryResultView } from '../parts/parts.tsx'
@@ -59,9 +59,11 @@ function Matching({ datacenter, service, by, title, none }: MatchingProps) {
   const live = useLiveQuery<Readonly<Record<string, readonly Intention[]>>>(
     withQueryParams(apiPath(datacenter, '/v1/connect/intentions/match'), { by, name: service }),
   )
-  // An intention whose source is in another datacenter does not apply to calls from this datacenter.
+  // An intention whose source is in another datacenter or a peer does not apply to calls from this datacenter.
   const applicable = (found: Readonly<Record<string, readonly Intention[]>>) =>
-    (found[service] ?? []).filter((each) => by === 'destination' || appliesToDatacenter(each, datacenter))
+    (found[service] ?? []).filter(
+      (each) => by === 'destination' || (!each.SourcePeer && appliesToDatacenter(each, datacenter)),
+    )
   const namespaceOf = useNamespaces(applicable(live.value ?? {}).flatMap(sourceAndDestinationNames))
   return (
     <section>
@@ -73,13 +75,7 @@ function Matching({ datacenter, service, by, title, none }: MatchingProps) {
         empty={<p class="soft">{none}</p>}
       >
         {(found) => (
-          <RowList
-            label={title}
-            items={applicable(found)}
-            keyOf={({ SourceName, SourceDatacenter = '', DestinationName }) =>
-              `${SourceName} ${DestinationName} ${SourceDatacenter}`
-            }
-          >
+          <RowList label={title} items={applicable(found)} keyOf={(each) => intentionPageUrl(datacenter, each)}>
             {(intention) => <IntentionRow datacenter={datacenter} intention={intention} namespaceOf={namespaceOf} />}
           </RowList>
         )}

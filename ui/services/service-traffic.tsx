@@ -3,7 +3,7 @@
  */
 import { type NamespaceLookup, useNamespaces } from '../intentions/namespaces.ts'
 import { Notice, QueryResultView } from '../parts/parts.tsx'
-import { pageUrl } from '../parts/router.ts'
+import { calledServiceUrl, pageUrl } from '../parts/router.ts'
 import { FilterSelect, type ListFilter, selectedFilterValue } from '../parts/search.tsx'
 import { MissingTrafficBanner, NonReportingServicesNotice } from '../parts/traffic-coverage.tsx'
 import { hasOnlyConnections, TRAFFIC_WINDOW_FILTER } from '../parts/traffic-figures.ts'
@@ -142,7 +142,7 @@ function PeerTable({ heading, datacenter, peers, namespaceOf }: PeerTableProps) 
         {name === '' ? (
           <span class="soft">services that your token cannot read</span>
         ) : (
-          <a href={pageUrl(where, 'services', name, 'traffic')}>
+          <a href={calledServiceUrl(where, name, 'traffic')}>
             <ServiceName name={name} namespace={namespaceOf(name)} />
           </a>
         )}{' '}

@@ -13,13 +13,13 @@ import {
 import { ConnectorLines } from '../parts/curves.tsx'
 import { compareHealthWorstFirst, type Health, HealthIcon, healthOfCheckCounts } from '../parts/health.tsx'
 import { Loading, Notice, QueryResultView } from '../parts/parts.tsx'
-import { pageUrl } from '../parts/router.ts'
+import { calledServiceUrl } from '../parts/router.ts'
 import { deniedClass, errorClass } from '../parts/traffic-cells.tsx'
 import { MissingTrafficBanner, NonReportingServicesNotice } from '../parts/traffic-coverage.tsx'
 import { formatTrafficStats, trafficHealth } from '../parts/traffic-figures.ts'
 import { type LiveQueryState, useLiveQueries } from '../server/live.ts'
 import type { ServiceSummary } from '../server/responses.ts'
-import type { TrafficStats } from '../server/traffic.ts'
+import { peerOfLocation, type TrafficStats } from '../server/traffic.ts'
 import { describeCall, EdgeIntentionDialog } from './edge-intention.tsx'
 import {
   filterNonReportingServices,
@@ -129,7 +129,7 @@ function Calls({ datacenter, service, near, observed }: CallsProps) {
   )
   const decide = useIntentionDecisions(
     datacenter,
-    [...callers, ...upstreams].map(({ pair }) => pair),
+    [...callers, ...upstreams].filter((each) => !isOfPeer(each)).map(({ pair }) => pair),
   )
   const silent = names.filter((_, index) => lives[index]?.error !== undefined)
   return (
@@ -165,6 +165,9 @@ function Calls({ datacenter, service, near, observed }: CallsProps) {
     </>
   )
 }
+
+/** The intention of a peer's call is not that of the local service with the same name. */
+const isOfPeer = ({ datacenter }: ServiceRef): boolean => peerOfLocation(datacenter) !== ''
 
 function distinct(services: readonly ServiceRef[]): readonly ServiceRef[] {
   return services.filter((one, index) => services.findIndex((other) => isSameService(one, other)) === index)
@@ -223,9 +226,9 @@ export function TopologyDiagram({
   const hidden = callers.length + upstreams.length - left.length - right.length
   const height = Math.max(left.length, right.length, 1) * PITCH_PX - (PITCH_PX - CARD_PX)
   const lines = (side: readonly Neighbour[]) =>
-    side.map(({ pair }, index) => {
+    side.map((each, index) => {
       const top = (height - side.length * PITCH_PX + PITCH_PX - CARD_PX) / 2
-      return { at: top + index * PITCH_PX + CARD_PX / 2, look: LOOKS[decide(pair).verdict] }
+      return { at: top + index * PITCH_PX + CARD_PX / 2, look: isOfPeer(each) ? '' : LOOKS[decide(each.pair).verdict] }
     })
   const column = { datacenter, decide, onEdit: setEdited }
   return (
@@ -301,20 +304,22 @@ function Column({ title, datacenter, side, decide, onEdit }: ColumnProps) {
           const { verdict } = decide(pair)
           return (
             <li key={`${where}/${name}`}>
-              <a class="card" href={pageUrl(where, 'services', name, 'topology')}>
+              <a class="card" href={calledServiceUrl(where, name, 'topology')}>
                 <HealthIcon health={health} />
                 <ServiceName name={name} namespace={namespace} />
                 {where !== datacenter && <bdi class="badge">{where}</bdi>}
                 {figures !== undefined && <CallFigures figures={figures} />}
               </a>
-              <button
-                type="button"
-                class={`badge ${LOOKS[verdict]}`}
-                aria-label={`${describeCall(pair, datacenter)}: ${verdict}. Change it`}
-                onClick={() => onEdit(pair)}
-              >
-                {verdict === 'asking' ? '…' : verdict}
-              </button>
+              {!isOfPeer({ name, datacenter: where }) && (
+                <button
+                  type="button"
+                  class={`badge ${LOOKS[verdict]}`}
+                  aria-label={`${describeCall(pair, datacenter)}: ${verdict}. Change it`}
+                  onClick={() => onEdit(pair)}
+                >
+                  {verdict === 'asking' ? '…' : verdict}
+                </button>
+              )}
             </li>
           )
         })}

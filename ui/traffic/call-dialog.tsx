@@ -2,11 +2,14 @@
  * The details dialog for the traffic between two services. Shows the metrics and, if calls were denied, a form for an
  * intention that allows them.
  */
+
 import { useState } from 'preact/hooks'
 import { useIntentionDecisions } from '../intentions/decisions.ts'
+import { sourceParameter } from '../intentions/intention.ts'
 import { DEFAULT_NAMESPACE, nameWithoutNamespace } from '../intentions/namespaces.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import { CopyButton, DefinitionList } from '../parts/parts.tsx'
+import { pageUrl } from '../parts/router.ts'
 import { errorClass, StatusCodes } from '../parts/traffic-cells.tsx'
 import {
   durationSeconds,
@@ -16,7 +19,8 @@ import {
   requestRateText,
 } from '../parts/traffic-figures.ts'
 import { formatByteRate } from '../parts/units.tsx'
-import type { TrafficStats } from '../server/traffic.ts'
+import { withQueryParams } from '../server/request.ts'
+import { peerOfLocation, type TrafficStats } from '../server/traffic.ts'
 import { EdgeIntentionDialog } from '../services/edge-intention.tsx'
 import { TcpPorts } from '../services/tcp-ports.tsx'
 import { formatCallLabel, type ServicePairTraffic } from './calls.ts'
@@ -32,11 +36,19 @@ export function CallDetailsDialog(props: CallDialogProps) {
   // Decide only once, when the dialog opens, so that the intention form does not vanish when the denied calls age out
   // of the time window.
   const [isDenied] = useState(call.figures.Denied > 0 && call.from.service !== '')
-  if (isDenied) return <DeniedCall {...props} />
+  const [callingPeer, calledPeer] = [call.from, call.to].map(({ datacenter }) => peerOfLocation(datacenter))
+  if (isDenied && !callingPeer && !calledPeer) return <DeniedCall {...props} />
+  const allowing = { source: sourceParameter(call.from.service, callingPeer), destination: call.to.service }
   return (
     <Dialog title={formatCallLabel(call)} onDone={async () => {}} onClose={onClose}>
       <Figures figures={call.figures} />
-      {hasOnlyConnections(call.figures) && (
+      {isDenied && callingPeer && (
+        <p>
+          Only an intention with the peer’s name admits this caller.{' '}
+          <a href={withQueryParams(pageUrl(call.to.datacenter, 'intentions', 'create'), allowing)}>Create one</a>
+        </p>
+      )}
+      {hasOnlyConnections(call.figures) && !calledPeer && (
         <TcpPorts datacenter={call.to.datacenter} service={call.to.service} hasOnlyConnections />
       )}
     </Dialog>

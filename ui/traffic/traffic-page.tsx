@@ -5,7 +5,7 @@ import { useMemo, useRef, useState } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
 import { ANY_NAMESPACE, buildNamespaceFilter, useNamespaces } from '../intentions/namespaces.ts'
 import { formatCountOfTotal, Notice, Page, QueryResultView } from '../parts/parts.tsx'
-import { currentRoute, pageUrl } from '../parts/router.ts'
+import { calledServiceUrl, currentRoute } from '../parts/router.ts'
 import { type ListFilter, NothingFound, SearchBar, searchText, selectedFilterValue } from '../parts/search.tsx'
 import { TrafficText } from '../parts/traffic-cells.tsx'
 import { MissingTrafficBanner, NonReportingServicesNotice } from '../parts/traffic-coverage.tsx'
@@ -248,7 +248,7 @@ function Selection({ filter: { focus, source, destination }, calls, totals }: Se
         {service !== '' && (
           <>
             {' of '}
-            <a href={pageUrl(datacenter, 'services', service)}>
+            <a href={calledServiceUrl(datacenter, service)}>
               <bdi>{label}</bdi> in <bdi>{datacenter}</bdi>
             </a>
           </>

@@ -13,6 +13,7 @@ import {
   DCSpecificRequest,
   type HealthCheck,
   type NodeInfo,
+  peerLocation,
   ServiceDumpRequest,
   ServiceSpecificRequest,
 } from '#codec'
@@ -153,7 +154,10 @@ function callsOf(sidecars: readonly ConnectProxyConfig[]): readonly UpstreamRef[
   const calls = sidecars
     .flatMap(({ Upstreams }) => Upstreams ?? [])
     .filter(({ DestinationType }) => DestinationType !== 'prepared_query')
-    .map(({ DestinationName, Datacenter }) => ({ Name: DestinationName, Datacenter }))
+    .map(({ DestinationName, DestinationPeer, Datacenter }) => ({
+      Name: DestinationName,
+      Datacenter: DestinationPeer ? peerLocation(DestinationPeer) : Datacenter,
+    }))
   return [...new Map(calls.map((called) => [`${called.Datacenter}/${called.Name}`, called])).values()]
 }
 

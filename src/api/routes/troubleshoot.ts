@@ -5,7 +5,15 @@
 
 import { FEDERATION_STATUS_RESOURCE, type FederationStatus } from '#client'
 import type { CallOptions } from '#endpoints'
-import { diagnoseCall, explainChain, gatherCallFacts, gatherChainFacts, TroubleshootClient } from '#troubleshoot'
+import {
+  diagnoseCall,
+  diagnoseCallFromPeer,
+  explainChain,
+  gatherCallFacts,
+  gatherChainFacts,
+  parsePeerService,
+  TroubleshootClient,
+} from '#troubleshoot'
 import type { AgentBackend } from '../agent-backend.ts'
 import { apiError } from '../errors.ts'
 import type { ApiRequest } from '../http/request.ts'
@@ -43,8 +51,12 @@ function callHandler(context: RouteContext, agent: AgentBackend): RouteHandler {
         headers: headersIn(query.getAll('header')),
       },
     }
-    const facts = await gatherCallFacts(subject, await readerFor(context, agent, request), context.clock)
-    return jsonResponse(diagnoseCall(facts), request.pretty)
+    const client = await readerFor(context, agent, request)
+    const ofPeer = parsePeerService(subject.source)
+    const diagnosis = ofPeer
+      ? await diagnoseCallFromPeer(subject, ofPeer, client, context.clock)
+      : diagnoseCall(await gatherCallFacts(subject, client, context.clock))
+    return jsonResponse(diagnosis, request.pretty)
   })
 }
 

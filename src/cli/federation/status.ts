@@ -3,6 +3,7 @@
  * expiry, and detected problems.
  */
 
+import { escapeControlCharacters } from '#base'
 import {
   type CertificateStatus,
   type DatacenterStatus,
@@ -130,6 +131,19 @@ function certificates({ Certificates }: FederationStatus): string {
   return hidden === 0 ? table : `${table}\nLeaf certificates that expire later: ${hidden}`
 }
 
+function peerings({ Peerings, Unknown }: FederationStatus): string {
+  if (Unknown.includes('Peerings')) return 'Peerings were not checked: the token lacks peering:read.'
+  if (!Peerings?.length) return ''
+  const rows = Peerings.map(({ Name, State, Imports, Exports, ImportsAgeSeconds, LastError }) => [
+    Name,
+    State.toLowerCase(),
+    ...[Imports.length, Exports.length].map(String),
+    ImportsAgeSeconds === null ? EMPTY_CELL : humanDuration(ImportsAgeSeconds),
+    orNothing(State === 'ACTIVE' ? LastError : ''),
+  ])
+  return formatColumns([['Peer', 'State', 'Imports', 'Exports', 'Age of Imports', 'Last Error'], ...rows])
+}
+
 function runway({ Runway }: FederationStatus): string {
   if (Runway === null) return ''
   const doubt = Runway.IsComplete
@@ -205,6 +219,7 @@ As seen by ${status.Node} in ${status.Datacenter}`
     gateways(status),
     formatTunnels(status),
     replications(status),
+    peerings(status),
     formatGatewayTrafficTable(status),
     certificates(status),
     runway(status),
@@ -226,7 +241,7 @@ function isHealthy(status: FederationStatus): boolean {
 
 export const command: Command = {
   name: 'federation status',
-  help: `Shows the agent's view of each datacenter in the federation, the traffic through the mesh gateways, the expiry of the local
+  help: `Shows the agent's view of each datacenter in the federation, the local peerings, the traffic through the mesh gateways, the expiry of the local
 datacenter's certificates, recent changes, and which protections are in effect. For each problem, names the setting involved and how
 to fix it. A problem that follows from another appears only in JSON. Exits with status 1 if a datacenter is degraded, unreachable or unknown, or
 if there is any problem. Also lists the limits that local proxies have recently reached, which do not affect the exit status.`,
@@ -242,7 +257,7 @@ if there is any problem. Also lists the limits that local proxies have recently 
       print(
         format === 'json'
           ? encodeGoJson(FEDERATION_STATUS_RESOURCE.kind.toJson(status), { indent: JSON_INDENT })
-          : pretty(status),
+          : escapeControlCharacters(pretty(status)),
       )
       return isHealthy(status) ? 0 : 1
     })

@@ -11,7 +11,8 @@ export const command: Command = {
   usage: 'POD SERVICE',
   help: `Traces a call from a pod to a service through the mesh, using the state of the pod, the Service and the servers, and reports what prevents the call from working. See
 \`hanse troubleshoot call\`. Specify POD as namespace/name, or as name for the "default" namespace. The name of a Deployment,
-StatefulSet or DaemonSet stands for its newest pod. SERVICE is a name in the pod's namespace, namespace/name, name.namespace, or pod.name for one pod of a headless Service, optionally followed by :port.`,
+StatefulSet or DaemonSet stands for its newest pod. SERVICE is a name in the pod's namespace, namespace/name, name.namespace, or pod.name for one pod of a headless Service, optionally followed by :port.
+A cluster peer's service is peer:PEER/NAMESPACE/NAME, or its virtual name.`,
   args: [2, 2],
   flagsAnywhere: true,
   exits: { 1: 'the call fails', 2: 'the result is uncertain, or some steps could not be checked' },

@@ -144,7 +144,7 @@ shows the first calls that leave it. A token sees only the services that it may 
     datacenter: {
       kind: 'string',
       value: 'name',
-      help: 'Show only this datacenter; with -edges, only its inbound and outbound calls',
+      help: 'Show only this datacenter, or peer:NAME; with -edges, only its inbound and outbound calls',
     },
     window: { kind: 'string', value: 'duration', help: 'Period to show, from 5s to 1h (default: 1m)' },
     watch: { kind: 'bool', help: 'Refresh until interrupted' },

@@ -76,7 +76,8 @@ export const command: Command = {
 sidecars, certificates, config entries, intentions, mesh gateways, healthy instances and the recent calls. The first line of output states
 whether the call works or why it fails, followed by a suggested fix. Each step is marked as observed or inferred, and is reported as unknown
 if the token lacks permission to check it. The output ends with the call's config entries that come from other clusters.
-DESTINATION is a service, or the HOST:PORT of an address outside the mesh.`,
+DESTINATION is a service, or the HOST:PORT of an address outside the mesh. Either end can be a cluster peer's service, as
+peer:PEER/SERVICE.`,
   args: [2, 2],
   flagsAnywhere: true,
   exits: { 1: 'the call fails', 2: 'the result is uncertain, or some steps could not be checked' },

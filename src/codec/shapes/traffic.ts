@@ -19,6 +19,18 @@ import {
 } from '../schema/schema.ts'
 import { OutsideCaller } from './namespace-policy.ts'
 
+const PEER_PREFIX = 'peer:'
+
+/**
+ * Returns what traffic records have in place of the datacenter of a cluster peer's service. No datacenter's name has a
+ * colon, and unlike a field of its own, no older server or client can drop it.
+ */
+export const peerLocation = (peer: string): string => `${PEER_PREFIX}${peer}`
+
+/** Returns the cluster peer that the datacenter of a traffic record names; empty for a datacenter of the federation. */
+export const peerOfLocation = (datacenter: string): string =>
+  datacenter.startsWith(PEER_PREFIX) ? datacenter.slice(PEER_PREFIX.length) : ''
+
 /** Counts over a period. `Requests` is 0 for TCP traffic. */
 const counts = {
   Requests: uint,
@@ -54,7 +66,8 @@ export const TrafficSample = struct('TrafficSample', {
   /**
    * The direction of the traffic. If true, `Peer` is the caller and only denials are reported: `Denied` counts them,
    * and `Requests` is the number of denials that were HTTP requests. If false, `Peer` is the callee: `Denied` counts
-   * the calls that the reporting proxy recognized as denied, and `Requests` excludes those calls.
+   * the calls that the reporting proxy recognized as denied, and `Requests` excludes those calls. A cluster peer's proxies
+   * report nothing, so an inbound sample of its service has the admitted calls too.
    */
   IsInbound: bool,
   ...counts,

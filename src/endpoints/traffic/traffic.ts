@@ -6,6 +6,7 @@
  * total does not depend on which servers coordinated the query.
  */
 import {
+  peerOfLocation,
   type TrafficEdgeCounters,
   TrafficQueryRequest,
   TrafficSeries,
@@ -153,7 +154,8 @@ function figuresOver(
 ): TrafficStats {
   let sinceMs = endMs
   for (const { SourceDatacenter, DestinationDatacenter, DeniedAtCallee } of edges) {
-    const calleeMs = DeniedAtCallee > 0 ? starts.get(DestinationDatacenter) : undefined
+    const calleeMs =
+      DeniedAtCallee > 0 || peerOfLocation(SourceDatacenter) ? starts.get(DestinationDatacenter) : undefined
     sinceMs = Math.min(sinceMs, starts.get(SourceDatacenter) ?? endMs, calleeMs ?? endMs)
   }
   // Round up to whole report intervals, because a report covers a full interval even if it arrives just after the

@@ -7,7 +7,13 @@
  * otherwise use filters to identify it.
  */
 import { foldCase, isNamespaceName, splitQualifiedName } from '#base'
-import type { OutsideCaller, RateLimitRecord, TrafficEdgeCounters, TrafficQueryRequest } from '#codec'
+import {
+  type OutsideCaller,
+  peerOfLocation,
+  type RateLimitRecord,
+  type TrafficEdgeCounters,
+  type TrafficQueryRequest,
+} from '#codec'
 import { type EdgeServicePair, MAX_PEER_NAME_LENGTH, mergeEdgeCounters, parseInstanceSource } from '#traffic'
 import type { AclPermissions, TokenAgnosticPermissions } from '../permissions.ts'
 import { trafficError } from './errors.ts'
@@ -71,7 +77,9 @@ export class TrafficEdgeFilter {
 
   /** Whether an edge's source or destination, given by service and datacenter, matches the filter. */
   matches(service: string, datacenter: string): boolean {
-    const { InDatacenter } = this.#filter
+    const { Service, Namespace, InDatacenter } = this.#filter
+    // A name alone means this mesh's service, not a cluster peer's of the same name.
+    if (InDatacenter === '' && Service + Namespace !== '' && peerOfLocation(datacenter) !== '') return false
     return this.#name(service).matches && (InDatacenter === '' || foldCase(datacenter) === InDatacenter)
   }
 

@@ -468,6 +468,7 @@ export class FederationDiagnostics {
       isDegraded: this.degraded() !== undefined,
       isPrimaryReplaced: this.#dependencies.identity.unacceptedPrimary !== undefined,
     })
+    this.#dependencies.state.read((tx) => this.#gauges.addPeerings(tx, this.#dependencies.clock.wallMs()))
     const now = this.#dependencies.clock.nowMs()
     const lasting = status.Datacenters.filter(({ Name }) => this.#sinceMs(Name) >= LOG_AFTER_MS).flatMap(
       ({ Name, Problems }) =>

@@ -1,7 +1,11 @@
 /**
- * Publishes a view of the federation as gauges. A value that was not observed has no gauge.
+ * Publishes a view of the federation, and the peerings, as gauges. A value that was not observed has no gauge.
  */
+
 import type { Metrics } from '#base'
+import { servicesExportedTo } from '#endpoints'
+import { peeringStateOf } from '#mesh'
+import type { ReadTx } from '#state'
 import type { FederationView } from './status.ts'
 
 /** What only a secondary reports. */
@@ -19,13 +23,31 @@ export class FederationGauges {
     this.#metrics = metrics
   }
 
+  readonly #gauge: Metrics['gauge'] = (name, value, labels) => {
+    this.#metrics.gauge(name, value, labels)
+    this.#published.push([name, labels])
+  }
+
+  /** Adds the gauges of the peerings, until the next `publish()`. */
+  addPeerings(tx: ReadTx, nowMs: number): void {
+    const gauge = this.#gauge
+    for (const peering of tx.peerings.all()) {
+      const stream = tx.peerings.streamOf(peering.ID)
+      const state = peeringStateOf(peering, stream, nowMs)
+      const labels = { peer_name: peering.Name, peer_id: peering.ID }
+      if (state !== 'PENDING') gauge('consul.peering.healthy', Number(state === 'ACTIVE'), labels)
+      if (state === 'TERMINATED') continue
+      gauge('consul.peering.exported_services', servicesExportedTo(tx, peering.Name).length, labels)
+      gauge('hanse.peering.imported_services', tx.importedServices.ofPeer(peering.Name).length, labels)
+      const receivedMs = Date.parse(stream?.LastReceive ?? '')
+      if (receivedMs > 0) gauge('hanse.peering.imports_age_seconds', Math.max(0, nowMs - receivedMs) / 1_000, labels)
+    }
+  }
+
   /** Replaces all gauges, so that none outlives its datacenter, or this one's role as a secondary. */
   publish(view: FederationView, { isDegraded, isPrimaryReplaced }: SecondaryStanding): void {
     for (const series of this.#published.splice(0)) this.#metrics.dropGauge(...series)
-    const gauge: Metrics['gauge'] = (name, value, labels) => {
-      this.#metrics.gauge(name, value, labels)
-      this.#published.push([name, labels])
-    }
+    const gauge = this.#gauge
     const problems = [view, ...view.Datacenters].flatMap(({ Problems }) => Problems).length
     if (problems > 0 || !view.Unknown.includes('Problems')) gauge('hanse.federation.problems', problems)
     const others = view.Datacenters.filter(({ Local }) => !Local)

@@ -2,10 +2,12 @@
  * The Hanse.FederationStatus RPC: returns a server's view of the federation. Only datacenter A knows whether its
  * connections to datacenter B work, so each datacenter has to be queried.
  */
+
 import { problemDataOf, FederationStatus as StatusReply } from '#client'
 import { DCSpecificRequest } from '#codec'
 import { type CallOperation, traffic } from '#endpoints'
 import { federationError } from '../errors.ts'
+import { findPeeringProblems, readPeeringStatuses } from './peerings.ts'
 import { describeReachedLimits } from './reached-limits.ts'
 import type { FederationProblem, FederationStatus } from './status.ts'
 
@@ -29,8 +31,12 @@ export function createFederationStatusOperation(
     authorize: (_, rights) => rights.need(rights.allows.agentRead(node), 'agent:read', node),
     run: async (context, { Token }) => {
       const [view, reached] = await Promise.all([status(), traffic.collectReachedLimits(context, Token)])
+      const peerings = context.state.read((tx) => readPeeringStatuses(tx, context.wallMs())).value
+      const shown = context.permissions.allows.peeringRead() ? peerings : []
       return {
-        ...toStatusReply(view),
+        ...toStatusReply({ ...view, Problems: [...view.Problems, ...shown.flatMap(findPeeringProblems)] }),
+        Unknown: shown.length < peerings.length ? [...view.Unknown, 'Peerings'] : view.Unknown,
+        Peerings: shown.length > 0 ? shown : null,
         ReachedLimits: describeReachedLimits(reached),
       }
     },
@@ -47,6 +53,7 @@ export const toStatusReply = (view: FederationStatus): StatusReply => ({
     Tunnel: each.Tunnel ?? null,
   })),
   ReachedLimits: [],
+  Peerings: null,
 })
 
 /** Converts a problem to its wire form, which has no optional fields. */

@@ -10,6 +10,7 @@ import {
   findRootCauses,
   type ListedTunnel,
   listTunnels,
+  type PeeringStatus,
   problemDataOf,
 } from '#client'
 import {
@@ -76,6 +77,12 @@ const JUST_STARTED: Finding = {
   what: 'federation',
   text: 'the server has just started, so it may not report silent proxies and servers yet',
   hint: 'run the command again in a minute',
+}
+
+const PEERINGS_HIDDEN: Finding = {
+  level: 'warning',
+  what: 'peerings',
+  text: 'not checked: the token lacks peering:read',
 }
 
 interface StatusOptions extends Pick<ClusterLoginOptions, 'access'> {
@@ -392,6 +399,8 @@ async function federationFindings(connection: ClusterConnection): Promise<readon
       return State === 'ok' || Unknown.includes('Since') ? wrong : wrong.map((each) => ({ ...each, since: Since }))
     }),
     ...listTunnels(status).flatMap(tunnelFindings),
+    ...(status.Peerings ?? []).map(peeringFinding),
+    ...(status.Unknown.includes('Peerings') ? [PEERINGS_HIDDEN] : []),
   ]
 }
 
@@ -414,6 +423,14 @@ function tunnelFindings({ member, hub, observed, problem }: ListedTunnel): reado
   if (State === 'up') return [{ level: 'ok', what, text: `up: ${Open} open, round trip ${RoundTripMs} ms` }]
   const reason = State === 'unknown' ? 'no recent report from a tunnel agent' : LastError
   return [{ level: 'warning', what, text: `${State}${reason && `: ${reason}`}` }]
+}
+
+/** The servers list a peering's problems separately. */
+function peeringFinding({ Name, State, Imports, Exports, ImportsAgeSeconds }: PeeringStatus): Finding {
+  const age = ImportsAgeSeconds === null || Imports.length === 0 ? '' : ` (${ImportsAgeSeconds} s old)`
+  const text = `${State.toLowerCase()}: ${Imports.length} imported${age}, ${Exports.length} exported`
+  const hint = State === 'PENDING' && { hint: 'the other mesh has not used the peering token yet' }
+  return { level: State === 'ACTIVE' ? 'ok' : 'warning', what: `peer ${Name}`, text, ...hint }
 }
 
 function runwayFinding({ Seconds, IsComplete }: NonNullable<FederationStatus['Runway']>): Finding {

@@ -8,6 +8,9 @@ const DISK_HINT = "enlarge the server's PersistentVolumeClaim, or delete old bac
 
 const HINTS: Readonly<Record<string, string>> = {
   GATEWAY_MISSING: 'set meshGateway.enabled, and check that a mesh gateway pod is ready in both clusters',
+  PEERING_GATEWAY_MISSING: 'set meshGateway.enabled, and check that a mesh gateway pod is ready',
+  PEERING_TERMINATED:
+    'delete its PeeringAcceptor or PeeringDialer, or else run hanse peering delete. To peer again, run hanse k8s peer afterwards',
   SERVER_FAILED: 'check why these server pods are not running',
   TUNNEL_GATEWAY_MISSING:
     'set global.federation.outboundOnly in that cluster, and check that a mesh gateway pod is ready there',

@@ -87,6 +87,8 @@ function resourceName({ service, namespace }: CallEnd, settings: ControllerSetti
 }
 
 function upstreamHint({ destination, datacenter, settings }: CallHintContext): string {
+  if (/^peer:|\.virtual\./.test(destination.service))
+    return `add "SERVICE.svc.PEER.peer:PORT" to the pod's annotation ${ANNOTATION_PREFIX}connect-service-upstreams, with a free local port`
   const { name, namespace } = resourceName(destination, settings)
   const { hasQualifiedNames } = resolveNaming(settings.injection)
   const upstream = [hasQualifiedNames ? `${name}.${namespace}` : name, 'PORT', datacenter ?? []].flat()

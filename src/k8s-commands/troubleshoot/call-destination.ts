@@ -90,6 +90,8 @@ export function inferDestinationFromHostName(
 ): CallDestination {
   const { namespace = DEFAULT_NAMESPACE, name = text } = readings.at(-1) ?? {}
   const naming = serviceNamingFromSettings(settings)
+  // The servers read the name of a cluster peer's service.
+  if (text.startsWith('peer:') || text.includes('.virtual.')) return { namespace, services: [text], hops: [] }
   // Use the text verbatim if it is already namespace-qualified, or if naming is flat, where a name may contain dots.
   if (text.includes(NAMESPACE_SEPARATOR) || (!naming.hasQualifiedNames && !text.includes('/')))
     return { namespace: readings[0]?.namespace ?? namespace, services: [text], hops: [] }

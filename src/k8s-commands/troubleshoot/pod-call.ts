@@ -2,7 +2,7 @@
  * Diagnoses why a pod can or cannot call a service: first from the pod's state, then from the Kubernetes Service, and
  * then from the servers' state.
  */
-import { splitQualifiedName } from '#base'
+import { splitPeerSource, splitQualifiedName } from '#base'
 import { CALL_DIAGNOSIS_RESOURCE, CallDiagnosis, CallDiagnosisHop, protocolOfL7Hop } from '#client'
 import {
   type ControllerSettings,
@@ -170,15 +170,19 @@ async function followCall(call: PodToServiceCall, connection: ClusterConnection)
   if (!call.isLive) return best
 
   const { Destination, Protocol, Targets, ForeignEntries } = best
+  const { peer, name: called } = splitPeerSource(Destination)
   const listener = upstreams.find(
     (each) =>
       each.kind === 'service' &&
-      each.name === Destination &&
+      each.name === called &&
+      (each.peer ?? '') === peer &&
       [undefined, each.datacenter || settings.datacenter].includes(call.datacenter),
   )
   const dialed = listener
     ? `127.0.0.1:${listener.port}`
-    : (destination.dialed ?? virtualAddress(Destination, address.port, call, settings))
+    : peer
+      ? `${called}.virtual.${peer}.peer.${settings.domain}:${Number(address.port) || 80}`
+      : (destination.dialed ?? virtualAddress(Destination, address.port, call, settings))
   const probe = { address: dialed, isListener: listener !== undefined, path: call.path, Protocol, Targets }
   const live =
     Protocol === ''

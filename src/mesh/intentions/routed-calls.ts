@@ -60,7 +60,9 @@ function entryLinks(entry: ConfigEntry): Link[] {
   }
   if (entry.Kind !== 'service-resolver') return []
   const failovers = Object.values(entry.Failover ?? {}).flatMap((each) => [each, ...(each.Targets ?? [])])
-  const targets = [entry.Redirect, ...failovers].map((each) => each?.Service)
+  const targets = [entry.Redirect, ...failovers].map((each) =>
+    each && 'Peer' in each && each.Peer ? '' : each?.Service,
+  )
   return links(entry.Name, targets, false)
 }
 

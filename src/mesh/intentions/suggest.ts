@@ -15,6 +15,7 @@ import {
   type Intention,
   IntentionPermission,
   type KubernetesService,
+  peerOfLocation,
   ServiceIntentions,
   SourceIntention,
   type TrafficCoverage,
@@ -344,9 +345,10 @@ export function observedCall({
 export function suggestIntentions(inputs: IntentionSuggestionInputs): IntentionSuggestion {
   const policy = new Policy(inputs)
   // Skip names that contain `*`. The names come from proxy reports, and must not produce wildcard intentions.
-  const edges = inputs.edges.filter(({ Source, Destination }) =>
-    [Source, Destination].every((name) => name !== '' && !name.includes('*')),
-  )
+  const edges = inputs.edges
+    .filter(({ Source, Destination }) => [Source, Destination].every((name) => name !== '' && !name.includes('*')))
+    // An intention for a cluster peer's call would apply to the local service of the same name.
+    .filter((edge) => !peerOfLocation(edge.SourceDatacenter) && !peerOfLocation(edge.DestinationDatacenter))
   const passed = distinct(edges.filter(({ Figures }) => !isOnlyDenied(Figures)).map(observedCall))
   const working = passed.filter((call) => policy.now(call).allowed)
   const partial = passed.filter((call) => policy.partlyInheritedAllows(call).length > 0 && !policy.now(call).allowed)
@@ -396,6 +398,7 @@ export function suggestIntentions(inputs: IntentionSuggestionInputs): IntentionS
   const unused = all.filter(
     (each) =>
       !used.has(each) &&
+      each.SourcePeer === '' &&
       !policy.isReplaced(each) &&
       onlyGrants(each) &&
       each.Description !== MIGRATION_ALIAS_DESCRIPTION,

@@ -7,8 +7,10 @@ import {
   CompiledDiscoveryChain,
   DCSpecificRequest,
   DiscoveryChainRequest,
+  DiscoveryTarget,
   type EffectiveEntry,
   type NodeService,
+  peerLocation,
   ServiceConfigRequest,
   ServiceConfigResponse,
   ServiceSpecificRequest,
@@ -35,7 +37,7 @@ import { fetchChainEntries } from './chain-entries.ts'
 /** The source and destination services. An empty `source` means any service. */
 export type ChainExplanationQuery = Pick<
   CallDiagnosisQuery,
-  'source' | 'destination' | 'datacenter' | 'target' | 'cluster'
+  'source' | 'destination' | 'datacenter' | 'target' | 'cluster' | 'peer'
 >
 
 export interface UpstreamChainResult {
@@ -78,9 +80,33 @@ export async function fetchUpstreamChain(
   return { id, overrides, chain: result }
 }
 
+/** An upstream with a peer has no discovery chain, so this describes it as one with a single target. */
+export async function fetchPeerUpstream(
+  client: TroubleshootClient,
+  question: ChainExplanationQuery,
+  sidecar: NodeService | undefined,
+  Protocol: string,
+) {
+  const { destination: Service, peer: Peer = '' } = question
+  const upstream = sidecar && findUpstream(sidecar, question)
+  const defaults = await defaultsOf(client, question, sidecar)
+  const Mode = upstream?.MeshGateway.Mode || sidecar?.Proxy.MeshGateway.Mode || defaults.MeshGateway.Mode
+  const target = DiscoveryTarget.of({ Service, Peer, MeshGateway: { Mode } })
+  const chain = {
+    value: CompiledDiscoveryChain.of({ ServiceName: Service, Default: true, Protocol }),
+    isPartial: false,
+  }
+  return {
+    id: `${Service}?peer=${Peer}`,
+    overrides: { datacenter: peerLocation(Peer), overrideProtocol: '' },
+    chain,
+    target,
+  }
+}
+
 async function defaultsOf(
   client: TroubleshootClient,
-  { source, destination, datacenter }: ChainExplanationQuery,
+  { source, destination, datacenter, peer = '' }: ChainExplanationQuery,
   sidecar: NodeService | undefined,
 ): Promise<ServiceConfigResponse> {
   if (source === '') return ServiceConfigResponse.of()
@@ -89,7 +115,7 @@ async function defaultsOf(
     Datacenter: datacenter,
     Mode: sidecar?.Proxy.Mode ?? '',
     MeshGateway: { Mode: sidecar?.Proxy.MeshGateway.Mode ?? '' },
-    UpstreamServiceNames: [{ ServiceName: { Name: destination }, Peer: '' }],
+    UpstreamServiceNames: [{ ServiceName: { Name: destination }, Peer: peer }],
   })
   return fetchedValueOr(
     await client.read(configEntry.resolveServiceConfig, args, (reply) => reply),

@@ -2,6 +2,7 @@
  * Which access log entries count as denials, and for whom. test/compat/envoy-denials.test.ts checks that real Envoys
  * write such entries.
  */
+
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
@@ -12,6 +13,7 @@ import {
   NamespacePolicy,
   Node,
   NodeService,
+  Peering,
   ServiceDefaults,
   ServiceIntentions,
   ServiceVirtualIp,
@@ -25,7 +27,8 @@ import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import { PASSTHROUGH_CLUSTER } from '../resources/values.ts'
 import { DenialCollector, MAX_DENIAL_LOG_BYTES_PER_SECOND } from './denial-collector.ts'
 import { deniedCallFromLogEntry } from './inbound-denials.ts'
-import { decodeAccessLogEntries, EGRESS_TAG, MAX_LOG_ENTRIES_PER_MESSAGE } from './log-entries.ts'
+import { decodeAccessLogEntries, EGRESS_TAG, MAX_LOG_ENTRIES_PER_MESSAGE, PEER_CALL_TAG } from './log-entries.ts'
+import { MAX_CALLERS_PER_PEER } from './peer-callers.ts'
 
 const field = (number: number, ...parts: readonly (string | Uint8Array)[]) =>
   new BinaryWriter()
@@ -213,4 +216,26 @@ test("a flood of denials is dropped, and does not displace another service's", a
   assert.equal(collect(http(request('quiet', idOf('web'))), 'quiet').length, 1)
   await clock.advance(1_000)
   assert.equal(flood('api').length, 1)
+})
+
+test("a peer's caller is named after the peer whose filter chain it reached, and never as a local service", async (context) => {
+  const { state, collect } = await setUp(context)
+  await state.write((tx) => tx.putPeering(Peering.of({ ID: 'p', Name: 'east', PeerTrustDomain: 'east.consul' })))
+  const sni = 'api.default.default.east.external.mesh.consul'
+  const onChain = (uri: string) =>
+    field(4, field(3, sni), field(4, field(1, field(1, idOf('api')))), field(5, field(1, field(1, uri))))
+  const call = (uri: string, details = 'rbac_access_denied', ...tag: Uint8Array[]) =>
+    field(1, field(1, onChain(uri), ...tag), field(4, field(6, details)))
+  const web = idOf('web', 'dc1', 'east.consul')
+  assert.deepEqual(collect(http(call(web))), ['api ← web@peer:east: 1 of 1'])
+  const tag = field(22, field(1, PEER_CALL_TAG))
+  assert.deepEqual(collect(http(call(web, 'via_upstream', tag), call(web, 'rbac_access_denied', tag))), [
+    'api ← web@peer:east: 0 of 1',
+  ])
+  const posing = field(1, field(1, onChain(idOf('web')), field(28, 'CERTIFICATE_VERIFY_FAILED: SAN matcher')))
+  assert.deepEqual(collect(tcp(posing)), [])
+  assert.deepEqual(collect(http(request('api', web), request('api', idOf('web', 'peer:east')))), [])
+
+  const many = Array.from({ length: 200 }, (_, at) => call(idOf(`s${at}`, 'dc1', 'east.consul')))
+  assert.equal(new Set(collect(http(...many))).size, MAX_CALLERS_PER_PEER)
 })

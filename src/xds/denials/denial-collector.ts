@@ -12,18 +12,33 @@ import {
   checkEnforcedIntention,
   DeniedDestinationResolver,
   listGatewayLinks,
+  peeringsThatImport,
   readEgressMode,
   readSidecarPolicy,
 } from '#endpoints'
 import { clusterOfInstance } from '#mesh'
 import { authorizeAdditionalProxies, type PodDialers, readIssuerPolicy, withAdditionalProxies } from '#proxy-watch'
 import type { ReadTx, State } from '#state'
-import type { EgressCalls, LimitedCallers, OutsideCallers, ReachedLimits, TrafficSink } from '#traffic'
+import {
+  type EgressCalls,
+  isCountedStatus,
+  type LimitedCallers,
+  type OutsideCallers,
+  type ReachedLimits,
+  type TrafficSink,
+} from '#traffic'
 import { type ReportingProxy, serviceOfProxy } from '../traffic/report-streams.ts'
+import { RBAC_DENIAL_PREFIX } from './denial-logs.ts'
 import { egressSamplesOf } from './egress-samples.ts'
 import { FilteredConnections } from './filtered-connections.ts'
-import { deniedCallFromLogEntry, type InboundDenialContext, limitedCallFromLogEntry } from './inbound-denials.ts'
+import {
+  deniedCallFromLogEntry,
+  type InboundDenialContext,
+  inboundCallFromLogEntry,
+  limitedCallFromLogEntry,
+} from './inbound-denials.ts'
 import { type AccessLogEntry, decodeAccessLogEntries, isOutboundConnection } from './log-entries.ts'
+import { PeerCallers } from './peer-callers.ts'
 import { PlaintextCallerResolver } from './plaintext-callers.ts'
 
 /**
@@ -41,6 +56,7 @@ export interface DenialCollectorDependencies {
     readonly egress?: EgressCalls
     readonly reachedLimits?: Pick<ReachedLimits, 'report'>
     readonly limitedCallers?: LimitedCallers
+    markIncomplete?(): void
   }
   /** Whether a call that no intention covers is allowed. */
   readonly defaultAllow: boolean
@@ -67,17 +83,31 @@ function sidecarsOf(tx: ReadTx, { node: name, service, rights }: ReportingProxy)
   return [service, ...additional]
 }
 
+/** Skips a denied call, which has a second entry without the tag. */
+function admittedPeerCalls(entry: AccessLogEntry, Code: number, Count: number, facts: InboundDenialContext) {
+  const call = entry.details.startsWith(RBAC_DENIAL_PREFIX) ? undefined : inboundCallFromLogEntry(entry, facts)
+  if (!call) return undefined
+  const Statuses = Code > 0 && isCountedStatus(Code) ? [{ Code, Count }] : null
+  const counts = entry.isHttp
+    ? { Requests: Count, Errors: Code === 0 || Code >= 500 ? Count : 0, Statuses }
+    : { Connections: Count }
+  const ends = { Peer: call.caller, PeerDatacenter: call.callerDatacenter, IsInbound: true }
+  return { service: call.service, sample: TrafficSample.of({ ...ends, ...counts }) }
+}
+
 /** Converts Envoy's gRPC access log messages into traffic samples that count denied calls. */
 export class DenialCollector {
   readonly #dependencies: DenialCollectorDependencies
   readonly #addresses: DeniedDestinationResolver
   readonly #callers: PlaintextCallerResolver
   readonly #filtered: FilteredConnections
+  readonly #peerCallers: PeerCallers
   /** The bytes that have been decoded in the current second. */
   #spent = { second: 0, total: 0, byService: new Map<string, number>() }
 
   constructor(dependencies: DenialCollectorDependencies) {
     this.#dependencies = dependencies
+    this.#peerCallers = new PeerCallers(dependencies.clock)
     this.#callers = new PlaintextCallerResolver(dependencies.state, dependencies.clock)
     this.#filtered = new FilteredConnections(dependencies.state, dependencies.clock, this.#callers)
     this.#addresses = new DeniedDestinationResolver(
@@ -96,6 +126,8 @@ export class DenialCollector {
         sink.outsideCallers?.reportDropped(serviceOfProxy(proxy.service))
       if (state.read((tx) => readEgressMode(tx, proxy.service)).value !== '')
         sink.egress?.reportDropped(serviceOfProxy(proxy.service))
+      if (state.read((tx) => peeringsThatImport(tx, serviceOfProxy(proxy.service))).value.length > 0)
+        sink.markIncomplete?.()
       return
     }
     const entries = decodeAccessLogEntries(message)
@@ -141,6 +173,7 @@ export class DenialCollector {
       trustDomain: trustDomainForClusterId(tx.caRoots()?.ClusterID ?? ''),
       issuers: readIssuerPolicy(state, tx, state.datacenter),
       ownService: (name) => services.get(foldCase(name)),
+      callerOfPeer: (...call) => this.#peerCallers.callerOf(tx, ...call),
       allowsConnection: ({ service: destination, caller: source, callerDatacenter: datacenter }) => {
         const key = JSON.stringify([source, datacenter, destination])
         const isAllowed =
@@ -154,6 +187,7 @@ export class DenialCollector {
 
   #sampleOf(entry: AccessLogEntry, Denied: number, { service: proxy }: ReportingProxy, facts: InboundDenialContext) {
     if (entry.egress) return undefined
+    if (entry.peerCall) return admittedPeerCalls(entry, entry.peerCall.status, Denied, facts)
     const limited = limitedCallFromLogEntry(entry, facts)
     if (limited) {
       const { service: Service, caller: Caller, callerDatacenter: CallerDatacenter } = limited

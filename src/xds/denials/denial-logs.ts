@@ -1,6 +1,6 @@
 /**
  * The gRPC access logs through which Envoy reports denied calls to the Hanse server. Envoy's statistics count denials
- * too, but do not identify the caller. Filters keep allowed calls out of the logs.
+ * too, but do not identify the caller. Filters keep allowed calls out of the logs, except those of peers.
  *
  * | denial | what Envoy does | logged by |
  * |---|---|---|
@@ -24,7 +24,7 @@ import { isMeshTls } from '../resources/tls/issuer-secrets.ts'
 import { ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../resources/values.ts'
 import { enforcesIntentions } from '../revocation/enforcing-config.ts'
 import { CEL_FILTER, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
-import { CLIENT_CERT_FAILURE_TEXT, PLAINTEXT_NAME } from './log-entries.ts'
+import { CLIENT_CERT_FAILURE_TEXT, PEER_CALL_TAG, PLAINTEXT_NAME } from './log-entries.ts'
 
 type AccessLog = Message<'envoy.config.accesslog.v3.AccessLog'>
 type LogFilter = Message<'envoy.config.accesslog.v3.AccessLogFilter'>
@@ -118,6 +118,16 @@ function loggingDenials(manager: AnyMessage): AnyMessage {
   const logging = withAccessLog(manager, DENIED_REQUESTS)
   return limitsCallers(manager) ? withAccessLog(logging, RATE_LIMITED_REQUESTS) : logging
 }
+
+/** No proxy of a peer reports to this mesh, so its chains log every request, and every connection at its end. */
+const loggingPeerCalls = (chain: FilterChain): FilterChain =>
+  mapTerminalFilters(
+    chain,
+    (manager) =>
+      withAccessLog(loggingDenials(manager), serverAccessLog('Http', undefined, { [PEER_CALL_TAG]: 'true' })),
+    (proxy) => withAccessLog(proxy, serverAccessLog('Tcp', undefined, { [PEER_CALL_TAG]: 'true' })),
+  )
+
 const loggingPassthrough = (proxy: AnyMessage) =>
   proxy['cluster'] === PASSTHROUGH_CLUSTER ? withAccessLog(proxy, UNANSWERED_CONNECTIONS) : proxy
 
@@ -136,9 +146,11 @@ function withLogs(listener: Listener): Listener {
   if (filter_chains.some(({ transport_socket }) => isMeshTls(transport_socket))) {
     // A listener without L4 chains gets the log too: adding it later would drain the chains of all its services.
     return mapFilterChains(withAccessLog(listener, DENIED_CONNECTIONS), (chain) =>
-      isMeshTls(chain.transport_socket) || isPeerTls(chain.transport_socket)
-        ? mapTerminalFilters(chain, loggingDenials)
-        : chain,
+      isPeerTls(chain.transport_socket)
+        ? loggingPeerCalls(chain)
+        : isMeshTls(chain.transport_socket)
+          ? mapTerminalFilters(chain, loggingDenials)
+          : chain,
     )
   }
   const isRedirected = listener_filters.some(({ name }) => name === ORIGINAL_DST_FILTER.name)

@@ -2,11 +2,14 @@
  * Decides whether an entry in the access log of an inbound listener is a call that an intention denied. Certificates
  * that Envoy rejected for other reasons are not counted, because adding an intention would not fix those calls.
  */
+
 import { foldCase } from '#base'
+import { peerOfLocation } from '#codec'
 import { type ProxyIssuerPolicy, parseServiceSpiffeId } from '#mesh'
 import { EXPIRED_POLICY } from '../resources/tls/resumption.ts'
 import { RBAC_DENIAL_PREFIX } from './denial-logs.ts'
 import { type AccessLogEntry, CLIENT_CERT_FAILURE_TEXT } from './log-entries.ts'
+import { peerOfLogEntry } from './peer-callers.ts'
 
 /** A call to one of the proxy's own services. */
 export interface InboundCall {
@@ -21,6 +24,7 @@ export interface InboundDenialContext {
   readonly issuers: ProxyIssuerPolicy | null
   /** Returns a service's name as it is spelled in the catalog; undefined if the proxy does not serve that service. */
   readonly ownService: (name: string) => string | undefined
+  readonly callerOfPeer?: (peer: string, uri: string, callee: string) => Omit<InboundCall, 'service'> | undefined
   readonly allowsConnection: (call: InboundCall) => boolean
 }
 
@@ -40,25 +44,33 @@ function hasRejectedIssuer(policy: ProxyIssuerPolicy, issuer: string, datacenter
   return policy.Enforced && !own.some(({ Subject }) => withoutGeneration(Subject) === withoutGeneration(issuer))
 }
 
-/** Returns the call that an entry describes, if a rate limit rejected it. Such a call has passed the intentions. */
-export function limitedCallFromLogEntry(entry: AccessLogEntry, facts: InboundDenialContext): InboundCall | undefined {
-  if (entry.details !== 'local_rate_limited') return undefined
+/** Returns the call that an entry describes, if its caller belongs to the filter chain on which it arrived. */
+export function inboundCallFromLogEntry(entry: AccessLogEntry, facts: InboundDenialContext): InboundCall | undefined {
   const service = facts.ownService(parseServiceSpiffeId(entry.localUri)?.service ?? '')
+  if (service === undefined) return undefined
+  const peer = peerOfLogEntry(entry, facts.trustDomain)
+  if (peer !== '') {
+    const caller = facts.callerOfPeer?.(peer, entry.peerUri, service)
+    return caller && { service, ...caller }
+  }
   const caller = parseServiceSpiffeId(entry.peerUri)
-  if (service === undefined || !caller) return undefined
-  return { service, caller: caller.service, callerDatacenter: caller.datacenter.toLowerCase() }
+  if (!caller || foldCase(caller.trustDomain) !== foldCase(facts.trustDomain)) return undefined
+  const callerDatacenter = caller.datacenter.toLowerCase()
+  return peerOfLocation(callerDatacenter) === '' ? { service, caller: caller.service, callerDatacenter } : undefined
 }
+
+/** Returns the call that an entry describes, if a rate limit rejected it. Such a call has passed the intentions. */
+export const limitedCallFromLogEntry = (entry: AccessLogEntry, facts: InboundDenialContext): InboundCall | undefined =>
+  entry.details === 'local_rate_limited' ? inboundCallFromLogEntry(entry, facts) : undefined
 
 /** Returns the call that an entry describes, if an intention denied it. */
 export function deniedCallFromLogEntry(entry: AccessLogEntry, facts: InboundDenialContext): InboundCall | undefined {
-  const { trustDomain, issuers } = facts
-  const [callee, caller] = [parseServiceSpiffeId(entry.localUri), parseServiceSpiffeId(entry.peerUri)]
-  if (!callee || !caller || foldCase(caller.trustDomain) !== foldCase(trustDomain)) return undefined
-  const service = facts.ownService(callee.service)
-  const callerDatacenter = caller.datacenter.toLowerCase()
-  if (service === undefined || entry.details.includes(`[${EXPIRED_POLICY}]`)) return undefined
-  if (issuers && hasRejectedIssuer(issuers, entry.peerIssuer, callerDatacenter)) return undefined
-  const call = { service, caller: caller.service, callerDatacenter }
+  const { issuers } = facts
+  const call = inboundCallFromLogEntry(entry, facts)
+  if (!call || entry.details.includes(`[${EXPIRED_POLICY}]`)) return undefined
+  if (peerOfLocation(call.callerDatacenter) !== '')
+    return entry.details.startsWith(RBAC_DENIAL_PREFIX) || DENIED_NAME.test(entry.tlsFailure) ? call : undefined
+  if (issuers && hasRejectedIssuer(issuers, entry.peerIssuer, call.callerDatacenter)) return undefined
   if (entry.details.startsWith(RBAC_DENIAL_PREFIX)) return call
   if (!entry.tlsFailure.includes(CLIENT_CERT_FAILURE_TEXT)) return undefined
   if (DENIED_NAME.test(entry.tlsFailure)) return call

@@ -18,6 +18,8 @@ const MAX_TEXT_BYTES = 1_024
 export const PLAINTEXT_NAME = 'plaintext'
 /** The custom tag of the entries that an auditing sidecar logs for connections that leave the mesh. */
 export const EGRESS_TAG = 'egress'
+/** The custom tag of the entries that a sidecar logs for every call of a cluster peer. */
+export const PEER_CALL_TAG = 'peer_call'
 /** Substring of the TLS failure reason when Envoy rejects the client's certificate. */
 export const CLIENT_CERT_FAILURE_TEXT = 'CERTIFICATE_VERIFY_FAILED'
 /** The values `TcpPeriodic` and `DownstreamPeriodic` of AccessLogType. */
@@ -57,6 +59,8 @@ export interface AccessLogEntry {
   readonly serverName: string
   /** Whether the proxy dialed the original destination. */
   readonly isPassthrough: boolean
+  /** Set if the entry has PEER_CALL_TAG. `status` is 0 for a connection, or a request without a response. */
+  readonly peerCall?: { readonly status: number }
   /** Set if the entry has EGRESS_TAG. `isNew` is false if the connection was logged before. */
   readonly egress?: { readonly isBlocked: boolean; readonly isNew: boolean }
 }
@@ -113,6 +117,11 @@ function lacksKeys(metadata: Uint8Array | undefined): boolean {
   return isFound
 }
 
+function statusOf(response: Uint8Array | undefined): number {
+  const { 1: code } = fieldsOf(response)
+  return fieldsOf(code) && numberOf(1, code)
+}
+
 function readEntry(bytes: Uint8Array, isHttp: boolean): AccessLogEntry {
   const { 1: commonProperties, 4: response } = fieldsOf(bytes)
   const {
@@ -154,6 +163,7 @@ function readEntry(bytes: Uint8Array, isHttp: boolean): AccessLogEntry {
     serverName: text(serverName),
     isPassthrough: text(cluster) === PASSTHROUGH_CLUSTER,
     ...(egress && { egress }),
+    ...(text(tagName) === PEER_CALL_TAG && { peerCall: { status: isHttp ? statusOf(response) : 0 } }),
     ...(CONNECTION_REFUSED.test(text(upstreamFailure)) && { isConnectRefused: true }),
     ...(lacksKeys(metadata) && { lacksKeys: true }),
     ...(plaintext && { plaintext }),

@@ -3,9 +3,12 @@
  * used, because a report may arrive at a different server from the one that has the proxy's xDS stream.
  *
  * A name is `[failover-target~<i>~][<prefix>~][service~][<selection>.]<service>.default.<dc>.internal.<trust domain>`;
- * see mesh/proxy-config/clusters.ts.
+ * see mesh/proxy-config/clusters.ts. A cluster peer's service has `<peer>.external` in place of `<dc>.internal`,
+ * and the trust domain `unknown` while it is not imported.
  */
+
 import { HanseError } from '#base'
+import { peerLocation } from '#codec'
 import { type ConfigEntrySource, compileDiscoveryChain } from '#mesh'
 
 interface DestinationService {
@@ -27,7 +30,8 @@ export interface CalledServiceLookups {
   serviceOfQuery(name: string): string | undefined
 }
 
-const CLUSTER = /^(?:failover-target~(\d+)~)?((.*~)?([^~]+)\.default\.([^.~]+)\.(internal|query)\.[^.]+\.consul)$/
+const CLUSTER =
+  /^(?:failover-target~(\d+)~)?((.*~)?([^~]+)\.default\.([^.~]+)\.(internal|query|external)\.(?:[^.]+\.consul|unknown))$/
 /** Matches the name prefix for a named port, or for an address behind a terminating gateway. */
 const SELECTION = /^(?:[^.]+\.port|destination\.[^.]+)\.(?=.)/
 /**
@@ -42,6 +46,8 @@ const CLUSTER_SET = 'clusterset_'
 export function findServiceForCluster(cluster: string, sources: CalledServiceLookups): CalledService | undefined {
   const [, index, name, prefix = '', target = '', datacenter = '', kind] = CLUSTER.exec(cluster) ?? []
   if (name === undefined) return undefined
+  if (kind === 'external')
+    return { service: target, datacenter: peerLocation(datacenter), group: name, isMember: index !== undefined }
   if (kind === 'query') {
     const service = sources.serviceOfQuery(target)
     return service ? { service, datacenter, group: name, isMember: false } : undefined
@@ -89,6 +95,7 @@ function failoverTarget(
       { service: start, datacenter, trustDomain: '' },
     )
     const target = Targets?.[Nodes?.[StartNode]?.Resolver?.Failover?.Targets?.[index - 1] ?? '']
+    if (target?.Peer) return { service: target.Service, datacenter: peerLocation(target.Peer) }
     return target?.Datacenter ? { service: target.Service, datacenter: target.Datacenter } : undefined
   } catch (error) {
     if (error instanceof HanseError) return undefined

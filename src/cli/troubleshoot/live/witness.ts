@@ -4,7 +4,7 @@
  */
 import { escapeRegex, systemClock } from '#base'
 import { type CallDiagnosis, HttpClient, nonNullList, TRAFFIC_SUMMARY_RESOURCE } from '#client'
-import { int, string, struct } from '#codec'
+import { int, peerOfLocation, string, struct } from '#codec'
 import type { AgentApi } from '../../agent-api.ts'
 
 /** What a sidecar did for the destination since the call began. Other calls of the same time count too. */
@@ -42,7 +42,10 @@ const ADMIN_TIMEOUT_MS = 3_000
 
 /** Reads the counters of the destination's clusters from Envoy's admin API. Create it right before the call. */
 export async function envoyWitness(address: string, targets: Targets, signal: AbortSignal): Promise<SidecarWitness> {
-  const names = targets.map(({ Service, Datacenter }) => escapeRegex(`${Service}.default.${Datacenter}.internal.`))
+  const names = targets.map(({ Service, Datacenter }) => {
+    const peer = peerOfLocation(Datacenter)
+    return escapeRegex(`${Service}.default.${peer ? `${peer}.external` : `${Datacenter}.internal`}.`)
+  })
   // Without the short list, a cluster also has statistics whose values are text.
   const counters = Object.values(COUNTERS).map(({ source }) => source)
   const filter = `^cluster(?:\\.|\\..*[.~])(?:${names.join('|')}).*(?:${counters.join('|')})`

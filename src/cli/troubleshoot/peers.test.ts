@@ -1,0 +1,103 @@
+/**
+ * Tests how the status, `troubleshoot call`, `traffic` and `intention suggest` show cluster peers, on a real server.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { CheckServiceNode, HealthCheck, ImportedService, Peering, PeeringStream } from '#codec'
+import { eventually } from '../../../test/support/eventually.ts'
+import { testServers } from '../../../test/support/servers.ts'
+import { terminalOf } from './testing/mesh-fixture.ts'
+
+const TOKEN = '6f1c2f0e-8a54-4f4b-9d55-0c1d2e3f4a5b'
+const instances = (Status: string) => [CheckServiceNode.of({ Checks: [HealthCheck.of({ Status })] })]
+
+test("peers appear in the diagnostics, and a peer's service is never taken for a local one", async (context) => {
+  const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: TOKEN, agent: TOKEN } }
+  const server = await (await testServers(context, { bootstrap_expect: 1, acl })).start('s1')
+  const { state } = server.agent.core
+  const run = terminalOf(server, TOKEN)
+  const says = async (line: string, expected: RegExp) => {
+    const { stdout, stderr } = await run(line)
+    assert.match(stdout + stderr, expected)
+  }
+  const put = (path: string, body: object) => server.client.expect('PUT', `/v1/${path}`, { body, token: TOKEN })
+  const Upstreams = ['db', 'down', 'hidden'].map((DestinationName, at) => ({
+    DestinationName,
+    DestinationPeer: 'east',
+    LocalBindPort: 9_000 + at,
+  }))
+  const sidecar = { Checks: [{ TTL: '1h', Status: 'passing' }], Proxy: { Mode: 'transparent', Upstreams } }
+  await eventually('the token works', () =>
+    put('agent/service/register', { Name: 'web', Port: 80, Connect: { SidecarService: sidecar } }),
+  )
+  await put('agent/service/register', { Name: 'api', Port: 81, Connect: { Native: true } })
+  assert.doesNotMatch((await run('federation status -format json')).stdout, /Peering/)
+  await says('troubleshoot call web peer:east/db', /✗ dc1 has no peering "east"/)
+
+  const heard = (agoMs: number) =>
+    PeeringStream.of({ PeeringID: 'p', IsOpen: true, LastReceive: new Date(Date.now() - agoMs).toISOString() })
+  const peering = Peering.of({ ID: 'p', Name: 'east', PeerTrustDomain: 'east.consul' })
+  await state.write((tx) => {
+    tx.putPeering(peering)
+    tx.putPeeringStream(heard(0))
+    for (const [Name, health] of Object.entries({ db: 'passing', down: 'critical' }))
+      tx.putImportedService(
+        ImportedService.of({ PeeringID: 'p', Name, Instances: instances(health), Gateways: instances('passing') }),
+      )
+  })
+  await says('federation status', /\neast +active +2 +0 /)
+  for (const name of ['db', 'peer:east/db', 'db.virtual.east.consul'])
+    await says(`troubleshoot call web ${name}`, /127.0.0.1:9000[\s\S]*\? the intentions of peer "east" cannot be seen/)
+  await says('troubleshoot call web down', /✗ peer "east" announces 0 healthy of 1 instance/)
+  await says('troubleshoot call web hidden', /✗ peer "east" does not export hidden/)
+  const Failover = { '*': { Targets: [{ Peer: 'east', Service: 'db' }] } }
+  await put('config', { Kind: 'service-resolver', Name: 'store', Failover })
+  await says('troubleshoot call web store', /calls fail over to db in peer "east"/)
+
+  await says('troubleshoot call peer:east/web api', /api is not exported to peer "east"/)
+  await put('config', {
+    Kind: 'exported-services',
+    Name: 'default',
+    Services: [{ Name: 'api', Consumers: [{ Peer: 'east' }] }],
+  })
+  await says('federation status', /PEERING_GATEWAY_MISSING/)
+  const allow = (...Sources: object[]) => put('config', { Kind: 'service-intentions', Name: 'api', Sources })
+  await allow({ Name: '*', Action: 'allow' })
+  await says('troubleshoot call peer:east/web api', /no healthy mesh gateway[\s\S]*✗ no intention with peer "east"/)
+  await allow({ Name: 'web', Peer: 'east', Action: 'allow' })
+  await says('troubleshoot call peer:east/web api', /✓ the intention from "web" of peer "east" to "api" allows it/)
+  await run('intention block * api')
+  await says('troubleshoot call peer:east/web api', /✗ a block denies/)
+
+  await put('config', { Kind: 'service-intentions', Name: '*', Sources: [{ Name: '*', Action: 'allow' }] })
+  const Samples = [
+    { Peer: 'db', PeerDatacenter: 'peer:east', Requests: 5 },
+    { Peer: 'web', PeerDatacenter: 'peer:east', Requests: 7 },
+    { Peer: 'shop', PeerDatacenter: 'peer:east', Requests: 3, IsInbound: true },
+  ]
+  await put('internal/proxy-traffic/web-sidecar-proxy', { Samples })
+  await eventually('the calls are shown', () =>
+    says('traffic -edges', /shop +peer:east +web +dc1 .*100%[\s\S]*web +dc1 +db +peer:east/),
+  )
+  assert.doesNotMatch((await run('traffic -service web')).stdout, /peer:east/)
+  await says('troubleshoot call peer:east/shop web', /3 calls arrived from shop of peer "east"/)
+  const suggested = JSON.parse((await run('intention suggest -format json')).stdout)
+  assert.deepEqual([suggested.Changes, suggested.Denied], [[], []])
+
+  await state.write((tx) => tx.putPeeringStream(heard(600_000)))
+  await says('federation status', /east +failing +2 +1 +10[\s\S]*PEERING_FAILING/)
+  await says('troubleshoot call web db', /! the stream of the peering "east" is down.* 6\d\d s ago/)
+  await eventually('the gauge is 0', async () => {
+    const { body } = await server.client.expect('GET', '/v1/agent/metrics', { token: TOKEN })
+    assert.match(String(body), /peering.healthy","Value":0/)
+  })
+  await state.write((tx) => tx.putPeering({ ...peering, IsTerminated: true }))
+  await says('federation status', /PEERING_TERMINATED/)
+
+  await put('acl/policy', { Name: 'agent', Rules: 'agent_prefix "" { policy = "read" }' })
+  const SecretID = TOKEN.replace('6', '7')
+  await put('acl/token', { SecretID, Policies: [{ Name: 'agent' }] })
+  const { stdout } = await terminalOf(server, SecretID)('federation status')
+  assert.match(stdout, /the token lacks peering:read/)
+  assert.doesNotMatch(stdout, /east/)
+})

@@ -1,0 +1,70 @@
+/**
+ * Reports this datacenter's peerings: their state, what they import and export, and their problems.
+ */
+import { SECOND_MS } from '#base'
+import type { PeeringStatus } from '#client'
+import type { CheckServiceNode } from '#codec'
+import { listLocalMeshGateways, servicesExportedTo } from '#endpoints'
+import { peeringStateOf } from '#mesh'
+import type { ReadTx } from '#state'
+import type { FederationProblem } from './status.ts'
+
+const countHealthy = (instances: readonly CheckServiceNode[] | null): number =>
+  (instances ?? []).filter(({ Checks }) => !Checks?.some(({ Status }) => Status === 'critical')).length
+
+/** Returns the status of each peering, by name. */
+export function readPeeringStatuses(tx: ReadTx, nowMs: number): readonly PeeringStatus[] {
+  return tx.peerings
+    .all()
+    .toSorted((one, other) => (one.Name < other.Name ? -1 : 1))
+    .map((peering) => {
+      const stream = tx.peerings.streamOf(peering.ID)
+      const receivedMs = peering.IsTerminated ? 0 : Date.parse(stream?.LastReceive ?? '')
+      return {
+        Name: peering.Name,
+        State: peeringStateOf(peering, stream, nowMs),
+        LastError: stream?.LastError ?? '',
+        Imports: tx.importedServices
+          .ofPeer(peering.Name)
+          .map(({ Name, Protocol, Instances, Gateways }) => ({
+            Name,
+            Protocol,
+            Instances: Instances?.length ?? 0,
+            HealthyInstances: countHealthy(Instances),
+            Gateways: Gateways?.length ?? 0,
+            HealthyGateways: countHealthy(Gateways),
+          }))
+          .sort((one, other) => (one.Name < other.Name ? -1 : 1)),
+        ImportsAgeSeconds: receivedMs > 0 ? Math.max(0, Math.round((nowMs - receivedMs) / SECOND_MS)) : null,
+        Exports: peering.IsTerminated ? [] : servicesExportedTo(tx, peering.Name),
+        LocalGateways: countHealthy(listLocalMeshGateways(tx)),
+      }
+    })
+}
+
+/** A peering that waits for the other side to use its token has no problem. */
+export function findPeeringProblems(peering: PeeringStatus): readonly FederationProblem[] {
+  const { Name, State, LastError, Imports, Exports, LocalGateways } = peering
+  const problems: FederationProblem[] = []
+  if (State === 'TERMINATED')
+    problems.push({
+      Code: 'PEERING_TERMINATED',
+      Message: `Peer "${Name}" has deleted the peering, so no calls pass in either direction`,
+      Hint: `to remove it, run: hanse peering delete -name ${Name}. To peer again, exchange a new token afterwards`,
+    })
+  if (State === 'FAILING' || (State === 'ESTABLISHING' && LastError !== '')) {
+    const effect = Imports.length > 0 ? '. Calls continue to the instances and gateways that it last announced' : ''
+    problems.push({
+      Code: 'PEERING_FAILING',
+      Message: `The stream of peer "${Name}" is down: ${LastError || 'nothing has arrived on it recently'}${effect}`,
+      Hint: "check that both meshes have a leader, and that the dialer's servers reach the acceptor's servers or mesh gateways. If the acceptor's addresses or secrets are lost, generate a new token there, and establish the peering with it",
+    })
+  }
+  if (Exports.length > 0 && LocalGateways === 0)
+    problems.push({
+      Code: 'PEERING_GATEWAY_MISSING',
+      Message: `Peer "${Name}" cannot call the services that are exported to it: this datacenter has no healthy mesh gateway`,
+      Hint: 'start one: hanse connect envoy -gateway=mesh -register -address LAN-ADDRESS:8443 -wan-address WAN-ADDRESS:8443',
+    })
+  return problems
+}
