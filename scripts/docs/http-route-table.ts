@@ -357,9 +357,25 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
     ],
   },
   'Cluster peering': {
-    'GET /v1/peerings': ['Returns an empty list: Hanse does not support cluster peering.', 'none', 'index'],
-    'GET /v1/peering/:name': ['Always fails with `PEERING_UNKNOWN`.', 'none'],
-    'POST /v1/peering/:action': ['Always fails with `PEERING_UNSUPPORTED`.', 'none'],
+    'GET /v1/peerings': [
+      'Lists the peerings. The list is empty for a token without the permission.',
+      'peering:read',
+      'index',
+    ],
+    'POST /v1/peering/token': [
+      'Issues a single-use token for `PeerName`. Optional: `Meta` and `ServerExternalAddresses`.',
+      'peering:write',
+    ],
+    'POST /v1/peering/establish': [
+      'Redeems `PeeringToken`, and names the peer `PeerName`. Optional: `Meta`.',
+      'peering:write',
+    ],
+    'GET /v1/peering/:name': [
+      'Returns a peering, with its state and the status of its stream.',
+      'peering:read',
+      'index',
+    ],
+    'DELETE /v1/peering/:name': ['Deletes a peering, and tells the peer.', 'peering:write'],
     'GET /v1/exported-services': ['Lists the exported services, each with its peers.', '`mesh:read`', 'index'],
   },
   'Federation trust': {

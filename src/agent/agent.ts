@@ -83,6 +83,7 @@ export async function startComponents(
         .map((each) => (config.defaults.strictGatewayExpiry ? each : { ...each, isAdvisory: true })),
   )
   core.runway.leafs = own.leafs
+  core.peering.certificate = own.leafs?.peeringServer.bind(own.leafs)
   core.proxies.connect({ proxyConfigs: own.proxies, envoys: own.envoys })
 
   // Startup is complete. Begin serving requests, unless a shutdown is already required.

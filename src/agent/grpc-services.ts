@@ -38,7 +38,7 @@ const REPORT_PATHS: ReadonlySet<string> = new Set([STREAM_METRICS_METHOD_PATH, S
 export function startGrpcServices(
   options: ServerCoreOptions,
   { clock, random, logSink, metrics }: ServerCoreDependencies,
-  { grpc, endpoints, state, traffic, federation, servers, handover, proxies: inventory }: ServerCore,
+  { grpc, endpoints, state, traffic, federation, servers, peering, handover, proxies: inventory }: ServerCore,
   { proxies: proxyConfigs, envoys: proxies, leafs }: LocalServiceComponents,
   { dns }: Pick<HttpAndDnsServers, 'dns'>,
   started: ComponentStack,
@@ -154,7 +154,7 @@ export function startGrpcServices(
   })
   started.add(monitor, (running) => running.stop())
   return () => {
-    grpc.ports.open({ serve, streamed, background: REPORT_PATHS, tls: () => certificate.currentTls() })
+    grpc.ports.open({ serve, streamed, background: REPORT_PATHS, peering, tls: () => certificate.currentTls() })
     inventory.monitor = monitor
   }
 }

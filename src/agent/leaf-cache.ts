@@ -217,17 +217,28 @@ export class LeafCache {
     return this.#get(idOf, serverCertificateSans(datacenter, domain), options)
   }
 
+  /** Returns the certificate that this server presents to peers. Its only DNS SAN is their SNI. */
+  async peeringServer(sni: string, signal: AbortSignal): Promise<LeafCertResult['certificate']> {
+    const datacenter = this.#datacenter
+    const idOf = (trustDomain: string) => ({ kind: 'server', trustDomain, partition: 'default', datacenter }) as const
+    const options = { minIndex: 0, waitMs: CA_WAIT_MS, signal, variant: sni }
+    return (await this.#get(idOf, { dnsNames: [sni] }, options)).certificate
+  }
+
+  /** @param options.variant - tells apart the leaves of one identity */
   async #get(
     idOf: (trustDomain: string) => SpiffeId,
     names: LeafRequest['names'],
-    options: LeafQueryOptions,
+    options: LeafQueryOptions & { readonly variant?: string },
   ): Promise<LeafCertResult> {
     const deadline = this.#dependencies.clock.nowMs() + options.waitMs
     const { isRemote } = this.#dependencies.source
     this.start()
     const uri = formatSpiffeId(idOf(await this.#trustDomain(deadline, options.signal)))
     const token = isRemote ? (options.token ?? '') : ''
-    const hashes = [token, names.hostNames?.join() ?? ''].flatMap((each) => (each === '' ? [] : credentialHash(each)))
+    const hashes = [token, names.hostNames?.join() ?? options.variant ?? ''].flatMap((each) =>
+      each === '' ? [] : credentialHash(each),
+    )
     const key = [uri, ...hashes].join(' ')
     if (names.hostNames && !this.#wanted.has(key)) this.#forgetEarlierHostNames(uri)
     const wanted = this.#want(key, options.client ?? uri, { uri, token, names })

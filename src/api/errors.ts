@@ -74,7 +74,6 @@ export const apiError = errorTable({
     status: 404,
     message: ({ name }: { name: string }) => `Peering not found for ${JSON.stringify(name)}`,
   },
-  PEERING_UNSUPPORTED: { status: 501, message: () => 'Cluster peering is not supported' },
   SEGMENTS_UNSUPPORTED: {
     status: 500,
     message: () => 'Network segments are not supported in this version of Consul',

@@ -21,6 +21,7 @@ import {
   type FederationTrust,
   type IndexedCARoots,
   type IssuedCert,
+  type PeerRootsReport,
   parseCertificateRequest,
   signerFromPem,
 } from '#codec'
@@ -34,7 +35,7 @@ import {
 } from './configuration.ts'
 import { caError } from './errors.ts'
 import type { CAHandover } from './handover.ts'
-import { selectHostNames } from './host-names.ts'
+import { isPeeringName, selectHostNames } from './host-names.ts'
 import {
   isDnsName,
   MAX_DNS_NAME,
@@ -63,6 +64,8 @@ export interface DatacenterTrustStatus {
    * - `some`: at least one member that sends trust reports does not trust the root yet.
    */
   trustOf(rootId: string): 'all' | 'reporting' | 'some'
+  /** Whether any member datacenter has a cluster peer. */
+  havePeers?(): boolean
   /** Whether any member datacenter uses a root. The result can be `unknown` if a member sends no trust reports. */
   useOf(rootId: string): 'yes' | 'no' | 'unknown'
   /** Returns the key IDs of the CAs that a member's servers and proxies use. */
@@ -82,6 +85,8 @@ export interface CAStepContext {
   readonly trust?: FederationTrust | undefined
   readonly handover?: CAHandover | undefined
   readonly members?: DatacenterTrustStatus | undefined
+  /** This datacenter's cluster peers. Those of other datacenters are in `members`. */
+  readonly peers?: readonly PeerRootsReport[]
   /** Set if the operator supplies the root in files. `signer` is undefined while the files are unusable. */
   readonly files?: { readonly signer?: CertificateSigner | undefined } | undefined
   /** Set in the primary if this server has settings for Vault. */
@@ -396,16 +401,22 @@ function checkAgentName(name: string, domain: string): void {
   if (lower !== '*' && !isDnsName(lower)) {
     throw caError('CA_CSR_DNS_NAME', { name: name.slice(0, MAX_DNS_NAME), reason: 'it is not a valid DNS name' })
   }
-  if (lower.endsWith(`.${domain.toLowerCase()}`) && (wildcard || labels.includes('server'))) {
+  const isOfAgents = lower.endsWith(`.${domain.toLowerCase()}`) || isPeeringName(lower)
+  if (isOfAgents && (wildcard || labels.includes('server'))) {
     throw caError('CA_CSR_DNS_NAME', { name, reason: 'it is reserved for servers' })
   }
 }
 
 /** Checks that the DNS and IP SANs in a server's CSR are only the standard SANs for servers of this datacenter. */
-function checkServerNames({ dnsNames, ipAddresses }: CertificateRequest, { datacenter, domain }: CommonCAState): void {
+function checkServerNames(
+  { dnsNames, ipAddresses }: CertificateRequest,
+  { datacenter, domain }: CommonCAState,
+  trustDomain: string,
+): void {
   const own = serverCertificateSans(datacenter, domain)
+  const forPeers = `server.${datacenter}.peering.${trustDomain}`
   const foreign = [
-    ...dnsNames.filter((name) => !own.dnsNames.includes(name)),
+    ...dnsNames.filter((name) => name !== forPeers && !own.dnsNames.includes(name)),
     ...ipAddresses.filter((address) => !own.ipAddresses.includes(address)),
   ]
   if (foreign.length > 0) throw caError('CA_CSR_NAMES', { reason: `it requests ${foreign.length} other names` })
@@ -477,7 +488,7 @@ export function signLeaf<S extends CommonCAState>(
     const asked = parseCsrIdentity(csr)
     const { trustDomain } = authority
     checkScope(asked, trustDomain, datacenter, asked.request.uris[0] ?? '')
-    if (asked.id.kind === 'server') checkServerNames(asked.request, state)
+    if (asked.id.kind === 'server') checkServerNames(asked.request, state, trustDomain)
     else for (const name of asked.request.dnsNames) checkAgentName(name, state.domain)
     const { state: next, serial, stored } = allocateSerialNumber(limited)
     const ttlMs = state.configuration.settings.leafTtlMs

@@ -28,6 +28,7 @@ import { readStoredCA, SERIALIZED_EMPTY_CA, serializeStoredCA, writeStoredCA } f
 import { caError } from './errors.ts'
 import { readCAHandover } from './handover.ts'
 import { generatePrivateKey } from './keys.ts'
+import { readPeerRoots } from './peer-roots.ts'
 import {
   applyPrimaryCAInput,
   newPrimaryCA,
@@ -388,7 +389,8 @@ export class CADriver {
       earlierServer: usesVault(this.#ca) ? undefined : this.#dependencies.vault?.earlierServer(),
       hasAnonymousCallers: this.#dependencies.vault?.identifiesCallers() === false,
     }
-    return { nowMs: clock.wallMs(), random, trust, handover, members, files: this.#files?.content, vault }
+    const peers = state.read(readPeerRoots).value
+    return { nowMs: clock.wallMs(), random, trust, handover, members, peers, files: this.#files?.content, vault }
   }
 
   #advance(input: Input, context = this.#context()): readonly CAEffect[] {

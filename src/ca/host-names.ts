@@ -15,8 +15,12 @@ interface Issuer {
   readonly domain: string
 }
 
+/** Whether a name is in the domain of the servers that peers dial. It is the same with any `domain` setting. */
+export const isPeeringName = (name: string): boolean => /\.peering\.[^.]+\.consul$/.test(name)
+
 /** Whether a client that trusts the mesh's roots could accept the name for a server or an agent of any datacenter. */
 function isReserved(name: string, { datacenter, domain }: Issuer): boolean {
+  if (isPeeringName(name)) return true
   const end = `.${domain.toLowerCase()}`
   if (!name.endsWith(end)) return name === 'localhost'
   const prefix = name.slice(0, -end.length)

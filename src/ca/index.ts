@@ -64,6 +64,7 @@ export {
   serverCertificateSans,
   trustDomainForClusterId,
 } from './names.ts'
+export * from './peer-roots.ts'
 export type { PrimaryCAClient } from './primary-client.ts'
 export { isRootCertificate } from './primary-roots.ts'
 export { trySigning, trySigningWithVault } from './signing-trial.ts'

@@ -25,6 +25,7 @@ import {
 import { certificateId } from './certificates.ts'
 import { markAllIssuersOutdated } from './issuers.ts'
 import { trustDomainForClusterId } from './names.ts'
+import { peersWithoutRoot } from './peer-roots.ts'
 import { recordOwnIssuer, trustRecordIfPrimary } from './primary-issuers.ts'
 import {
   activateRoot,
@@ -150,7 +151,8 @@ export function stageRoot<S extends CommonCAState>(
   const state = withoutStagedRoot(withoutRoots(before, dropped, nowMs), nowMs, row.ID)
   const staging = { ...state.staging, nextRoot: { ...candidate, rootId: row.ID, stagedAtMs: nowMs } }
   const next = { ...state, roots: isKnown ? state.roots : [...state.roots, row], staging }
-  const text = `root certificate ${row.ID} published: it becomes active when all proxies trust it`
+  const peers = peersWithoutRoot(context.peers, row.ID).map((name) => ` and the peer "${name}"`)
+  const text = `root certificate ${row.ID} published: it becomes active when all proxies${peers.join('')} trust it`
   const effects = [persistCAStateEffect(next), ...dropEffects(state, dropped, context)]
   return { state: next, effects: [...effects, { kind: 'log', level: 'info', text }] }
 }
@@ -211,7 +213,7 @@ function canCrossSign(state: CommonCAState): boolean {
 }
 
 /** Whether to activate the staged root: either proxies will accept its leaves, or the active CA is about to expire. */
-function shouldActivateStagedRoot(state: CommonCAState, { nowMs, members, vault }: CAStepContext): boolean {
+function shouldActivateStagedRoot(state: CommonCAState, { nowMs, members, peers, vault }: CAStepContext): boolean {
   const { authority, staging, configuration } = state
   const { nextRoot, rotation } = staging
   if (!nextRoot || !authority) return false
@@ -220,6 +222,7 @@ function shouldActivateStagedRoot(state: CommonCAState, { nowMs, members, vault 
   // Every secondary needs an intermediate from Vault as soon as the root is active.
   if (nextRoot.rootPem && (vault?.certPem !== nextRoot.rootPem || vault.problem !== undefined)) return false
   if (isNewRootInRotation(state, rootPemOf(nextRoot)) && !rotation?.isReleased) return false
+  if (peersWithoutRoot(peers, nextRoot.rootId).length > 0) return false
   const trusting = members?.trustOf(nextRoot.rootId) ?? 'reporting'
   if (trusting !== 'reporting') return trusting === 'all'
   return canCrossSign(state) || Math.abs(nowMs - nextRoot.stagedAtMs) >= ROOT_PROPAGATION_GRACE_MS

@@ -354,10 +354,11 @@ function rotate(
 
 /**
  * Whether a root from a configuration change must be staged instead of activated immediately. With issuer binding
- * enforced, proxies would reject the leaves of an unstaged root even if it is cross-signed.
+ * enforced, proxies would reject the leaves of an unstaged root even if it is cross-signed. Peers must get it first.
  */
 function stagesConfiguredRoot(state: PrimaryCA, context: CAStepContext): boolean {
-  return context.trust?.IssuerBinding === 'enforced' || state.staging.nextRoot !== undefined
+  const hasPeers = Boolean(context.peers?.length || context.members?.havePeers?.())
+  return hasPeers || context.trust?.IssuerBinding === 'enforced' || state.staging.nextRoot !== undefined
 }
 
 function onKey(waiting: PrimaryCA, key: KeyObject, context: CAStepContext): CAStepResult<PrimaryCA> {

@@ -416,6 +416,21 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Counts nodes, services and instances',
     load: async () => ({ command: (await import('./operator/usage.ts')).usageInstances }),
   },
+  'peering delete': { summary: 'Ends a peering with another mesh', load: () => import('./peering/delete.ts') },
+  'peering establish': {
+    summary: 'Peers with the mesh that has issued a token',
+    load: () => import('./peering/establish.ts'),
+  },
+  'peering exported-services': {
+    summary: 'Lists the services that are exported to a peer',
+    load: () => import('./peering/exported-services.ts'),
+  },
+  'peering generate-token': {
+    summary: 'Issues the token with which another mesh peers with this one',
+    load: () => import('./peering/generate-token.ts'),
+  },
+  'peering list': { summary: 'Lists the peerings', load: () => import('./peering/list.ts') },
+  'peering read': { summary: 'Shows a peering', load: () => import('./peering/read.ts') },
   reload: { summary: 'Reloads the agent’s configuration', load: () => import('./reload.ts') },
   rtt: { summary: 'Estimates the round-trip time between two nodes', load: () => import('./rtt.ts') },
   'services deregister': {

@@ -227,6 +227,7 @@ export type IntentionFeature =
   | 'localEntries'
   | 'destinationExtensions'
   | 'blocks'
+  | 'peering'
   | 'trafficPolicies'
 
 /** The servers and datacenters that lack, or may lack, support for an intention feature. */

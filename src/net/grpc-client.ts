@@ -33,7 +33,7 @@ export class GrpcClientConnection {
   readonly #session: ClientHttp2Session
   #failure = 'the connection was closed'
 
-  private constructor(socket: Duplex, clock: Clock) {
+  private constructor(socket: Duplex, clock: Clock, pingMs: number) {
     const session = connect('http://server', {
       createConnection: () => socket,
       maxSessionMemory: SESSION_MEMORY_MB,
@@ -44,7 +44,7 @@ export class GrpcClientConnection {
       this.#failure = errorMessageOf(error)
     })
     let missed = 0
-    const timer = clock.every(GRPC_CLIENT_PING.intervalMs, () => {
+    const timer = clock.every(pingMs, () => {
       if (session.destroyed) return timer.cancel()
       if (missed++ === 0) session.ping((error) => (missed = error ? missed : 0))
       else if (missed > GRPC_CLIENT_PING.missed) {
@@ -60,11 +60,16 @@ export class GrpcClientConnection {
   }
 
   /** Resolves once the server has responded. Takes ownership of the socket. @throws GrpcError */
-  static async over(socket: Duplex, clock: Clock, signal: AbortSignal): Promise<GrpcClientConnection> {
+  static async over(
+    socket: Duplex,
+    clock: Clock,
+    signal: AbortSignal,
+    pingMs = GRPC_CLIENT_PING.intervalMs,
+  ): Promise<GrpcClientConnection> {
     // HTTP/2 writes below the JavaScript stream, so an earlier write, such as a protocol byte, must finish first.
     await new Promise((resolve) => socket.write(Buffer.alloc(0), resolve))
     if (socket.destroyed) throw new GrpcError(GRPC_STATUS.unavailable, 'the connection was closed')
-    const connection = new GrpcClientConnection(socket, clock)
+    const connection = new GrpcClientConnection(socket, clock, pingMs)
     const session = connection.#session
     const closed = new AbortController()
     session.once('close', () => closed.abort())

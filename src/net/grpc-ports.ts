@@ -29,6 +29,7 @@ import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, serveGrpc } fr
 import { RateLimitedLog } from './limited-log.ts'
 import { listeningAddress, listenOn } from './listen.ts'
 import { AcceptActivity, startUnlessAbandoned } from './new-connections.ts'
+import { offerToSniService, peekOfferedProtocols, type SniService, TLS_HANDSHAKE_BYTE } from './offered-protocols.ts'
 import { PendingConnections } from './pending-connections.ts'
 import { decodeRelayOrigin, RELAY_METADATA_KEY } from './relay-protocol.ts'
 import { type TlsIdentity, toClientAuthContextOptions, toSecureContextOptions } from './tls-identity.ts'
@@ -53,9 +54,6 @@ const DRAIN_POLL_MS = 10
 /** A fatal TLS alert, "unrecognized name", which Consul's servers send while they have no certificate. */
 const NO_CERTIFICATE_ALERT = Buffer.from([21, 3, 3, 0, 2, 2, 112])
 
-/** The first byte of a TLS handshake. No HTTP/2 preface starts with it. */
-const TLS_HANDSHAKE_BYTE = 22
-
 /** The services that the listeners serve. */
 export interface GrpcServices {
   /** Async, because the handler's code may be loaded lazily. */
@@ -69,6 +67,8 @@ export interface GrpcServices {
   readonly background?: ReadonlySet<string>
   /** Returns the TLS settings for each new connection, or undefined while there is no certificate. */
   readonly tls: () => GrpcTls | undefined
+  /** Serves cluster peers on the TLS port. They reach none of the other services. */
+  readonly peering?: SniService
 }
 
 /** The server's TLS identity, and whether client certificates are required. */
@@ -257,7 +257,20 @@ export class GrpcListeners {
       socket.off('close', stopTimer)
       if (socket.readableLength === 0 || socket.destroyed) fail('socket hang up')
       else if (servePlaintext && peekByte(socket) !== TLS_HANDSHAKE_BYTE) servePlaintext()
-      else startUnlessAbandoned(socket, () => server.emit('connection', socket), onAbandoned)
+      else
+        this.#unlessPeering(socket, () =>
+          startUnlessAbandoned(socket, () => server.emit('connection', socket), onAbandoned),
+        )
+    })
+  }
+
+  #unlessPeering(socket: Socket, otherwise: () => void): void {
+    const peering = this.#services?.peering
+    if (!peering) return void otherwise()
+    const timer = this.#options.clock.after(this.#options.handshakeTimeoutMs, () => socket.destroy())
+    peekOfferedProtocols(socket, (_, sni) => {
+      timer.cancel()
+      if (!offerToSniService(peering, socket, sni, () => this.#pending.markEstablished(socket))) otherwise()
     })
   }
 

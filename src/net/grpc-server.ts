@@ -142,6 +142,7 @@ const WINDOW_BYTES = { initial: 65_535, wide: 512 * 1024 }
 const ROUTINE_STATUSES: ReadonlySet<GrpcStatus> = new Set([
   GRPC_STATUS.cancelled,
   GRPC_STATUS.notFound,
+  GRPC_STATUS.failedPrecondition,
   GRPC_STATUS.aborted,
   GRPC_STATUS.unimplemented,
   GRPC_STATUS.unavailable,

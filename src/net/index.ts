@@ -29,6 +29,7 @@ export { basicAuthorization, proxyFor, requestProxyConnect, urlAddress, warnOfUn
 export { RateLimitedLog, rateLimitedLogger } from './limited-log.ts'
 export { listeningAddress, listenOn, toListenError } from './listen.ts'
 export type { AcceptActivity } from './new-connections.ts'
+export type { SniService } from './offered-protocols.ts'
 export { encodePacketFrame, GOSSIP_PACKET_ALPN, receivePackets } from './packets.ts'
 export { PendingConnections } from './pending-connections.ts'
 export { MAX_PENDING_CONNECTIONS, PendingConnectionLimiter } from './pending-slots.ts'

@@ -4,6 +4,7 @@
 import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
 import type { Clock, Logger, Metrics } from '#base'
+import type { SniService } from './offered-protocols.ts'
 import { MAX_PENDING_CONNECTIONS } from './pending-slots.ts'
 import type { RequestMemoryBudget } from './request-memory.ts'
 import type { RpcRemoteAddress } from './rpc-server.ts'
@@ -160,6 +161,8 @@ export interface ServerPortOptions {
   readonly clientAgents?: AutoEncryptClientOptions | undefined
   /** TLS settings for connections from other datacenters. If absent, those connections use `identity`. */
   readonly wan?: WanTls | undefined
+  /** Serves cluster peers, which reach none of the handlers. */
+  readonly peering?: SniService | undefined
   readonly handlers: ServerPortHandlers
   readonly limits?: Partial<ServerPortLimits>
   /** The memory budget for unread data on multiplexed connections. */

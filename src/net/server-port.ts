@@ -27,7 +27,7 @@ import { type CaSubjectNames, extractCaSubjectNames, isSignedByMeshCa } from './
 import { onConnectionDraining } from './connection-drain.ts'
 import { RateLimitedLog } from './limited-log.ts'
 import { listeningAddress, listenOn } from './listen.ts'
-import { peekOfferedProtocols } from './offered-protocols.ts'
+import { offerToSniService, peekOfferedProtocols, TLS_HANDSHAKE_BYTE } from './offered-protocols.ts'
 import { PendingConnections } from './pending-connections.ts'
 import {
   type ConnectionInfo,
@@ -206,7 +206,19 @@ export class ServerPort {
     this.#sockets.add(socket)
     socket.on('close', () => this.#sockets.delete(socket))
     this.#pending.add(socket)
-    this.#firstByte(socket, (byte) => this.#onFirstByte(socket, byte))
+    this.#firstByte(socket, (byte) => this.#unlessPeering(socket, byte))
+  }
+
+  #unlessPeering(socket: Socket, byte: number): void {
+    const { peering } = this.#options
+    if (!peering || byte !== TLS_HANDSHAKE_BYTE) return void this.#onFirstByte(socket, byte)
+    socket.unshift(Buffer.from([byte]))
+    socket.allowHalfOpen = false
+    peekOfferedProtocols(socket, (_, sni) => {
+      if (offerToSniService(peering, socket, sni, () => this.#pending.markEstablished(socket))) return
+      socket.read(1)
+      this.#onFirstByte(socket, byte)
+    })
   }
 
   /** Counts an established connection until it closes. @returns false if the client already has too many connections */

@@ -36,6 +36,7 @@ import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
 import { onePerWanAddress, readLostPrimaries, readMembers } from './datacenter-gateways.ts'
 import { GatewayServicesWatch } from './gateway-services.ts'
 import { PeerRelaysWatch } from './peer-relays.ts'
+import { peeringStreamTargets, readPeeringStreamRoutes } from './peering-stream-routes.ts'
 import type { WatchRef } from './shared-watches.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { DistinctStateWatch, type QueryWatch, type StateWatch, WatchMap } from './watches.ts'
@@ -48,6 +49,7 @@ const readDatacenters = (tx: ReadTx, { here, allows, dependencies }: WatchFactor
   names: readMembers(dependencies.state, tx, here.datacenter),
   primary: tx.federationTrust()?.Primary ?? '',
   lost: readLostPrimaries(tx),
+  peeringStreams: readPeeringStreamRoutes(tx),
   /** The only local gateways that another one dials. */
   accepting: listLocalMeshGateways(tx).filter(
     ({ Node, Service }) =>
@@ -106,7 +108,7 @@ export class MeshGatewayWatch {
         upstreams: [],
       }),
     )
-    const { names, primary, lost, accepting } = this.#datacenters.get()
+    const { names, primary, lost, peeringStreams, accepting } = this.#datacenters.get()
     const trustDomain = caRoots ? trustDomainForClusterId(caRoots.ClusterID) : ''
     const watchServices = () =>
       this.#factory.viewWatch(
@@ -121,6 +123,7 @@ export class MeshGatewayWatch {
     const [servers, gateways] = await Promise.all([this.#servers.get(), this.#gateways.get()])
     const published = new Map(Object.entries(gateways.DatacenterNodes ?? {}))
     const gatewaysOf = (name: string) => (name === datacenter ? accepting : onePerWanAddress(published.get(name) ?? []))
+    const streams = peeringStreamTargets(peeringStreams, { trustDomain, datacenter, servers: servers.Nodes ?? [] })
     return buildMeshGatewayConfig({
       datacenter,
       domain,
@@ -129,7 +132,7 @@ export class MeshGatewayWatch {
       node,
       defaults,
       servers: servers.Nodes ?? [],
-      services,
+      services: streams.length === 0 ? services : [...services, ...streams],
       gateways: Object.fromEntries(names.map((name) => [name, gatewaysOf(name)])),
       relays,
       primary,

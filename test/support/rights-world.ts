@@ -72,6 +72,7 @@ export const session = on('session', 'ledger')
 export const acl = (level: Level) => `acl = "${level}"`
 export const keyring = (level: Level) => `keyring = "${level}"`
 export const mesh = (level: Level) => `mesh = "${level}"`
+export const peering = (level: Level) => `peering = "${level}"`
 export const operator = (level: Level) => `operator = "${level}"`
 
 /** Returns all rule sets that lack exactly one permission: a rule is missing, or grants read instead of write. */

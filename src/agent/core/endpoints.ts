@@ -18,6 +18,7 @@ import {
   SHORT_STATS_CONFIG_KEY,
   TRAFFIC_REPORTS_CONFIG_KEY,
 } from '#mesh'
+import { PEERING_OPERATIONS } from '#peering'
 import type { State } from '#state'
 import type { TrafficStore } from '#traffic'
 import type { AgentTokens } from '../agent-tokens.ts'
@@ -120,7 +121,7 @@ export function createServerRpcEndpoints(
       peers: () => servers.now().map(({ address }) => address),
     },
     log: logSink.logger('agent.server.endpoints'),
-    operations: federation.operations,
+    operations: [...federation.operations, ...PEERING_OPERATIONS],
     minSessionTtlMs: config.sessionTtlMinMs,
     maxValueBytes: Math.min(config.limits.kvMaxValueBytes, MAX_CONFIGURABLE_KV_VALUE_BYTES),
     waits: {

@@ -3,8 +3,9 @@
  */
 import type { CADriver } from '#ca'
 import { type StalenessReporter, startExpiredSessionReaper, startVirtualIpReconciler } from '#endpoints'
-import type { Federation } from '#federation'
+import { type Federation, watchPeerRoots } from '#federation'
 import type { Gossip } from '#gossip'
+import { leadPeerings, type PeeringAcceptor } from '#peering'
 import type { State } from '#state'
 import type { StoreMembership } from '#store'
 import { startSchemaUpgrade } from '../members/common-schema.ts'
@@ -21,6 +22,7 @@ export interface LeaderTaskDependencies {
   readonly freshness: StalenessReporter
   readonly gossip: Gossip
   readonly federation: Federation
+  readonly peering: PeeringAcceptor
   /** Undefined if the service mesh (`connect`) is disabled. */
   readonly ca: CADriver | undefined
   readonly servers: DatacenterServers
@@ -35,10 +37,21 @@ export async function registerLeaderTasks(
   leadership: Leadership,
   options: ServerCoreOptions,
   dependencies: ServerCoreDependencies,
-  { state, freshness, gossip, federation, ca, servers, members, announce, controllers }: LeaderTaskDependencies,
+  {
+    state,
+    freshness,
+    gossip,
+    federation,
+    peering,
+    ca,
+    servers,
+    members,
+    announce,
+    controllers,
+  }: LeaderTaskDependencies,
 ): Promise<void> {
   const { config } = options
-  const { clock, metrics, logSink } = dependencies
+  const { clock, random, metrics, logSink } = dependencies
   const watched = { servers, members, state, clock, log: logSink.logger('agent.server.autopilot'), metrics }
   await leadership.addTask('Kubernetes controllers', () => controllers.lead())
   if (config.acl.enabled)
@@ -53,6 +66,9 @@ export async function registerLeaderTasks(
   const named = { clock, metrics, log: logSink.logger('agent.virtual-addresses') }
   await leadership.addTask('virtual IPs', () => startVirtualIpReconciler(state, named))
   if (ca) await leadership.addTask('certificate authority', () => ca.lead())
+  if (ca) await leadership.addTask("peers' roots", () => watchPeerRoots(state, () => ca.reconcile()))
+  const streams = { state, clock, random, metrics, log: logSink.logger('agent.peering') }
+  await leadership.addTask('peerings', (signal) => leadPeerings(peering, signal, streams))
   await leadership.addTask('dead servers', () => startDeadServerCleanup(watched, { expected: config.bootstrapExpect }))
   const shared = { lan: gossip.lan, state, clock, log: logSink.logger('agent.store') }
   await leadership.addTask('store schema', () => startSchemaUpgrade(shared, config.bootstrapExpect))

@@ -14,7 +14,7 @@ import {
   WanTlsIdentityProvider,
 } from '#federation'
 import type { Gossip } from '#gossip'
-import { GrpcListeners, type ServerPort, warnOfUnusableProxy } from '#net'
+import { GrpcListeners, type ServerPort, type SniService, warnOfUnusableProxy } from '#net'
 import type { State } from '#state'
 import { deriveStreamLimits, type StreamLimits } from '#xds'
 import type { ComponentStack } from '../component-stack.ts'
@@ -47,6 +47,7 @@ export interface ServerNetwork {
     readonly state: State
     readonly invitations: InvitationService
     readonly standing: StoreStanding
+    readonly peering: SniService
   }): void
   /** Tells clients to use another server, and completes the in-flight RPCs. */
   drain(): Promise<void>

@@ -34,6 +34,7 @@ import {
   RequestMemoryBudget,
   receivePackets,
   ServerPort,
+  type SniService,
   STREAMED_RELAYED_METHODS,
   serveGrpc,
   serveRpcStream,
@@ -77,6 +78,7 @@ export class ServerPortHandlers {
   wanIdentity: WanTlsIdentityProvider | undefined
   invitations: InvitationService | undefined
   standing: StoreStanding | undefined
+  peering: SniService | undefined
   readonly link: WanLink
 
   constructor(link: WanLink) {
@@ -179,6 +181,9 @@ export async function listenOnServerPort(
   const port = new ServerPort({
     get wan() {
       return activation.isActive ? wan : undefined
+    },
+    get peering() {
+      return parts.peering
     },
     memory,
     host: config.listen.server,

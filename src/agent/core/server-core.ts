@@ -15,6 +15,7 @@ import {
 } from '#federation'
 import type { Gossip, GossipPool } from '#gossip'
 import type { ServerPort } from '#net'
+import { PeeringAcceptor } from '#peering'
 import type { State } from '#state'
 import { NOOP_STORE_MEMBERSHIP, type StoreEngine } from '#store'
 import type { TrafficStore } from '#traffic'
@@ -60,6 +61,7 @@ export interface ServerCore {
   readonly serverPort: ServerPort
   readonly grpc: ServerNetwork['grpc']
   readonly federation: Federation
+  readonly peering: PeeringAcceptor
   readonly primary: ServerCoreOptions['primary']
   readonly endpoints: RpcEndpoints
   /** Undefined if the service mesh (`connect`) is disabled. */
@@ -256,15 +258,17 @@ export async function startServerCore(
   const usage = new UsageGauges(datacenter, { state, lan: gossip.lan, proxies, clock, metrics })
   started.add(usage, (running) => running.stop()).start()
   started.add(proxies.states, (running) => running.stop()).start()
-  await registerLeaderTasks(leadership, options, dependencies, { ...parts, members, announce, controllers })
+  const peering = new PeeringAcceptor({ state, clock, random, metrics, log: logSink.logger('agent.peering') })
+  await registerLeaderTasks(leadership, options, dependencies, { ...parts, peering, members, announce, controllers })
   await started.add(leadership, (running) => running.stop()).start()
   if (backups) started.add(backups, (running) => running.stop()).start()
   if (engine.kind === 'etcd') started.add(standing.start(endpoints.waiterSlots), (stop) => stop())
   started.add(network, (open) => open.drain())
-  const open = () => network.open({ endpoints, state, invitations, standing })
+  const open = () => network.open({ endpoints, state, invitations, standing, peering })
   return {
     ...parts,
     standing,
+    peering,
     handover,
     traffic,
     primary,

@@ -1,10 +1,20 @@
 /**
  * /v1/peerings, /v1/peering and /v1/exported-services: cluster peerings and their exported services.
  */
-import { DCSpecificRequest, PeeringInfo, PeeringRequest } from '#codec'
+import {
+  DCSpecificRequest,
+  PeeringInfo,
+  PeeringRequest,
+  PeeringWriteBody,
+  PeeringWriteReply,
+  PeeringWriteRequest,
+} from '#codec'
 import { internal, listPeerings, readPeering } from '#endpoints'
+import { deletePeering, establishPeering, generatePeeringToken } from '#peering'
 import { apiError } from '../errors.ts'
 import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
+import { decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { EMPTY_RESPONSE, jsonResponse, TEXT_CONTENT_TYPE_HEADER } from '../http/response.ts'
 import { type Route, uncachedHandler } from '../http/route.ts'
 import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 
@@ -31,16 +41,43 @@ export function peeringRoutes(context: RouteContext): Route[] {
       PeeringRequest.of({ ...target, PeerName: requireNameInPath(request, 'Must specify a name to fetch.') }),
     present({ Peerings }, { rest: name }) {
       const peering = Peerings?.[0]
-      if (!peering) throw apiError('PEERING_UNKNOWN', { name })
-      return lazyJsonContent(() => PeeringInfo.toJson(peering))
+      if (peering) return lazyJsonContent(() => PeeringInfo.toJson(peering))
+      const { status, message } = apiError('PEERING_UNKNOWN', { name })
+      return { kind: 'bytes', status, headers: TEXT_CONTENT_TYPE_HEADER, body: Buffer.from(message) }
     },
   })
-  const establish = uncachedHandler(() => {
-    throw apiError('PEERING_UNSUPPORTED', {})
+  const write = (operation: typeof establishPeering, action: string) =>
+    uncachedHandler(async (request) => {
+      const json = await request.body(MAX_JSON_BODY_BYTES)
+      const body = decodeJsonBody(PeeringWriteBody, json, { type: `api.Peering${action}Request`, path: 'Peering' })
+      if (body.Partition !== '' && body.Partition !== 'default')
+        throw apiError('BAD_PARAMETER', { text: 'Partitions are not supported' })
+      if (body.PeerName === '') throw apiError('BAD_PARAMETER', { text: 'PeerName is required in the payload' })
+      const { PeerName, Meta, ServerExternalAddresses, PeeringToken } = body
+      const args = PeeringWriteRequest.of({
+        Datacenter: request.datacenter,
+        PeerName,
+        Meta,
+        ServerExternalAddresses,
+        PeeringToken,
+      })
+      const reply = await context.endpoints.call(operation, args, request)
+      return jsonResponse(PeeringWriteReply.toJson(reply), request.pretty)
+    })
+  const remove = uncachedHandler(async (request) => {
+    const PeerName = requireNameInPath(request, 'Must specify a name to delete.')
+    await context.endpoints.call(
+      deletePeering,
+      PeeringRequest.of({ Datacenter: request.datacenter, PeerName }),
+      request,
+    )
+    return EMPTY_RESPONSE
   })
   return [
     { pattern: '/v1/peerings', methods: { GET: peerings } },
-    { pattern: '/v1/peering/', methods: { GET: one, POST: establish } },
+    { pattern: '/v1/peering/token', methods: { POST: write(generatePeeringToken, 'GenerateToken') } },
+    { pattern: '/v1/peering/establish', methods: { POST: write(establishPeering, 'Establish') } },
+    { pattern: '/v1/peering/', methods: { GET: one, DELETE: remove } },
     { pattern: '/v1/exported-services', methods: { GET: exported } },
   ]
 }

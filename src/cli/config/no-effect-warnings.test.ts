@@ -35,7 +35,7 @@ const CASES: readonly (readonly [string, object, string?])[] = [
     { Name: 'default', Services: [{ Name: 'db', Consumers: [{ Partition: 'default' }] }] },
     'A consumer without Peer',
   ],
-  ['mesh', { Peering: { PeerThroughMeshGateways: true } }, 'Peering.PeerThroughMeshGateways'],
+  ['mesh', { Peering: { PeerThroughMeshGateways: true } }],
   ['service-defaults', { Name: 'shop', Protocol: 'http' }],
   ['jwt-provider', { Name: 'login', JSONWebKeySet: { Remote: { URI: 'https://login.test/keys', UseSNI: true } } }],
   ['service-intentions', withToken('deny'), 'Sources[].Permissions[].JWT'],

@@ -1,7 +1,7 @@
 /**
  * Schemas of the operations on peerings. Their JSON is that of Consul's HTTP API, with two more fields.
  */
-import { bool, jsonOmitEmpty, list, map, pointer, string, struct, time, wireOnly } from '../schema/schema.ts'
+import { bool, jsonOmitEmpty, list, map, pointer, string, struct, time } from '../schema/schema.ts'
 import { queryMeta, queryOptions, raftIndex } from './common.ts'
 
 /** The datacenter at the other end of a peering. */
@@ -46,15 +46,22 @@ export type PeeringRequest = ReturnType<typeof PeeringRequest.of>
 export const IndexedPeerings = struct('IndexedPeerings', { Peerings: list(PeeringInfo), ...queryMeta })
 export type IndexedPeerings = ReturnType<typeof IndexedPeerings.of>
 
-/** The body of `POST /v1/peering/token` and `/v1/peering/establish`. */
-export const PeeringWriteRequest = struct('PeeringWriteRequest', {
-  Datacenter: wireOnly(string),
+const writeFields = {
   PeerName: string,
   Meta: map(string),
   /** For a token: the addresses that the dialer uses instead of those of the servers or mesh gateways. */
   ServerExternalAddresses: list(string),
   /** To establish: the acceptor's token. */
   PeeringToken: string,
+}
+
+/** The body of `POST /v1/peering/token` and `/v1/peering/establish`. */
+export const PeeringWriteBody = struct('PeeringWriteBody', { ...writeFields, Partition: string })
+
+/** Generates a token, or establishes a peering. */
+export const PeeringWriteRequest = struct('PeeringWriteRequest', {
+  Datacenter: string,
+  ...writeFields,
   ...queryOptions,
 })
 export type PeeringWriteRequest = ReturnType<typeof PeeringWriteRequest.of>

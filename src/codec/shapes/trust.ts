@@ -239,6 +239,10 @@ export const ProxyTrustReport = struct('ProxyTrustReport', {
 })
 export type ProxyTrustReport = ReturnType<typeof ProxyTrustReport.of>
 
+/** The roots that a cluster peer has acknowledged. */
+export const PeerRootsReport = struct('PeerRootsReport', { Name: string, RootIDs: list(string) })
+export type PeerRootsReport = ReturnType<typeof PeerRootsReport.of>
+
 /** The trust material that one server is using. */
 export const ServerTrustReport = struct('ServerTrustReport', {
   Name: string,
@@ -270,6 +274,8 @@ export const ServerTrustReport = struct('ServerTrustReport', {
   LacksTokens: wireOmitEmpty(bool),
   /** Whether the server has Vault's settings, with which it could keep a root in Vault after a promotion. */
   HasVault: wireOmitEmpty(bool),
+  /** The datacenter's cluster peers. */
+  Peers: wireOmitEmpty(list(PeerRootsReport)),
 })
 export type ServerTrustReport = ReturnType<typeof ServerTrustReport.of>
 

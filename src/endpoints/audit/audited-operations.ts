@@ -7,7 +7,7 @@ import type { AnyOperation } from '../operation.ts'
 export type AuditTarget = Readonly<Record<string, string | boolean | readonly string[]>>
 
 const AUDITED =
-  /^(ACL|ConfigEntry|Intention|ConnectCA|AutoEncrypt|Federation)\.|^(Internal\.KeyringOperation|Hanse\.(FollowPrimary|ACLPreview|IntentionBlockApply|LocalEntryApply|LocalIntentionsApply|NamespacePolicyApply))$/
+  /^(ACL|ConfigEntry|Intention|ConnectCA|AutoEncrypt|Federation)\.|^(Internal\.KeyringOperation|Hanse\.(FollowPrimary|ACLPreview|IntentionBlockApply|LocalEntryApply|LocalIntentionsApply|NamespacePolicyApply|Peering(GenerateToken|Establish|Delete)))$/
 
 /**
  * Operations that are not audited, because they run for every proxy, request or visitor and return only public or
@@ -71,6 +71,7 @@ const REQUEST_FIELDS: Readonly<Record<string, readonly string[]>> = {
   kind: ['Entry.Kind', 'Kind'],
   id: ['PolicyID', 'RoleID', 'BindingRuleID', 'IntentionID', 'Intention.ID', 'ClusterID'],
   name: ['Entry.Name', 'Name', 'PolicyName', 'Policy.Name', 'RoleName', 'Role.Name', 'Policy.Namespace'],
+  peer: ['PeerName'],
   authMethod: ['AuthMethodName', 'AuthMethod.Name', 'Auth.AuthMethod', 'BindingRule.AuthMethod'],
   source: ['Intention.SourceName', 'Exact.SourceName', 'Block.SourceName'],
   sourceDatacenter: ['Block.SourceDatacenter'],

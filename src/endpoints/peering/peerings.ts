@@ -6,13 +6,14 @@ import { peeringStateOf } from '#mesh'
 import type { ReadTx } from '#state'
 import { defineReadOperation } from '../operation.ts'
 import { servicesExportedTo } from './exports.ts'
+import { acceptorAddressesOf } from './server-addresses.ts'
 
 const timeOrNull = (time: string = ZERO_TIME) => (time === ZERO_TIME ? null : time)
 const sortedOrNull = (names: readonly string[]) => (names.length === 0 ? null : names.toSorted())
 
 /** Returns a peering with its state and the status of its stream. */
 export function describePeering(tx: ReadTx, peering: Peering, nowMs: number): PeeringInfo {
-  const { ID, Name, Meta, PeerID, PeerCAPems, PeerServerName, PeerServerAddresses, PeerTrustDomain } = peering
+  const { ID, Name, Meta, PeerID, PeerCAPems, PeerServerName, PeerTrustDomain } = peering
   const stream = tx.peerings.streamOf(ID)
   return PeeringInfo.of({
     ID,
@@ -22,7 +23,7 @@ export function describePeering(tx: ReadTx, peering: Peering, nowMs: number): Pe
     PeerID,
     PeerCAPems,
     PeerServerName,
-    PeerServerAddresses: peering.ManualServerAddresses?.length ? peering.ManualServerAddresses : PeerServerAddresses,
+    PeerServerAddresses: acceptorAddressesOf(peering),
     PeerTrustDomain,
     StreamStatus: {
       ImportedServices: sortedOrNull(tx.importedServices.ofPeer(Name).map((service) => service.Name)),

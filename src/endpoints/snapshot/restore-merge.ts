@@ -7,15 +7,17 @@ import { RestoreReport, TrustSecret } from '#codec'
 import { type DraftTableName, federationTrustRecordKey, type RestoreDraft } from '#state'
 import { mergeAcls } from './restore-acls.ts'
 import { keepVirtualIpPosition, mergeAddresses } from './restore-addresses.ts'
+import { mergePeerings } from './restore-peerings.ts'
 import { chooseTrust, describeLiveTrust, holdsReplicas, reportLine } from './restore-trust.ts'
 
 /**
  * - `data`: rolled back, as KV data is.
  * - `trust`: kept, including writes during the restore.
  * - `observed`: kept. A write during the restore may be lost, and its writer repeats it.
+ * - `peering`: kept even with the snapshot's trust (restore-peerings.ts).
  * - A function merges the table, and returns lines for the report.
  */
-type Rule = 'data' | 'trust' | 'observed' | ((draft: RestoreDraft) => readonly string[])
+type Rule = 'data' | 'trust' | 'observed' | 'peering' | ((draft: RestoreDraft) => readonly string[])
 
 /** A new table does not compile until it has a rule. */
 const RULES: Readonly<Record<DraftTableName, Rule>> = {
@@ -25,10 +27,10 @@ const RULES: Readonly<Record<DraftTableName, Rule>> = {
   caAuthority: 'trust',
   followedPrimary: 'trust',
   dataSet: 'trust',
-  peerings: 'trust',
-  peeringSecrets: 'trust',
-  peeringStreams: 'observed',
-  importedServices: 'observed',
+  peerings: 'peering',
+  peeringSecrets: 'peering',
+  peeringStreams: 'peering',
+  importedServices: 'peering',
   memberReports: 'observed',
   replicationTerm: 'observed',
   federationStates: 'observed',
@@ -94,6 +96,7 @@ export function mergeRestore(draft: RestoreDraft, rollbackTrust: boolean, lostVi
   // The controllers that run now keep their leases, even if the snapshot's trust applies.
   draft.keep('controllerLeases')
   const Trust = rollbackTrust ? 'rollback' : chooseTrust(draft)
+  const peerings = mergePeerings(draft)
   // No restore lifts a block. With the snapshot's trust, its blocks apply too.
   draft.relyOn('intentionBlocks')
   if (Trust !== 'live') draft.keep('intentionBlocks', (_, found) => found !== 'saved')
@@ -105,5 +108,5 @@ export function mergeRestore(draft: RestoreDraft, rollbackTrust: boolean, lostVi
   if (Trust !== 'live') return RestoreReport.of({ Trust })
   for (const name of [...tablesWith('trust'), ...tablesWith('observed')]) draft.keep(name)
   const merged = [...new Set(Object.values(RULES))].flatMap((rule) => (typeof rule === 'function' ? rule(draft) : []))
-  return RestoreReport.of({ Trust, Kept: [...describeLiveTrust(draft), ...merged] })
+  return RestoreReport.of({ Trust, Kept: [...describeLiveTrust(draft), ...merged, ...peerings] })
 }

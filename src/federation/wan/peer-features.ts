@@ -46,6 +46,8 @@ export const PEER_FEATURES = {
   blocks: { tag: 'ft_bl', since: '0.6.0' },
   /** Stores slow start, and rate limits for each caller or address. */
   trafficPolicies: { tag: 'ft_bl', since: '0.6.0' },
+  /** Serves and enforces cluster peerings. */
+  peering: { tag: 'ft_bl', since: '0.6.0' },
   /** Has `federation.outbound_only`. */
   outboundOnly: { tag: OUTBOUND_ONLY_TAG, since: '0.4.0', needsSettings: true },
 } as const satisfies Record<string, FeatureDefinition>

@@ -52,16 +52,10 @@ const restrictsTls = (tls: TlsSettings | null) =>
 const hasUnusedSuites = (tls: TlsSettings | null | undefined) =>
   (tls?.TLSMinVersion ?? tls?.MinVersion) === 'TLSv1_3' && tls?.CipherSuites?.length
 
-const NO_PEERING = 'Hanse does not support cluster peering'
 const ONLY_TLS_13 = 'the minimum version is TLS 1.3, whose cipher suites are fixed'
 const ANY_VERSION = 'the extension applies whatever the version of the servers'
 
-const PEERING = [
-  row('mesh', NO_PEERING, ({ Peering }) => ({ 'Peering.PeerThroughMeshGateways': Peering?.PeerThroughMeshGateways })),
-]
-
 const SETTINGS_WITHOUT_EFFECT = [
-  ...PEERING,
   row('exported-services', 'partitions and sameness groups are Consul Enterprise features', ({ Services }) => ({
     'A consumer without Peer': Services?.some(({ Consumers }) => Consumers?.some(({ Peer }) => Peer === '')),
   })),

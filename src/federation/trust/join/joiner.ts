@@ -188,6 +188,12 @@ export class FederationJoiner {
     // A primary that was reinstalled without its data invites all declared members, and a secret sync delivers that.
     if (invitation.declared && readState(this.#context, (tx) => tx.trustSecrets.get(REDEEMED)) !== undefined)
       throw impossible('has joined before, so it accepts only an invitation from `hanse federation invite`')
+    const peers = readState(this.#context, (tx) => tx.peerings.all().filter(({ IsTerminated }) => !IsTerminated))
+    // A member that is invited again keeps its trust domain.
+    if (peers.length > 0 && !findActiveFederationMember(core.record(), invitation.primary)) {
+      const names = peers.map(({ Name }) => Name).join(', ')
+      throw impossible(`has cluster peers (${names}), which know it by its trust domain. Delete the peerings first`)
+    }
     const onOff = (isOn: boolean) => (isOn ? 'enabled' : 'disabled')
     if (direct && !invitation.direct) throw impossible('has not set connect.enable_mesh_gateway_wan_federation')
     if (!direct && invitation.direct)

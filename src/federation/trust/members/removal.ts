@@ -20,6 +20,7 @@ import type { AclPermissions, AuthorizationContext, CallContext, CallOperation }
 import type { ReadTx, WriteTx } from '#state'
 import { LEAVE_GRACE_MS } from '../../wan/datacenter-gate.ts'
 import { membershipError } from '../errors.ts'
+import { membersWithPeers } from '../mesh-ca/usage.ts'
 import { isDatacenterName } from '../registration.ts'
 import { withRotationScheduled } from '../rotation/rotation-record.ts'
 import type { TrustCore } from '../trust-core.ts'
@@ -203,6 +204,12 @@ function remainingSteps(
       ...steps,
       `Stop the servers of ${name}. If an untrusted party could obtain their data, run: hanse federation evict ${name}`,
     ]
+  }
+  const peered = membersWithPeers(core.view)
+  if (peered.length > 0) {
+    steps.push(
+      `The cluster peers of ${peered.join(', ')} accept the certificates of ${name} until the mesh has a new root. Run: hanse federation rotate mesh-root -compromised`,
+    )
   }
   const vaultRoots = (core.dependencies.state.read((tx) => tx.caRoots()).value?.Roots ?? []).filter(isVaultRoot)
   if (vaultRoots.some(({ Active }) => Active)) {

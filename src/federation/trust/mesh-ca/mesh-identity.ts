@@ -10,10 +10,11 @@ import {
   type DatacenterTrustStatus,
   datacenterIssuers,
   isVaultRoot,
+  readPeerRoots,
   readSigningCertificate,
 } from '#ca'
 import type { FederationTrust, ServerTrustReport } from '#codec'
-import type { ReadTx } from '#state'
+import type { ReadTx, State } from '#state'
 import { watchState } from '../reconcile.ts'
 import { withRegisteredMember } from '../registration.ts'
 import type { TrustCore } from '../trust-core.ts'
@@ -24,6 +25,7 @@ import {
   caKeyIdsInUse,
   checkRootInUse,
   mayHaveLegacyHanseMember,
+  membersWithPeers,
   requireRootTrusted,
   trustCapableMembersFailingCheck,
 } from './usage.ts'
@@ -37,12 +39,24 @@ export function createMemberTrustView(core: TrustCore): DatacenterTrustStatus {
       if (trustCapableMembersFailingCheck(core.view, requireRootTrusted(rootId)).length > 0) return 'some'
       return core.unsupportedMembers().length > 0 ? 'reporting' : 'all'
     },
+    havePeers: () => membersWithPeers(core.view).length > 0,
     useOf: (rootId) => checkRootInUse(core.view, state.read((tx) => tx.caRoots()).value?.Roots ?? [], rootId),
     keyIdsInUse: (datacenter) => caKeyIdsInUse(core.reportOf(datacenter)),
     hasEarlierRelease: () => mayHaveLegacyHanseMember(core.view),
     registered: (trust, datacenter) =>
       withRegisteredMember(trust, datacenter, { random, wallMs: () => clock.wallMs() }),
   }
+}
+
+/** Calls `listener` when the peers or their acknowledged roots change, but not for heartbeats. */
+export function watchPeerRoots(state: State, listener: () => void): () => void {
+  let last = '[]'
+  return watchState(state, readPeerRoots, (peers) => {
+    const text = JSON.stringify(peers)
+    if (text === last) return
+    last = text
+    listener()
+  })
 }
 
 function signingReport(tx: ReadTx): Partial<ServerTrustReport> {
@@ -83,7 +97,13 @@ async function advanceIssuers(core: TrustCore, ca: CADriver): Promise<void> {
 export function setUpMeshCaTrust(core: TrustCore, ca: CADriver): void {
   const { state } = core.dependencies
   core.contribute(() => state.read(signingReport).value)
+  core.contribute(() => ({ Peers: state.read(readPeerRoots).value }))
   core.addTask('server', (signal) => {
+    signal.addEventListener(
+      'abort',
+      watchPeerRoots(state, () => core.reportChanged()),
+      { once: true },
+    )
     const stop = watchState(
       state,
       (tx) => tx.caRoots(),

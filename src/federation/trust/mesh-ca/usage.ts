@@ -5,7 +5,7 @@
  * signing without waiting for them.
  */
 import { X509Certificate } from 'node:crypto'
-import { activeFederationMembers, issuerKeyId, subjectKeyIdOf } from '#ca'
+import { activeFederationMembers, issuerKeyId, peersWithoutRoot, subjectKeyIdOf } from '#ca'
 import type { BlockingDatacenter, CARoot, MemberTrustReport, ServerTrustReport } from '#codec'
 import { supports } from '../../wan/peer-features.ts'
 import {
@@ -45,14 +45,23 @@ export function requireCompleteProxyReport(check: ServerReportCheck): ServerRepo
   return (server, member) => (server.Proxies.Complete ? check(server, member) : 'is waiting for its proxies to connect')
 }
 
-/** Checks that all of a server's proxies trust a root. */
+/** Checks that all of a server's proxies, and its datacenter's peers, trust a root. */
 export function requireRootTrusted(rootId: string): ServerReportCheck {
-  return requireCompleteProxyReport((server) =>
-    server.Proxies.TrustedRoots?.includes(rootId)
-      ? undefined
-      : appendLaggingProxies('or one of its proxies does not trust the new root yet', server),
-  )
+  return requireCompleteProxyReport((server) => {
+    if (!server.Proxies.TrustedRoots?.includes(rootId))
+      return appendLaggingProxies('or one of its proxies does not trust the new root yet', server)
+    const [peer] = peersWithoutRoot(server.Peers, rootId)
+    return (
+      peer && `is waiting for the peer "${peer}" to acknowledge the new root. If that peer is gone, delete the peering`
+    )
+  })
 }
+
+/** Returns the active members that have reported a cluster peer. */
+export const membersWithPeers = (view: FederationMembersView): readonly string[] =>
+  activeFederationMembers(view.trust)
+    .map(({ Datacenter }) => Datacenter)
+    .filter((name) => view.reportOf(name)?.Servers?.some(({ Peers }) => Peers?.length))
 
 /** Checks that a server's signing certificate and all of its proxies' leaves chain to one of these roots. */
 export function requireCertsChainToRoots(roots: readonly CARoot[]): ServerReportCheck {

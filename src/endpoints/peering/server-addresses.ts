@@ -1,0 +1,37 @@
+/**
+ * Where peers reach this datacenter's servers, and whether peering streams pass through mesh gateways.
+ */
+import { formatHostPort } from '#base'
+import type { CheckServiceNode, Peering } from '#codec'
+import { instancesToEndpoints } from '#mesh'
+import type { ReadTx } from '#state'
+import { listLocalMeshGateways } from '../catalog/local-mesh-gateways.ts'
+import { configEntrySourceForReads } from '../config/entry-source.ts'
+
+const MAX_ADDRESSES = 32
+
+/** Whether the `mesh` entry sends peering streams through mesh gateways. */
+export const peersThroughMeshGateways = (tx: ReadTx): boolean =>
+  configEntrySourceForReads(tx).get('mesh', 'mesh')?.Peering?.PeerThroughMeshGateways === true
+
+/** Returns the healthy instances' addresses, or all if none is healthy: a check may lag behind a start. */
+function addressesOf(instances: readonly CheckServiceNode[], side: 'lan' | 'wan'): readonly string[] {
+  const all = instancesToEndpoints(instances, side, false)
+  const usable = all.some(({ Healthy }) => Healthy) ? all.filter(({ Healthy }) => Healthy) : all
+  return [...new Set(usable.map(({ Address, Port }) => formatHostPort(Address, Port)))].sort().slice(0, MAX_ADDRESSES)
+}
+
+/** Returns the addresses that an acceptor announces: the WAN addresses of its mesh gateways, or of its server ports. */
+export function peeringServerAddresses(tx: ReadTx): readonly string[] {
+  if (peersThroughMeshGateways(tx)) return addressesOf(listLocalMeshGateways(tx), 'wan')
+  const servers = tx.services.named('consul').map(({ node, service }) => ({ Node: node, Service: service, Checks: [] }))
+  return addressesOf(servers, 'wan')
+}
+
+/** Returns the local mesh gateways through which a dialer leaves. */
+export const peeringExitAddresses = (tx: ReadTx): readonly string[] =>
+  peersThroughMeshGateways(tx) ? addressesOf(listLocalMeshGateways(tx), 'lan') : []
+
+/** Returns a dialer's addresses of the acceptor. Those that the token's issuer gave by hand replace all others. */
+export const acceptorAddressesOf = ({ ManualServerAddresses, PeerServerAddresses }: Peering): readonly string[] =>
+  (ManualServerAddresses?.length ? ManualServerAddresses : PeerServerAddresses) ?? []

@@ -1,0 +1,141 @@
+/**
+ * The life of a peering between two real servers, compared with Consul's recorded answers.
+ */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, test } from 'node:test'
+import { promisify } from 'node:util'
+import { systemClock } from '#base'
+import { IndexedCARoots } from '#codec'
+import { dialTls, GrpcClientConnection, readGrpcResponses } from '#net'
+import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
+import { generateToken, type Mesh, peer, peeringOf, startPeeredMeshes } from '../support/peered-meshes.ts'
+import { HANSE } from '../support/programs.ts'
+
+const RECORDED = new Map(
+  readFileSync(new URL('../vectors/peering-api.jsonl', import.meta.url), 'utf8')
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line))
+    .map(({ step, result }) => [step, result]),
+)
+const bed = new TestBed()
+let acceptor: Mesh
+let dialer: Mesh
+
+before(async () => {
+  ;({ acceptor, dialer } = await startPeeredMeshes(bed))
+})
+after(() => bed.stop())
+
+async function call({ datacenter }: Mesh, method: string, path: string, body?: object) {
+  const response = await datacenter.client.request(method, path, { body })
+  return { status: response.status, body: response.body.toString().trim() }
+}
+
+async function hanse({ datacenter, token }: Mesh, ...words: string[]): Promise<string> {
+  const env = { ...process.env, CONSUL_HTTP_TOKEN: token, CONSUL_HTTP_ADDR: `127.0.0.1:${datacenter.ports.http}` }
+  return (await promisify(execFile)(HANSE, words, { env })).stdout.trimEnd()
+}
+
+const establish = (mesh: Mesh, PeeringToken: string, PeerName = mesh.peerName) =>
+  call(mesh, 'POST', '/v1/peering/establish', { PeerName, PeeringToken })
+const recorded = (step: string) => ({ status: RECORDED.get(step).status, body: RECORDED.get(step).body })
+const decoded = (token: string) => JSON.parse(Buffer.from(token, 'base64').toString())
+const reaches = (mesh: Mesh, state: string) =>
+  eventually(`the peering is ${state}`, async () => {
+    const { State, StreamStatus } = await peeringOf(mesh)
+    assert.equal(State, state, StreamStatus.LastError)
+  })
+const rootsOf = ({ datacenter }: Mesh) => datacenter.client.get({ path: '/v1/connect/ca/roots', kind: IndexedCARoots })
+
+/** Compares the state, the remote datacenter and the fields, apart from Hanse's own. */
+async function assertRecord(mesh: Mesh, step: string): Promise<void> {
+  const { PeerTrustDomain: _, ...ours } = JSON.parse((await call(mesh, 'GET', `/v1/peering/${mesh.peerName}`)).body)
+  const outline = ({ State, Remote, StreamStatus: { LastError: _, ...status }, ...others }: typeof ours) => [
+    State,
+    Remote,
+    Object.keys(status),
+    Object.keys(others),
+  ]
+  assert.deepEqual(outline(ours), outline(recorded(step).body))
+}
+
+test("a token works once, and the answers are Consul's", async () => {
+  assert.deepEqual(await call(acceptor, 'POST', '/v1/peering/token', { PeerName: 'Bad_Name' }), {
+    status: 500,
+    body: "Bad_Name is not a valid peer name: a valid peering name must consist of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character",
+  })
+  assert.deepEqual(await call(acceptor, 'GET', '/v1/peering/none'), recorded('dc1 GET /v1/peering/none'))
+  const replaced = await generateToken(acceptor)
+  const token = await hanse(acceptor, 'peering', 'generate-token', '-name', 'front')
+  assert.deepEqual(Object.keys(decoded(token)), Object.keys(RECORDED.get('token, decoded')))
+  assert.deepEqual(decoded(token).Remote, RECORDED.get('token, decoded').Remote)
+  await assertRecord(acceptor, 'dc1 GET /v1/peering/front (pending)')
+  assert.match((await establish(acceptor, token, 'self')).body, /^cannot create a peering within the same cluster/)
+  assert.match((await establish(dialer, token.slice(0, 100))).body, /^Invalid peering token/)
+  assert.deepEqual(await establish(dialer, replaced), recorded('dc2 POST /v1/peering/establish (replaced token)'))
+  assert.equal((await call(dialer, 'GET', '/v1/peerings')).body, '[]')
+
+  const file = join(bed.root, 'token')
+  writeFileSync(file, `${token}\n`)
+  await hanse(dialer, 'peering', 'establish', '-name', 'shop', '-peering-token', `@${file}`)
+  await Promise.all([reaches(acceptor, 'ACTIVE'), reaches(dialer, 'ACTIVE')])
+  await eventually('the acceptor has the roots', () => assertRecord(acceptor, 'dc1 GET /v1/peering/front'))
+  await assertRecord(dialer, 'dc2 GET /v1/peering/shop')
+  assert.deepEqual(await establish(dialer, token), recorded('dc2 POST /v1/peering/establish (used token)'))
+  assert.match((await establish(dialer, await generateToken(acceptor), 'second')).body, /another peer/)
+  assert.equal((await peeringOf(dialer)).State, 'ACTIVE')
+
+  const labels = (text: string) => text.replace(/(: +|^ +).*$/gm, '$1')
+  const [, list] = RECORDED.get('dc1$ consul peering list')
+  assert.equal(await hanse(acceptor, 'peering', 'list'), list.replace(/2$/, '0'))
+  const [, read] = RECORDED.get('dc2$ consul peering read -name shop')
+  assert.equal(labels(await hanse(dialer, 'peering', 'read', '-name', 'shop')), labels(read))
+})
+
+test('the peering SNI reaches no other gRPC method', async () => {
+  const { CA, ServerName: servername } = decoded(await generateToken(acceptor))
+  const identity = { caPem: CA.join(''), certPem: '', keyPem: '' }
+  const target = { host: '127.0.0.1', port: acceptor.datacenter.ports.server }
+  const socket = await dialTls({ ...target, identity, servername, verifyName: servername, alpn: 'h2' })
+  const connection = await GrpcClientConnection.over(socket, systemClock, new AbortController().signal)
+  const subscription = connection.call('/subscribe.StateChangeSubscription/Subscribe', {})
+  subscription.stream.end(Buffer.alloc(5))
+  await assert.rejects(readGrpcResponses(subscription, 1024).next(), /only the peering methods/)
+  connection.close()
+})
+
+test('a new root waits for the peer, which then accepts the new certificate', async () => {
+  const before = await rootsOf(acceptor)
+  const { server } = dialer.datacenter
+  await server?.stop()
+  const body = { Provider: 'consul', Config: { PrivateKeyType: 'ec', PrivateKeyBits: 384 } }
+  assert.equal((await call(acceptor, 'PUT', '/v1/connect/ca/configuration', body)).status, 200)
+  const staged = await rootsOf(acceptor)
+  assert.deepEqual([staged.Roots?.length, staged.ActiveRootID], [2, before.ActiveRootID])
+  dialer.datacenter.startServer()
+  await eventually('the new root is active', async () => (await rootsOf(acceptor)).ActiveRootID !== before.ActiveRootID)
+  assert.equal((await peeringOf(dialer)).PeerCAPems?.length, 2)
+  await peer(acceptor, dialer)
+})
+
+test('a deletion terminates the other side, and a restore does not revive the peering', async () => {
+  const { body: snapshot } = await dialer.datacenter.client.expect('GET', '/v1/snapshot')
+  assert.deepEqual(
+    await call(dialer, 'DELETE', '/v1/peering/shop'),
+    recorded('dc2 DELETE /v1/peering/shop [another run]'),
+  )
+  await reaches(acceptor, 'TERMINATED')
+  await assertRecord(acceptor, 'dc1 GET /v1/peering/front (deleted by the dialer) [another run]')
+  for (const query of [{}, { 'rollback-trust': true }]) {
+    await dialer.datacenter.client.expect('PUT', '/v1/snapshot', { body: snapshot, query })
+    assert.equal((await call(dialer, 'GET', '/v1/peerings')).body, '[]')
+  }
+  await peer(acceptor, dialer)
+  await hanse(acceptor, 'peering', 'delete', '-name', 'front')
+  await reaches(dialer, 'TERMINATED')
+})

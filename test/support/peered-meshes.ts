@@ -1,0 +1,98 @@
+/**
+ * Two independent meshes on loopback, each with one server, ACLs that deny by default, and the newest defaults.
+ */
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { PeeringInfo, PeeringWriteReply } from '#codec'
+import { findFreePorts } from '#local'
+import { type Datacenter, newCa, newGossipKey } from './datacenter.ts'
+import { type Envoy, startEnvoy } from './envoy.ts'
+import { eventually } from './eventually.ts'
+import type { TestBed } from './federation.ts'
+
+export interface Mesh {
+  readonly datacenter: Datacenter
+  /** The management token, which the datacenter's client uses. */
+  readonly token: string
+  /** This mesh's name for the other one. */
+  readonly peerName: string
+  readonly gateway: (Envoy & { readonly port: number }) | undefined
+}
+
+export interface PeeredMeshOptions {
+  /** Starts an Envoy mesh gateway in each mesh, and sends the stream through them. */
+  readonly gateways?: boolean
+  readonly settings?: Readonly<Record<string, unknown>>
+}
+
+async function startGateway(bed: TestBed, datacenter: Datacenter, token: string) {
+  const [port = 0] = await findFreePorts(1)
+  const [id, address] = ['mesh-gateway', { Address: '127.0.0.1', Port: port }]
+  const body = { Kind: id, Name: id, ...address, TaggedAddresses: { lan: address, wan: address } }
+  await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
+  const entry = { Kind: 'mesh', Peering: { PeerThroughMeshGateways: true } }
+  await datacenter.client.expect('PUT', '/v1/config', { body: entry })
+  return { ...(await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, token })), port }
+}
+
+/** Starts one mesh. `bed.stop()` stops it. */
+export async function startMesh(
+  bed: TestBed,
+  name: string,
+  peerName: string,
+  options: PeeredMeshOptions = {},
+): Promise<Mesh> {
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
+  const token = randomUUID()
+  const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: token, agent: token } }
+  const datacenter = await bed.make({
+    name,
+    primary: name,
+    ca: newCa(),
+    gossipKey: newGossipKey(),
+    ports: { http, dns, server, serf_lan, serf_wan, grpc },
+    token,
+    settings: { acl, connect: { enabled: true }, ...options.settings },
+  })
+  datacenter.startServer()
+  await datacenter.ready()
+  await eventually(`the server of ${name} is in its catalog`, async () =>
+    assert.notDeepEqual(await datacenter.client.json('GET', '/v1/catalog/service/consul'), []),
+  )
+  return {
+    datacenter,
+    token,
+    peerName,
+    gateway: options.gateways ? await startGateway(bed, datacenter, token) : undefined,
+  }
+}
+
+/** Reads a mesh's record of the other one. */
+export const peeringOf = ({ datacenter, peerName }: Mesh): Promise<PeeringInfo> =>
+  datacenter.client.get({ path: `/v1/peering/${peerName}`, kind: PeeringInfo })
+
+export async function generateToken({ datacenter, peerName: PeerName }: Mesh, fields: object = {}): Promise<string> {
+  const reply = await datacenter.client.json('POST', '/v1/peering/token', { body: { PeerName, ...fields } })
+  return PeeringWriteReply.fromJson(reply, 'reply', { unknownKeys: 'refuse' }).PeeringToken
+}
+
+/** Peers two meshes, and waits until both are active and have the other's roots. */
+export async function peer(acceptor: Mesh, dialer: Mesh): Promise<void> {
+  const body = { PeerName: dialer.peerName, PeeringToken: await generateToken(acceptor) }
+  await dialer.datacenter.client.expect('POST', '/v1/peering/establish', { body })
+  await eventually('the peering is active', async () => {
+    for (const { State, PeerCAPems, StreamStatus } of await Promise.all([acceptor, dialer].map(peeringOf))) {
+      assert.equal(State, 'ACTIVE', StreamStatus.LastError)
+      assert.ok(PeerCAPems?.length)
+    }
+  })
+}
+
+/** As in the recordings, the acceptor is dc1 and calls its peer "front", and the dialer is dc2 and calls it "shop". */
+export async function startPeeredMeshes(bed: TestBed, options: PeeredMeshOptions = {}) {
+  const [acceptor, dialer] = await Promise.all([
+    startMesh(bed, 'dc1', 'front', options),
+    startMesh(bed, 'dc2', 'shop', options),
+  ])
+  return { acceptor, dialer, peer: () => peer(acceptor, dialer) }
+}
