@@ -80,7 +80,7 @@ async function fetchTargetEntries(
   const concernsCall = ({ Entry }: EffectiveEntry) =>
     Entry.Kind !== 'service-intentions' ||
     foldCase(Entry.Name) === foldCase(Service) ||
-    Entry.Sources?.some((each) => each && callers.includes(foldCase(each.Name)))
+    Entry.Sources?.some((each) => each?.Peer === '' && callers.includes(foldCase(each.Name)))
   return found.flatMap((each) => (each && concernsCall(each) ? each : []))
 }
 

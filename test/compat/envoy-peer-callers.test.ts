@@ -3,7 +3,7 @@
  * the keys of the peers' CAs. The default policy is allow, where a gap does the most harm.
  */
 import assert from 'node:assert/strict'
-import { randomUUID } from 'node:crypto'
+import { generateKeyPairSync, randomUUID, sign } from 'node:crypto'
 import { once } from 'node:events'
 import { request } from 'node:https'
 import type { AddressInfo } from 'node:net'
@@ -94,10 +94,21 @@ test('a peer calls only what is exported to it and allowed by its name', async (
   }
   await registerSidecar('tcp', { additional_proxy_ids: ['http-proxy'] })
   await registerSidecar('http')
+  const [alone = 0] = await findFreePorts(1)
+  await put('config', { Kind: 'service-defaults', Name: 'alone', Protocol: 'http' })
+  const { Port } = state.read((tx) => tx.services.named('http')).value[0]!.service
+  await put('agent/service/register', {
+    Name: 'alone',
+    Address: LOOPBACK,
+    Port,
+    Connect: { SidecarService: { Port: alone } },
+  })
   await put('agent/service/register', { Kind: 'mesh-gateway', Name: 'gateway', Address: LOOPBACK, Port: gateway })
   const datacenter = { name: 'dc1', ports, client }
-  const [envoy] = await Promise.all(
-    ['tcp-proxy', 'gateway'].map((id) => startEnvoy(bed.programs, { folder: bed.root, datacenter, id })),
+  const envoys = await Promise.all(
+    ['tcp-proxy', 'alone-sidecar-proxy', 'gateway'].map((id) =>
+      startEnvoy(bed.programs, { folder: bed.root, datacenter, id }),
+    ),
   )
 
   const sniOf = ({ name }: Mesh, service: string) =>
@@ -135,6 +146,22 @@ test('a peer calls only what is exported to it and allowed by its name', async (
   }
 
   const local = await hold(own, 'web')
+  await eventually('the other sidecar serves', () => works('http', via(own, 'alone', own.leaf('web'))))
+  /** Envoy drains a filter chain that changes, which would close its connections only after ten minutes. */
+  const publicChains = () =>
+    Promise.all(
+      envoys.slice(0, 2).map(async ({ admin }) => {
+        const { configs } = JSON.parse(
+          String((await admin.request('GET', '/config_dump?resource=dynamic_listeners')).body),
+        )
+        const { listener } = configs.find(({ name }: { name: string }) =>
+          name.startsWith('public_listener'),
+        ).active_state
+        const { filter_chains, filter_chain_matcher: _, ...fields } = listener
+        return [fields, ...filter_chains].map((each) => JSON.stringify(each))
+      }),
+    ).then((all) => all.flat())
+  const unexported = await publicChains()
   const forged = leafOf(acme.issuer, [own.id('web')])
   await state.write((tx) => [acme, beta].map(({ peering }) => tx.putPeering(peering)))
   await exportTo({ '*': [acme] })
@@ -193,15 +220,19 @@ test('a peer calls only what is exported to it and allowed by its name', async (
 
   await t.test('a redirect and a new root apply, and close nothing', async () => {
     await put('config', { Kind: 'service-resolver', Name: 'alias', Redirect: { Service: 'tcp' } })
+    const before = await publicChains()
     const next = newMesh('acme', acme.clusterId)
     await state.write((tx) => tx.putPeering({ ...acme.peering, PeerCAPems: [acme.certPem, next.certPem] }))
     await eventually('the new root reaches the alias', () => works('tcp', via(acme, 'alias', next.leaf('web'))))
     assert.equal(await works('tcp', via(beta, 'alias', beta.leaf('web'))), false)
     await assertOpen(local, web, job, cart, ofBeta)
-    const { configs } = JSON.parse(
-      String((await envoy!.admin.request('GET', '/config_dump?resource=dynamic_listeners')).body),
+    assert.ok(await works('http', via(acme, 'alone', acme.leaf('web'))))
+    const now = await publicChains()
+    assert.deepEqual(
+      [...unexported, ...before].filter((each) => !now.includes(each)),
+      [],
     )
-    assert.ok(JSON.stringify(configs).includes('"max_connection_duration":"300s"'))
+    assert.match(now.join(), /"max_connection_duration":"300s"/)
   })
 
   await t.test("a deny and a block close only that caller's connections", async () => {
@@ -230,6 +261,20 @@ test('a peer calls only what is exported to it and allowed by its name', async (
     assert.equal(await statusOf(acme, '/closed'), 403)
     await eventually('the limit applies', async () => (await statusOf(acme, '/open/few')) === 429)
     assert.equal(await statusOf(own, '/open/few'), 200)
+  })
+
+  await t.test('a JWT requirement applies', async () => {
+    const { publicKey, privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 })
+    const encoded = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url')
+    const JWKS = Buffer.from(JSON.stringify({ keys: [publicKey.export({ format: 'jwk' })] })).toString('base64')
+    await put('config', { Kind: 'jwt-provider', Name: 'idp', Issuer: 'idp', JSONWebKeySet: { Local: { JWKS } } })
+    const entry = { JWT: { Providers: [{ Name: 'idp' }] }, Sources: [{ Name: 'web', Peer: 'acme', Action: 'allow' }] }
+    await hanse('config write -wait -', { Kind: 'service-intentions', Name: 'alone', ...entry })
+    const claims = `${encoded({ alg: 'RS256' })}.${encoded({ iss: 'idp' })}`
+    const authorization = `Bearer ${claims}.${sign('sha256', Buffer.from(claims), privateKey).toString('base64url')}`
+    const options = via(acme, 'alone', acme.leaf('web'))
+    await eventually('a token admits', async () => (await get(options, '/', { authorization })).status === 200)
+    assert.ok([401, 403].includes((await get(options)).status))
   })
 
   await t.test("ending an export or a peering closes only that peer's connections", async () => {

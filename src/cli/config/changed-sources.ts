@@ -80,7 +80,7 @@ export function changedSources(
 ): Pick<Change, 'sources' | 'sourceDatacenter'> {
   if (!before || !after) return {}
   const changed = [...onlyIn(after, before), ...onlyIn(before, after)]
-  const names = [...new Set(changed.map(({ Name }) => Name))]
+  const names = [...new Set(changed.map(({ Name, Peer = '' }) => joinPeerSource(Peer, Name)))]
   const [first = '', ...others] = new Set(changed.map(({ Datacenter }) => Datacenter))
   return { sources: names.length > MAX_CALLERS ? ['*'] : names, sourceDatacenter: others.length === 0 ? first : '' }
 }
@@ -95,7 +95,7 @@ export function callersThatMayGain(
     ...onlyIn(after, before).filter(({ Action }) => Action !== 'deny'),
     ...onlyIn(before, after).filter(({ Action }) => Action !== 'allow'),
   ]
-  const names = [...new Set(sources.map(({ Name }) => Name))]
+  const names = [...new Set(sources.flatMap(({ Name, Peer }) => (Peer ? [] : Name)))]
   return names.length > MAX_CALLERS ? ['*'] : names
 }
 

@@ -245,7 +245,7 @@ export const command: Command = {
           kind: 'service-intentions',
           name: intention.DestinationName,
           callers,
-          sources: [intention.SourceName],
+          sources: [sourceOf(intention)],
           sourceDatacenter: intention.SourceDatacenter,
           denied:
             intention.Action === 'deny'

@@ -74,6 +74,7 @@ const REQUEST_FIELDS: Readonly<Record<string, readonly string[]>> = {
   peer: ['PeerName'],
   authMethod: ['AuthMethodName', 'AuthMethod.Name', 'Auth.AuthMethod', 'BindingRule.AuthMethod'],
   source: ['Intention.SourceName', 'Exact.SourceName', 'Block.SourceName'],
+  sourcePeer: ['Intention.SourcePeer', 'Exact.SourcePeer'],
   sourceDatacenter: ['Block.SourceDatacenter'],
   destination: ['Intention.DestinationName', 'Exact.DestinationName', 'Block.DestinationName'],
   local: ['Block.Local'],

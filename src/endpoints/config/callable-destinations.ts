@@ -45,7 +45,9 @@ export function summarizeLocalAllows(tx: ReadTx): readonly string[] {
 }
 
 const pairsOf = ({ Name, Sources }: ServiceIntentions): readonly string[] =>
-  (Sources ?? []).flatMap((each) => (each && each.Action !== 'deny' ? foldCase(`${Name} ${each.Name}`) : []))
+  (Sources ?? []).flatMap((each) =>
+    each?.Peer === '' && each.Action !== 'deny' ? foldCase(`${Name} ${each.Name}`) : [],
+  )
 
 /** If the list is too long, the namespaces with the longest lists are summarized as open to all callers. */
 function summarize(intentions: readonly ServiceIntentions[]): readonly string[] {

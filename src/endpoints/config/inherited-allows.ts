@@ -10,7 +10,8 @@ import { configEntrySourceForReads } from './entry-source.ts'
 
 /** Returns the services whose allows a service may inherit. All datacenters count, because a call may fail over. */
 export function readInheritedServices(tx: ReadTx, service: string): readonly string[] {
-  if (configEntrySourceForReads(tx).get('service-intentions', service)?.Sources?.length) return []
+  const own = configEntrySourceForReads(tx).get('service-intentions', service)
+  if (own?.Sources?.some((each) => each?.Peer === '')) return []
   const remote = readServiceEverywhere(tx, service).flatMap(({ kubernetes }) => kubernetes ?? [])
   const records = [...tx.kubernetesServices.inAllClusters(service), ...remote]
   return [...new Set(records.flatMap(({ SharesIntentionsWith }) => SharesIntentionsWith ?? []).map(foldCase))]

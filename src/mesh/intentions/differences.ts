@@ -2,8 +2,9 @@
  * Finds the callers for which two versions of a destination's intentions decide differently.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { foldCase, intentionPatternCovers, matchingIntentionPatterns } from '#base'
+import { foldCase, intentionPatternCovers, joinPeerSource, matchingIntentionPatterns, splitPeerSource } from '#base'
 import type { ServiceIntentions } from '#codec'
+import { entryOfPeer, intentionSourcesOf } from './sources.ts'
 
 /** The entries for `matchingIntentionPatterns()` of a destination, in that order. */
 export type MatchingIntentionEntries = readonly (ServiceIntentions | undefined)[]
@@ -16,14 +17,12 @@ export interface CallerDifference {
 }
 
 const keyOf = (name: string, datacenter: string): string => `${datacenter} ${foldCase(name)}`
-const sourcesOf = (entry: ServiceIntentions | undefined) =>
-  (entry?.Sources ?? []).flatMap((each) => (each?.Peer === '' ? each : []))
 
 /** Returns a function that decides a class of callers: "allow", "deny", or the conditions of its requests. */
 function deciderOf(entries: MatchingIntentionEntries, defaultAllow: boolean) {
   const indexed = entries.map((entry) => ({
     JWT: entry?.JWT ?? null,
-    sources: new Map(sourcesOf(entry).map((each) => [keyOf(each.Name, each.Datacenter), each])),
+    sources: new Map(intentionSourcesOf(entry).map((each) => [keyOf(each.Name, each.Datacenter), each])),
   }))
   return (name: string, datacenter: string) => {
     const keys = matchingIntentionPatterns(name).flatMap((each) => [keyOf(each, datacenter), keyOf(each, '')])
@@ -49,8 +48,25 @@ export function findCallerDifferences(
   within?: readonly string[],
   datacenter = '',
 ): readonly CallerDifference[] {
+  const peers = [...first, ...second].flatMap((entry) => intentionSourcesOf(entry).map(({ Peer }) => Peer))
+  return [...new Set(['', ...peers])].sort().flatMap((peer) => {
+    const ofPeer = (entries: MatchingIntentionEntries) => entries.map((each) => each && entryOfPeer(each, peer))
+    const names = within?.map(splitPeerSource).flatMap((each) => (each.peer === peer ? each.name : []))
+    return differencesInMesh(ofPeer(first), ofPeer(second), defaultAllow && peer === '', names, datacenter).map(
+      (each) => ({ ...each, name: joinPeerSource(peer, each.name) }),
+    )
+  })
+}
+
+function differencesInMesh(
+  first: MatchingIntentionEntries,
+  second: MatchingIntentionEntries,
+  defaultAllow: boolean,
+  within: readonly string[] | undefined,
+  datacenter: string,
+): readonly CallerDifference[] {
   const [decideFirst, decideSecond] = [deciderOf(first, defaultAllow), deciderOf(second, defaultAllow)]
-  const sources = [...first, ...second].flatMap(sourcesOf)
+  const sources = [...first, ...second].flatMap(intentionSourcesOf)
   const datacenters = datacenter
     ? [foldCase(datacenter)]
     : [...new Set(['', ...sources.map(({ Datacenter }) => Datacenter)])]

@@ -7,6 +7,7 @@ import { matchingIntentionPatterns } from '#base'
 import { HttpPermission, IntentionPermission, JwtRequirement, ServiceIntentions, SourceIntention } from '#codec'
 import { ConfigEntrySet } from '../entries/entry-source.ts'
 import { intentionPrecedence } from '../entries/intentions.ts'
+import { findCallerDifferences } from './differences.ts'
 import { FORFEITED_DENY_DESCRIPTION } from './forfeited.ts'
 import { mergeLocalIntentions } from './local.ts'
 import { checkIntention, compareIntentionPrecedence } from './view.ts'
@@ -83,4 +84,24 @@ test('a forfeited deny yields only for the callers that local intentions allow',
     Sources?.map((each) => `${each?.Name} ${each?.Action}`),
     ['batch deny', 'web allow'],
   )
+})
+
+test("the federation's denies of a peer's callers hold against a local entry, and touch no other caller", () => {
+  const entry = (...sources: (readonly [Peer: string, Name: string, Action: string])[]) =>
+    ServiceIntentions.of({
+      Name: 'api',
+      Sources: sources.map(([Peer, Name, Action]) => SourceIntention.of({ Peer, Name, Action })),
+    })
+  const local = entry(['acme', '*', 'allow'], ['acme', 'web', 'allow'], ['beta', 'web', 'allow'], ['', 'web', 'allow'])
+  const { entry: merged, problems } = mergeLocalIntentions(local, [entry(['acme', 'web', 'deny'])], false)
+  assert.deepEqual(merged.Sources?.map((each) => `${each?.Peer}/${each?.Name} ${each?.Action}`).sort(), [
+    '/web allow',
+    'acme/* allow',
+    'acme/web deny',
+    'beta/web allow',
+  ])
+  assert.match(String(problems), /^peer "acme": "web" stays denied/)
+  assert.deepEqual(findCallerDifferences([merged], [entry(['', 'web', 'allow'])], false, ['web', 'peer:beta/web']), [
+    { name: 'peer:beta/web', isMoreOpen: true },
+  ])
 })

@@ -18,7 +18,7 @@ import {
   impliesJwt,
   restrictedPermissions,
 } from './requirements.ts'
-import { intentionSourcesOf } from './sources.ts'
+import { entryOfPeer, intentionSourcesOf } from './sources.ts'
 
 type SourceIndex = ReadonlyMap<string, SourceIntention>
 
@@ -144,12 +144,6 @@ function permissionCombiner(): Combine {
 
 const MAX_PROBLEMS = 5
 
-/** Returns an entry with only one peer's sources, without their peer, so that they merge like any others. */
-const ofPeer = (entry: ServiceIntentions, peer: string): ServiceIntentions => ({
-  ...entry,
-  Sources: intentionSourcesOf(entry).flatMap((each) => (each.Peer === peer ? { ...each, Peer: '' } : [])),
-})
-
 function describeBinding(caller: string, { source, entry }: FederatedMatch): string {
   const intention = `the federation's intention from "${source.Name}" to "${entry.Name}"`
   if (source.Action === 'deny') return `"${caller}" stays denied by ${intention}`
@@ -222,8 +216,8 @@ export function mergeLocalIntentions(
   )
   const peers = [...new Set(named)].flatMap((Peer) => {
     const merged = mergeLocalIntentions(
-      ofPeer(local, Peer),
-      shared.map((each) => each && ofPeer(each, Peer)),
+      entryOfPeer(local, Peer),
+      shared.map((each) => each && entryOfPeer(each, Peer)),
       isOverlay,
     )
     for (const problem of merged.problems)

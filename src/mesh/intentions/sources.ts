@@ -14,3 +14,9 @@ export const intentionCallerKey = ({ Name, Datacenter, Peer }: SourceIntention):
 
 /** Returns a source that denies every request of the same caller. */
 export const asDeny = (source: SourceIntention): SourceIntention => ({ ...source, Action: 'deny', Permissions: null })
+
+/** Returns an entry with only one peer's sources, without their peer, so that they are handled like any others. */
+export const entryOfPeer = (entry: ServiceIntentions, peer: string): ServiceIntentions => ({
+  ...entry,
+  Sources: intentionSourcesOf(entry).flatMap((each) => (each.Peer === peer ? { ...each, Peer: '' } : [])),
+})

@@ -2,7 +2,7 @@
  * Decides whether a Kubernetes controller would undo an edit of one of the federation's entries, and says what to do
  * instead. The HTTP API, the CLI and the web UI all use this decision. It mirrors `publishEntry()` in the controller.
  */
-import { escapeControlCharacters, isWildcardName, shellQuote, splitQualifiedName } from '#base'
+import { escapeControlCharacters, isWildcardName, joinPeerSource, shellQuote, splitQualifiedName } from '#base'
 import {
   type ConfigEntry,
   configEntryName,
@@ -90,10 +90,10 @@ function undoes(resource: EntryResource, before: ConfigEntry, edited: EditedEntr
 }
 
 /** Formats a source as an item of `spec.sources`. */
-function sourceYaml({ Name, Datacenter, Action }: SourceIntention, isQualified: boolean): string {
+function sourceYaml({ Name, Datacenter, Peer, Action }: SourceIntention, isQualified: boolean): string {
   const { name, namespace } =
     isQualified && Name !== '*' ? splitQualifiedName(Name) : { name: Name, namespace: isQualified ? '*' : '' }
-  const fields = Object.entries({ name, namespace, datacenter: Datacenter, action: Action })
+  const fields = Object.entries({ name, namespace, datacenter: Datacenter, peer: Peer, action: Action })
   const listed = fields.flatMap(([key, value]) => (value ? `${key}: ${JSON.stringify(value)}` : []))
   return `{${[...listed, ...(Action ? [] : ['permissions: [...]'])].join(', ')}}`
 }
@@ -113,14 +113,18 @@ function sourceChanges(before: ConfigEntry, after: ConfigEntry | undefined, isQu
     ...removed.filter(({ Action }) => Action !== 'deny'),
   ]
   const name = configEntryName(before)
-  const blockOf = ({ Name, Datacenter }: SourceIntention) =>
-    [...(Datacenter ? ['-source-datacenter', Datacenter] : []), Name, ...(name === '*' ? [] : [name])].map(shellQuote)
+  const blockOf = ({ Name, Datacenter, Peer }: SourceIntention) =>
+    [
+      ...(Datacenter ? ['-source-datacenter', Datacenter] : []),
+      joinPeerSource(Peer, Name),
+      ...(name === '*' ? [] : [name]),
+    ].map(shellQuote)
   return {
     Changes: [
       ...set.map((each) => `in spec.sources, set ${sourceYaml(each, isQualified)}`),
       ...(after ? removed.map((each) => `from spec.sources, remove ${sourceYaml(each, isQualified)}`) : []),
     ],
-    Blocks: shutOut.filter(({ Name, Peer }) => !Peer && !isWildcardName(Name)).map((each) => blockOf(each).join(' ')),
+    Blocks: shutOut.filter(({ Name, Peer }) => Peer || !isWildcardName(Name)).map((each) => blockOf(each).join(' ')),
   }
 }
 

@@ -237,7 +237,9 @@ const isGuard = ({ Name, Required, Arguments }: ProxyExtension): boolean =>
 
 const isAlias = ({ Description }: Intention): boolean => Description === MIGRATION_ALIAS_DESCRIPTION
 
-const hasExactDestination = ({ DestinationName }: Intention): boolean => !isWildcardName(DestinationName)
+/** An intention with a peer does not count, because it must not change what this mesh's callers inherit. */
+const hasExactDestination = ({ DestinationName, SourcePeer }: Intention): boolean =>
+  SourcePeer === '' && !isWildcardName(DestinationName)
 
 /** Whether an intention denies the caller, has L7 permissions (its action is then empty), or requires a JWT. */
 const restricts = (intention: Intention | undefined): boolean =>

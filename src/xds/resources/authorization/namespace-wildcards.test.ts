@@ -226,5 +226,5 @@ test('only a whole namespace is a wildcard, and it takes no L7 permissions as a 
     assert.throws(check(Name, { Name: 'web', Action: 'deny' }), /cannot be used with partial values/, Name)
   }
   assert.throws(check('prod_*', { Name: 'web', Permissions: PERMISSIONS }), /with wildcarded destinations/)
-  assert.throws(check('api', { Name: 'prod_*', Peer: 'other', Action: 'deny' }), /Peer cannot be set/)
+  assert.doesNotThrow(check('api', { Name: 'prod_*', Peer: 'other', Action: 'deny' }))
 })

@@ -1,0 +1,50 @@
+/**
+ * Tests the routes of a mesh gateway for the calls of peers.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { NodeService, Peering, ServiceResolver } from '#codec'
+import { configEntryFromJson, normalizeAndHashEntry } from '#mesh'
+import { StoredRoots } from '#state'
+import { federation } from '../endpoints/testing/datacenters-fixture.ts'
+import { NODE, proxyWatcherFor, registerSidecar, watchOptions } from './testing/watcher-fixture.ts'
+
+test("a mesh gateway routes only a peer's exports, by their resolvers", async (t) => {
+  const datacenters = await federation(['dc1'])
+  const dc1 = datacenters.of('dc1')
+  const { proxies } = proxyWatcherFor(dc1)
+  t.after(() => {
+    proxies.close()
+    return datacenters.close()
+  })
+  await registerSidecar(dc1, 'web', { port: 1, meta: { version: '1' } })
+  await registerSidecar(dc1, 'db', { port: 2 })
+  const Services = ['web', 'old', 'far'].map((Name) => ({ Name, Consumers: [{ Peer: 'acme' }, { Peer: 'pending' }] }))
+  const subset = (version: number) => ({ Filter: `Service.Meta.version == ${version}`, OnlyPassing: false })
+  const redirect = (Name: string, Redirect: object) =>
+    normalizeAndHashEntry(configEntryFromJson('service-resolver', { Name, Redirect }).entry)
+  await dc1.state.write((tx) => {
+    tx.putCaRoots(StoredRoots.of({ ClusterID: 'one' }))
+    tx.putService(NODE, NodeService.of({ Kind: 'mesh-gateway', ID: 'gw', Service: 'gw', Port: 443 }))
+    tx.putPeering(Peering.of({ ID: '1', Name: 'acme', PeerTrustDomain: 'two.consul', PeerCAPems: ['root'] }))
+    tx.putPeering(Peering.of({ ID: '2', Name: 'pending' }))
+    tx.putConfigEntry(configEntryFromJson('exported-services', { Name: 'default', Services }).entry)
+    tx.putConfigEntry(
+      ServiceResolver.of({ Name: 'web', DefaultSubset: 'v2', Subsets: { v1: subset(1), v2: subset(2) } }),
+    )
+    tx.putConfigEntry(redirect('old', { Service: 'web', ServiceSubset: 'v1' }))
+    tx.putConfigEntry(redirect('far', { Service: 'db', Datacenter: 'dc2' }))
+  })
+  const { proxyConfig } = await proxies.get({ id: 'gw' }, watchOptions(''))
+  assert.ok(proxyConfig.Kind === 'mesh-gateway')
+  assert.deepEqual(
+    proxyConfig.Services.filter(({ SNI }) => SNI.includes('.external.')).map(({ SNI, Endpoints }) => [
+      SNI,
+      Endpoints.map(({ Port }) => Port),
+    ]),
+    [
+      ['old.default.default.acme.external.one.consul', [1]],
+      ['web.default.default.acme.external.one.consul', []],
+    ],
+  )
+})
