@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NodeService, Peering, ServiceResolver } from '#codec'
-import { configEntryFromJson, normalizeAndHashEntry } from '#mesh'
+import { configEntryFromJson, NodeService, Peering, ServiceResolver } from '#codec'
+import { normalizeAndHashEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { NODE, proxyWatcherFor, registerSidecar, watchOptions } from './testing/watcher-fixture.ts'

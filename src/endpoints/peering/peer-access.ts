@@ -2,6 +2,7 @@
  * Reads what a peer's calls reach in this datacenter, and the intentions that decide them.
  */
 import { foldCase } from '#base'
+import { trustDomainForClusterId } from '#ca'
 import type { Intention, Peering } from '#codec'
 import {
   blockDeniesOfPeer,
@@ -14,21 +15,12 @@ import {
 } from '#mesh'
 import type { ReadTx } from '#state'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
+import { readExportTarget } from './export-target.ts'
 import { exportPatternsOf } from './exports.ts'
 
-/** Follows a name's redirects. A call that would leave the datacenter reaches nothing, because gateways only pass TLS on. */
 function redirectOf(tx: ReadTx, name: string): ExportRedirect {
-  const seen = new Set<string>()
-  for (let [service, subset] = [name, '']; !seen.has(foldCase(service)); ) {
-    seen.add(foldCase(service))
-    const redirect = configEntrySourceForReads(tx).get('service-resolver', service)?.Redirect
-    if (!redirect) return { name, service, subset }
-    if (redirect.Peer !== '' || !['', tx.datacenter].includes(redirect.Datacenter)) break
-    subset = redirect.ServiceSubset
-    if (foldCase(redirect.Service || service) === foldCase(service)) return { name, service, subset }
-    service = redirect.Service
-  }
-  return { name, service: '', subset: '' }
+  const target = readExportTarget(tx, name, trustDomainForClusterId(tx.caRoots()?.ClusterID ?? ''))?.target
+  return { name, service: target?.Service ?? '', subset: target?.ServiceSubset ?? '' }
 }
 
 function exportsOf(tx: ReadTx, { ID, Name, PeerTrustDomain, PeerCAPems }: Peering): PeerExports[] {
