@@ -201,6 +201,17 @@ test('a peer calls only what is exported to it and allowed by its name', async (
     await assertRefused(acme, acme.leaf('other'))
   })
 
+  await t.test("the traffic shows a peer's calls under its name, and no forged ones", async () => {
+    for (const each of PROTOCOLS) assert.ok(await works(each, via(acme, each, acme.leaf('shop_once'))))
+    await eventually('the calls are shown', async () => {
+      const edges = await hanse('traffic -edges')
+      assert.match(edges, /shop\/once +peer:acme +http +dc1 +[\d.]+ +100%/)
+      assert.match(edges, /shop\/once +peer:acme +tcp /)
+      for (const each of PROTOCOLS) assert.match(edges, new RegExp(`other +peer:acme +${each} +dc1 .* 1 +0 +0 `))
+      assert.doesNotMatch(edges, /\nweb +dc1 /)
+    })
+  })
+
   await t.test('a TLS session cannot be resumed on another chain', async () => {
     for (const protocol of PROTOCOLS) {
       const socket = connect(via(acme, protocol, acme.leaf('web')))
