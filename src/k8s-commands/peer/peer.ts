@@ -26,7 +26,7 @@ import { syncProblemOf } from '../cluster/unsynced-resources.ts'
 import { waitForLoadBalancer } from '../federate/federate-load-balancer.ts'
 import { planPlatformValues } from '../federate/federate-platform.ts'
 import { POD_TIMEOUT_MS, type VerifyingDependencies } from '../federate/federate-verify.ts'
-import { waitFor } from '../helm/install.ts'
+import { type InstallDependencies, waitFor } from '../helm/install.ts'
 import { upgradeRelease } from '../upgrade/upgrade.ts'
 
 const ROLLOUT_TIMEOUT_MS = 600_000
@@ -55,7 +55,7 @@ export interface PeerDependencies extends VerifyingDependencies {
   readonly report: (findings: readonly Finding[]) => void
 }
 
-export interface Side extends ClusterToPeer {
+interface Side extends ClusterToPeer {
   readonly role: 'acceptor' | 'dialer'
   readonly settings: ControllerSettings
   /** This cluster's name for the other one. */
@@ -166,7 +166,7 @@ const isAlive = (peering: PeeringInfo | undefined): peering is PeeringInfo =>
 export async function establishPeering(
   acceptor: ConnectedSide,
   dialer: ConnectedSide,
-  dependencies: PeerDependencies,
+  dependencies: InstallDependencies,
 ): Promise<void> {
   const { print } = dependencies
   const wait = <T>(what: string, check: () => Promise<T>) => waitFor(what, check, dependencies, PEERING_TIMEOUT_SECONDS)

@@ -9,8 +9,11 @@ export const PEERING_TOKEN = { path: '/v1/peering/token', kind: PeeringWriteRepl
 export const peeringPath = (name: string): string => `/v1/peering/${encodeURIComponent(name)}`
 
 /** Reads a peering from the leader; undefined if there is none. */
-export const readPeering = (client: HttpClient, name: string): Promise<PeeringInfo | undefined> =>
-  client.find({ path: peeringPath(name), kind: PeeringInfo })
+export async function readPeering(client: HttpClient, name: string): Promise<PeeringInfo | undefined> {
+  const resource = { path: peeringPath(name), kind: PeeringInfo }
+  const response = await client.getAllowingNotFound(resource.path)
+  return response.status === 404 ? undefined : client.decode(resource, response)
+}
 
 /** Returns the ID of the acceptor's record; undefined if the text is not a peering token. */
 export function acceptorIdOf(token = ''): string | undefined {

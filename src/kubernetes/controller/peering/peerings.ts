@@ -155,7 +155,6 @@ class PeeringRun {
     if (peering && version <= issued && (held || peering.State !== 'PENDING')) return
     if (secret && !isOwn)
       throw new NotSyncedError('InvalidSpecError', `Secret "${name}" does not belong to this resource: name a new one`)
-    if (peering?.State === 'TERMINATED') await client.expect('DELETE', peeringPath(this.#name))
     const body = { PeerName: this.#name, Meta: this.#meta }
     const { PeeringToken } = await client.send('POST', PEERING_TOKEN, { body })
     const { group, version: apiVersion, kind } = this.#kind
@@ -189,7 +188,6 @@ class PeeringRun {
     const version = peeringVersionOf(this.#object)
     if (this.#status.rejectedToken === digest && version <= (this.#status.latestPeeringVersion ?? 0))
       throw rejectedToken()
-    if (peering?.State === 'TERMINATED') await client.expect('DELETE', peeringPath(this.#name))
     this.#status = { ...this.#status, latestPeeringVersion: version, rejectedToken: undefined }
     const body = { PeerName: this.#name, PeeringToken: token, Meta: { ...this.#meta, [TOKEN_META_KEY]: digest } }
     try {
