@@ -1501,7 +1501,7 @@ spec:
       schema:
         openAPIV3Schema:
           type: object
-          description: The config entry "exported-services" of the primary datacenter
+          description: The config entry "exported-services" of this datacenter
           properties:
             apiVersion:
               type: string

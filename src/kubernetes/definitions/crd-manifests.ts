@@ -6,6 +6,7 @@
  * https://kubernetes.io/docs/tasks/extend-kubernetes/custom-resources/custom-resource-definitions/
  */
 import { configEntryFields, JwtRequirement, type Kind } from '#codec'
+import { isPerDatacenterKind } from '#mesh'
 import type { KubeResourceType } from '../api/kube-api.ts'
 import { GATEWAY_POLICIES, ROUTE_AUTH_FILTERS } from '../gateway-api/jwt-policies.ts'
 import { CONSUL_API_GROUP, type CustomResourceKind } from './custom-resources.ts'
@@ -130,7 +131,9 @@ const ENFORCEABLE_COLUMN = {
 export function crdManifest(kind: CustomResourceKind): object {
   return manifestOf(kind, {
     shortNames: [kind.entryKind],
-    root: { description: `The config entry "${kind.entryKind}" of the primary datacenter` },
+    root: {
+      description: `The config entry "${kind.entryKind}" of ${isPerDatacenterKind(kind.entryKind) ? 'this' : 'the primary'} datacenter`,
+    },
     spec: specSchema(kind),
     columns: [
       {

@@ -12,6 +12,7 @@ import {
   EXTERNAL_SOURCE_KUBERNETES,
   EXTERNAL_SOURCE_META_KEY,
   getEntryKindDefinition,
+  isPerDatacenterKind,
   LOCAL_KINDS,
   normalizeEntry,
   SOURCE_DATACENTER_META_KEY,
@@ -101,8 +102,9 @@ export const clusterScopeSettingOf = ({ metadata }: KubeObject): string =>
 function validateScope({ kind, entryKind }: CustomResourceKind, scope = 'federation'): void {
   if (scope !== 'cluster' && scope !== 'federation')
     throw new Error(`annotation ${SCOPE_ANNOTATION}: must be "cluster" or "federation"`)
+  const reach = isPerDatacenterKind(entryKind) ? 'its own datacenter' : 'the whole federation'
   if (scope === 'cluster' && !LOCAL_KINDS.includes(entryKind))
-    throw new Error(`annotation ${SCOPE_ANNOTATION}: a ${kind} always applies to the whole federation`)
+    throw new Error(`annotation ${SCOPE_ANNOTATION}: a ${kind} always applies to ${reach}`)
 }
 
 /** This entry kind is a singleton per datacenter and has no name. */

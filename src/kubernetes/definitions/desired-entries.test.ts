@@ -72,6 +72,7 @@ test("a resource's name and references are qualified, by default with its own na
   check('TerminatingGateway', 'mesh/out', { services: [...services, { name: '*', namespace: '*' }] }, 'out: * shop_api')
   const exported = [{ ...services[0], consumers: [{ peer: 'partner' }] }]
   check('ExportedServices', 'mesh/default', { services: exported }, 'default: shop_api')
+  check('ExportedServices', 'mesh/default', { services: [{ ...exported[0], name: '*' }] }, 'default: shop_*')
 })
 
 test("an intention's sources are in the destination's namespace, and wildcards cover one namespace or all", () => {
@@ -233,20 +234,16 @@ test('a rate limit names a caller in any namespace', () => {
 
 test("a reference with a peer names the peer's service, in every naming mode", () => {
   const ofPeer = (name: string, namespace = '') => ({ ...allow(name, namespace), peer: 'partner' })
-  const sources = [ofPeer('web'), ofPeer('cart', 'store'), ofPeer('*'), ofPeer('vm', 'default')]
+  const sources = [ofPeer('web'), ofPeer('cart', 'store'), ofPeer('*', 'batch'), ofPeer('vm', 'default')]
   const rules = intentions('shop', { name: 'api' }, sources)
   const resolver = resource('ServiceResolver', 'shop/api', {
     failover: { '*': { targets: [{ peer: 'partner', service: 'api', namespace: 'store' }] } },
   })
   for (const mode of ['flat', 'prepare', 'switch', 'qualified'] as const) {
     const referred = (of: CustomResource) => [...new Set(namesIn(of, mode).map((line) => line.split(': ')[1]))]
-    assert.deepEqual(referred(rules), ['* store_cart vm web'], mode)
+    assert.deepEqual(referred(rules), ['batch_* store_cart vm web'], mode)
     assert.deepEqual(referred(resolver), ['store_api'], mode)
   }
-  assert.match(
-    review(intentions('shop', { name: 'api' }, [ofPeer('*', 'batch')])).rejection ?? '',
-    /namespace wildcard/,
-  )
   assert.equal(review(rules).warnings.filter((each) => each.includes('outside any namespace')).length, 1)
 })
 

@@ -134,7 +134,8 @@ export function qualifyServiceReference(
   // The namespace is the peer's, which may have none, so this cluster implies nothing about it.
   if (name === '' || (rest['peer'] && reference.namespace === '')) return name
   const namespace = reference.namespace.toLowerCase() || defaultReferenceNamespace(resource)
-  if (name === '*' && namespace !== '*' && !isServiceIntentionsKind(resource.kind)) {
+  const exportsNamespace = resource.kind.entryKind === 'exported-services' && reference.namespace !== ''
+  if (name === '*' && namespace !== '*' && !isServiceIntentionsKind(resource.kind) && !exportsNamespace) {
     throw violation(
       `${field} selects all services of namespace "${namespace}", which only intentions can do`,
       `list the services, or set ${field}.namespace to "*" for all namespaces`,

@@ -7,7 +7,7 @@
 import { type Defaults, HanseError } from '#base'
 import type { HttpClient } from '#client'
 import type { ConfigEntry } from '#codec'
-import { copiesOf, rankOf, replacesForeignEntry } from '#mesh'
+import { copiesOf, isPerDatacenterKind, rankOf, replacesForeignEntry } from '#mesh'
 import type { CustomResourceObject } from '../../definitions/custom-resources.ts'
 import { datacenterOfOwner, isNamedOwner, isVacantOwner, ownerNameOf } from '../../definitions/entry-owners.ts'
 import { MIGRATE_ANNOTATION, takesOver } from './entry-claims.ts'
@@ -95,9 +95,14 @@ export async function publishEntry(
     await writeConfigEntry(next, there, place, client)
     await onPublished?.(next)
   }
+  const owner = there && ownerOfEntry(there, place)
+  // An earlier release has replicated this entry, which the servers ignore.
+  if (isPerDatacenterKind(entry.Kind) && owner && datacenterOfOwner(owner) !== place.datacenter) {
+    await write(entry)
+    return undefined
+  }
   if (there && hasSameContent(there, entry)) await onPublished?.(there)
   const missingGrant = missingGrantOf(place.datacenter, entry, place)
-  const owner = there && ownerOfEntry(there, place)
   const adopts = takesOver(object)
   const self = ownerNameOf(place)
   const isListed = there !== undefined && copiesOf(there).includes(self)

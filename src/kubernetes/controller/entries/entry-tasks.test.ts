@@ -54,7 +54,7 @@ async function start(context: TestContext, defaults: string) {
   )
 
   const status = () => JSON.stringify(kube.objects.get(`${group}/namespaces/shop/servicedefaults/api/status`))
-  return { tasks, client, write, status }
+  return { tasks, client, write, status, kube, group }
 }
 
 test('a conflict ends as soon as the other cluster has the same content', { timeout: 28_000 }, async (context) => {
@@ -81,4 +81,24 @@ test('the local task and the barrier do not wait for a login at the primary', { 
   await client.expect('PUT', '/v1/local-config', { body: { Kind: 'service-defaults', Name: 'api', Protocol: 'grpc' } })
   await write('http')
   await expect(/OverriddenError.*"Published","status":"True"/)
+})
+
+test("ExportedServices needs no primary, and replaces the copy of another datacenter's", async (context) => {
+  const { tasks, client, kube, group } = await start(context, '0.6')
+  const Meta = { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc2' }
+  const Services = [{ Name: 'old', Consumers: [{ Peer: 'partner' }] }]
+  await client.expect('PUT', '/v1/config', { body: { Kind: 'exported-services', Name: 'default', Services, Meta } })
+  const metadata = { name: 'default', namespace: 'consul', finalizers: [FINALIZER] }
+  const object = { metadata, spec: { services: [{ name: 'api', consumers: [{ peer: 'partner' }] }] } }
+  kube.put(`${group}/exportedservices/default`, object)
+  const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === 'ExportedServices') ?? assert.fail()
+  startConfigEntryTasks(tasks, kind, FLAT_SERVICE_NAMING)
+  const stored = async () => String((await client.expect('GET', '/v1/config/exported-services')).body).trim()
+  const status = () => JSON.stringify(kube.objects.get(`${group}/namespaces/consul/exportedservices/default/status`))
+  await eventually('the export is stored', async () => assert.match(await stored(), /"api"/, status()), {
+    timeoutMs: 10_000,
+  })
+  const deleted = { ...metadata, deletionTimestamp: '2026-01-01T00:00:00Z' }
+  kube.put(`${group}/exportedservices/default`, { ...object, metadata: deleted })
+  await eventually('the export ends', async () => assert.equal(await stored(), '[]'), { timeoutMs: 10_000 })
 })
