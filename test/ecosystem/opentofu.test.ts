@@ -3,6 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
+import { TestBed } from '../support/federation.ts'
+import { startMesh } from '../support/peered-meshes.ts'
 import { Datacenter, HTTPS_PORT, until } from './datacenter.ts'
 import { isolatedTest } from './isolation.ts'
 import { OpenTofu } from './opentofu.ts'
@@ -10,12 +12,15 @@ import { DATA_SOURCES, RESOURCES, UNSUPPORTED_TYPES } from './terraform-resource
 
 const LISTS = [
   ...['acl/policies', 'acl/roles', 'acl/tokens', 'acl/auth-methods', 'acl/binding-rules'],
-  ...['catalog/nodes', 'catalog/services', 'query', 'config/', 'kv/?keys'],
+  ...['catalog/nodes', 'catalog/services', 'query', 'config/', 'kv/?keys', 'peerings'],
 ]
 
 isolatedTest(import.meta.filename, "Terraform's Consul provider sees no drift", async (t) => {
   const dc = await Datacenter.start(t)
   const agent = await dc.startAgent('a')
+  const bed = new TestBed()
+  t.after(() => bed.stop())
+  const peer = await startMesh(bed, 'dc2', 'front')
   const tofu = new OpenTofu(join(dc.mesh.dc.root, 'tofu'), {
     CONSUL_HTTP_ADDR: `https://127.0.0.1:${HTTPS_PORT}`,
     CONSUL_CACERT: dc.caFile,
@@ -33,7 +38,10 @@ isolatedTest(import.meta.filename, "Terraform's Consul provider sees no drift", 
   }
 
   await dc.step('the test covers every type of the provider', async () => {
-    const { resources, dataSources } = await tofu.init()
+    const { resources, dataSources } = await tofu.init({
+      address: `http://127.0.0.1:${peer.datacenter.ports.http}`,
+      token: peer.token,
+    })
     const missing = (all: string[], tested: object) =>
       all.filter((type) => ![...UNSUPPORTED_TYPES, ...Object.keys(tested)].some((each) => each.split('.')[0] === type))
     assert.deepEqual([...missing(resources, RESOURCES), ...missing(dataSources, DATA_SOURCES)], [])

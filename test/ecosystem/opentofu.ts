@@ -34,11 +34,17 @@ export class OpenTofu {
     return (await promisify(execFile)(installed('opentofu'), args, options)).stdout
   }
 
-  /** @returns the provider's types of resources and data sources */
-  async init(): Promise<{ resources: string[]; dataSources: string[] }> {
+  /**
+   * @param peer - the settings of the provider `consul.peer`
+   * @returns the provider's types of resources and data sources
+   */
+  async init(peer: object): Promise<{ resources: string[]; dataSources: string[] }> {
     const plugins = process.env['HANSE_TERRAFORM_PLUGINS'] ?? assert.fail('run "npm run test:ecosystem"')
     mkdirSync(this.#folder)
-    this.#write('provider', { terraform: { required_providers: { consul: { source: SOURCE } } } })
+    this.#write('provider', {
+      terraform: { required_providers: { consul: { source: SOURCE } } },
+      provider: { consul: [{}, { alias: 'peer', ...peer }] },
+    })
     await this.run('init', `-plugin-dir=${plugins}`)
     const schema = JSON.parse(await this.run('providers', 'schema', '-json')).provider_schemas[SOURCE]
     return { resources: Object.keys(schema.resource_schemas), dataSources: Object.keys(schema.data_source_schemas) }

@@ -460,18 +460,21 @@ const JSON_ENTRIES: Record<string, Forms> = {
   ),
 }
 
-/** The resources, by address. */
-export const RESOURCES = { ...ACL, ...CATALOG, ...KEYS, ...OPERATOR, ...TYPED_ENTRIES, ...JSON_ENTRIES }
+/** The provider `consul.peer` is another mesh, which accepts the peering. */
+const PEERING: Record<string, Forms> = {
+  'consul_peering_token.a': [{ provider: 'consul.peer', peer_name: 'front', meta }],
+  'consul_peering.a': [{ peer_name: 'shop', peering_token: ref('consul_peering_token.a.peering_token'), meta }],
+}
 
-const PEERING = ['peering', 'peering_token', 'peerings']
+/** The resources, by address. */
+export const RESOURCES = { ...ACL, ...CATALOG, ...KEYS, ...OPERATOR, ...PEERING, ...TYPED_ENTRIES, ...JSON_ENTRIES }
+
 const ENTERPRISE = [
   ...['admin_partition', 'license', 'namespace', 'namespace_policy_attachment', 'namespace_role_attachment'],
   ...['network_area', 'network_area_members', 'network_segments'],
 ]
 /** The types that Hanse has no API for. Consul 1.21 has removed the v2 resources. */
-export const UNSUPPORTED_TYPES = [...PEERING, ...ENTERPRISE, 'config_entry_v2_exported_services'].map(
-  (each) => `consul_${each}`,
-)
+export const UNSUPPORTED_TYPES = [...ENTERPRISE, 'config_entry_v2_exported_services'].map((each) => `consul_${each}`)
 
 const token = { accessor_id: ref('consul_acl_token.a.id') }
 const billing = { name: 'billing' }
@@ -489,6 +492,8 @@ export const DATA_SOURCES: Record<string, readonly [Body, string]> = {
   consul_catalog_nodes: [{}, 'contains(it.node_names, "outside")'],
   consul_catalog_service: [billing, 'it.service[0].port == "443"'],
   consul_catalog_services: [{}, 'contains(it.names, "ledger")'],
+  consul_peering: [{ peer_name: 'shop' }, 'it.state == "ACTIVE" && it.meta.team == "shop"'],
+  consul_peerings: [{}, 'it.peers[0].name == "shop"'],
   consul_config_entry: [{ kind: 'service-defaults', name: 'api' }, 'jsondecode(it.config_json).Protocol == "http"'],
   consul_datacenters: [{}, 'it.datacenters[0] == "dc1"'],
   consul_key_prefix: [{ path_prefix: 'shop/settings/' }, 'it.subkeys["b/c"] == "3"'],
