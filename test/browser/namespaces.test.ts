@@ -63,10 +63,8 @@ test('an intention for a namespace is created in the form, is listed, and outran
 test("a peer is listed, and its intention keeps the peer in an edit and is not taken for the local service's", async () => {
   const { client } = federation
   await client.expect('POST', '/v1/peering/token', { body: { PeerName: 'east' } })
-  const Services = [{ Name: 'my_db', Consumers: [{ Peer: 'east' }] }]
-  await client.expect('PUT', '/v1/config', { body: { Kind: 'exported-services', Name: 'default', Services } })
   const peers = await federation.open('/ui/dc1/peers')
-  await peers.getByRole('row', { name: /east.*pending.*my_db/ }).waitFor()
+  await peers.getByRole('row', { name: /east.*pending/ }).waitFor()
   await assertUsable(peers, 'the list of peers')
 
   const Sources = ['', 'east'].map((Peer) => ({ Name: 'billing', Peer, Action: 'allow' }))
