@@ -2,8 +2,8 @@
  * Applies a peer's trust bundle and server addresses to its Peering record. Each function returns a problem, if any.
  */
 import { parseHostPort } from '#base'
-import { readTrustDomains, trustDomainForClusterId } from '#ca'
 import { certificatesFromPem, hasMoreFieldsThan, type Peering, PeerServerAddresses, PeerTrustBundle } from '#codec'
+import { findPeerTrustDomainProblem } from '#endpoints'
 import type { WriteTx } from '#state'
 import { PEER_LIMITS } from './limits.ts'
 import { isAllowedPeerHost } from './peer-addresses.ts'
@@ -26,21 +26,10 @@ export function parseTrustBundle(value: Buffer): PeeringUpdate | string {
   // Proxies get only what was parsed, because Envoy would reject the whole secret for one malformed block.
   const PeerCAPems = roots.map((root) => root.toString())
   return (tx, peering) => {
-    const problem = findTrustDomainProblem(tx, peering, domain)
+    const problem = findPeerTrustDomainProblem(tx, peering, domain)
     if (!problem) tx.putPeering({ ...peering, PeerTrustDomain: domain, PeerCAPems })
     return problem && `the trust domain ${quoted(domain)} ${problem}`
   }
-}
-
-function findTrustDomainProblem(tx: WriteTx, peering: Peering, domain: string): string | undefined {
-  if (peering.PeerTrustDomain !== '' && peering.PeerTrustDomain !== domain)
-    return `is not the peer's, ${quoted(peering.PeerTrustDomain)}`
-  const own = [trustDomainForClusterId(tx.caRoots()?.ClusterID ?? ''), ...readTrustDomains(tx)]
-  if (own.some((each) => each.toLowerCase() === domain)) return "is or was this mesh's own"
-  const isTaken = tx.peerings
-    .all()
-    .some(({ ID, IsTerminated, PeerTrustDomain }) => ID !== peering.ID && !IsTerminated && PeerTrustDomain === domain)
-  return isTaken ? 'belongs to another peer' : undefined
 }
 
 /** Without a usable address, the dialer keeps those that it has. @throws HanseError if the list cannot be decoded */
