@@ -10,10 +10,10 @@ import {
   ServiceDumpRequest,
 } from '#codec'
 import type { ReadTx } from '#state'
+import { aclReadCoverageForCatalog } from '../acl-filters.ts'
 import { endpointError } from '../errors.ts'
 import { defineReadOperation } from '../operation.ts'
 import { servicesExportedTo } from '../peering/exports.ts'
-import { canReadImports } from '../peering/imported-catalog.ts'
 import type { TokenAgnosticPermissions } from '../permissions.ts'
 
 const livePeers = (tx: ReadTx) => tx.peerings.all().flatMap(({ Name, IsTerminated }) => (IsTerminated ? [] : Name))
@@ -54,6 +54,9 @@ export const exportedServicesForPeer = defineReadOperation({
   reach: (_, permissions) => (canReadExports(permissions) ? 'all' : 'none'),
 })
 
+/** A sidecar's token does not suffice: Consul's client agents ask with it, and their proxies cannot call peers. */
+const canListImports = (permissions: TokenAgnosticPermissions) => aclReadCoverageForCatalog(permissions) === 'all'
+
 /** Lists the imported services that are in their peer's mesh. */
 export const peeredUpstreams = defineReadOperation({
   name: 'Internal.PeeredUpstreams',
@@ -69,6 +72,6 @@ export const peeredUpstreams = defineReadOperation({
       ),
     }),
   filter: (reply, permissions) =>
-    canReadImports(permissions) ? { reply, filtered: false } : { reply: { ...reply, Services: [] }, filtered: true },
-  reach: (_, permissions) => (canReadImports(permissions) ? 'all' : 'none'),
+    canListImports(permissions) ? { reply, filtered: false } : { reply: { ...reply, Services: [] }, filtered: true },
+  reach: (_, permissions) => (canListImports(permissions) ? 'all' : 'none'),
 })
