@@ -3,16 +3,22 @@
  */
 import { formatHostPort } from '#base'
 import type { CheckServiceNode, Peering } from '#codec'
-import { instancesToEndpoints } from '#mesh'
+import { instancesToEndpoints, isControllerNode } from '#mesh'
 import type { ReadTx } from '#state'
 import { listLocalMeshGateways } from '../catalog/local-mesh-gateways.ts'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
 
 const MAX_ADDRESSES = 32
 
-/** Whether the `mesh` entry sends peering streams through mesh gateways. */
+const configuredChoice = (tx: ReadTx): boolean | undefined =>
+  configEntrySourceForReads(tx).get('mesh', 'mesh')?.Peering?.PeerThroughMeshGateways
+
+/**
+ * Whether peers reach the servers through mesh gateways. Unless the `mesh` entry decides, they do if the gateways run on
+ * Kubernetes, where nothing else has an address outside the cluster.
+ */
 export const peersThroughMeshGateways = (tx: ReadTx): boolean =>
-  configEntrySourceForReads(tx).get('mesh', 'mesh')?.Peering?.PeerThroughMeshGateways === true
+  configuredChoice(tx) ?? tx.services.ofKind('mesh-gateway').some(({ node }) => isControllerNode(node))
 
 /** Returns the healthy instances' addresses, or all if none is healthy: a check may lag behind a start. */
 function addressesOf(instances: readonly CheckServiceNode[], side: 'lan' | 'wan'): readonly string[] {
@@ -28,9 +34,9 @@ export function peeringServerAddresses(tx: ReadTx): readonly string[] {
   return addressesOf(servers, 'wan')
 }
 
-/** Returns the local mesh gateways through which a dialer leaves. */
+/** Returns the local mesh gateways through which a dialer leaves. Servers outside a cluster may not reach its pods. */
 export const peeringExitAddresses = (tx: ReadTx): readonly string[] =>
-  peersThroughMeshGateways(tx) ? addressesOf(listLocalMeshGateways(tx), 'lan') : []
+  configuredChoice(tx) ? addressesOf(listLocalMeshGateways(tx), 'lan') : []
 
 /** Returns a dialer's addresses of the acceptor. Those that the token's issuer gave by hand replace all others. */
 export const acceptorAddressesOf = ({ ManualServerAddresses, PeerServerAddresses }: Peering): readonly string[] =>
