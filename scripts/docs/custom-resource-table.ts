@@ -150,7 +150,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
         'permissions[].jwt': ['JWTRequirement', 'Requires a JWT for matching requests.'],
         type: 'Always `consul`.',
         description: 'Free text.',
-        peer: 'Cluster peering is not supported: a source with a peer matches no caller.',
+        peer: "The caller's peer. `namespace` is then the peer's, and has no default.",
         samenessGroup: ENTERPRISE,
       }),
       jwt: ['JWTRequirement', 'Requires a JWT for all requests to the destination.'],
@@ -309,7 +309,8 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
         headersWithUnderscoresAction:
           'How Envoy handles header names that contain `_`: `ALLOW` (default), `REJECT_REQUEST` or `DROP_HEADER`.',
       }),
-      'peering.peerThroughMeshGateways': NO_EFFECT,
+      'peering.peerThroughMeshGateways':
+        'Sends peering streams through mesh gateways. Without `peering`, inbound streams use the gateways on Kubernetes.',
       validateClusters: NO_EFFECT,
     },
   },
@@ -419,7 +420,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
 export const SHARED_TYPES: Readonly<Record<string, FieldDescriptions>> = {
   UpstreamConfig: {
     name: 'The upstream service. Required in `overrides`, and not allowed in `defaults`.',
-    peer: 'Leave empty: cluster peering is not supported.',
+    peer: 'The peer that exports the upstream.',
     envoyListenerJSON: "Escape hatch: replaces the upstream's Envoy listener.",
     envoyClusterJSON: "Escape hatch: replaces the upstream's Envoy cluster.",
     protocol: "Overrides the upstream's protocol.",
