@@ -6,7 +6,7 @@ import { type Clock, type Logger, type Metrics, type Random, sleep } from '#base
 import { peeringServerAddresses } from '#endpoints'
 import { frameGrpcMessage } from '#net'
 import type { State } from '#state'
-import { type PeerStreamOptions, runPeerStream } from './stream/index.ts'
+import { type PeerStreamOptions, runPeerStream } from './stream/run-stream.ts'
 
 /** How long the last messages of a call may take to leave. */
 export const CLOSE_TIMEOUT_MS = 1_000

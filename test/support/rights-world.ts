@@ -154,6 +154,7 @@ function recordsOf(tx: ReadTx): readonly object[] {
     // The server assigns virtual IPs to instances asynchronously, shortly after a change.
     ...nodes.flatMap(({ Node: name }) => tx.services.ofNode(name).map(withoutVirtualIpTags)),
     ...nodes.flatMap(({ Node: name }) => tx.checks.ofNode(name)),
+    ...tx.peerings.all(),
     ...tx.coordinates.all(),
     ...tx.kv.list(''),
     ...tx.sessions.all(),
