@@ -17,7 +17,7 @@ export const LONG_TESTS = [
   ...inFolder('browser', 'actions broken caller-datacenters invited keys many overfull service-traffic services'),
   ...inFolder(
     'compat',
-    'backups chaos dashboard envoy-gateway-moves envoy-name-migration envoy-service-returns local-ca rotate success-rate up-envoy',
+    'backups chaos dashboard envoy-gateway-moves envoy-name-migration envoy-peer-callers envoy-service-returns local-ca rotate success-rate up-envoy',
   ),
   ...inFolder('e2e-agent', 'bad-start check-interruptions'),
   ...inFolder('servers', 'status-unknown'),

@@ -306,5 +306,19 @@ test('a peer calls only what is exported to it and allowed by its name', async (
     const after = await hold(acme, 'shop_cart')
     await hanse('intention block * tcp')
     await assertEnd(after)
+    await hanse('intention unblock * tcp')
+  })
+
+  await t.test('deleting the export entry or the peering is confirmed, and closes connections', async () => {
+    for (const command of [
+      'config delete -wait -kind exported-services -name default',
+      'peering delete -wait -name acme',
+    ]) {
+      await exportTo({ '*': [acme] })
+      const streams = await hold(acme, 'shop_cart')
+      assert.match(await hanse(command), /Acknowledged by .*3 proxies/)
+      await assertRefused(acme, acme.leaf('shop_cart'), sidecar)
+      await assertEnd(streams)
+    }
   })
 })

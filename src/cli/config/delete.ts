@@ -5,6 +5,7 @@ import { escapeControlCharacters } from '#base'
 import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
+import { awaitChanges, WAIT_EXITS, WAIT_FLAGS, waitTimeoutMs } from '../connect/acknowledgements.ts'
 import { getHclOrJsonStringField, readHclOrJsonFile } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
 import { warnOfDrains } from './drain-warnings.ts'
@@ -44,8 +45,10 @@ async function entryOf(context: CommandContext): Promise<ConfigEntryKindAndName>
 
 export const command: Command = {
   name: 'config delete',
+  exits: WAIT_EXITS,
   flags: {
     ...API_FLAGS,
+    ...WAIT_FLAGS,
     ...CONFIG_ENTRY_FLAGS,
     ...CAS_FLAGS,
     ...LOCAL_FLAG,
@@ -59,6 +62,7 @@ export const command: Command = {
   async run(context) {
     const { flags, print, warn } = context
     const query = casQueryFromFlags(flags)
+    const timeoutMs = waitTimeoutMs(flags)
     const entry = await entryOf(context)
     const label = `${entry.kind}/${entry.name}`
     return withAgentApi(context, async (agent) => {
@@ -77,7 +81,7 @@ export const command: Command = {
       if (!isLocal) await warnIfHidden(context, agent, entry)
       const applied = isLocal ? await findAppliedEntry(agent, entry).catch(() => undefined) : undefined
       if (applied) warn(escapeControlCharacters(`Note: ${label} is now ${describeOrigin(applied)}.`))
-      return 0
+      return awaitChanges(agent, [{ ...entry, isLocal, effect: 'unknown' }], timeoutMs, context)
     })
   },
 }
