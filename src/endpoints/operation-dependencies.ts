@@ -307,6 +307,8 @@ export interface OperationDependencies {
    * Reports the servers that do not support an intention feature. If unset, all servers support every feature.
    */
   readonly callerDatacenters?: (datacenters: readonly string[], feature: IntentionFeature) => IntentionFeatureSupport
+  /** Whether the server port demands a client certificate for RPC. If unset, it does not. */
+  readonly verifiesIncoming?: () => boolean
   /** If unset, no member runs Consul. */
   readonly consulMembers?: ConsulMemberDirectory
   /** Returns undefined unless this server leads. */

@@ -2,7 +2,7 @@
  * The RPC operations that generate a token and delete a peering. No member credential may call them, and an invited
  * datacenter may not forward them.
  */
-import { credentialHash, uuid } from '#base'
+import { credentialHash, isLoopback, parseHostPort, uuid } from '#base'
 import {
   Peering,
   PeeringDeleteReply,
@@ -36,6 +36,13 @@ const describeMissingAddresses = (tx: ReadTx) =>
     ? 'the mesh entry has PeerThroughMeshGateways, but no mesh gateway is registered. Start one, or give ServerExternalAddresses'
     : 'no server is in the catalog yet. Try again, or give ServerExternalAddresses'
 
+const OPEN_RPC_PORT =
+  'the peer would dial the server port, which also serves RPC without a client certificate. Set tls.internal_rpc.verify_incoming, or PeerThroughMeshGateways in the mesh entry'
+
+/** Whether a peer that dials these addresses needs network access to the server port. */
+const exposesServerPort = (tx: ReadTx, addresses: readonly string[]) =>
+  !peersThroughMeshGateways(tx) && !addresses.every((address) => isLoopback(parseHostPort(address)?.host ?? ''))
+
 /** Issues a token, which replaces the peering's unused one. An open stream continues until the token is used. */
 export const generatePeeringToken = defineWriteOperation({
   name: 'Hanse.PeeringGenerateToken',
@@ -56,6 +63,8 @@ export const generatePeeringToken = defineWriteOperation({
     const { value } = await state.write((tx) => {
       const ServerAddresses = peeringServerAddresses(tx)
       if (!manual && ServerAddresses.length === 0) throw notPossible(Name, describeMissingAddresses(tx))
+      if (!manual && !context.ports.verifiesIncoming?.() && exposesServerPort(tx, ServerAddresses))
+        throw notPossible(Name, OPEN_RPC_PORT)
       const known = continuedPeering(tx, Name, 'acceptor')
       const peering = { ...(known ?? Peering.of({ ID: newId, Name })), Meta }
       const secrets = tx.peerings.secretsOf(peering.ID) ?? PeeringSecrets.of({ PeeringID: peering.ID })

@@ -12,7 +12,7 @@ import { IndexedCARoots } from '#codec'
 import { dialTls, GrpcClientConnection, readGrpcResponses } from '#net'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { generateToken, type Mesh, peer, peeringOf, startPeeredMeshes } from '../support/peered-meshes.ts'
+import { generateToken, type Mesh, peer, peeringOf, startMesh, startPeeredMeshes } from '../support/peered-meshes.ts'
 import { HANSE } from '../support/programs.ts'
 
 const RECORDED = new Map(
@@ -138,4 +138,16 @@ test('a deletion terminates the other side, and a restore does not revive the pe
   await peer(acceptor, dialer)
   await hanse(acceptor, 'peering', 'delete', '-name', 'front')
   await reaches(dialer, 'TERMINATED')
+})
+
+test('no token sends a peer to a server port that serves RPC to anybody', async () => {
+  const settings = {
+    advertise_addr_wan: '192.0.2.1',
+    tls: { internal_rpc: { verify_incoming: false, verify_outgoing: false } },
+  }
+  const open = await startMesh(bed, 'open', 'other', { settings })
+  const { status, body } = await call(open, 'POST', '/v1/peering/token', { PeerName: 'other' })
+  assert.notEqual(status, 200)
+  assert.match(body, /also serves RPC without a client certificate/)
+  assert.equal((await call(open, 'GET', '/v1/peerings')).body, '[]')
 })

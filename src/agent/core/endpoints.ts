@@ -116,6 +116,7 @@ export function createServerRpcEndpoints(
           unheard: datacentersWithoutServers(members, datacenters),
         }
       },
+      verifiesIncoming: () => options.tls().internalRpc.verifyIncoming,
       consulMembers: federation.consulMembers,
       leaderAddress: () => leadership.leader?.address ?? '',
       peers: () => servers.now().map(({ address }) => address),
