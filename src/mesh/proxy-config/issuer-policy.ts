@@ -74,10 +74,10 @@ function withRevocationRules<T extends HasRules>(inbound: T, trustDomain: string
 
 /**
  * Removes the endpoints of targets in untrusted datacenters. TLS handshakes with those endpoints would fail, so
- * removing them makes traffic fail over immediately.
+ * removing them makes traffic fail over immediately. A peer is verified by its own roots.
  */
 function withTrustedEndpoints(cluster: ResolvedCluster, policy: ProxyIssuerPolicy): ResolvedCluster {
-  const isTrusted = ({ Datacenter }: ResolvedTarget) => isTrustedDatacenter(policy, Datacenter)
+  const isTrusted = ({ Datacenter, Peer }: ResolvedTarget) => !!Peer || isTrustedDatacenter(policy, Datacenter)
   if (cluster.Targets.every(isTrusted)) return cluster
   return clusters.get([cluster, policy], () => {
     const emptied = ({ Tiers: _, ...target }: ResolvedTarget) => ({ ...target, Endpoints: [], Pending: false })
