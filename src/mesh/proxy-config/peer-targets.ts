@@ -36,10 +36,12 @@ export function callableImportOf(
   if (spiffeIds.length === 0 || !service.SNI.toLowerCase().endsWith(`.external.${trustDomain}`)) return undefined
   if (findSniProblem(service.SNI)) return undefined
   const gateways = instancesToEndpoints(service.Gateways ?? [], 'wan', false)
+  // Another service answers a redirected export, so the instances with the exported name say nothing.
+  const isRedirected = spiffeIds.some((id) => id.includes('/svc/') && !id.endsWith(`/svc/${service.Name}`))
   return {
     ...{ trustDomain, roots: PeerCAPems ?? [], sni: service.SNI, spiffeIds, gateways },
     protocol: isL7Protocol(service.Protocol) ? service.Protocol : 'tcp',
-    isHealthy: gateways.some(({ Healthy }) => Healthy) && (service.Instances ?? []).some(isPassing),
+    isHealthy: gateways.some(({ Healthy }) => Healthy) && (isRedirected || (service.Instances ?? []).some(isPassing)),
   }
 }
 
