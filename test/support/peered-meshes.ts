@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
-import { PeeringInfo, PeeringWriteReply } from '#codec'
+import { ACLToken, PeeringInfo, PeeringWriteReply } from '#codec'
 import { findFreePorts } from '#local'
-import { type Datacenter, newCa, newGossipKey } from './datacenter.ts'
+import { type Datacenter, newCa, newGossipKey, type Ports } from './datacenter.ts'
 import { type Envoy, startEnvoy } from './envoy.ts'
 import { eventually } from './eventually.ts'
 import type { TestBed } from './federation.ts'
@@ -25,15 +25,50 @@ export interface PeeredMeshOptions {
   readonly settings?: Readonly<Record<string, unknown>>
 }
 
-async function startGateway(bed: TestBed, datacenter: Datacenter, token: string) {
-  const [port = 0] = await findFreePorts(1)
-  const [id, address] = ['mesh-gateway', { Address: '127.0.0.1', Port: port }]
-  const body = { Kind: id, Name: id, ...address, TaggedAddresses: { lan: address, wan: address } }
-  await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
-  const entry = { Kind: 'mesh', Peering: { PeerThroughMeshGateways: true } }
-  await datacenter.client.expect('PUT', '/v1/config', { body: entry })
-  return { ...(await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, token })), port }
+const GATEWAY_RULES = `service "mesh-gateway" { policy = "write" } node_prefix "" { policy = "read" }
+  service_prefix "" { policy = "read" }`
+
+/** Gives a mesh's gateways their ACL policy, and sends the stream through them. In a federation, pass the primary. */
+export async function prepareGateways({ client }: Datacenter): Promise<void> {
+  await client.expect('PUT', '/v1/acl/policy', { body: { Name: 'gateway', Rules: GATEWAY_RULES } })
+  await client.expect('PUT', '/v1/config', { body: { Kind: 'mesh', Peering: { PeerThroughMeshGateways: true } } })
 }
+
+/** Starts an Envoy mesh gateway on a new port. It is healthy once it listens, and its check has its ID. */
+export async function startGateway(bed: TestBed, datacenter: Datacenter, id = 'mesh-gateway') {
+  const { client } = datacenter
+  let token = ''
+  await eventually('the gateway has a token', async () => {
+    const body = { Local: true, Policies: [{ Name: 'gateway' }] }
+    token = (await client.send('PUT', { path: '/v1/acl/token', kind: ACLToken }, { body })).SecretID
+  })
+  const [port = 0] = await findFreePorts(1)
+  const address = { Address: '127.0.0.1', Port: port }
+  const body = {
+    Kind: 'mesh-gateway',
+    Name: 'mesh-gateway',
+    ID: id,
+    ...address,
+    TaggedAddresses: { lan: address, wan: address },
+    Meta: { 'consul-wan-federation': '1' },
+    Check: { CheckID: id, Name: 'listening', TTL: '1h' },
+  }
+  await client.expect('PUT', '/v1/agent/service/register', { body })
+  const envoy = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, token })
+  await client.expect('PUT', `/v1/agent/check/pass/${id}`)
+  return { ...envoy, port }
+}
+
+export async function newPorts(): Promise<Ports> {
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
+  return { http, dns, server, serf_lan, serf_wan, grpc }
+}
+
+export const aclSettings = (token: string) => ({
+  enabled: true,
+  default_policy: 'deny',
+  tokens: { initial_management: token, agent: token },
+})
 
 /** Starts one mesh. `bed.stop()` stops it. */
 export async function startMesh(
@@ -42,28 +77,27 @@ export async function startMesh(
   peerName: string,
   options: PeeredMeshOptions = {},
 ): Promise<Mesh> {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   const token = randomUUID()
-  const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: token, agent: token } }
   const datacenter = await bed.make({
     name,
     primary: name,
     ca: newCa(),
     gossipKey: newGossipKey(),
-    ports: { http, dns, server, serf_lan, serf_wan, grpc },
+    ports: await newPorts(),
     token,
-    settings: { acl, connect: { enabled: true }, ...options.settings },
+    settings: { acl: aclSettings(token), connect: { enabled: true }, ...options.settings },
   })
   datacenter.startServer()
   await datacenter.ready()
   await eventually(`the server of ${name} is in its catalog`, async () =>
     assert.notDeepEqual(await datacenter.client.json('GET', '/v1/catalog/service/consul'), []),
   )
+  if (options.gateways) await prepareGateways(datacenter)
   return {
     datacenter,
     token,
     peerName,
-    gateway: options.gateways ? await startGateway(bed, datacenter, token) : undefined,
+    gateway: options.gateways ? await startGateway(bed, datacenter) : undefined,
   }
 }
 
@@ -76,9 +110,10 @@ export async function generateToken({ datacenter, peerName: PeerName }: Mesh, fi
   return PeeringWriteReply.fromJson(reply, 'reply', { unknownKeys: 'refuse' }).PeeringToken
 }
 
-/** Peers two meshes, and waits until both are active and have the other's roots. */
+/** Peers two meshes with relays, and waits until both are active and have the other's roots. */
 export async function peer(acceptor: Mesh, dialer: Mesh): Promise<void> {
-  const body = { PeerName: dialer.peerName, PeeringToken: await generateToken(acceptor) }
+  const Meta = { 'hanse/relay': 'true' }
+  const body = { PeerName: dialer.peerName, Meta, PeeringToken: await generateToken(acceptor, { Meta }) }
   await dialer.datacenter.client.expect('POST', '/v1/peering/establish', { body })
   await eventually('the peering is active', async () => {
     for (const { State, PeerCAPems, StreamStatus } of await Promise.all([acceptor, dialer].map(peeringOf))) {
