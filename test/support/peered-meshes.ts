@@ -110,9 +110,9 @@ export async function generateToken({ datacenter, peerName: PeerName }: Mesh, fi
   return PeeringWriteReply.fromJson(reply, 'reply', { unknownKeys: 'refuse' }).PeeringToken
 }
 
-/** Peers two meshes with relays, and waits until both are active and have the other's roots. */
+/** Peers two meshes, with relays if they have gateways, and waits until both are active and have the other's roots. */
 export async function peer(acceptor: Mesh, dialer: Mesh): Promise<void> {
-  const Meta = { 'hanse/relay': 'true' }
+  const Meta = dialer.gateway && { 'hanse/relay': 'true' }
   const body = { PeerName: dialer.peerName, Meta, PeeringToken: await generateToken(acceptor, { Meta }) }
   await dialer.datacenter.client.expect('POST', '/v1/peering/establish', { body })
   await eventually('the peering is active', async () => {
