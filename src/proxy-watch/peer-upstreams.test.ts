@@ -13,7 +13,7 @@ import {
   Peering,
   Upstream,
 } from '#codec'
-import { decodeEntryValue, type SidecarConfig, toBuiltInSidecarConfig } from '#mesh'
+import { decodeEntryValue, type SidecarConfig, toBuiltInSidecarConfig, withIssuerPolicy } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { assignVirtualIps, type Datacenter, federation } from '../endpoints/testing/datacenters-fixture.ts'
@@ -117,6 +117,12 @@ test('a peer without a healthy instance is skipped in failover, although its gat
   await expectWeb(dialed, ['192.0.2.1:8443'])
   await write((tx) => tx.putImportedService(imported('api', { Instances: [instance('10.9.0.1', 'critical')] })))
   await expectWeb(dialed, [''])
+})
+
+test("enforced issuer checks leave a peer's gateways", async (t) => {
+  const { expectWeb } = await world(t, { Upstreams: [upstream(1, { DestinationPeer: 'shop' })] })
+  const policy = { Enforced: true, Issuers: [], RevokedSubjects: [], RevokedDatacenters: ['dc1'] }
+  await expectWeb((config) => dialed(withIssuerPolicy(config, policy) as SidecarConfig), ['192.0.2.1:8443'])
 })
 
 test('a named port never reaches the main port of an import', async (t) => {
