@@ -114,8 +114,13 @@ export const establishPeering = defineWriteOperation({
     const StreamSecret = await exchange(context, { ...prepared, ...established }, token).catch(
       async (error: unknown) => {
         await state.write((tx) => {
-          const isUnused = tx.peerings.get(name)?.ID === newId && !tx.peerings.secretsOf(newId)
-          if (isUnused) tx.deletePeering(prepared)
+          const current = tx.peerings.get(name)
+          if (current?.ID !== ID) return
+          // An old token may have addresses that the acceptor has since left.
+          const { PeerServerName, PeerServerAddresses, ManualServerAddresses } = prepared
+          if (ID === newId && !tx.peerings.secretsOf(ID)) tx.deletePeering(prepared)
+          else if (ID !== newId && !tx.peerings.streamOf(ID)?.IsOpen)
+            tx.putPeering({ ...current, PeerServerName, PeerServerAddresses, ManualServerAddresses })
         })
         throw error
       },

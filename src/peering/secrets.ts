@@ -5,6 +5,7 @@
 import { timingSafeEqual } from 'node:crypto'
 import { credentialHash } from '#base'
 import type { Peering, PeerStreamOpen } from '#codec'
+import { DELETED_PEERING_MARKER } from '#endpoints'
 import type { ReadTx, WriteTx } from '#state'
 
 function matches(secret: string, hash: string): boolean {
@@ -30,7 +31,8 @@ export function admitStream(
   { PeerID, StreamSecret, Remote }: PeerStreamOpen,
 ): 'admitted' | 'denied' | 'deleted' {
   const peering = findAcceptedPeering(tx, PeerID)
-  if (!peering) return 'deleted'
+  // A rebuilt datacenter may still get the peering from a snapshot, and the dialer would take its end as final.
+  if (!peering) return tx.trustSecrets.get(DELETED_PEERING_MARKER) === undefined ? 'denied' : 'deleted'
   const secrets = tx.peerings.secretsOf(PeerID)
   if (!secrets) return 'denied'
   if (!matches(StreamSecret, secrets.PendingStreamHash))

@@ -8,8 +8,8 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import { systemClock } from '#base'
-import { IndexedCARoots } from '#codec'
-import { dialTls, GrpcClientConnection, readGrpcResponses } from '#net'
+import { encodePeerStreamMessage, IndexedCARoots, STREAM_RESOURCES_PATH } from '#codec'
+import { dialTls, frameGrpcMessage, GrpcClientConnection, readGrpcResponses } from '#net'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { generateToken, type Mesh, peer, peeringOf, startMesh, startPeeredMeshes } from '../support/peered-meshes.ts'
@@ -51,6 +51,14 @@ const reaches = (mesh: Mesh, state: string) =>
     assert.equal(State, state, StreamStatus.LastError)
   })
 const rootsOf = ({ datacenter }: Mesh) => datacenter.client.get({ path: '/v1/connect/ca/roots', kind: IndexedCARoots })
+
+async function connectAsPeer(): Promise<GrpcClientConnection> {
+  const { CA, ServerName: servername } = decoded(await generateToken(acceptor))
+  const identity = { caPem: CA.join(''), certPem: '', keyPem: '' }
+  const target = { host: '127.0.0.1', port: acceptor.datacenter.ports.server }
+  const socket = await dialTls({ ...target, identity, servername, verifyName: servername, alpn: 'h2' })
+  return GrpcClientConnection.over(socket, systemClock, new AbortController().signal)
+}
 
 /** Compares the state, the remote datacenter and the fields, apart from Hanse's own. */
 async function assertRecord(mesh: Mesh, step: string): Promise<void> {
@@ -98,15 +106,51 @@ test("a token works once, and the answers are Consul's", async () => {
 })
 
 test('the peering SNI reaches no other gRPC method', async () => {
-  const { CA, ServerName: servername } = decoded(await generateToken(acceptor))
-  const identity = { caPem: CA.join(''), certPem: '', keyPem: '' }
-  const target = { host: '127.0.0.1', port: acceptor.datacenter.ports.server }
-  const socket = await dialTls({ ...target, identity, servername, verifyName: servername, alpn: 'h2' })
-  const connection = await GrpcClientConnection.over(socket, systemClock, new AbortController().signal)
+  const connection = await connectAsPeer()
   const subscription = connection.call('/subscribe.StateChangeSubscription/Subscribe', {})
   subscription.stream.end(Buffer.alloc(5))
   await assert.rejects(readGrpcResponses(subscription, 1024).next(), /only the peering methods/)
   connection.close()
+})
+
+test('a datacenter that has deleted no peering does not end an unknown one, which a restore may bring back', async () => {
+  const connection = await connectAsPeer()
+  const opened = connection.call(STREAM_RESOURCES_PATH, {})
+  opened.stream.write(
+    frameGrpcMessage(
+      encodePeerStreamMessage({ Open: { PeerID: 'lost', StreamSecret: 'lost', Remote: { Datacenter: 'dc2' } } }),
+    ),
+  )
+  await assert.rejects(readGrpcResponses(opened, 1024).next(), /invalid peering stream secret/)
+  connection.close()
+})
+
+test('a restore does not revive a used token, and keeps the stream secret', async () => {
+  const token = await generateToken(acceptor)
+  const { body: snapshot } = await acceptor.datacenter.client.expect('GET', '/v1/snapshot')
+  assert.equal((await establish(dialer, token)).status, 200)
+  for (const query of [{}, { 'rollback-trust': true }]) {
+    await acceptor.datacenter.client.expect('PUT', '/v1/snapshot', { body: snapshot, query })
+    assert.deepEqual(await establish(dialer, token), recorded('dc2 POST /v1/peering/establish (used token)'))
+  }
+  await Promise.all([reaches(acceptor, 'ACTIVE'), reaches(dialer, 'ACTIVE')])
+})
+
+test("a failed establish leaves a disconnected dialer the acceptor's addresses", async () => {
+  const ServerAddresses = [await bed.address()]
+  const stale = Buffer.from(JSON.stringify({ ...decoded(await generateToken(acceptor)), ServerAddresses }))
+  await acceptor.datacenter.server?.stop()
+  await reaches(dialer, 'FAILING')
+  const abandoned = new AbortController()
+  const body = { PeerName: dialer.peerName, PeeringToken: stale.toString('base64') }
+  const failed = dialer.datacenter.client.expect('POST', '/v1/peering/establish', { body, signal: abandoned.signal })
+  await eventually('the token is tried', async () =>
+    assert.deepEqual((await peeringOf(dialer)).PeerServerAddresses, ServerAddresses),
+  )
+  abandoned.abort()
+  await assert.rejects(failed)
+  acceptor.datacenter.startServer()
+  await Promise.all([reaches(acceptor, 'ACTIVE'), reaches(dialer, 'ACTIVE')])
 })
 
 test('a new root waits for the peer, which then accepts the new certificate', async () => {
