@@ -13,7 +13,7 @@ const FOLDERS = ['src', 'ui', 'test', 'docs', 'bench', 'scripts']
 test('every citation names a document section, test vector or source file that exists in the repository', () => {
   const files = FOLDERS.flatMap((folder) => [...readTree(folder, ['.ts', '.tsx', '.mjs', '.md'])])
   const tree = new Map(files.filter(([path]) => !SELF.test(path)))
-  assert.deepEqual(citationViolations(tree, readTree('test/vectors', ['.json', '.txt'])), [])
+  assert.deepEqual(citationViolations(tree, readTree('test/vectors', ['.json', '.jsonl', '.txt'])), [])
 })
 
 const RPC = '# RPC\n\n## 1. First byte\n\n## 10. Methods\n\n### ACL\n\n## 11. Replication\n'

@@ -41,6 +41,7 @@ const RULES: readonly Rule[] = [
       'src/federation/gateways/probe.ts': 'one timer serves the backoffs of all datacenters',
       'src/federation/trust/promotion/exchange.ts': 'chooses the partners and the notice again after each exchange',
       'src/federation/trust/promotion/handover.ts': 'polls for progress, and gives up at the first error',
+      'src/peering/establish.ts': 'a request waits for it, and gets the last error after a deadline',
       'src/proxy/gateway/traffic-report.ts': 'reports periodically, and does not repeat a failed report',
       'src/state/follower.ts': 'the state is stale until the reload, so the delay must not grow',
       'src/store/etcd/client.ts': 'fails over to the next etcd member without a delay, within the deadline of one call',
