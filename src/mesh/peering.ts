@@ -26,6 +26,12 @@ export const exportedServiceSni = (trustDomain: string, peer: string, service: s
 export const isPeeringTrusted = ({ IsTerminated, PeerTrustDomain, PeerCAPems }: Peering): boolean =>
   !IsTerminated && PeerTrustDomain !== '' && (PeerCAPems?.length ?? 0) > 0
 
+/** The key in a peering's `Meta`, and the annotation of its resource, that lets mesh gateways relay to the peer. */
+export const PEER_RELAY_KEY = 'hanse/relay'
+
+/** The peer chooses where a relay leads, and can use it itself, so only the operator can decide to have one. */
+export const relaysToPeer = ({ Meta }: Pick<Peering, 'Meta'>): boolean => Meta?.[PEER_RELAY_KEY] === 'true'
+
 /** Consul's states of a peering. */
 export type PeeringState = 'PENDING' | 'ESTABLISHING' | 'ACTIVE' | 'FAILING' | 'TERMINATED'
 

@@ -1,14 +1,13 @@
 /**
  * Watches the routes on which a mesh gateway passes calls in the mode `local` on to the gateways of peers.
  *
- * Any client of the gateway can use such a route, and the peer chooses where it leads. So the routes exist only while
- * the datacenter uses that mode, and never lead to an address that is known to be its own.
+ * Any client of the gateway can use such a route, and the peer chooses where it leads. So the routes exist only for
+ * peerings that ask for them, and never lead to an address that is known to be this datacenter's.
  */
 import { BlockList, isIP } from 'node:net'
 import { canonicalHost, isLoopback, ObjectIdentityMemo, withoutIPv4Mapping } from '#base'
 import type { ImportedService, Peering } from '#codec'
-import { configEntrySourceForReads } from '#endpoints'
-import { callableImportOf, type MeshGatewayServiceTarget } from '#mesh'
+import { callableImportOf, type MeshGatewayServiceTarget, relaysToPeer } from '#mesh'
 import type { ReadTx } from '#state'
 import type { WatchFactory } from './watch-factory.ts'
 import { DistinctStateWatch, reuseIfEqual, type StateWatch, type WatchHandle } from './watches.ts'
@@ -31,30 +30,9 @@ function mayRelayTo(host: string, own: ReadonlySet<string>, isOnLoopback: boolea
   return isIP(host) === 0 ? !LOCAL_NAME.test(host) : !UNROUTABLE.check(host, isIP(host) === 6 ? 'ipv6' : 'ipv4')
 }
 
-const isLocal = (settings: { readonly MeshGateway: { readonly Mode: string } } | null | undefined) =>
-  settings?.MeshGateway.Mode === 'local'
-
-function usesLocalMode(tx: ReadTx): boolean {
-  const entries = configEntrySourceForReads(tx)
-  return (
-    isLocal(entries.get('proxy-defaults', 'global')) ||
-    entries
-      .all('service-defaults')
-      .some((each) => [each, each.UpstreamConfig?.Defaults, ...(each.UpstreamConfig?.Overrides ?? [])].some(isLocal)) ||
-    tx.services
-      .ofMesh()
-      .some(
-        ({ Proxy: proxy }) =>
-          isLocal(proxy) || proxy.Upstreams?.some((each) => isLocal(each) || each.Config?.['mesh_gateway']),
-      )
-  )
-}
-
 /** Returns the addresses of the datacenter's nodes, or undefined if it needs no routes. */
 const readOwnAddresses = (tx: ReadTx): ReadonlySet<string> | undefined =>
-  tx.peerings.all().length > 0 && usesLocalMode(tx)
-    ? new Set(tx.nodes.all().map(({ Address }) => normalized(Address)))
-    : undefined
+  tx.peerings.all().some(relaysToPeer) ? new Set(tx.nodes.all().map(({ Address }) => normalized(Address))) : undefined
 
 const NO_ROUTES: readonly MeshGatewayServiceTarget[] = []
 
@@ -88,6 +66,7 @@ export class PeerRelaysWatch implements WatchHandle {
       }
       const routes = tx.peerings
         .all()
+        .filter(relaysToPeer)
         .flatMap((peering) =>
           tx.importedServices
             .ofPeer(peering.Name)

@@ -145,9 +145,8 @@ test('a transparent proxy routes the virtual IP of an import, and a redirect kee
   await expectWeb((config) => dialed(config).join(''), '')
 })
 
-test('a mesh gateway relays only while the mode local is used, and not to its own datacenter', async (t) => {
+test('a mesh gateway relays only for a peering that asks for it, and not to its own datacenter', async (t) => {
   const { write, expectWeb, expectRelays } = await world(t, {})
-  await expectRelays({})
   const own = ['10.0.0.1', '::ffff:10.0.0.1', '127.0.0.2', '::1', 'fe80::1', 'db', 'db.shop.svc', '127.1']
   await write((tx) => {
     const Upstreams = [upstream(1, { DestinationPeer: 'shop', MeshGateway: { Mode: 'local' } })]
@@ -157,6 +156,9 @@ test('a mesh gateway relays only while the mode local is used, and not to its ow
     tx.putImportedService(imported('api2', { SNI: sniOf('API') }))
     tx.putImportedService(imported('thief', { SNI: 'api.default.dc2.internal.other.consul' }))
   })
+  await expectWeb(dialed, ['192.0.2.1:8443'])
+  await expectRelays({})
+  await write((tx) => tx.putPeering({ ...SHOP, Meta: { 'hanse/relay': 'true' } }))
   await expectWeb(dialed, ['10.0.0.1:443'])
   await expectRelays({ [sniOf('api')]: '192.0.2.1', [sniOf('db')]: 'gateway.shop.example' })
 })

@@ -60,7 +60,13 @@ test('a sidecar calls a peer with the announced names, and trusts only its roots
   await once(peer.listen(0, LOOPBACK).unref(), 'listening')
   t.after(() => peer.close())
 
-  const peering = Peering.of({ ID: 'p1', Name: 'shop', PeerTrustDomain: PEER_DOMAIN, PeerCAPems: [first.certPem] })
+  const peering = Peering.of({
+    ID: 'p1',
+    Name: 'shop',
+    PeerTrustDomain: PEER_DOMAIN,
+    PeerCAPems: [first.certPem],
+    Meta: { 'hanse/relay': 'true' },
+  })
   const Service = NodeService.of({ Address: LOOPBACK, Port: (peer.address() as AddressInfo).port })
   const Instances = [CheckServiceNode.of({ Node: Node.of({ Node: 'far' }), Service })]
   const SpiffeIDs = [serviceSpiffeId(PEER_DOMAIN, 'dc1', 'db')]

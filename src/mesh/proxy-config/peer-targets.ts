@@ -5,7 +5,7 @@
 import type { CheckServiceNode, CompiledDiscoveryChain, DiscoveryTarget, ImportedService, Peering } from '#codec'
 import { findSniProblem } from '../entries/envoy/values.ts'
 import { isL7Protocol } from '../names.ts'
-import { isPeeringTrusted } from '../peering.ts'
+import { isPeeringTrusted, relaysToPeer } from '../peering.ts'
 import { instancesToEndpoints } from './endpoints.ts'
 import type { ResolvedEndpoint, ResolvedTarget, ResolvedUpstream } from './types.ts'
 import { upstreamCodec } from './upstream-chain.ts'
@@ -18,6 +18,8 @@ export interface CallableImport {
   readonly spiffeIds: readonly string[]
   readonly protocol: string
   readonly gateways: readonly ResolvedEndpoint[]
+  /** Whether the mode `local` applies. If not, a proxy dials the peer's gateways in every mode. */
+  readonly hasRelay: boolean
   /** Consul reports only the health of its gateways for the mesh, so the real instances count too. */
   readonly isHealthy: boolean
 }
@@ -40,6 +42,7 @@ export function callableImportOf(
   const isRedirected = spiffeIds.some((id) => id.includes('/svc/') && !id.endsWith(`/svc/${service.Name}`))
   return {
     ...{ trustDomain, roots: PeerCAPems ?? [], sni: service.SNI, spiffeIds, gateways },
+    hasRelay: relaysToPeer(peering),
     protocol: isL7Protocol(service.Protocol) ? service.Protocol : 'tcp',
     isHealthy: gateways.some(({ Healthy }) => Healthy) && (isRedirected || (service.Instances ?? []).some(isPassing)),
   }
@@ -81,7 +84,7 @@ export function resolvePeerTarget(
   imported: CallableImport | undefined,
   localGateways: () => readonly CheckServiceNode[],
 ): Omit<ResolvedTarget, 'ConnectTimeoutMs'> {
-  const Gateway = target.MeshGateway.Mode === 'local' ? 'local' : 'remote'
+  const Gateway = target.MeshGateway.Mode === 'local' && imported?.hasRelay ? 'local' : 'remote'
   const common = { Name, TargetID: target.ID, Datacenter: '', Gateway, Pending: false } as const
   if (!imported) {
     const Peer = { Name: target.Peer, TrustDomain: '', Roots: [] }

@@ -9,7 +9,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { errorMessageOf, isAclNotFound } from '#base'
 import { clientError, type HttpClient } from '#client'
 import type { PeeringInfo } from '#codec'
-import { EXTERNAL_SOURCE_KUBERNETES, EXTERNAL_SOURCE_META_KEY, withClusterName } from '#mesh'
+import { EXTERNAL_SOURCE_KUBERNETES, EXTERNAL_SOURCE_META_KEY, PEER_RELAY_KEY, withClusterName } from '#mesh'
 import type { KubeResourceType } from '../../api/kube-api.ts'
 import { decodeSecretValue, encodeSecretData, formatKubeTimestamp, SECRETS, type Secret } from '../../api/resources.ts'
 import {
@@ -93,7 +93,12 @@ class PeeringRun {
 
   get #meta(): Readonly<Record<string, string>> {
     const owner = withClusterName(this.#kind.kind, this.#release.cluster)
-    return { [EXTERNAL_SOURCE_META_KEY]: EXTERNAL_SOURCE_KUBERNETES, [OWNER_META_KEY]: owner }
+    const relay = this.#object.metadata.annotations?.[PEER_RELAY_KEY]
+    return {
+      [EXTERNAL_SOURCE_META_KEY]: EXTERNAL_SOURCE_KUBERNETES,
+      [OWNER_META_KEY]: owner,
+      ...(relay && { [PEER_RELAY_KEY]: relay }),
+    }
   }
 
   #owns({ Meta }: PeeringInfo): boolean {
