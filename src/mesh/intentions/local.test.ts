@@ -105,3 +105,21 @@ test("the federation's denies of a peer's callers hold against a local entry, an
     { name: 'peer:beta/web', isMoreOpen: true },
   ])
 })
+
+test("a local entry admits a peer despite the federation's deny of everyone only as far as the federation does", () => {
+  const source = (Peer: string, Name: string, Action: string) => SourceIntention.of({ Peer, Name, Action })
+  const entry = (Name: string, ...Sources: SourceIntention[]) => ServiceIntentions.of({ Name, Sources })
+  const [web, deny] = [source('acme', 'web', 'allow'), source('', '*', 'deny')]
+  const local = entry('api', web, source('acme', 'job', 'allow'), source('beta', '*', 'allow'))
+  for (const isOverlay of [false, true])
+    for (const federated of [
+      [entry('api', web, deny), undefined, undefined],
+      [entry('api', web), undefined, entry('*', deny)],
+      [undefined, undefined, entry('*', web, deny)],
+    ]) {
+      const { entry: merged, problems } = mergeLocalIntentions(local, federated, isOverlay)
+      const allowed = merged.Sources?.filter((each) => each?.Action === 'allow')
+      assert.deepEqual(allowed, [web])
+      assert.match(String(problems), /peer "acme": "job" stays denied/)
+    }
+})

@@ -214,10 +214,15 @@ export function mergeLocalIntentions(
   const named = [local, ...(same ? [same] : [])].flatMap((entry) =>
     intentionSourcesOf(entry).flatMap(({ Peer }) => Peer || []),
   )
+  // A datacenter names its own peers, so a deny of everyone binds them too, unless the federation has made an exception.
+  const closed = shared.flatMap((entry, level) => {
+    const everyone = theirs[level]?.get(keyOf('*', ''))
+    return entry && everyone?.Action === 'deny' ? { ...entry, Sources: [everyone] } : []
+  })
   const peers = [...new Set(named)].flatMap((Peer) => {
     const merged = mergeLocalIntentions(
       entryOfPeer(local, Peer),
-      shared.map((each) => each && entryOfPeer(each, Peer)),
+      [...shared.map((each) => each && entryOfPeer(each, Peer)), ...closed],
       isOverlay,
     )
     for (const problem of merged.problems)
