@@ -19,13 +19,18 @@ test("a mesh gateway routes only a peer's exports, by their resolvers", async (t
   })
   await registerSidecar(dc1, 'web', { port: 1, meta: { version: '1' } })
   await registerSidecar(dc1, 'db', { port: 2 })
-  const Services = ['web', 'old', 'far'].map((Name) => ({ Name, Consumers: [{ Peer: 'acme' }, { Peer: 'pending' }] }))
+  await registerSidecar(dc1, 'shop_cart', { port: 3 })
+  const Services = ['web', 'old', 'far', 'shop_*'].map((Name) => ({
+    Name,
+    Consumers: [{ Peer: 'acme' }, { Peer: 'pending' }],
+  }))
   const subset = (version: number) => ({ Filter: `Service.Meta.version == ${version}`, OnlyPassing: false })
   const redirect = (Name: string, Redirect: object) =>
     normalizeAndHashEntry(configEntryFromJson('service-resolver', { Name, Redirect }).entry)
   await dc1.state.write((tx) => {
     tx.putCaRoots(StoredRoots.of({ ClusterID: 'one' }))
     tx.putService(NODE, NodeService.of({ Kind: 'mesh-gateway', ID: 'gw', Service: 'gw', Port: 443 }))
+    tx.putService(NODE, NodeService.of({ ID: 'cart', Service: 'shop_cart' }))
     tx.putPeering(Peering.of({ ID: '1', Name: 'acme', PeerTrustDomain: 'two.consul', PeerCAPems: ['root'] }))
     tx.putPeering(Peering.of({ ID: '2', Name: 'pending' }))
     tx.putConfigEntry(configEntryFromJson('exported-services', { Name: 'default', Services }).entry)
@@ -34,6 +39,9 @@ test("a mesh gateway routes only a peer's exports, by their resolvers", async (t
     )
     tx.putConfigEntry(redirect('old', { Service: 'web', ServiceSubset: 'v1' }))
     tx.putConfigEntry(redirect('far', { Service: 'db', Datacenter: 'dc2' }))
+    tx.putConfigEntry(redirect('shop_old', { Service: 'shop_cart' }))
+    tx.putConfigEntry(redirect('shop_open', { Service: 'web' }))
+    tx.putConfigEntry(redirect('shop_leak', { Service: 'db' }))
   })
   const { proxyConfig } = await proxies.get({ id: 'gw' }, watchOptions(''))
   assert.ok(proxyConfig.Kind === 'mesh-gateway')
@@ -44,7 +52,10 @@ test("a mesh gateway routes only a peer's exports, by their resolvers", async (t
     ]),
     [
       ['old.default.default.acme.external.one.consul', [1]],
+      ['shop_cart.default.default.acme.external.one.consul', [3]],
       ['web.default.default.acme.external.one.consul', []],
+      ['shop_old.default.default.acme.external.one.consul', [3]],
+      ['shop_open.default.default.acme.external.one.consul', []],
     ],
   )
 })

@@ -11,9 +11,9 @@ import { type Duplex, Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { type ConnectionOptions, connect } from 'node:tls'
-import { createCertificateAuthority, Peering, type PemCertAndKey, signerFromPem } from '#codec'
+import { createCertificateAuthority, NamespacePolicy, Peering, type PemCertAndKey, signerFromPem } from '#codec'
 import { findFreePorts } from '#local'
-import { exportedServiceSni, serviceSpiffeId } from '#mesh'
+import { exportedServiceSni, POD_NAMESPACE_META_KEY, serviceSpiffeId } from '#mesh'
 import { runCommand } from '../../src/cli/test-run.ts'
 import { startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -101,7 +101,7 @@ test('a peer calls only what is exported to it and allowed by its name', async (
     Name: 'alone',
     Address: LOOPBACK,
     Port,
-    Connect: { SidecarService: { Port: alone } },
+    Connect: { SidecarService: { Port: alone, Meta: { [POD_NAMESPACE_META_KEY]: 'default' } } },
   })
   await put('agent/service/register', { Kind: 'mesh-gateway', Name: 'gateway', Address: LOOPBACK, Port: gateway })
   const datacenter = { name: 'dc1', ports, client }
@@ -145,7 +145,7 @@ test('a peer calls only what is exported to it and allowed by its name', async (
     return { status: response.statusCode, body: await text(response) }
   }
 
-  const local = await hold(own, 'web')
+  let local = await hold(own, 'web')
   await eventually('the other sidecar serves', () => works('http', via(own, 'alone', own.leaf('web'))))
   /** Envoy drains a filter chain that changes, which would close its connections only after ten minutes. */
   const publicChains = () =>
@@ -172,6 +172,19 @@ test('a peer calls only what is exported to it and allowed by its name', async (
     assert.match(await hanse('intention check peer:acme/web tcp', {}, 1), /Denied/)
   })
 
+  await t.test('audit mode admits our callers, and no peer', async () => {
+    const statusOf = async (mesh: Mesh) => (await get(via(mesh, 'alone', mesh.leaf('stranger')))).status
+    await assertOpen(local)
+    await hanse('intention create -deny -replace * *')
+    await eventually('the deny applies', async () => (await statusOf(own)) === 403)
+    await state.write((tx) => tx.putNamespacePolicy(NamespacePolicy.of({ Namespace: 'default', Audit: true })))
+    await eventually('audit mode applies', async () => (await statusOf(own)) === 200)
+    assert.ok(!(await works('http', via(acme, 'alone', acme.leaf('stranger')))))
+    await hanse('intention create -replace * *')
+    await state.write((tx) => tx.deleteNamespacePolicy('default'))
+    local = await hold(own, 'web')
+  })
+
   for (const source of ['acme/web', 'acme/job', 'acme/shop/*', 'beta/*'])
     await hanse(`intention create peer:${source} *`)
   const [web, job, cart] = [await hold(acme, 'web'), await hold(acme, 'job'), await hold(acme, 'shop_cart')]
@@ -187,6 +200,13 @@ test('a peer calls only what is exported to it and allowed by its name', async (
     for (const port of [gateway, sidecar]) await assertRefused(beta, beta.leaf('web'), port)
   })
 
+  await t.test("a namespace's export admits a peer, and ends like any other", async () => {
+    await exportTo({ '*': [acme], 'default_*': [beta] })
+    const streams = await hold(beta, 'web')
+    await exportTo({ '*': [acme], 'shop_*': [beta] })
+    await assertEnd(streams)
+  })
+
   await exportTo({ '*': [acme], tcp: [beta], http: [beta] })
   const ofBeta = await hold(beta, 'web')
 
@@ -199,6 +219,19 @@ test('a peer calls only what is exported to it and allowed by its name', async (
     await assertRefused(acme, leafOf(own.issuer, [acme.id('web')]))
     await assertRefused(own, leafOf(own.issuer, [acme.id('web')]))
     await assertRefused(acme, acme.leaf('other'))
+  })
+
+  await t.test('no other SNI leads a peer to an unexported service, even with a certificate from our CA', async () => {
+    const internal = sniOf(own, 'alone')
+    const prefixes = ['', 'v1.', 'http.port.', 'alone-0.pod.']
+    const names = [internal, sniOf(beta, 'alone')].flatMap((name) => prefixes.map((prefix) => prefix + name))
+    names.push(sniOf(acme, 'alone'), sniOf(beta, 'http'), 'local_agent', 'self_admin', 'server.dc1.consul', '')
+    // Two meshes can have one company root.
+    for (const caller of [beta.leaf('web'), leafOf(own.issuer, [beta.id('web')])])
+      for (const servername of names)
+        for (const port of servername === sniOf(beta, 'http') ? [alone] : [gateway, alone])
+          assert.ok(!(await works('http', { ...via(beta, '', caller, port), servername })), `${servername} at ${port}`)
+    assert.ok(await works('http', via(own, 'alone', own.leaf('web'))))
   })
 
   await t.test("the traffic shows a peer's calls under its name, and no forged ones", async () => {

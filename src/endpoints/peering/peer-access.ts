@@ -16,10 +16,10 @@ import {
 import type { ReadTx } from '#state'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { readExportTarget } from './export-target.ts'
-import { exportPatternsOf } from './exports.ts'
+import { exportPatternsOf, isExportedTo } from './exports.ts'
 
-function redirectOf(tx: ReadTx, name: string): ExportRedirect {
-  const target = readExportTarget(tx, name, trustDomainForClusterId(tx.caRoots()?.ClusterID ?? ''))?.target
+function redirectOf(tx: ReadTx, peer: string, name: string): ExportRedirect {
+  const target = readExportTarget(tx, peer, name, trustDomainForClusterId(tx.caRoots()?.ClusterID ?? ''))?.target
   return { name, service: target?.Service ?? '', subset: target?.ServiceSubset ?? '' }
 }
 
@@ -28,8 +28,8 @@ function exportsOf(tx: ReadTx, { ID, Name, PeerTrustDomain, PeerCAPems }: Peerin
   if (patterns.length === 0) return []
   const redirects = configEntrySourceForReads(tx)
     .all('service-resolver')
-    .filter((each) => each.Redirect && (patterns.includes('*') || patterns.includes(foldCase(each.Name))))
-    .map((each) => redirectOf(tx, foldCase(each.Name)))
+    .filter((each) => each.Redirect && isExportedTo(tx, Name, each.Name))
+    .map((each) => redirectOf(tx, Name, foldCase(each.Name)))
   return [{ peer: { ID, Name, TrustDomain: PeerTrustDomain, Roots: PeerCAPems ?? [] }, patterns, redirects }]
 }
 

@@ -3,7 +3,7 @@
  * services. Only the service's own intentions for that peer admit a caller, so nothing is inherited from the default
  * policy, from audit mode or from the pod's other services.
  */
-import { foldCase } from '#base'
+import { foldCase, matchingIntentionPatterns } from '#base'
 import type { Intention, JwtProvider } from '#codec'
 import { deepFreeze } from '../entries/deep-freeze.ts'
 import { intentionsOfPeer } from '../intentions/view.ts'
@@ -22,7 +22,7 @@ export interface ExportRedirect {
 /** A peer, and what is exported to it. */
 export interface PeerExports {
   readonly peer: Pick<InboundPeer, 'ID' | 'Name' | 'TrustDomain' | 'Roots'>
-  /** The case-folded names, which may include `*`. */
+  /** The case-folded names, which may include `*` and `<namespace>_*`. */
   readonly patterns: readonly string[]
   readonly redirects: readonly ExportRedirect[]
 }
@@ -30,7 +30,9 @@ export interface PeerExports {
 /** Returns the exported names under which a peer reaches the instances of a service. */
 export function exportedNamesOf({ patterns, redirects }: PeerExports, service: string): readonly string[] {
   const own = foldCase(service)
-  const isDirect = (patterns.includes('*') || patterns.includes(own)) && !redirects.some(({ name }) => name === own)
+  const isDirect =
+    matchingIntentionPatterns(own).some((each) => patterns.includes(each)) &&
+    !redirects.some(({ name }) => name === own)
   return [...(isDirect ? [own] : []), ...redirects.flatMap((each) => (foldCase(each.service) === own ? each.name : []))]
 }
 

@@ -35,7 +35,7 @@ export function readServiceResources(tx: ReadTx, service: string, site: ExportSi
 }
 
 function readGateways(tx: ReadTx, service: string, { peer, trustDomain, gateways }: ExportSite): PeerInstance[] {
-  const resolved = readExportTarget(tx, service, trustDomain)
+  const resolved = readExportTarget(tx, peer, service, trustDomain)
   if (!resolved) return []
   const { target, protocol } = resolved
   const health = readExportHealth(tx, target)

@@ -168,7 +168,7 @@ test("gateways follow the health and the identity of the exporter's resolver tar
     tx.putService('n', service('egress', { Kind: 'terminating-gateway', Port: 8444 })),
     putEntry(tx, { Kind: 'terminating-gateway', Name: 'egress', Services: [{ Name: 'legacy' }] }),
   ])
-  await gatewayIs('legacy', 'passing')
+  await gatewayIs('legacy', 'critical')
 })
 
 test('a change reads and sends one service, a reconnect writes none, and the list deletes', async (t) => {
