@@ -3,15 +3,18 @@
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { connect } from 'node:tls'
 import { promisify } from 'node:util'
 import { systemClock } from '#base'
 import { encodePeerStreamMessage, IndexedCARoots, STREAM_RESOURCES_PATH } from '#codec'
 import { dialTls, frameGrpcMessage, GrpcClientConnection, readGrpcResponses } from '#net'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
+import { invite, joined, makeInvited } from '../support/invited.ts'
 import { generateToken, type Mesh, peer, peeringOf, startMesh, startPeeredMeshes } from '../support/peered-meshes.ts'
 import { HANSE } from '../support/programs.ts'
 
@@ -153,6 +156,15 @@ test("a failed establish leaves a disconnected dialer the acceptor's addresses",
   await Promise.all([reaches(acceptor, 'ACTIVE'), reaches(dialer, 'ACTIVE')])
 })
 
+test("the peering SNI does not reach a server's RPC, Raft or gossip", async () => {
+  const { CA, ServerName: servername } = decoded(await generateToken(acceptor))
+  const target = { host: '127.0.0.1', port: acceptor.datacenter.ports.server, servername, ca: CA }
+  for (const name of ['rpc-single', 'rpc-multi', 'rpc-grpc', 'rpc-snapshot', 'raft', 'wan-gossip/stream']) {
+    const socket = connect({ ...target, ALPNProtocols: [`consul/${name}`] })
+    await assert.rejects(once(socket, 'secureConnect'), /no application protocol/, name)
+  }
+})
+
 test('a new root waits for the peer, which then accepts the new certificate', async () => {
   const before = await rootsOf(acceptor)
   const { server } = dialer.datacenter
@@ -165,6 +177,17 @@ test('a new root waits for the peer, which then accepts the new certificate', as
   await eventually('the new root is active', async () => (await rootsOf(acceptor)).ActiveRootID !== before.ActiveRootID)
   assert.equal((await peeringOf(dialer)).PeerCAPems?.length, 2)
   await peer(acceptor, dialer)
+})
+
+test('an eviction says that peers accept the evicted member until there is a new root', async () => {
+  const options = { name: 'dc3', settings: { connect: { enabled: true } } }
+  const { datacenter } = await makeInvited(bed, await invite(acceptor.datacenter, 'dc3'), options)
+  datacenter.startServer()
+  await datacenter.ready()
+  await joined(datacenter, acceptor.datacenter)
+  const { body } = await call(acceptor, 'PUT', '/v1/federation/evict', { Datacenter: 'dc3' })
+  assert.match(body, /peers of dc1 accept the certificates of dc3 .*rotate mesh-root -compromised/)
+  await datacenter.server?.stop()
 })
 
 test('a deletion terminates the other side, and a restore does not revive the peering', async () => {
