@@ -235,6 +235,10 @@ export const NON_POD_ANNOTATIONS: PlacedAnnotations = {
     '[custom resource](custom-resources.md) (annotation)',
     'With `"true"`, the resource takes over an existing config entry of the same kind and name, or a peering.',
   ],
+  'hanse/relay': [
+    'PeeringAcceptor or PeeringDialer (annotation)',
+    'With `"true"`, mesh gateways [relay calls to the peer](peering.md#mesh-gateway-modes) in the mode `local`. It takes effect with the next token.',
+  ],
   'peering-version': [
     '[PeeringAcceptor or PeeringDialer](custom-resources.md#peeringacceptor-and-peeringdialer) (annotation)',
     'A whole number. Raising it makes an acceptor issue a new token, and a dialer try a refused token again.',
