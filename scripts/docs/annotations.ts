@@ -75,6 +75,7 @@ export function annotationReference(): ReferencePage {
     ...readSourceFiles('src/acl'),
     ...readSourceFiles('src/mesh/entries'),
     ...readSourceFiles('src/mesh', 'namespace-policy.ts'),
+    ...readSourceFiles('src/mesh', 'peering.ts'),
     ...readSourceFiles('charts/hanse/templates', '.yaml'),
   ]
   const documented = [...Object.values(POD_SECTIONS), NON_POD_ANNOTATIONS, ANNOTATIONS_SET_BY_HANSE].flatMap(
