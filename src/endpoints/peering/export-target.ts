@@ -2,7 +2,7 @@
  * Finds what answers a peer's calls to an exported service. Gateways terminate no TLS, so only the resolver applies.
  */
 import { foldCase, intentionNamespace } from '#base'
-import type { DiscoveryTarget } from '#codec'
+import type { CheckServiceNode, DiscoveryTarget } from '#codec'
 import { type ConfigEntrySource, compileDiscoveryChain, instancesToEndpoints, L7_KINDS, meshError } from '#mesh'
 import type { ReadTx } from '#state'
 import { linkedGatewayInstances } from '../catalog/gateway-links.ts'
@@ -51,7 +51,12 @@ export function readExportTarget(
 export function readExportHealth(tx: ReadTx, { Service, Subset }: DiscoveryTarget): 'healthy' | 'failing' | 'absent' {
   const own = tx.instances(Service, { connect: true })
   const sidecars = own.filter((each) => each.Service?.Kind === 'connect-proxy')
-  const inSubset = applyFilterExpression(sidecars, Subset.Filter, checkServiceNodeFilterFields)
+  let inSubset: readonly CheckServiceNode[] = []
+  try {
+    inSubset = applyFilterExpression(sidecars, Subset.Filter, checkServiceNodeFilterFields)
+  } catch {
+    // One resolver's invalid filter must not end the stream that carries every service.
+  }
   if (instancesToEndpoints(inSubset, 'plain', Subset.OnlyPassing).some(({ Healthy }) => Healthy)) return 'healthy'
   return own.length + linkedGatewayInstances(tx, 'terminating-gateway', Service).length > 0 ? 'failing' : 'absent'
 }
