@@ -38,7 +38,7 @@ async function markStreamsClosed(state: State): Promise<void> {
   for (const { ID } of state.readUntracked(livePeerings)) {
     await state.write((tx) => {
       const stream = tx.peerings.streamOf(ID)
-      if (stream?.IsOpen) tx.putPeeringStream({ ...stream, IsOpen: false })
+      if (stream?.IsOpen) tx.putPeeringStream({ ...stream, IsOpen: false, Generation: stream.Generation + 1 })
     })
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Schemas of the stored records of cluster peering. A peering belongs to one datacenter, and is not replicated.
  */
-import { bool, list, map, string, struct, time } from '../schema/schema.ts'
+import { bool, int, list, map, string, struct, time } from '../schema/schema.ts'
 import { CheckServiceNode } from './catalog.ts'
 import { raftIndex } from './common.ts'
 
@@ -45,6 +45,8 @@ export type PeeringSecrets = ReturnType<typeof PeeringSecrets.of>
 /** What the leader has observed of a peering's stream. It exists once a stream has been open. */
 export const PeeringStream = struct('PeeringStream', {
   PeeringID: string,
+  /** Increases with each stream and each leader, so that an earlier stream can no longer write. */
+  Generation: int,
   /** A leader that fails cannot reset this, so readers also check the times. */
   IsOpen: bool,
   LastHeartbeat: time,

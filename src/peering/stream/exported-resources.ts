@@ -5,7 +5,14 @@ import { MAX_PEER_MESSAGE_BYTES, PeerInstance, PeerService } from '#codec'
 import { readExportHealth, readExportTarget } from '#endpoints'
 import { exportedServiceSni, serviceSpiffeId } from '#mesh'
 import type { ReadTx } from '#state'
-import { GATEWAYS_SUFFIX, overallCheck, overallStatus, thoseThatFit, toPeerInstance } from './instances.ts'
+import {
+  criticalLast,
+  GATEWAYS_SUFFIX,
+  overallCheck,
+  overallStatus,
+  thoseThatFit,
+  toPeerInstance,
+} from './instances.ts'
 import { PEER_LIMITS } from './limits.ts'
 import type { Resource } from './protocol.ts'
 
@@ -21,8 +28,10 @@ const MESSAGE_LIMIT = { bytes: MAX_PEER_MESSAGE_BYTES - 128 * 1024, count: PEER_
 
 export function encodeInstances(instances: readonly PeerInstance[]): Buffer {
   const encoded = instances.map((each) => ({ Checks: each.Checks, bytes: PeerInstance.encode(each) }))
-  const { kept } = thoseThatFit(encoded, ({ bytes }) => bytes.length, MESSAGE_LIMIT)
-  return PeerService.encode({ Instances: kept.map(({ bytes }) => bytes) })
+  const { kept, bytes: total } = thoseThatFit(encoded, ({ bytes }) => bytes.length, MESSAGE_LIMIT)
+  // The peer decodes only the first part of a large resource.
+  const ordered = total > PEER_LIMITS.decodedBytes ? criticalLast(kept) : kept
+  return PeerService.encode({ Instances: ordered.map(({ bytes }) => bytes) })
 }
 
 /** Unlike Consul, it also sends an empty list of gateways, which replaces what an earlier stream has sent. */

@@ -7,7 +7,7 @@
 import { hash } from 'node:crypto'
 import { trustDomainForClusterId } from '#ca'
 import { PeerServerAddresses, PeerServiceList, PeerTrustBundle } from '#codec'
-import { exportPatternsOf, listLocalMeshGateways, servicesExportedTo } from '#endpoints'
+import { listLocalMeshGateways, servicesExportedTo } from '#endpoints'
 import type { ReadTx, State } from '#state'
 import { type ExportSite, encodeInstances, readServiceResources } from './exported-resources.ts'
 import { GATEWAYS_SUFFIX, toPeerInstance } from './instances.ts'
@@ -61,6 +61,11 @@ export class Exporter {
     this.#stale.add('list')
   }
 
+  /** Whether a service's resource was sent, and is still exported. */
+  hasSent(id: string): boolean {
+    return this.#sent.has(`service/${id}`)
+  }
+
   close(): void {
     for (const cancel of this.#cancels.values()) cancel()
   }
@@ -112,10 +117,7 @@ export class Exporter {
   }
 
   #readList(): readonly Resource[] {
-    const { state, peer } = this.#options
-    // The watch of servicesExportedTo() would fire for every instance of a wildcard's services.
-    this.#watchShared('list', (tx) => exportPatternsOf(tx, peer).includes('*') && tx.services.names())
-    const exported = state.read((tx) => servicesExportedTo(tx, peer)).value
+    const exported = this.#watchShared('list', (tx) => servicesExportedTo(tx, this.#options.peer))
     const services = new Set(exported.filter((name) => !name.endsWith(GATEWAYS_SUFFIX)))
     for (const name of services) if (!this.#services.has(name)) this.#staleServices.add(name)
     for (const name of this.#services) {

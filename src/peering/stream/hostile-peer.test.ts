@@ -20,6 +20,7 @@ import {
   PeerTrustBundle,
 } from '#codec'
 import { PEERING_HEARTBEAT_MS } from '#mesh'
+import { encodeInstances } from './exported-resources.ts'
 import { ImportQueue } from './import-queue.ts'
 import { parsePart } from './imported-resources.ts'
 import { PEER_LIMITS, WorkBudget } from './limits.ts'
@@ -157,6 +158,8 @@ test('a service that is too large for a record keeps its healthy instances first
   assert.match(await offer('service', 'api', resource(...Array(2000).fill(critical), real)), /of 2001 instances fit/)
   const statuses = (await until((tx) => imported('api')(tx)?.Instances)).map(({ Checks }) => Checks?.[0]?.Status)
   assert.deepEqual([statuses[0], statuses.at(-1)], ['critical', 'passing'])
+  const { fields } = parsePart('Instances', 'api', encodeInstances([...Array(9000).fill(critical), real]), SITE)
+  assert.equal(fields.Instances?.[0]?.Checks?.[0]?.Status, 'passing')
 })
 
 test('names, their number and the bytes of all services are limited', () => {

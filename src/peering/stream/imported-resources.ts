@@ -71,7 +71,8 @@ export function parsePart(part: PartName, service: string, value: Buffer, site: 
   const outcome = decodeInstances(value)
   if (typeof outcome === 'string') return emptyPart(part, outcome)
   const { decoded, count } = outcome
-  if (decoded.length === 0) return emptyPart(part)
+  if (count === 0) return emptyPart(part)
+  if (decoded.length === 0) return emptyPart(part, 'its instances are too large')
   const identity = part === 'Gateways' ? identityOf(decoded) : undefined
   if (typeof identity === 'string') return emptyPart(part, identity)
   const problems = decoded.map((each) => findInstanceProblem(each, part, site))
@@ -82,16 +83,16 @@ export function parsePart(part: PartName, service: string, value: Buffer, site: 
   return { fields: { [part]: kept, ...identity }, bytes, problem: problems.find(Boolean) ?? overflow }
 }
 
-/** Decodes only the first part of a large resource, because the record could not hold the rest. */
+/** Skips oversized instances. Decodes only the first part of a large resource, because the record could not hold the rest. */
 function decodeInstances(
   value: Buffer,
 ): { readonly decoded: readonly PeerInstance[]; readonly count: number } | string {
   try {
     if (hasMoreFieldsThan(value, PEER_LIMITS.instances)) return `it has more than ${PEER_LIMITS.instances} instances`
     const encoded = PeerService.decode(value).Instances ?? []
-    if (encoded.some(({ length }) => length > PEER_LIMITS.instanceBytes)) return 'an instance is too large'
     let bytes = 0
     const first = encoded.filter(({ length }) => {
+      if (length > PEER_LIMITS.instanceBytes) return false
       bytes += length
       return bytes <= PEER_LIMITS.decodedBytes
     })

@@ -38,16 +38,20 @@ export const overallCheck = (node: string, service: { ID: string; Service: strin
   ServiceName: service.Service,
 })
 
+const rank = ({ Checks }: { readonly Checks: Checks }) => Number(overallStatus(Checks) === 'critical')
+
+export const criticalLast = <T extends { readonly Checks: Checks }>(items: readonly T[]): readonly T[] =>
+  items.toSorted((one, other) => rank(one) - rank(other))
+
 /** Returns the items that fit, in their order. If some do not, it prefers those that are not critical. */
 export function thoseThatFit<T extends { readonly Checks: Checks }>(
   items: readonly T[],
   sizeOf: (item: T) => number,
   limit: { readonly bytes: number; readonly count: number },
 ): { readonly kept: readonly T[]; readonly bytes: number } {
-  const rank = ({ Checks }: T) => Number(overallStatus(Checks) === 'critical')
   const kept = new Set<T>()
   let bytes = 0
-  for (const item of items.toSorted((one, other) => rank(one) - rank(other))) {
+  for (const item of criticalLast(items)) {
     const size = sizeOf(item)
     if (kept.size === limit.count || bytes + size > limit.bytes) break
     kept.add(item)

@@ -9,7 +9,7 @@ import { PEERING_HEARTBEAT_MS, PEERING_SILENCE_MS } from '#mesh'
 import type { ReadTx, State, WriteTx } from '#state'
 import { Exporter } from './exporter.ts'
 import { ImportQueue } from './import-queue.ts'
-import { FIXED_COST_BYTES, WorkBudget } from './limits.ts'
+import { FIXED_COST_BYTES, PEER_LIMITS, WorkBudget } from './limits.ts'
 import { areOnLoopback } from './peer-addresses.ts'
 import { parseServerAddresses, parseTrustBundle } from './peer-updates.ts'
 import { quoted, type ReceivedResource, type Role, type StreamEvent, StreamProtocol } from './protocol.ts'
@@ -103,6 +103,10 @@ class PeerStream {
   readonly #wakeups = { send: new Wakeup(), imports: new Wakeup(), status: new Wakeup() }
   /** Those that the import queue does not report, by their subject. */
   readonly #problems = new Map<string, string>()
+  /** The IDs of the services' resources that await an answer, by nonce. */
+  readonly #unanswered = new BoundedMap<string, string>({ maxEntries: 2 * PEER_LIMITS.services })
+  /** By resource ID. */
+  readonly #rejectedServices = new Map<string, string>()
   #status: PeeringStream
   /** The index of the stored status, as this stream last saw or wrote it. */
   #statusIndex: number
@@ -133,7 +137,8 @@ class PeerStream {
     const stored = state.read((tx) => tx.importedServices.ofPeer(peer)).value
     this.#imports = new ImportQueue({ peer, allowsLoopback: this.#allowsLoopback }, peering.PeerTrustDomain, stored)
     const status = state.read((tx) => tx.peerings.streamOf(peering.ID)).value
-    this.#status = PeeringStream.of({ ...status, PeeringID: peering.ID, IsOpen: false })
+    const Generation = (status?.Generation ?? 0) + 1
+    this.#status = PeeringStream.of({ ...status, PeeringID: peering.ID, IsOpen: false, Generation })
     this.#statusIndex = status?.ModifyIndex ?? 0
   }
 
@@ -185,9 +190,10 @@ class PeerStream {
     else this.#end()
   }
 
-  /** Writes only while this peering exists and this stream runs. */
+  /** Writes only while this peering exists and this stream runs. A former leader may not know that it was replaced. */
   #write<T>(work: (tx: WriteTx, peering: Peering) => T) {
     return this.#options.state.write((tx) => {
+      if ((tx.peerings.streamOf(this.#options.peeringId)?.Generation ?? 0) > this.#status.Generation) this.#end()
       const peering = this.#isRunning ? this.#livePeering(tx) : undefined
       return peering && work(tx, peering)
     })
@@ -248,13 +254,16 @@ class PeerStream {
   }
 
   #onAnswer({ type, nonce, rejection }: Extract<StreamEvent, { kind: 'answer' }>): void {
+    const id = this.#unanswered.get(nonce)
+    this.#unanswered.delete(nonce)
+    const [problems, key] = id === undefined ? [this.#problems, `sent ${type}`] : [this.#rejectedServices, id]
     if (rejection !== undefined) {
-      this.#problems.set(`sent ${type}`, `The peer rejected ${RESOURCE_NAMES[type]}: ${quoted(rejection)}`)
+      const subject = id === undefined ? RESOURCE_NAMES[type] : `the service ${quoted(id)}`
+      problems.set(key, `The peer rejected ${subject}: ${quoted(rejection)}`)
       this.#reportProblem()
       return
     }
-    // The acknowledgement of one service says nothing about another.
-    if (type !== 'service') this.#problems.delete(`sent ${type}`)
+    problems.delete(key)
     if (type !== 'trustBundle' || nonce !== this.#sentBundle?.nonce) return
     this.#status = { ...this.#status, AcknowledgedRootIDs: this.#sentBundle.rootIds }
     this.#sentBundle = undefined
@@ -298,22 +307,25 @@ class PeerStream {
 
   async #send(): Promise<void> {
     while (this.#isRunning) {
-      const messages = [...this.#protocol.takeControlMessages()]
-      const resources = this.#exporter.next()
+      for (const message of this.#protocol.takeControlMessages()) await this.#transmit(message)
+      // An export may end while those wait for the peer, so nothing is read before.
+      const resources = this.#isRunning ? this.#exporter.next() : undefined
       for (const resource of resources ?? []) {
         const { nonce, message } = this.#protocol.wrap(resource)
         if (resource.rootIds) this.#sentBundle = { nonce, rootIds: resource.rootIds }
-        messages.push(message)
-      }
-      for (const message of messages) {
-        if (!this.#isRunning) return
-        this.#sendingSinceMs = this.#options.clock.nowMs()
-        await this.#options.connection.send(message)
-        this.#sendingSinceMs = undefined
-        this.#status = { ...this.#status, LastSend: this.#now() }
+        if (resource.type === 'service') this.#unanswered.set(nonce, resource.id)
+        await this.#transmit(message)
       }
       await (resources ? this.#yieldIfDue() : this.#wakeups.send.wait())
     }
+  }
+
+  async #transmit(message: Buffer): Promise<void> {
+    if (!this.#isRunning) return
+    this.#sendingSinceMs = this.#options.clock.nowMs()
+    await this.#options.connection.send(message)
+    this.#sendingSinceMs = undefined
+    this.#status = { ...this.#status, LastSend: this.#now() }
   }
 
   async #storeImports(): Promise<void> {
@@ -342,7 +354,8 @@ class PeerStream {
   }
 
   #lastError(): string {
-    const [first] = this.#problems.values()
+    for (const id of this.#rejectedServices.keys()) if (!this.#exporter.hasSent(id)) this.#rejectedServices.delete(id)
+    const [first] = [...this.#problems.values(), ...this.#rejectedServices.values()]
     return this.#problems.get('trustBundle') ?? this.#imports.problem ?? first ?? ''
   }
 

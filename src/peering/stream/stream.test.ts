@@ -246,3 +246,81 @@ test('heartbeats keep a stream open, and silence ends it without deleting import
   assert.ok(side.read(side.imported('web')))
   assert.ok(!requestsOf(stream.sent).some(({ TypeURL }) => TypeURL === PEER_RESOURCE_TYPE.serverAddresses))
 })
+
+test('a new service of an exported namespace is sent without waiting for a heartbeat', async (t) => {
+  const { exporter, importer, connect } = await openPair(t)
+  await exporter.state.write((tx) => [tx.putService('n', service('team_old')), putExports(tx, 'front', ['team_*'])])
+  connect()
+  await importer.until(importer.imported('team_old'))
+  await exporter.state.write((tx) => [
+    tx.putService('n', service('other_new')),
+    tx.putService('n', service('team_new')),
+  ])
+  await importer.until(importer.imported('team_new'))
+  assert.equal(importer.read(importer.imported('other_new')), undefined)
+})
+
+test("a subset's invalid filter fails only its own service", async (t) => {
+  const { exporter, connect, gatewayIs } = await openPair(t)
+  const subset = { DefaultSubset: 'one', Subsets: { one: { Filter: 'Service.Unknown == 1' } } }
+  await exporter.state.write((tx) => {
+    for (const name of ['api', 'web']) tx.putService('n', sidecar(name))
+    putEntry(tx, { Kind: 'service-resolver', Name: 'api', ...subset })
+    putExports(tx, 'front', ['api', 'web'])
+  })
+  connect()
+  await Promise.all([gatewayIs('api', 'critical'), gatewayIs('web', 'passing')])
+})
+
+test('an oversized instance is left out, which the exporter reports until it is fixed or withdrawn', async (t) => {
+  const { exporter, importer, connect } = await openPair(t)
+  const Tags = Array.from({ length: 200 }, () => 'x'.repeat(500))
+  await exporter.state.write((tx) => {
+    tx.putService('n', service('api'))
+    for (const name of ['api', 'web']) tx.putService('n', service(name, { ID: `${name}-large`, Tags }))
+    putExports(tx, 'front', ['api', 'web'])
+  })
+  connect()
+  await exporter.until((tx) => statusOf(tx)?.LastError.startsWith('The peer rejected the service "api"'))
+  await importer.until((tx) => importer.imported('api')(tx)?.Instances?.length === 1)
+  await exporter.state.write((tx) => [
+    tx.putService('n', service('api', { ID: 'api-large' })),
+    putExports(tx, 'front', ['api']),
+  ])
+  await importer.until((tx) => importer.imported('api')(tx)?.Instances?.length === 2)
+  exporter.clock.advance(PEERING_HEARTBEAT_MS)
+  await exporter.until((tx) => statusOf(tx)?.LastError === '')
+})
+
+test('an export that ends while answers wait for the peer is not sent again', async (t) => {
+  const side = await openSide(t, 'acceptor')
+  await side.state.write((tx) => [tx.putNode(node('n')), putExports(tx, 'front', ['api'])])
+  let gate: PromiseWithResolvers<void> | undefined
+  const stream = side.connect(() => gate?.promise)
+  stream.subscribe()
+  await stream.untilSent(() => valuesOf(stream.sent, 'api').length === 1)
+  const held = Promise.withResolvers<void>()
+  gate = held
+  await stream.list([])
+  await side.state.write((tx) => tx.putService('n', service('api')))
+  side.clock.advance(PEERING_HEARTBEAT_MS)
+  gate = Promise.withResolvers()
+  held.resolve()
+  await stream.untilSent(() => stream.sent.at(-1)?.equals(HEARTBEAT))
+  await side.state.write((tx) => putExports(tx, 'front', []))
+  gate.resolve()
+  await stream.untilSent(() => valuesOf(stream.sent, 'exported-service-list').length === 2)
+  assert.equal(valuesOf(stream.sent, 'api').length, 1)
+})
+
+test("a former leader's stream cannot bring back a service that its successor has seen withdrawn", async (t) => {
+  const side = await openSide(t, 'dialer')
+  const former = side.connect()
+  await former.list(['api'])
+  await side.until((tx) => statusOf(tx)?.IsOpen)
+  await side.connect().list([])
+  await side.until((tx) => statusOf(tx)?.Generation === 2)
+  former.push('service', 'api', valuesOf(recorded('acceptor'), 'api')[0] ?? Buffer.alloc(0))
+  await former.done
+  assert.deepEqual([side.read(side.imported('api')), side.read(statusOf)?.IsOpen], [undefined, true])
+})
