@@ -50,6 +50,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   gateway: () => import('./gateway.ts'),
   'gateway-connections': () => import('./gateway-connections.ts'),
   federation: () => import('./federation.ts'),
+  peering: () => import('./peering.ts'),
   'local-entries': () => import('./local-entries.ts'),
   tunnel: () => import('./tunnel.ts'),
   'stream-throughput': () => import('./stream-throughput.ts'),

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { ACLToken, PeeringInfo, PeeringWriteReply } from '#codec'
 import { findFreePorts } from '#local'
-import { type Datacenter, newCa, newGossipKey, type Ports } from './datacenter.ts'
+import { type Datacenter, type DatacenterOptions, newCa, newGossipKey, type Ports } from './datacenter.ts'
 import { type Envoy, startEnvoy } from './envoy.ts'
 import { eventually } from './eventually.ts'
 import type { TestBed } from './federation.ts'
@@ -19,7 +19,7 @@ export interface Mesh {
   readonly gateway: (Envoy & { readonly port: number }) | undefined
 }
 
-export interface PeeredMeshOptions {
+export interface PeeredMeshOptions extends Partial<Pick<DatacenterOptions, 'ca' | 'gossipKey'>> {
   /** Starts an Envoy mesh gateway in each mesh, and sends the stream through them. */
   readonly gateways?: boolean
   readonly settings?: Readonly<Record<string, unknown>>
@@ -81,8 +81,8 @@ export async function startMesh(
   const datacenter = await bed.make({
     name,
     primary: name,
-    ca: newCa(),
-    gossipKey: newGossipKey(),
+    ca: options.ca ?? newCa(),
+    gossipKey: options.gossipKey ?? newGossipKey(),
     ports: await newPorts(),
     token,
     settings: { acl: aclSettings(token), connect: { enabled: true }, ...options.settings },
