@@ -22,6 +22,7 @@ export function readPeeringStreamRoutes(tx: ReadTx): PeeringStreamRoutes {
       Endpoints: acceptorAddressesOf(peering)
         .flatMap((address) => parseHostPort(address) ?? [])
         .map(({ host, port }) => ({ Address: host, Port: port, Healthy: true, Weight: 1 })),
+      SlowStart: null,
     }))
   return { accepts: dialed.length < peerings.length, dialed }
 }
@@ -33,5 +34,5 @@ export function peeringStreamTargets(
 ): readonly MeshGatewayServiceTarget[] {
   if (!accepts) return dialed
   const SNI = peeringServerSni(here.trustDomain, here.datacenter)
-  return [{ SNI, Endpoints: instancesToEndpoints(here.servers, 'plain', false) }, ...dialed]
+  return [{ SNI, Endpoints: instancesToEndpoints(here.servers, 'plain', false), SlowStart: null }, ...dialed]
 }
