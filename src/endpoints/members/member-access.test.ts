@@ -32,3 +32,22 @@ test('issuer binding restricts an unknown datacenter, unless only Vault has turn
   for (const other of [{ Status: 'evicted' }, { JoinedBy: 'invitation' }] as const)
     assert.equal(await isRestricted(vault, { Members: [founder, { ...founder, Datacenter: 'dc3', ...other }] }), true)
 })
+
+test("an invited datacenter cannot write another secondary's exports, even with a replayed token", async (t) => {
+  const all = await federation(['dc1'], { clock: systemClock })
+  t.after(() => all.close())
+  const { state } = all.of('dc1')
+  const Members = [FederationMember.of({ Datacenter: 'dc3', Status: 'active', JoinedBy: 'invitation' })]
+  await state.write((tx) => tx.updateFederationTrust(() => FederationTrust.of({ Primary: 'dc1', Members })))
+  const admit = (datacenter: string, operation: string, caller = 'dc3') => {
+    const site = { datacenter, primaryDatacenter: 'dc1' }
+    new MemberAccessControl({ state, clock: systemClock, site }).admit(operation, {}, caller, undefined)
+  }
+  for (const operation of ['ConfigEntry.Apply', 'ConfigEntry.Delete']) {
+    assert.throws(() => admit('dc2', operation), /joined by invitation/)
+    admit('dc1', operation)
+    admit('dc2', operation, 'dc1')
+    admit('dc3', operation)
+  }
+  admit('dc2', 'ConfigEntry.Get')
+})

@@ -15,7 +15,11 @@ import { type Clock, credentialHash, foldCase } from '#base'
 import { findActiveFederationMember, isVaultRoot } from '#ca'
 import type { State } from '#state'
 import { AclPermissions } from '../permissions.ts'
-import { isCallableByInvitedDatacenter, memberCredentialAuthorizer } from './member-allowlist.ts'
+import {
+  isCallableByInvitedDatacenter,
+  isMemberCredentialWrite,
+  memberCredentialAuthorizer,
+} from './member-allowlist.ts'
 import { MEMBER_CREDENTIAL_SECRET_NAME } from './member-secrets.ts'
 
 /** Maximum cached token assertions. Signing takes too long to repeat for every forwarded call. */
@@ -83,8 +87,10 @@ export class MemberAccessControl {
    */
   admit(operation: string, args: object, caller: string | undefined, target: string | undefined): void {
     if (!this.isRestricted(caller)) return
-    const { datacenter } = this.#options.site
-    if (target === undefined && isCallableByInvitedDatacenter(operation, args)) return
+    const { datacenter, primaryDatacenter } = this.#options.site
+    // A secondary stores one config entry of its own, its exports, which no other datacenter may change.
+    const writesSecondary = datacenter !== primaryDatacenter && isMemberCredentialWrite(operation)
+    if (target === undefined && !writesSecondary && isCallableByInvitedDatacenter(operation, args)) return
     const what = target === undefined ? operation : `${operation} for "${target}"`
     const reason = `"${caller}" joined by invitation, so its servers may not call ${what} in "${datacenter}". Send the request directly to a server of "${target ?? datacenter}"`
     throw aclError('PERMISSION_REFUSED', { reason })
