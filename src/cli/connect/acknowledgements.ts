@@ -286,8 +286,10 @@ export async function awaitChanges(
     return 0
   }
   const deadlineMs = systemClock.nowMs() + timeoutMs
+  const { isPerDatacenterKind } = await import('#mesh')
   let status = 0
-  for (const change of changes) {
+  for (const each of changes) {
+    const change = isPerDatacenterKind(each.kind) ? { ...each, isLocal: true } : each
     const results = await waitForAcknowledgements(agent, change, deadlineMs, context.signal)
     status = Math.max(status, reportAcknowledgements(results, change, context))
   }
