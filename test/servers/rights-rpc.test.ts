@@ -206,9 +206,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Internal.EventFire': { needs: [event('write')], args: BY_NAME, shows: DONE },
   'Internal.ExportedPeeredServices': { needs: [mesh('read')] },
   'Internal.ExportedServicesForPeer': { needs: [mesh('read')], args: { PeerName: 'payroll' } },
-  'Internal.PeeredUpstreams': {
-    needs: ['service_prefix "" { policy = "read" }', 'node_prefix "" { policy = "read" }'],
-  },
+  'Internal.PeeredUpstreams': { open: 'the result is always empty' },
   'Internal.GatewayIntentions': {
     needs: [exit('read'), intentions('read')],
     args: { Match: { Entries: [{ Name: 'exit' }] } },

@@ -167,6 +167,7 @@ test('only the listed operations are public', () => {
     'Hanse.DataSet',
     'Hanse.ResolveToken',
     'Hanse.ServerSettings',
+    'Internal.PeeredUpstreams',
     'Status.Leader',
     'Status.Peers',
     'Status.Ping',

@@ -1,5 +1,5 @@
 /**
- * Lists the services that this datacenter exports to its cluster peers, and imports from them.
+ * Lists the services that this datacenter exports to its cluster peers.
  */
 import {
   DCSpecificRequest,
@@ -10,7 +10,6 @@ import {
   ServiceDumpRequest,
 } from '#codec'
 import type { ReadTx } from '#state'
-import { aclReadCoverageForCatalog } from '../acl-filters.ts'
 import { endpointError } from '../errors.ts'
 import { defineReadOperation } from '../operation.ts'
 import { servicesExportedTo } from '../peering/exports.ts'
@@ -54,24 +53,12 @@ export const exportedServicesForPeer = defineReadOperation({
   reach: (_, permissions) => (canReadExports(permissions) ? 'all' : 'none'),
 })
 
-/** A sidecar's token does not suffice: Consul's client agents ask with it, and their proxies cannot call peers. */
-const canListImports = (permissions: TokenAgnosticPermissions) => aclReadCoverageForCatalog(permissions) === 'all'
-
-/** Lists the imported services that are in their peer's mesh. */
+/** Lists the imports that the proxies of Consul's client agents may call: none, because they get no peer's roots. */
 export const peeredUpstreams = defineReadOperation({
   name: 'Internal.PeeredUpstreams',
   args: PartitionSpecificRequest,
   reply: IndexedPeeredServiceList,
   scope: 'datacenter',
-  query: (tx) =>
-    IndexedPeeredServiceList.of({
-      Services: livePeers(tx).flatMap((Peer) =>
-        tx.importedServices
-          .ofPeer(Peer)
-          .flatMap(({ Name, SNI }) => (SNI === '' ? [] : { ServiceName: { Name }, Peer })),
-      ),
-    }),
-  filter: (reply, permissions) =>
-    canListImports(permissions) ? { reply, filtered: false } : { reply: { ...reply, Services: [] }, filtered: true },
-  reach: (_, permissions) => (canListImports(permissions) ? 'all' : 'none'),
+  publicReason: 'the result is always empty',
+  query: () => IndexedPeeredServiceList.of({ Services: [] }),
 })

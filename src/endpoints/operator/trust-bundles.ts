@@ -1,6 +1,6 @@
 /**
- * Serves the trust bundles of the cluster peers that may call a service. The list is always empty, because Hanse does
- * not support peering.
+ * Serves the trust bundles of the cluster peers that may call a service. The list is always empty, because the
+ * proxies of Consul's client agents neither call nor admit a peer.
  *
  * Consul client agents request the bundles from their servers, and do not configure a mesh gateway's Envoy until they
  * get a response. The agents then repeat the request immediately, because they expect the server to block until
