@@ -46,7 +46,7 @@ test("peers appear in the diagnostics, and a peer's service is never taken for a
       )
   })
   await says('federation status', /\neast +active +2 +0 /)
-  for (const name of ['db', 'peer:east/db', 'db.virtual.east.consul'])
+  for (const name of ['db', 'peer:east/db', 'db.virtual.east.consul', 'db.virtual.default.east.consul'])
     await says(`troubleshoot call web ${name}`, /127.0.0.1:9000[\s\S]*\? the intentions of peer "east" cannot be seen/)
   await says('troubleshoot call web down', /✗ peer "east" announces 0 healthy of 1 instance/)
   await says('troubleshoot call web hidden', /✗ peer "east" does not export hidden/)
@@ -84,7 +84,8 @@ test("peers appear in the diagnostics, and a peer's service is never taken for a
   const suggested = JSON.parse((await run('intention suggest -format json')).stdout)
   assert.deepEqual([suggested.Changes, suggested.Denied], [[], []])
 
-  await state.write((tx) => tx.putPeeringStream(heard(600_000)))
+  await state.write((tx) => tx.putPeeringStream({ ...heard(600_000), LastError: 'no\n\u001b[2Jproblems' }))
+  await says('federation status', /is down: no \[2Jproblems/)
   await says('federation status', /east +failing +2 +1 +10[\s\S]*PEERING_FAILING/)
   await says('troubleshoot call web db', /! the stream of the peering "east" is down.* 6\d\d s ago/)
   await eventually('the gauge is 0', async () => {

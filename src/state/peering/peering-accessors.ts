@@ -81,7 +81,11 @@ export function createPeeringWriters(plan: WritePlan): PeeringWriters {
       return plan.delete(plan.tables().peerings, Name)
     },
     putPeeringSecrets: (secrets) => plan.put(plan.tables().peeringSecrets, secrets.PeeringID, secrets),
-    putPeeringStream: (stream) => plan.put(plan.tables().peeringStreams, stream.PeeringID, stream),
+    putPeeringStream(stream) {
+      // The error may quote a peer, which must not add lines or escape sequences to a command's output.
+      const LastError = stream.LastError.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]+/gu, ' ')
+      return plan.put(plan.tables().peeringStreams, stream.PeeringID, { ...stream, LastError })
+    },
     putImportedService: (service) =>
       plan.put(plan.tables().importedServices, importedServiceKey(service.PeeringID, service.Name), service),
     deleteImportedService: (peeringId, name) =>

@@ -12,7 +12,7 @@ export interface PeerService {
 }
 
 const ARGUMENT = /^peer:([^/]+)\/(?:([^/]+)\/)?([^/]+)$/
-const VIRTUAL_NAME = /^([^.]+)\.virtual\.(?:([^.]+)\.ns\.)?([^.]+)(\.peer)?\.[^.:]+\.?(?::\d+)?$/
+const VIRTUAL_NAME = /^([^.]+)\.virtual\.(?:([^.]+)\.(?:ns\.)?)??([^.]+)(\.peer)?\.[^.:]+\.?(?::\d+)?$/
 
 const nameIn = (namespace: string | undefined, name: string) => (namespace ? qualifiedName(namespace, name) : name)
 
