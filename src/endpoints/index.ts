@@ -213,6 +213,7 @@ export { GRPC_TRUST_BUNDLES_PATH, TrustBundleHandler } from './operator/trust-bu
 export * from './peering/export-target.ts'
 export * from './peering/exports.ts'
 export { importOfVirtualIp, virtualIpOfImport } from './peering/import-virtual-ips.ts'
+export { canReadImports } from './peering/imported-catalog.ts'
 export * from './peering/peer-access.ts'
 export * from './peering/peerings.ts'
 export * from './peering/server-addresses.ts'

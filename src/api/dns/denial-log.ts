@@ -2,7 +2,7 @@
  * Logs the DNS lookups that found nothing because their token may not read the name. The client sees only NXDOMAIN.
  */
 import { clientNetworkKey, redactSecrets } from '#base'
-import type { Endpoints } from '#endpoints'
+import { canReadImports, type Endpoints } from '#endpoints'
 import type { FailureLog } from '#net'
 import type { DnsQueryContext } from './host-names.ts'
 import type { DnsLookup } from './lookup.ts'
@@ -19,17 +19,19 @@ export async function logDnsDenial(
   const name = lookup.kind === 'service' ? lookup.service : lookup.node
   try {
     const { allows } = await endpoints.permissionsOf(token, from)
-    if (lookup.kind === 'service' ? allows.serviceRead(name) : allows.nodeRead(name)) return
+    const mayRead = lookup.kind === 'service' ? allows.serviceRead(name) : allows.nodeRead(name)
+    if (lookup.peer ? canReadImports({ allows }) : mayRead) return
   } catch {
     // The resolver logs a token that it cannot resolve.
     return
   }
+  const needed = lookup.peer ? "'service:read' and 'node:read' on all names" : `'${lookup.kind}:read' on this name`
   failures.request({
     source: clientNetworkKey(from),
     accessor: endpoints.accessorOf(token),
     subject: name,
     outcome: 'denied',
-    error: `the token lacks permission '${lookup.kind}:read' on this name: see acl.tokens.dns`,
+    error: `the token lacks permission ${needed}: see acl.tokens.dns`,
     secrets: [],
     fields: () => ({ protocol: 'dns', [lookup.kind]: redactSecrets(name, [token]), from }),
   })

@@ -91,7 +91,8 @@ function inZone(parts: readonly string[], domain: string, zone: DnsZone): DnsLoo
   const plain = withoutNamespace(parts, domain, zone)
   if (plain !== undefined && !('datacenter' in plain && plain.datacenter !== zone.datacenter)) return plain
   const namespaced = withLabels(parts, domain, zone) ?? withBareNamespace(parts, domain, zone)
-  const bare = parts.at(-1) === zone.datacenter ? undefined : ofPeer(parts, domain, zone)
+  const mayBePeer = ![zone.datacenter, 'dc', 'ap', 'ns'].includes(parts.at(-1) ?? '')
+  const bare = mayBePeer ? ofPeer(parts, domain, zone) : undefined
   const readings = [plain, namespaced, bare?.kind === 'virtual' ? bare : undefined].filter((each) => each !== undefined)
   if (readings.length === 0) return { kind: 'nothing', domain }
   return readings.reduceRight((otherwise, first) => ({ ...first, otherwise }))

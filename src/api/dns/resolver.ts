@@ -51,6 +51,7 @@ import {
   type DnsWireName,
   ednsClientSubnetAddress,
   escapeDnsName,
+  MAX_DNS_NAME_BYTES,
   RCODE,
   RECORD_TYPE,
   toDnsWireName,
@@ -95,6 +96,8 @@ const NXDOMAIN_ERROR_CODES: ReadonlySet<string> = new Set<ErrorCode<typeof netEr
   'QUERY_NOT_FOUND',
   'REMOTE_NOT_FOUND',
 ])
+
+const PLAIN_NAME = /^[\w-]{1,63}(\.[\w-]{1,63})*\.?$/
 
 /** What follows `.node.` and `.addr.` in the targets of SRV records. */
 type TargetZones = { readonly node: string; readonly address: string }
@@ -152,7 +155,8 @@ export class DnsResolver {
           { cache: DNS_CACHE_OPTIONS },
         )
         const isLocal = plain.datacenter === this.#options.endpoints.datacenter
-        if (isLocal || !known?.some((name) => name.toLowerCase() === plain.datacenter))
+        // A failed lookup must not hand a local service's name to a peer.
+        if (isLocal ? found.rcode !== RCODE.SERVFAIL : !known?.some((name) => name.toLowerCase() === plain.datacenter))
           found = await this.resolve(question, otherwise, queryContext)
       } catch (thrown) {
         return this.#failure(thrown, plain.domain)
@@ -409,7 +413,7 @@ export class DnsResolver {
       // An SRV target must not be an alias (RFC 2782), so a service or node address that is a host name is used as the
       // target itself.
       const isName = ipToBytes(own || Node.Address) === undefined
-      const target = toDnsWireName(targetName(own || (isName ? Node.Address : ''), isName, Node.Node, zones))
+      const target = toDnsWireName(targetName(own, isName, Node, zones))
       const hasWarning = (Checks ?? []).some(({ Status }) => Status === 'warning')
       const weight = Math.min(MAX_WEIGHT, (hasWarning ? Service.Weights?.Warning : Service.Weights?.Passing) ?? 1)
       const data = { kind: 'srv', priority: 1, weight, port: Service.Port, target } as const
@@ -475,8 +479,11 @@ function addresses(instances: readonly CheckServiceNode[], type: number, ttl: nu
   return units
 }
 
-function targetName(own: string, isName: boolean, node: string, zones: TargetZones): string {
-  if (own === '') return `${escapeDnsName(node)}.node.${zones.node}`
-  if (isName) return own
-  return `${ipToBytes(own)?.toString('hex') ?? ''}.addr.${zones.address}`
+function targetName(own: string, isName: boolean, node: Node, zones: TargetZones): string {
+  if (isName && (own || node.Address)) return own || node.Address
+  const ofNode = `${escapeDnsName(node.Node)}.node.${zones.node}`
+  // A peer chooses its nodes' names, and one that is no DNS name would spoil the whole response.
+  if (own === '' && (node.PeerName === '' || (PLAIN_NAME.test(ofNode) && ofNode.length < MAX_DNS_NAME_BYTES - 1)))
+    return ofNode
+  return `${ipToBytes(own || node.Address)?.toString('hex') ?? ''}.addr.${zones.address}`
 }
