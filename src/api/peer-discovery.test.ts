@@ -21,6 +21,7 @@ import { seedAcls, servicesExportedTo } from '#endpoints'
 import { assignVirtualIps } from '../endpoints/testing/datacenters-fixture.ts'
 import { DnsResponder } from './dns/responder.ts'
 import { DEFAULT_DNS_SETTINGS } from './dns/settings.ts'
+import { clientAgentOf, MemoryTransport } from './testing/client-agent-fixture.ts'
 import { httpRequest, serveApi, twoDatacenters } from './testing/fixture.ts'
 
 const oracle: {
@@ -35,8 +36,8 @@ const RULES = {
 }
 const tokenOf = (name: keyof typeof RULES) => `aaaaaaaa-0000-4000-8000-00000000000${Object.keys(RULES).indexOf(name)}`
 
-function imported(Name: string, Status = 'passing'): ImportedService {
-  const node = Node.of({ Node: 'far', Address: '10.1.0.5', PeerName: 'east' })
+function imported(Name: string, Status = 'passing', Address = '10.1.0.6', nodeName = 'far'): ImportedService {
+  const node = Node.of({ Node: nodeName, Address: '10.1.0.5', PeerName: 'east' })
   const instance = (service: Partial<NodeService>) =>
     CheckServiceNode.of({
       Node: node,
@@ -47,14 +48,18 @@ function imported(Name: string, Status = 'passing'): ImportedService {
     PeeringID: 'p1',
     Name,
     SNI: `${Name}.default.default.west.external.td.consul`,
-    Instances: [instance({ Service: Name, Tags: ['blue'], Address: '10.1.0.6', Port: 8001 })],
+    Instances: [instance({ Service: Name, Tags: ['blue'], Address, Port: 8001 })],
     Gateways: [instance({ Kind: 'connect-proxy', Service: `${Name}-sidecar-proxy`, Port: 8443 })],
   })
 }
 
-async function start(context: TestContext, { hasAcls }: { hasAcls: boolean }) {
+async function start(context: TestContext, { hasAcls, viaAgent }: { hasAcls: boolean; viaAgent?: boolean }) {
   const all = await twoDatacenters(hasAcls ? { acl: { enabled: true, defaultPolicy: 'deny' } } : {})
-  const { state, endpoints } = hasAcls ? all.dc1 : all.dc2
+  const { state, endpoints: server } = hasAcls ? all.dc1 : all.dc2
+  const agent = viaAgent ? clientAgentOf(new MemoryTransport(server), { primaryDatacenter: 'dc1' }) : undefined
+  agent?.serversChanged()
+  context.after(() => agent?.close())
+  const endpoints = agent ?? server
   const served = await serveApi(endpoints)
   context.after(() => served.close().then(all.close))
   if (hasAcls)
@@ -146,9 +151,26 @@ test('DNS answers the recorded names, and those with a namespace', async (contex
   }))
     assert.equal(await dig(name), answer, name)
   assert.equal(await dig('api.service.east.peer', 'SRV'), '8001 0a010006.addr.consul')
+  await state.write((tx) => tx.putImportedService(imported('six', 'passing', '2001:db8::6')))
+  assert.equal(await dig('six.service.east.peer', 'AAAA'), '2001:db8::6')
+  for (const [node, target] of Object.entries({
+    far: 'far.node.east.peer',
+    'a b': '0a010005.addr',
+    [Array(8).fill('x'.repeat(60)).join('.')]: '0a010005.addr',
+  })) {
+    await state.write((tx) => tx.putImportedService(imported('odd', 'passing', '', node)))
+    assert.equal(await dig('odd.service.east.peer', 'SRV'), `8001 ${target}.consul`)
+  }
 
   await state.write((tx) => tx.putVirtualAddress(ServiceVirtualIp.of({ Service: 'east_api', Address: '240.0.0.9' })))
   assert.equal(await dig('api.virtual.east'), '240.0.0.9', 'a peer cannot take the name of a local service')
+  await state.write((tx) => {
+    tx.putPeering(Peering.of({ ID: 'p2', Name: 'ns' }))
+    tx.putImportedService({ ...imported('shop_db'), PeeringID: 'p2' })
+  })
+  await assignVirtualIps(state)
+  assert.match(await dig('db.virtual.shop.ns.ns.peer'), /^240/)
+  assert.equal(await dig('db.virtual.shop.ns'), 'NOERROR', 'a label is not a peer')
 })
 
 test('a withdrawn import keeps its virtual IP for its return, until the peering ends', async (context) => {
@@ -189,8 +211,63 @@ test('a secondary stores its own exports, also while the primary is down', async
   assert.deepEqual((await get('exported-services'))[0], { Service: 'db', Consumers: { Peers: ['east'] } })
   assert.equal((await get('internal/ui/exported-services?peer=east'))[0].Datacenter, 'dc2')
   assert.deepEqual(all.dc1.state.read((tx) => tx.federationEntries.ofKind('exported-services')).value, [])
-  assert.match((await write('*', { Name: 'db' })).json, /wildcard/)
-  assert.match(JSON.stringify((await write('west', { Name: 'db' })).headers), /no peering named .*west/)
+  assert.match(JSON.stringify((await write('*', { Name: 'db' })).headers), /has no effect/)
+  assert.deepEqual(exported(), [])
+  assert.match(
+    JSON.stringify((await write('west', { Name: 'db' })).headers),
+    /no peering named .*west.*-datacenter dc1/,
+  )
   await call('DELETE', 'config/exported-services/default')
   assert.deepEqual(state.read((tx) => tx.federationEntries.ofKind('exported-services')).value, [])
+})
+
+test("a client agent keeps a peer's results apart from the local ones, and writes its datacenter's exports", async (context) => {
+  const { get, dig, call, state } = await start(context, { hasAcls: false, viaAgent: true })
+  for (const cached of ['', 'cached', 'cached']) {
+    for (const [peer, nodes] of Object.entries({ '': ['near'], east: ['far'], none: [] })) {
+      const found: CheckServiceNode[] = await get(`health/service/api?peer=${peer}&${cached}`)
+      assert.deepEqual(
+        found.map(({ Node }) => Node?.Node),
+        nodes,
+      )
+    }
+    const names = ['api.service', 'api.service.east.peer', 'api.virtual', 'api.virtual.east.peer']
+    assert.deepEqual(await Promise.all(names.map((name) => dig(name))), [
+      '10.0.0.1',
+      '10.1.0.6',
+      'NOERROR',
+      '240.0.0.1',
+    ])
+  }
+  const Services = [{ Name: 'api', Consumers: [{ Peer: 'east' }] }]
+  await call('PUT', 'config', { Kind: 'exported-services', Name: 'default', Services })
+  assert.deepEqual(state.read((tx) => servicesExportedTo(tx, 'east')).value, ['api'])
+})
+
+test("a write warns of routing that a peer's call cannot follow, in either order", async (context) => {
+  const { all } = await start(context, { hasAcls: false })
+  const served = await serveApi(all.dc1.endpoints)
+  context.after(() => served.close())
+  const warningsOf = async (entry: object) => {
+    const { status, headers } = await httpRequest(served.port, 'PUT', '/v1/config', { body: JSON.stringify(entry) })
+    assert.equal(status, 200)
+    return String(headers['x-hanse-warnings'] ?? '')
+  }
+  const exports = {
+    Kind: 'exported-services',
+    Name: 'default',
+    Services: [{ Name: '*', Consumers: [{ Peer: 'east' }] }],
+  }
+  const redirect = (Datacenter: string) => ({
+    Kind: 'service-resolver',
+    Name: 'db',
+    Redirect: { Service: 'sql', Datacenter },
+  })
+  const router = { Kind: 'service-router', Name: 'api' }
+  await warningsOf({ Kind: 'service-defaults', Name: 'api', Protocol: 'http' })
+  assert.equal((await warningsOf(router)) + (await warningsOf(redirect('dc2'))), '')
+  assert.match(await warningsOf(exports), /skip the routers and splitters of .*api.*Peers cannot call .*db/)
+  assert.match(await warningsOf(router), /skip the routers/)
+  assert.match(await warningsOf(redirect('dc2')), /Peers cannot call/)
+  assert.equal(await warningsOf(redirect('dc1')), '')
 })

@@ -8,7 +8,7 @@ import { exportPatternOf } from '#mesh'
 import type { ApiRequest } from '../http/request.ts'
 import type { RouteContext } from './read-route.ts'
 
-const ROUTING_KINDS = ['service-router', 'service-splitter']
+const ROUTING_KINDS = ['service-router', 'service-splitter', 'service-resolver']
 const MAX_NAMES = 10
 
 const listed = (names: readonly string[]) => {
@@ -16,7 +16,7 @@ const listed = (names: readonly string[]) => {
   return distinct.slice(0, MAX_NAMES).join(', ') + (distinct.length > MAX_NAMES ? ', …' : '')
 }
 
-/** Finds the exported services that have a router or a splitter, after a write of either or of the exports. */
+/** Finds the exported services whose routing a peer's call cannot follow, after a write of the routing or of the exports. */
 export async function readExportedRoutingWarnings(
   { endpoints }: RouteContext,
   request: ApiRequest,
@@ -33,12 +33,21 @@ export async function readExportedRoutingWarnings(
   const patterns = all
     .flatMap((each) => (each.Kind === 'exported-services' ? (each.Services ?? []) : []))
     .map(exportPatternOf)
-  const routed = all
-    .filter(({ Kind }) => ROUTING_KINDS.includes(Kind))
-    .map(configEntryName)
-    .filter((name) => patterns.some((pattern) => intentionPatternCovers(foldCase(pattern), foldCase(name))))
-  const reason = 'because mesh gateways do not decrypt them'
-  return routed.length === 0 ? [] : [`Calls from peers skip the routers and splitters of ${listed(routed)}, ${reason}`]
+  const exported = all.filter((each) =>
+    patterns.some((pattern) => intentionPatternCovers(foldCase(pattern), foldCase(configEntryName(each)))),
+  )
+  const routed = exported.filter(({ Kind }) => Kind === 'service-router' || Kind === 'service-splitter')
+  const here = request.datacenter || endpoints.datacenter
+  const redirected = exported.filter((each) => {
+    const redirect = each.Kind === 'service-resolver' && each.Redirect
+    return redirect && (redirect.Peer !== '' || !['', here].includes(redirect.Datacenter))
+  })
+  const warning = (entries: readonly ConfigEntry[], text: string, reason: string) =>
+    entries.length === 0 ? [] : [`${text} ${listed(entries.map(configEntryName))}, because ${reason}`]
+  return [
+    ...warning(routed, 'Calls from peers skip the routers and splitters of', 'mesh gateways do not decrypt them'),
+    ...warning(redirected, 'Peers cannot call', 'a resolver redirects the calls to another datacenter or peer'),
+  ]
 }
 
 /** Finds the consumers without a peering, unless the token may not list peerings. */
@@ -48,6 +57,7 @@ export async function readUnknownPeerWarnings(
   entry: ConfigEntry,
 ): Promise<readonly string[]> {
   if (entry.Kind !== 'exported-services') return []
+  const here = request.datacenter || endpoints.datacenter
   const { allows } = await endpoints.permissionsOf(request.token, request.remoteAddress)
   if (!allows.peeringRead()) return []
   const { Peerings } = await endpoints.call(
@@ -57,7 +67,9 @@ export async function readUnknownPeerWarnings(
   )
   const unknown = (entry.Services ?? [])
     .flatMap(({ Consumers }) => Consumers ?? [])
-    .flatMap(({ Peer }) => (Peer === '' || Peerings?.some(({ Name }) => Name === Peer) ? [] : Peer))
+    .flatMap(({ Peer }) => (['', '*'].includes(Peer) || Peerings?.some(({ Name }) => Name === Peer) ? [] : Peer))
   const effect = 'A future peer of that name will see these exports'
-  return unknown.length === 0 ? [] : [`This datacenter has no peering named ${listed(unknown)}. ${effect}`]
+  const { primaryDatacenter: primary } = endpoints
+  const hint = here === primary ? '' : `. To change the exports of the primary, add -datacenter ${primary}`
+  return unknown.length === 0 ? [] : [`This datacenter has no peering named ${listed(unknown)}. ${effect}${hint}`]
 }

@@ -14,7 +14,6 @@ import { addressRangeOf, mayCompete, sortedRangesOf } from './destination-ranges
 import { type ConfigEntryChange, type ConfigEntrySource, overlayConfigEntryChange } from './entry-source.ts'
 import { findIntroducedEnvoyProblem } from './envoy/new-problems.ts'
 import { normalizeAndHashEntry } from './normalize.ts'
-import { findRedirectedExports } from './peering.ts'
 import { validateEntry } from './validate.ts'
 
 /** The entry kinds that discovery chains are compiled from. */
@@ -46,17 +45,10 @@ export function validateConfigEntryWrite(
   const problem =
     findProblemIntroducedByWrite(source, overlayConfigEntryChange(source, change), change) ??
     findIntroducedEnvoyProblem(stored, source.get(change.kind, change.name), datacenter, findTolerated?.(stored)) ??
-    takeoverProblem(source, stored) ??
-    redirectedExportProblem(source, change, datacenter)
+    takeoverProblem(source, stored)
   if (problem !== undefined) throw meshError('ENTRY_INVALID', { problem, kind: change.kind, name: change.name })
   validateConfigEntryChange(source, change, datacenter)
   return stored
-}
-
-function redirectedExportProblem(source: ConfigEntrySource, change: ConfigEntryChange, datacenter: string) {
-  if (change.kind !== 'exported-services' && change.kind !== 'service-resolver') return undefined
-  const before = new Set(findRedirectedExports(source, datacenter))
-  return findRedirectedExports(overlayConfigEntryChange(source, change), datacenter).find((each) => !before.has(each))
 }
 
 /** Returns why a write would have rejected a valid entry that is among `all`, apart from its discovery chains. */

@@ -59,6 +59,9 @@ const SETTINGS_WITHOUT_EFFECT = [
   row('exported-services', 'partitions and sameness groups are Consul Enterprise features', ({ Services }) => ({
     'A consumer without Peer': Services?.some(({ Consumers }) => Consumers?.some(({ Peer }) => Peer === '')),
   })),
+  row('exported-services', 'a consumer names one peer', ({ Services }) => ({
+    'The consumer Peer "*"': Services?.some(({ Consumers }) => Consumers?.some(({ Peer }) => Peer === '*')),
+  })),
   // Without an explicit protocol, a port's `appProtocol` or proxy-defaults may select HTTP.
   row('service-defaults', 'Protocol is "tcp", and sidecars see requests only on HTTP and gRPC ports', (entry) => ({
     RateLimits: isTcp(entry) && hasRateLimits(entry),

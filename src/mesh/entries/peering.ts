@@ -1,9 +1,8 @@
 /**
  * Config entry kinds for cluster peering: exported-services and sameness-group.
  */
-import { intentionNamespace, isWildcardName, qualifiedName } from '#base'
+import { intentionNamespace, qualifiedName } from '#base'
 import type { ExportedServices, SamenessGroup } from '#codec'
-import type { ConfigEntrySource } from './entry-source.ts'
 import type { EntryKindDefinition } from './kind.ts'
 
 /** Whether each datacenter stores its own entries of a kind, which are neither forwarded to the primary nor replicated. */
@@ -16,23 +15,11 @@ export function exportPatternOf({ Name, Namespace }: { readonly Name: string; re
   return intentionNamespace(Name) === Namespace ? Name : qualifiedName(Namespace, Name)
 }
 
-/** Returns the services that an entry exports by name. */
-const namedExportsOf = (entry: ExportedServices | undefined): readonly string[] =>
-  (entry?.Services ?? []).map(exportPatternOf).filter((name) => !isWildcardName(name))
-
-/** Lists the exports that a resolver redirects to another datacenter, whose sidecars know nothing of this one's peers. */
-export const findRedirectedExports = (source: ConfigEntrySource, datacenter: string): readonly string[] =>
-  namedExportsOf(source.get('exported-services', 'default'))
-    .filter((name) => !['', datacenter].includes(source.get('service-resolver', name)?.Redirect?.Datacenter ?? ''))
-    .map((name) => `peer exported service "${name}" contains cross-datacenter resolver redirect`)
-
 function* exportedServicesProblems(entry: ExportedServices): Generator<string> {
   if (entry.Name !== 'default') yield 'exported-services Name must be "default"'
   for (const [index, service] of (entry.Services ?? []).entries()) {
     if (service.Name === '') yield `Services[${index}]: service name cannot be empty`
     if ((service.Consumers ?? []).length === 0) yield `Services[${index}]: must have at least one consumer`
-    for (const [at, { Peer }] of (service.Consumers ?? []).entries())
-      if (Peer === '*') yield `Services[${index}].Consumers[${at}]: exporting to all peers (wildcard) is not supported`
   }
 }
 
