@@ -99,7 +99,7 @@ An alert on a metric that is not on this page never fires. These are the common 
 | \`consul.cache.*\`, \`consul.dns.stale_queries\` | \`hanse.agent.cache.*\` |
 | Other \`consul.memberlist.*\` and \`consul.serf.*\` | \`consul.memberlist.health.score\`, \`consul.serf.member.failed\` |
 | \`go_*\`, and other \`consul.runtime.*\` | The \`process_\` series |
-| \`consul.client.rpc.exceeded\`, \`consul.rpc.request_error\`, \`consul.rpc.server.call\`, \`consul.acl.ResolveToken\`, \`consul.acl.blocked.*\`, \`consul.session_ttl.*\`, \`consul.host.*\`, \`consul.peering.*\` | No equivalent |`
+| \`consul.client.rpc.exceeded\`, \`consul.rpc.request_error\`, \`consul.rpc.server.call\`, \`consul.acl.ResolveToken\`, \`consul.acl.blocked.*\`, \`consul.session_ttl.*\`, \`consul.host.*\` | No equivalent |`
 
 export function metricReference(): ReferencePage {
   const cells = ([type, labels, meaning]: Metric) => [type, labels.map(code).join(', '), meaning]

@@ -113,8 +113,8 @@ const FAST_TARGET: Readonly<Record<string, string>> = {
 
 /**
  * Returns cheaper tag extractors, for a proxy that may have thousands of clusters. Envoy runs the regexes with the slow
- * `std::regex` whenever it creates a statistic. Omits the deprecated tags. Also omits the destination partition tag and
- * the peer tags, because Hanse has neither partitions nor peers.
+ * `std::regex` whenever it creates a statistic. Omits the deprecated tags. Also omits the destination partition tag,
+ * because Hanse has no partitions, and the peer tags: a peer's name is part of the target tags.
  */
 export function fastStatsTagExtractors(): TagSpecifier[] {
   const destination = Object.entries(FAST_TARGET).map(([part, expression]) => ({
