@@ -1,6 +1,6 @@
 /**
- * Follows the manual's page on peering in two separately installed clusters, whose datacenters have the same name. An
- * unchanged application then calls HTTP, gRPC and TCP services of the peer.
+ * Follows the manual's page on peering in two separately installed clusters. An unchanged application then calls
+ * HTTP, gRPC and TCP services of the peer.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'

@@ -71,12 +71,18 @@ export async function configureForPeer(here: TestCluster, other: TestCluster, ru
   const { namespace } = run
   const { peer, server } = here.site
   const isLocal = resolveForeignDefaults(here.settings.defaults).localEntries
+  const remote = serviceTowards('remote', other.site, run)
   const objects = [
     resource('ServiceIntentions', 'allow', {
       destination: { name: server },
       sources: [{ name: 'client', namespace, peer, action: 'allow' }],
     }),
-    resource('ServiceResolver', serviceTowards('remote', other.site, run), {
+    // A sidecar routes only the names that an intention lets it call.
+    resource('ServiceIntentions', remote, {
+      destination: { name: remote },
+      sources: [{ name: 'client', action: 'allow' }],
+    }),
+    resource('ServiceResolver', remote, {
       redirect: { service: other.site.server, namespace, peer },
     }),
   ].map(({ metadata, ...rest }) => ({
