@@ -7,7 +7,14 @@
  * See docs/decisions/0023-remote-instances.md.
  */
 import { isIP } from 'node:net'
-import type { EnvoyFeatures, RemoteInstance, ResolvedCluster, ResolvedTarget, ResolvedUpstream } from '#mesh'
+import {
+  type EnvoyFeatures,
+  isL7Protocol,
+  type RemoteInstance,
+  type ResolvedCluster,
+  type ResolvedTarget,
+  type ResolvedUpstream,
+} from '#mesh'
 import { packAny } from '../../messages.ts'
 import { buildCluster, type ClusterOptions, internalUpstreamSocket } from '../cluster.ts'
 import { tcpProxyFilter } from '../http-manager.ts'
@@ -95,8 +102,13 @@ export function choosingInstances(
  * Returns the options that renew pooled connections if a mesh gateway chooses the instance. Without a maximum age, a new
  * path changes the cluster. That drains its pools, but also makes Envoy forget which gateways it has ejected.
  */
-export function connectionRenewal({ Remote }: ResolvedTarget, upstream: ResolvedUpstream): Partial<ClusterOptions> {
-  if (!Remote?.IsPooled) return {}
+export function connectionRenewal(
+  { Remote, Peer, Gateway }: ResolvedTarget,
+  upstream: ResolvedUpstream,
+): Partial<ClusterOptions> {
+  // Behind a relay, the proxy does not see a peer's gateway leave.
+  const isRelayed = Peer && Gateway === 'local' && isL7Protocol(upstream.Protocol)
+  if (!Remote || !(Remote.IsPooled || isRelayed)) return {}
   const age = connectionAge(SERVICE_CONNECTION_AGE, upstream)
   return age.http ? age : { metadata: { filter_metadata: { hanse_gateway_path: { id: Remote.PathID } } } }
 }
