@@ -309,6 +309,7 @@ export interface OperationDependencies {
   readonly callerDatacenters?: (datacenters: readonly string[], feature: IntentionFeature) => IntentionFeatureSupport
   /** Whether the server port demands a client certificate for RPC. If unset, it does not. */
   readonly verifiesIncoming?: () => boolean
+  readonly refusesPeering?: boolean
   /** If unset, no member runs Consul. */
   readonly consulMembers?: ConsulMemberDirectory
   /** Returns undefined unless this server leads. */

@@ -25,6 +25,7 @@ export function checkRequest(
     const text = `${PeerName.slice(0, 128)} is not a valid peer name: a valid peering name must consist of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character`
     throw peeringError('PEERING_INVALID', { text })
   }
+  if (ports.refusesPeering) throw notPossible(PeerName, 'the server has the setting peering.enabled = false')
   // The HTTP API could neither read nor delete such a peering.
   if (PeerName === 'token' || PeerName === 'establish') throw notPossible(PeerName, 'the name is reserved')
   const { pairs, key, value } = META_LIMITS

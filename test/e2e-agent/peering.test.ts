@@ -218,3 +218,12 @@ test('no token sends a peer to a server port that serves RPC to anybody', async 
   assert.match(body, /also serves RPC without a client certificate/)
   assert.equal((await call(open, 'GET', '/v1/peerings')).body, '[]')
 })
+
+test('a server with peering disabled issues and redeems no token', async () => {
+  const off = await startMesh(bed, 'off', 'other', { settings: { peering: { enabled: false } } })
+  for (const path of ['/v1/peering/token', '/v1/peering/establish'])
+    assert.match(
+      (await call(off, 'POST', path, { PeerName: 'other', PeeringToken: 'e30=' })).body,
+      /peering.enabled = false/,
+    )
+})

@@ -186,6 +186,7 @@ export function buildConfig(input: BuildConfigInput): RuntimeConfig {
     defaults,
     proxyTelemetry: buildProxyTelemetry(reader),
     collectsTraffic: reader.bool('traffic.enabled'),
+    allowsPeering: reader.bool('peering.enabled'),
     telemetry: {
       prometheusRetentionMs: reader.durationMs('telemetry.prometheus_retention_time'),
       statsdAddress: reader.text('telemetry.statsd_address'),

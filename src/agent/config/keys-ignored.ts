@@ -45,7 +45,6 @@ export const IGNORED_CONSUL_CONFIG_KEYS: ConfigKeyTable = {
   cloud: ignoredSection(
     ignoredKeys('resource_id:s client_id:s client_secret:s hostname:s auth_url:s scada_address:s management_token:s'),
   ),
-  peering: ignoredSection(ignoredKeys('enabled:b')),
   raft_boltdb: ignoredSection(ignoredKeys('no_freelist_sync:b NoFreelistSync:b')),
   raft_logstore: ignoredSection({
     ...ignoredKeys('backend:s disable_log_cache:b'),

@@ -243,6 +243,11 @@ const LOG_KEYS: ConfigKeyTable = {
       default: 0,
     },
   ),
+  peering: supportedSection('Cluster peering with other meshes', {
+    enabled: supportedKey('bool', 'Issue and redeem peering tokens. Existing peerings continue without it', {
+      default: true,
+    }),
+  }),
   traffic: supportedSection('Metrics, access logs and tracing of traffic between services', {
     enabled: supportedKey('bool', 'Collect traffic metrics from the proxies that are connected to this server', {
       default: true,

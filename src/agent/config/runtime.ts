@@ -361,6 +361,8 @@ export interface RuntimeConfig {
   readonly autoReload: boolean
   /** Whether this server collects traffic metrics from its proxies (`traffic.enabled`). */
   readonly collectsTraffic: boolean
+  /** Whether this server issues and redeems peering tokens (`peering.enabled`). */
+  readonly allowsPeering: boolean
   readonly proxyTelemetry: TelemetryDefaults
   readonly telemetry: TelemetryConfig
   /** The `defaults` setting; empty if it is unset. */

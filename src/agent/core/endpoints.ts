@@ -117,6 +117,7 @@ export function createServerRpcEndpoints(
         }
       },
       verifiesIncoming: () => options.tls().internalRpc.verifyIncoming,
+      refusesPeering: !config.allowsPeering,
       consulMembers: federation.consulMembers,
       leaderAddress: () => leadership.leader?.address ?? '',
       peers: () => servers.now().map(({ address }) => address),
