@@ -11,7 +11,7 @@ import { TestBed } from '../../test/support/federation.ts'
 import { GLOBAL_MANAGEMENT, startInvitedPair } from '../../test/support/invited.ts'
 import { HANSE, Programs } from '../../test/support/programs.ts'
 import { COMMANDS } from './commands.ts'
-import { runCommand } from './test-run.ts'
+import { runCommand } from './testing/run-command.ts'
 
 /** These start a proxy, or use the network or the agent of their machine. */
 const ON_THIS_MACHINE = [

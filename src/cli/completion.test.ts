@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import { COMMANDS } from './commands.ts'
-import { runCommand } from './test-run.ts'
+import { runCommand } from './testing/run-command.ts'
 
 const { stdout: script } = await runCommand(['completion', 'bash'])
 

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { after, test } from 'node:test'
 import { seededRandom } from '#base'
-import { type CannedResponses, runCommand } from './test-run.ts'
+import { type CannedResponses, runCommand } from './testing/run-command.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'hanse-config-'))
 after(() => rmSync(folder, { recursive: true }))

@@ -19,7 +19,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { loadConfig } from '#agent'
 import { NEWEST_DEFAULTS } from '#base'
-import { runCommand } from './test-run.ts'
+import { runCommand } from './testing/run-command.ts'
 
 function setUp(t: TestContext) {
   const root = mkdtempSync(join(tmpdir(), 'hanse-init-'))

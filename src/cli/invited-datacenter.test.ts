@@ -12,7 +12,7 @@ import { TestBed } from '../../test/support/federation.ts'
 import { GLOBAL_MANAGEMENT, localManagementToken, startInvitedPair } from '../../test/support/invited.ts'
 import { LOGINS } from '../../test/support/rights-world.ts'
 import { COMMANDS } from './commands.ts'
-import { runCommand } from './test-run.ts'
+import { runCommand } from './testing/run-command.ts'
 
 const TOKENS = { local: localManagementToken('dc2'), global: GLOBAL_MANAGEMENT }
 const ANONYMOUS_ACCESSOR = '00000000-0000-0000-0000-000000000002'

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { COMMANDS } from './commands.ts'
-import { neverClosingStdin, runCommand } from './test-run.ts'
+import { neverClosingStdin, runCommand } from './testing/run-command.ts'
 
 const names = Object.keys(COMMANDS)
 

@@ -8,7 +8,7 @@ import { seededRandom } from '#base'
 import { readManual } from './manual.ts'
 import { passagesOf } from './manual-passages.ts'
 import { createSearch } from './manual-search.ts'
-import { runCommand } from './test-run.ts'
+import { runCommand } from './testing/run-command.ts'
 
 async function help(...words: string[]): Promise<string> {
   const { status, stdout, stderr } = await runCommand(['help', ...words])

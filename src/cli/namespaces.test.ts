@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type CannedResponses, runCommand } from './test-run.ts'
+import { type CannedResponses, runCommand } from './testing/run-command.ts'
 
 const json = (value: unknown) => ({ body: JSON.stringify(value) })
 const catalog = (intentions: readonly object[] = []): CannedResponses => ({

@@ -7,7 +7,7 @@ import http from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { type CannedResponses, runCommand } from './test-run.ts'
+import { type CannedResponses, runCommand } from './testing/run-command.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'hanse-operations-'))
 after(() => rmSync(folder, { recursive: true }))

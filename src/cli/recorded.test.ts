@@ -7,7 +7,7 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { type CannedResponse, type CannedResponses, runCommand } from './test-run.ts'
+import { type CannedResponse, type CannedResponses, runCommand } from './testing/run-command.ts'
 
 interface Recorded {
   readonly words: readonly string[]

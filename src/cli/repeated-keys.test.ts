@@ -9,7 +9,7 @@ import { type TestContext, test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
 import { seedAcls } from '#endpoints'
 import { httpRequest, serveApi, twoDatacenters } from '../api/testing/fixture.ts'
-import { runCommand } from './test-run.ts'
+import { runCommand } from './testing/run-command.ts'
 
 const ROOT = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const ENTRY =

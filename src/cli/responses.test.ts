@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, type Random, seededRandom } from '#base'
 import { AGENT_MEMBERS_RESOURCE, AGENT_SELF_RESOURCE, type ApiResource, FEDERATION_STATUS_RESOURCE } from '#client'
-import { runCommand } from './test-run.ts'
+import { runCommand } from './testing/run-command.ts'
 
 const ROUNDS = 4_000
 const MAX_DEPTH = 5

@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { eventually } from '../../test/support/eventually.ts'
-import { type CannedResponse, runCommand } from './test-run.ts'
+import { type CannedResponse, runCommand } from './testing/run-command.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'hanse-watch-'))
 after(() => rmSync(folder, { recursive: true }))

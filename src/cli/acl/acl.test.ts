@@ -7,7 +7,7 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { type CannedResponses, runCommand } from '../test-run.ts'
+import { type CannedResponses, runCommand } from '../testing/run-command.ts'
 
 const text = readFileSync(new URL('../../../test/vectors/cli-acl.txt', import.meta.url), 'utf8')
 const recordings = [...text.matchAll(/^\$ consul (.*)\n([\s\S]*?)^\[rc (\d+)\]$/gm)].map(

@@ -8,7 +8,7 @@ import type { Datacenter } from '../../../test/support/datacenter.ts'
 import { eventually } from '../../../test/support/eventually.ts'
 import { TestBed } from '../../../test/support/federation.ts'
 import { GLOBAL_MANAGEMENT, localManagementToken, startInvitedPair } from '../../../test/support/invited.ts'
-import { type CliRunResult, runCommand } from '../test-run.ts'
+import { type CliRunResult, runCommand } from '../testing/run-command.ts'
 
 const bed = new TestBed()
 let dc1: Datacenter

@@ -6,7 +6,7 @@ import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import { AcknowledgementsReply, type AcknowledgementsRequest } from '#codec'
 import { emptyAgent, serveApi, twoDatacenters } from '../../api/testing/fixture.ts'
-import { runCommand } from '../test-run.ts'
+import { runCommand } from '../testing/run-command.ts'
 
 test("-wait for a secondary's exports needs no other datacenter", async (context) => {
   const all = await twoDatacenters()

@@ -21,7 +21,7 @@ import {
   MessageDeduplicator,
   MIGRATE_ANNOTATION,
 } from '../../kubernetes/testing/entry-sync-fixture.ts'
-import { runCommand } from '../test-run.ts'
+import { runCommand } from '../testing/run-command.ts'
 
 const NAMING = { ...NAMING_MODES.qualified, releaseNamespace: 'shop', reservedNames: [] }
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
-import { type CannedResponses, runCommand } from '../test-run.ts'
+import { type CannedResponses, runCommand } from '../testing/run-command.ts'
 
 const PATH = '/v1/connect/ca/configuration'
 

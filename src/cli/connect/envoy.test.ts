@@ -6,7 +6,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { type CannedResponses, runCommand } from '../test-run.ts'
+import { type CannedResponses, runCommand } from '../testing/run-command.ts'
 
 const SELF = {
   Config: {},

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { runCommand } from '../test-run.ts'
+import { runCommand } from '../testing/run-command.ts'
 
 /** A Consul server's recorded response to an unknown path. */
 const UNKNOWN = { status: 404, body: 'Invalid URL path: not a recognized HTTP API endpoint\n' }

@@ -8,7 +8,7 @@ import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { runCommand } from '../test-run.ts'
+import { runCommand } from '../testing/run-command.ts'
 import { callerIpObstacle } from './pod-rules.ts'
 
 const SIDECAR = {

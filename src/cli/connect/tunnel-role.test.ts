@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { runCommand } from '../test-run.ts'
+import { runCommand } from '../testing/run-command.ts'
 
 const server = (tags: object, Status = 1) => ({ body: [{ Name: 's1', Status, Tags: { role: 'consul', ...tags } }] })
 const MEMBERS = {

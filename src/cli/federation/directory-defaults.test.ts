@@ -10,7 +10,7 @@ import { type TestContext, test } from 'node:test'
 import { loadConfig } from '#agent'
 import { NEWEST_DEFAULTS } from '#base'
 import { type Invitation, renderInvitation } from '#federation'
-import { runCommand } from '../test-run.ts'
+import { runCommand } from '../testing/run-command.ts'
 
 const INVITATION = {
   ...{ primary: 'dc1', datacenter: 'dc2', gateways: ['gateway.test:8443'], caId: 'a'.repeat(64), domain: 'consul' },

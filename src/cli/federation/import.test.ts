@@ -11,7 +11,7 @@ import { createCertificate, createCertificateAuthority } from '#codec'
 import { type FederationSecret, renderFederationSecret } from '#federation'
 import { openSqlite } from '#store'
 import { newGossipKey } from '../../../test/support/datacenter.ts'
-import { runCommand } from '../test-run.ts'
+import { runCommand } from '../testing/run-command.ts'
 
 const base = mkdtempSync(join(tmpdir(), 'hanse-import-'))
 after(() => rmSync(base, { recursive: true }))

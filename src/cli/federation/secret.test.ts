@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { createCertificateAuthority } from '#codec'
 import { parseFederationSecret } from '#federation'
-import { runCommand } from '../test-run.ts'
+import { runCommand } from '../testing/run-command.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'hanse-secret-'))
 after(() => rmSync(folder, { recursive: true }))

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { withoutEmptyTunnels } from '#client'
 import { type CertificateStatus, type DatacenterStatus, type FederationStatus, toStatusReply } from '#federation'
-import { runCommand } from '../test-run.ts'
+import { runCommand } from '../testing/run-command.ts'
 
 const SINCE = '2026-11-23T08:37:43.000Z'
 const DC1: DatacenterStatus = {

@@ -9,7 +9,7 @@ import { eventually } from '../../../test/support/eventually.ts'
 import { TestBed } from '../../../test/support/federation.ts'
 import { GLOBAL_MANAGEMENT, localManagementToken, startInvitedPair } from '../../../test/support/invited.ts'
 import { CallingServices } from '../../../test/support/promotion.ts'
-import { type CliRunResult, runCommand } from '../test-run.ts'
+import { type CliRunResult, runCommand } from '../testing/run-command.ts'
 
 const bed = new TestBed()
 const services = new CallingServices()

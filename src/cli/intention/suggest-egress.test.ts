@@ -15,7 +15,7 @@ import type { CustomResourceObject } from '#kubernetes'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { entryOfResource } from '../../kubernetes/testing/definitions-fixture.ts'
-import { runCommand } from '../test-run.ts'
+import { runCommand } from '../testing/run-command.ts'
 
 const NAMING = {
   ...NAMING_MODES.qualified,

@@ -11,7 +11,7 @@ import { parseAllDocuments } from 'yaml'
 import { parseGoJson, TrafficSample } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
-import { runCommand } from '../test-run.ts'
+import { runCommand } from '../testing/run-command.ts'
 import { IntentionSuggestCommandInputs } from './suggest-inputs.ts'
 
 const ROOT = '7c4f1a52-0d8e-4b6a-9c33-5e2f8a1b7d90'

@@ -12,7 +12,7 @@ import { findFreePorts } from '#local'
 import { eventually } from '../../../test/support/eventually.ts'
 import { POD_METHOD, POD_RULE, tokenReviewer } from '../../../test/support/pod-logins.ts'
 import { testServers } from '../../../test/support/servers.ts'
-import { runCommand } from '../test-run.ts'
+import { runCommand } from '../testing/run-command.ts'
 import { gossipKeyFollower } from './agent.ts'
 
 const NODE = 'ip-10-0-0-1.ec2.internal'

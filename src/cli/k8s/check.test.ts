@@ -10,7 +10,7 @@ import { test } from 'node:test'
 import type { Finding } from '#k8s-commands'
 import { Flags } from '../command.ts'
 import { createFindingsPrinter, printFindings } from '../k8s-flags.ts'
-import { runCommand } from '../test-run.ts'
+import { runCommand } from '../testing/run-command.ts'
 
 test('-format json prints only the findings, and exits as the text does', async (context) => {
   const directory = mkdtempSync(join(tmpdir(), 'hanse-kubectl-'))

@@ -14,7 +14,7 @@ import { findFreePorts } from '#local'
 import { eventually } from '../../../test/support/eventually.ts'
 import { ACCOUNT_RULE, POD_METHOD, tokenReviewer } from '../../../test/support/pod-logins.ts'
 import { testServers } from '../../../test/support/servers.ts'
-import { runCommand } from '../test-run.ts'
+import { runCommand } from '../testing/run-command.ts'
 
 const SERVER_NAME = 'server.dc1.consul'
 

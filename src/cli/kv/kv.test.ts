@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { after, test } from 'node:test'
-import { type CannedResponses, type CliRunOptions, runCommand } from '../test-run.ts'
+import { type CannedResponses, type CliRunOptions, runCommand } from '../testing/run-command.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'hanse-kv-'))
 after(() => rmSync(folder, { recursive: true }))

@@ -11,7 +11,7 @@ import { buffer } from 'node:stream/consumers'
 import { after, test } from 'node:test'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { buildSnapshotMeta, createArchiveStream, encodeRecords, type SnapshotRecord } from '#snapshot'
-import { runCommand } from '../test-run.ts'
+import { runCommand } from '../testing/run-command.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'hanse-cli-snapshot-'))
 after(() => rmSync(folder, { recursive: true }))

@@ -8,7 +8,7 @@ import https from 'node:https'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, beforeEach, test } from 'node:test'
-import { runCommand } from '../test-run.ts'
+import { runCommand } from '../testing/run-command.ts'
 
 const base = mkdtempSync(join(tmpdir(), 'hanse-tls-'))
 const home = process.cwd()

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { runCommand } from '../test-run.ts'
+import { runCommand } from '../testing/run-command.ts'
 
 const tcp = (cluster: string) => ({ filters: [{ name: 'envoy.filters.network.tcp_proxy', typed_config: { cluster } }] })
 const [API, DEAD] = ['api.default.dc1.internal.t.consul', 'dead.default.dc1.internal.t.consul']

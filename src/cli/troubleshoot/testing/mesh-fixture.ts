@@ -6,7 +6,7 @@ import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { HttpClient } from '#client'
 import { CONFIG_GRACE_PERIODS_MS, Sidecar, watchSidecarConfig } from '#proxy'
 import type { TestServer } from '../../../../test/support/servers.ts'
-import { runCommand } from '../../test-run.ts'
+import { runCommand } from '../../testing/run-command.ts'
 
 /** Returns a function that runs a command line against a server. Single quotes group words into one argument. */
 export const terminalOf = ({ agent }: TestServer, token?: string) => {

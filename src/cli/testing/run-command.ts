@@ -4,7 +4,7 @@
 import http from 'node:http'
 import { PassThrough, Readable, Writable } from 'node:stream'
 import { setTimerErrorHandler } from '#base'
-import { runCommandLine } from './program.ts'
+import { runCommandLine } from '../program.ts'
 
 /** A canned response of the fake agent. */
 export interface CannedResponse {
