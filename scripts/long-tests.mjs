@@ -38,7 +38,10 @@ export const LONG_TESTS = [
     'kube',
     'manual-automated-canary manual-federation manual-gateways manual-intentions manual-machines manual-operations manual-peering manual-pods manual-requests manual-start manual-traffic',
   ),
-  ...inFolder('compat', 'accepted-entries all-pairs envoy-load-balancer join-in-use outbound-promotion'),
+  ...inFolder(
+    'compat',
+    'accepted-entries all-pairs envoy-load-balancer join-in-use outbound-promotion peering-survival',
+  ),
   ...inFolder(
     'netns',
     'address-tables all-faults cluster-set dead-peers dns-redirection etcd-partition federation full-disk ipv6 lossy-link moving operating outbound-only-operations proxy-balance server-handover shared-datacenter systemd tunnel-routes tunnel-status',
