@@ -3,7 +3,7 @@
  * loss of the primary. The acceptor has three servers with etcd, and the dialer is an invited secondary.
  */
 import assert from 'node:assert/strict'
-import { randomUUID } from 'node:crypto'
+import { randomUUID, X509Certificate } from 'node:crypto'
 import { after, before, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { IndexedCARoots } from '#codec'
@@ -36,6 +36,7 @@ import {
 
 const ROOTS = { path: '/v1/connect/ca/roots', kind: IndexedCARoots }
 const CALL_PAUSE_MS = 150
+const fingerprintOf = (pem: string) => new X509Certificate(pem).fingerprint256
 const bed = new TestBed()
 const servers: Datacenter[] = []
 let acceptor: Mesh
@@ -168,13 +169,20 @@ async function replaceGateway(mesh: Mesh, other: Mesh): Promise<void> {
   await mesh.gateway?.program.stop()
 }
 
+/** Returns the fingerprints of the roots that a mesh trusts for its peer. */
+const trustedRoots = async (mesh: Mesh) => ((await peeringOf(mesh)).PeerCAPems ?? []).map(fingerprintOf)
+
+async function activeRoot({ datacenter }: Mesh): Promise<string> {
+  const { Roots } = await datacenter.client.get(ROOTS)
+  return fingerprintOf(Roots?.find(({ Active }) => Active)?.RootCert ?? assert.fail('no root is active'))
+}
+
 async function rotateRoot(mesh: Mesh, other: Mesh): Promise<void> {
-  const { client } = mesh.datacenter
-  const [old = ''] = (await peeringOf(other)).PeerCAPems ?? []
-  const { ActiveRootID } = await client.get(ROOTS)
+  const old = await activeRoot(mesh)
   await hanse(mesh, 'federation rotate mesh-root')
-  assert.notEqual((await client.get(ROOTS)).ActiveRootID, ActiveRootID)
-  await eventually('the peer drops the old root', async () => !(await peeringOf(other)).PeerCAPems?.includes(old))
+  const active = await activeRoot(mesh)
+  assert.notEqual(active, old)
+  assert.ok((await trustedRoots(other)).includes(active))
 }
 
 survives("a crash of the acceptor's leader", async () => {
@@ -195,4 +203,11 @@ survives("the loss of the dialer's primary, and a restart of the dialer", async 
   await dialer.datacenter.server?.stop()
   dialer.datacenter.startServer()
   await dialer.datacenter.ready()
+})
+
+test('the peer stops trusting a compromised root, and calls work with the new one', async () => {
+  await hanse(acceptor, 'federation rotate -compromised -auto-approve mesh-root')
+  const active = await activeRoot(acceptor)
+  await eventually('the peer has only the new root', async () => assert.deepEqual(await trustedRoots(dialer), [active]))
+  await untilCallsWork(routes)
 })
