@@ -254,7 +254,8 @@ function routingHops(facts: CallFacts): readonly HopDiagnosis[] {
   const unread = unreadableRoutes ? [unknownHop('chain', unreadableRoutes)] : []
   const hops = [...(routed ? [] : chainHops(facts)), ...diagnoseRoutes(facts), ...unread]
   if (mayCallParent === undefined || fetchedValueOr(mayCallParent, true)) return hops
-  const text = `intentions do not allow ${source} to call ${destination}, so the caller’s sidecar does not apply the Gateway API routes`
+  const skipped = routed ? 'the Gateway API routes' : 'the redirect to the peer'
+  const text = `intentions do not allow ${source} to call ${destination}, so the caller’s sidecar does not apply ${skipped}`
   const Command = `hanse intention create -allow ${shellQuote(source)} ${shellQuote(destination)}`
   return [brokenHop('intention', text, { Code: 'INTENTION_MISSING', Service: destination, Command }), ...hops]
 }

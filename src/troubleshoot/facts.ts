@@ -177,8 +177,8 @@ export interface CallFacts {
   readonly routed: RouteMatchResult | undefined
   /**
    * Whether intentions allow the source to call the parent Service of the Gateway API routes. If not, the source's
-   * sidecar does not receive the routes. Set only if routes apply and the source has no explicit upstream for the
-   * Service.
+   * sidecar does not receive the routes. Set only if routes or a redirect to a peer apply, and the source has no
+   * explicit upstream for the Service.
    */
   readonly mayCallParent: FetchResult<boolean> | undefined
   /** The source's service-defaults, if it is an ingress or API gateway. */

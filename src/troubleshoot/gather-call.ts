@@ -129,7 +129,9 @@ export async function gatherCallFacts(
     }))
   const isImplicit = sidecar !== undefined && !isExplicit
   const parent = { Service: question.destination, Datacenter: datacenter }
-  const mayCallParent = routed && isImplicit ? await allows(client, question, parent) : undefined
+  const isRedirectedToPeer = !toPeer && found.length > 0 && found.every(({ targets }) => targets.length === 0)
+  const mayCallParent =
+    (routed || isRedirectedToPeer) && isImplicit ? await allows(client, question, parent) : undefined
   const foreignEntries = fetchForeignEntries(client, question, {
     chain: toPeer ? undefined : fetchedValueOr(chain, undefined),
     targets: found.flatMap(({ targets }) => targets),

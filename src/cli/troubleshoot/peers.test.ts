@@ -53,6 +53,10 @@ test("peers appear in the diagnostics, and a peer's service is never taken for a
   const Failover = { '*': { Targets: [{ Peer: 'east', Service: 'db' }] } }
   await put('config', { Kind: 'service-resolver', Name: 'store', Failover })
   await says('troubleshoot call web store', /calls fail over to db in peer "east"/)
+  await put('config', { Kind: 'service-resolver', Name: 'far', Redirect: { Peer: 'east', Service: 'db' } })
+  await says('troubleshoot call web far', /✗ intentions do not allow web to call far, .* the redirect to the peer/)
+  await run('intention create web far')
+  await says('troubleshoot call web far', /^[^✗]*the intentions of peer "east" cannot be seen[^✗]*$/)
 
   await says('troubleshoot call peer:east/web api', /api is not exported to peer "east"/)
   await put('config', {
