@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
-import { ACLAuthMethod, ACLToken, Session } from '#codec'
+import { ACLAuthMethod, ACLToken, PeeringSecrets, Session } from '#codec'
 import { aclAuthMethodsTable, aclTokensTable } from './acl/acl-declarations.ts'
 import { encodeStateHeader, STATE_HEADER_KEY } from './index-base.ts'
 import { sessionsTable } from './kv/session-declarations.ts'
@@ -28,6 +28,12 @@ test('RecordJsonFormatter redacts secrets at any depth and in any spelling, and 
     json.textOf({ key: 'acl-tokens/a', value: encodeRecord(ACLToken, token, 0) }),
   )
   assert.deepEqual([AccessorID, SecretID], ['a', '<hidden>'])
+})
+
+test("RecordJsonFormatter redacts a dialer's stream secret", () => {
+  const value = encodeRecord(PeeringSecrets, PeeringSecrets.of({ PeeringID: 'p', StreamSecret: 's' }), 0)
+  const { PeeringID, StreamSecret } = JSON.parse(json.textOf({ key: 'peering-secrets/p', value }))
+  assert.deepEqual([PeeringID, StreamSecret], ['p', '<hidden>'])
 })
 
 test('RecordJsonFormatter shows the store header, and only key and size for unknown tables', () => {

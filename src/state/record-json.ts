@@ -22,6 +22,7 @@ const SECRETS: ReadonlySet<string> = new Set([
   'serviceaccountjwt',
   'oidcclientsecret',
   'clientsecret',
+  'streamsecret',
   'token',
 ])
 const isSecret = (name: string): boolean => SECRETS.has(name.toLowerCase().replaceAll('_', ''))
