@@ -87,6 +87,13 @@ test('PeeringAcceptors and PeeringDialers', { timeout: 120_000 }, async (context
     assert.equal(home.secret('issued'), undefined)
   })
 
+  await context.test('an acceptor that is applied again after a restore issues no token', async () => {
+    const restored = { status: null, metadata: version('1') }
+    assert.match(await apply(home, acceptor, restored), /^True/)
+    assert.equal(home.secret('issued'), undefined)
+    assert.equal(home.read(acceptor)?.status?.latestPeeringVersion, 1)
+  })
+
   await context.test("neither a tenant's resource nor one of the other kind changes the peering", async () => {
     const others = [
       [resourcePath('peeringacceptors', 'partner', 'shop'), 'shop', /^False InvalidSpecError/],

@@ -154,7 +154,10 @@ class PeeringRun {
     const isOwn = secret?.metadata.ownerReferences?.some((owner) => 'uid' in owner && owner.uid === uid)
     const held = isOwn && peering && acceptorIdOf(decodeSecretValue(secret, key)) === peering.ID ? secret : undefined
     const version = peeringVersionOf(this.#object)
-    const issued = Math.max(held ? peeringVersionOf(held) : 0, this.#status.latestPeeringVersion ?? 0)
+    // A resource in a rebuilt cluster has its annotation, but neither its status nor its Secret.
+    const isRestored = !held && peering?.Meta?.[OWNER_META_KEY] !== undefined && peering.State !== 'TERMINATED'
+    const latest = this.#status.latestPeeringVersion ?? (isRestored ? version : 0)
+    const issued = Math.max(held ? peeringVersionOf(held) : 0, latest)
     this.#status = { ...this.#status, latestPeeringVersion: issued }
     // An unused token lets its holder become the peer, so an established peering gets one only on request.
     if (peering && version <= issued && (held || peering.State !== 'PENDING')) return
