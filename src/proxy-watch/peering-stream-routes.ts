@@ -3,7 +3,7 @@
  */
 import { parseHostPort } from '#base'
 import type { CheckServiceNode } from '#codec'
-import { acceptorAddressesOf, peersThroughMeshGateways } from '#endpoints'
+import { acceptorAddressesOf, dialsThroughMeshGateways, peersThroughMeshGateways } from '#endpoints'
 import { instancesToEndpoints, type MeshGatewayServiceTarget, peeringServerSni } from '#mesh'
 import type { ReadTx } from '#state'
 
@@ -15,8 +15,9 @@ interface PeeringStreamRoutes {
 export function readPeeringStreamRoutes(tx: ReadTx): PeeringStreamRoutes {
   const live = tx.peerings.all().filter(({ IsTerminated }) => !IsTerminated)
   const peerings = live.length > 0 && peersThroughMeshGateways(tx) ? live : []
+  // The acceptor chooses where such a route leads, and can use it itself, so the operator must have asked for it.
   const dialed = peerings
-    .filter(({ PeerID }) => PeerID !== '')
+    .filter(({ PeerID }) => PeerID !== '' && dialsThroughMeshGateways(tx))
     .map((peering) => ({
       SNI: peering.PeerServerName,
       Endpoints: acceptorAddressesOf(peering)
@@ -24,7 +25,7 @@ export function readPeeringStreamRoutes(tx: ReadTx): PeeringStreamRoutes {
         .map(({ host, port }) => ({ Address: host, Port: port, Healthy: true, Weight: 1 })),
       SlowStart: null,
     }))
-  return { accepts: dialed.length < peerings.length, dialed }
+  return { accepts: peerings.some(({ PeerID }) => PeerID === ''), dialed }
 }
 
 /** A server gives a connection with the peering SNI to the two peering methods, so the route reaches no RPC. */

@@ -34,9 +34,12 @@ export function peeringServerAddresses(tx: ReadTx): readonly string[] {
   return addressesOf(servers, 'wan')
 }
 
-/** Returns the local mesh gateways through which a dialer leaves. Servers outside a cluster may not reach its pods. */
+/** Whether a dialer leaves through mesh gateways. No default: servers outside a cluster may not reach its pods. */
+export const dialsThroughMeshGateways = (tx: ReadTx): boolean => configuredChoice(tx) === true
+
+/** Returns the local mesh gateways through which a dialer leaves. */
 export const peeringExitAddresses = (tx: ReadTx): readonly string[] =>
-  configuredChoice(tx) ? addressesOf(listLocalMeshGateways(tx), 'lan') : []
+  dialsThroughMeshGateways(tx) ? addressesOf(listLocalMeshGateways(tx), 'lan') : []
 
 /** Returns a dialer's addresses of the acceptor. Those that the token's issuer gave by hand replace all others. */
 export const acceptorAddressesOf = ({ ManualServerAddresses, PeerServerAddresses }: Peering): readonly string[] =>
