@@ -18,14 +18,17 @@ import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { readExportTarget } from './export-target.ts'
 import { exportPatternsOf, isExportedTo } from './exports.ts'
 
+const ownTrustDomain = (tx: ReadTx) => trustDomainForClusterId(tx.caRoots()?.ClusterID ?? '')
+
 function redirectOf(tx: ReadTx, peer: string, name: string): ExportRedirect {
-  const target = readExportTarget(tx, peer, name, trustDomainForClusterId(tx.caRoots()?.ClusterID ?? ''))?.target
+  const target = readExportTarget(tx, peer, name, ownTrustDomain(tx))?.target
   return { name, service: target?.Service ?? '', subset: target?.ServiceSubset ?? '' }
 }
 
 function exportsOf(tx: ReadTx, { ID, Name, PeerTrustDomain, PeerCAPems }: Peering): PeerExports[] {
   const patterns = exportPatternsOf(tx, Name).map(foldCase)
-  if (patterns.length === 0) return []
+  // After a join of the peer's federation, this mesh's own callers would pass as the peer's.
+  if (patterns.length === 0 || PeerTrustDomain === ownTrustDomain(tx)) return []
   const redirects = configEntrySourceForReads(tx)
     .all('service-resolver')
     .filter((each) => each.Redirect && isExportedTo(tx, Name, each.Name))

@@ -6,6 +6,7 @@ import { type TestContext, test } from 'node:test'
 import { ManualClock, seededRandom } from '#base'
 import {
   codecError,
+  configEntryFromJson,
   createCertificate,
   createCertificateAuthority,
   encodePeerStreamMessage,
@@ -19,6 +20,7 @@ import {
   PeerStreamMessage,
   PeerTrustBundle,
 } from '#codec'
+import { readPeerExports } from '#endpoints'
 import { PEERING_HEARTBEAT_MS } from '#mesh'
 import { encodeInstances } from './exported-resources.ts'
 import { ImportQueue } from './import-queue.ts'
@@ -76,6 +78,18 @@ test("a bundle needs CA certificates, and a trust domain that is the peer's alon
   assert.deepEqual([peering()?.PeerTrustDomain, peering()?.PeerCAPems], [DOMAIN, [ca.certPem]])
 })
 
+test("a peer is no longer admitted once this datacenter has the peer's trust domain", async (t) => {
+  const { state, offer, read } = await openDialer(t)
+  await offer('trustBundle', 'roots', bundle(DOMAIN))
+  const Services = [{ Name: 'web', Consumers: [{ Peer: 'shop' }] }]
+  await state.write((tx) =>
+    tx.putConfigEntry(configEntryFromJson('exported-services', { Name: 'default', Services }).entry),
+  )
+  assert.equal(read(readPeerExports).length, 1)
+  await state.write((tx) => tx.putCaRoots({ ...tx.caRoots()!, ClusterID: CLUSTER_IDS.acceptor }))
+  assert.deepEqual(read(readPeerExports), [])
+})
+
 test('rejected gateways replace the passing ones, and show in the status', async (t) => {
   const { offer, until, imported, lastError } = await openDialer(t)
   await offer('trustBundle', 'roots', bundle(DOMAIN))
@@ -124,7 +138,8 @@ test('gateways that arrive before the list and the roots wait for both, and are 
 
 test('a peer cannot name a local or metadata address in any spelling', () => {
   const forbidden = `0.0.0.0 :: 169.254.169.254 ::ffff:169.254.169.254 fe80::1 fd00:ec2::254 100.100.100.200 240.0.0.1
-    64:ff9b::a9fe:a9fe 2130706433 0x7f.1 127.1 a.localhost metadata.google.internal. /run/socket`.split(/\s+/)
+    64:ff9b::a9fe:a9fe 2130706433 0x7f.1 127.1 a.localhost metadata.google.internal. /run/socket
+    db.service.consul DB.virtual.Consul.`.split(/\s+/)
   for (const host of forbidden) assert.equal(isAllowedPeerHost(host, true), false, host)
   for (const host of ['127.0.0.2', '::1', '0::1', '::ffff:7f00:1', 'LocalHost'])
     assert.deepEqual([isAllowedPeerHost(host, false), isAllowedPeerHost(host, true)], [false, true], host)

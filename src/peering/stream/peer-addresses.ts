@@ -9,7 +9,7 @@ const MAX_HOST_CHARACTERS = 253
 /** The clouds' metadata services that are not link-local. */
 const METADATA_IPS = new Set(['100.100.100.200', '168.63.129.16', '192.0.0.192', 'fd00:ec2::254', 'fd20:ce::254'])
 const LOCAL_NAME =
-  /(^|\.)(localhost|localdomain)$|^(ip6-(localhost|loopback)|metadata(\.goog|\.google\.internal)?)$|^instance-data(\.|$)/
+  /(^|\.)(localhost|localdomain|consul)$|^(ip6-(localhost|loopback)|metadata(\.goog|\.google\.internal)?)$|^instance-data(\.|$)/
 /** Resolvers read such a name as an IPv4 address. */
 const NUMERIC_NAME = /(^|\.)(\d+|0x[0-9a-f]*)$/
 
