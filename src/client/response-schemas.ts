@@ -97,6 +97,8 @@ const ImportStatus = struct('ImportStatus', {
   HealthyInstances: uint,
   Gateways: uint,
   HealthyGateways: uint,
+  /** Whether another of the peer's services answers the calls. Only the gateways then show its health. */
+  IsRedirected: bool,
 })
 
 /** A peering of the responding datacenter. */
@@ -110,6 +112,8 @@ export const PeeringStatus = struct('PeeringStatus', {
   Exports: nonNullList(string),
   /** The number of this datacenter's healthy mesh gateways. */
   LocalGateways: uint,
+  /** Whether calls in the mode `local` pass those gateways. */
+  HasRelay: bool,
 })
 export type PeeringStatus = ReturnType<typeof PeeringStatus.of>
 

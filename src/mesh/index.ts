@@ -395,6 +395,7 @@ export * from './proxy-config/peer-access.ts'
 export {
   type CallableImport,
   callableImportOf,
+  isRedirectedImport,
   peerOfUpstream,
   peerTargetsOf,
   withPeerTargetNames,

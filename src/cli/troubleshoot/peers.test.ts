@@ -58,6 +58,18 @@ test("peers appear in the diagnostics, and a peer's service is never taken for a
   await run('intention create web far')
   await says('troubleshoot call web far', /^[^✗]*the intentions of peer "east" cannot be seen[^✗]*$/)
 
+  const SpiffeIDs = ['spiffe://east.consul/ns/default/dc/dc1/svc/other']
+  await state.write((tx) =>
+    tx.putImportedService(
+      ImportedService.of({ PeeringID: 'p', Name: 'db', SpiffeIDs, Gateways: instances('passing') }),
+    ),
+  )
+  await says('troubleshoot call web store', /calls fail over to db in peer "east"/)
+  await put('config', { Kind: 'proxy-defaults', Name: 'global', MeshGateway: { Mode: 'local' } })
+  await says('troubleshoot call web far', /^[^✗]*peer "east" redirects db[^✗]*$/)
+  await state.write((tx) => tx.putPeering({ ...peering, Meta: { 'hanse/relay': 'true' } }))
+  await says('troubleshoot call web far', /✗ dc1 has no healthy mesh gateway/)
+
   await says('troubleshoot call peer:east/web api', /api is not exported to peer "east"/)
   await put('config', {
     Kind: 'exported-services',

@@ -5,7 +5,7 @@ import { SECOND_MS } from '#base'
 import type { PeeringStatus } from '#client'
 import type { CheckServiceNode } from '#codec'
 import { listLocalMeshGateways, servicesExportedTo } from '#endpoints'
-import { peeringStateOf } from '#mesh'
+import { isRedirectedImport, peeringStateOf, relaysToPeer } from '#mesh'
 import type { ReadTx } from '#state'
 import type { FederationProblem } from './status.ts'
 
@@ -26,18 +26,20 @@ export function readPeeringStatuses(tx: ReadTx, nowMs: number): readonly Peering
         LastError: stream?.LastError ?? '',
         Imports: tx.importedServices
           .ofPeer(peering.Name)
-          .map(({ Name, Protocol, Instances, Gateways }) => ({
-            Name,
-            Protocol,
-            Instances: Instances?.length ?? 0,
-            HealthyInstances: countHealthy(Instances),
-            Gateways: Gateways?.length ?? 0,
-            HealthyGateways: countHealthy(Gateways),
+          .map((service) => ({
+            Name: service.Name,
+            Protocol: service.Protocol,
+            Instances: service.Instances?.length ?? 0,
+            HealthyInstances: countHealthy(service.Instances),
+            Gateways: service.Gateways?.length ?? 0,
+            HealthyGateways: countHealthy(service.Gateways),
+            IsRedirected: isRedirectedImport(service),
           }))
           .sort((one, other) => (one.Name < other.Name ? -1 : 1)),
         ImportsAgeSeconds: receivedMs > 0 ? Math.max(0, Math.round((nowMs - receivedMs) / SECOND_MS)) : null,
         Exports: peering.IsTerminated ? [] : servicesExportedTo(tx, peering.Name),
         LocalGateways: countHealthy(listLocalMeshGateways(tx)),
+        HasRelay: relaysToPeer(peering),
       }
     })
 }

@@ -26,6 +26,10 @@ export interface CallableImport {
 
 const isPassing = ({ Checks }: CheckServiceNode) => !Checks?.some(({ Status }) => Status === 'critical')
 
+/** Whether another service answers the calls, so that the instances with the exported name say nothing. */
+export const isRedirectedImport = ({ Name, SpiffeIDs }: ImportedService): boolean =>
+  (SpiffeIDs ?? []).some((id) => id.includes('/svc/') && !id.endsWith(`/svc/${Name}`))
+
 /** Returns undefined unless the peer exports a service of its mesh, under names in its own trust domain. */
 export function callableImportOf(
   peering: Peering | undefined,
@@ -38,13 +42,12 @@ export function callableImportOf(
   if (spiffeIds.length === 0 || !service.SNI.toLowerCase().endsWith(`.external.${trustDomain}`)) return undefined
   if (findSniProblem(service.SNI)) return undefined
   const gateways = instancesToEndpoints(service.Gateways ?? [], 'wan', false)
-  // Another service answers a redirected export, so the instances with the exported name say nothing.
-  const isRedirected = spiffeIds.some((id) => id.includes('/svc/') && !id.endsWith(`/svc/${service.Name}`))
+  const hasInstance = isRedirectedImport(service) || (service.Instances ?? []).some(isPassing)
   return {
     ...{ trustDomain, roots: PeerCAPems ?? [], sni: service.SNI, spiffeIds, gateways },
     hasRelay: relaysToPeer(peering),
     protocol: isL7Protocol(service.Protocol) ? service.Protocol : 'tcp',
-    isHealthy: gateways.some(({ Healthy }) => Healthy) && (isRedirected || (service.Instances ?? []).some(isPassing)),
+    isHealthy: gateways.some(({ Healthy }) => Healthy) && hasInstance,
   }
 }
 

@@ -30,7 +30,9 @@ export const findImport = (status: Status, { Peer, Service }: Pick<DiscoveryTarg
 export function isImportHealthy(status: Status, target: DiscoveryTarget): boolean {
   if (!('value' in status) || status.value.Unknown.includes('Peerings')) return true
   const imported = findImport(status, target)
-  return imported !== undefined && imported.HealthyInstances > 0 && imported.HealthyGateways > 0
+  return (
+    imported !== undefined && (imported.IsRedirected || imported.HealthyInstances > 0) && imported.HealthyGateways > 0
+  )
 }
 
 /** Checks a peering. Returns it only if calls can pass. */
@@ -70,7 +72,8 @@ export function diagnosePeerTarget(status: Status, target: DiscoveryTarget, sour
   const { Peer, Service } = target
   const { hop, peering } = diagnosePeering(status, Peer)
   if (!peering) return [hop]
-  const local = target.MeshGateway.Mode === 'local' ? [diagnoseLocalGateways(peering, datacenter)] : []
+  const local =
+    target.MeshGateway.Mode === 'local' && peering.HasRelay ? [diagnoseLocalGateways(peering, datacenter)] : []
   const text = `the intentions of peer "${Peer}" cannot be seen from here`
   const Hint = `its operator can run: hanse troubleshoot call peer:NAME/${source} ${Service}, where NAME is the peer's name for this mesh`
   const hops = [hop, ...local, ...importHops(findImport(status, target), target)]
@@ -85,14 +88,14 @@ function importHops(imported: ReturnType<typeof findImport>, { Peer, Service }: 
     const Hint = `the peer's operator must list ${Service} for this mesh in the exported-services entry`
     return [brokenHop('peering', `${peer} does not export ${Service}`, { Hint })]
   }
-  const { Instances, HealthyInstances, Gateways, HealthyGateways } = imported
+  const { Instances, HealthyInstances, Gateways, HealthyGateways, IsRedirected } = imported
   const health = `${peer} announces ${HealthyInstances} healthy of ${pluralize(Instances, 'instance')} of ${Service}`
   const Hint = "only the peer's operator can fix this"
-  if (HealthyInstances === 0) return [brokenHop('endpoints', health, { Hint })]
+  if (HealthyInstances === 0 && !IsRedirected) return [brokenHop('endpoints', health, { Hint })]
   const gateways = `${peer} announces ${HealthyGateways} healthy of ${pluralize(Gateways, 'mesh gateway')} for ${Service}`
   const remedy = { Hint: `the peer needs a healthy mesh gateway, and ${Service} a healthy sidecar` }
   return [
-    workingHop('endpoints', health),
+    workingHop('endpoints', IsRedirected ? `${peer} redirects ${Service} to another of its services` : health),
     HealthyGateways > 0 ? workingHop('gateway', gateways) : brokenHop('gateway', gateways, remedy),
   ]
 }
