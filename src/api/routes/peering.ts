@@ -14,7 +14,7 @@ import { deletePeering, establishPeering, generatePeeringToken } from '#peering'
 import { apiError } from '../errors.ts'
 import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
 import { decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
-import { EMPTY_RESPONSE, jsonResponse, TEXT_CONTENT_TYPE_HEADER } from '../http/response.ts'
+import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { type Route, uncachedHandler } from '../http/route.ts'
 import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 
@@ -41,9 +41,8 @@ export function peeringRoutes(context: RouteContext): Route[] {
       PeeringRequest.of({ ...target, PeerName: requireNameInPath(request, 'Must specify a name to fetch.') }),
     present({ Peerings }, { rest: name }) {
       const peering = Peerings?.[0]
-      if (peering) return lazyJsonContent(() => PeeringInfo.toJson(peering))
-      const { status, message } = apiError('PEERING_UNKNOWN', { name })
-      return { kind: 'bytes', status, headers: TEXT_CONTENT_TYPE_HEADER, body: Buffer.from(message) }
+      if (!peering) throw apiError('PEERING_UNKNOWN', { name })
+      return lazyJsonContent(() => PeeringInfo.toJson(peering))
     },
   })
   const write = (operation: typeof establishPeering, action: string) =>
