@@ -10,6 +10,7 @@ import { IndexedCARoots } from '#codec'
 import { findFreePorts } from '#local'
 import { type Datacenter, newCa, newGossipKey } from '../support/datacenter.ts'
 import { etcdBinary } from '../support/etcd.ts'
+import { killAll } from '../support/etcd-datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { STREAM_PROTOCOLS } from '../support/held-stream.ts'
@@ -102,7 +103,14 @@ before(async () => {
   })
   await untilCallsWork(routes)
 })
-after(() => bed.stop())
+after(async () => {
+  // etcd outlives a server that is killed.
+  await eventually('all processes have exited', () => {
+    killAll(bed.programs)
+    assert.deepEqual(bed.programs.running(), [])
+  })
+  await bed.stop()
+})
 
 /** Shows that the stream works in both directions: an export appears at the peer, and disappears. */
 async function assertStreamWorks(): Promise<void> {
