@@ -29,10 +29,11 @@ async function* withFirst(first: Buffer, rest: AsyncIterable<Buffer>): AsyncGene
 /** @throws unless the acceptor has admitted the stream, which its first message shows */
 async function runOneStream(peeringId: string, signal: AbortSignal, dependencies: PeeringDependencies): Promise<void> {
   const { state, clock, random } = dependencies
-  const [peering, secrets, exits] = state.readUntracked(
-    (tx) => [findLive(tx, peeringId), tx.peerings.secretsOf(peeringId), peeringExitAddresses(tx)] as const,
+  const [peering, secrets] = state.readUntracked(
+    (tx) => [findLive(tx, peeringId), tx.peerings.secretsOf(peeringId)] as const,
   )
   if (!peering || !secrets) return
+  const exits = state.readUntracked((tx) => peeringExitAddresses(tx, peering))
   const connection = await dialAcceptor(peering, exits, { clock, random, signal })
   const close = () => connection.close()
   const timer = clock.after(FIRST_MESSAGE_TIMEOUT_MS, close)

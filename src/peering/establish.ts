@@ -13,6 +13,7 @@ import {
   PeeringWriteRequest,
 } from '#codec'
 import { type CallContext, defineWriteOperation, findPeerTrustDomainProblem, peeringExitAddresses } from '#endpoints'
+import { PEER_RELAY_KEY, relaysToPeer } from '#mesh'
 import { frameGrpcMessage, GRPC_STATUS, type GrpcClientConnection, GrpcError, readGrpcResponses } from '#net'
 import type { WriteTx } from '#state'
 import { dialAcceptor } from './dial.ts'
@@ -40,7 +41,8 @@ async function dialWithRetries(context: CallContext, peering: Peering): Promise<
   try {
     for (;;) {
       try {
-        return await dialAcceptor(peering, state.read(peeringExitAddresses).value, { clock, random, signal })
+        const { value: exits } = state.read((tx) => peeringExitAddresses(tx, peering))
+        return await dialAcceptor(peering, exits, { clock, random, signal })
       } catch (error) {
         if (signal.aborted || clock.nowMs() - startedMs >= DIAL.retryForMs) throw error
         await sleep(clock, DIAL.pauseMs)
@@ -79,10 +81,12 @@ const routeOf = (token: PeeringToken) => ({
 })
 
 /** Pins the trust domain, and gives the local mesh gateways their route. The peer's roots are not trusted yet. */
-function prepare(tx: WriteTx, Name: string, ID: string, token: PeeringToken): Peering {
+function prepare(tx: WriteTx, { PeerName: Name, Meta }: PeeringWriteRequest, ID: string, token: PeeringToken): Peering {
   const { trustDomain: PeerTrustDomain } = parseServerName(token.ServerName)
   const known = continuedPeering(tx, Name, 'dialer')
-  const peering = known ?? Peering.of({ ID, Name, PeerID: token.PeerID })
+  const relay = relaysToPeer({ Meta }) ? { [PEER_RELAY_KEY]: 'true' } : null
+  // Other metadata waits for the exchange, because the controller takes it for proof of that.
+  const peering = known ?? Peering.of({ ID, Name, Meta: relay, PeerID: token.PeerID })
   const problem = findPeerTrustDomainProblem(tx, peering, PeerTrustDomain)
   if (problem !== undefined) throw notPossible(Name, `the trust domain "${PeerTrustDomain}" ${problem}`)
   if (!tx.peerings.streamOf(peering.ID)?.IsOpen) tx.putPeering({ ...peering, ...routeOf(token), PeerTrustDomain })
@@ -108,7 +112,7 @@ export const establishPeering = defineWriteOperation({
       throw peeringError('PEERING_INVALID', { text })
     }
     const newId = uuid(random)
-    const { value: prepared } = await state.write((tx) => prepare(tx, name, newId, token))
+    const { value: prepared } = await state.write((tx) => prepare(tx, request, newId, token))
     const { ID } = prepared
     const established = { ...routeOf(token), PeerID: token.PeerID, PeerCAPems: token.CA, PeerDatacenter, Meta }
     const StreamSecret = await exchange(context, { ...prepared, ...established }, token).catch(

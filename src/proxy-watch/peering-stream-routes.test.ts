@@ -10,7 +10,7 @@ import { federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { readPeeringStreamRoutes } from './peering-stream-routes.ts'
 import { NODE, proxyWatcherFor, registerSidecar, watchOptions } from './testing/watcher-fixture.ts'
 
-test('the built-in mesh gateway gets the routes of an acceptor and of a dialer', async (t) => {
+test('the built-in mesh gateway gets the routes of an acceptor, and of a dialer that has asked for a relay', async (t) => {
   const datacenters = await federation(['dc1'])
   const dc1 = datacenters.of('dc1')
   const { proxies } = proxyWatcherFor(dc1)
@@ -24,7 +24,10 @@ test('the built-in mesh gateway gets the routes of an acceptor and of a dialer',
     tx.putCaRoots(StoredRoots.of({ ClusterID: 'one' }))
     tx.putService(NODE, NodeService.of({ Kind: 'mesh-gateway', ID: 'gw', Service: 'gw', Port: 443 }))
     tx.putPeering(Peering.of({ ID: '1', Name: 'accepted' }))
-    tx.putPeering(Peering.of({ ID: '2', Name: 'dialed', PeerID: '3', PeerServerName }))
+    tx.putPeering(Peering.of({ ID: '2', Name: 'dialed', PeerID: '3', PeerServerName, Meta: { 'hanse/relay': 'true' } }))
+    tx.putPeering(
+      Peering.of({ ID: '4', Name: 'direct', PeerID: '5', PeerServerName: 'server.dc8.peering.other.consul' }),
+    )
     tx.putConfigEntry(configEntryFromJson('mesh', { Peering: { PeerThroughMeshGateways: true } }).entry)
   })
   const { proxyConfig } = await proxies.get({ id: 'gw' }, watchOptions(''))

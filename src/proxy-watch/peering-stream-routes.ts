@@ -15,9 +15,8 @@ interface PeeringStreamRoutes {
 export function readPeeringStreamRoutes(tx: ReadTx): PeeringStreamRoutes {
   const live = tx.peerings.all().filter(({ IsTerminated }) => !IsTerminated)
   const peerings = live.length > 0 && peersThroughMeshGateways(tx) ? live : []
-  // The acceptor chooses where such a route leads, and can use it itself, so the operator must have asked for it.
   const dialed = peerings
-    .filter(({ PeerID }) => PeerID !== '' && dialsThroughMeshGateways(tx))
+    .filter((peering) => peering.PeerID !== '' && dialsThroughMeshGateways(tx, peering))
     .map((peering) => ({
       SNI: peering.PeerServerName,
       Endpoints: acceptorAddressesOf(peering)

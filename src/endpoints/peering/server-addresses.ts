@@ -3,7 +3,7 @@
  */
 import { formatHostPort } from '#base'
 import type { CheckServiceNode, Peering } from '#codec'
-import { instancesToEndpoints, isControllerNode } from '#mesh'
+import { instancesToEndpoints, isControllerNode, relaysToPeer } from '#mesh'
 import type { ReadTx } from '#state'
 import { listLocalMeshGateways } from '../catalog/local-mesh-gateways.ts'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
@@ -34,12 +34,16 @@ export function peeringServerAddresses(tx: ReadTx): readonly string[] {
   return addressesOf(servers, 'wan')
 }
 
-/** Whether a dialer leaves through mesh gateways. No default: servers outside a cluster may not reach its pods. */
-export const dialsThroughMeshGateways = (tx: ReadTx): boolean => configuredChoice(tx) === true
+/**
+ * Whether a dialer leaves through mesh gateways. The acceptor chooses where that route leads, and can use it itself, so
+ * it is a relay like those for calls.
+ */
+export const dialsThroughMeshGateways = (tx: ReadTx, peering: Peering): boolean =>
+  relaysToPeer(peering) && configuredChoice(tx) === true
 
 /** Returns the local mesh gateways through which a dialer leaves. */
-export const peeringExitAddresses = (tx: ReadTx): readonly string[] =>
-  dialsThroughMeshGateways(tx) ? addressesOf(listLocalMeshGateways(tx), 'lan') : []
+export const peeringExitAddresses = (tx: ReadTx, peering: Peering): readonly string[] =>
+  dialsThroughMeshGateways(tx, peering) ? addressesOf(listLocalMeshGateways(tx), 'lan') : []
 
 /** Returns a dialer's addresses of the acceptor. Those that the token's issuer gave by hand replace all others. */
 export const acceptorAddressesOf = ({ ManualServerAddresses, PeerServerAddresses }: Peering): readonly string[] =>
