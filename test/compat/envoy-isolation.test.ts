@@ -4,7 +4,7 @@
  * cluster is warming.
  */
 import assert from 'node:assert/strict'
-import { generateKeyPairSync } from 'node:crypto'
+import { generateKeyPairSync, sign } from 'node:crypto'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
@@ -55,10 +55,10 @@ function newAgent(): Agent {
 }
 
 /** Returns the status of a request through the gateway. */
-async function call(service: string, agent = newAgent()): Promise<number | 'closed'> {
+async function call(service: string, agent = newAgent(), headers = {}): Promise<number | 'closed'> {
   const servername = `${service}.default.dc1.internal.${trustDomain}`
   try {
-    const [response] = await once(request({ host: LOOPBACK, port, servername, agent }).end(), 'response')
+    const [response] = await once(request({ host: LOOPBACK, port, servername, agent, headers }).end(), 'response')
     await once(response.resume(), 'end')
     return response.statusCode
   } catch {
@@ -129,10 +129,16 @@ test('a missing JWKS file at a terminating gateway closes only the affected serv
   await gets('ledger', 200)
   assert.equal(await call('wiki'), 'closed')
 
-  const { publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+  const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   writeFileSync(Filename, JSON.stringify({ keys: [publicKey.export({ format: 'jwk' })] }))
-  await eventually('wiki requires a JWT', async () => assert.match(String(await call('wiki')), /^40[13]$/))
+  const signed = [{ alg: 'ES256' }, { iss: 'login' }]
+    .map((part) => Buffer.from(JSON.stringify(part)).toString('base64url'))
+    .join('.')
+  const signature = sign('sha256', Buffer.from(signed), { key: privateKey, dsaEncoding: 'ieee-p1363' })
+  const headers = { authorization: `Bearer ${signed}.${signature.toString('base64url')}` }
+  await eventually('wiki accepts a JWT', async () => assert.equal(await call('wiki', newAgent(), headers), 200))
   await eventually('nothing is rejected', async () => assert.deepEqual(await refusals(), []))
+  await gets('wiki', 401)
 })
 
 test('a deny takes effect while a cluster waits for an unresponsive DNS server', async () => {

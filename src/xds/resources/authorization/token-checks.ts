@@ -126,6 +126,7 @@ function filterNameOf(chain: FilterChain, { rds, route_config }: Manager): strin
 export function withTokenChecks({ Kind }: ProxyConfig, resources: ProxyResources): ProxyResources {
   if (Kind !== 'connect-proxy' && Kind !== 'terminating-gateway') return resources
   const configs = new Map<string, ExtensionConfig>()
+  let hasChecks = false
   const discovered = (name: string, typed_config: AnyMessage): HttpFilter => {
     const { filter, resource } = discoveredFilter(name, typed_config)
     if (!isDeepStrictEqual(configs.get(name) ?? resource, resource)) return { name: JWT_FILTER_NAME, typed_config }
@@ -138,13 +139,17 @@ export function withTokenChecks({ Kind }: ProxyConfig, resources: ProxyResources
     const [jwt, rbac] = [JWT_FILTER_NAME, RBAC_FILTER].map((wanted) => filters.find(({ name }) => name === wanted))
     if (!jwt?.typed_config || !rbac?.typed_config || filters.some(({ name }) => name === 'connect_authz'))
       return manager
+    hasChecks = true
     const own = jwt.typed_config as Message<typeof JWT_TYPE>
     const providers = Object.fromEntries(
       Object.entries(own.providers ?? {}).map(([name, provider]) => [name, withProviderDefaults(provider)]),
     )
     const shadow_rules = shadowRules(rbac.typed_config['rules'] as Rules, Object.values(providers))
+    const typed_config = { ...jwt.typed_config, providers }
+    // After Envoy has rejected an ECDS resource for a missing file, it acknowledges a retry without applying it.
+    const readsFile = Object.values(providers).some(({ local_jwks }) => local_jwks?.filename)
     const replaced = new Map([
-      [jwt, [discovered(filterNameOf(chain, manager), { ...jwt.typed_config, providers })]],
+      [jwt, [readsFile ? { ...jwt, typed_config } : discovered(filterNameOf(chain, manager), typed_config)]],
       [rbac, [challengeFilter(shadow_rules), rbac]],
     ])
     const http_filters = filters.flatMap((each) => replaced.get(each) ?? each)
@@ -155,6 +160,6 @@ export function withTokenChecks({ Kind }: ProxyConfig, resources: ProxyResources
       chain.filters ? mapTerminalFilters(chain, (manager) => complete(chain, manager)) : chain,
     ),
   )
-  if (configs.size === 0) return resources
+  if (!hasChecks) return resources
   return { ...resources, listeners, extensionConfigs: [...(resources.extensionConfigs ?? []), ...configs.values()] }
 }
