@@ -76,6 +76,9 @@ const READS: Readonly<Record<string, readonly Read[]>> = {
   'operator kubernetes list': [{ shows: /No Kubernetes cluster/ }],
   'operator raft list-peers': [{ shows: /leader/ }],
   'operator usage instances': [{ shows: /Service/ }],
+  'peering exported-services': [{ args: '-name partner', shows: /^$|Service/ }],
+  'peering list': [{ shows: /partner +PENDING/ }],
+  'peering read': [{ args: '-name partner', shows: /PENDING/ }],
   rtt: [{ args: '-wan server-dc1.dc1', shows: /Estimated/ }],
   'snapshot save': [{ args: 'FILE', shows: /Saved/ }],
   traffic: [{ args: '-edges -window 1h', shows: /q\/web +dc2 +q\/api/ }],
@@ -94,6 +97,7 @@ const WRITES = lines(`acl auth-method create, acl auth-method delete, acl auth-m
   k8s cleanup, k8s dns, k8s federate, k8s install, k8s peer, k8s restore, k8s uninstall, k8s upgrade, k8s verify, kv delete, kv import, kv put, leave, lock, login, logout,
   operator kubernetes remove, operator kubernetes wait,
   operator autopilot set-config, operator raft remove-peer, operator raft transfer-leader, reload, services deregister,
+  peering delete, peering establish, peering generate-token, services export,
   services register, snapshot rebuild, snapshot restore, takeover`)
 const RUNS_UNTIL_STOPPED = lines(`agent, connect envoy, connect proxy, connect redirect-traffic, connect tunnel, demo,
   k8s agent, k8s controller, k8s dns-proxy, k8s pod-init, k8s redirector, k8s verify-pod, k8s ui, monitor, up`)
@@ -150,6 +154,9 @@ before(async () => {
   const rule = await put(dc2, 'acl/binding-rule', { AuthMethod: 'logins', BindType: 'service', BindName: 'x' })
   ruleId = (rule as { ID: string }).ID
   for (const each of [dc1, dc2]) await put(each, 'kv/greeting', 'hello')
+  const body = { PeerName: 'partner' }
+  for (const { client } of [dc1, dc2])
+    await eventually('a peering is pending', () => client.expect('POST', '/v1/peering/token', { body }))
 
   // Namespace q is being adopted in dc2, and namespace r in dc1. A route in dc1 splits calls between services of q.
   await put(dc2, 'internal/namespace-policies', { Namespace: 'q', Audit: true })
