@@ -7,18 +7,14 @@ import { test } from 'node:test'
 import { ManualClock, seededRandom } from '#base'
 import { connectorName } from '../caller-ip.ts'
 import type { ResourceKind } from '../resources/kinds.ts'
-import {
-  CDS_ACK_WAIT_MS,
-  CLUSTER_WARMING_TIMEOUT_MS,
-  DeltaStream,
-  LARGE_RESPONSE_BYTES,
-  PENDING_ENDPOINTS_WAIT_MS,
-} from './delta-stream.ts'
+import { DeltaStream } from './delta-stream.ts'
 import { CHILD_RESOURCE_KIND } from './encoder.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
+import { PENDING_ENDPOINTS_WAIT_MS } from './resource-offers.ts'
 import { DENY_PRIORITY_MS, ResponsePacer } from './response-pacer.ts'
 import { SEND_BUDGET_BYTES, SEND_PERMIT_MS, SendBudget } from './send-budget.ts'
 import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, ResourceFallbackPolicy } from './types.ts'
+import { CDS_ACK_WAIT_MS, CLUSTER_WARMING_TIMEOUT_MS, LARGE_RESPONSE_BYTES } from './update-holds.ts'
 
 const KINDS: readonly ResourceKind[] = ['secrets', 'clusters', 'endpoints', 'listeners', 'routes']
 

@@ -11,6 +11,7 @@ import type { ResourceKind } from '../resources/kinds.ts'
 import { NackFaultIsolation, type NackIsolationProbe, type ResourceCodec } from './isolation.ts'
 import { isListenerOrRouteKind, rejectAllRouteConfig, splitResource } from './resource-parts.ts'
 import { type Subscription, TRAFFIC_KINDS } from './subscription.ts'
+import type { Subscriptions } from './subscriptions.ts'
 import type {
   DeltaResponse,
   EncodedResource,
@@ -19,8 +20,6 @@ import type {
   Nack,
   ResourceFallbackPolicy,
 } from './types.ts'
-
-type Subscriptions = ReadonlyMap<ResourceKind, Subscription>
 
 /**
  * How long stale intentions may stay in effect while the server bisects a NACKed resource to find its invalid parts.

@@ -4,10 +4,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ResourceKind } from '../resources/kinds.ts'
-import { CDS_ACK_WAIT_MS, CLUSTER_WARMING_TIMEOUT_MS, DeltaStream } from './delta-stream.ts'
+import { DeltaStream } from './delta-stream.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
 import { NO_REFERENCES } from './references.ts'
 import type { DeltaRequest, EncodedResource, EncodedResources } from './types.ts'
+import { CDS_ACK_WAIT_MS, CLUSTER_WARMING_TIMEOUT_MS } from './update-holds.ts'
 
 const TABLE = 'addresses~0'
 
