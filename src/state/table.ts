@@ -486,6 +486,22 @@ export function rowValues<T>(rows: SortedRows<Row<T>> | undefined): readonly T[]
   return rows?.map((row) => row.value) ?? []
 }
 
+interface TopicTracker {
+  see(topic: WatchTopic): void
+}
+
+/** Returns a record, and makes the read depend on its key. */
+export function readRecord<T extends object>(source: TopicTracker, table: Table<T>, key: string): T | undefined {
+  source.see(table.recordTopic(key))
+  return table.get(key)?.value
+}
+
+/** Returns all records in key order, and makes the read depend on the whole table. */
+export function readAll<T extends object>(source: TopicTracker, table: Table<T>): readonly T[] {
+  source.see(table.allTopic())
+  return rowValues(table.rows)
+}
+
 /**
  * Declares the index of the records that several clusters have under one ID. It uses the tombstone slot of the record that
  * earlier releases stored under that ID, so that no query's index decreases with an upgrade.

@@ -9,7 +9,7 @@ import { foldCase, tokenLookupHash } from '#base'
 import type { ACLAuthMethod, ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
 import { followedPrimaryKey } from '../federation/operator-declarations.ts'
 import type { WritePlan } from '../plan.ts'
-import type { Table } from '../table.ts'
+import { readAll, readRecord, type Table } from '../table.ts'
 import type { Tables } from '../tables.ts'
 import type { WatchTopic } from '../watches.ts'
 import {
@@ -108,14 +108,6 @@ export interface AclWriters {
 }
 
 export function createAclReaders(source: Source): AclReaders {
-  const one = <T extends object>(table: Table<T>, key: string): T | undefined => {
-    source.see(table.recordTopic(key))
-    return table.get(key)?.value
-  }
-  const every = <T extends object>(table: Table<T>): readonly T[] => {
-    source.see(table.allTopic())
-    return table.rows.map((row) => row.value)
-  }
   const under = <T extends object>(table: Table<T>, index: string, value: string): readonly T[] => {
     source.see(table.bucketTopic(index, value))
     return table.bucket(index, value)?.map((row) => row.value) ?? []
@@ -126,7 +118,7 @@ export function createAclReaders(source: Source): AclReaders {
   const only = <T extends object>(table: Table<T>, index: string, value: string): T | undefined => {
     source.see(table.bucketTopic(index, value))
     const [found] = table.bucket(index, value) ?? []
-    return found && one(table, found.key)
+    return found && readRecord(source, table, found.key)
   }
   /**
    * Looks up a policy or role by name. While a replicated object is replacing a local object, a secondary datacenter
@@ -137,44 +129,44 @@ export function createAclReaders(source: Source): AclReaders {
     source.see(table.bucketTopic('name', foldCase(name)))
     const rows = [...(table.bucket('name', foldCase(name)) ?? [])]
     const [found] = rows.sort((a, b) => b.value.CreateIndex - a.value.CreateIndex)
-    return found && one(table, found.key)
+    return found && readRecord(source, table, found.key)
   }
   const tables = () => source.tables()
   return {
     aclTokens: {
-      get: (accessor) => one(tables().aclTokens, tokenRecordKey(accessor)),
+      get: (accessor) => readRecord(source, tables().aclTokens, tokenRecordKey(accessor)),
       bySecret: (secret) => only(tables().aclTokens, 'secret', tokenLookupHash(secret)),
       byLookupHash: (hash) => only(tables().aclTokens, 'secret', hash),
-      all: () => every(tables().aclTokens),
+      all: () => readAll(source, tables().aclTokens),
       ofPolicy: (id) => under(tables().aclTokens, 'policy', foldCase(id)),
       ofRole: (id) => under(tables().aclTokens, 'role', foldCase(id)),
       ofAuthMethod: (name) => under(tables().aclTokens, 'method', name),
     },
     aclPolicies: {
-      get: (id) => one(tables().aclPolicies, policyRecordKey(id)),
+      get: (id) => readRecord(source, tables().aclPolicies, policyRecordKey(id)),
       byName: (name) => latestNamed(tables().aclPolicies, name),
-      all: () => every(tables().aclPolicies),
+      all: () => readAll(source, tables().aclPolicies),
     },
     aclRoles: {
-      get: (id) => one(tables().aclRoles, roleRecordKey(id)),
+      get: (id) => readRecord(source, tables().aclRoles, roleRecordKey(id)),
       byName: (name) => latestNamed(tables().aclRoles, name),
-      all: () => every(tables().aclRoles),
+      all: () => readAll(source, tables().aclRoles),
       ofPolicy: (id) => under(tables().aclRoles, 'policy', foldCase(id)),
     },
     aclAuthMethods: {
       get(name) {
-        const exact = one(tables().aclAuthMethods, authMethodRecordKey(name))
+        const exact = readRecord(source, tables().aclAuthMethods, authMethodRecordKey(name))
         const alike = exact === undefined ? under(tables().aclAuthMethods, 'name', foldCase(name)) : []
         return alike.length === 1 ? only(tables().aclAuthMethods, 'name', foldCase(name)) : exact
       },
-      all: () => every(tables().aclAuthMethods),
+      all: () => readAll(source, tables().aclAuthMethods),
     },
     aclBindingRules: {
-      get: (id) => one(tables().aclBindingRules, bindingRuleRecordKey(id)),
-      all: () => every(tables().aclBindingRules),
+      get: (id) => readRecord(source, tables().aclBindingRules, bindingRuleRecordKey(id)),
+      all: () => readAll(source, tables().aclBindingRules),
       ofAuthMethod: (name) => under(tables().aclBindingRules, 'method', name),
     },
-    aclBootstrapIndex: () => one(tables().aclMeta, ACL_BOOTSTRAP_KEY)?.ModifyIndex,
+    aclBootstrapIndex: () => readRecord(source, tables().aclMeta, ACL_BOOTSTRAP_KEY)?.ModifyIndex,
   }
 }
 

@@ -4,7 +4,7 @@
 import { foldCase } from '#base'
 import type { KubernetesGateway, KubernetesRoute } from '#codec'
 import type { WritePlan } from '../plan.ts'
-import { rowValues, type Table } from '../table.ts'
+import { readAll, rowValues, type Table } from '../table.ts'
 import type { ReadSource } from '../tables.ts'
 import { kubernetesGatewayKey, kubernetesRouteKey } from './gateway-api-declarations.ts'
 
@@ -37,20 +37,16 @@ export function createGatewayApiReaders(source: ReadSource): GatewayApiReaders {
     source.see(table.bucketTopic(index, foldCase(name)))
     return rowValues(table.bucket(index, foldCase(name)))
   }
-  const all = <T extends object>(table: Table<T>) => {
-    source.see(table.allTopic())
-    return rowValues(table.rows)
-  }
   return {
     kubernetesGateways: {
       get: (service, cluster) =>
         bucket(source.tables().kubernetesGateways, 'service', service).find(({ Cluster }) => Cluster === cluster),
-      all: () => all(source.tables().kubernetesGateways),
+      all: () => readAll(source, source.tables().kubernetesGateways),
     },
     kubernetesRoutes: {
       ofGateway: (service) => bucket(source.tables().kubernetesRoutes, 'gateway', service),
       ofService: (service) => bucket(source.tables().kubernetesRoutes, 'service', service),
-      all: () => all(source.tables().kubernetesRoutes),
+      all: () => readAll(source, source.tables().kubernetesRoutes),
     },
   }
 }

@@ -4,7 +4,7 @@
  */
 import type { AbsentDatacenterExports, MultiClusterSettings, ServiceExport } from '#codec'
 import type { WritePlan } from '../plan.ts'
-import { rowValues, type Table } from '../table.ts'
+import { readAll, readRecord, rowValues } from '../table.ts'
 import type { ReadSource } from '../tables.ts'
 import { absentDatacenterExportsKey, multiClusterSettingsKey, serviceExportKey } from './multi-cluster-declarations.ts'
 
@@ -29,28 +29,20 @@ export interface MultiClusterWriters {
 }
 
 export function createMultiClusterReaders(source: ReadSource): MultiClusterReaders {
-  const one = <T extends object>(table: Table<T>, key: string) => {
-    source.see(table.recordTopic(key))
-    return table.get(key)?.value
-  }
-  const all = <T extends object>(table: Table<T>) => {
-    source.see(table.allTopic())
-    return rowValues(table.rows)
-  }
   return {
     isMultiClusterEnabled: (cluster) =>
       cluster === undefined
-        ? all(source.tables().multiClusterSettings).some(({ Enabled }) => Enabled)
-        : one(source.tables().multiClusterSettings, multiClusterSettingsKey(cluster))?.Enabled === true,
+        ? readAll(source, source.tables().multiClusterSettings).some(({ Enabled }) => Enabled)
+        : readRecord(source, source.tables().multiClusterSettings, multiClusterSettingsKey(cluster))?.Enabled === true,
     serviceExports: {
       inAllClusters(id) {
         const { serviceExports } = source.tables()
         source.see(serviceExports.bucketTopic('id', id))
         return rowValues(serviceExports.bucket('id', id))
       },
-      all: () => all(source.tables().serviceExports),
+      all: () => readAll(source, source.tables().serviceExports),
     },
-    absentExports: () => all(source.tables().absentExports),
+    absentExports: () => readAll(source, source.tables().absentExports),
   }
 }
 

@@ -3,7 +3,7 @@
  */
 import type { ImportedService, Peering, PeeringSecrets, PeeringStream } from '#codec'
 import type { WritePlan } from '../plan.ts'
-import { rowValues, type Table } from '../table.ts'
+import { readAll, readRecord, rowValues } from '../table.ts'
 import type { ReadSource } from '../tables.ts'
 import { importedServiceKey } from './peering-declarations.ts'
 
@@ -34,29 +34,23 @@ export interface PeeringWriters {
 }
 
 export function createPeeringReaders(source: ReadSource): PeeringReaders {
-  const one = <T extends object>(table: Table<T>, key: string) => {
-    source.see(table.recordTopic(key))
-    return table.get(key)?.value
-  }
-  const all = <T extends object>(table: Table<T>) => {
-    source.see(table.allTopic())
-    return rowValues(table.rows)
-  }
   const liveIdOf = (peer: string) => {
-    const peering = one(source.tables().peerings, peer)
+    const peering = readRecord(source, source.tables().peerings, peer)
     return peering?.IsTerminated === false ? peering.ID : undefined
   }
   return {
     peerings: {
-      get: (name) => one(source.tables().peerings, name),
-      all: () => all(source.tables().peerings),
-      secretsOf: (id) => one(source.tables().peeringSecrets, id),
-      streamOf: (id) => one(source.tables().peeringStreams, id),
+      get: (name) => readRecord(source, source.tables().peerings, name),
+      all: () => readAll(source, source.tables().peerings),
+      secretsOf: (id) => readRecord(source, source.tables().peeringSecrets, id),
+      streamOf: (id) => readRecord(source, source.tables().peeringStreams, id),
     },
     importedServices: {
       get(peer, name) {
         const id = liveIdOf(peer)
-        return id === undefined ? undefined : one(source.tables().importedServices, importedServiceKey(id, name))
+        return id === undefined
+          ? undefined
+          : readRecord(source, source.tables().importedServices, importedServiceKey(id, name))
       },
       ofPeer(peer) {
         const id = liveIdOf(peer)
@@ -65,7 +59,7 @@ export function createPeeringReaders(source: ReadSource): PeeringReaders {
         source.see(importedServices.bucketTopic('peering', id))
         return rowValues(importedServices.bucket('peering', id))
       },
-      stored: () => all(source.tables().importedServices),
+      stored: () => readAll(source, source.tables().importedServices),
     },
   }
 }
