@@ -2,14 +2,14 @@
  * `npm run test:bench`: runs the short benchmarks and compares their ratios to the baselines with the recorded ratios
  * and with the goals. A benchmark fails if it is more than twice as bad as both, three times in a row.
  */
-import { useReleaseBuild } from './release.ts'
-import { asText, recordedResults } from './report.ts'
-import type { BenchResult } from './result.ts'
+import { useReleaseBuild } from './support/release.ts'
+import { asText, recordedResults } from './support/report.ts'
+import type { BenchResult } from './support/result.ts'
 
 const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonly BenchResult[]> }>>> = {
-  http: () => import('./http.ts'),
-  dns: () => import('./dns.ts'),
-  writes: () => import('./writes.ts'),
+  http: () => import('./reads/http.ts'),
+  dns: () => import('./reads/dns.ts'),
+  writes: () => import('./storage/writes.ts'),
 }
 const TRIES = 3
 const BEHIND = 2

@@ -1,7 +1,7 @@
 /**
  * Presents the counts of an event: as a table of every kind and path, and as results with goals.
  */
-import { type BenchResult, benchResult, type Goal } from '../result.ts'
+import { type BenchResult, benchResult, type Goal } from '../support/result.ts'
 import { EJECTION_THRESHOLD, type FailureEvent } from './events.ts'
 import type { Count, Path } from './play.ts'
 

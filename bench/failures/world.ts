@@ -15,7 +15,7 @@ import { eventually } from '../../test/support/eventually.ts'
 import { clusterIpOf, Fleet, keyOf, namespaceOf, numbers, serviceName } from '../../test/support/fleet/fleet.ts'
 import { invite, joined } from '../../test/support/invited.ts'
 import { setUpNetwork } from '../fleet/real-pods.ts'
-import { FEDERATED } from '../loopback-mesh.ts'
+import { FEDERATED } from '../support/loopback-mesh.ts'
 import { Host, kubeProxy } from './hosts.ts'
 import { KINDS, type Protocol } from './kinds.ts'
 

@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { median } from '../child.ts'
+import { median } from '../support/child.ts'
 
 const MAIN = fileURLToPath(new URL('main.ts', import.meta.url))
 /** In a longer window, the server's periodic work and garbage collection would drown the cost of one change. */

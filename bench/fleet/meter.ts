@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import type { Fleet } from '../../test/support/fleet/fleet.ts'
 import type { Program } from '../../test/support/programs.ts'
-import { memoryOf, readProcessFile } from '../process-use.ts'
+import { memoryOf, readProcessFile } from '../support/process-use.ts'
 import { Inspector } from './inspector.ts'
 import { ServerUse } from './server-use.ts'
 

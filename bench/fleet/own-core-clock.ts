@@ -3,7 +3,7 @@
  * nothing. It follows those threads' CPU time, and real time only while they and this process are idle.
  */
 import type { EnvoyClock } from '../../test/support/fleet/envoy-clock.ts'
-import type { MainThread } from '../process-use.ts'
+import type { MainThread } from '../support/process-use.ts'
 
 type Thread = Pick<MainThread, 'pid' | 'cpuMs' | 'isRunnable'>
 

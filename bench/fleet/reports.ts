@@ -6,7 +6,7 @@ import { STREAM_METRICS_METHOD_PATH } from '#xds'
 import { type Fleet, type FleetPod, numbers, serviceName } from '../../test/support/fleet/fleet.ts'
 import { GrpcStream } from '../../test/support/fleet/grpc-stream.ts'
 import { field } from '../../test/support/fleet/protobuf.ts'
-import { EnvoyReport } from '../envoy-report.ts'
+import { EnvoyReport } from '../traffic/envoy-report.ts'
 
 const BUSY_UPSTREAMS = 10
 /** Reports are spread over the interval in this many groups. */

@@ -4,7 +4,7 @@
  */
 import type { Fleet } from '../../test/support/fleet/fleet.ts'
 import type { Program } from '../../test/support/programs.ts'
-import { type MainThread, mainThreadOf } from '../process-use.ts'
+import { type MainThread, mainThreadOf } from '../support/process-use.ts'
 
 /** Counts from its construction. A server that exits counts until the last sample() before that. */
 export class ServerUse {

@@ -10,7 +10,7 @@ import { KINDS } from '../../bench/failures/kinds.ts'
 import { play } from '../../bench/failures/play.ts'
 import { resultsOf, tableOf } from '../../bench/failures/report.ts'
 import { World } from '../../bench/failures/world.ts'
-import { isReached } from '../../bench/result.ts'
+import { isReached } from '../../bench/support/result.ts'
 import { HANSE } from '../support/programs.ts'
 
 const world = new World({ program: HANSE, defaults: NEWEST_DEFAULTS })

@@ -2,7 +2,7 @@
  * Derives how many xDS streams and gRPC calls a server admits. Pure.
  */
 
-/** The memory of a server without proxies, with room for the garbage of a rollout. bench/cluster.ts measures it. */
+/** The memory of a server without proxies, with room for the garbage of a rollout. bench/fleet/cluster.ts measures it. */
 const BASE_BYTES = 320 * 1024 * 1024
 /** The memory for one pod: its registrations, token, connections, config and traffic figures. */
 const STREAM_BYTES = 352 * 1024

@@ -1,5 +1,5 @@
 /**
- * A bare etcd client without an engine, used as the baseline in bench/etcd.ts.
+ * A bare etcd client without an engine, used as the baseline in bench/storage/etcd.ts.
  */
 import { systemClock, systemRandom } from '#base'
 import type { EtcdWatchReply } from '#codec'

@@ -1,0 +1,222 @@
+/**
+ * What a whole cluster costs its servers in the recommended set-up. Each size is a run of bench/fleet/main.ts. The runs
+ * with real pods require root, and HANSE_ENVOY, the path of an Envoy binary.
+ */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { createInterface } from 'node:readline'
+import { baselineCheckout, checkoutRelease, NO_WORSE } from '../support/baseline.ts'
+import { median } from '../support/child.ts'
+import { type BenchResult, benchResult, type Goal } from '../support/result.ts'
+import { compareFleets, type FleetProcess, type FleetSize, runFleet } from './fleet-process.ts'
+
+/** The chart's memory limit for a server. */
+const LIMIT_MIB = 1_024
+
+const TYPICAL: FleetSize = { pods: 2_000, services: 1_000, upstreams: 10 }
+const SMALL_CHANGES = '--warm-up=40 --rounds=31'
+
+/** Runs a script that prints lines of JSON, and returns those. */
+export async function runSteps(script: string, args: readonly string[]) {
+  const child = spawn(process.execPath, [...process.execArgv, script, ...args], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
+  const exited = once(child, 'exit')
+  const steps: Readonly<Record<string, unknown>>[] = []
+  for await (const line of createInterface(child.stdout)) {
+    process.stdout.write(`    ${line}\n`)
+    steps.push(JSON.parse(line))
+  }
+  const [code] = await exited
+  if (code !== 0) throw new Error(`${script} exited with status ${code}`)
+  return steps
+}
+
+/** Returns a function that makes a result from one figure of a run. @param released - the same run with 0.4.0 */
+const resultsOf =
+  (run: FleetProcess, released?: FleetProcess) =>
+  (what: string, unit: string, step: string, name: string, goal?: Goal) =>
+    benchResult(
+      `${run.label}: ${what}${released ? '; baseline: 0.4.0' : ''}`,
+      unit,
+      run.figure(step, name),
+      released?.figure(step, name),
+      goal,
+    )
+
+const memory = (run: FleetProcess, released?: FleetProcess): BenchResult =>
+  resultsOf(run, released)('server memory', 'MiB', 'reports', 'peakMib', released && NO_WORSE)
+
+function unready(run: FleetProcess, released?: FleetProcess): BenchResult {
+  const what = `server CPU when a pod with ${run.figure('unready', 'affectedProxies')} callers becomes unready`
+  return resultsOf(run, released)(what, 'ms', 'unready', 'changeMs', released && NO_WORSE)
+}
+
+/** @param ratioAtMost - the goal of the three changes */
+function afterCrash(run: FleetProcess, released: FleetProcess, step: string, event: string, ratioAtMost: number) {
+  const result = (what: string, unit: string, name: string, goal: Goal) =>
+    benchResult(
+      `${run.label}, ${event}: ${what}; baseline: ${step === 'restart' ? '' : 'a restart of '}0.4.0`,
+      unit,
+      run.figure(step, name),
+      released.figure('restart', name),
+      goal,
+    )
+  const peakMib = Math.max(...run.figures(step, 'peakMib'))
+  return [
+    result('slowest of five denies', 's', 'denyS', { ratioAtMost }),
+    result('a new endpoint at all callers', 's', 'endpointS', { ratioAtMost }),
+    result('slowest of five new pods', 's', 'newPodS', { ratioAtMost }),
+    result('all proxies are current', 's', 'currentS', { ratioAtMost: 0.7 }),
+    result('peak server memory', 'MiB', 'peakMib', { ratioAtMost: 1.2 }),
+    benchResult(`${run.label}, ${event}: highest peak`, 'MiB', peakMib, undefined, { valueAtMost: LIMIT_MIB }),
+  ]
+}
+
+/** Returns the CPU time of the busiest server's main thread in a step, and how long that thread waited for a CPU. */
+function cpuAndWaits(run: FleetProcess, released: FleetProcess, step: string, label: (what: string) => string) {
+  const ofBusiest = (fleet: FleetProcess, name: string) =>
+    median(
+      fleet.figures(step, 'wallS').map((_, turn) => {
+        const of = (server: number, figure: string) => fleet.figures(step, `server${server}.${figure}`)[turn] ?? 0
+        const [busiest = 1] = [1, 2, 3].sort((a, b) => of(b, 'mainCpuS') - of(a, 'mainCpuS'))
+        return of(busiest, name)
+      }),
+    )
+  const result = (what: string, name: string) =>
+    benchResult(label(what), 's', ofBusiest(run, name), ofBusiest(released, name))
+  return [
+    result("CPU time of the busiest server's main thread", 'mainCpuS'),
+    result("that thread's waits for a CPU", 'mainWaitS'),
+  ]
+}
+
+function failedCalls(run: FleetProcess, step: string): BenchResult {
+  const failed = Math.max(...run.figures(step, 'failedCalls'))
+  return benchResult(`${run.label}, ${step}: failed calls and closed streams`, 'calls', failed, undefined, {
+    valueAtMost: 0,
+  })
+}
+
+async function restarts(size: FleetSize): Promise<readonly BenchResult[]> {
+  const { run, released } = await compareFleets(size, '--real --warm-up=20 --rounds=21', {
+    first: ['reports'],
+    alternating: ['unready', 'restart'],
+    last: ['upgrade'],
+  })
+  return [
+    memory(run, released),
+    unready(run, released),
+    ...afterCrash(run, released, 'restart', 'restart', 0.3),
+    failedCalls(run, 'restart'),
+    ...afterCrash(released, released, 'upgrade', 'one upgrade from 0.4.0', 0.5),
+    failedCalls(released, 'upgrade'),
+  ]
+}
+
+export const runEvents = () => restarts(TYPICAL)
+export const runAllowAll = () => restarts({ ...TYPICAL, upstreams: 'all' })
+
+export async function runRollout(): Promise<readonly BenchResult[]> {
+  const size: FleetSize = { pods: 500, services: 200, upstreams: 'all' }
+  const { run, released } = await compareFleets(size, '--real --rounds=3 --rolling=500', {
+    alternating: ['pod-ip', 'deny'],
+  })
+  const result = resultsOf(run, released)
+  return [
+    result('xDS bytes for each proxy when a pod starts', 'kB', 'pod-ip', 'proxyKb', { ratioAtMost: 0.1 }),
+    result("Envoy's CPU when a pod starts", 'ms', 'pod-ip', 'envoyMs', { ratioAtMost: 0.1 }),
+    result('until all proxies have the IP of a pod that follows another', 's', 'pod-ip', 'dialableS'),
+    result('slowest deny while 500 pods roll, until new calls fail', 's', 'deny', 'refusedS', { ratioAtMost: 0.25 }),
+    result('slowest deny while 500 pods roll, until an open stream closes', 's', 'deny', 'closedS'),
+    result('duration of the rollout', 's', 'deny', 'rolloutS'),
+    result('peak server memory while 500 pods roll', 'MiB', 'deny', 'peakMib', { valueAtMost: LIMIT_MIB }),
+  ]
+}
+
+/** Three servers on managed etcd, as the chart installs them. Requires HANSE_ETCD. */
+export async function runEtcd(): Promise<readonly BenchResult[]> {
+  const { run, released } = await compareFleets(TYPICAL, '--servers=3', {
+    first: ['reports'],
+    alternating: ['restart'],
+  })
+  const result = resultsOf(run, released)
+  return [
+    result('memory of the largest of three servers, with its etcd member', 'MiB', 'reports', 'containerMib', NO_WORSE),
+    ...afterCrash(run, released, 'restart', 'crash of one server', 0.5),
+    ...cpuAndWaits(run, released, 'restart', (what) => `${run.label}, crash of one server: ${what}; baseline: 0.4.0`),
+    result('memory of the largest server after that, with its etcd member', 'MiB', 'restart', 'containerMib', {
+      valueAtMost: LIMIT_MIB,
+    }),
+  ]
+}
+
+/** One of three servers stops or crashes, and another takes all its proxies, on the own-core clock. Requires HANSE_ETCD. */
+export async function runHandover(): Promise<readonly BenchResult[]> {
+  const checkout = baselineCheckout()
+  const { version } = checkoutRelease(checkout)
+  const size: FleetSize = { pods: 400, services: 200, upstreams: 10 }
+  const { run, released } = await compareFleets(size, '--servers=3 --one-receiver --own-core', {
+    first: ['reports'],
+    alternating: ['stop', 'crash'],
+    baseline: `--checkout=${checkout}`,
+  })
+  const resultsOfLoss = (step: string, event: string, goals: Readonly<Record<string, Goal>> = {}) => {
+    const label = (what: string) => `${run.label}, ${event}: ${what}; baseline: ${version}`
+    const result = (what: string, name: string) =>
+      benchResult(label(`${what}, own core`), 's', run.figure(step, name), released.figure(step, name), goals[name])
+    return [
+      result('median gap', 'medianGapS'),
+      result('longest gap', 'longestGapS'),
+      result('slowest deny', 'denyS'),
+      result('until all proxies have moved', 'servedS'),
+      ...cpuAndWaits(run, released, step, label),
+    ]
+  }
+  return [
+    ...resultsOfLoss('stop', 'planned stop', { medianGapS: { ratioAtMost: 0.15 }, denyS: { ratioAtMost: 0.35 } }),
+    ...resultsOfLoss('crash', 'crash'),
+  ]
+}
+
+export async function runStatus(): Promise<readonly BenchResult[]> {
+  const run = await runFleet(TYPICAL, 'reports status')
+  const figure = (name: string) => run.figure('status', name)
+  return [
+    benchResult(`${run.label}: \`connect status\`; baseline: \`members\``, 's', figure('statusS'), figure('membersS'), {
+      valueAtMost: 1,
+    }),
+    benchResult(
+      `${run.label}: server CPU for the check of proxy states; baseline: all server CPU`,
+      '% of a core',
+      figure('checkPercent'),
+      figure('steadyPercent'),
+      { ratioAtMost: 0.02 },
+    ),
+  ]
+}
+
+export async function runLarge(): Promise<readonly BenchResult[]> {
+  const size = { pods: 10_000, services: 2_000, upstreams: 10 }
+  const steps = `${SMALL_CHANGES} reports unready service`
+  const released = await runFleet(size, '--released')
+  const small = await runFleet({ pods: 1_000, services: 200, upstreams: 10 }, steps)
+  const large = await runFleet(size, steps)
+  const result = resultsOf(large)
+  return [
+    memory(small),
+    unready(small),
+    resultsOf(large, released)('server memory without traffic reports', 'MiB', 'connect', 'peakMib', NO_WORSE),
+    memory(large),
+    unready(large),
+    result('server CPU while all proxies report traffic', '% of a core', 'reports', 'cpuPercent'),
+    result('traffic reports that were sent on time', '%', 'reports', 'sentPercent', { valueAtLeast: 99 }),
+    benchResult(
+      `${large.label}: server CPU for a new Service that nobody may call; baseline: 1,000 pods`,
+      'ms',
+      large.figure('service', 'changeMs'),
+      small.figure('service', 'changeMs'),
+      { ratioAtMost: 1.3 },
+    ),
+  ]
+}
