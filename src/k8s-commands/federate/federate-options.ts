@@ -4,6 +4,7 @@
 import { resolveDefaults, resolveNaming } from '#base'
 import { type ControllerSettings, type HelmValues, secretNames } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import type { ListedRelease } from '../cluster/releases.ts'
 import {
   hasConsulNamespacesEnabled,
   type InvitationJoinOptions,
@@ -24,6 +25,8 @@ export interface ClusterToFederate {
   readonly set: readonly string[]
   /** The values from which a new release starts. An installed release does not get them. */
   readonly initialValues?: HelmValues
+  /** The installed release, if the caller has already listed it. */
+  readonly listed?: ListedRelease | undefined
 }
 
 /** The two clusters and the chart to install in both. */

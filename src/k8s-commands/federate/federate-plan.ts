@@ -5,8 +5,8 @@
 import { errorMessageOf, HanseError, NEWEST_DEFAULTS, resolveDefaults } from '#base'
 import { type HelmValues, kubernetesError } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
-import { findRelease, isConsulChart, readHelmValues } from '../cluster/releases.ts'
-import { readUserValues } from '../helm/user-values.ts'
+import { findRelease, isConsulChart, isHanseChart, readHelmValues } from '../cluster/releases.ts'
+import { findUnrepeatableValues, readUserValues } from '../helm/user-values.ts'
 import { findUpgradeObstacle } from '../upgrade/installed-chart.ts'
 import type { ClusterToFederate, FederateOptions, FederatePlan } from './federate-options.ts'
 import {
@@ -23,11 +23,12 @@ const NEEDS_INVITATION = 'an outbound-only secondary cannot use the federation s
 
 /** @throws CLUSTERS_UNFIT, DEFAULTS_UNKNOWN, SERVERS_EXTERNAL */
 export async function planFederation(options: FederateOptions): Promise<FederatePlan> {
+  await assertRepeatableValues([options.primary, options.secondary])
   const [inPrimary, inSecondary] = await readReleases(options.release, [options.primary, options.secondary])
   await assertOwnServers(options.primary, inPrimary)
   await assertOwnServers(options.secondary, inSecondary)
-  if (inPrimary) await assertNotConsul(options.release, options.primary)
-  if (inSecondary) await assertNotConsul(options.release, options.secondary)
+  if (inPrimary) await assertReplaceable(options.release, options.primary)
+  if (inSecondary) await assertReplaceable(options.release, options.secondary)
   const primary = (await findGeneration(options.primary, options.defaults, inPrimary)) ?? ''
   const inherited = inSecondary === undefined ? primary : ''
   const secondary = (await findGeneration(options.secondary, options.defaults, inSecondary)) ?? inherited
@@ -51,10 +52,23 @@ export async function planFederation(options: FederateOptions): Promise<Federate
   }
 }
 
-/** Helm would replace Consul's servers with new ones that lack their data. @throws CLUSTERS_UNFIT */
-async function assertNotConsul(release: string, { tools }: ClusterToFederate): Promise<void> {
-  const listed = await findRelease(release, tools)
-  const obstacle = listed && listed.status !== 'uninstalled' && isConsulChart(listed) && findUpgradeObstacle(listed)
+/** @throws CLUSTERS_UNFIT */
+export async function assertRepeatableValues(
+  clusters: readonly Pick<ClusterToFederate, 'valuesFiles'>[],
+): Promise<void> {
+  const found = await findUnrepeatableValues(clusters.flatMap(({ valuesFiles }) => valuesFiles))
+  if (found) throw kubernetesError('CLUSTERS_UNFIT', { problems: [`${found.reason}\n  hint: ${found.advice}`] })
+}
+
+/**
+ * Helm would downgrade a later version, and replace Consul's servers with new ones that lack their data. A chart with
+ * another name may be the user's copy of Hanse's.
+ * @throws CLUSTERS_UNFIT
+ */
+async function assertReplaceable(release: string, { tools, listed: known }: ClusterToFederate): Promise<void> {
+  const listed = known ?? (await findRelease(release, tools))
+  if (listed === undefined || listed.status === 'uninstalled') return
+  const obstacle = (isConsulChart(listed) || isHanseChart(listed)) && findUpgradeObstacle(listed)
   if (!obstacle) return
   const problem = `${tools.name}: release "${release}" ${obstacle.reason}\n  hint: ${obstacle.advice}`
   throw kubernetesError('CLUSTERS_UNFIT', { problems: [problem] })

@@ -688,6 +688,18 @@ test("federate does not replace Consul's chart", async () => {
   assert.equal(primary.given('--install'), undefined)
 })
 
+test('federate downgrades no release, and takes no values from a pipe', async () => {
+  const from = (chart: string) => Object.assign(having({}), { listed: { chart, app_version: '99.0.0' } })
+  const primary = new Cluster()
+  const withValues = (file: string) => ({
+    primary: { tools: primary, datacenter: 'dc1', valuesFiles: [file], set: [] },
+  })
+  await assert.rejects(federated(primary, from('hanse-99.0.0')), /has Hanse 99\.0\.0, and this command would downgrade/)
+  await assert.rejects(federated(primary, new Cluster(), false, withValues('/dev/stdin')), /not in a regular file/)
+  assert.equal(primary.given('--install'), undefined)
+  assert.match(await federated(primary, from('platform-99.0.0'), false, withValues('/dev/null')), /Federated/)
+})
+
 test("install says that it upgrades an earlier version, and moves its pinned image's tag", async () => {
   const image = 'registry.example.com/hanse:0.5.0'
   const settings = { ...RAISED, injection: { ...RAISED.injection, image } }

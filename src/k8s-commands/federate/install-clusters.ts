@@ -83,8 +83,8 @@ async function withImageOfThisVersion(
   cluster: NamedCluster,
   { release, chart }: InstallOptions,
 ): Promise<NamedCluster> {
-  const { tools, valuesFiles, set, present: values, version } = cluster
-  if (values === undefined || version === HANSE_VERSION) return cluster
+  const { tools, valuesFiles, set, present: values, listed } = cluster
+  if (values === undefined || listed?.app_version === HANSE_VERSION) return cluster
   const image = await setImageOfThisVersion({ release, chart, valuesFiles, set, values }, tools)
   return { ...cluster, set: [...set, ...image] }
 }
@@ -103,11 +103,12 @@ function adoptionValuesFor(generation: string, given: HelmValues): HelmValues {
 }
 
 function describeStart(
-  { tools, datacenter, present, version }: NamedCluster,
+  { tools, datacenter, present, listed }: NamedCluster,
   generation: string,
   values: HelmValues,
 ): string {
   const defaults = generation === '' ? 'the oldest defaults' : `defaults ${generation}`
+  const version = listed?.app_version
   const upgrade = version === HANSE_VERSION ? '' : `, and is upgraded from Hanse ${version} to ${HANSE_VERSION}`
   if (present !== undefined)
     return `${tools.name}: the datacenter "${datacenter}" keeps its values, with ${defaults}${upgrade}`

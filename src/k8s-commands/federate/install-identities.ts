@@ -6,10 +6,10 @@ import { AGENT_SELF_RESOURCE } from '#client'
 import { type HelmValues, type KubeObject, kubernetesError } from '#kubernetes'
 import { withClusterConnection } from '../cluster/cluster-connection.ts'
 import { findRelease } from '../cluster/releases.ts'
-import { findUnrepeatableValues, readUserValues } from '../helm/user-values.ts'
+import { readUserValues } from '../helm/user-values.ts'
 import { findUpgradeObstacle } from '../upgrade/installed-chart.ts'
 import type { ClusterToFederate } from './federate-options.ts'
-import { readReleases } from './federate-plan.ts'
+import { assertRepeatableValues, readReleases } from './federate-plan.ts'
 import { at, isFederated, isMember } from './federation-values.ts'
 
 /** As many as one run of `hanse k8s verify` takes. */
@@ -28,8 +28,6 @@ export interface ClusterToInstall extends Pick<ClusterToFederate, 'tools' | 'val
 export interface NamedCluster extends ClusterToFederate {
   /** The release's values; undefined if it is not installed. */
   readonly present: HelmValues | undefined
-  /** The release's version of Hanse. */
-  readonly version: string | undefined
 }
 
 const problemOf = ({ tools }: ClusterToInstall, text: string, hint: string) => `${tools.name}: ${text}\n  hint: ${hint}`
@@ -47,9 +45,8 @@ export async function identifyClusters(
     problems.push(
       `one run takes at most ${MAX_CLUSTERS} clusters\n  hint: add the others in another run, and ${PRIMARY_FIRST}`,
     )
-  const unrepeatable = await findUnrepeatableValues(clusters.flatMap(({ valuesFiles }) => valuesFiles))
-  if (unrepeatable) problems.push(`${unrepeatable.reason}\n  hint: ${unrepeatable.advice}`)
   stopAtProblems()
+  await assertRepeatableValues(clusters)
   const [inFirst, ...inFurther] = await readReleases(release, clusters)
   const [head, ...tail] = clusters
   const first = await nameCluster(head, release, inFirst, problems)
@@ -89,7 +86,7 @@ async function nameCluster(
     const text = `"${datacenter}" cannot name a datacenter, which takes up to 63 letters, digits and hyphens`
     problems.push(problemOf(cluster, text, 'pass -datacenter NAME once for each -context, in the same order'))
   }
-  return { ...cluster, datacenter, present, version: listed?.app_version }
+  return { ...cluster, datacenter, present, listed }
 }
 
 async function findDuplicates(clusters: readonly NamedCluster[]): Promise<readonly string[]> {

@@ -25,7 +25,7 @@ export async function findUnrepeatableValues(valuesFiles: readonly string[]) {
   for (const file of valuesFiles) {
     // Helm reports a missing file, and reads URLs.
     const found = await stat(file).catch(() => undefined)
-    if (file === '-' || file === '/dev/stdin' || found?.isFile() === false)
+    if (file === '-' || file === '/dev/stdin' || (found?.isFile() === false && file !== '/dev/null'))
       return { reason: `the values in "${file}" are not in a regular file`, advice: 'save them to a file, or use -set' }
   }
   return undefined
