@@ -281,6 +281,21 @@ test('hanse acl auth-method update with one Kubernetes flag keeps the other sett
   assert.deepEqual(await update('-no-merge'), { Host: 'https://new' })
 })
 
+test('hanse acl auth-method prints the secrets only as JSON', async () => {
+  const path = '/v1/acl/auth-method'
+  const secrets = { OIDCClientSecret: 'hush', OIDCClientAssertion: { PrivateKey: 'hush' }, ServiceAccountJWT: 'hush' }
+  const answer = { body: { Name: 'm', Type: 'oidc', Config: { OIDCClientID: 'hanse', ...secrets }, ...indexes(9) } }
+  const answers = { [`PUT ${path}`]: answer, [`GET ${path}/m`]: answer, [`PUT ${path}/m?cas=9`]: answer }
+  for (const line of ['create -type oidc', 'update', 'read']) {
+    const run = (format: string) =>
+      runCommand(`acl auth-method ${line} -name m -format ${format}`.split(' '), { answers })
+    const { both } = await run('pretty')
+    assert.match(both, /"OIDCClientID": "hanse",\n +"OIDCClientSecret": "<hidden>"/)
+    assert.doesNotMatch(both, /hush/)
+    assert.deepEqual(JSON.parse((await run('json')).stdout).Config, answer.body.Config)
+  }
+})
+
 test('hanse acl token create rejects an identity with too many parts instead of dropping one', async () => {
   for (const flag of ['-service-identity=web:dc1:dc2', '-node-identity=n1:dc1:dc2']) {
     const ran = await runCommand(['acl', 'token', 'create', flag], { answers: ANSWERS })

@@ -54,8 +54,11 @@ function write(
   return agent.write(errorPrefix, 'PUT', { path, kind: ACLAuthMethod }, body, query)
 }
 
-const printMethod = (context: CommandContext, method: ACLAuthMethod) =>
-  printFormatted(context, ACLAuthMethod.toJson(method), () => formatAuthMethodLines(method, context.flags))
+/** The text ends up in terminals and CI logs. Only the JSON has the secrets, so that a script can write it back. */
+async function printMethod(context: CommandContext, method: ACLAuthMethod): Promise<number> {
+  const shown = (await import('#acl')).redactAuthMethodSecrets(method)
+  return printFormatted(context, ACLAuthMethod.toJson(method), () => formatAuthMethodLines(shown, context.flags))
+}
 
 /** A function that applies the command's flags, except -name, to the fields of an auth method. */
 type Edit = (fields: Readonly<Record<string, unknown>>) => object
@@ -162,6 +165,7 @@ export const update: Command = {
 
 export const read: Command = {
   name: 'acl auth-method read',
+  help: 'Secrets in the configuration are shown only with -format=json, and only to a token with acl:write.',
   flags: { ...API_FLAGS, ...FORMAT_FLAGS, ...NAME },
   run: (context) =>
     withAgentApi(context, async (agent) => {
