@@ -223,7 +223,14 @@ export { isWindowsPod } from './injection/windows-pods.ts'
 export { IMPORTED_BY_LABEL, SERVICE_IMPORTS } from './multi-cluster/objects.ts'
 export { openPodNetworkNamespace } from './node/pod-network.ts'
 export { runRedirector } from './node/redirector.ts'
-export { portableObject, type ReleaseBackup, readReleaseBackup, type SavedObject } from './recovery/release-backup.ts'
+export {
+  portableObject,
+  type ReleaseBackup,
+  readReleaseBackup,
+  type SavedObject,
+  SEALED_RELEASE_KEY,
+  SEALED_RELEASE_PATH,
+} from './recovery/release-backup.ts'
 export { DesiredCatalogModel } from './registration/cluster-model.ts'
 export { ANY_LOGIN, belongsToOtherRelease, DEFAULT_REGISTRATION_SETTINGS } from './registration/pod-authorization.ts'
 export { type PlannedServiceInstance, type PodRegistrationPlan, planPodRegistration } from './registration/pod-plan.ts'

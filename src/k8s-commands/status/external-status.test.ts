@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { systemClock } from '#base'
 import { ProxyStatus } from '#codec'
 import { testServers } from '../../../test/support/servers.ts'
 import { fetchNewestBackup } from '../backup/fetch-backup.ts'
@@ -100,8 +101,14 @@ test("a pod's namesake on an equally named node of another cluster is not its pr
 })
 
 test('backup names the command to run on a server', async () => {
-  await assert.rejects(fetchNewestBackup({ release: undefined, prefix: undefined }, new Attached()), {
-    code: 'SERVERS_EXTERNAL',
-    hint: /hanse snapshot save/,
-  })
+  await assert.rejects(
+    fetchNewestBackup({ release: undefined, prefix: undefined }, new Attached(), {
+      clock: systemClock,
+      warn: assert.fail,
+    }),
+    {
+      code: 'SERVERS_EXTERNAL',
+      hint: /hanse snapshot save/,
+    },
+  )
 })

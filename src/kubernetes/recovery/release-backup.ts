@@ -15,7 +15,7 @@ import { kubernetesError } from '../errors.ts'
 /** The key of the encrypted file in its Secret. */
 export const SEALED_RELEASE_KEY = 'release'
 /** Where the chart mounts that file in the server pods. */
-const SEALED_RELEASE_PATH = `/consul/secrets/release/${SEALED_RELEASE_KEY}`
+export const SEALED_RELEASE_PATH = `/consul/secrets/release/${SEALED_RELEASE_KEY}`
 
 const MAX_JSON_BYTES = 32 * 1024 * 1024
 
