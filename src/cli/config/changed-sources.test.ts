@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { effectOfIntention, effectOfWrite } from './changed-sources.ts'
+import { callersThatMayGain, effectOfIntention, effectOfWrite } from './changed-sources.ts'
 
 const source = (Name: string, Action: string, permission = '') => ({
   Name,
@@ -33,4 +33,15 @@ test('a condition on an existing allow is a deny, even beside a new allow', () =
   assert.equal(effectOfIntention(limited, limited), 'unknown')
   assert.equal(effectOfIntention(limited, source('web', 'deny')), 'unknown')
   assert.equal(effectOfIntention(allow, limited), 'allow')
+})
+
+test('a caller gains nothing from a new L7 deny, but may from a removed or reordered one', () => {
+  const rule = (Action: string, PathPrefix: string) => ({ Action, HTTP: { PathPrefix } })
+  const [all, admin] = [rule('allow', '/'), rule('deny', '/admin')]
+  const web = (...Permissions: readonly object[]) => [{ ...source('web', ''), Permissions }]
+  assert.deepEqual(callersThatMayGain([source('web', 'allow')], web(admin, all)), [])
+  assert.deepEqual(callersThatMayGain(web(all), web(admin, all)), [])
+  assert.deepEqual(callersThatMayGain(web(admin, all), web(all)), ['web'])
+  assert.deepEqual(callersThatMayGain(web(admin, all), web(all, admin)), ['web'])
+  assert.deepEqual(callersThatMayGain([source('job', 'allow')], web(admin, all)), ['web'])
 })

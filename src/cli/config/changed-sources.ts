@@ -85,6 +85,16 @@ export function changedSources(
   return { sources: names.length > MAX_CALLERS ? ['*'] : names, sourceDatacenter: others.length === 0 ? first : '' }
 }
 
+/** Whether a write has only added conditions to a source's allow, or denies to its permissions. */
+function isNarrowed(before: Source, after: Source): boolean {
+  const [one, other] = [before, after].map(({ Name, Datacenter, Peer, JWT }) => [Name, Datacenter, Peer, JWT])
+  if (!isDeepStrictEqual(one, other)) return false
+  const [earlier, later] = [before.Permissions, after.Permissions]
+  if (!Array.isArray(earlier) || !Array.isArray(later)) return before.Action === 'allow'
+  const kept = later.filter((each) => each?.Action !== 'deny' || earlier.some((old) => isDeepStrictEqual(old, each)))
+  return isDeepStrictEqual(kept, earlier)
+}
+
 /** Returns the sources that are new or changed and do not deny, and those that no longer restrict. */
 export function callersThatMayGain(
   before: readonly Source[] | undefined,
@@ -92,8 +102,8 @@ export function callersThatMayGain(
 ): readonly string[] {
   if (!before || !after) return ['*']
   const sources = [
-    ...onlyIn(after, before).filter(({ Action }) => Action !== 'deny'),
-    ...onlyIn(before, after).filter(({ Action }) => Action !== 'allow'),
+    ...onlyIn(after, before).filter((each) => each.Action !== 'deny' && !before.some((old) => isNarrowed(old, each))),
+    ...onlyIn(before, after).filter((old) => old.Action !== 'allow' && !after.some((each) => isNarrowed(old, each))),
   ]
   const names = [...new Set(sources.flatMap(({ Name, Peer }) => (Peer ? [] : Name)))]
   return names.length > MAX_CALLERS ? ['*'] : names

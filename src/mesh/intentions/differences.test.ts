@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ServiceIntentions, SourceIntention } from '#codec'
+import { seededRandom } from '#base'
+import { HttpPermission, IntentionPermission, ServiceIntentions, SourceIntention } from '#codec'
 import { findCallerDifferences } from './differences.ts'
 
 const entry = (sources: Readonly<Record<string, string>>) =>
@@ -22,4 +23,47 @@ test('a wider destination decides the callers that an entry omits', () => {
   const [omitting, naming, wider] = [entry({}), entry({ web: 'allow' }), entry({ web: 'allow' })]
   assert.deepEqual(findCallerDifferences([omitting, wider], [naming, wider], false), [])
   assert.deepEqual(findCallerDifferences([omitting], [naming], false), [{ name: 'web', isMoreOpen: false }])
+})
+
+const rule = (Action: string, PathPrefix: string, ...Methods: string[]) =>
+  IntentionPermission.of({ Action, HTTP: HttpPermission.of({ PathPrefix, Methods }) })
+const compare = (first: IntentionPermission[], second: IntentionPermission[], defaultAllow: boolean) => {
+  const of = (Permissions: IntentionPermission[]) => [
+    ServiceIntentions.of({ Sources: [SourceIntention.of({ Name: 'web', Permissions })] }),
+  ]
+  return findCallerDifferences(of(first), of(second), defaultAllow)[0]?.isMoreOpen
+}
+
+test('L7 permissions are compared by their effect', () => {
+  const [admin, all] = [rule('deny', '/admin'), rule('allow', '/')]
+  assert.equal(compare([admin, rule('allow', '/api')], [admin, all], false), false)
+  assert.equal(compare([admin, all], [admin], true), undefined)
+  assert.equal(compare([admin, all], [admin], false), true)
+})
+
+test('L7 permissions that allow a further request are always more open', () => {
+  const random = seededRandom(1)
+  const pick = <T>(...all: readonly [T, ...T[]]): T => all[Math.floor(random.float() * all.length)] ?? all[0]
+  const permissions = () =>
+    Array.from({ length: pick(1, 2, 3) }, () =>
+      rule(pick('allow', 'deny'), pick('/', '/a', '/a/b', '/c'), ...pick<string[]>([], [], ['GET'], ['GET', 'PUT'])),
+    )
+  const requests = ['/x', '/a', '/a/b', '/c'].flatMap((path) =>
+    ['GET', 'PUT', 'POST'].map((method) => ({ path, method })),
+  )
+  for (let round = 0; round < 3_000; round++) {
+    const [first, second, defaultAllow] = [permissions(), permissions(), pick(true, false)]
+    const isMoreOpen = requests.some(({ path, method }) => {
+      const [one, other] = [first, second].map((list) => {
+        const match = list.find(
+          ({ HTTP }) =>
+            path.startsWith(HTTP?.PathPrefix ?? '') && (!HTTP?.Methods?.length || HTTP.Methods.includes(method)),
+        )
+        return match ? match.Action === 'allow' : defaultAllow
+      })
+      return one && !other
+    })
+    if (isMoreOpen)
+      assert.equal(compare(first, second, defaultAllow), true, JSON.stringify([first, second, defaultAllow]))
+  }
 })

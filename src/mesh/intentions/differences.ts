@@ -4,6 +4,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { foldCase, intentionPatternCovers, joinPeerSource, matchingIntentionPatterns, splitPeerSource } from '#base'
 import type { ServiceIntentions } from '#codec'
+import { ALLOW_EVERY_REQUEST, allowsNoMore, impliesJwt } from './requirements.ts'
 import { entryOfPeer, intentionSourcesOf } from './sources.ts'
 
 /** The entries for `matchingIntentionPatterns()` of a destination, in that order. */
@@ -33,6 +34,19 @@ function deciderOf(entries: MatchingIntentionEntries, defaultAllow: boolean) {
     }
     return defaultAllow ? 'allow' : 'deny'
   }
+}
+
+type Decision = ReturnType<ReturnType<typeof deciderOf>>
+
+/** Whether the first decision may allow a request that the second denies. */
+function mayAllowMore(one: Decision, other: Decision, defaultAllow: boolean): boolean {
+  if (one === 'deny' || other === 'allow' || isDeepStrictEqual(one, other)) return false
+  if (typeof one === 'string' || typeof other === 'string') return true
+  const [first = [], second = []] = [one, other].map(({ Permissions }) => [
+    ...(Permissions ?? []).filter((each) => each !== null),
+    ...(defaultAllow || !Permissions?.length ? [ALLOW_EVERY_REQUEST] : []),
+  ])
+  return !impliesJwt(one.JWT, other.JWT) || !allowsNoMore(first, second)
 }
 
 /**
@@ -76,9 +90,9 @@ function differencesInMesh(
     : named
   return [...new Set(names.map(foldCase))].sort().flatMap((name) => {
     const differing = datacenters
-      .map((each) => [decideFirst(name, each), decideSecond(name, each)])
-      .filter(([one, other]) => !isDeepStrictEqual(one, other))
-    const isMoreOpen = differing.some(([one, other]) => one !== 'deny' && other !== 'allow')
+      .map((each) => [decideFirst(name, each), decideSecond(name, each)] as const)
+      .filter(([one, other]) => mayAllowMore(one, other, defaultAllow) || mayAllowMore(other, one, defaultAllow))
+    const isMoreOpen = differing.some(([one, other]) => mayAllowMore(one, other, defaultAllow))
     return differing.length === 0 ? [] : { name, isMoreOpen }
   })
 }

@@ -61,6 +61,24 @@ function mayOverlap(first: IntentionPermission, second: IntentionPermission): bo
   return Boolean(a.PathRegex || b.PathRegex) || coversPath(a, b) || coversPath(b, a)
 }
 
+/** The comparison takes cubic time. */
+const MAX_COMPARED_PERMISSIONS = 32
+
+/** Whether the second list is known to allow every request that the first allows. Both deny what they do not match. */
+export function allowsNoMore(first: readonly IntentionPermission[], second: readonly IntentionPermission[]): boolean {
+  if (Math.max(first.length, second.length) > MAX_COMPARED_PERMISSIONS) return false
+  return first.every((allow, index) => {
+    const isUnreached = (each: IntentionPermission) => first.slice(0, index).some((earlier) => covers(earlier, each))
+    if (allow.Action !== 'allow' || isUnreached(allow)) return true
+    const possible = second.filter((each) => mayOverlap(each, allow) && !isUnreached(each))
+    const last = possible.findIndex((each) => covers(each, allow))
+    return (
+      last >= 0 &&
+      possible.slice(0, last + 1).every((each) => each.Action === 'allow' && impliesJwt(allow.JWT, each.JWT))
+    )
+  })
+}
+
 /** Groups consecutive unconditional allows, whose order does not matter. Any other permission is a group of its own. */
 function groupsOf(permissions: readonly IntentionPermission[]): readonly IntentionPermission[][] {
   const groups: IntentionPermission[][] = []
