@@ -10,9 +10,10 @@ import {
   type DiscoveryTarget,
   type EffectiveEntry,
   LocalEntryQuery,
+  ProxyDefaults,
 } from '#codec'
 import { configEntry } from '#endpoints'
-import { copiesOf, getEntryKindDefinition, LOCAL_KINDS, recordedOwnerOf } from '#mesh'
+import { contentDigest, copiesOf, getEntryKindDefinition, LOCAL_KINDS, recordedOwnerOf } from '#mesh'
 import { configEntryLookupKey, fetchChainEntries } from './chain/chain-entries.ts'
 import type { TroubleshootClient } from './client.ts'
 import { type CallDiagnosisQuery, type ForeignEntry, fetchedValueOr } from './facts.ts'
@@ -84,6 +85,12 @@ async function fetchTargetEntries(
   return found.flatMap((each) => (each && concernsCall(each) ? each : []))
 }
 
+/** An installation creates such an entry, which only calls that leave the datacenter use. */
+const setsOnlyGatewayMode = (entry: ConfigEntry): boolean =>
+  entry.Kind === 'proxy-defaults' &&
+  contentDigest({ ...entry, Meta: null }) ===
+    contentDigest(ProxyDefaults.of({ Name: entry.Name, MeshGateway: entry.MeshGateway }))
+
 /** Returns the foreign entries that affect a call, in the caller's datacenter and in those of its targets. */
 export async function fetchForeignEntries(
   client: TroubleshootClient,
@@ -98,9 +105,14 @@ export async function fetchForeignEntries(
   },
 ): Promise<readonly ForeignEntry[]> {
   const { source, datacenter } = question
+  const staysLocal =
+    Object.values(way.chain?.Targets ?? {}).every((each) => !each?.Peer) &&
+    way.targets.length > 0 &&
+    way.targets.every(({ Datacenter }) => Datacenter === datacenter)
   const describe = async (Datacenter: string, entries: Iterable<EffectiveEntry | undefined>) => {
     const place = { datacenter: Datacenter, cluster: Datacenter === datacenter ? way.cluster : undefined }
-    return await Promise.all([...entries].map((each) => each && describeIfForeign(client, each, place)))
+    const used = [...entries].flatMap((each) => (each && !(staysLocal && setsOnlyGatewayMode(each.Entry)) ? each : []))
+    return await Promise.all(used.map((each) => describeIfForeign(client, each, place)))
   }
   const targets = new Map(way.targets.map((each) => [`${each.Datacenter} ${each.Service}`, each]))
   const backends = way.targets.map(({ Service }) => Service)

@@ -99,6 +99,21 @@ test('-wait confirms a deny that holds, whatever an own entry says about other c
   assert.deepEqual(JSON.parse(body.toString()).HiddenBy[0].IsObstacle, false)
 })
 
+test('-wait does not blame a stricter own entry for a new L7 deny, which holds there', async () => {
+  const rule = (Action: string, PathPrefix: string) => ({ Action, HTTP: { PathPrefix } })
+  const entry = (web: object) => ({ Kind: 'service-intentions', Name: 'wiki', Sources: [{ Name: 'web', ...web }] })
+  await expect(inDc1('config write -wait -', { Kind: 'service-defaults', Name: 'wiki', Protocol: 'http' }), 0, /in dc2/)
+  await expect(inDc1('config write -', entry({ Action: 'allow' })), 0, /written/)
+  await expect(inDc2('config write -local -', entry({ Permissions: [rule('allow', '/pages')] })), 0, /written/)
+  const denying = entry({ Permissions: [rule('deny', '/pages/admin'), rule('allow', '/')] })
+  const { both } = await inDc1('config write -wait -timeout 0s -', denying)
+  assert.match(both, /dc2: its own .* restricts "web"/)
+  const query = { kind: 'service-intentions', name: 'wiki', source: 'web' }
+  const { body } = await dc2.client.expect('GET', '/v1/internal/proxies/acknowledgements', { query })
+  assert.equal(JSON.parse(body.toString()).HiddenBy[0].IsObstacle, false)
+  await expect(inDc2('config delete -local -kind service-intentions -name wiki'), 0, /deleted/)
+})
+
 test("a datacenter whose own entry lacks an intention can delete the federation's", async () => {
   await expect(inDc1('intention create -source-datacenter dc2 web cart'), 0, /Created/)
   await expect(inDc1('config write -local -', { Kind: 'service-intentions', Name: 'cart' }), 0, /written/)
@@ -180,6 +195,16 @@ test('explain and troubleshoot name the entries of other clusters, and how to ov
   await expect(inDc2('config write -local -', { ...redirect, Meta }), 0, /written/)
   assert.doesNotMatch((await inDc2('config explain bank')).stdout, /override/)
   await expect(inDc2('config delete -local -kind service-resolver -name bank'), 0, /deleted/)
+})
+
+test("troubleshoot omits another cluster's mesh gateway mode from a call that stays in the datacenter", async () => {
+  const defaults = { Kind: 'proxy-defaults', Name: 'global', MeshGateway: { Mode: 'local' } }
+  const lists = async (flags: string) =>
+    /dc2 applies proxy-defaults/.test((await inDc2(`troubleshoot call ${flags}web mill`)).stdout)
+  await expect(inDc1('config write -wait -', defaults), 0, /in dc2/)
+  assert.deepEqual([await lists(''), await lists('-datacenter dc1 ')], [false, true])
+  await expect(inDc1('config write -wait -', { ...defaults, Config: { local_connect_timeout_ms: 9 } }), 0, /in dc2/)
+  assert.equal(await lists(''), true)
 })
 
 test('local commands work without the primary, and the others suggest them', async () => {

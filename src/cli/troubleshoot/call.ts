@@ -28,9 +28,12 @@ function hopLines({ State, Text, Hint, Command, Evidence }: Hop): readonly strin
   return [line, ...(Hint === '' ? [] : [`      ${Hint}`]), ...(Command === '' ? [] : [`      $ ${Command}`])]
 }
 
-const BASES: Readonly<Record<string, string>> = {
-  observed: 'Observed calls support this result.',
-  inferred: 'This result is inferred: no observed call confirms it.',
+function describeBasis({ Verdict, Evidence, Hops }: CallDiagnosis): string | undefined {
+  if (Verdict === 'unknown' || Evidence === '') return undefined
+  if (Evidence === 'observed') return 'Observed calls support this result.'
+  return Hops.some(({ Code }) => Code === 'CALLS_FAILING')
+    ? 'This result is inferred: the observed failures may be older than the configuration, or have another cause.'
+    : 'This result is inferred: no observed call confirms it.'
 }
 
 function foreignEntryLines(entries: CallDiagnosis['ForeignEntries']): readonly string[] {
@@ -41,7 +44,8 @@ function foreignEntryLines(entries: CallDiagnosis['ForeignEntries']): readonly s
   return lines.length === 0 ? [] : ['', 'Config entries from other clusters:', ...lines]
 }
 
-function formatCallDiagnosis({ Text, Verdict, Evidence, Hops, ForeignEntries }: CallDiagnosis): string {
+function formatCallDiagnosis(found: CallDiagnosis): string {
+  const { Text, Hops, ForeignEntries } = found
   const first = Hops.find(
     (hop) => (hop.State === 'broken' || hop.State === 'unknown') && Text.includes(`: ${hop.Text}`),
   )
@@ -49,7 +53,7 @@ function formatCallDiagnosis({ Text, Verdict, Evidence, Hops, ForeignEntries }: 
   const head = [Text, ...remedy.filter((line) => line !== '').map((line) => `  ${line}`)]
   // Omit the fix for the deciding hop, because the heading already shows it.
   const rest = Hops.flatMap((hop) => (hop === first ? hopLines(hop).slice(0, 1) : hopLines(hop)))
-  const basis = Verdict === 'unknown' ? undefined : BASES[Evidence]
+  const basis = describeBasis(found)
   const foreign = foreignEntryLines(ForeignEntries)
   return escapeControlCharacters([...head, '', ...rest, ...foreign, ...(basis ? ['', basis] : [])].join('\n'))
 }

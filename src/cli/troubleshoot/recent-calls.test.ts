@@ -3,10 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CallDiagnosisHop } from '#client'
+import { CallDiagnosis, CallDiagnosisHop } from '#client'
 import { concludeCall } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
+import { renderCallDiagnosis } from './call.ts'
 import { terminalOf } from './testing/mesh-fixture.ts'
 
 const failing = (Code: number) => ({ Requests: 3, Errors: 3, Statuses: [{ Code, Count: 3 }] })
@@ -67,4 +68,13 @@ test('earlier failures are uncertain if they are in doubt, or if a live call suc
   assert.equal(concludeCall('web', 'api', [failed]).Verdict, 'broken')
   assert.equal(concludeCall('web', 'api', [{ ...failed, Doubt: 'another port' }]).Verdict, 'unknown')
   assert.match(concludeCall('web', 'api', [failed, live]).Text, /^cannot determine .* but the live call succeeded$/)
+})
+
+test('an inferred result does not deny the older failures that it lists', () => {
+  const denied = CallDiagnosisHop.of({ Name: 'intention', State: 'broken', Text: 'denied', Evidence: 'inferred' })
+  const older = CallDiagnosisHop.of({ Name: 'traffic', State: 'warning', Code: 'CALLS_FAILING', Evidence: 'observed' })
+  const output = (...Hops: (typeof denied)[]) =>
+    renderCallDiagnosis(CallDiagnosis.of({ Hops, ...concludeCall('web', 'api', Hops) }), 'pretty')
+  assert.match(output(denied), /inferred: no observed call confirms it\.$/)
+  assert.match(output(denied, older), /inferred: the observed failures may be older .*$/)
 })
