@@ -38,16 +38,16 @@ A cluster peer's service is peer:PEER/NAMESPACE/NAME, or its virtual name.`,
     const format = flags.choice('format', ['pretty', 'json'])
     const request = { path: flags.string('path'), isLive: flags.bool('live') }
     checkProbePath(request.path)
-    const { troubleshootPodCall: followPodCall } = await import('#k8s-commands')
+    const { findLiveCallObstacle, troubleshootPodCall: followPodCall } = await import('#k8s-commands')
     const call = { pod, service, datacenter: flags.string('datacenter'), release: flags.string('release') }
     const found = await followPodCall(
       { ...call, ...request, access: accessFromFlags(flags) },
       await createKubectlAndHelm(context),
     )
     print(renderCallDiagnosis(found, format))
-    const canBeTested = found.Protocol !== '' && found.Hops.every(({ Name }) => Name !== 'destination')
     const isUntested = found.Verdict === 'works' && found.Evidence === 'inferred' && !request.isLive
-    if (isUntested && canBeTested && format === 'pretty') print('To test it with a real call, add -live.')
+    if (isUntested && !findLiveCallObstacle(found) && format === 'pretty')
+      print('To test it with a real call, add -live.')
     return diagnosisExitStatus(found)
   },
 }

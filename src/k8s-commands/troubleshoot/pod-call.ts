@@ -184,17 +184,20 @@ async function followCall(call: PodToServiceCall, connection: ClusterConnection)
       ? `${called}.virtual.${peer}.peer.${settings.domain}:${Number(address.port) || 80}`
       : (destination.dialed ?? virtualAddress(Destination, address.port, call, settings))
   const probe = { address: dialed, isListener: listener !== undefined, path: call.path, Protocol, Targets }
-  const live =
-    Protocol === ''
-      ? [unprobedHop('the servers run an earlier release', 'upgrade the servers')]
-      : destination.isOutside || best.Hops.some(({ Name }) => Name === 'destination')
-        ? [unprobedHop('it leaves the mesh', 'make the call from the application')]
-        : await probeFromPod(pod, probe, settings, tools)
+  const unprobed = findLiveCallObstacle(best, destination.isOutside)
+  const live = unprobed ? [unprobed] : await probeFromPod(pod, probe, settings, tools)
   const isMeshName = dialed.includes(`.${settings.domain}:`)
   const hinted = live.map((hop) =>
     isMeshName && hop.Name === 'dns' && hop.State === 'broken' ? { ...hop, Hint: meshNameHint(settings) } : hop,
   )
   return { ...concluded(source, Destination, [...best.Hops, ...hinted]), Protocol, Targets, ForeignEntries }
+}
+
+/** Returns the hop that says why `-live` cannot make a diagnosed call; undefined if it can. */
+export function findLiveCallObstacle({ Protocol, Hops }: CallDiagnosis, isOutside = false): CallHop | undefined {
+  if (Protocol === '') return unprobedHop('the servers run an earlier release', 'upgrade the servers')
+  const leavesMesh = isOutside || Hops.some(({ Name }) => Name === 'destination')
+  return leavesMesh ? unprobedHop('it leaves the mesh', 'make the call from the application') : undefined
 }
 
 /** Finds the pod with this name, or else the newest pod of the workload with this name, which shows a stalled rollout. */
