@@ -52,7 +52,7 @@ export function lostDataFinding({ datacenter, release }: ControllerSettings, too
     what: 'servers',
     text: `the servers have lost their data, so "${datacenter}" is no longer in the federation, and new pods cannot start. Pods, gateways and intentions were not checked`,
     cause: "the servers' volumes were deleted or replaced",
-    hint: `restore a backup (see docs/operations/disaster-recovery.md), or rejoin without the KV data and local tokens: hanse k8s install ${flags.join(' ')}`,
+    hint: `restore a backup (see docs/operations/disaster-recovery.md), or rejoin without the KV data and local tokens, which also upgrades the primary and this cluster to this command's version: hanse k8s install ${flags.join(' ')}`,
   }
 }
 
