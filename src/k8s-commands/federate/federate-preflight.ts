@@ -4,10 +4,12 @@
 import { type Clock, resolveNaming } from '#base'
 import {
   type ControllerSettings,
+  decodeSecretValue,
   type HelmValues,
   INJECTED_PODS_SELECTOR,
   isOutboundOnly,
   kubernetesError,
+  type Secret,
   secretNames,
 } from '#kubernetes'
 import { ADMISSION_CHECK } from '../admission/admission-preflight.ts'
@@ -16,6 +18,7 @@ import type { Finding } from '../cluster/finding.ts'
 import { DEFAULTED_VALUES } from '../helm/chart-defaults.ts'
 import { DEFAULTS_CHECK } from '../preflight/defaults-check.ts'
 import { renderChart, runClusterPreflightChecks } from '../preflight/preflight.ts'
+import type { PendingCaReader } from '../preflight/server-cert-check.ts'
 import {
   buildInvitationJoinOptions,
   type ClusterPlan,
@@ -41,6 +44,13 @@ async function injectedPodCount(tools: ClusterTools): Promise<number> {
   return (await tools.listTrimmed<object>(args, () => ({}))).length
 }
 
+/** Returns the CA certificate that the primary's federation secret has, or will have. */
+async function readFederationCa(primary: ControllerSettings, tools: ClusterTools): Promise<string | undefined> {
+  const { federation, caCert } = secretNames(primary)
+  const read = async (name: string, key: string) => decodeSecretValue(await tools.get<Secret>(['secret', name]), key)
+  return (await read(federation, 'caCert')) ?? read(caCert.secretName, caCert.secretKey)
+}
+
 /** Lists the features that only one datacenter would have. With a generation, explicit values can cause that. */
 function describeMismatches(primary: ControllerSettings, secondary: ControllerSettings): readonly string[] {
   return DEFAULTED_VALUES.flatMap(({ path, feature, isOn, migration }) => {
@@ -60,6 +70,7 @@ export async function preflightCluster(
   values: HelmValues,
   print: (line: string) => void,
   clock: Clock,
+  readPendingCa?: PendingCaReader,
 ) {
   const { release, chart, enableNamespaces, generation, present } = plan
   const { tools, valuesFiles, set } = plan.cluster
@@ -82,7 +93,8 @@ export async function preflightCluster(
     return { options: fitted, rendered: await renderChart(fitted, tools) }
   }
   const { options, rendered } = await renderForPlatform()
-  const found = 'level' in rendered ? [rendered] : await runClusterPreflightChecks(options, rendered, tools, clock)
+  const found =
+    'level' in rendered ? [rendered] : await runClusterPreflightChecks(options, rendered, tools, clock, readPendingCa)
   for (const finding of found) {
     const { level, what, text } = finding
     if (level === 'ok' && what === DEFAULTS_CHECK) print(`   ${tools.name}: ${text}`)
@@ -123,8 +135,8 @@ export async function preflightBothClusters(plan: FederatePlan, print: (line: st
   const { secondary, invite: invites } = plan
   const problems: string[] = []
   const platformValues = { primary: {}, secondary: {} }
-  const check = async (role: ClusterPlan['role'], values: HelmValues) => {
-    const result = await preflightCluster(clusterPlanOf(plan, role), values, print, clock)
+  const check = async (role: ClusterPlan['role'], values: HelmValues, readPendingCa?: PendingCaReader) => {
+    const result = await preflightCluster(clusterPlanOf(plan, role), values, print, clock, readPendingCa)
     problems.push(...result.problems)
     platformValues[role] = result.platformValues
     return result.settings
@@ -149,7 +161,9 @@ export async function preflightBothClusters(plan: FederatePlan, print: (line: st
     const values = invites
       ? invitedSecondaryHelmValues(present, buildInvitationJoinOptions(secondary.datacenter, settings, present))
       : secondaryHelmValues(present, joining)
-    const other = await check('secondary', plannedSecondaryValues(plan, values, settings, present))
+    const readPendingCa = async (name: string) =>
+      !invites && name === names.federation ? readFederationCa(settings, plan.primary.tools) : undefined
+    const other = await check('secondary', plannedSecondaryValues(plan, values, settings, present), readPendingCa)
     if (invites && other?.datacenter === datacenter) {
       const hint = 'give each datacenter a unique name'
       problems.push(

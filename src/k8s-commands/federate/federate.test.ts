@@ -16,6 +16,7 @@ import {
   systemRandom,
 } from '#base'
 import { FEDERATION_STATUS_RESOURCE } from '#client'
+import { createCertificate, createCertificateAuthority } from '#codec'
 import { renderFederationSecret } from '#federation'
 import { kubernetesError } from '#kubernetes'
 import type { ToolRunOptions } from '../cluster/cluster-tools.ts'
@@ -209,6 +210,28 @@ test('an unusable certificate in server.serverCert stops the command before any 
   primary.next = { ...PROTECTED, serverCert: { secretName: 'own', dnsNames: ['consul-server-0.server.dc1.consul'] } }
   await assert.rejects(federated(primary), /Secret "own" \(server\.serverCert\)/)
   assert.equal(primary.given('--install'), undefined)
+})
+
+test("a new secondary's server.serverCert is checked against the primary's CA, before it has the federation secret", async () => {
+  const ca = createCertificateAuthority({})
+  const holding = (secrets: Readonly<Record<string, Readonly<Record<string, string>>>>) =>
+    new (class extends Cluster {
+      override async kubectl(args: readonly string[], options?: ToolRunOptions): Promise<string> {
+        if (args[1] !== 'secret' || args.includes('yaml') || args[2]?.endsWith('-token'))
+          return super.kubectl(args, options)
+        const data = Object.entries(secrets[args[2] ?? ''] ?? {}).map(([key, value]) => [key, btoa(value)])
+        return data.length === 0 ? '' : JSON.stringify({ metadata: {}, data: Object.fromEntries(data) })
+      }
+    })()
+  const run = (issuer: typeof ca) => {
+    const { certPem, keyPem } = createCertificate({ ca: issuer, commonName: 'server', dnsNames: ['server.dc2.consul'] })
+    const secondary = holding({ own: { 'tls.crt': certPem, 'tls.key': keyPem } })
+    const tls = { enabled: true, caCert: { secretName: 'consul-federation', secretKey: 'caCert' } }
+    secondary.next = { ...PROTECTED, tls, serverCert: { secretName: 'own', dnsNames: ['server.dc2.consul'] } }
+    return federated(holding({ 'consul-ca-cert': { 'tls.crt': ca.certPem } }), secondary)
+  }
+  assert.match(await run(ca), /Federated/)
+  await assert.rejects(run(createCertificateAuthority({})), /Secret "own" \(server\.serverCert\): (?!Secret)/)
 })
 
 test('a primary keeps its CA and gossip key, and gets no security feature that its secondaries lack', async () => {
@@ -708,6 +731,28 @@ test("install says that it upgrades an earlier version, and moves its pinned ima
   assert.match(await installed([earlier]), /^dc1: .* is upgraded from Hanse 0\.5\.0 to /)
   const applied = earlier.calls.find(({ args }) => args.includes('--install'))
   assert.ok(applied?.args.includes(`global.image=registry.example.com/hanse:${HANSE_VERSION}`))
+})
+
+test("a later member takes the primary's images and pull secrets, and an installed one keeps its own", async () => {
+  const [image, imagePullSecrets] = ['registry.example.com/hanse:0.5.0', [{ name: 'registry' }]]
+  const global = { datacenter: 'dc1', defaults: '0.3', image, imagePullSecrets }
+  const settings = { ...RAISED, injection: { ...RAISED.injection, image } }
+  const primary = named('dc1', { global, connectInject: { imagePullSecrets } }, settings)
+  primary.listed = { chart: 'hanse-0.5.0', app_version: '0.5.0' }
+  const [fresh, old] = [
+    named('dc2', undefined, RAISED),
+    named('dc3', { global: { datacenter: 'dc3', defaults: '0.3' } }, RAISED),
+  ]
+  const output = await installed([primary, fresh])
+  assert.match(output, /^dc2: it takes global\.image, .* from the primary\. Create the pull secrets/m)
+  const values = fresh.given('--install')
+  assert.deepEqual(
+    [values.global.image, values.global.imagePullSecrets, values.connectInject.imagePullSecrets],
+    [`registry.example.com/hanse:${HANSE_VERSION}`, imagePullSecrets, imagePullSecrets],
+  )
+  assert.equal(primary.calls.filter(({ args }) => args[0] === 'list' && args.includes('json')).length, 1)
+  assert.doesNotMatch(await installed([primary, old]), /it takes/)
+  assert.equal(old.given('--install').global.image, undefined)
 })
 
 test('install checks all clusters before it changes one, and verifies them together', async () => {

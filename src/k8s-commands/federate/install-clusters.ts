@@ -32,6 +32,15 @@ const ADOPTION_VALUES = [
   ['connectInject.allowPortExceptions', 'port exceptions'],
 ] as const
 
+/** The values without which a cluster may be unable to pull the images. */
+const IMAGE_VALUES = [
+  'global.image',
+  'global.imageEnvoy',
+  'global.imagePullPolicy',
+  'global.imagePullSecrets',
+  'connectInject.imagePullSecrets',
+] as const
+
 /** The options that apply to all clusters. `defaults` applies only to a new primary. */
 export type InstallOptions = Omit<FederateOptions, 'primary' | 'secondary' | 'enableNamespaces' | 'protectsMembers'>
 
@@ -55,10 +64,15 @@ export async function installClusters(
   const ofPrimary = merged(first.present ?? adoptionValuesFor(generation, given), given)
   const followed = ADOPTION_VALUES.filter(([path]) => String(at(ofPrimary, path)) === 'true')
   const adoption = merged(...followed.map(([path]) => withValue({}, path, true)))
+  // A new primary's values are either for all clusters, or meant for it alone.
+  const inherited = IMAGE_VALUES.filter((path) => at(first.present, path) && String(at(ofPrimary, path) ?? '') !== '')
+  const images = merged(...inherited.map((path) => withValue({}, path, at(ofPrimary, path))))
   for (const cluster of [first, ...further]) {
     const own = await readUserValues(cluster.valuesFiles, cluster.set)
     const used = generationIn(own) ?? (cluster.present ? (generationIn(cluster.present) ?? '') : generation)
     print(describeStart(cluster, used, merged(adoption, own)))
+    const taken = cluster.present ? [] : inherited.filter((path) => at(own, path) === undefined)
+    if (taken.length > 0) print(describeInheritance(cluster, taken))
     if (pinned !== undefined && pinned !== (used || DEFAULTS_GENERATIONS[0]))
       warn(
         `Warning: -defaults ${pinned} does not apply to ${cluster.tools.name}, because it only selects the generation of a new installation. See docs/upgrading/raise-the-generation.md`,
@@ -69,7 +83,7 @@ export async function installClusters(
     ...options,
     protectsMembers: true,
     primary,
-    secondary: { ...each, initialValues: adoption },
+    secondary: { ...each, initialValues: merged(adoption, images) },
   }))
   if (pair) return federatePairs([pair, ...pairs], dependencies)
   await installAlone(
@@ -115,6 +129,11 @@ function describeStart(
   const allowed = ADOPTION_VALUES.filter(([path]) => String(at(values, path)) === 'true')
   const allows = allowed.map(([path, feature]) => `${feature} (${path})`).join(' and ')
   return `${tools.name}: the new datacenter "${datacenter}" gets ${defaults}${allows && `, and allows ${allows}`}`
+}
+
+function describeInheritance({ tools }: NamedCluster, paths: readonly string[]): string {
+  const needsSecrets = paths.some((path) => path.endsWith('Secrets'))
+  return `${tools.name}: it takes ${paths.join(', ')} from the primary${needsSecrets ? '. Create the pull secrets in this cluster too' : ''}`
 }
 
 /** Installs a cluster without mesh gateways, or upgrades a release without changing its role. */

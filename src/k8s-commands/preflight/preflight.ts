@@ -51,7 +51,7 @@ import { checkDefaults } from './defaults-check.ts'
 import { checkGatewayApi } from './gateway-api-check.ts'
 import { checkInvitation } from './invitation-check.ts'
 import { checkRepetitions } from './repetition-check.ts'
-import { checkServerCert } from './server-cert-check.ts'
+import { checkServerCert, type PendingCaReader } from './server-cert-check.ts'
 import { describeUpgradeEffects, securityFeaturesLostByUpgrade } from './upgrade-effects.ts'
 
 /** The release, chart and values to check. */
@@ -159,6 +159,7 @@ export async function runClusterPreflightChecks(
   rendered: RenderedChart,
   tools: ClusterTools,
   clock: Clock,
+  readPendingCa?: PendingCaReader,
 ): Promise<readonly Finding[]> {
   const own = { release: options.release, namespace: tools.namespace }
   const checks = [
@@ -170,7 +171,7 @@ export async function runClusterPreflightChecks(
     checkOwners(rendered.objects, own, tools),
     checkUpgrade(rendered, options, tools),
     checkGatewayApi(rendered.settings, tools),
-    checkServerCert(rendered.settings, tools, clock.wallMs()),
+    checkServerCert(rendered.settings, tools, clock.wallMs(), readPendingCa),
   ]
   return (await Promise.all(checks.map((check) => check.catch(failed(tools))))).flat()
 }

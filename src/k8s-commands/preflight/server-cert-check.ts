@@ -12,10 +12,14 @@ import {
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
 
+/** Returns the CA certificate that a command will put into a Secret before it installs the chart. */
+export type PendingCaReader = (secretName: string) => Promise<string | undefined>
+
 export async function checkServerCert(
   settings: ControllerSettings,
   tools: ClusterTools,
   nowMs: number,
+  readPendingCa?: PendingCaReader,
 ): Promise<readonly Finding[]> {
   if (settings.serverCert.secretName === '') return []
   const what = 'server certificate'
@@ -23,10 +27,12 @@ export async function checkServerCert(
   const [own, ca] = await Promise.all(
     [serverCert, caCert.secretName].map((name) => tools.get<Secret>(['secret', name])),
   )
+  const pending = ca ? undefined : await readPendingCa?.(caCert.secretName)
   try {
     checkOwnServerCertificate(
       settings,
-      ({ secretName, secretKey }) => decodeSecretValue(secretName === serverCert ? own : ca, secretKey),
+      ({ secretName, secretKey }) =>
+        secretName === serverCert ? decodeSecretValue(own, secretKey) : (pending ?? decodeSecretValue(ca, secretKey)),
       nowMs,
     )
     return [{ level: 'ok', what, text: `Secret "${serverCert}" has the names and usages that the servers need` }]
