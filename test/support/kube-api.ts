@@ -30,6 +30,8 @@ export class KubeServer {
   readonly silentFor = new Set<string>()
   /** "METHOD path?query" of each request, recorded before the response is sent. */
   readonly requests: string[] = []
+  /** The path and selectors of each open watch. */
+  readonly watches: string[] = []
   /** The responses of API discovery, by path. */
   discovery: Readonly<Record<string, object>> = { '/apis': { groups: [] } }
   /** Handles a PATCH request in place of the shallow merge, if it returns an object. */
@@ -125,7 +127,7 @@ export class KubeServer {
     const there = this.objects.get(path)
     if (this.#unserved.some((each) => path.startsWith(each))) return void end(404, { message: 'there is none' })
     if (this.discovery[path]) return void end(200, this.discovery[path])
-    if (searchParams.has('watch')) return void this.#watch(path, Number(searchParams.get('resourceVersion')), response)
+    if (searchParams.has('watch')) return void this.#watch(path, searchParams, response)
     if (method === 'GET' && there !== undefined) return void end(200, there)
     if (method === 'GET' && /s$/.test(path) && !/\/(?:leases|events|secrets)\/./.test(path)) {
       const page = this.#page(path, searchParams)
@@ -155,7 +157,11 @@ export class KubeServer {
     return { metadata: { resourceVersion: String(this.#version), ...next }, items: all.slice(from, to) }
   }
 
-  #watch(path: string, since: number, response: ServerResponse): void {
+  #watch(path: string, query: URLSearchParams, response: ServerResponse): void {
+    const since = Number(query.get('resourceVersion'))
+    const name = [path, ...query.getAll('labelSelector'), ...query.getAll('fieldSelector')].join(' ')
+    this.watches.push(name)
+    response.on('close', () => this.watches.splice(this.watches.indexOf(name), 1))
     const tell = (at: string, event: object) => {
       if (isIn(path, at)) response.write(`${JSON.stringify(event)}\n`)
     }

@@ -1,6 +1,6 @@
 /**
  * Informer: a local cache of one resource's objects, kept current by list and watch. It relists (resyncs) when the
- * watch's resource version has expired.
+ * watch's resource version has expired. Informers of the same kind and scope share their watch (shared-watch.ts).
  *
  * With `trim`, the cache holds only the trimmed objects, and an update that changes none of their fields is not
  * reported.
@@ -19,6 +19,7 @@ import {
 import type { FailingWatch } from '#codec'
 import type { KubeApi, KubeObject, KubeResourceType, ListOptions } from './kube-api.ts'
 import { awaitWithWatchdogPaused } from './progress.ts'
+import { isAtLeast, type WatchEvent } from './shared-watch.ts'
 import type { TrackedWatch, WatchSet } from './watch-set.ts'
 
 const RETRY: RetryPolicy = { name: 'informer', minMs: 200, maxMs: 10_000 }
@@ -137,7 +138,7 @@ export class Informer<T extends KubeObject> implements TrackedWatch {
       (isAtLeast(this.#version, newest) && [...this.#objects.keys()].every((key) => keys.has(key)))
     if (!isCurrent()) this.#loop.wake()
     for (let waitedMs = CATCH_UP_POLL_MS; this.#isTracked && !isCurrent(); waitedMs += CATCH_UP_POLL_MS) {
-      if (waitedMs === LAGGING_AFTER_MS) this.#watching?.stop.abort()
+      if (waitedMs === LAGGING_AFTER_MS) this.#watching?.stop.abort(new Error('the watch lags behind'))
       await sleep(clock, CATCH_UP_POLL_MS, signal)
     }
   }
@@ -187,20 +188,28 @@ export class Informer<T extends KubeObject> implements TrackedWatch {
     const end = () => stop.abort()
     const onOpen = () => {
       this.#heardMs = clock.nowMs()
-      this.#watching = { stop, openedMs: this.#heardMs }
+      this.#watching = { stop, openedMs: this.#watching?.openedMs ?? this.#heardMs }
     }
-    const options = { labelSelector, fieldSelector, onOpen, signal: stop.signal, ...(namespace && { namespace }) }
+    const onEvent = ({ type, object }: WatchEvent<T>) => {
+      this.#version = object.metadata.resourceVersion ?? this.#version
+      this.#heardMs = clock.nowMs()
+      this.#failure = undefined
+      this.#loop.reset()
+      if (type !== 'BOOKMARK') this.#applyEvent(type === 'DELETED', object)
+    }
+    const options = {
+      labelSelector,
+      fieldSelector,
+      onOpen,
+      onEvent,
+      signal: stop.signal,
+      ...(namespace && { namespace }),
+    }
     signal.throwIfAborted()
     signal.addEventListener('abort', end)
     this.#watching = { stop }
     try {
-      for await (const { type, object } of api.watch<T>(resource, this.#version, options)) {
-        this.#version = object.metadata.resourceVersion ?? this.#version
-        this.#heardMs = clock.nowMs()
-        this.#failure = undefined
-        this.#loop.reset()
-        if (type !== 'BOOKMARK') this.#applyEvent(type === 'DELETED', object)
-      }
+      await api.watch<T>(resource, this.#version, options)
     } finally {
       signal.removeEventListener('abort', end)
       if (this.#isProven) this.#failure = undefined
@@ -241,9 +250,5 @@ export class Informer<T extends KubeObject> implements TrackedWatch {
 }
 
 const statusOf = (error: unknown) => (error instanceof HanseError ? error.facts['statusCode'] : undefined)
-
-/** Compares resource versions, which are decimal numbers of any length. */
-const isAtLeast = (version: string, other: string): boolean =>
-  version.length === other.length ? version >= other : version.length > other.length
 
 const keyOf = ({ metadata }: KubeObject): string => `${metadata.namespace ?? ''}/${metadata.name}`

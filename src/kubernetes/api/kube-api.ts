@@ -13,6 +13,7 @@ import { createInterface } from 'node:readline'
 import { errorMessageOf, MINUTE_MS, trustSystemCas } from '#base'
 import { kubernetesError } from '../errors.ts'
 import { awaitWithWatchdogPaused } from './progress.ts'
+import { parseLabelSelector, SharedWatch, type WatchEvent, type WatchSubscriber } from './shared-watch.ts'
 
 /** Identifies a resource type by group, version and the names used in API paths. */
 export interface KubeResourceType {
@@ -53,12 +54,6 @@ export interface ObjectList<T> {
   readonly items: readonly T[]
 }
 
-/** One event of a watch stream. */
-export interface WatchEvent<T> {
-  readonly type: 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK' | 'ERROR'
-  readonly object: T
-}
-
 /** API server address and credentials. */
 export interface KubeApiOptions {
   /** The API server's URL, as `https://host:port`. */
@@ -85,11 +80,9 @@ export interface ListOptions<T> extends ListSelectors {
   readonly isMetadataOnly?: boolean
 }
 
-interface WatchOptions extends ListSelectors {
+interface WatchOptions<T> extends ListSelectors, Pick<WatchSubscriber<T>, 'onOpen' | 'onEvent'> {
   readonly namespace?: string
   readonly signal: AbortSignal
-  /** Called once the API server has accepted the watch. */
-  readonly onOpen?: () => void
 }
 
 const JSON_TYPE = 'application/json'
@@ -99,6 +92,11 @@ const TIMEOUT_MS = 30_000
 const WATCH_IDLE_TIMEOUT_MS = 5 * MINUTE_MS
 /** The `timeoutSeconds` of a watch request. */
 const WATCH_TIMEOUT_SECONDS = 240
+/**
+ * The kinds whose label selectors the API server applies to a watch, because their objects are too many or too sensitive
+ * to receive all. For other kinds the client applies them, so that one watch serves every selector.
+ */
+const SELECTED_BY_SERVER = ['Pod', 'Secret']
 const DEFAULT_PAGE_SIZE = 500
 /** Maximum size of one API response. A list response holds many objects, each of up to 1.5 MiB. */
 const MAX_RESPONSE_BYTES = 256 * 1024 * 1024
@@ -109,6 +107,8 @@ export class KubeApi {
   readonly server: string
   readonly #options: KubeApiOptions
   readonly #agent: Agent
+  /** The open watches of this client and of those from `until()`, by path and selectors. */
+  #watches = new Map<string, SharedWatch>()
   #signal: AbortSignal | undefined
 
   constructor(options: KubeApiOptions, agent = new Agent({ keepAlive: true, ca: options.caPem })) {
@@ -119,12 +119,13 @@ export class KubeApi {
   }
 
   /**
-   * Returns a client that shares this client's connection pool. Once `signal` aborts, all requests of the returned
+   * Returns a client that shares this client's connection pool and watches. Once `signal` aborts, all requests of the returned
    * client fail, including those in flight.
    */
   until(signal: AbortSignal): KubeApi {
     const scoped = new KubeApi(this.#options, this.#agent)
     scoped.#signal = this.#signal === undefined ? signal : AbortSignal.any([this.#signal, signal])
+    scoped.#watches = this.#watches
     return scoped
   }
 
@@ -196,17 +197,44 @@ export class KubeApi {
   }
 
   /**
-   * Yields changes since a resource version until the API server closes the stream or the signal aborts.
+   * Delivers changes since a resource version until the API server closes the stream. Callers share one request if they
+   * watch the same kind and scope. The scope is the namespace and the field selector, because RBAC can depend on both.
    *
-   * @throws KUBE_STATUS (410: the version is too old, list again), KUBE_UNREACHABLE
+   * @throws KUBE_STATUS (410: the version is too old, list again), KUBE_UNREACHABLE, or the signal's reason
    */
-  async *watch<T extends KubeObject>(
+  async watch<T extends KubeObject>(
     resource: KubeResourceType,
     since: string,
-    { namespace, signal, onOpen, ...query }: WatchOptions,
-  ): AsyncGenerator<WatchEvent<T>> {
+    { namespace, labelSelector = '', fieldSelector, signal, onOpen, onEvent }: WatchOptions<T>,
+  ): Promise<void> {
+    const signals = [this.#signal, signal].filter((each) => each !== undefined)
+    for (const each of signals) each.throwIfAborted()
+    const isByServer = SELECTED_BY_SERVER.includes(resource.kind)
+    const isSelected = parseLabelSelector(isByServer ? '' : labelSelector)
+    const [path, query] = [
+      pathOf(resource, namespace),
+      { labelSelector: isByServer ? labelSelector : '', fieldSelector },
+    ]
+    const key = path + queryOf(query)
+    const shared =
+      this.#watches.get(key) ??
+      new SharedWatch(
+        (...request) => this.#events(path, query, ...request),
+        () => this.#watches.delete(key),
+      )
+    this.#watches.set(key, shared)
+    await shared.subscribe(since, { signals, isSelected, onOpen, onEvent })
+  }
+
+  async *#events(
+    collection: string,
+    query: Readonly<Record<string, string | undefined>>,
+    since: string,
+    signal: AbortSignal,
+    onOpen: () => void,
+  ): AsyncGenerator<WatchEvent<KubeObject>> {
     const path =
-      pathOf(resource, namespace) +
+      collection +
       queryOf({
         ...query,
         watch: '1',
@@ -216,11 +244,10 @@ export class KubeApi {
       })
     const response = await this.#open('GET', path, { signal, timeout: WATCH_IDLE_TIMEOUT_MS })
     if (response.statusCode !== 200) parsed('GET', path, response.statusCode ?? 0, await textOf(response))
-    onOpen?.()
+    onOpen()
     try {
       for await (const line of createInterface({ input: response, crlfDelay: Number.POSITIVE_INFINITY })) {
-        const event: WatchEvent<T> & { readonly object: { readonly code?: number; readonly message?: string } } =
-          JSON.parse(line)
+        const event: WatchEvent<KubeObject & { readonly code?: number; readonly message?: string }> = JSON.parse(line)
         if (event.type === 'ERROR') {
           const { code = 500, message = '' } = event.object
           throw kubernetesError('KUBE_STATUS', { method: 'GET', path, statusCode: code, reason: message })
@@ -358,19 +385,18 @@ export class KubeApi {
       headers['Content-Type'] = contentType
       headers['Content-Length'] = String(Buffer.byteLength(body))
     }
-    const signals = [this.#signal, options.signal].filter((each) => each !== undefined)
-    // Check the signals first, because Node.js opens a connection even if a signal has already aborted.
-    for (const each of signals) each.throwIfAborted()
+    // A shared watch has its own signal, because it outlives the client that opened it.
+    const signal = options.signal ?? this.#signal
+    // Check the signal first, because Node.js opens a connection even if the signal has already aborted.
+    signal?.throwIfAborted()
     const request = httpsRequest(
       this.server + path,
       { timeout: options.timeout, method, headers, agent: this.#agent },
       resolve,
     )
     const abort = () => request.destroy(new Error('the request was cancelled'))
-    for (const each of signals) each.addEventListener('abort', abort)
-    request.on('close', () => {
-      for (const each of signals) each.removeEventListener('abort', abort)
-    })
+    signal?.addEventListener('abort', abort)
+    request.on('close', () => signal?.removeEventListener('abort', abort))
     request.on('timeout', () => request.destroy(new Error(`no response within ${options.timeout} ms`)))
     request.on('error', (error) =>
       reject(kubernetesError('KUBE_UNREACHABLE', { method, path, reason: errorMessageOf(error) }, error)),

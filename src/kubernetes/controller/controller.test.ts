@@ -8,7 +8,7 @@ import type { IncomingMessage } from 'node:http'
 import { get } from 'node:https'
 import { type AddressInfo, createServer } from 'node:net'
 import { type TestContext, test } from 'node:test'
-import { silentLogger, systemClock, systemRandom } from '#base'
+import { NEWEST_DEFAULTS, silentLogger, systemClock, systemRandom } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
@@ -53,6 +53,7 @@ async function start(
   context: TestContext,
   kube: KubeServer,
   end = new AbortController(),
+  settings = SETTINGS,
 ): Promise<(path: string) => Promise<number | undefined>> {
   const spare = createServer().listen(0, '127.0.0.1')
   await once(spare, 'listening')
@@ -60,7 +61,7 @@ async function start(
   await once(spare.close(), 'close')
   const api = new KubeApi(kube.optionsOf('controller'))
   const running = runController(
-    { settings: SETTINGS, identity: 'controller', webhookPort: port, clusterCaPem: '' },
+    { settings, identity: 'controller', webhookPort: port, clusterCaPem: '' },
     { api, clock: systemClock, random: systemRandom, log: silentLogger },
     end.signal,
   )
@@ -127,6 +128,65 @@ test('a standby watches the pods before it leads', async (context) => {
   await start(context, kube)
   await eventually('it watches', () => kube.requests.some((each) => /^GET \/api\/v1\/pods\?.*watch/.test(each)))
   assert.partialDeepStrictEqual(kube.objects.get(LEASE), lease)
+})
+
+test('a leader with every feature opens one watch for each kind and scope', async (context) => {
+  const kube = await KubeServer.start(context)
+  const { injection, catalogSync, apiGateways, meshGateway, backup, servers } = SETTINGS
+  const dnsRedirection = { byDefault: true, domains: ['consul'] }
+  await start(context, kube, undefined, {
+    ...SETTINGS,
+    defaults: NEWEST_DEFAULTS,
+    peering: true,
+    injection: {
+      ...injection,
+      defaults: NEWEST_DEFAULTS,
+      allowAuditMode: true,
+      zoneAwareRouting: true,
+      dnsRedirection,
+    },
+    catalogSync: { ...catalogSync, toConsul: true, toK8S: true },
+    apiGateways: { ...apiGateways, enabled: true, className: 'consul', allNamespaces: true, meshRoutes: true },
+    meshGateway: { ...meshGateway, enabled: true },
+    multiClusterServices: { enabled: true },
+    backup: { ...backup, recipients: ['key'] },
+    servers: { ...servers, updatePartition: 0 },
+  })
+  // Only these kinds have several scopes. A site that needs another should first try a `filter` on one of them.
+  const several = {
+    pods: [
+      '/api/v1/namespaces/mesh/pods component=mesh-gateway,release=consul',
+      '/api/v1/namespaces/mesh/pods component=server,release=consul',
+      '/api/v1/pods component in (ingress-gateway,terminating-gateway,api-gateway),release=consul',
+      '/api/v1/pods component=api-gateway,release=consul',
+      '/api/v1/pods consul.hashicorp.com/connect-inject-status=injected',
+    ],
+    secrets: [
+      '/api/v1/namespaces/mesh/secrets owner=helm,name=consul,status!=superseded',
+      '/api/v1/namespaces/mesh/secrets type!=helm.sh/release.v1',
+    ],
+    services: [
+      '/api/v1/namespaces/kube-system/services metadata.name=kube-dns',
+      '/api/v1/namespaces/mesh/services',
+      '/api/v1/namespaces/mesh/services metadata.name=consul-dns',
+      '/api/v1/namespaces/mesh/services metadata.name=consul-mesh-gateway',
+      '/api/v1/services',
+    ],
+    validatingwebhookconfigurations: ['controller', 'guard-mesh', 'workloads'].map(
+      (name) => `${ADMISSION}/validatingwebhookconfigurations metadata.name=consul-${name}`,
+    ),
+  }
+  const count = (pattern: RegExp) => kube.requests.filter((each) => pattern.test(each)).length
+  await eventually('five sites have listed Namespaces', () => count(/^GET \/api\/v1\/namespaces\?.*limit=/) >= 5)
+  // The last informers get the time of a renewal to open their watches.
+  const renewals = count(/^PUT .*\/leases\//)
+  await eventually('it has renewed the Lease', () => count(/^PUT .*\/leases\//) > renewals)
+  await eventually('the watches are shared', () => {
+    const byKind = Map.groupBy(kube.watches.toSorted(), (each) => /(\w+)(?: |$)/.exec(each)?.[1])
+    assert.deepEqual(Object.fromEntries([...byKind].filter(([, { length }]) => length > 1)), several)
+    for (const kind of ['namespaces', 'nodes', 'endpointslices', 'serviceaccounts', 'gatewayclasses', 'serviceimports'])
+      assert.ok(byKind.has(kind), kind)
+  })
 })
 
 test('an evicted leader keeps the Lease and its webhook until its replacement is ready', async (context) => {

@@ -20,8 +20,8 @@ export class DefaultGatewayClassInstaller {
   constructor(settings: ControllerSettings, dependencies: InformerDependencies, onChange: () => void) {
     this.#settings = settings
     this.#dependencies = dependencies
-    const fieldSelector = `metadata.name=${settings.apiGateways.className}`
-    this.#classes = new OptionalCrdInformer({ resource: GATEWAY_CLASSES, fieldSelector, onChange }, dependencies)
+    const filter = ({ metadata }: KubeObject) => metadata.name === settings.apiGateways.className
+    this.#classes = new OptionalCrdInformer({ resource: GATEWAY_CLASSES, filter, onChange }, dependencies)
   }
 
   /** Creates the class if its CRD exists. The controller never changes an existing class of that name. */
