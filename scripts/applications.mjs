@@ -1,6 +1,7 @@
 /**
  * `npm run test:applications -- [--all] [--compare] [--keep] [--reuse] [--prepare] [PROGRAM…]`: takes real databases
- * and brokers into the mesh and out again, in two clusters of the harness. CONTRIBUTING.md describes the options.
+ * and brokers into the mesh and out again, in two clusters of the harness.
+ * docs/internals/test-procedures.md describes the options.
  */
 import { dirname } from 'node:path'
 import { parseArgs } from 'node:util'

@@ -1,6 +1,7 @@
 /**
  * `npm run test:resilience -- [--short] [--secret | --outbound-only] [--seed N] [--keep] [--reuse] [EVENT…]`: applies
- * events to two clusters of the harness under load. CONTRIBUTING.md describes the options.
+ * events to two clusters of the harness under load.
+ * docs/internals/test-procedures.md describes the options.
  */
 import { randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'

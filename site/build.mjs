@@ -15,7 +15,13 @@ import { adaptMarkdown } from './markdown.mjs'
 
 const INDEX = 'docs/README.md'
 const OTHER_USER_PAGES = ['README.md', 'SECURITY.md', 'CHANGELOG.md', 'charts/hanse/README.md']
-const OTHER_CONTRIBUTOR_PAGES = ['ARCHITECTURE.md', 'CONTRIBUTING.md', 'bench/README.md', 'test/harness/README.md']
+const OTHER_CONTRIBUTOR_PAGES = [
+  'ARCHITECTURE.md',
+  'CONTRIBUTING.md',
+  'bench/README.md',
+  'test/README.md',
+  'test/harness/README.md',
+]
 const NOT_SEARCHED = [INDEX, 'CHANGELOG.md', ...OTHER_CONTRIBUTOR_PAGES]
 const ASSETS = {
   'style.css': 'site/style.css',
