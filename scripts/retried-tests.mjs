@@ -7,5 +7,4 @@ export const RETRIED_TESTS = {
   'test/compat/proxy-states.test.ts': 'It has failed once and passed on retry. The cause is unknown',
   'test/kube/unchanged.test.ts':
     'On an overloaded machine, finished Job pods once stayed registered. The cause is unknown',
-  'test/takeover/direct-federation.test.ts': 'Consul 1.7.3 once responded with 403, and the file then passed on retry',
 }

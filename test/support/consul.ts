@@ -202,6 +202,13 @@ export class ConsulDatacenter {
       )
       await first.api('PUT', 'acl/token', { SecretID: this.agentToken, Policies: [{ Name: 'agents' }] })
     }
+    if (this.#secure && primary) {
+      // If its first round fails in the legacy mode, Consul has the tokens seconds before their policies, and denies all.
+      for (const server of servers)
+        await eventually(`${server.name} has replicated the policies`, async () =>
+          assert.notDeepEqual(await server.api('GET', 'acl/policies?stale'), []),
+        )
+    }
     await eventually('Consul has a CA', async () => {
       assert.ok((await first.api<{ ActiveRootID: string }>('GET', 'connect/ca/roots')).ActiveRootID)
     })
