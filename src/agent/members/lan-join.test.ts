@@ -12,6 +12,7 @@ type Settings = Partial<Parameters<typeof joinLan>[1]>
 type Seconds = Readonly<Record<string, number>>
 
 const NAMES = ['s1', 's2', 's3']
+const SERVER_TAGS: Member['tags'] = { role: 'consul' }
 /** Disables jitter. */
 const random = { float: () => 0, int: () => 0, bytes: (length: number) => Buffer.alloc(length) }
 
@@ -20,16 +21,17 @@ const random = { float: () => 0, int: () => 0, bytes: (length: number) => Buffer
  *
  * @param since - the second from which each name resolves
  * @param until - the second at which each member leaves
+ * @param joiners - the servers that have joined s1
  * @returns the times of the join attempts in seconds, and the levels of the log lines
  */
-async function tries(since: Seconds, settings: Settings = {}, until: Seconds = {}) {
+async function tries(since: Seconds, settings: Settings = {}, until: Seconds = {}, joiners: readonly string[] = []) {
   const clock = new ManualClock()
-  const members = new Set(['s1'])
+  const members = new Set(['s1', ...joiners])
   const tried: number[] = []
   const said: string[] = []
   const lan = {
     localName: 's1',
-    members: () => [...members].map((name) => ({ name, status: 'alive' }) as Member),
+    members: () => [...members].map((name) => ({ name, status: 'alive', tags: SERVER_TAGS }) as Member),
     join: async (addresses: readonly string[]) => {
       tried.push(clock.nowMs() / 1_000)
       const second = clock.nowMs() / 1_000
@@ -44,6 +46,7 @@ async function tries(since: Seconds, settings: Settings = {}, until: Seconds = {
   const config = {
     cloudJoin,
     bootstrap: false,
+    bootstrapExpect: 3,
     startJoin: [],
     retryJoin: NAMES,
     retryJoinIntervalMs: 30_000,
@@ -85,4 +88,10 @@ test('joinLan() resumes if the only member that it found leaves soon, but not if
   assert.deepEqual((await tries({ s3: 35 }, {}, { s2: 10 })).tried, [0, 30.5, 31.5, 33.5, 37.5])
   assert.deepEqual((await tries({ s3: 100 }, {}, { s2: 40 })).tried, [0])
   assert.deepEqual((await tries({ s3: 100 }, { retryJoinMaxAttempts: 1 }, { s2: 10 })).tried, [0])
+})
+
+test('joinLan() waits for a late first server although another has joined, unless all expected servers are there', async () => {
+  const settings = { retryJoin: ['s0'] }
+  assert.deepEqual((await tries({ s0: 2 }, settings, {}, ['s2'])).tried, [0, 0.5, 1.5, 3.5])
+  assert.deepEqual((await tries({ s0: 1e9 }, settings, {}, ['s2', 's3'])).tried, [0])
 })

@@ -30,7 +30,13 @@ interface JoinDependencies extends RetryDependencies {
 
 type JoinSettings = Pick<
   RuntimeConfig,
-  'startJoin' | 'retryJoin' | 'retryJoinIntervalMs' | 'retryJoinMaxAttempts' | 'cloudJoin' | 'bootstrap'
+  | 'startJoin'
+  | 'retryJoin'
+  | 'retryJoinIntervalMs'
+  | 'retryJoinMaxAttempts'
+  | 'cloudJoin'
+  | 'bootstrap'
+  | 'bootstrapExpect'
 >
 type JoinedPool = Pick<GossipPool, 'localName' | 'members' | 'join'>
 
@@ -55,6 +61,9 @@ export function joinLan(lan: JoinedPool, config: JoinSettings, dependencies: Joi
    * this server itself.
    */
   const isAlone = () => !lan.members().some(({ name, status }) => name !== lan.localName && status === 'alive')
+  const lacksServers = () =>
+    lan.members().filter(({ status, tags }) => status === 'alive' && tags['role'] === 'consul').length <
+    config.bootstrapExpect
   const join = async (addresses: readonly string[], maxAttempts: number, onTried: () => void) => {
     if (addresses.length === 0) return
     const startedMs = clock.nowMs()
@@ -62,9 +71,10 @@ export function joinLan(lan: JoinedPool, config: JoinSettings, dependencies: Joi
     // A cloud's list may so far contain only this server.
     const expectsOthers = !config.bootstrap && addresses.some(isCloudEntry)
     const attempt = async () => {
-      const { errors } = await pool.join(addresses, { ignoreOld: true })
+      const { joined, errors } = await pool.join(addresses, { ignoreOld: true })
       onTried()
-      const hasJoined = !isAlone()
+      // Another server may have joined this one. Both would then never meet a first server that has no join addresses.
+      const hasJoined = !isAlone() && (joined > 0 || !lacksServers())
       if (hasJoined) await sleep(clock, intervalMs, stop.signal)
       if (hasJoined ? !isAlone() : errors.length === 0 && !expectsOthers) return
       const passedMs = clock.nowMs() - startedMs

@@ -189,7 +189,11 @@ export class Fleet {
   async start(): Promise<void> {
     for (const _ of numbers(this.#options.servers ?? 1)) await this.#addServer()
     this.reviewer = await tokenReviewer({ after: (cleanup) => void this.#cleanups.push(cleanup) })
-    await eventually('the auth method exists', () => this.put('/v1/acl/auth-method', this.reviewer.method), READY)
+    const createMethod = () => this.put('/v1/acl/auth-method', this.reviewer.method)
+    await eventually('the auth method exists', createMethod, READY).catch((cause: unknown) => {
+      const outputs = this.servers.map(({ node, server }) => `${node}:\n${server?.output.slice(-2_000)}`)
+      throw new Error(`the servers did not start\n${outputs.join('\n')}`, { cause })
+    })
     await this.put('/v1/acl/binding-rule', POD_RULE)
   }
 
