@@ -104,7 +104,7 @@ export class GatewayChecksWatch {
         ),
       ...(tokens.some(({ Providers }) => !Providers?.length)
         ? [
-            'a JWT requirement has no provider, or its RouteAuthFilter or GatewayPolicy is missing or invalid, so its requests fail',
+            'a JWT requirement has no provider, or its route, RouteAuthFilter or GatewayPolicy is missing or invalid, so its requests fail',
           ]
         : []),
       ...authorized.flatMap(({ Route, Rule, ExternalAuth }) => {

@@ -2,6 +2,7 @@
  * Translates the filters that protect a rule: `ExternalAuth`, and `ExtensionRef` to a RouteAuthFilter. No I/O.
  */
 import { GatewayExternalAuth, GatewayRule, type GatewayRuleAccess, type KubernetesRoute } from '#codec'
+import { sealRule, UNMEETABLE_JWT } from '#mesh'
 import { CONSUL_API_GROUP } from '../definitions/custom-resources.ts'
 import { ROUTE_AUTH_FILTERS } from './jwt-policies.ts'
 import type { Route, RouteFilter } from './route-objects.ts'
@@ -17,10 +18,14 @@ export const routeFiltersOf = ({ spec: { rules = [] } }: Route): readonly RouteF
 
 export const hasAccessFilter = (route: Route): boolean => routeFiltersOf(route).some(isAccessFilter)
 
+/** Returns a rule whose requests fail. It keeps a check, so that gateways deny the other spellings of its paths. */
+export const failingProtectedRule = ({ Name, Matches }: Pick<GatewayRule, 'Name' | 'Matches'>): GatewayRule =>
+  sealRule(GatewayRule.of({ Name, Matches }), { JWT: [UNMEETABLE_JWT], ExternalAuth: null })
+
 /** Returns a record whose rules fail their requests, so that no other route serves them unchecked. */
 export const withFailingRules = (record: KubernetesRoute): KubernetesRoute => ({
   ...record,
-  Rules: (record.Rules ?? []).map(({ Name, Matches }) => GatewayRule.of({ Name, Matches })),
+  Rules: (record.Rules ?? []).map(failingProtectedRule),
   Plaintext: null,
 })
 

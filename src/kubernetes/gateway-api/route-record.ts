@@ -5,7 +5,7 @@
 import { GatewayRule, KubernetesRoute } from '#codec'
 import { findKubernetesRouteProblem, findRouteForEnvoyProblem, ROUTE_KIND_TRAITS, type RouteKind } from '#mesh'
 import { type Condition, createCondition } from './objects.ts'
-import { hasAccessFilter, isAccessFilter, withFailingRules } from './route-access.ts'
+import { failingProtectedRule, hasAccessFilter, isAccessFilter, withFailingRules } from './route-access.ts'
 import { unsupportedRouteFields, unsupportedRuleFields } from './route-fields.ts'
 import type { Route, RouteRule } from './route-objects.ts'
 import { buildGatewayRule, translateRuleMatches } from './route-rules.ts'
@@ -106,7 +106,9 @@ function translateRule(
     return { rule: check(buildGatewayRule(source, Matches, references), rejected[0]) }
   } catch (error) {
     if (!(error instanceof InvalidRuleError)) throw error
-    if (failing || !source.filters?.some(isAccessFilter)) return { rule: failing, problem: error }
+    const isProtected = [source, ...(source.backendRefs ?? [])].some(({ filters }) => filters?.some(isAccessFilter))
+    if (!isProtected) return { rule: failing, problem: error }
+    if (failing) return { rule: failingProtectedRule(failing), problem: error }
     // A protected rule keeps each valid match, and the path of each invalid one.
     const valid = (match: NonNullable<RouteRule['matches']>[number]) => {
       try {
@@ -118,6 +120,6 @@ function translateRule(
     const Matches = (source.matches ?? []).flatMap(
       (match) => valid(match) ?? valid({ ...match, headers: [], queryParams: [] }) ?? [],
     )
-    return { rule: Matches.length > 0 ? GatewayRule.of({ Matches }) : undefined, problem: error }
+    return { rule: Matches.length > 0 ? failingProtectedRule({ Name: '', Matches }) : undefined, problem: error }
   }
 }

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { KubernetesRoute } from '#codec'
-import { compileRoutes, unsealRule } from '#mesh'
+import { compileRoutes, UNMEETABLE_JWT, unsealRule } from '#mesh'
 import { eventually } from '../../../../test/support/eventually.ts'
 import type { Condition } from '../../gateway-api/objects.ts'
 import { RECORD_APIS, readRecords } from '../../record-client.ts'
@@ -109,6 +109,7 @@ test('a protected route that is rejected as a whole, or has an invalid match, st
   const cases = [
     { filters: [external()], spec: { future: true }, rule: { matches: [{ path }] } },
     { filters: [external()], rule: { matches: [{ path, headers }] } },
+    { filters: [external(), external()], rule: { matches: [{ path }] } },
     {
       filters: [external(large)],
       spec: { hostnames: many(16) },
@@ -122,6 +123,8 @@ test('a protected route that is rejected as a whole, or has an invalid match, st
       [record.Rules![0]!.Matches![0]!.Path.Value, record.Gateways?.length, backendsOf(record, true)],
       ['/admin', 1, 0],
     )
+    // A gateway denies "//admin" only for a rule with a check.
+    assert.deepEqual(record.Rules![0]!.Access?.JWT, [UNMEETABLE_JWT])
   }
 })
 
