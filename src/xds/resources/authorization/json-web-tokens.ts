@@ -29,6 +29,8 @@ const DISCOVERY = ['STRICT_DNS', 'LOGICAL_DNS', 'STATIC'] as const
 
 const payloadOf = (provider: string) => `jwt_payload_${provider}`
 const headerOf = (provider: string) => `jwt_header_${provider}`
+/** The metadata key with the reason why a provider has rejected a token. */
+export const failureOf = (provider: string) => `jwt_failure_${provider}`
 const clusterOf = (provider: string) => `jwks_cluster_${provider}`
 
 /** Verifies the tokens of each provider, and rejects no request. */

@@ -13,7 +13,7 @@ import { peerInName } from '../inbound/peer-chains.ts'
 import type { ExtensionConfig, FilterChain, HttpFilter, ProxyResources } from '../kinds.ts'
 import { type HttpConnectionManagerConfig, mapFilterChains, mapTerminalFilters } from '../listener-settings.ts'
 import { commonTlsContextOf } from '../tls/tls.ts'
-import { JWT_FILTER_NAME, jwtMetadataMatcher } from './json-web-tokens.ts'
+import { failureOf, JWT_FILTER_NAME, jwtMetadataMatcher } from './json-web-tokens.ts'
 
 const JWT_TYPE = 'envoy.extensions.filters.http.jwt_authn.v3.JwtAuthentication'
 type Provider = Message<'envoy.extensions.filters.http.jwt_authn.v3.JwtProvider'>
@@ -31,7 +31,7 @@ const KEY_RETRY = '5s'
 const BEARER_SPELLINGS = ['Bearer ', 'bearer ', 'BEARER ']
 
 /** Makes a provider keep its keys while its key server fails, accept `bearer`, and by default forward the token. */
-export function withProviderDefaults(provider: Provider): Provider {
+export function withProviderDefaults(name: string, provider: Provider): Provider {
   const { remote_jwks: remote, from_headers, from_params, from_cookies } = provider
   const isDefault = !from_headers && !from_params && !from_cookies
   const headers = isDefault ? [{ name: 'Authorization', value_prefix: 'Bearer ' }] : from_headers
@@ -53,7 +53,7 @@ export function withProviderDefaults(provider: Provider): Provider {
         async_fetch: { fast_listener: true, failed_refetch_duration: KEY_RETRY },
       },
     }),
-    failed_status_in_metadata: `${provider.payload_in_metadata}`.replace('payload', 'failure'),
+    failed_status_in_metadata: failureOf(name),
   }
 }
 
@@ -142,7 +142,7 @@ export function withTokenChecks({ Kind }: ProxyConfig, resources: ProxyResources
     hasChecks = true
     const own = jwt.typed_config as Message<typeof JWT_TYPE>
     const providers = Object.fromEntries(
-      Object.entries(own.providers ?? {}).map(([name, provider]) => [name, withProviderDefaults(provider)]),
+      Object.entries(own.providers ?? {}).map(([name, provider]) => [name, withProviderDefaults(name, provider)]),
     )
     const shadow_rules = shadowRules(rbac.typed_config['rules'] as Rules, Object.values(providers))
     const typed_config = { ...jwt.typed_config, providers }

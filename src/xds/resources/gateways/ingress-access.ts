@@ -11,6 +11,7 @@ import { type AnyMessage, type Message, packAny, typeUrlOf } from '../../message
 import { discoveredFilter } from '../../stability/filter-discovery.ts'
 import {
   buildJwtProvider,
+  failureOf,
   JWT_FILTER_NAME,
   jwtConditionsByProvider,
   lenientJwtRequirement,
@@ -64,7 +65,7 @@ const CHALLENGE_SCRIPT = `function envoy_on_request(h)
     for _, key in ipairs(keys) do found = found or verified[key] ~= nil end
     if not found then
       for _, key in ipairs(keys) do
-        local failure = verified[(key:gsub("^jwt_%a+_", "jwt_failure_"))]
+        local failure = verified[(key:gsub("^jwt_%a+_", "${failureOf('')}"))]
         if failure and failure.message == "${NO_KEYS_MESSAGE}" then
           h:streamInfo():dynamicMetadata():set("${CHALLENGE}", "lacks_keys", true)
           h:respond({[":status"] = "503"}, "the gateway cannot fetch the keys to verify this JWT")
@@ -106,7 +107,10 @@ const requirementNameOf = ([name, ...others]: readonly string[]) => (others.leng
 
 /** Returns the filter that verifies tokens. It rejects none, so that it need not change with a route's requirements. */
 export function jwtVerifierConfig(providers: readonly JwtProvider[]): ExtensionConfig {
-  const built = providers.map((each) => [each.Name, { ...withProviderDefaults(buildJwtProvider(each)), forward: true }])
+  const built = providers.map((each) => [
+    each.Name,
+    { ...withProviderDefaults(each.Name, buildJwtProvider(each)), forward: true },
+  ])
   const names = providers.map(({ Name }) => Name)
   const sets = [...names.map((name) => [name]), ...(names.length > 1 ? [names] : [])]
   return {
