@@ -64,6 +64,15 @@ const xfccOf = (entry: Entry) =>
 const TLS_FIELDS = ['Enabled', 'TLSMinVersion', 'TLSMaxVersion', 'MinVersion', 'MaxVersion', 'CipherSuites'].map(
   (each) => `TLS.${each}`,
 )
+const JWT_PROVIDER_FIELDS = [
+  'Issuer',
+  'Audiences',
+  'JSONWebKeySet',
+  'Locations',
+  'Forwarding',
+  'ClockSkewSeconds',
+  'CacheConfig',
+]
 
 /** Each change, with the kinds of entry that can make it. */
 export const DRAINING_CHANGES: readonly (readonly [change: string, kinds: readonly string[], applies: Test])[] = [
@@ -106,14 +115,11 @@ export const DRAINING_CHANGES: readonly (readonly [change: string, kinds: readon
     (before, after, protocol) => loses('TransparentProxy.MeshDestinationsOnly')(after, before, protocol),
   ],
   [
-    'With proxies of an earlier release, changing the required JWT providers',
-    ['service-intentions'],
-    changes('JWT.Providers.Name', 'Sources.Permissions.JWT.Providers.Name'),
-  ],
-  [
-    'With proxies of an earlier release, changing a JWT provider',
+    'Changing a JWT provider that reads a file',
     ['jwt-provider'],
-    edits('Issuer', 'Audiences', 'JSONWebKeySet', 'Locations', 'Forwarding', 'ClockSkewSeconds', 'CacheConfig'),
+    (before, after, protocol) =>
+      [before, after].some((each) => valuesAt(each, 'JSONWebKeySet.Local.Filename').length > 0) &&
+      edits(...JWT_PROVIDER_FIELDS)(before, after, protocol),
   ],
   [
     'Changing or removing a gateway listener',

@@ -140,8 +140,11 @@ for (const [change] of DRAINING_CHANGES) {
         [change],
       )
     }
-    const page = change.includes('earlier release') ? 'upgrading/from-earlier-releases' : 'reference/connections'
-    assert.ok(readFileSync(new URL(`../../../docs/${page}.md`, import.meta.url), 'utf8').includes(`| ${change} |`))
+    assert.ok(
+      readFileSync(new URL('../../../docs/reference/connections.md', import.meta.url), 'utf8').includes(
+        `| ${change} |`,
+      ),
+    )
   })
 }
 

@@ -202,13 +202,9 @@ export const DRAINING_EVENTS: Readonly<Record<string, MeshEvent>> = {
   'Changing the certificate header': on(HTTP, global({ Config: { xfcc_certificates: false } })),
   'Changing HTTP settings': on(HTTP, mesh({ HTTP: { SanitizeXForwardedClientCert: true } })),
   'Allowing only mesh destinations': calling(mesh({ TransparentProxy: { MeshDestinationsOnly: true } })),
-  'With proxies of an earlier release, changing the required JWT providers': on(HTTP, PROVIDER, {
-    ...intentions('front', { web: 'allow' }),
-    JWT: { Providers: [{ Name: 'idp' }] },
-  }),
-  'With proxies of an earlier release, changing a JWT provider': on('inbound-jwt', {
+  'Changing a JWT provider that reads a file': on('inbound-jwt', {
     ...PROVIDER,
-    Audiences: ['other'],
+    JSONWebKeySet: { Local: { Filename: '/etc/jwks.json' } },
   }),
   'Changing or removing a gateway listener': on('ingress-tls', ingress(8443, 'api')),
   'Changing client address detection': {
