@@ -375,6 +375,11 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'peering:read',
       'index',
     ],
+    'GET /v1/internal/peering/:name': [
+      'The same, but its 404 has no body, unlike that of an earlier release.',
+      'peering:read',
+      'index',
+    ],
     'DELETE /v1/peering/:name': ['Deletes a peering, and tells the peer.', 'peering:write'],
     'GET /v1/exported-services': ['Lists the exported services, each with its peers.', '`mesh:read`', 'index'],
   },

@@ -394,6 +394,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'GET /v1/exported-services': { needs: [mesh('read')] },
   'GET /v1/peerings': { needs: [peering('read')] },
   'GET /v1/peering/': { needs: [peering('read')], path: 'payroll' },
+  'GET /v1/internal/peering/': { needs: [peering('read')], path: 'payroll' },
   'DELETE /v1/peering/': { needs: [peering('write')], path: 'payroll' },
   'POST /v1/peering/token': {
     needs: [peering('write')],

@@ -12,7 +12,7 @@ import {
 import { internal, listPeerings, readPeering } from '#endpoints'
 import { deletePeering, establishPeering, generatePeeringToken } from '#peering'
 import { apiError } from '../errors.ts'
-import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
+import { lazyJsonContent, lazyJsonListContent, type ReadResponseContent } from '../http/read-plan.ts'
 import { decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { type Route, uncachedHandler } from '../http/route.ts'
@@ -34,17 +34,21 @@ export function peeringRoutes(context: RouteContext): Route[] {
     args: (_, target) => DCSpecificRequest.of(target),
     present: ({ Peerings }) => lazyJsonListContent(() => Peerings, PeeringInfo.toJson),
   })
-  const one = createReadHandler(context, {
-    operation: readPeering,
-    format: 'peering',
-    args: (request, target) =>
-      PeeringRequest.of({ ...target, PeerName: requireNameInPath(request, 'Must specify a name to fetch.') }),
-    present({ Peerings }, { rest: name }) {
-      const peering = Peerings?.[0]
-      if (!peering) throw apiError('PEERING_UNKNOWN', { name })
-      return lazyJsonContent(() => PeeringInfo.toJson(peering))
-    },
-  })
+  const one = (format: string, missing: (name: string) => ReadResponseContent) =>
+    createReadHandler(context, {
+      operation: readPeering,
+      format,
+      args: (request, target) =>
+        PeeringRequest.of({ ...target, PeerName: requireNameInPath(request, 'Must specify a name to fetch.') }),
+      present({ Peerings }, { rest: name }) {
+        const peering = Peerings?.[0]
+        return peering ? lazyJsonContent(() => PeeringInfo.toJson(peering)) : missing(name)
+      },
+    })
+  const unknown = (name: string) => {
+    throw apiError('PEERING_UNKNOWN', { name })
+  }
+  const absent = () => ({ kind: 'bare', status: 404, meta: false }) as const
   const write = (operation: typeof establishPeering, action: string) =>
     uncachedHandler(async (request) => {
       const json = await request.body(MAX_JSON_BODY_BYTES)
@@ -76,7 +80,9 @@ export function peeringRoutes(context: RouteContext): Route[] {
     { pattern: '/v1/peerings', methods: { GET: peerings } },
     { pattern: '/v1/peering/token', methods: { POST: write(generatePeeringToken, 'GenerateToken') } },
     { pattern: '/v1/peering/establish', methods: { POST: write(establishPeering, 'Establish') } },
-    { pattern: '/v1/peering/', methods: { GET: one, DELETE: remove } },
+    { pattern: '/v1/peering/', methods: { GET: one('peering', unknown), DELETE: remove } },
+    // On Consul's route, earlier releases respond to every name as if it had no peering.
+    { pattern: '/v1/internal/peering/', methods: { GET: one('peering or none', absent) } },
     { pattern: '/v1/exported-services', methods: { GET: exported } },
   ]
 }
