@@ -1,5 +1,6 @@
 /**
- * Writes every kind of stored object through the HTTP API of any release, and reads all of it back.
+ * Writes every kind of stored object through the HTTP API of any release, and reads all of it back. Peerings need
+ * two servers, and are in peerings.test.ts.
  */
 import { generateKeyPairSync } from 'node:crypto'
 import { systemClock, systemRandom } from '#base'

@@ -30,6 +30,9 @@ export const SINCE_0_4: readonly Release[] = RELEASES.slice(RELEASES.indexOf('d6
 /** The releases from 0.5.0 on, which have local entries, roles for people, egress control and Vault as the mesh CA. */
 export const SINCE_0_5: readonly Release[] = RELEASES.slice(RELEASES.indexOf('e0f0cb121'))
 
+/** The releases after 0.5.0, which have peerings. */
+export const SINCE_0_6: readonly Release[] = SINCE_0_5.slice(1)
+
 const GENERATIONS: Readonly<Partial<Record<Release, string>>> = {
   '65b1d807': '0.3',
   d6af859a0: '0.4',

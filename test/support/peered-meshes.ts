@@ -19,7 +19,7 @@ export interface Mesh {
   readonly gateway: (Envoy & { readonly port: number }) | undefined
 }
 
-export interface PeeredMeshOptions extends Partial<Pick<DatacenterOptions, 'ca' | 'gossipKey'>> {
+export interface PeeredMeshOptions extends Partial<Pick<DatacenterOptions, 'ca' | 'gossipKey' | 'serverProgram'>> {
   /** Starts an Envoy mesh gateway in each mesh, and sends the stream through them. */
   readonly gateways?: boolean
   readonly settings?: Readonly<Record<string, unknown>>
@@ -85,6 +85,7 @@ export async function startMesh(
     gossipKey: options.gossipKey ?? newGossipKey(),
     ports: await newPorts(),
     token,
+    ...(options.serverProgram && { serverProgram: options.serverProgram }),
     settings: { acl: aclSettings(token), connect: { enabled: true }, ...options.settings },
   })
   datacenter.startServer()
