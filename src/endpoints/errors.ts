@@ -146,6 +146,12 @@ export const endpointError = errorTable({
       `Cannot follow the primary with cluster ID "${asked}": ${offered === '' ? 'this datacenter already replicates from the current primary' : `the primary belongs to cluster "${offered}"`}`,
     hint: () => 'see `hanse federation status`',
   },
+  PRIMARY_ENDS_PEERINGS: {
+    status: 409,
+    message: ({ primary, peers }: { primary: string; peers: readonly string[] }) =>
+      `Cannot follow primary "${primary}": this datacenter would get another trust domain, which its cluster peers (${peers.join(', ')}) would reject. Delete the peerings first`,
+    hint: () => 'run `hanse peering delete` for each, or delete its PeeringAcceptor or PeeringDialer',
+  },
   PRIMARY_CHANGED: {
     status: 409,
     message: ({ primary }: { primary: string }) =>

@@ -202,7 +202,7 @@ export {
   primaryFingerprintFromRoots,
   readFollowedPrimary,
 } from './operator/known-primary.ts'
-export { readLocallyCreatedData, summarizeLocallyCreatedData } from './operator/local-data.ts'
+export { summarizeLocallyCreatedData } from './operator/local-data.ts'
 export { applyMergeWrite } from './operator/merge-writes.ts'
 export { relinkToMigratedAclObjects } from './operator/migrated-acl-objects.ts'
 export * as operator from './operator/operator.ts'

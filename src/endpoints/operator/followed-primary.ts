@@ -27,7 +27,7 @@ import {
   matchesPrimaryFingerprint,
   primaryFingerprintFromRoots,
 } from './known-primary.ts'
-import { readLocallyCreatedData } from './local-data.ts'
+import { peersLostBy, readLocallyCreatedData } from './local-data.ts'
 import { createDenyRuleLossDetector } from './lost-deny-rules.ts'
 import { createPrimaryRpcClient, migrateLocalDataToPrimary } from './migrate-local-data.ts'
 import {
@@ -64,6 +64,8 @@ export const followPrimary = defineWriteOperation({
       }
       origin ??= before.OfferedDataOrigin
       if (before.OfferedDataOrigin !== origin) throw endpointError('PRIMARY_CHANGED', { primary })
+      const peers = peersLostBy(tx, ClusterID)
+      if (peers.length > 0) throw endpointError('PRIMARY_ENDS_PEERINGS', { primary, peers })
       return before
     }
     const note = (Copies: AclIdMapping | null) =>

@@ -14,7 +14,7 @@
 import { isRootCertificate } from '#ca'
 import { type AclIdMapping, type FollowedPrimary, type PrimaryCARoots, UNKNOWN_DATA_ORIGIN } from '#codec'
 import { lastTrustChange, type ReadTx } from '#state'
-import { readLocallyCreatedData, summarizeLocallyCreatedData } from './local-data.ts'
+import { summarizeLocallyCreatedData } from './local-data.ts'
 
 /** Extracts the cluster ID from the trust domain "<cluster ID>.consul". It is empty while the primary has no CA. */
 function clusterIdOf({ TrustDomain }: Pick<PrimaryCARoots, 'TrustDomain'>): string {
@@ -127,7 +127,7 @@ export function isTrustedPrimary(tx: ReadTx, datacenter: string, roots: PrimaryC
  * local data were replicated from some primary.
  */
 export function describeLocalDataToBeReplaced(tx: ReadTx, datacenter: string, found: string): string {
-  return hasReplicatedData(tx, datacenter, found) ? '' : summarizeLocallyCreatedData(readLocallyCreatedData(tx))
+  return hasReplicatedData(tx, datacenter, found) ? '' : summarizeLocallyCreatedData(tx, found)
 }
 
 function hasReplicatedData(tx: ReadTx, datacenter: string, found: string): boolean {

@@ -40,10 +40,18 @@ export function readLocallyCreatedData(tx: ReadTx): LocallyCreatedData {
   }
 }
 
+/** Returns the peers that would reject this datacenter once it has the trust domain of this primary. */
+export const peersLostBy = (tx: ReadTx, clusterId: string): readonly string[] =>
+  tx.caRoots()?.ClusterID.toLowerCase() === clusterId.toLowerCase()
+    ? []
+    : tx.peerings.all().flatMap(({ Name, IsTerminated }) => (IsTerminated ? [] : Name))
+
 /**
- * Summarizes the locally created objects, for example "2 services with intentions, 1 policy". Empty if there are none.
+ * Summarizes what replicating from a primary would cost, for example "2 services with intentions, 1 policy". Empty if
+ * nothing would be lost.
  */
-export function summarizeLocallyCreatedData({ entries, policies, roles, tokens }: LocallyCreatedData): string {
+export function summarizeLocallyCreatedData(tx: ReadTx, clusterId: string): string {
+  const { entries, policies, roles, tokens } = readLocallyCreatedData(tx)
   const intentions = entries.filter(({ Kind }) => Kind === 'service-intentions').length
   const count = (amount: number, one: string, many: string) =>
     amount === 0 ? [] : [`${amount} ${amount === 1 ? one : many}`]
@@ -53,5 +61,6 @@ export function summarizeLocallyCreatedData({ entries, policies, roles, tokens }
     ...count(policies.length, 'policy', 'policies'),
     ...count(roles.length, 'role', 'roles'),
     ...count(tokens.length, 'token', 'tokens'),
+    ...count(peersLostBy(tx, clusterId).length, 'peering', 'peerings'),
   ].join(', ')
 }

@@ -3,12 +3,7 @@
  */
 import type { Clock } from '#base'
 import type { FollowedPrimary } from '#codec'
-import {
-  hasReplicatedFromPrimary,
-  MEMBER_CREDENTIAL_SECRET_NAME,
-  readLocallyCreatedData,
-  summarizeLocallyCreatedData,
-} from '#endpoints'
+import { hasReplicatedFromPrimary, MEMBER_CREDENTIAL_SECRET_NAME, summarizeLocallyCreatedData } from '#endpoints'
 import type { State } from '#state'
 import { isInvitedMember } from '../status/member-hints.ts'
 import {
@@ -103,7 +98,7 @@ export class ReplicationDiagnostics {
       return diagnoseReplacedPrimary(unacceptedPrimary, this.#options, this.#isInvited)
     return diagnoseLocalDataConflict(
       unacceptedPrimary,
-      summarizeLocallyCreatedData(this.#dependencies.state.read(readLocallyCreatedData).value),
+      this.#dependencies.state.read((tx) => summarizeLocallyCreatedData(tx, unacceptedPrimary.Offered)).value,
       this.#options,
       this.#isInvited,
     )
