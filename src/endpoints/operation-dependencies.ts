@@ -198,6 +198,8 @@ export interface ConnectedProxy {
   upstreams(): readonly ProxyUpstream[]
   /** Returns a service's application ports in the last configuration that Envoy acknowledged. */
   acknowledgedPorts?(service: string): readonly number[]
+  /** Whether the proxy serves an exported service, but admits no peer. */
+  refusesPeers?(): boolean
   /** Returns an API gateway's `FailingChecks`. */
   failingChecks?(): readonly string[] | undefined
   /** Returns the other proxy registrations that this Envoy serves, if it is the sidecar of several services. */

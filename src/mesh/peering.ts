@@ -8,6 +8,9 @@ export const PEERING_HEARTBEAT_MS = 15_000
 /** A stream has failed once nothing has arrived for this long. */
 export const PEERING_SILENCE_MS = 3 * PEERING_HEARTBEAT_MS
 
+/** Starts a proxy's unsupported setting if a service is exported, but the proxy admits no peer. */
+export const CALLS_FROM_PEERS = 'calls from peers'
+
 /** Whether a name is a DNS label in lower case, as SNIs and DNS names require. */
 export const isPeerName = (name: string): boolean => /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/.test(name)
 

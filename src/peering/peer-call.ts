@@ -12,7 +12,7 @@ import { type PeerStreamOptions, runPeerStream } from './stream/run-stream.ts'
 export const CLOSE_TIMEOUT_MS = 1_000
 
 /** What the transport needs of a server. */
-export interface PeeringDependencies {
+export interface PeeringDependencies extends Pick<PeerStreamOptions, 'refusingPeers'> {
   readonly state: State
   readonly clock: Clock
   readonly random: Random
@@ -40,10 +40,18 @@ interface PeerCall extends Pick<PeerStreamOptions, 'peeringId' | 'role' | 'signa
 /** Runs the stream until it ends. */
 export async function runPeerCall(
   { stream, incoming, ...call }: PeerCall,
-  { state, clock, log }: PeeringDependencies,
+  { state, clock, log, refusingPeers }: PeeringDependencies,
 ): Promise<void> {
   const connection = { incoming, send: (message: Buffer) => sendMessage(stream, message) }
-  await runPeerStream({ ...call, connection, serverAddresses: peeringServerAddresses, state, clock, logger: log })
+  await runPeerStream({
+    ...call,
+    connection,
+    serverAddresses: peeringServerAddresses,
+    refusingPeers,
+    state,
+    clock,
+    logger: log,
+  })
   // The message that tells the peer of a deletion is still on its way.
   const isDeleted = state.readUntracked((tx) => !tx.peerings.all().some(({ ID }) => ID === call.peeringId))
   if (isDeleted) await sleep(clock, CLOSE_TIMEOUT_MS)

@@ -3,6 +3,7 @@
  */
 import { configEntrySourceForReads } from '#endpoints'
 import {
+  CALLS_FROM_PEERS,
   type DestinationIntentions,
   exportedNamesOf,
   matchIntentions,
@@ -43,7 +44,7 @@ export class InboundPeersWatch implements WatchHandle {
     }
     this.end()
     const refused = exported.map(
-      (name) => `calls from peers to "${name}", which need a sidecar with Envoy 1.38 or later`,
+      (name) => `${CALLS_FROM_PEERS} to "${name}", which need a sidecar with Envoy 1.38 or later`,
     )
     return refused.length === 0 ? config : { ...config, Unsupported: [...config.Unsupported, ...refused] }
   }

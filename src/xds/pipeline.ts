@@ -5,7 +5,7 @@
  * An invalid setting disables only the resources that it affects, and is reported as a problem.
  */
 
-import type { InboundService, ProxyConfig } from '#mesh'
+import { CALLS_FROM_PEERS, type InboundService, type ProxyConfig } from '#mesh'
 import { withCallerIP } from './caller-ip.ts'
 import { withDenialLogs } from './denials/denial-logs.ts'
 import { withExtensions } from './extensions/apply.ts'
@@ -144,7 +144,7 @@ export function renderOwnResources(
     options.onProblem({
       kind: 'listeners',
       names: [],
-      reason: 'not supported: calls from peers with an inbound escape hatch',
+      reason: `not supported: ${CALLS_FROM_PEERS} with an inbound escape hatch`,
     })
   return run(STAGES, served, NO_RESOURCES, { ...options, telemetry, handovers, usedExtensions })
 }

@@ -4,9 +4,12 @@
 import assert from 'node:assert/strict'
 import type { Duplex } from 'node:stream'
 import { after, before, test } from 'node:test'
+import { findFreePorts } from '#local'
+import { ENVOY, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { assertEchoes, hasEnded, STREAM_PROTOCOLS } from '../support/held-stream.ts'
+import { longTest } from '../support/long.ts'
 import {
   callOnce,
   exportServices,
@@ -92,6 +95,35 @@ for (const Service of ['http', 'alias']) {
     await reaches('the local instance', dialer.ports.get('http'))
   })
 }
+
+longTest('the peer sees a service as critical while its only sidecar is the built-in one, or Envoy 1.36', async () => {
+  const { datacenter } = acceptor
+  const [Port = 0] = await findFreePorts(1)
+  const id = 'old-sidecar-proxy'
+  const proxy = { DestinationServiceName: 'old', DestinationServiceID: 'old', LocalServicePort: 1 }
+  const body = { Kind: 'connect-proxy', Name: id, Address: '127.0.0.1', Port, Proxy: proxy }
+  await datacenter.client.expect('PUT', '/v1/agent/service/register', { body: { Name: 'old', Port: 1 } })
+  await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
+  const Services = [...STREAM_PROTOCOLS, 'alias', 'old'].map((Name) => ({ Name, Consumers: [{ Peer: 'front' }] }))
+  await hanse(acceptor, 'config write -', { Kind: 'exported-services', Name: 'default', Services })
+  const hasStatus = (status: string) =>
+    eventually(`the import is ${status}`, async () => {
+      const found = await dialer.datacenter.client.json('GET', '/v1/health/connect/old', { query: { peer: 'shop' } })
+      assert.partialDeepStrictEqual(found, [{ Checks: [{ Status: status }] }])
+    })
+  const envoy = async (binary: string) =>
+    (await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, token: acceptor.token, binary })).program
+  for (const [start, status] of [
+    [() => datacenter.startSidecar('old'), 'critical'],
+    [() => envoy(ENVOY), 'passing'],
+    [() => envoy(OLD_ENVOY), 'critical'],
+  ] as const) {
+    const sidecar = await start()
+    await hasStatus(status)
+    await sidecar.stop('SIGKILL')
+  }
+  await datacenter.client.expect('PUT', `/v1/agent/service/deregister/${id}`)
+})
 
 test('calls continue while the stream is down', async () => {
   await untilCallsWork(allRoutes())

@@ -5,7 +5,7 @@ import type { CADriver } from '#ca'
 import { type StalenessReporter, startExpiredSessionReaper, startVirtualIpReconciler } from '#endpoints'
 import { type Federation, watchPeerRoots } from '#federation'
 import type { Gossip } from '#gossip'
-import { leadPeerings, type PeeringAcceptor } from '#peering'
+import { leadPeerings, type PeeringAcceptor, type PeeringDependencies } from '#peering'
 import type { State } from '#state'
 import type { StoreMembership } from '#store'
 import { startSchemaUpgrade } from '../members/common-schema.ts'
@@ -23,6 +23,7 @@ export interface LeaderTaskDependencies {
   readonly gossip: Gossip
   readonly federation: Federation
   readonly peering: PeeringAcceptor
+  readonly streams: PeeringDependencies
   /** Undefined if the service mesh (`connect`) is disabled. */
   readonly ca: CADriver | undefined
   readonly servers: DatacenterServers
@@ -43,6 +44,7 @@ export async function registerLeaderTasks(
     gossip,
     federation,
     peering,
+    streams,
     ca,
     servers,
     members,
@@ -51,7 +53,7 @@ export async function registerLeaderTasks(
   }: LeaderTaskDependencies,
 ): Promise<void> {
   const { config } = options
-  const { clock, random, metrics, logSink } = dependencies
+  const { clock, metrics, logSink } = dependencies
   const watched = { servers, members, state, clock, log: logSink.logger('agent.server.autopilot'), metrics }
   await leadership.addTask('Kubernetes controllers', () => controllers.lead())
   if (config.acl.enabled)
@@ -67,7 +69,6 @@ export async function registerLeaderTasks(
   await leadership.addTask('virtual IPs', () => startVirtualIpReconciler(state, named))
   if (ca) await leadership.addTask('certificate authority', () => ca.lead())
   if (ca) await leadership.addTask("peers' roots", () => watchPeerRoots(state, () => ca.reconcile()))
-  const streams = { state, clock, random, metrics, log: logSink.logger('agent.peering') }
   await leadership.addTask('peerings', (signal) => leadPeerings(peering, signal, streams))
   await leadership.addTask('dead servers', () => startDeadServerCleanup(watched, { expected: config.bootstrapExpect }))
   const shared = { lan: gossip.lan, state, clock, log: logSink.logger('agent.store') }

@@ -13,7 +13,7 @@ import {
   type StalenessReporter,
 } from '#endpoints'
 import type { GossipPool } from '#gossip'
-import { inboundPorts, type ProxyConfig, type ResolvedCluster, type ResolvedUpstream } from '#mesh'
+import { CALLS_FROM_PEERS, inboundPorts, type ProxyConfig, type ResolvedCluster, type ResolvedUpstream } from '#mesh'
 import { type ConfigProgress, gatewaySubscriberId, type ProxyConfigWatcher, type ProxySubscriber } from '#proxy-watch'
 import type { State } from '#state'
 import type { ConnectedProxies, ConnectedProxy as Envoy, ProxyLoadMonitor } from '#xds'
@@ -152,6 +152,7 @@ function ofEnvoy(
         Reason: unknownReason,
       })),
     upstreams: () => upstreamsOf(sentTo(node, id)),
+    refusesPeers: () => refusals.some(({ Reason }) => Reason.startsWith(`not supported: ${CALLS_FROM_PEERS}`)),
     failingChecks() {
       const current = config()
       return current?.Kind === 'api-gateway' ? current.FailingChecks : undefined
@@ -179,6 +180,9 @@ function ofBuiltIn(subscriber: ProxySubscriber, outdatedSinceMs: number | undefi
     },
     certificateEnds: () => certificateEndOf(proxyConfig),
     upstreams: () => upstreamsOf(proxyConfig),
+    refusesPeers: () =>
+      proxyConfig?.Kind === 'connect-proxy' &&
+      proxyConfig.Unsupported.some((each) => each.startsWith(CALLS_FROM_PEERS)),
   }
 }
 

@@ -81,6 +81,7 @@ export class ProxyStateMonitor {
   readonly #dependencies: Dependencies
   #missingSinceMs: ReadonlyMap<string, number> = new Map()
   #problems: readonly FederationProblem[] = []
+  #refusingPeers: readonly string[] = []
   #timer: Timer | undefined
 
   constructor(dependencies: Dependencies) {
@@ -108,6 +109,11 @@ export class ProxyStateMonitor {
     return this.#problems
   }
 
+  /** Returns the sorted keys of the proxies that, at the last check, admitted no peer to an exported service. */
+  refusingPeers(): readonly string[] {
+    return this.#refusingPeers
+  }
+
   missingSinceMs(key: string): number | undefined {
     return this.#missingSinceMs.get(key)
   }
@@ -118,6 +124,7 @@ export class ProxyStateMonitor {
     const hasProxies = state.read(hasRegisteredProxies).value
     const found = hasProxies ? await surveyDatacenter(this.#dependencies) : undefined
     const all = found ? state.read((tx) => resolveProxyStates(tx, found, proxies, clock.wallMs())).value : []
+    this.#refusingPeers = found?.surveys.flatMap(({ survey }) => survey.RefusingPeers ?? []).sort() ?? []
     const lagging = all.filter((proxy) => proxy.state !== 'current')
     // The time for which a pod was starting does not count against it.
     const missing = lagging.filter(({ server, phase }) => server === undefined && phase === '')

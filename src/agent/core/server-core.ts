@@ -258,8 +258,17 @@ export async function startServerCore(
   const usage = new UsageGauges(datacenter, { state, lan: gossip.lan, proxies, clock, metrics })
   started.add(usage, (running) => running.stop()).start()
   started.add(proxies.states, (running) => running.stop()).start()
-  const peering = new PeeringAcceptor({ state, clock, random, metrics, log: logSink.logger('agent.peering') })
-  await registerLeaderTasks(leadership, options, dependencies, { ...parts, peering, members, announce, controllers })
+  const refusingPeers = () => proxies.states.refusingPeers()
+  const streams = { state, clock, random, metrics, refusingPeers, log: logSink.logger('agent.peering') }
+  const peering = new PeeringAcceptor(streams)
+  await registerLeaderTasks(leadership, options, dependencies, {
+    ...parts,
+    peering,
+    streams,
+    members,
+    announce,
+    controllers,
+  })
   await started.add(leadership, (running) => running.stop()).start()
   if (backups) started.add(backups, (running) => running.stop()).start()
   if (engine.kind === 'etcd') started.add(standing.start(endpoints.waiterSlots), (stop) => stop())

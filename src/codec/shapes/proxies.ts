@@ -167,6 +167,8 @@ export const ProxySurvey = struct('ProxySurvey', {
   Deregistered: list(DeregisteredProxy),
   /** Whether the server holds back a route, until another datacenter's mesh gateways know its new subset. */
   HoldsRoutes: bool,
+  /** The proxies that serve an exported service, but admit no peer. */
+  RefusingPeers: list(string),
 })
 export type ProxySurvey = ReturnType<typeof ProxySurvey.of>
 

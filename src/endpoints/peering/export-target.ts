@@ -8,6 +8,7 @@ import type { ReadTx } from '#state'
 import { linkedGatewayInstances } from '../catalog/gateway-links.ts'
 import { compileWithFallback } from '../config/chain-fallback.ts'
 import { checkServiceNodeFilterFields } from '../filter-fields.ts'
+import { proxyKey } from '../proxies/survey.ts'
 import { applyFilterExpression } from '../selection.ts'
 import { isExportedTo } from './exports.ts'
 
@@ -47,10 +48,20 @@ export function readExportTarget(
   }
 }
 
-/** Returns whether a target has a healthy sidecar. Native instances and terminating gateways admit no peer. */
-export function readExportHealth(tx: ReadTx, { Service, Subset }: DiscoveryTarget): 'healthy' | 'failing' | 'absent' {
+/**
+ * Returns whether a target has a healthy sidecar that admits peers. Native instances and terminating gateways admit none.
+ * @param refusing - the keys of the sidecars that admit none either
+ */
+export function readExportHealth(
+  tx: ReadTx,
+  { Service, Subset }: DiscoveryTarget,
+  refusing: ReadonlySet<string>,
+): 'healthy' | 'failing' | 'absent' {
   const own = tx.instances(Service, { connect: true })
-  const sidecars = own.filter((each) => each.Service?.Kind === 'connect-proxy')
+  const sidecars = own.filter(
+    ({ Node, Service: proxy }) =>
+      proxy?.Kind === 'connect-proxy' && !refusing.has(proxyKey(Node?.Node ?? '', proxy.ID)),
+  )
   let inSubset: readonly CheckServiceNode[] = []
   try {
     inSubset = applyFilterExpression(sidecars, Subset.Filter, checkServiceNodeFilterFields)

@@ -41,6 +41,7 @@ function surveyOwn({ proxies }: Ports, { Index, Keys }: ProxySurveyRequest): Pro
   const isWanted = (key: string) => !wanted || wanted.has(key) || key.startsWith(UNMATCHED_GATEWAY_PREFIX)
   const CurrentKeys: string[] = []
   const ConnectedMs: number[] = []
+  const RefusingPeers: string[] = []
   const Lagging: NonNullable<ProxySurvey['Lagging']>[number][] = []
   for (const proxy of proxies?.list() ?? []) {
     const { state, sinceMs, reason } = proxy.status(Index)
@@ -48,6 +49,7 @@ function surveyOwn({ proxies }: Ports, { Index, Keys }: ProxySurveyRequest): Pro
     for (const { id } of [proxy, ...(proxy.additional?.() ?? [])]) {
       const Key = proxyKey(proxy.node, id)
       if (!isWanted(Key)) continue
+      if (proxy.isAuthorized && proxy.refusesPeers?.()) RefusingPeers.push(Key)
       if (state === 'current') {
         CurrentKeys.push(Key)
         ConnectedMs.push(connectedMs)
@@ -62,6 +64,7 @@ function surveyOwn({ proxies }: Ports, { Index, Keys }: ProxySurveyRequest): Pro
     Lagging,
     Disconnections,
     Deregistered,
+    RefusingPeers,
     HoldsRoutes: proxies?.holdsRoutes() ?? false,
   }
 }

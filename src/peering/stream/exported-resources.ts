@@ -21,6 +21,8 @@ export interface ExportSite {
   readonly peer: string
   readonly trustDomain: string
   readonly gateways: readonly PeerInstance[]
+  /** The keys of the sidecars that admit no peer. */
+  readonly refusing: ReadonlySet<string>
 }
 
 /** Leaves room for the envelope, and for each instance's tag and length. */
@@ -43,11 +45,15 @@ export function readServiceResources(tx: ReadTx, service: string, site: ExportSi
   ]
 }
 
-function readGateways(tx: ReadTx, service: string, { peer, trustDomain, gateways }: ExportSite): PeerInstance[] {
+function readGateways(
+  tx: ReadTx,
+  service: string,
+  { peer, trustDomain, gateways, refusing }: ExportSite,
+): PeerInstance[] {
   const resolved = readExportTarget(tx, peer, service, trustDomain)
   if (!resolved) return []
   const { target, protocol } = resolved
-  const health = readExportHealth(tx, target)
+  const health = readExportHealth(tx, target, refusing)
   // A mesh service keeps its virtual IP while it has no instance.
   if (health === 'absent' && !tx.virtualAddresses.get(target.Service)) return []
   const PeerMeta = {

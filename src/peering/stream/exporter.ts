@@ -23,6 +23,7 @@ export interface ExporterOptions {
   readonly peer: string
   /** Only the acceptor has them. */
   readonly serverAddresses: ((tx: ReadTx) => readonly string[]) | undefined
+  readonly refusingPeers: () => readonly string[]
   readonly isSubscribed: (type: ResourceType) => boolean
   readonly onStale: () => void
 }
@@ -56,9 +57,9 @@ export class Exporter {
     })
   }
 
-  /** Catches the one change that the list's watch misses: a name that gains or loses its only ordinary instance. */
-  recheckList(): void {
-    this.#stale.add('list')
+  /** Catches what no watch reports: a name that gains or loses its only ordinary instance, and sidecars that refuse peers. */
+  recheck(): void {
+    this.#stale.add('list').add('site')
   }
 
   /** Whether a service's resource was sent, and is still exported. */
@@ -141,9 +142,10 @@ export class Exporter {
       (tx) => [tx.caRoots()?.ClusterID, listLocalMeshGateways(tx).flatMap(toPeerInstance)] as const,
     )
     const trustDomain = clusterId ? trustDomainForClusterId(clusterId) : ''
-    const digest = trustDomain + digestOf(encodeInstances(gateways))
+    const refusing = this.#options.refusingPeers()
+    const digest = trustDomain + digestOf(encodeInstances(gateways)) + refusing.join()
     if (digest !== this.#site?.digest) for (const name of this.#services) this.#staleServices.add(name)
-    this.#site = { peer: this.#options.peer, trustDomain, gateways, digest }
+    this.#site = { peer: this.#options.peer, trustDomain, gateways, refusing: new Set(refusing), digest }
     return []
   }
 }

@@ -26,6 +26,8 @@ export interface PeerStreamOptions {
   readonly role: Role
   readonly connection: PeerConnection
   readonly serverAddresses: (tx: ReadTx) => readonly string[]
+  /** Returns the sorted keys of the sidecars that admit no peer. */
+  readonly refusingPeers: () => readonly string[]
   readonly state: State
   readonly clock: Clock
   readonly logger: Logger
@@ -131,6 +133,7 @@ class PeerStream {
       state,
       peer,
       serverAddresses: role === 'acceptor' ? serverAddresses : undefined,
+      refusingPeers: options.refusingPeers,
       isSubscribed: (type) => this.#protocol.isSubscribed(type),
       onStale: () => this.#wakeups.send.notify(),
     })
@@ -216,7 +219,7 @@ class PeerStream {
     if (nowMs - (this.#sendingSinceMs ?? nowMs) >= PEERING_SILENCE_MS)
       this.#end(`The peer has read nothing for ${limit}`)
     this.#hasReportedProblem = false
-    this.#exporter.recheckList()
+    this.#exporter.recheck()
     this.#wakeups.send.notify()
     if (this.#status.IsOpen) this.#wakeups.status.notify()
   }

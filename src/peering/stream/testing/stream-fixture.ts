@@ -119,7 +119,12 @@ export async function openSide(t: TestContext, role: Role, serverAddress = '10.1
       await deliver(message)
     }
     const options = { peeringId: 'id', role, state, clock, logger: silentLogger, signal: stop.signal }
-    const done = runPeerStream({ ...options, connection: { incoming, send }, serverAddresses: () => [serverAddress] })
+    const done = runPeerStream({
+      ...options,
+      connection: { incoming, send },
+      serverAddresses: () => [serverAddress],
+      refusingPeers: () => [],
+    })
     runs.push(done)
     async function untilSent<T>(find: () => T): Promise<NonNullable<T>> {
       for (;;) {
