@@ -7,7 +7,7 @@
  */
 
 import { isIP } from 'node:net'
-import { type Defaults, isCidr, parseHostPort, parseLogLevel } from '#base'
+import { type Defaults, DNS_PORT, isCidr, parseHostPort, parseLogLevel } from '#base'
 import { MAX_CONFIGURABLE_KV_VALUE_BYTES, MAX_SESSION_TTL_MS } from '#endpoints'
 import { authenticatesDatacenters } from '#federation'
 import { isCloudEntry } from '../cloud-join/entry.ts'
@@ -309,7 +309,7 @@ function validateAddressLists(rules: ValidationContext): void {
       '"telemetry.prefix_filter" and "filter_default" block the original names of metrics only with defaults "0.4" or later',
     )
   for (const recursor of config.recursors) {
-    if (!isIP(parseHostPort(recursor, 53)?.host ?? ''))
+    if (!isIP(parseHostPort(recursor, DNS_PORT)?.host ?? ''))
       invalid(rules, 'recursors', `"${recursor}" is not an IP address with an optional port`)
   }
   for (const ip of readPodIps(rules.reader)) if (!isIP(ip)) invalid(rules, 'pod_ips', `"${ip}" is not an IP address`)
