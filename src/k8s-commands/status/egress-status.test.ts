@@ -8,12 +8,14 @@ import { ClusterConnection } from '../cluster/cluster-connection.ts'
 import { FakeCluster, httpError } from '../testing/fake-cluster.ts'
 import { checkEgressLabels } from './egress-status.ts'
 
+const LABELS = { shop: 'enforce', bank: 'on', legacy: 'enforce' }
+
 /** @param answer - the policies that the server returns */
-async function statusWith(answer: object, isEarlier = false): Promise<string> {
+async function statusWith(answer: object, isEarlier = false, labels: object = LABELS): Promise<string> {
   const cluster = new FakeCluster({ denyNamespaces: ['legacy'] })
-  cluster.objects['namespaces'] = Object.entries({ shop: 'enforce', bank: 'on', legacy: 'enforce' }).map(
-    ([name, value]) => ({ metadata: { name, labels: { [EGRESS_LABEL]: value } } }),
-  )
+  cluster.objects['namespaces'] = Object.entries(labels).map(([name, value]) => ({
+    metadata: { name, labels: { [EGRESS_LABEL]: value } },
+  }))
   cluster.api = ({ path }) => {
     if (answer instanceof Error) throw answer
     if (path.endsWith('/namespace-policies')) return answer
@@ -46,4 +48,9 @@ test('a mode that differs on the servers is a problem', async () => {
 test('the modes are unknown if the servers do not report them', async () => {
   for (const answer of [[], httpError(403, 'Permission denied')])
     assert.match(await statusWith(answer, true), /^warning egress label: unknown .* shop, bank: /)
+})
+
+test('a mode that stays on the servers after the last label is removed is a problem', async () => {
+  assert.match(await statusWith([SHOP], false, {}), /^problem namespace shop: .* off by the label, but enforce on /)
+  for (const answer of [[], httpError(403, 'Permission denied')]) assert.equal(await statusWith(answer, true, {}), '')
 })

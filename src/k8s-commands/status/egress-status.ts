@@ -44,9 +44,9 @@ async function checkStoredModes(
   labeled: ReadonlyMap<string, string>,
   connection: ClusterConnection,
 ): Promise<Finding[]> {
-  if (labeled.size === 0) return []
   const stored = await readStoredModes(connection).catch(errorMessageOf)
   if (typeof stored !== 'string') return compareModes(labeled, stored)
+  if (labeled.size === 0) return []
   const text = `unknown whether the servers apply it to ${[...labeled.keys()].join(', ')}: ${stored}`
   return [{ level: 'warning', what: 'egress label', text }]
 }
