@@ -41,7 +41,10 @@ const REQUEST_HOST = String.raw`re.extract(request.host, r'^([^:]+)', r'\1')`
 function chosenFormat(exit: TargetExit, chosen: string): string {
   if (exit.Ranges) return `%CEL(${chosen})%`
   const suffix = exit.Address.slice(1).replace(/\.$/, '').toLowerCase()
-  const isValid = String.raw`${chosen}.endsWith('${suffix}') && ${chosen}.matches(r'^[\w.-]+$')`
+  // Envoy has an SNI in lower case, but a Host header as it was sent.
+  const hasSuffix =
+    chosen === REQUEST_HOST ? `matches(r'(?i)${suffix.replaceAll('.', '[.]')}$')` : `endsWith('${suffix}')`
+  const isValid = String.raw`${chosen}.${hasSuffix} && ${chosen}.matches(r'^[\w.-]+$')`
   return `%CEL(${isValid} ? ${chosen} : '${NO_HOST}')%`
 }
 
