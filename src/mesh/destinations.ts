@@ -4,7 +4,7 @@
  */
 import { isIP } from 'node:net'
 import { createCidrMatcher, isCidr } from '#base'
-import type { ServiceDefaults } from '#codec'
+import type { ResolvedHostId, ServiceDefaults } from '#codec'
 import { isL7Protocol } from './names.ts'
 
 /** A wildcard is `*.` and a domain. */
@@ -23,6 +23,12 @@ export const HTTPS_PORT = 443
 /** Whether sidecars can recognize a host name by its resolved addresses, and so need no server name or Host header. */
 export const isResolvedDestination = (address: string, port: number, protocol: string): boolean =>
   destinationFormOf(address) === 'host' && port !== HTTPS_PORT && !isL7Protocol(protocol)
+
+/** Identifies the stored addresses of a host name. @param Namespace - to which the Destination is confined */
+export const resolvedHostIdOf = (address: string, Namespace: string): ResolvedHostId => ({
+  Host: address.toLowerCase().replace(/\.$/, ''),
+  Namespace,
+})
 
 /** The controller sets this key of a tenant's `service-defaults` to the namespace to which the Destination is confined. */
 export const DESTINATION_NAMESPACE_META_KEY = 'hanse-destination-namespace'

@@ -1,69 +1,30 @@
 /**
  * Resolves the host names of TCP Destinations, so that sidecars recognize them in protocols without a server name.
- * All proxies of a server share one query for each name. Reasons: docs/decisions/0046-egress.md.
+ * Each server adds its answers to a stored record, from which all servers configure their proxies.
+ * Reasons: docs/decisions/0046-egress.md.
  */
-import { NODATA, NOTFOUND, Resolver } from 'node:dns/promises'
-import { readFile } from 'node:fs/promises'
-import { isIP } from 'node:net'
-import { type Clock, canonicalHost, errorCodeOf, MINUTE_MS, SECOND_MS, sleep } from '#base'
-import type { ServiceDefaults } from '#codec'
-import { isResolvedDestination, type ResolvedHosts } from '#mesh'
+import { isDeepStrictEqual } from 'node:util'
+import { canonicalHost, errorMessageOf, MINUTE_MS, SECOND_MS, sleep } from '#base'
+import { ResolvedHost, type ResolvedHostId, type ServiceDefaults } from '#codec'
+import { isResolvedDestination, type ResolvedHosts, resolvedHostIdOf } from '#mesh'
 import type { ProxyWatchDependencies } from './dependencies.ts'
+import { type HostAnswer, lookUpHost } from './host-lookup.ts'
+import type { WatchRef } from './shared-watches.ts'
 import type { WatchFactory } from './watch-factory.ts'
-import { type BlockingQueryFn, type QueryWatch, reuseIfEqual, type WatchHandle, WatchMap } from './watches.ts'
+import { DistinctStateWatch, reuseIfEqual, type WatchHandle, WatchMap } from './watches.ts'
 
 /** `perNamespace` also applies to the unconfined Destinations together, which do not count towards `ofTenants`. */
 export const RESOLVED_HOST_LIMITS = { ofTenants: 2_048, perNamespace: 256, addresses: 64 }
+/** The names beyond the limits above get a record that says so, until the table has this size. */
+const MAX_RECORDS = 4_096
 /** A query follows the record's TTL within these bounds. */
 const REFRESH_MS = { min: SECOND_MS, max: 5 * SECOND_MS }
+/** Only a new address is stored sooner, and only while its record has room, so that no name can cause many writes. */
+const SAVE_INTERVAL_MS = MINUTE_MS
 /** How long an address counts after its last answer. Applications cache answers, and some names rotate through a pool. */
 const RETENTION_MS = 10 * MINUTE_MS
 /** Short, because a deny waits for the same build. */
 const INITIAL_WAIT_MS = 2 * SECOND_MS
-const OTHER_FAMILY_WAIT_MS = 500
-
-/** One answer. It is empty if the name does not exist. */
-interface HostAnswer {
-  readonly addresses: readonly string[]
-  readonly ttlMs: number
-}
-
-interface Resolution {
-  readonly addresses: readonly string[]
-  /** Why the last query gave no address. */
-  readonly problem: string
-}
-
-async function readHostsFile(host: string): Promise<readonly string[]> {
-  const lines = (await readFile('/etc/hosts', 'latin1').catch(() => '')).toLowerCase().split('\n')
-  return lines.flatMap((line) => {
-    const [address = '', ...names] = line.replace(/#.*/, '').trim().split(/\s+/)
-    return names.includes(host) && isIP(address) !== 0 && !address.includes('%') ? address : []
-  })
-}
-
-/** Not getaddrinfo(): a tenant's slow name would occupy Node's few resolver threads. @throws the resolver's error */
-async function lookUpHost(host: string, clock: Clock): Promise<HostAnswer> {
-  const listed = await readHostsFile(host)
-  if (listed.length > 0) return { addresses: listed, ttlMs: REFRESH_MS.max }
-  const dns = new Resolver({ timeout: 2 * SECOND_MS, tries: 2 })
-  const queries = [dns.resolve4(host, { ttl: true }), dns.resolve6(host, { ttl: true })]
-  // Some name servers drop the queries of one family.
-  Promise.any(queries).then(
-    () => clock.after(OTHER_FAMILY_WAIT_MS, () => dns.cancel()),
-    () => undefined,
-  )
-  const results = await Promise.allSettled(queries)
-  const records = results.flatMap((each) => (each.status === 'fulfilled' ? each.value : []))
-  for (const each of records.length === 0 ? results : []) {
-    const code = each.status === 'rejected' ? errorCodeOf(each.reason) : NODATA
-    if (code !== NODATA && code !== NOTFOUND) throw new Error(code)
-  }
-  return {
-    addresses: records.map(({ address }) => address),
-    ttlMs: Math.min(REFRESH_MS.max, ...records.map(({ ttl }) => ttl * SECOND_MS)),
-  }
-}
 
 /** Counts the names that one server resolves, by the namespace to which their Destinations are confined. */
 export class ActiveNames {
@@ -88,41 +49,148 @@ export class ActiveNames {
   }
 }
 
-/** Returns a blocking query for the recent addresses of a name. While DNS fails, the last ones stay. */
-export function pollHost(
-  { clock, metrics }: Pick<ProxyWatchDependencies, 'clock' | 'metrics'>,
-  names: ActiveNames,
-  namespace: string,
-  lookUp: () => Promise<HostAnswer>,
-): BlockingQueryFn<Resolution> {
-  /** The most recently seen address is last. */
-  const seenMs = new Map<string, number>()
-  let isAdmitted = false
-  let [value, index, pauseMs]: [Resolution | undefined, number, number] = [undefined, 0, 0]
-  const resolve = async (): Promise<string> => {
-    const { addresses, ttlMs } = await lookUp()
-    pauseMs = Math.max(ttlMs, REFRESH_MS.min)
-    for (const address of addresses.map(canonicalHost).sort().slice(0, RESOLVED_HOST_LIMITS.addresses)) {
-      seenMs.delete(address)
-      seenMs.set(address, clock.nowMs())
-    }
-    for (const [address, atMs] of seenMs)
-      if (seenMs.size > RESOLVED_HOST_LIMITS.addresses || clock.nowMs() - atMs > RETENTION_MS) seenMs.delete(address)
-    return addresses.length > 0 ? '' : 'the name has no address'
+const addressesOf = (record: ResolvedHost | undefined): readonly string[] =>
+  (record?.Addresses ?? []).map(({ Address }) => Address)
+
+/** Marks the addresses that the answers lack, and drops those that no server has seen since their mark. */
+function withAnswers(before: ResolvedHost['Addresses'], answered: readonly string[], wallMs: number) {
+  const missing = (before ?? [])
+    .filter(({ Address }) => !answered.includes(Address))
+    .map(({ Address, MissingSinceMs }) => ({ Address, MissingSinceMs: Math.min(MissingSinceMs || wallMs, wallMs) }))
+    .filter(({ MissingSinceMs }) => wallMs - MissingSinceMs < RETENTION_MS)
+    .sort((a, b) => b.MissingSinceMs - a.MissingSinceMs)
+  return [...answered.map((Address) => ({ Address, MissingSinceMs: 0 })), ...missing]
+    .slice(0, RESOLVED_HOST_LIMITS.addresses)
+    .sort((a, b) => (a.Address < b.Address ? -1 : 1))
+}
+
+type HostDependencies = Pick<ProxyWatchDependencies, 'state' | 'clock' | 'log' | 'metrics'> & {
+  readonly names: ActiveNames
+  readonly lookUp: () => Promise<HostAnswer>
+  readonly onChange: () => void
+}
+
+/** Polls one name for all proxies of a server, and follows its record. While DNS fails, the last addresses stay. */
+export class HostWatch implements WatchHandle {
+  /** Resolves when `addresses` is worth reading. */
+  readonly ready: Promise<void>
+  readonly #id: ResolvedHostId
+  readonly #dependencies: HostDependencies
+  readonly #done = new AbortController()
+  readonly #stored: DistinctStateWatch<readonly string[]>
+  readonly #first = Promise.withResolvers<void>()
+  #addresses: readonly string[]
+  /** When each address was answered since the last save, the latest last. Undefined until DNS responds. */
+  #answeredMs: Map<string, number> | undefined
+  /** The record until it is stored, so that proxies follow DNS during an outage of the store too. */
+  #unsaved: ResolvedHost | undefined
+  #saveAtMs = -Infinity
+  #isAdmitted = false
+
+  constructor(id: ResolvedHostId, dependencies: HostDependencies) {
+    this.#id = id
+    this.#dependencies = dependencies
+    this.#stored = new DistinctStateWatch(
+      dependencies.state,
+      (tx) => addressesOf(tx.resolvedHosts.get(id)),
+      () => this.#publish(),
+    )
+    this.#addresses = this.#stored.get()
+    this.ready = this.#first.promise
+    if (this.#addresses.length > 0) this.#first.resolve()
+    else dependencies.clock.after(INITIAL_WAIT_MS, this.#first.resolve)
+    this.#poll().catch((error: unknown) => {
+      if (!this.#done.signal.aborted) throw error
+    })
   }
-  return async (_, signal) => {
-    for (;;) {
-      if (value) await sleep(clock, pauseMs, signal)
+
+  get addresses(): readonly string[] {
+    return this.#addresses
+  }
+
+  end(): void {
+    this.#done.abort()
+    this.#stored.end()
+    this.#first.resolve()
+  }
+
+  #publish(): void {
+    if (this.#done.signal.aborted) return
+    const before = this.#addresses
+    this.#addresses = reuseIfEqual(before, this.#unsaved ? addressesOf(this.#unsaved) : this.#stored.get())
+    this.#first.resolve()
+    if (this.#addresses !== before) this.#dependencies.onChange()
+  }
+
+  async #poll(): Promise<void> {
+    const { clock, log } = this.#dependencies
+    for (const { signal } = this.#done; ; ) {
+      const { problem, pauseMs } = await this.#ask()
       signal.throwIfAborted()
-      isAdmitted ||= names.admit(namespace, signal)
-      pauseMs = isAdmitted ? REFRESH_MS.min : MINUTE_MS
-      if (!isAdmitted) metrics?.count('hanse.catalog.limit_reached', 1, { limit: 'resolved_hosts' })
-      const problem = isAdmitted ? await resolve().catch((error: Error) => error.message) : 'too many host names'
-      const next = reuseIfEqual(value, { addresses: [...seenMs.keys()].sort(), problem })
-      if (next === value) continue
-      value = next
-      return { value, index: ++index }
+      await this.#save(problem).catch((error: unknown) =>
+        log.debug("failed to store the addresses of a Destination's host name", { error: errorMessageOf(error) }),
+      )
+      await sleep(clock, pauseMs, signal)
     }
+  }
+
+  /** `problem` says why the name has no address, should it have none. */
+  async #ask(): Promise<{ readonly problem: string; readonly pauseMs: number }> {
+    const { names, lookUp, metrics } = this.#dependencies
+    this.#isAdmitted ||= names.admit(this.#id.Namespace, this.#done.signal)
+    if (!this.#isAdmitted) {
+      metrics?.count('hanse.catalog.limit_reached', 1, { limit: 'resolved_hosts' })
+      // Addresses that no server confirms must expire.
+      this.#remember([])
+      return { problem: 'too many host names', pauseMs: MINUTE_MS }
+    }
+    try {
+      const { addresses, ttlMs } = await lookUp()
+      this.#remember(addresses)
+      return { problem: 'the name has no address', pauseMs: Math.min(Math.max(ttlMs, REFRESH_MS.min), REFRESH_MS.max) }
+    } catch (error) {
+      return { problem: errorMessageOf(error), pauseMs: REFRESH_MS.min }
+    }
+  }
+
+  #remember(addresses: readonly string[]): void {
+    const [answered, nowMs] = [this.#answeredMs ?? new Map<string, number>(), this.#dependencies.clock.nowMs()]
+    for (const address of addresses.map(canonicalHost).sort().slice(0, RESOLVED_HOST_LIMITS.addresses)) {
+      answered.delete(address)
+      answered.set(address, nowMs)
+    }
+    for (const [address, atMs] of answered)
+      if (answered.size > RESOLVED_HOST_LIMITS.addresses || nowMs - atMs > RETENTION_MS) answered.delete(address)
+    this.#answeredMs = answered
+  }
+
+  /** @throws the store's errors */
+  async #save(problem: string): Promise<void> {
+    const { state, clock, log } = this.#dependencies
+    const stored = state.readUntracked((tx) => tx.resolvedHosts.get(this.#id))
+    const [known, answered] = [addressesOf(stored), this.#answeredMs && [...this.#answeredMs.keys()]]
+    const hasNew = known.length < RESOLVED_HOST_LIMITS.addresses && answered?.some((each) => !known.includes(each))
+    if (!hasNew && !this.#unsaved && clock.nowMs() < this.#saveAtMs) return
+    const merged = (before: ResolvedHost | undefined) => {
+      const old = before?.Addresses ?? null
+      const all = answered ? withAnswers(old, answered, Math.floor(clock.wallMs())) : old
+      return ResolvedHost.of({ ...this.#id, ...(all?.length ? { Addresses: all } : { Problem: problem }) })
+    }
+    this.#unsaved = merged(this.#unsaved ?? stored)
+    this.#publish()
+    if (!isDeepStrictEqual(merged(stored), stored)) {
+      const { value: isWritten } = await state.write((tx) => {
+        const before = tx.resolvedHosts.get(this.#id)
+        const hasRoom = before !== undefined || this.#isAdmitted || tx.resolvedHosts.all().length < MAX_RECORDS
+        return hasRoom && tx.putResolvedHost(merged(before))
+      })
+      if (isWritten && this.#unsaved.Problem !== '' && !stored?.Problem)
+        log.warn("failed to resolve a Destination's host name", { host: this.#id.Host, reason: problem })
+    }
+    this.#unsaved = undefined
+    this.#answeredMs = undefined
+    this.#saveAtMs = clock.nowMs() + SAVE_INTERVAL_MS
+    this.#publish()
   }
 }
 
@@ -131,16 +199,15 @@ const namesOfServers = new WeakMap<ProxyWatchDependencies, ActiveNames>()
 /** The watches for the host names of one Destination. */
 export class ResolvedHostsWatch implements WatchHandle {
   readonly #factory: WatchFactory
-  readonly #queries = new WatchMap<QueryWatch<Resolution>>()
-  #last: { readonly hosts: ResolvedHosts; readonly warnings: readonly string[] } | undefined
+  readonly #watches = new WatchMap<WatchRef<HostWatch>>()
+  #last: ResolvedHosts | undefined
 
   constructor(factory: WatchFactory) {
     this.#factory = factory
   }
 
   /**
-   * Returns the same object while it is unchanged. A name that still has addresses causes no warning, because proxies
-   * with warnings count as rejecting.
+   * Returns the same object while it is unchanged.
    *
    * @param namespace - to which the Destination is confined; empty if it is not
    */
@@ -148,35 +215,25 @@ export class ResolvedHostsWatch implements WatchHandle {
     const all = (this.#factory.here.defaults?.resolvesDestinations && destination?.Addresses) || []
     const resolved = all.filter((each) => isResolvedDestination(each, destination?.Port ?? 0, protocol))
     const hosts = resolved.slice(0, RESOLVED_HOST_LIMITS.perNamespace)
-    const keyOf = (host: string) => `host ${namespace} ${host}`
-    this.#queries.keepOnly(hosts.map(keyOf))
-    const results = await Promise.all(
-      hosts.map(async (host) => {
-        const watch = this.#queries.of(keyOf(host), () => this.#watch(keyOf(host), namespace, host))
-        return { host, addresses: [], problem: '', ...(await watch.getWithTimeout(INITIAL_WAIT_MS)) }
-      }),
+    const keyOf = (host: string) => `host ${JSON.stringify(resolvedHostIdOf(host, namespace))}`
+    this.#watches.keepOnly(hosts.map(keyOf))
+    const watches = hosts.map(
+      (host) => this.#watches.of(keyOf(host), () => this.#watch(keyOf(host), resolvedHostIdOf(host, namespace))).part,
     )
-    this.#last = reuseIfEqual(this.#last, {
-      hosts: Object.fromEntries(results.map(({ host, addresses }) => [host, addresses])),
-      warnings: results
-        .filter(({ addresses, problem }) => problem && addresses.length === 0)
-        .map(
-          ({ host, problem }) =>
-            `recognizing the Destination "${host}" by address: the server cannot resolve it: ${problem}`,
-        ),
-    })
+    await Promise.all(watches.map(({ ready }) => ready))
+    this.#last = reuseIfEqual(this.#last, Object.fromEntries(hosts.map((host, at) => [host, watches[at]!.addresses])))
     return this.#last
   }
 
   end(): void {
-    this.#queries.end()
+    this.#watches.end()
   }
 
-  #watch(key: string, namespace: string, host: string): QueryWatch<Resolution> {
+  #watch(key: string, id: ResolvedHostId): WatchRef<HostWatch> {
     const { dependencies } = this.#factory
     const names = namesOfServers.get(dependencies) ?? new ActiveNames()
     namesOfServers.set(dependencies, names)
-    const lookUp = () => lookUpHost(host.toLowerCase().replace(/\.$/, ''), dependencies.clock)
-    return this.#factory.serverQuery(key, pollHost(dependencies, names, namespace, lookUp))
+    const lookUp = () => lookUpHost(id.Host, dependencies.clock)
+    return this.#factory.serverWatch(key, (onChange) => new HostWatch(id, { ...dependencies, names, lookUp, onChange }))
   }
 }

@@ -99,13 +99,9 @@ export class ServiceUpstreamsWatch implements Builder<ServiceUpstreams> {
       this.#gatewayRoutes.get(this.#context, queries),
     ])
     const external = (this.#hosts || routes.some(isExternal)) && (await this.#withHosts(routes, upstreams))
-    const plain = { routes: external ? external.routes : routes, upstreams }
+    const plain = { routes: external || routes, upstreams }
     const routed = routingOf ? applyRoutesToImplicitUpstreams(plain, routingOf, this.#context.datacenter) : plain
-    const warnings = [
-      ...this.#upstreams.warnings,
-      ...this.#gatewayRoutes.warnings,
-      ...(external ? external.warnings : []),
-    ]
+    const warnings = [...this.#upstreams.warnings, ...this.#gatewayRoutes.warnings]
     const needsToken = this.#upstreams.needsToken || this.#gatewayRoutes.needsToken
     const structure = this.#structure.get(
       [...transparentProxyRulesCacheKey(routed), ...warnings, needsToken],
@@ -126,10 +122,10 @@ export class ServiceUpstreamsWatch implements Builder<ServiceUpstreams> {
     const at = routes.findIndex(isExternal)
     const protocol = upstreams[at]?.upstream.Protocol ?? ''
     const { namespace = '', originatesTls = false } = this.#external ?? {}
-    const { hosts, warnings } = await this.#hosts.watch.get(routes[at]?.called.Destination, protocol, namespace)
+    const hosts = await this.#hosts.watch.get(routes[at]?.called.Destination, protocol, namespace)
     const withHosts = () =>
       routes.map((route) => (isExternal(route) ? { ...route, resolvedHosts: hosts, originatesTls } : route))
-    return { routes: this.#hosts.routes.get([routes, hosts], withHosts), warnings }
+    return this.#hosts.routes.get([routes, hosts], withHosts)
   }
 
   /** An unchanged query stays the same object, and so does its upstream. */

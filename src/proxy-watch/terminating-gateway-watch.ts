@@ -129,7 +129,7 @@ export class TerminatingGatewayWatch {
       .get(settings.resolver, (subset) => linked.some((other) => foldCase(other) === foldCase(`${subset}.${Name}`)))
     const args = ServiceSpecificRequest.of({ Datacenter: datacenter, ServiceName: Name })
     const { destination, protocol, confinedTo } = settings
-    const [leaf, { Nodes }, { hosts: resolved }] = await Promise.all([
+    const [leaf, { Nodes }, resolved] = await Promise.all([
       this.#leafs.get(Name),
       this.#instances.of(Name, () => this.#factory.read(health.serviceNodes, args)).get(),
       this.#hosts.of(Name, () => new ResolvedHostsWatch(this.#factory)).get(destination, protocol, confinedTo),

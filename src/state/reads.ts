@@ -18,6 +18,7 @@ import { createSessionReaders } from './kv/session-accessors.ts'
 import { createCaReaders } from './mesh/ca-accessors.ts'
 import { createConfigEntryReaders } from './mesh/config-entry-accessors.ts'
 import { createIntentionBlockReaders } from './mesh/intention-block-accessors.ts'
+import { createResolvedHostReaders } from './mesh/resolved-host-accessors.ts'
 import { createPeeringReaders } from './peering/peering-accessors.ts'
 import type { ReadSource } from './tables.ts'
 import type { ReadTx } from './transactions.ts'
@@ -29,6 +30,7 @@ export function createReadTx(datacenter: string, source: ReadSource): ReadTx {
     ...createKvReaders(source),
     ...createConfigEntryReaders(source),
     ...createIntentionBlockReaders(source),
+    ...createResolvedHostReaders(source),
     ...createFederatedServiceReaders(source),
     ...createOperatorReaders(source),
     ...createTrustReaders(source),

@@ -42,6 +42,7 @@ import type {
   PreparedQuery,
   ReplicationTerm,
   ReservedVirtualIps,
+  ResolvedHost,
   ServiceExport,
   ServiceIntentions,
   ServiceVirtualIp,
@@ -103,6 +104,7 @@ import { caRootsTable, type StoredRoots, type StoredSigningCa, signingCaTable } 
 import { configEntriesTable } from './mesh/config-entry-declarations.ts'
 import { intentionBlocksTable } from './mesh/intention-block-declarations.ts'
 import { localEntriesTable, localIntentionsTable } from './mesh/local-entry-declarations.ts'
+import { resolvedHostsTable } from './mesh/resolved-host-declarations.ts'
 import {
   importedServicesTable,
   peeringSecretsTable,
@@ -169,6 +171,7 @@ export class Tables {
   readonly localEntries: Table<LocalEntry>
   readonly localIntentions: Table<ServiceIntentions>
   readonly intentionBlocks: Table<IntentionBlock>
+  readonly resolvedHosts: Table<ResolvedHost>
   readonly caRoots: Table<StoredRoots>
   readonly caAuthority: Table<StoredSigningCa>
   readonly autopilot: Table<AutopilotConfig>
@@ -234,6 +237,7 @@ export class Tables {
     this.localEntries = this.#add(localEntriesTable)
     this.localIntentions = this.#add(localIntentionsTable)
     this.intentionBlocks = this.#add(intentionBlocksTable)
+    this.resolvedHosts = this.#add(resolvedHostsTable)
     this.caRoots = this.#add(caRootsTable)
     this.caAuthority = this.#add(signingCaTable)
     this.autopilot = this.#add(autopilotTable)

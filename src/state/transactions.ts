@@ -21,6 +21,7 @@ import type { SessionReaders, SessionWriters } from './kv/session-accessors.ts'
 import type { CaReaders, CaWriters } from './mesh/ca-accessors.ts'
 import type { ConfigEntryReaders, ConfigEntryWriters } from './mesh/config-entry-accessors.ts'
 import type { IntentionBlockReaders, IntentionBlockWriters } from './mesh/intention-block-accessors.ts'
+import type { ResolvedHostReaders, ResolvedHostWriters } from './mesh/resolved-host-accessors.ts'
 import type { PeeringReaders, PeeringWriters } from './peering/peering-accessors.ts'
 import type { Watch } from './watches.ts'
 
@@ -38,6 +39,7 @@ export interface ReadTx
     KvReaders,
     ConfigEntryReaders,
     IntentionBlockReaders,
+    ResolvedHostReaders,
     PeeringReaders,
     OperatorReaders,
     FederatedServiceReaders,
@@ -68,6 +70,7 @@ export interface WriteTx
     KvWriters,
     ConfigEntryWriters,
     IntentionBlockWriters,
+    ResolvedHostWriters,
     PeeringWriters,
     OperatorWriters,
     FederatedServiceWriters,

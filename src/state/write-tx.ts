@@ -17,6 +17,7 @@ import { createSessionWriters } from './kv/session-accessors.ts'
 import { createCaWriters } from './mesh/ca-accessors.ts'
 import { createConfigEntryWriters } from './mesh/config-entry-accessors.ts'
 import { createIntentionBlockWriters } from './mesh/intention-block-accessors.ts'
+import { createResolvedHostWriters } from './mesh/resolved-host-accessors.ts'
 import { createPeeringWriters } from './peering/peering-accessors.ts'
 import type { WritePlan } from './plan.ts'
 import { createReadTx } from './reads.ts'
@@ -29,6 +30,7 @@ export function createWriteTx(datacenter: string, plan: WritePlan): WriteTx {
     ...createKvWriters(plan),
     ...createConfigEntryWriters(plan),
     ...createIntentionBlockWriters(plan),
+    ...createResolvedHostWriters(plan),
     ...createFederatedServiceWriters(plan),
     ...createOperatorWriters(plan),
     ...createTrustWriters(plan),

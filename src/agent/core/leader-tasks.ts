@@ -2,7 +2,12 @@
  * The leader tasks: background work that only the datacenter's leader runs, listed in start order.
  */
 import type { CADriver } from '#ca'
-import { type StalenessReporter, startExpiredSessionReaper, startVirtualIpReconciler } from '#endpoints'
+import {
+  type StalenessReporter,
+  startExpiredSessionReaper,
+  startResolvedHostCleanup,
+  startVirtualIpReconciler,
+} from '#endpoints'
 import { type Federation, watchPeerRoots } from '#federation'
 import type { Gossip } from '#gossip'
 import { leadPeerings, type PeeringAcceptor, type PeeringDependencies } from '#peering'
@@ -67,6 +72,9 @@ export async function registerLeaderTasks(
   await leadership.addTask('federation', (signal) => federation.lead(signal))
   const named = { clock, metrics, log: logSink.logger('agent.virtual-addresses') }
   await leadership.addTask('virtual IPs', () => startVirtualIpReconciler(state, named))
+  await leadership.addTask('resolved host names', () =>
+    startResolvedHostCleanup(state, { clock, defaults: config.defaults, log: logSink.logger('agent.proxies') }),
+  )
   if (ca) await leadership.addTask('certificate authority', () => ca.lead())
   if (ca) await leadership.addTask("peers' roots", () => watchPeerRoots(state, () => ca.reconcile()))
   await leadership.addTask('peerings', (signal) => leadPeerings(peering, signal, streams))

@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { ResolvedHost } from '#codec'
 import { DESTINATION_NAMESPACE_META_KEY } from '#mesh'
 import { testServers } from '../../../test/support/servers.ts'
 import { terminalOf } from './testing/mesh-fixture.ts'
@@ -45,6 +46,9 @@ test('the diagnosis names what a call to a Destination or an outside address lac
   await says('db', /✗ the terminating gateway "out" has no healthy instance/)
   await register(gateway, withCheck('passing'))
   await says('db', /\? no server is known to configure the terminating gateway "out"/)
+  const unresolved = ResolvedHost.of({ Host: 'db.example.com', Problem: 'ETIMEOUT' })
+  await server.agent.core.state.write((tx) => tx.putResolvedHost(unresolved))
+  await says('db.example.com:5432', /\? the servers cannot resolve "db.example.com" \(ETIMEOUT\)/)
 
   await declare('*.example.com')
   await says('a.b.example.com:5432', /whether web can call db.*\? .* needs TLS from the first byte/s)

@@ -2,7 +2,18 @@
  * Schemas of local entries: config entries that apply only in the datacenter that stores them.
  */
 import { type Kind, throwJsonTypeError } from '../schema/kind.ts'
-import { bool, bytes, clampedInt, int, list, pointer, string, struct } from '../schema/schema.ts'
+import {
+  bool,
+  bytes,
+  clampedInt,
+  int,
+  jsonOmitEmpty,
+  list,
+  pointer,
+  string,
+  struct,
+  wireOmitEmpty,
+} from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
 import {
   type ConfigEntry,
@@ -92,6 +103,8 @@ export const LocalEntryStatus = struct('LocalEntryStatus', {
   IsHidden: bool,
   /** The parts of the applied entry that are not in effect, and why. */
   Problems: list(string),
+  /** Problems whose cause lies outside the configuration, such as a host name that does not resolve. */
+  Warnings: wireOmitEmpty(jsonOmitEmpty(list(string))),
   /** As in `LocalEntry`. Earlier releases leave it null. */
   EarlierVersions: list(string),
   ModifyIndex: clampedInt,
@@ -116,7 +129,7 @@ export const EffectiveEntry = struct('EffectiveEntry', {
   Digest: string,
   /** The digest of the federation's entry; empty if it has none. */
   FederationDigest: string,
-  /** The parts of the local entry that are not in effect, and why. */
+  /** The parts of the entry that are not in effect, and why. */
   Problems: list(string),
 })
 export type EffectiveEntry = ReturnType<typeof EffectiveEntry.of>

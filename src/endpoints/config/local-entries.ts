@@ -51,6 +51,7 @@ import {
   validateRemoval,
   withdrawRecord,
 } from './local-writes.ts'
+import { readUnresolvedHosts } from './resolved-hosts.ts'
 
 function checkKind(Kind: string): void {
   if (Kind !== '' && !isConfigEntryKind(Kind)) throw meshError('ENTRY_KIND', { kind: Kind })
@@ -93,10 +94,12 @@ function statusOf(tx: ReadTx, layers: EntryLayers, record: LocalEntry): LocalEnt
   const resolved = resolveEntry(layers, Entry.Kind, configEntryName(Entry))
   const enforced = resolved?.record ?? record
   const IsHidden = !IsWithdrawn && contentDigest(enforced.Entry) !== contentDigest(Entry)
-  const Problems = resolved && !IsWithdrawn && !IsHidden ? problemsOf(tx, layers, resolved) : []
+  const isApplied = resolved && !IsWithdrawn && !IsHidden
+  const Problems = isApplied ? problemsOf(tx, layers, resolved) : []
+  const Warnings = isApplied ? readUnresolvedHosts(tx, resolved.entry) : []
   const EnforcedCluster = enforced.Cluster
   const written = { Entry, Cluster, IsPublished, TakesOver, EarlierVersions: record.EarlierVersions ?? [] }
-  return { ...written, IsWithdrawn, EnforcedCluster, IsHidden, Problems, ModifyIndex }
+  return { ...written, IsWithdrawn, EnforcedCluster, IsHidden, Problems, Warnings, ModifyIndex }
 }
 
 /** Lists the local entries of one writer or of `ALL_CLUSTERS`, without overlays. */
@@ -140,7 +143,7 @@ export const listEffectiveEntries = defineReadOperation({
         IsOverlay: record?.IsOverlay ?? false,
         Digest: contentDigest(entry),
         FederationDigest: replica ? contentDigest(replica) : '',
-        Problems: problemsOf(tx, layers, resolved),
+        Problems: [...problemsOf(tx, layers, resolved), ...readUnresolvedHosts(tx, entry)],
       })
     })
     return IndexedEffectiveEntries.of({ Entries })

@@ -37,6 +37,7 @@ const RULES: Readonly<Record<DraftTableName, Rule>> = {
   federatedServices: 'observed',
   controllerLeases: 'observed',
   absentExports: 'observed',
+  resolvedHosts: 'observed',
   aclTokens: mergeAcls,
   aclPolicies: mergeAcls,
   aclRoles: mergeAcls,

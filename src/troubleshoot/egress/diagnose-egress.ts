@@ -68,7 +68,11 @@ export function diagnoseDestination(
       observed(unknownHop('destination', `the sidecar of ${source} reports: ${Reason}`)),
     ),
   )
-  const doubts = [...reported, ...findMatchWarnings(entry, defaults).map((text) => unknownHop('destination', text))]
+  const unresolved = external.problems
+    .filter((text) => Destination?.Addresses?.some((each) => mentions(text, each)))
+    .map((text) => observed(unknownHop('destination', text)))
+  const limited = findMatchWarnings(entry, defaults).map((text) => unknownHop('destination', text))
+  const doubts = [...reported, ...unresolved, ...limited]
   const [first, ...more] = Destination?.Addresses ?? []
   const addresses = `${first}${more.length > 0 ? ` and ${more.length} more` : ''}`
   const text = `the sidecar of ${source} routes port ${Destination?.Port} of ${addresses} to the Destination ${Name}`

@@ -10,6 +10,8 @@ export interface DestinationFacts {
   readonly entry: ServiceDefaults
   /** Whether the stored entry has several addresses. */
   readonly hasSeveralAddresses: boolean
+  /** What the servers report about the stored entry. */
+  readonly problems: readonly string[]
   /** The port that the user named, or 0. */
   readonly dialedPort: number
   /** The mode of the caller's sidecars, unless their registration has one. */

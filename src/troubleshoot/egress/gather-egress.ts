@@ -142,7 +142,8 @@ async function destinationFacts(
   matched?: string,
 ): Promise<DestinationFacts> {
   const { Destination } = entry
-  const [gateways, ...ofCaller] = await Promise.all([
+  const [applied, gateways, ...ofCaller] = await Promise.all([
+    client.entry('service-defaults', entry.Name, Datacenter),
     client.entries('terminating-gateway', Datacenter),
     client.entry('service-defaults', source, Datacenter),
     client.entry('proxy-defaults', 'global', Datacenter),
@@ -156,6 +157,7 @@ async function destinationFacts(
   return {
     entry: Destination && matched ? { ...entry, Destination: { ...Destination, Addresses: [matched] } } : entry,
     hasSeveralAddresses: (Destination?.Addresses?.length ?? 0) > 1,
+    problems: applied?.Problems ?? [],
     dialedPort,
     callerMode: defaultProxyMode(new ConfigEntrySet(ofCaller.flatMap((each) => each?.Entry ?? [])), source),
     defaults: client.egressDefaults,

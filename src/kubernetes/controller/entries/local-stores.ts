@@ -33,6 +33,8 @@ export interface LocalRecord extends LocalWrite {
   /** The writer whose different entry applies instead: a cluster, named as an owner, or `API_WRITER`. */
   readonly hiddenBy: string | undefined
   readonly problems: readonly string[]
+  /** Unlike problems, these leave the resource synced. */
+  readonly warnings?: readonly string[]
   /** The digests of the cluster's earlier versions, if the servers report them. */
   readonly earlierVersions?: readonly string[] | null
 }
@@ -80,6 +82,7 @@ export function localEntryStore(
       isWithdrawn: status.IsWithdrawn,
       hiddenBy: isHidden ? enforced : undefined,
       problems: status.Problems ?? [],
+      warnings: status.Warnings ?? [],
       earlierVersions: status.EarlierVersions,
     }
   }

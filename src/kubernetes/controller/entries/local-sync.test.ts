@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { resolveDefaults, silentLogger, systemClock } from '#base'
 import { HttpClient } from '#client'
+import { ResolvedHost } from '#codec'
 import { eventually } from '../../../../test/support/eventually.ts'
 import { TestBed } from '../../../../test/support/federation.ts'
 import {
@@ -14,6 +15,7 @@ import {
   startInvitedPair,
 } from '../../../../test/support/invited.ts'
 import { KubeServer } from '../../../../test/support/kube-api.ts'
+import { testServers } from '../../../../test/support/servers.ts'
 import { KubeApi } from '../../api/kube-api.ts'
 import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../../definitions/custom-resources.ts'
 import { FLAT_SERVICE_NAMING, serviceNamingFromSettings } from '../../definitions/naming.ts'
@@ -289,4 +291,27 @@ test('a resource governs its own cluster', { timeout: 120_000 }, async (context)
     assert.match(await published('own'), /not found/)
     assert.equal(await allows('dc2', 'cart', 'own'), false)
   })
+})
+
+test('a Destination whose host name does not resolve stays synced, and its condition says so', async (context) => {
+  const { agent, client } = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
+  const kube = await KubeServer.start(context)
+  const api = new KubeApi(kube.optionsOf('controller'))
+  context.after(() => api.close())
+  const body = { Kind: 'terminating-gateway', Name: 'out', Services: [{ Name: 'db' }] }
+  await eventually('the link is stored', () => client.expect('PUT', '/v1/config', { body }))
+  await agent.core.state.write((tx) => tx.putResolvedHost(ResolvedHost.of({ Host: 'db.test', Problem: 'ETIMEOUT' })))
+  const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === 'ServiceDefaults') ?? assert.fail()
+  await reconcileConfigEntries(
+    kind,
+    [resource('db', { protocol: 'tcp', destination: { addresses: ['db.test'], port: 5432 } })],
+    { datacenter: 'dc1', primaryDatacenter: 'dc1' },
+    { api, client, clock: systemClock, log: silentLogger, repeatFilter: new MessageDeduplicator(systemClock) },
+    FLAT_SERVICE_NAMING,
+    { defaults: resolveDefaults('0.5'), isInvited: false, needsGrants: true },
+  )
+  const path = '/apis/consul.hashicorp.com/v1alpha1/namespaces/team/servicedefaults/db/status'
+  const { status }: Partial<CustomResourceObject> = kube.objects.get(path) ?? {}
+  const synced = status?.conditions?.find(({ type }) => type === 'Synced')
+  assert.match(`${synced?.status} ${synced?.message}`, /^True the servers cannot resolve "db\.test" \(ETIMEOUT\)/)
 })

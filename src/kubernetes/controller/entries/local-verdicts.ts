@@ -41,7 +41,8 @@ export function localVerdictOf(claim: ConfigEntryClaim, round: LocalRound, feedb
   const kept = [...round.flatNames].flatMap(([name, owner]) =>
     owner === claim ? keptEntryNote(name, feedback.flatNames.get(foldCase(name))) : [],
   )
-  return succeeded([...claim.warnings, ...kept])
+  const warnings = new Set(records.flatMap(({ warnings = [] }) => warnings))
+  return succeeded([...warnings, ...claim.warnings, ...kept])
 }
 
 /**

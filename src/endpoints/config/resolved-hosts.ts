@@ -1,0 +1,59 @@
+/**
+ * The stored addresses of Destinations' host names, which proxy-watch/resolved-hosts.ts writes: reports the names that
+ * have none, and removes the records that no Destination needs.
+ */
+import { type Clock, type Defaults, errorMessageOf, type Logger, MINUTE_MS } from '#base'
+import type { ConfigEntry, ServiceDefaults } from '#codec'
+import { destinationNamespaceOf, isResolvedDestination, resolvedHostIdOf, serviceProtocol } from '#mesh'
+import type { ReadTx, State } from '#state'
+import { linkedGatewayNames } from '../catalog/gateway-links.ts'
+import { configEntrySourceForReads } from './entry-source.ts'
+
+const DELETIONS_PER_WRITE = 50
+
+const recordOf = (tx: ReadTx, entry: ServiceDefaults, address: string) =>
+  tx.resolvedHosts.get(resolvedHostIdOf(address, destinationNamespaceOf(entry)))
+
+/** Describes the host names of a linked Destination for which the servers have no address. */
+export function readUnresolvedHosts(tx: ReadTx, entry: ConfigEntry): readonly string[] {
+  if (entry.Kind !== 'service-defaults' || !entry.Destination) return []
+  // No server asks for the names of an unlinked Destination, so their records may be outdated.
+  if (linkedGatewayNames(tx, 'terminating-gateway', entry.Name).size === 0) return []
+  const [{ Addresses, Port }, protocol] = [
+    entry.Destination,
+    serviceProtocol(configEntrySourceForReads(tx), entry.Name),
+  ]
+  return (Addresses ?? []).flatMap((address) => {
+    const problem = isResolvedDestination(address, Port, protocol) && recordOf(tx, entry, address)?.Problem
+    return problem
+      ? `the servers cannot resolve "${address}" (${problem}), so sidecars recognize it only by its TLS server name`
+      : []
+  })
+}
+
+function readUnusedRecords(tx: ReadTx, { resolvesDestinations }: Defaults) {
+  const all = tx.resolvedHosts.all()
+  const entries = all.length > 0 && resolvesDestinations ? configEntrySourceForReads(tx).all('service-defaults') : []
+  const used = new Set(
+    entries.flatMap((entry) => (entry.Destination?.Addresses ?? []).map((each) => recordOf(tx, entry, each))),
+  )
+  return all.filter((record) => !used.has(record))
+}
+
+/** Starts the leader's task that removes unused records. Returns a function that stops it. */
+export function startResolvedHostCleanup(
+  state: State,
+  { clock, defaults, log }: { readonly clock: Clock; readonly defaults: Defaults; readonly log: Logger },
+): () => void {
+  const clean = async () => {
+    const unused = state.readUntracked((tx) => readUnusedRecords(tx, defaults))
+    for (let at = 0; at < unused.length; at += DELETIONS_PER_WRITE)
+      await state.write((tx) => unused.slice(at, at + DELETIONS_PER_WRITE).map((each) => tx.deleteResolvedHost(each)))
+  }
+  const timer = clock.every(MINUTE_MS, () =>
+    clean().catch((error: unknown) =>
+      log.debug('failed to remove the addresses of unused host names', { error: errorMessageOf(error) }),
+    ),
+  )
+  return () => timer.cancel()
+}
