@@ -7,7 +7,7 @@
  */
 import { hash } from 'node:crypto'
 import { countRecomputation, errorMessageOf, foldCase, matchingIntentionPatterns, SECOND_MS } from '#base'
-import { configEntrySourceForReads, isClientOnlyService, readCallerRule } from '#endpoints'
+import { configEntrySourceForReads, isClientOnlyService, linkedGatewayNames, readCallerRule } from '#endpoints'
 import { destinationNamespaceOf, linksToDestination, parseUpstreamId, plaintextBackendServices } from '#mesh'
 import type { ReadTx } from '#state'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
@@ -224,7 +224,11 @@ export class CallIndex implements WatchHandle {
   #readExternal(tx: ReadTx, name: string, destination: Destination): Pick<CallableService, 'destination'> {
     const entry = configEntrySourceForReads(tx).get('service-defaults', name)
     const gateways = entry?.Destination ? configEntrySourceForReads(tx).all('terminating-gateway') : []
-    const links = linksToDestination(name, gateways)
+    // `*` links a Destination only if a service of its name is registered.
+    const linking = gateways.length > 0 ? linkedGatewayNames(tx, 'terminating-gateway', name) : undefined
+    const links = gateways
+      .filter(({ Name }) => linking?.has(Name))
+      .flatMap((each) => linksToDestination(name, [each])[0] ?? linksToDestination('*', [each]))
     const nowMs = this.#dependencies.clock.nowMs()
     const waitMs = this.#isStarted ? NEW_LINK_WAIT_MS : 0
     const servedAtMs = links.length > 0 ? (destination.servedAtMs ?? nowMs + waitMs) : undefined
