@@ -97,6 +97,7 @@ export function startGrpcServices(
         limits: traffic.reachedLimits,
         limitedCallers: traffic.limitedCallers,
         instances: traffic.instances,
+        egress: traffic.egress,
         state,
         clock,
         domain,

@@ -9,7 +9,7 @@ export {
   type ClusterConnectionOptions,
   withClusterConnection,
 } from './cluster/cluster-connection.ts'
-export { readClusterIntentions, readTerminatingGateways } from './cluster/cluster-intentions.ts'
+export { readClusterIntentions, readKnownServices, readTerminatingGateways } from './cluster/cluster-intentions.ts'
 export { ClusterTools } from './cluster/cluster-tools.ts'
 export { waitForController } from './cluster/controller-progress.ts'
 export { findCredentialPlugin, runCredentialPlugin } from './cluster/credential-plugin.ts'

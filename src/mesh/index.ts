@@ -119,7 +119,11 @@ export {
   isConfiguredByKubernetesGateway,
   planKubernetesGateway,
 } from './gateway-api/gateway-plan.ts'
-export { plaintextBackendServices, withPlaintextEndpoints } from './gateway-api/plaintext-backends.ts'
+export {
+  PLAINTEXT_CLUSTER_PREFIX,
+  plaintextBackendServices,
+  withPlaintextEndpoints,
+} from './gateway-api/plaintext-backends.ts'
 export {
   findGatewayApiRecordKeyProblem,
   findKubernetesGatewayProblem,
@@ -185,6 +189,7 @@ export {
 export {
   type EgressDecision,
   type EgressSuggestion,
+  type KnownService,
   type NamedHost,
   suggestEgress,
   withGatewayLinks,

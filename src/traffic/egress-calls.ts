@@ -17,7 +17,8 @@ const QUOTA = { perService: 500, total: 20_000 }
 
 const groupOf = ({ Service, Namespace, Port, IsBlocked, ServerName }: EgressSample) =>
   [Service, Namespace, Port, IsBlocked, ServerName !== ''].join('\0')
-const keyOf = (sample: EgressSample) => `${groupOf(sample)}\0${sample.ServerName || sample.Address}`
+const keyOf = (sample: EgressSample) =>
+  `${groupOf(sample)}\0${sample.RouteBackend || sample.ServerName || sample.Address}`
 
 /**
  * Returns an application's TLS server name in lower case, or nothing if it is not a host name. The last label must
@@ -34,7 +35,8 @@ export const isValidEgressCall = (record: EgressCall): boolean =>
   isValidTrafficPeer(record.Service, record.Datacenter) &&
   (record.Namespace === '' || isNamespaceName(record.Namespace)) &&
   record.ServerName === toEgressServerName(record.ServerName) &&
-  isValidPeerAddress(record)
+  (record.RouteBackend === '' || isValidTrafficPeer(record.RouteBackend, record.Datacenter)) &&
+  (record.Port === 0 ? record.Address + record.ServerName === '' : isValidPeerAddress(record))
 
 /** One record for each caller, port, and server name or address. */
 export class EgressCalls extends ConnectionRecords<EgressSample> {
@@ -43,7 +45,7 @@ export class EgressCalls extends ConnectionRecords<EgressSample> {
       keyOf,
       groupOf,
       maxGroupSize: ({ ServerName }) => (ServerName === '' ? MAX_PER_PORT.addresses : MAX_PER_PORT.serverNames),
-      withoutPeer: (sample) => ({ ...sample, ServerName: '', Address: '' }),
+      withoutPeer: (sample) => ({ ...sample, ServerName: '', Address: '', RouteBackend: '' }),
       isValid: isValidEgressCall,
       wasClosed: ({ IsBlocked }) => IsBlocked,
       quotas: { passed: QUOTA, closed: QUOTA },

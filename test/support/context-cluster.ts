@@ -39,8 +39,9 @@ async function startServer(t: TestContext): Promise<string> {
  * kubectl is first in this process's PATH until the test ends.
  *
  * @param primary - the address of a running primary dc1, in place of a new server
+ * @param lists - the objects of further resources, by their plural name
  */
-export async function contextCluster(t: TestContext, primary?: string) {
+export async function contextCluster(t: TestContext, primary?: string, lists: Record<string, object[]> = {}) {
   const address = primary ?? (await startServer(t))
   const root = new HttpClient({ address, token: GLOBAL_MANAGEMENT })
   t.after(() => root.close())
@@ -77,7 +78,9 @@ case "$2 $5 $6 $7 $8" in
   *' create --raw'*) grep -q "consul-access-$2" && ${print({ status: { allowed: true } })} || echo {} ;;
 ${ACCESS_ROLES.map((role) => `  '${role} create token consul-access-${role} '*) echo ${credential(role)} ;;`).join('\n')}
   *' port-forward'*) exec '${process.execPath}' '${folder}/forward.cjs' ;;
-  *) echo 'Error from server (Forbidden): forbidden' >&2; exit 1 ;;
+${Object.entries(lists)
+  .map(([name, items]) => `  *' get '*${name}*) ${print({ items })} ;;\n`)
+  .join('')}  *) echo 'Error from server (Forbidden): forbidden' >&2; exit 1 ;;
 esac`
   writeFileSync(join(folder, 'kubectl'), script, { mode: 0o700 })
   const { PATH } = process.env

@@ -82,6 +82,8 @@ export interface EgressCall {
   /** Empty for the sum of the destinations beyond the limit. */
   readonly Address: string
   readonly Port: number
+  /** A service without sidecars that a route leads to. `Port` is then 0. */
+  readonly RouteBackend?: string
   readonly IsBlocked: boolean
   readonly Connections: number
   readonly LastMs: number

@@ -22,8 +22,8 @@ export function EgressCalls({ calls, datacenters }: EgressCallsProps) {
   const truncated = datacenters.filter(({ IsEgressTruncated }) => IsEgressTruncated).map(({ Datacenter }) => Datacenter)
   if (calls.length + truncated.length === 0) return null
   const rows = calls.map(
-    ({ Service, Datacenter, Namespace, ServerName, Address, Port, IsBlocked, Connections, LastMs }) => (
-      <tr key={[Datacenter, Service, Namespace, ServerName || Address, Port, IsBlocked].join()}>
+    ({ Service, Datacenter, Namespace, ServerName, Address, Port, RouteBackend, IsBlocked, Connections, LastMs }) => (
+      <tr key={[Datacenter, Service, Namespace, RouteBackend || ServerName || Address, Port, IsBlocked].join()}>
         <th scope="row">
           <a href={pageUrl(Datacenter, 'services', Service, 'traffic')}>
             <ServiceName name={Service} namespace={namespaceOf(Service)} />
@@ -31,9 +31,9 @@ export function EgressCalls({ calls, datacenters }: EgressCallsProps) {
           <bdi class="badge">{Datacenter}</bdi>
         </th>
         <td>
-          <bdi>{ServerName || Address || 'other destinations'}</bdi>
+          <bdi>{RouteBackend ? `${RouteBackend}, through a route` : ServerName || Address || 'other destinations'}</bdi>
         </td>
-        <td>{Port}</td>
+        <td>{Port || ''}</td>
         <td>{IsBlocked ? <strong>blocked</strong> : 'passed'}</td>
         <td>{formatCompactNumber(Connections)}</td>
         <td>{new Date(LastMs).toLocaleTimeString()}</td>

@@ -12,6 +12,7 @@ import { parseAllDocuments } from 'yaml'
 import { NAMING_MODES } from '#base'
 import { configEntryToJson, EgressCall, encodeGoJson } from '#codec'
 import type { CustomResourceObject } from '#kubernetes'
+import { contextCluster } from '../../../test/support/context-cluster.ts'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { entryOfResource } from '../../kubernetes/testing/definitions-fixture.ts'
@@ -191,6 +192,44 @@ test("a server name that needs the pod's search domains is replaced by its addre
     )
   assert.deepEqual(await addresses(), ['example.shop', '10.0.0.1', '10.0.0.2'])
   assert.deepEqual(await addresses('-host=db.example.net=10.0.0.1,10.0.0.2'), ['example.shop', 'db.example.net'])
+})
+
+test("a Service's short name is no public name", async (context) => {
+  const { put, suggest } = await suggestFor(context)
+  const record = { ID: 'shop/mongo', Namespace: 'shop', Name: 'mongo', Service: 'shop_mongo' }
+  assert.ok(await put('internal/kubernetes-services', { Put: [record] }))
+  const names = ['mongo.shop', 'mongo-0.mongo.shop', 'mongo-1.mongo', 'other.shop']
+  const calls = names.map((ServerName, at) => ({ ServerName, Address: `10.0.0.${at + 1}`, Port: 27_017 }))
+  const documents = parseAllDocuments((await suggest([], calls)).stdout)
+  assert.deepEqual(documents.flatMap((each) => each.toJS().spec.destination?.addresses ?? []).sort(), [
+    '10.0.0.1',
+    '10.0.0.2',
+    '10.0.0.3',
+    'other.shop',
+  ])
+})
+
+test("a route's backend without sidecars gets a warning, and no Destination", async (context) => {
+  const { suggest } = await suggestFor(context)
+  const { status, stdout, stderr } = await suggest([], [{ RouteBackend: 'shop_old', Address: '', Port: 0 }])
+  assert.deepEqual([status, stdout], [2, ''])
+  assert.match(stderr, /^WARNING: a route sends calls of shop\/web to shop\/old, which has no sidecar/m)
+})
+
+test('with -context, a ClusterIP comes with the name of its Service', async (context) => {
+  const services = [{ metadata: { namespace: 'data', name: 'db' }, spec: { clusterIPs: ['10.96.0.7'] } }]
+  const lists = { serviceintentions: [], terminatinggateways: [], services }
+  const { root, folder } = await contextCluster(context, undefined, lists)
+  const Service = { Service: 'terminating-gateway', Kind: 'terminating-gateway', Port: 8443 }
+  await root.expect('PUT', '/v1/catalog/register', { body: { Node: 'n', Address: '10.0.0.1', Service } })
+  const call = { Service: 'shop_web', Namespace: 'shop', Datacenter: 'dc1', Address: '10.96.0.7', Port: 5432 }
+  const file = join(folder, 'traffic.json')
+  await writeFile(file, JSON.stringify({ EndMs: 1, Egress: [call, { ...call, ServerName: 'db.data', Port: 443 }] }))
+  const { stdout, stderr } = await runCommand(['intention', 'suggest', '-context=root', `-include=${file}`], {
+    env: { CONSUL_HTTP_ADDR: undefined },
+  })
+  for (const port of [443, 5432]) assert.ok(stderr.includes(`10.96.0.7:${port} (Service data/db)`), stderr)
+  assert.match(stdout, /^# 10\.96\.0\.7 is the ClusterIP of the Service data\/db/m)
 })
 
 test('an invalid -host fails before any request', async () => {

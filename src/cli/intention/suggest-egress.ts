@@ -5,7 +5,7 @@
 import { isIP } from 'node:net'
 import { foldCase, formatHostPort } from '#base'
 import { type ServiceDefaults, TerminatingGateway, type TrafficSummary } from '#codec'
-import type { EgressDecision, EgressSuggestion, IntentionSuggestionInputs, NamedHost } from '#mesh'
+import type { EgressDecision, EgressSuggestion, IntentionSuggestionInputs, KnownService, NamedHost } from '#mesh'
 import { describeEgressGaps, displayServiceName } from '../traffic/text.ts'
 import type { IntentionSuggestCommandInputs } from './suggest-inputs.ts'
 import { section } from './suggest-report.ts'
@@ -26,11 +26,14 @@ interface EgressOptions {
   readonly hosts: readonly NamedHost[]
   readonly format: string
   readonly allowsBlocked: boolean
+  /** Only the cluster knows the ClusterIPs of Services outside the mesh. */
+  readonly readServices: () => Promise<readonly KnownService[]>
 }
 
 const EXCLUSION_ANNOTATION = 'consul.hashicorp.com/transparent-proxy-exclude-outbound-cidrs'
 
-const targetText = ({ address, call }: EgressDecision) => formatHostPort(address, call.Port)
+const targetText = ({ address, call, kubernetesService }: EgressDecision) =>
+  formatHostPort(address, call.Port) + (kubernetesService ? ` (Service ${kubernetesService})` : '')
 
 /** Says why the output cannot link new Destinations to a gateway, if it cannot. */
 async function findLinkProblem(
@@ -93,12 +96,17 @@ export async function planEgress(options: EgressOptions): Promise<EgressPlan> {
     Policies === null ||
     Policies.some(({ Namespace, Egress }) => ['', Namespace].includes(namespace) && Egress === 'audit')
   const warnings = mayLackRecords ? summaries.flatMap(describeEgressGaps) : []
-  const calls = wanted.filter(({ Service, Datacenter, Namespace, Address, Port }) => {
+  const calls = wanted.filter(({ Service, Datacenter, Namespace, Address, Port, RouteBackend }) => {
     const caller = displayServiceName(Service)
     // What another datacenter reports must not open a destination here.
     if (Datacenter !== datacenter)
       warnings.push(`calls also leave the mesh in ${Datacenter}: run this command there too`)
-    else if (Address === '') warnings.push(`${caller} called more destinations on port ${Port} than are recorded`)
+    else if (RouteBackend !== '')
+      warnings.push(
+        `a route sends calls of ${caller} to ${displayServiceName(RouteBackend)}, which has no sidecar. No Destination can allow that: give its pods a sidecar, or remove it from the route`,
+      )
+    else if (Address === '')
+      warnings.push(`${caller} called more ${Port ? `destinations on port ${Port}` : 'backends'} than are recorded`)
     else if (Namespace === '' && format === 'yaml')
       warnings.push(`the output omits the egress of ${caller}, which runs outside Kubernetes. Use -format=entries`)
     else return true
@@ -108,7 +116,11 @@ export async function planEgress(options: EgressOptions): Promise<EgressPlan> {
     (Name) => Gateways.find((each) => foldCase(each.Name) === foldCase(Name)) ?? TerminatingGateway.of({ Name }),
   )
   const takenNames = [...ServiceNames, ...inputs.Services.map(({ Service }) => Service)]
-  const suggestion = suggestEgress({ calls, hosts, defaults: Defaults, gateways, takenNames }, mesh)
+  const services = [
+    ...(calls.length > 0 ? await options.readServices() : []),
+    ...inputs.Services.map(({ Namespace, Name }) => ({ namespace: Namespace, name: Name, clusterIps: [] })),
+  ]
+  const suggestion = suggestEgress({ calls, hosts, services, defaults: Defaults, gateways, takenNames }, mesh)
   const { decisions, links, sources } = suggestion
   const gateway = links.length === 0 ? undefined : (gateways.find(({ CreateIndex }) => CreateIndex > 0) ?? gateways[0])
   const problem =
@@ -127,11 +139,15 @@ export function destinationComments({ Name, Destination }: ServiceDefaults, { de
   const [address = ''] = Destination?.Addresses ?? []
   const advice =
     Destination?.Port === 443 ? '' : ` A host name survives DNS changes: pass -host NAME, or -host NAME=${address}.`
+  const service = own[0]?.kubernetesService
+  const origin = service
+    ? `${address} is the ClusterIP of the Service ${service}, which is outside the mesh. It changes if the Service is created again.`
+    : `The calls had no full TLS server name, so only their address is known.${advice}`
   return [
     ...(own.some(({ call }) => call.IsBlocked)
       ? ['Calls to this destination were blocked. Check that it is wanted.']
       : []),
-    ...(isIP(address) === 0 ? [] : [`The calls had no full TLS server name, so only their address is known.${advice}`]),
+    ...(isIP(address) === 0 ? [] : [origin]),
   ]
 }
 

@@ -300,6 +300,8 @@ omitted if no terminating gateway is registered. Calls that egress control block
         hosts,
         format,
         allowsBlocked,
+        readServices: async () =>
+          context.cluster ? (await import('#k8s-commands')).readKnownServices(context.cluster.tools, namespace) : [],
       })
       const suggestion = {
         ...unexplained,
@@ -334,9 +336,10 @@ omitted if no terminating gateway is registered. Calls that egress control block
           })),
           ...(egress.decisions.length > 0 && {
             EgressEntries: await egressEntriesJson(egress),
-            Egress: egress.decisions.map(({ call, address, destination, outcome }) => ({
+            Egress: egress.decisions.map(({ call, address, kubernetesService, destination, outcome }) => ({
               ...{ Source: call.Service, Address: address, Port: call.Port, IsBlocked: call.IsBlocked },
               ...{ Destination: destination, Outcome: outcome },
+              ...(kubernetesService && { KubernetesService: kubernetesService }),
             })),
           }),
           Warnings: [...warnings, ...egress.warnings],

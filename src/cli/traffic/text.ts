@@ -151,8 +151,8 @@ const statusesText = ({ Statuses }: TrafficStats): string =>
 
 const egressCells = (row: EgressCall): string[] => [
   ...serviceCells(row.Service, row.Datacenter),
-  row.ServerName || row.Address || '(others)',
-  ...[row.Port, row.Connections].map(String),
+  row.RouteBackend ? `route:${displayServiceName(row.RouteBackend)}` : row.ServerName || row.Address || '(others)',
+  ...[row.Port || EMPTY_CELL, row.Connections].map(String),
   row.IsBlocked ? 'blocked' : 'passed',
   ...[row.FirstMs, row.LastMs].map(formatTimestamp),
 ]

@@ -179,6 +179,8 @@ export const EgressCall = struct('EgressCall', {
   /** With a server name, its latest address. Empty in the record that sums up the destinations beyond the limit. */
   Address: string,
   Port: uint,
+  /** A service without sidecars to which a route has sent the calls. Such a record has no address, and `Port` is 0. */
+  RouteBackend: jsonOmitEmpty(wireOmitEmpty(string)),
   /** Whether the sidecar closed the connections. Otherwise it passed them through in audit mode. */
   IsBlocked: bool,
   /** The connections since `FirstMs`, whatever the query's window. On a port with an HTTP Destination, the requests. */

@@ -23,7 +23,7 @@ test('with flat names, each namespace gets its own Destination under a distinct 
     }),
   )
   const { destinations, links } = suggestEgress(
-    { calls, hosts: [], defaults: [], gateways: [GATEWAY], takenNames: [] },
+    { calls, hosts: [], services: [], defaults: [], gateways: [GATEWAY], takenNames: [] },
     { edges: [], datacenters: [], entries: [], routes: [], observedOnly: false },
   )
   assert.deepEqual(links, ['hr-example-com-443', 'shop-example-com-443'])

@@ -11,6 +11,9 @@ import type { UpstreamWithClusters } from '../proxy-config/build-upstream.ts'
 import type { ResolvedCluster, ResolvedUpstream } from '../proxy-config/types.ts'
 import type { UpstreamQuery } from '../proxy-config/upstreams.ts'
 
+/** Starts the name of each cluster for a backend without sidecars. */
+export const PLAINTEXT_CLUSTER_PREFIX = 'plaintext_'
+
 const digest = (text: string): string => hash('sha256', text).slice(0, 20)
 
 /** Adds a backend's endpoints to its query, under an ID that no other Kubernetes Service or decision shares. */
@@ -63,7 +66,7 @@ function plaintextUpstream(
   { Endpoints: listed, IsHttp2 }: PlaintextBackend,
   isHttp: boolean,
 ): Pick<UpstreamWithClusters, 'upstream' | 'clusters'> {
-  const Name = `plaintext_${digest(upstream.ID)}~${meshName.split('~').at(-1)}`
+  const Name = `${PLAINTEXT_CLUSTER_PREFIX}${digest(upstream.ID)}~${meshName.split('~').at(-1)}`
   const { TargetID, Datacenter, SNI } = Targets[0]!
   const Endpoints = (listed ?? []).map((each) => ({ ...each, Healthy: true, Weight: 1 }))
   const target = { Name, TargetID, Datacenter, SNI, ConnectTimeoutMs, Endpoints }

@@ -2,7 +2,15 @@
  * Computes the Destinations, gateway links and intentions that allow the observed calls that leave the mesh.
  */
 import { createHash } from 'node:crypto'
-import { canonicalHost, DEFAULT_NAMESPACE, foldCase, intentionNamespace, isWildcardName, qualifiedName } from '#base'
+import {
+  canonicalHost,
+  DEFAULT_NAMESPACE,
+  foldCase,
+  intentionNamespace,
+  isPrivateIp,
+  isWildcardName,
+  qualifiedName,
+} from '#base'
 import { DestinationConfig, type EgressCall, ServiceDefaults, SourceIntention, TerminatingGateway } from '#codec'
 import {
   DESTINATION_NAMESPACE_META_KEY,
@@ -30,11 +38,19 @@ export interface NamedHost {
   readonly addresses: readonly string[]
 }
 
+/** A Kubernetes Service. */
+export interface KnownService {
+  readonly namespace: string
+  readonly name: string
+  readonly clusterIps: readonly string[]
+}
+
 /** The arguments of `suggestEgress()`. */
 export interface EgressSuggestionInputs {
   /** Valid records of one datacenter, each with an address. */
   readonly calls: readonly EgressCall[]
   readonly hosts: readonly NamedHost[]
+  readonly services: readonly KnownService[]
   readonly defaults: readonly ServiceDefaults[]
   /** The entries of the registered terminating gateways. One that is not stored has `CreateIndex` 0. */
   readonly gateways: readonly TerminatingGateway[]
@@ -47,6 +63,8 @@ export interface EgressDecision {
   readonly call: EgressCall
   /** The call's server name or address, or the `NamedHost` that replaces it. */
   readonly address: string
+  /** `namespace/name` of the Kubernetes Service whose ClusterIP is `address`, if that is known. */
+  readonly kubernetesService: string | undefined
   /** The Destination's service; empty if there can be none. */
   readonly destination: string
   /**
@@ -70,10 +88,20 @@ export interface EgressSuggestion {
 const MAX_NAME_CHARACTERS = 40
 
 /** Whether a name resolves only through the pod's search domains. A gateway has others, and the servers use none. */
-const isRelativeName = (name: string): boolean => !name.includes('.') || name.endsWith('.svc')
+function isRelativeName({ ServerName, Namespace, Address }: EgressCall, services: readonly KnownService[]): boolean {
+  const labels = ServerName.split('.')
+  if (labels.length === 1 || labels.at(-1) === 'svc') return true
+  // A pod's host name may precede the Service's name.
+  return services.some(
+    ({ namespace, name }) =>
+      (labels.length <= 3 && labels.at(-2) === name && labels.at(-1) === namespace) ||
+      (labels.length === 2 && labels[1] === name && namespace === Namespace && isPrivateIp(Address)),
+  )
+}
 
-function addressOf({ ServerName, Address, Port }: EgressCall, hosts: readonly NamedHost[]): string {
-  if (ServerName !== '' && !isRelativeName(ServerName))
+function addressOf(call: EgressCall, { hosts, services }: EgressSuggestionInputs): string {
+  const { ServerName, Address, Port } = call
+  if (ServerName !== '' && !isRelativeName(call, services))
     return hosts.find(({ name }) => coversAddress(name, ServerName))?.name ?? ServerName
   // On this port a host name matches only the server name, which the call lacks or which is another one.
   if (Port === HTTPS_PORT) return Address
@@ -135,7 +163,10 @@ export function suggestEgress(inputs: EgressSuggestionInputs, mesh: IntentionSug
   const links = new Set<string>()
   const sources: SuggestedIntentionSource[] = []
 
-  const decide = (call: EgressCall, address: string): Omit<EgressDecision, 'call' | 'address'> => {
+  const decide = (
+    call: EgressCall,
+    address: string,
+  ): Omit<EgressDecision, 'call' | 'address' | 'kubernetesService'> => {
     // Only an unconfined Destination that lists the address itself can lead to a guarded one.
     const mayReach = (entry: ServiceDefaults) =>
       !isGuardedAddress(call.Address) ||
@@ -168,8 +199,9 @@ export function suggestEgress(inputs: EgressSuggestionInputs, mesh: IntentionSug
   const decisions = inputs.calls
     .toSorted((a, b) => (orderOf(a) < orderOf(b) ? -1 : 1))
     .map((call) => {
-      const address = addressOf(call, inputs.hosts)
-      return { call, address, ...decide(call, address) }
+      const address = addressOf(call, inputs)
+      const owner = inputs.services.find(({ clusterIps }) => clusterIps.includes(address))
+      return { call, address, kubernetesService: owner && `${owner.namespace}/${owner.name}`, ...decide(call, address) }
     })
   return { decisions, destinations: [...destinations.values()], links: [...links], sources }
 }

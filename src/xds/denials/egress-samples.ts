@@ -1,5 +1,5 @@
 /**
- * Decides which of a sidecar's outbound log entries are connections that left the mesh, or were blocked from leaving it.
+ * Decides which of a sidecar's outbound connections left the mesh, or were blocked from leaving it.
  */
 import { canonicalHost, DEFAULT_NAMESPACE, DNS_PORT, intentionNamespace } from '#base'
 import type { NodeService } from '#codec'
@@ -40,8 +40,21 @@ export function egressSamplesOf(
       ServerName: toEgressServerName(entry.serverName),
       Address,
       Port,
+      RouteBackend: '',
       IsBlocked: egress.isBlocked,
       Connections: egress.isNew ? same.length : 0,
     }
   })
+}
+
+/** Describes calls that a route has sent to a backend without sidecars. Only an auditing sidecar's count. */
+export function routeBackendSampleOf(
+  tx: ReadTx,
+  proxy: NodeService,
+  RouteBackend: string,
+  Connections: number,
+): EgressSample | undefined {
+  if (readEgressMode(tx, proxy) !== 'audit') return undefined
+  const [Service, Namespace] = [proxy.Proxy.DestinationServiceName, namespaceOf(proxy)]
+  return { Service, Namespace, ServerName: '', Address: '', Port: 0, RouteBackend, IsBlocked: false, Connections }
 }

@@ -4,16 +4,18 @@
 import { BoundedMap, type Clock, HanseError, internString, type Timer } from '#base'
 import type { NodeService } from '#codec'
 import { configEntrySourceForReads, resolvePreparedQuery } from '#endpoints'
-import { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from '#mesh'
+import { additionalProxyIds, MAX_ADDITIONAL_PROXIES, PLAINTEXT_CLUSTER_PREFIX } from '#mesh'
 import type { PodDialers } from '#proxy-watch'
 import type { ReadTx, State } from '#state'
 import {
+  type EgressCalls,
   type InstanceTrafficStore,
   type LimitedCallers,
   proxyInstanceKey,
   type ReachedLimits,
   type TrafficSink,
 } from '#traffic'
+import { routeBackendSampleOf } from '../denials/egress-samples.ts'
 import { PODS_CLUSTER_PREFIX } from '../resources/outbound/transparent.ts'
 import { type CalledService, findServiceForCluster } from './callees.ts'
 import { overflowToSample, servicesWithLimit } from './limit-samples.ts'
@@ -45,6 +47,8 @@ interface KnownCallee {
   readonly callee: CalledService | undefined
   /** Whether the cluster carries calls to pod IPs. */
   readonly isToPods: boolean
+  /** Whether it carries calls to a route's backend without sidecars. */
+  readonly isPlaintext: boolean
   /**
    * Whether the callee was derived from the cluster name alone, without reading state. Such an entry stays cached as
    * long as the cluster keeps appearing in reports.
@@ -59,6 +63,7 @@ export interface TrafficCollectorDependencies {
   readonly limits: Pick<ReachedLimits, 'report'>
   readonly limitedCallers?: Pick<LimitedCallers, 'report'>
   readonly instances?: Pick<InstanceTrafficStore, 'report'>
+  readonly egress?: Pick<EgressCalls, 'report'>
   readonly podDialers?: Pick<PodDialers, 'reportCall'> | undefined
   readonly state: State
   readonly clock: Clock
@@ -122,6 +127,7 @@ export class EnvoyTrafficCollector {
       clusters.filter((_, index) => !callees[index]?.callee),
     )
     this.#reportPodCalls(serviceOfProxy(service), clusters, callees)
+    this.#reportRouteBackends(service, clusters, callees)
   }
 
   #remember(key: string, { layout, clusters }: MetricsReport): KnownLayout {
@@ -149,6 +155,18 @@ export class EnvoyTrafficCollector {
       const { callee, isToPods } = callees[index]!
       if (callee && isToPods && connections + openConnections > 0)
         this.#dependencies.podDialers?.reportCall(caller, callee.service)
+    })
+  }
+
+  /** Enforcing egress denies these calls. Unlike a log, statistics include mirrors and connections that were open. */
+  #reportRouteBackends(proxy: NodeService, clusters: readonly ClusterStats[], callees: readonly KnownCallee[]): void {
+    clusters.forEach(({ connections, openConnections, attempts }, index) => {
+      const { callee, isPlaintext } = callees[index]!
+      if (!callee || !isPlaintext || connections + openConnections + attempts === 0) return
+      const { state, egress } = this.#dependencies
+      const count = Number.isSafeInteger(connections) ? Math.max(0, connections) : 0
+      const sample = state.readUntracked((tx) => routeBackendSampleOf(tx, proxy, callee.service, count))
+      if (sample) egress?.report(sample)
     })
   }
 
@@ -219,7 +237,8 @@ export class EnvoyTrafficCollector {
       datacenter: internString(found.datacenter),
     }
     const isToPods = cluster.startsWith(PODS_CLUSTER_PREFIX) && cluster.includes('~')
-    const entry = { callee, isToPods, isFixed, idleRounds: NEW_IDLE_ROUNDS }
+    const isPlaintext = cluster.startsWith(PLAINTEXT_CLUSTER_PREFIX) && cluster.includes('~')
+    const entry = { callee, isToPods, isPlaintext, isFixed, idleRounds: NEW_IDLE_ROUNDS }
     this.#callees.set(cluster, entry)
     return entry
   }
