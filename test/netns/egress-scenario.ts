@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { after, before, test } from 'node:test'
 import { TrafficSummary } from '#codec'
+import { runCommand } from '../../src/cli/testing/run-command.ts'
 import { eventually } from '../support/eventually.ts'
 import {
   CA_FILE,
@@ -24,9 +25,10 @@ import {
   startEgressWorld,
   statOf,
   stopEgressWorld,
+  withoutDns,
   zone,
 } from './egress-world.ts'
-import { put, startPod, world, write } from './service-ports-world.ts'
+import { publish, put, startPlainServer, startPod, world, write } from './service-ports-world.ts'
 
 const DECLARED = {
   'tcp://db1.example.test:3306': 'db1',
@@ -58,7 +60,8 @@ const reported = (...wanted: readonly string[]) =>
   eventually(`the report has ${wanted}`, async () => {
     const { Egress } = await world.dc1.client.get({ path: '/v1/internal/traffic?window=5m', kind: TrafficSummary })
     const rows = Egress?.map(
-      (each) => `${each.ServerName || each.Address} ${each.Port} ${each.IsBlocked ? 'blocked' : 'passed'}`,
+      (each) =>
+        `${each.RouteBackend || each.ServerName || each.Address} ${each.Port} ${each.IsBlocked ? 'blocked' : 'passed'}`,
     )
     assert.deepEqual(
       wanted.filter((each) => !rows?.includes(each)),
@@ -66,6 +69,9 @@ const reported = (...wanted: readonly string[]) =>
     )
     assert.ok(Egress?.every(({ Service }) => Service === 'shop_web'))
   })
+
+const hanse = async (...words: string[]) =>
+  (await runCommand(words, { env: { CONSUL_HTTP_ADDR: world.dc1.client.address } })).both
 
 const gatewayConnections = () => statOf(envoys.gateway, String.raw`^cluster\.exit_.*upstream_cx_total$`)
 
@@ -156,6 +162,53 @@ test('a changed DNS record moves new connections, and two databases that swap ad
   assert.deepEqual(await callAll('shop', Object.keys(swapped)), swapped)
 })
 
+test('a server that restarts while DNS fails still has the addresses', () =>
+  withoutDns(async () => {
+    await world.dc1.server?.stop()
+    world.dc1.startServer()
+    await world.dc1.ready()
+    await serveGreeting('after the restart', '10.7.1.20', 3307)
+    await declare('later', { Addresses: ['10.7.1.20'], Port: 3307 })
+    await expectCalls('shop', { 'tcp://10.7.1.20:3307': 'after the restart' })
+    assert.equal(await call('shop', 'tcp://db2.example.test:3306'), 'db1 moved')
+  }))
+
+test('an unresolvable name is a problem of its Destination, and not of the proxies', async () => {
+  const read = async (path: string) => String((await world.dc1.client.expect('GET', path)).body)
+  const isReported = async () =>
+    (await read('/v1/effective-config/service-defaults/shop_typo')).includes('cannot resolve')
+  await declare('typo', { Addresses: ['typo.example.test'], Port: 3306 })
+  await configured(envoys.shop, /typo\.example\.test/)
+  await eventually('the Destination has the problem', isReported)
+  const status = await hanse('connect', 'status')
+  assert.match(status, /shop[_/]web/)
+  assert.doesNotMatch(status, /reject|typo/i)
+  zone['typo.example.test'] = '10.7.1.21'
+  await eventually('the problem is gone', async () => !(await isReported()))
+})
+
+test("audit mode lists a route's backend without sidecars, which enforcement denies", async () => {
+  await setEgress('shop', 'audit')
+  await startPlainServer('10.7.8.1', 8080)
+  await startPod({ name: 'cart', address: '10.7.8.2', services: { shop_cart: { '': 8080 } } })
+  const Ports = [{ Port: 80, Protocol: 'http', Default: true }]
+  await publish('cart', { Namespace: 'shop', Service: 'shop_cart', ClusterIPs: ['10.96.0.8'], Ports })
+  for (const name of ['shop_cart', 'shop_old'])
+    await write('service-intentions', name, { Sources: [{ Name: 'shop_web', Action: 'allow' }] })
+  const route = {
+    ...{ ID: 'HTTPRoute/shop/cart', Kind: 'HTTPRoute', Namespace: 'shop', Name: 'cart' },
+    Services: [{ Service: 'shop_cart', Record: 'cart', Port: 80 }],
+    Rules: [{ Backends: [{ Target: { Service: 'shop_old', Record: 'shop/old', Port: 80 }, Weight: 1 }] }],
+    Plaintext: [{ Record: 'shop/old', Port: 80, Endpoints: [{ Address: '10.7.8.1', Port: 8080 }] }],
+  }
+  await put('/v1/internal/gateway-api', { PutRoutes: [route] })
+  await expectCalls('shop', { 'http://10.96.0.8:80': 'plain' })
+  await reported('shop_old 0 passed')
+  assert.match(await hanse('traffic', '-egress'), /^shop\/web +dc1 +route:shop\/old +- +\d+ +passed/m)
+  await setEgress('shop', 'enforce')
+  await expectCalls('shop', { 'http://10.96.0.8:80': '403' })
+})
+
 test('cluster DNS over TCP, the own IP and mesh pods within a CIDR keep working', async () => {
   await serveGreeting('dns', NAME_SERVER, 53)
   await serveGreeting('other dns', '10.53.0.2', 53)
@@ -216,6 +269,9 @@ test('TLS origination verifies each host, at the target port, with the parameter
     const expected = names.map((name, index) => [`http://${name}:${port}`, index === 2 ? failure : `${index} ${name}`])
     await expectCalls('shop', Object.fromEntries(expected))
   }
+  assert.match(await call('shop', 'http://One.TLS.Test:81#10.7.6.1'), /^0 one\.tls\.test$/i)
+  assert.equal(await call('shop', 'http://Wrong.TLS.Test:81#10.7.6.3'), '503')
+  assert.match(await call('shop', 'https://A.API.Example.Test:443#10.7.2.1'), /^a /)
   assert.equal(await call('shop', 'http://other.test:81'), '404')
   await reported('10.7.2.1 81 blocked')
 })

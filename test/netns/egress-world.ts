@@ -30,6 +30,7 @@ export const CA_FILE = join(bed.root, 'outside-ca.pem')
 export const envoys = {} as Record<Namespace | 'gateway', Envoy>
 const servers: { close(): void }[] = []
 const sockets = new Set<Socket>()
+let nameServer: { close(): void } | undefined
 
 export async function startEgressWorld(): Promise<void> {
   redirectClients()
@@ -46,7 +47,7 @@ export async function startEgressWorld(): Promise<void> {
     execFileSync('mount', ['--bind', join(bed.root, `mount-${index}`), path])
   }
   writeFileSync(CA_FILE, outsideCa.certPem)
-  servers.push(await serveZone(NAME_SERVER, 53, zone))
+  nameServer = await serveZone(NAME_SERVER, 53, zone)
   const ports = { http: 8500, dns: 8600, server: 8300, serf_lan: 8301, serf_wan: 8302, grpc: 8502 }
   world.dc1 = await bed.make({ name: 'dc1', ports })
   world.dc1.startServer()
@@ -89,8 +90,14 @@ export async function startEgressWorld(): Promise<void> {
 
 export async function stopEgressWorld(): Promise<void> {
   for (const each of sockets) each.destroy()
-  for (const each of servers) each.close()
+  for (const each of [...servers, nameServer]) each?.close()
   await stopWorld()
+}
+
+/** Stops the name server while `during` runs. */
+export async function withoutDns(during: () => Promise<void>): Promise<void> {
+  nameServer?.close()
+  await during().finally(async () => (nameServer = await serveZone(NAME_SERVER, 53, zone)))
 }
 
 async function listen(server: Server, address: string, port: number): Promise<void> {
