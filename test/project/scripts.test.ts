@@ -140,7 +140,7 @@ test('.ci/long runs the same suites in their long form, and the files that only 
       .calls.map((call) => `${call.replace(' -- --short', '')} (long)`)
       .concat('run test:platforms (long)', 'run test:ecosystem (long)')
       .concat('run test:harness (long)', 'run test:registry (long)', 'run test:resilience -- --secret (long)')
-      .concat('run test:resilience -- --outbound-only (long)')
+      .concat('run test:resilience -- --outbound-only (long)', 'run test:resilience -- --previous-release (long)')
       .sort(),
   )
   assert.equal(runCi(t, 'test:kube', '.ci/long').status, 1)

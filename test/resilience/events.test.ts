@@ -14,6 +14,7 @@ import { Experiment } from './experiment.ts'
 import { Federation } from './federation.ts'
 import { options } from './options.ts'
 import { type Outcome, tableOf } from './outcome.ts'
+import { PREVIOUS_RELEASE_EVENTS } from './previous-release.ts'
 
 /** Longer than the waits of an event, so that two events never overlap. */
 const LIMIT = { timeout: 1_800_000 }
@@ -21,11 +22,12 @@ const LIMIT = { timeout: 1_800_000 }
 /** This event has its own application. It runs first, because two cores have no room for both workloads. */
 const ADOPTION = 'adoption'
 
-const available = { ...EVENTS, ...(options.secret && SECRET_EVENTS), ...(options.outboundOnly && TUNNEL_EVENTS) }
+const ordered = options.secret ? SECRET_EVENTS : options.previousRelease ? PREVIOUS_RELEASE_EVENTS : undefined
+const available = { ...EVENTS, ...ordered, ...(options.outboundOnly && TUNNEL_EVENTS) }
 const all = [...Object.keys(available), ADOPTION]
 const ofSize = options.short ? SHORT_EVENTS : all
-const usual = options.secret
-  ? Object.keys(SECRET_EVENTS)
+const usual = ordered
+  ? Object.keys(ordered)
   : shuffled(options.outboundOnly ? outboundOnlyEvents(options.short) : ofSize, seededRandom(options.seed))
 const names = options.events.length > 0 ? options.events : usual
 const hasAdoption = names.includes(ADOPTION)
@@ -36,8 +38,7 @@ const events = names
     event: available[name] ?? assert.fail(`unknown event "${name}": the events are ${all.join(', ')}`),
   }))
 /** Other forms need other Helm values, or have events that change the installation. */
-const isShared =
-  options.short && options.events.length === 0 && !options.secret && !options.outboundOnly && !options.reuse
+const isShared = options.short && options.events.length === 0 && !ordered && !options.outboundOnly && !options.reuse
 
 const outcomes = new Map<string, Outcome>()
 let clusters: Clusters | undefined

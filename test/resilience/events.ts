@@ -51,6 +51,8 @@ export interface MeshEvent {
   readonly killsContainers?: boolean
   /** How many filter chains of one Envoy may come and go within a step. */
   readonly briefChains?: number
+  /** The drains that the manual announces. */
+  readonly expectedDrains?: RegExp
 }
 
 const apply =

@@ -133,7 +133,8 @@ export class Experiment {
     outcome.problems.push(...rejectionsBetween(before, this.#proxies))
     const drains = drainsBetween(before, this.#proxies, undefined, outcome.event.briefChains)
     if (drains.length === 0) return
-    outcome.problems.push(...drains.map((drain) => `${timeOf(Date.now())}: ${drain}`))
+    const unexpected = drains.filter((drain) => !outcome.event.expectedDrains?.test(drain))
+    outcome.problems.push(...unexpected.map((drain) => `${timeOf(Date.now())}: ${drain}`))
     // Otherwise these connections would close during an unrelated event.
     await Promise.all(this.#callers.map((caller) => caller.send('release')))
     await this.#holdConnections(this.#callers)
