@@ -8,14 +8,19 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { buildRelease } from './build.mjs'
+import { LONG_TESTS } from './long-tests.mjs'
 import { exitAfterOutput, exitCode, receivedSignal, root, runPinnedNodeInGroup } from './processes.mjs'
 import { RETRIED_TESTS } from './retried-tests.mjs'
 import { resultsOf } from './test-results.mjs'
 
 const IS_LONG = process.env.HANSE_LONG === '1'
-/** Timeout per test. A hanging test is reported by name. With HANSE_LONG=1, tests take hours. */
-const TEST_TIMEOUT_MS = IS_LONG ? 14_400_000 : 300_000
 const SLOWEST_FILES = 20
+
+/** Timeout per test. A hanging test is reported by name. With HANSE_LONG=1, tests take hours. */
+function testTimeoutMs(files) {
+  if (IS_LONG) return 14_400_000
+  return files.some((file) => LONG_TESTS.includes(file)) ? 1_200_000 : 300_000
+}
 
 /** @typedef {import('./test-results.mjs').Result} Result */
 /** @typedef {{ passed: number, failed: number, results: Result[] }} Totals */
@@ -102,7 +107,7 @@ async function runProcess(files, { folder, isQuiet, env }) {
   const args = [
     '--test',
     `--import=${join(root, 'scripts', 'test-built-threads.mjs')}`,
-    `--test-timeout=${TEST_TIMEOUT_MS}`,
+    `--test-timeout=${testTimeoutMs(files)}`,
     '--test-reporter=spec',
     '--test-reporter-destination=stdout',
     `--test-reporter=${join(root, 'scripts', 'totals-reporter.mjs')}`,
