@@ -23,6 +23,8 @@ export interface RetryPolicy extends BackoffLimits {
   readonly name: string
   /** The delay between `trigger()` and the attempt, which coalesces a burst of changes. */
   readonly debounceMs?: number
+  /** Errors that are unlikely to end before the next `trigger()`. They have a backoff of their own, up to this `maxMs`. */
+  readonly lasting?: { readonly maxMs: number; readonly includes: (error: unknown) => boolean } | undefined
 }
 
 /** The sources of time and jitter, and the registry that counts failures. */
@@ -60,6 +62,7 @@ export class RetryLoop {
   readonly #policy: RetryPolicy
   readonly #dependencies: RetryDependencies
   readonly #backoff: Backoff
+  readonly #lastingBackoff: Backoff
   readonly #pause: InterruptibleSleep
   #failing: { readonly sinceMs: number; readonly last: RetryFailure } | undefined
   #isTriggered = false
@@ -68,6 +71,7 @@ export class RetryLoop {
     this.#policy = policy
     this.#dependencies = dependencies
     this.#backoff = new Backoff(policy, dependencies.random)
+    this.#lastingBackoff = new Backoff({ ...policy, ...policy.lasting }, dependencies.random)
     this.#pause = new InterruptibleSleep(dependencies.clock)
   }
 
@@ -116,6 +120,7 @@ export class RetryLoop {
     const wasFailing = this.#failing !== undefined
     this.#failing = undefined
     this.#backoff.reset()
+    this.#lastingBackoff.reset()
     return wasFailing
   }
 
@@ -151,7 +156,7 @@ export class RetryLoop {
       count: (last?.count ?? 0) + 1,
       failingForMs,
       level: !hasWarned && failingForMs >= FAILURE_WARNING_DELAY_MS ? 'warn' : 'debug',
-      delayMs: this.#backoff.nextMs(),
+      delayMs: (this.#policy.lasting?.includes(error) ? this.#lastingBackoff : this.#backoff).nextMs(),
     }
     this.#failing = { sinceMs, last: failure }
     return failure

@@ -10,6 +10,7 @@ import { OptionalCrdInformer } from '../api/discovered-informer.ts'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeObject } from '../api/kube-api.ts'
 import { NamespaceQuota } from '../api/namespace-quota.ts'
+import { throwMostUrgent } from '../api/rejections.ts'
 import { formatKubeTimestamp, NAMESPACES, PODS } from '../api/resources.ts'
 import { namespaceOf } from '../definitions/namespace-rules.ts'
 import { AUDIT_LABEL, PORT_EXCEPTIONS, type PortException } from '../definitions/port-exceptions.ts'
@@ -99,7 +100,7 @@ export class NamespacePolicyController {
       const problem = problems.get(object) ?? (failure === undefined ? '' : errorMessageOf(failure))
       return exceptionConditions(object, problem, bypasses)
     })
-    if (failures.size > 0) throw failures.values().next().value
+    throwMostUrgent([...failures.values()])
     if (unsupported) throw unsupported
   }
 

@@ -535,6 +535,7 @@ class Leader {
       CATALOG_RESYNC_MS,
       run,
       () => pods.hasWrittenAll,
+      () => pods.hasWrittenAll,
     )
     this.#tasks.startTokenCleanup('injected pods', APPLICATION_AUTH_METHOD, () => pods.pods())
   }

@@ -9,14 +9,15 @@ import type { KubernetesCluster } from '#codec'
 import { withClusterName } from '#mesh'
 import type { InformerDependencies } from '../api/informer.ts'
 import { secretNames } from '../api/object-names.ts'
+import { isRefusal, isRejection } from '../api/rejections.ts'
 import { type Pod, SERVICES } from '../api/resources.ts'
 import { deleteOrphanedTokens, deleteUnqualifiedNameTokens, podExists } from '../injection/pod-tokens.ts'
-import { isRefusal } from '../registration/concurrent-writes.ts'
 import { NodeLocalityCache } from '../registration/node-localities.ts'
 import { APPLICATION_AUTH_METHOD, usesServiceAccountIdentity } from './acl/acl-objects.ts'
 import { ManagementAccess } from './acl/management-access.ts'
 import type { Publisher } from './catch-up.ts'
 import type { LocalAndPrimaryDatacenters } from './entries/entry-copies.ts'
+import { RejectedEntryWatch } from './entries/entry-watches.ts'
 import { reportTaskEvent } from './events.ts'
 import { PrimaryDatacenterTracker } from './federation/known-primary.ts'
 import { Latch } from './latch.ts'
@@ -52,6 +53,7 @@ export class LeaderTasks {
   /** Set only if zone-aware routing is enabled. Otherwise the controller has no RBAC permission to read Nodes. */
   readonly nodes: NodeLocalityCache | undefined
   readonly publishers: Publisher[] = []
+  readonly rejectedEntries = new RejectedEntryWatch(this)
   #settings: ControllerSettings
   readonly #all: Reconciler[] = []
   readonly #onAccessLost: (() => void)[] = []
@@ -87,6 +89,15 @@ export class LeaderTasks {
 
   /** Starts a reconcile task. The task's failures are reported as a Kubernetes Event on the Hanse servers' Service. */
   start(name: string, everyMs: number, run: ReconcileTask['run'], maxRetryMs?: number): Reconciler {
+    return this.#start({ name, everyMs, run, maxRetryMs })
+  }
+
+  /** Starts a task that writes users' objects, and backs off while its only failures are rejections of them. */
+  startSync(name: string, everyMs: number, run: ReconcileTask['run']): Reconciler {
+    return this.#start({ name, everyMs, run, isRejection })
+  }
+
+  #start({ name, run, ...timing }: ReconcileTask): Reconciler {
     const { name: prefix, namespace } = this.settings
     const target = { resource: SERVICES, metadata: { name: `${prefix}-server`, namespace } }
     // Serialize the writes to the Kubernetes Event, so that the Event ends up with the task's latest state.
@@ -102,19 +113,20 @@ export class LeaderTasks {
         throw error
       }
     }
-    const task = new Reconciler({ name, everyMs, maxRetryMs, run: noticing, onProblem }, this.dependencies)
+    const task = new Reconciler({ name, ...timing, run: noticing, onProblem }, this.dependencies)
     this.#all.push(task)
     return task
   }
 
-  /** Starts a task that `-wait` follows. */
+  /** Like `startSync()`, for a task that `-wait` follows. */
   startPublisher(
     name: string,
     everyMs: number,
     run: ReconcileTask['run'],
     isReportedOnObject: Publisher['isReportedOnObject'] = isRefusal,
+    backsOff = isRejection,
   ): Reconciler {
-    const task = this.start(name, everyMs, run)
+    const task = this.#start({ name, everyMs, run, isRejection: backsOff })
     this.publishers.push({ task, isReportedOnObject })
     return task
   }

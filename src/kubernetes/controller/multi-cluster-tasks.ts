@@ -36,5 +36,5 @@ export function startMultiClusterTasks(tasks: LeaderTasks): void {
     await controller.reconcileExports()
     if (!hasReadServers) throw kubernetesError('SERVERS_NOT_READY', { reason: 'their exports have not been read yet' })
   })
-  const imports = tasks.start('ServiceImports', RESYNC_MS, () => controller.reconcileImports())
+  const imports = tasks.startSync('ServiceImports', RESYNC_MS, () => controller.reconcileImports())
 }

@@ -18,6 +18,8 @@ import { MessageDeduplicator } from './repeat-filter.ts'
 
 /** The retry backoff. It is short, because other components wait for a task's results and an attempt is cheap. */
 const RETRY = { name: 'reconciler', minMs: 100, maxMs: 1_000, debounceMs: 20 }
+/** The longest wait after a rejection. The changes that can end one usually trigger a run. */
+const MAX_REJECTION_RETRY_MS = 30_000
 /** Failures are reported only after this long, since at startup tasks wait for each other and for the servers. */
 const FAILURE_GRACE_MS = 5_000
 /**
@@ -34,6 +36,8 @@ export interface ReconcileTask {
   readonly everyMs: number
   /** The longest wait after a failure, for a task whose attempts are not cheap. */
   readonly maxRetryMs?: number | undefined
+  /** Whether an error means that the run has done all its work, except for objects that were rejected. */
+  readonly isRejection?: ((error: unknown) => boolean) | undefined
   /** Reconciles once, and throws on failure. Must be idempotent. */
   run(signal: AbortSignal): Promise<void>
   /**
@@ -73,7 +77,9 @@ export class Reconciler {
     this.#task = task
     this.#dependencies = dependencies
     this.#repeatFilter = new MessageDeduplicator(dependencies.clock)
-    this.#loop = new RetryLoop({ ...RETRY, maxMs: task.maxRetryMs ?? RETRY.maxMs }, dependencies)
+    const { everyMs, maxRetryMs = RETRY.maxMs, isRejection } = task
+    const lasting = isRejection && { maxMs: Math.min(everyMs, MAX_REJECTION_RETRY_MS), includes: isRejection }
+    this.#loop = new RetryLoop({ ...RETRY, maxMs: maxRetryMs, lasting }, dependencies)
     this.#done = this.#run()
   }
 

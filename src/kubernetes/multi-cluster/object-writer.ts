@@ -6,6 +6,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { HanseError } from '#base'
 import type { KubeApi, KubeObject, KubeResourceType } from '../api/kube-api.ts'
+import { throwMostUrgent } from '../api/rejections.ts'
 import { namespacedNameOf } from '../registration/trimmed-objects.ts'
 import type { DesiredObject } from './import-objects.ts'
 
@@ -102,5 +103,5 @@ export class KubeObjectWriter {
 export async function runAllWrites(writes: readonly (() => Promise<unknown>)[]): Promise<void> {
   const errors: unknown[] = []
   for (const write of writes) await write().catch((error: unknown) => errors.push(error))
-  if (errors.length > 0) throw errors[0]
+  throwMostUrgent(errors)
 }

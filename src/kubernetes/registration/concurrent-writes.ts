@@ -2,6 +2,7 @@
  * Sends many requests to the servers with bounded concurrency.
  */
 import { clientError } from '#client'
+import { isRefusal } from '../api/rejections.ts'
 
 /** Maximum number of concurrent requests. */
 const MAX_CONCURRENCY = 16
@@ -10,17 +11,12 @@ const MAX_CONCURRENCY = 16
  * servers.
  */
 const MAX_REJECTIONS = 64
-const REFUSAL_STATUSES: readonly unknown[] = [400, 409, 413]
 
 /** An item that the servers rejected. */
 export interface RejectedWrite<T> {
   readonly item: T
   readonly error: unknown
 }
-
-/** Whether the servers refused a write for its content, as opposed to failing to process it. */
-export const isRefusal = (error: unknown): boolean =>
-  clientError.is(error, 'API_STATUS') && REFUSAL_STATUSES.includes(error.facts['statusCode'])
 
 /** Whether forEachConcurrently() has written every item, except those that the servers refused. */
 export const areAllRefusals = (rejections: readonly RejectedWrite<unknown>[]): boolean =>

@@ -5,6 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { BoundedMap, type Defaults, resolveDefaults } from '#base'
 import type { HttpClient } from '#client'
+import { throwMostUrgent } from '../../api/rejections.ts'
 import type { CustomResourceKind, CustomResourceObject } from '../../definitions/custom-resources.ts'
 import { ownerNameOf } from '../../definitions/entry-owners.ts'
 import { FLAT_SERVICE_NAMING, type ServiceNaming } from '../../definitions/naming.ts'
@@ -44,6 +45,8 @@ interface LocalRunInputs {
 interface SyncListener {
   onStored?(): void
   onFeedback?(): void
+  /** Called if a step must be repeated soon, because no event signals what it waits for. */
+  onWaiting?(step: 'local' | 'publish'): void
   /** Called whenever the primary has responded. */
   onProgress?(): void
 }
@@ -91,13 +94,13 @@ export class ConfigEntrySync {
     return (this.#latest?.round.tombstones.size ?? 0) > 0
   }
 
-  /**
-   * Runs the local step.
-   *
-   * @returns whether it must be repeated soon
-   * @throws the first transient error
-   */
-  async syncLocally(inputs: LocalRunInputs): Promise<boolean> {
+  /** Whether the last local run could not store an entry. A rejected overlay does not fail the run. */
+  get hasFailedWrites(): boolean {
+    return (this.#latest?.round.errors.size ?? 0) > 0
+  }
+
+  /** Runs the local step. @throws a transient error, or else the rejection of an entry */
+  async syncLocally(inputs: LocalRunInputs): Promise<void> {
     const { objects, client, keepsOrphans } = inputs
     const { kind, place } = this.#scope
     const [status, feedback] = [this.#status, this.#feedback]
@@ -126,18 +129,17 @@ export class ConfigEntrySync {
     this.#dependencies.onStored?.()
     const failures = [...round.failures.values(), ...(round.mode === 'entries' ? round.errors.values() : [])]
     for (const { object } of reported) await status.write(object).catch((error: unknown) => failures.push(error))
-    if (failures.length > 0) throw failures[0]
-    return round.isWaiting
+    if (round.isWaiting) this.#dependencies.onWaiting?.('local')
+    throwMostUrgent(failures)
   }
 
   /**
    * Publishes what the last local step has stored.
    *
-   * @returns whether it must be repeated soon
-   * @throws the first transient error (no server, no primary), which is also written to the resources' status
+   * @throws a transient error (no server, no primary), or else a rejection. The resources' status has both
    */
-  async publish(connect: () => Promise<EntryWriter>): Promise<boolean> {
-    if (this.#latest === undefined) return false
+  async publish(connect: () => Promise<EntryWriter>): Promise<void> {
+    if (this.#latest === undefined) return
     const { round: local, client: localClient, keepsOrphans } = this.#latest
     const indexIn = (round: LocalRound | undefined, key: string) =>
       (round?.records.get(key) ?? round?.tombstones.get(key))?.index
@@ -168,8 +170,8 @@ export class ConfigEntrySync {
     inputs.onProgress()
     await round.run()
     this.#setFeedback(round.feedback)
-    if (round.failures.length > 0) throw round.failures[0]
-    return round.isWaiting
+    if (round.isWaiting) this.#dependencies.onWaiting?.('publish')
+    throwMostUrgent(round.failures)
   }
 
   #setFeedback(feedback: PublishFeedback): void {
@@ -215,12 +217,18 @@ export async function reconcileConfigEntries(
   const onFeedback = () => {
     hasFeedback = true
   }
-  const sync = new ConfigEntrySync(kind, place, naming, options, { ...dependencies, onFeedback })
+  const waiting = new Set<string>()
+  const onWaiting = (step: string) => void waiting.add(step)
+  const sync = new ConfigEntrySync(kind, place, naming, options, { ...dependencies, onFeedback, onWaiting })
   const syncLocally = () => sync.syncLocally({ objects, client, keepsOrphans: options.keepsOrphans ?? false })
   const failures: unknown[] = []
-  const attempt = (step: Promise<boolean>) => step.catch((error: unknown) => void failures.push(error))
-  const waits = [await attempt(syncLocally()), await attempt(sync.publish(async () => ({ client, place })))]
-  if (hasFeedback) waits[0] = await attempt(syncLocally())
+  const attempt = (step: Promise<void>) => step.catch((error: unknown) => void failures.push(error))
+  await attempt(syncLocally())
+  await attempt(sync.publish(async () => ({ client, place })))
+  if (hasFeedback) {
+    waiting.delete('local')
+    await attempt(syncLocally())
+  }
   if (failures.length > 0) throw failures[0]
-  return waits.some(Boolean)
+  return waiting.size > 0
 }

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { silentLogger, systemClock, systemRandom } from '#base'
+import { type Clock, ManualClock, MINUTE_MS, SECOND_MS, silentLogger, systemClock, systemRandom } from '#base'
 import { eventually } from '../../../../test/support/eventually.ts'
 import { KubeServer } from '../../../../test/support/kube-api.ts'
 import { testServers } from '../../../../test/support/servers.ts'
@@ -17,7 +17,7 @@ import { ControllerSettings } from '../settings.ts'
 import { FINALIZER } from './entry-claims.ts'
 import { startConfigEntryTasks } from './entry-tasks.ts'
 
-async function start(context: TestContext, defaults: string) {
+async function start(context: TestContext, defaults: string, clock: Clock = systemClock) {
   const ending = new AbortController()
   context.after(() => ending.abort(new Error('the test has ended')))
   const kube = await KubeServer.start(context)
@@ -40,7 +40,7 @@ async function start(context: TestContext, defaults: string) {
     tls: { enabled: true },
     meshGateway: { enabled: true },
   }
-  const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal: ending.signal }
+  const dependencies = { api, clock, random: systemRandom, log: silentLogger, signal: ending.signal }
   const tasks = new LeaderTasks(ControllerSettings.fromJson(values, '', { unknownKeys: 'refuse' }), dependencies, {
     has: (_: string) => false,
   } as KubeSecretStore)
@@ -102,3 +102,54 @@ test("ExportedServices needs no primary, and replaces the copy of another datace
   kube.put(`${group}/exportedservices/default`, { ...object, metadata: deleted })
   await eventually('the export ends', async () => assert.equal(await stored(), '[]'), { timeoutMs: 10_000 })
 })
+
+for (const defaults of ['0.2', '0.6']) {
+  test(`with defaults ${defaults}, a rejected resource backs off until it or its protocol changes`, async (context) => {
+    const clock = new ManualClock()
+    const { tasks, client, kube, group } = await start(context, defaults, clock)
+    tasks.globalAclReady.resolve()
+    const permissions = [{ action: 'allow', http: { pathPrefix: '/' } }]
+    const put = (name: string, source: object) => {
+      const metadata = { name, namespace: 'shop', finalizers: [FINALIZER] }
+      const object = { metadata, spec: { destination: { name }, sources: [{ name: 'ui', ...source }] } }
+      kube.put(`${group}/serviceintentions/${name}`, object)
+    }
+    const status = (name: string) =>
+      JSON.stringify(kube.objects.get(`${group}/namespaces/shop/serviceintentions/${name}/status`))
+    const requests = context.mock.method(client, 'request')
+    const writes = () => requests.mock.calls.filter(({ arguments: [method] }) => method === 'PUT').length
+    const advanceUntil = (stepMs: number, limitMs: number, check: () => unknown) => {
+      const endMs = clock.nowMs() + limitMs
+      const step = () => {
+        if (clock.nowMs() < endMs) clock.advance(stepMs)
+        return check()
+      }
+      return eventually('the tasks have run', step, { pollMs: 5, timeoutMs: 15_000 })
+    }
+    /** The limit is far below the backoff. */
+    const syncsSoon = (name: string) =>
+      advanceUntil(10, 5 * SECOND_MS, () => assert.doesNotMatch(status(name) ?? 'False', /False|Unknown/))
+    const nextRetry = async () => {
+      const before = writes()
+      await advanceUntil(SECOND_MS / 2, MINUTE_MS, () => writes() > before)
+    }
+
+    for (const name of ['web', 'cart']) put(name, { permissions })
+    const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === 'ServiceIntentions') ?? assert.fail()
+    startConfigEntryTasks(tasks, kind, FLAT_SERVICE_NAMING)
+    await advanceUntil(100, MINUTE_MS, () => assert.match(status('cart'), /protocol/))
+    const pass = (ms: number, endMs = clock.nowMs() + ms) => advanceUntil(SECOND_MS, ms, () => clock.nowMs() >= endMs)
+    await pass(MINUTE_MS)
+    const before = writes()
+    await pass(2 * MINUTE_MS)
+    assert.ok(writes() - before <= 30, `${writes() - before} writes`)
+
+    await nextRetry()
+    await client.expect('PUT', '/v1/config', { body: { Kind: 'service-defaults', Name: 'web', Protocol: 'http' } })
+    await syncsSoon('web')
+    put('db', { action: 'allow' })
+    await syncsSoon('db')
+    put('cart', { action: 'allow' })
+    await syncsSoon('cart')
+  })
+}

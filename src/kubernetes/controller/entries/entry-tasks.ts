@@ -3,7 +3,6 @@
  * local task needs only the cluster's own servers, so that an unreachable primary delays only the publish task.
  */
 import { errorMessageOf, HOUR_MS, raceWithAbort, resolveDefaults, SECOND_MS, sleep } from '#base'
-import { type SendQuery, watchBlockingQuery, watchWithRetry } from '#client'
 import { isPerDatacenterKind, LOCAL_KINDS } from '#mesh'
 import { Informer } from '../../api/informer.ts'
 import type { CustomResourceKind, CustomResourceObject } from '../../definitions/custom-resources.ts'
@@ -16,6 +15,7 @@ import { MessageDeduplicator } from '../repeat-filter.ts'
 import { hasExternalServers, joinsByInvitation, meetsFederationPrerequisites } from '../settings.ts'
 import { ConfigEntrySync } from './config-entries.ts'
 import { CoverageReporter } from './coverage-task.ts'
+import { watchEntries } from './entry-watches.ts'
 import { localEntriesQuery, localEntryStore } from './local-stores.ts'
 import { wantsLocalEntries } from './local-sync.ts'
 import type { EntryWriter } from './publish-inputs.ts'
@@ -51,6 +51,7 @@ export function startConfigEntryTasks(
     repeatFilter: new MessageDeduplicator(clock),
     onStored: () => publisher.trigger(),
     onFeedback: () => local.trigger(),
+    onWaiting: (step) => rechecks[step](),
     onProgress() {
       silentSinceMs = clock.nowMs()
       hasResponded = true
@@ -58,8 +59,6 @@ export function startConfigEntryTasks(
   })
   const onChange = () => local.trigger()
   const objects = new Informer<CustomResourceObject>({ resource: kind, onChange }, dependencies)
-  const logFailure = (error: unknown) =>
-    log.debug('failed to check for changed config entries', { kind: kind.entryKind, reason: errorMessageOf(error) })
 
   // Started outside a run, where their pending requests would keep the run's watchdog paused.
   const firstResource = Promise.withResolvers<void>()
@@ -69,30 +68,34 @@ export function startConfigEntryTasks(
       : []),
     ...(wantsLocalEntries(kind, defaults) ? [localEntriesQuery(kind, place)] : []),
   ]
-  for (const query of queries) void firstResource.promise.then(() => watch(tasks, query, onChange, logFailure))
+  for (const query of queries)
+    void firstResource.promise.then(() => watchEntries(tasks, query, WATCH_PAUSE_MS, onChange))
 
+  const rechecks = { local: recheck(tasks, () => local), publish: recheck(tasks, () => publisher) }
   /** Without resources there are only leftovers to remove. Except for tombstones, they can wait for the next resync. */
-  const unlessEmpty = (error: unknown) => {
+  const unlessEmpty = (step: keyof typeof rechecks) => (error: unknown) => {
     if (objects.all.length > 0) throw error
-    logFailure(error)
-    return sync.hasTombstones
+    log.debug('failed to check for changed config entries', { kind: kind.entryKind, reason: errorMessageOf(error) })
+    if (sync.hasTombstones) rechecks[step]()
   }
-  const [recheckLocal, recheckPublisher] = [recheck(tasks, () => local), recheck(tasks, () => publisher)]
-  const syncLocally = async () => {
+  const syncLocally = async (): Promise<void> => {
     await objects.ready
     await tasks.localAclReady.promise
     await tasks.secrets.ready
     if (objects.all.length > 0) firstResource.resolve()
     const keepsOrphans = tasks.secrets.has(tasks.names.restoreMarker)
     const inputs = { objects: objects.all, client: tasks.servers.as('local'), keepsOrphans }
-    if (await sync.syncLocally(inputs).catch(unlessEmpty)) recheckLocal()
+    await tasks.rejectedEntries
+      .track(local, sync.syncLocally(inputs), () => sync.hasFailedWrites)
+      .catch(unlessEmpty('local'))
   }
-  const publish = async () => {
+  const publish = async (): Promise<void> => {
     if (!sync.knowsRecords) return
     silentSinceMs ??= clock.nowMs()
     hasResponded = false
     try {
-      if (await sync.publish(() => entryWriterOf(tasks, kind)).catch(unlessEmpty)) recheckPublisher()
+      const publishing = sync.publish(() => entryWriterOf(tasks, kind))
+      await tasks.rejectedEntries.track(publisher, publishing).catch(unlessEmpty('publish'))
     } finally {
       // The next attempt continues an outage, so that `-wait` does not wait for each one again.
       if (hasResponded) silentSinceMs = undefined
@@ -101,7 +104,7 @@ export function startConfigEntryTasks(
   // A resource keeps its finalizer, or lacks a current condition, until its change is stored and published.
   const isReported = () => sync.knowsRecords || !wantsLocalEntries(kind, defaults)
   const local = tasks.startPublisher(`resources of kind ${kind.kind}`, RESYNC_MS, syncLocally, isReported)
-  const publisher = tasks.start(`config entries of kind ${kind.entryKind}`, RESYNC_MS, publish)
+  const publisher = tasks.startSync(`config entries of kind ${kind.entryKind}`, RESYNC_MS, publish)
   const isStalled = () => silentSinceMs !== undefined && clock.nowMs() - silentSinceMs >= PRIMARY_PATIENCE_MS
   tasks.publishers.push({ task: publisher, isReportedOnObject: () => true, isStalled })
 
@@ -153,23 +156,4 @@ function recheck({ dependencies: { clock, signal } }: LeaderTasks, task: () => R
     if (!isScheduled) void sleep(clock, RECHECK_MS, signal).then(trigger, () => undefined)
     isScheduled = true
   }
-}
-
-function watch(
-  { servers, dependencies }: LeaderTasks,
-  query: Parameters<typeof watchBlockingQuery>[0],
-  onChange: () => void,
-  onFailure: (error: unknown) => void,
-): void {
-  const { clock, signal } = dependencies
-  const ask: SendQuery = (path, query) => servers.as('local').expect('GET', path, { query, signal })
-  void watchWithRetry(() => watchBlockingQuery(query, { ask, clock, signal }), {
-    ...dependencies,
-    retry: { minMs: WATCH_PAUSE_MS, maxMs: RESYNC_MS },
-    onValue() {
-      onChange()
-      return sleep(clock, WATCH_PAUSE_MS, signal)
-    },
-    onFailure,
-  })
 }

@@ -112,7 +112,9 @@ export function localEntryStore(
           entry.Kind === 'service-intentions'
             ? ', except for the sources that this version denies, omits or changes'
             : ''
-        throw new Error(`${errorMessageOf(error)}; the last accepted version stays in effect${exception}`)
+        throw new Error(`${errorMessageOf(error)}; the last accepted version stays in effect${exception}`, {
+          cause: error,
+        })
       }
     },
     async withdraw(entry) {

@@ -8,6 +8,7 @@ import { type Defaults, foldCase } from '#base'
 import type { HttpClient } from '#client'
 import { type ConfigEntry, configEntryName } from '#codec'
 import { API_WRITER, contentDigest, failClosedVersion, LOCAL_KINDS } from '#mesh'
+import { isEntryRejection } from '../../api/rejections.ts'
 import type { CustomResourceKind } from '../../definitions/custom-resources.ts'
 import {
   type ConfigEntryClaim,
@@ -225,7 +226,7 @@ class LocalRun {
         if (this.#mode === 'entries') continue
         // The primary has the current version, which an outdated overlay must not widen.
         if (feedback.superseded.get(key) === contentDigest(entry)) await store.delete(entry)
-        else this.#isWaiting = true
+        else if (!isEntryRejection(error)) this.#isWaiting = true
       }
     }
   }

@@ -5,6 +5,7 @@
 import { errorMessageOf, foldCase, HanseError } from '#base'
 import { type ConfigEntry, configEntryName as nameOf } from '#codec'
 import { API_WRITER, contentDigest, copiesOf } from '#mesh'
+import { throwMostUrgent } from '../../api/rejections.ts'
 import { clusterScopeSettingOf } from '../../definitions/custom-resources.ts'
 import { ownerNameOf } from '../../definitions/entry-owners.ts'
 import { type ConfigEntryClaim, hasFinalizer, isMarkedForDeletion } from './entry-claims.ts'
@@ -24,7 +25,7 @@ export class PublishRound {
   readonly #released = new Map<string, number>()
   readonly #flatNames = new Map<string, string>()
   readonly #superseded = new Map<string, string>()
-  /** The transient errors, each of which is also in its resource's status. */
+  /** The errors to retry, each of which is also in its resource's status. */
   readonly failures: unknown[] = []
   /** Whether the run must be repeated soon, because no event signals what it waits for. */
   isWaiting = false
@@ -99,8 +100,9 @@ export class PublishRound {
     }
     const duplicate = local.claims.findDuplicate(claim)
     if (duplicate !== undefined) failures.push(new NotSyncedError('DuplicateError', duplicate))
-    // Throw a transient error if there is one, because the caller retries only transient errors.
-    if (failures.length > 0) throw failures.find((error) => !(error instanceof NotSyncedError)) ?? failures[0]
+    // The caller does not retry a NotSyncedError.
+    throwMostUrgent(failures.filter((error) => !(error instanceof NotSyncedError)))
+    if (failures.length > 0) throw failures[0]
     // Delete the old entries only after their replacements have been stored.
     const kept: string[] = []
     for (const entry of abandoned) kept.push(...(await this.#removeReplacedEntry(entry, claim)))

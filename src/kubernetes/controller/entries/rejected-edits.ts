@@ -80,7 +80,8 @@ export async function writeOrKeepLastGood(
     const isRejected = clientError.is(error, 'API_STATUS') && error.facts['statusCode'] !== 403
     if (stored === undefined || !isRejected) throw error
     const kept = `${errorMessageOf(error)}; the last accepted version stays in effect`
-    if (!narrows || stored.Kind !== 'service-intentions' || entry.Kind !== stored.Kind) throw new Error(kept)
+    if (!narrows || stored.Kind !== 'service-intentions' || entry.Kind !== stored.Kind)
+      throw new Error(kept, { cause: error })
     const stricter = narrowed(stored, entry)
     const succeeds = (version: ConfigEntry) =>
       write(version).then(
@@ -90,6 +91,8 @@ export async function writeOrKeepLastGood(
     // A rejection has the same status code as a transient failure, so confirm it before shutting callers out.
     if (stricter !== undefined && (await succeeds(entry))) return
     const isNarrowed = stricter === undefined || (await succeeds(stricter))
-    throw new Error(isNarrowed ? `${kept}, except for the sources that this version denies or omits` : kept)
+    throw new Error(isNarrowed ? `${kept}, except for the sources that this version denies or omits` : kept, {
+      cause: error,
+    })
   }
 }

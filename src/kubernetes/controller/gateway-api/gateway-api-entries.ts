@@ -7,6 +7,7 @@ import { HanseError } from '#base'
 import { clientError, type HttpClient } from '#client'
 import { type ConfigEntry, configEntryName as nameOf } from '#codec'
 import { entryHash } from '#mesh'
+import { throwMostUrgent } from '../../api/rejections.ts'
 import { kubernetesError } from '../../errors.ts'
 import { configEntryKey, GATEWAY_API_META_KEY } from '../../gateway-api/entries.ts'
 import { type HeldEntries, heldEntry } from '../../gateway-api/held-plan.ts'
@@ -129,6 +130,6 @@ export class GatewayApiConfigEntrySync {
       if (!foreign.has(key) && !wanted.has(key))
         await deleteConfigEntry(entry, place, client).then(() => own.delete(key), note)
     }
-    if (failures.length > 0) throw failures[0]
+    throwMostUrgent(failures)
   }
 }

@@ -7,6 +7,7 @@ import type { HttpClient } from '#client'
 import { ROUTE_KINDS, type RouteKind, resolvePortProtocol } from '#mesh'
 import type { Informer, InformerDependencies } from '../../api/informer.ts'
 import type { KubeObject } from '../../api/kube-api.ts'
+import { throwMostUrgent } from '../../api/rejections.ts'
 import { formatKubeTimestamp, NAMESPACES, SERVICES } from '../../api/resources.ts'
 import { serviceNamingFromSettings } from '../../definitions/naming.ts'
 import { kubernetesError } from '../../errors.ts'
@@ -200,6 +201,6 @@ export class GatewayApiRouteReconciler {
         if (!OUTDATED.includes(error.facts['statusCode'])) failures.push(error)
       })
     })
-    if (failures.length > 0) throw failures[0]
+    throwMostUrgent(failures)
   }
 }

@@ -4,6 +4,7 @@
 import { errorMessageOf } from '#base'
 import type { InformerDependencies } from '../../api/informer.ts'
 import { FIELD_MANAGER, type KubeObject, type KubeResourceType } from '../../api/kube-api.ts'
+import { throwMostUrgent } from '../../api/rejections.ts'
 import { formatKubeTimestamp, isPodReady, type Pod, SECRETS } from '../../api/resources.ts'
 import { serviceNamingFromSettings } from '../../definitions/naming.ts'
 import { kubernetesError } from '../../errors.ts'
@@ -220,7 +221,7 @@ export class GatewayReconciler {
       (plan) => plan.heldBy || (wanted.includes(plan) && plan.addresses.withholds === undefined),
     )
     failures.push(...(await this.#objects.prune(running, known)))
-    if (failures.length > 0) throw failures[0]
+    throwMostUrgent(failures)
   }
 
   /** Updates the status of all GatewayClasses, Gateways and ListenerSets. */
@@ -249,7 +250,7 @@ export class GatewayReconciler {
     }
     for (const set of this.#orphans)
       refusals.push(await writeStatusIfChanged(api, LISTENER_SETS, set, orphanedListenerSetStatus(set, now)))
-    for (const refusal of refusals) if (refusal) throw refusal
+    throwMostUrgent(refusals.filter(Boolean))
   }
 
   /** The Gateways and ListenerSets that other releases serve or may serve, as `KIND/NAMESPACE/NAME`. */

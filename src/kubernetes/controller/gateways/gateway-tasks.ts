@@ -5,9 +5,9 @@
 import { HOUR_MS, MINUTE_MS, resolveWorkloadOptions, SECOND_MS } from '#base'
 import { fetchActiveGossipKey } from '#federation'
 import { Informer } from '../../api/informer.ts'
+import { isRefusal, throwMostUrgent } from '../../api/rejections.ts'
 import { PODS, type Pod, SERVICES, type Service } from '../../api/resources.ts'
 import { kubernetesError } from '../../errors.ts'
-import { isRefusal } from '../../registration/concurrent-writes.ts'
 import type { NamespacesByServiceName } from '../../registration/pod-registrations.ts'
 import { COMPONENT_AUTH_METHOD } from '../acl/acl-objects.ts'
 import { reconcileApiGatewayAcl } from '../acl/acl-setup.ts'
@@ -184,7 +184,7 @@ export class GatewayReconcileTasks {
           (error: unknown) => problems.push(error),
         )
       }
-      for (const problem of problems) throw problem
+      throwMostUrgent(problems)
     }
     const isOneGateways = (error: unknown) => isRefusal(error) || kubernetesError.is(error, 'GATEWAY_NAME_TAKEN')
     const task = this.#tasks.startPublisher('edge gateways in the catalog', 30 * SECOND_MS, run, isOneGateways)
@@ -249,7 +249,7 @@ export class GatewayReconcileTasks {
       await Promise.all([planned.promise, this.#tasks.localAclReady.promise])
       return this.#tasks.servers.as('local')
     }
-    const start = (name: string, run: () => Promise<void>) => this.#tasks.start(name, 30 * SECOND_MS, run)
+    const start = (name: string, run: () => Promise<void>) => this.#tasks.startSync(name, 30 * SECOND_MS, run)
     const publish = (name: string, run: () => Promise<void>) => this.#tasks.startPublisher(name, 30 * SECOND_MS, run)
     const records = publish('Gateway API records', async () => gateways.publish(await local()))
     const checkPermissions = async () => {
@@ -268,13 +268,13 @@ export class GatewayReconcileTasks {
     )
     const creation = start('the GatewayClass', () => defaultClass.reconcile())
     const statuses = start('the status of routes', () => gateways.updateRouteStatus())
-    const entries = this.#tasks.start('config entries of API gateways', 30 * SECOND_MS, async () => {
+    const entries: Reconciler = start('config entries of API gateways', async () => {
       // A datacenter that joined by invitation is not allowed to write gateway and route config entries in the primary.
       // Its gateways are configured from the local Gateway API records alone.
       if (joinsByInvitation(this.#tasks.settings)) return
       await planned.promise
       const { client, place } = await this.#tasks.entryWriter()
-      await gateways.write(client, place)
+      await this.#tasks.rejectedEntries.track(entries, gateways.write(client, place))
     })
   }
 }
