@@ -175,9 +175,9 @@ export {
   updateLegacyIntention,
   upsertIntention,
 } from './intentions/edit.ts'
-export { FORFEITED_DENY_DESCRIPTION, withoutForfeitedDenies } from './intentions/forfeited.ts'
+export { withoutForfeitedDenies } from './intentions/forfeited.ts'
 export { findLocalIntentionsSizeProblem, mergeLocalIntentions } from './intentions/local.ts'
-export { asDeny, intentionCallerKey, intentionSourcesOf } from './intentions/sources.ts'
+export { intentionSourcesOf } from './intentions/sources.ts'
 export {
   type IntentionSuggestion,
   type IntentionSuggestionInputs,
@@ -219,7 +219,12 @@ export {
   resolveEntries,
   resolveEntry,
 } from './local/effective.ts'
-export { failClosedVersion, remainsOfSilentCluster } from './local/fail-closed.ts'
+export {
+  failClosedVersion,
+  narrowedStoredIntentions,
+  onlyRestrictionsOf,
+  remainsOfSilentCluster,
+} from './local/fail-closed.ts'
 export {
   COPIES_META_KEY,
   contentDigest,

@@ -1,10 +1,10 @@
 /**
- * What stays in effect of a local entry that cannot be applied as written, so that a cluster is never more open than its
- * manifests.
+ * What stays in effect of an entry that cannot be applied as written, or whose cluster is gone, so that a cluster is never
+ * more open than its manifests.
  */
 
 import { isDeepStrictEqual } from 'node:util'
-import { foldCase, HanseError } from '#base'
+import { foldCase, HanseError, intentionPatternCovers } from '#base'
 import {
   type ConfigEntry,
   configEntryFromJson,
@@ -13,9 +13,10 @@ import {
   type ServiceIntentions,
   type SourceIntention,
 } from '#codec'
-import { normalizeAndHashEntry } from '../entries/normalize.ts'
+import { normalizeAndHashEntry, normalizeEntry } from '../entries/normalize.ts'
 import { MAX_ENTRY_LIST_ITEMS, validateEntry } from '../entries/validate.ts'
 import { appliesToProxyKind, targetsOutboundListeners } from '../extensions/parse-extension.ts'
+import { FORFEITED_DENY_DESCRIPTION } from '../intentions/forfeited.ts'
 import { restrictsCaller } from '../intentions/local.ts'
 import { asDeny, intentionCallerKey, intentionSourcesOf } from '../intentions/sources.ts'
 import { disabledExtension, limitedPlaintext, withDestinationOf } from './bypasses.ts'
@@ -28,6 +29,28 @@ const effectOf = ({ Name, Datacenter, Peer, Action, Permissions }: SourceIntenti
 
 const requiredExtensionsOf = (entry: ConfigEntry | undefined) =>
   entry && 'EnvoyExtensions' in entry ? (entry.EnvoyExtensions ?? []).filter(({ Required }) => Required) : []
+
+const isDeny = ({ Action }: SourceIntention): boolean => Action === 'deny'
+
+/** Whether some caller matches both sources. */
+const overlaps = (a: SourceIntention, b: SourceIntention): boolean =>
+  a.Peer === b.Peer &&
+  (a.Datacenter === b.Datacenter || a.Datacenter === '' || b.Datacenter === '') &&
+  (intentionPatternCovers(a.Name, b.Name) || intentionPatternCovers(b.Name, a.Name))
+
+/** Whether every caller that matches `b` also matches `a`. */
+const covers = (a: SourceIntention, b: SourceIntention): boolean =>
+  a.Peer === b.Peer && (a.Datacenter === '' || a.Datacenter === b.Datacenter) && intentionPatternCovers(a.Name, b.Name)
+
+/** Whether a source is anything but a plain allow. Unlike `restrictsCaller()`, it includes L7 permissions that only allow. */
+const isConditional: typeof restrictsCaller = ({ Action }, jwt) => Action !== 'allow' || jwt !== null
+
+/** Withdraws the access of sources. A restricted one becomes a deny, because a wildcard could otherwise admit it fully. */
+const deniesFor = (
+  sources: readonly SourceIntention[],
+  entry: ServiceIntentions | undefined,
+  isRestricted: typeof restrictsCaller,
+): SourceIntention[] => sources.filter((each) => isRestricted(each, entry?.JWT ?? null)).map(asDeny)
 
 function isValid(entry: ConfigEntry): boolean {
   try {
@@ -52,9 +75,8 @@ function narrowedIntentions(rejected: ServiceIntentions, accepted: ServiceIntent
   })
   const isComplete = narrowed.length === intentionSourcesOf(rejected).length
   const listed = new Set(narrowed.map(intentionCallerKey))
-  const isKept = (each: SourceIntention) =>
-    each.Action === 'deny' || (restrictsCaller(each, accepted?.JWT ?? null) && !listed.has(intentionCallerKey(each)))
-  const kept = isComplete ? [] : intentionSourcesOf(accepted).filter(isKept).map(asDeny)
+  const standing = intentionSourcesOf(accepted).filter((each) => isDeny(each) || !listed.has(intentionCallerKey(each)))
+  const kept = isComplete ? [] : deniesFor(standing, accepted, restrictsCaller)
   // A caller that is listed twice, as when a deny was appended beside its allow, is denied.
   const Sources = [...Map.groupBy([...narrowed, ...kept], intentionCallerKey).values()].flatMap((all) =>
     all.slice(0, 1).map((first) => (all.every((each) => effectOf(each) === effectOf(first)) ? first : asDeny(first))),
@@ -95,11 +117,55 @@ export function failClosedVersion(rejected: ConfigEntry, accepted: ConfigEntry |
 }
 
 /**
+ * Returns the stored intentions with a rejected edit's denies and without the allows that it drops; undefined if that is no
+ * change. It serves overlays and the federation's entries, and unlike `failClosedVersion()` applies no new allow.
+ */
+export function narrowedStoredIntentions(
+  stored: ServiceIntentions,
+  edited: ServiceIntentions,
+): ConfigEntry | undefined {
+  const before = intentionSourcesOf(stored)
+  const denied = new Set(before.filter(isDeny).map(intentionCallerKey))
+  const denies = intentionSourcesOf(edited).filter((each) => isDeny(each) && !denied.has(intentionCallerKey(each)))
+  const allows = intentionSourcesOf(edited).filter((each) => !isDeny(each))
+  const restrictions = intentionSourcesOf(edited).filter(isDeny)
+  // A deny outranks a wider allow.
+  const isKept = (source: SourceIntention) =>
+    allows.some(
+      (allow) => covers(allow, source) && !restrictions.some((deny) => covers(deny, source) && covers(allow, deny)),
+    )
+  const dropped = new Set(before.filter((each) => !isDeny(each) && !isKept(each)))
+  if (denies.length === 0 && dropped.size === 0) return undefined
+  // A caller that the edit names keeps what a dropped wildcard gave it, unless that could outrank a restriction.
+  const named = allows.flatMap((source) => {
+    const old = before.find((each) => covers(each, source))
+    if (old === undefined || !dropped.has(old)) return []
+    const isContested = before.some(
+      (each) => each.Action !== 'allow' && overlaps(each, source) && !covers(each, source),
+    )
+    return isContested ? [] : { ...old, Name: source.Name, Datacenter: source.Datacenter }
+  })
+  const rest = before.flatMap((each) => (dropped.has(each) ? deniesFor([each], stored, isConditional) : each))
+  const all = [...rest, ...named, ...denies]
+  // An entry needs at least one source.
+  const Sources =
+    all.length > 0 ? [...new Map(all.map((each) => [intentionCallerKey(each), each])).values()] : before.map(asDeny)
+  return normalizeEntry({ ...stored, Meta: edited.Meta, Sources })
+}
+
+/**
  * Returns what remains of a silent cluster's entry after another cluster has deleted its copy: the denies and guards,
  * because its pods may still run. Undefined if nothing remains.
  */
 export function remainsOfSilentCluster(entry: ConfigEntry): ConfigEntry | undefined {
   if (entry.Kind !== 'service-intentions') return requiredExtensionsOf(entry).length > 0 ? entry : undefined
-  const restricted = intentionSourcesOf(entry).filter((each) => restrictsCaller(each, entry.JWT))
-  return normalizeAndHashEntry({ ...entry, Sources: restricted.map(asDeny) })
+  return normalizeAndHashEntry({ ...entry, Sources: deniesFor(intentionSourcesOf(entry), entry, restrictsCaller) })
+}
+
+/** Returns intentions that keep a forfeited entry's restrictions and allow nothing; undefined if it has none. */
+export function onlyRestrictionsOf(entry: ConfigEntry): ConfigEntry | undefined {
+  if (entry.Kind !== 'service-intentions') return undefined
+  const denies = deniesFor(intentionSourcesOf(entry), entry, isConditional)
+  const Sources = denies.map((each) => ({ ...each, Description: FORFEITED_DENY_DESCRIPTION }))
+  return Sources.length > 0 ? { ...entry, Sources } : undefined
 }

@@ -17,6 +17,7 @@ import {
   entryHash,
   findMissingGrant,
   INHERITED_META_KEY,
+  onlyRestrictionsOf,
   rankOf,
   remainsOfSilentCluster,
   SOURCE_DATACENTER_META_KEY,
@@ -24,7 +25,6 @@ import {
 } from '#mesh'
 import { datacenterOfOwner, isVacantOwner, ownerNameOf, vacantOwnerIn } from '../../definitions/entry-owners.ts'
 import type { FederationMembersReply } from '../federation/trust-api.ts'
-import { onlyRestrictionsOf } from './rejected-edits.ts'
 
 const BOOKKEEPING = [COPIES_META_KEY, INHERITED_META_KEY, SOURCE_DATACENTER_META_KEY, SOURCE_RESOURCE_META_KEY]
 
