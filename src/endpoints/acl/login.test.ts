@@ -6,12 +6,15 @@ import assert from 'node:assert/strict'
 import { createSign, generateKeyPairSync } from 'node:crypto'
 import { createServer } from 'node:https'
 import { test } from 'node:test'
-import { systemClock, systemRandom } from '#base'
+import { type Clock, ManualClock, SECOND_MS, systemClock, systemRandom } from '#base'
 import {
   ACCEPTS_LOCAL_LOGIN_META_KEY,
   ACLAuthMethod,
   ACLBindingRule,
   ACLBindingRuleListRequest,
+  ACLLoginParams,
+  ACLOIDCAuthURLParams,
+  ACLOIDCCallbackParams,
   type ACLToken,
   ACLTokenListRequest,
   createCertificate,
@@ -20,19 +23,21 @@ import {
   NodeService,
   RegisterRequest,
 } from '#codec'
+import { eventually } from '../../../test/support/eventually.ts'
+import { startIdentityProvider } from '../../../test/support/identity-provider.ts'
 import * as catalog from '../catalog/catalog.ts'
 import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 import { WRITE_FENCE_KEY } from '../write-fence.ts'
 import * as acl from './acl.ts'
 import { seedAcls } from './bootstrap.ts'
-import { LOGIN_CONCURRENCY_LIMITS } from './login.ts'
+import { LOGIN_CONCURRENCY_LIMITS, OIDC_CONCURRENCY_LIMITS } from './login.ts'
 
 const MANAGEMENT = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const dependencies = { clock: systemClock, random: systemRandom }
 
-async function withFederation(use: (all: Federation) => Promise<void>): Promise<void> {
+async function withFederation(use: (all: Federation) => Promise<void>, clock: Clock = systemClock): Promise<void> {
   const port = { enabled: true, defaultPolicy: 'deny', replicatesTokens: true, replicationToken: () => 'x' } as const
-  const all = await federation(['dc1', 'dc2'], { acl: port })
+  const all = await federation(['dc1', 'dc2'], { acl: port, clock })
   try {
     await seedAcls(all.of('dc1').state, dependencies, { primary: true, initialManagement: MANAGEMENT })
     await seedAcls(all.of('dc2').state, dependencies, { primary: false, initialManagement: '' })
@@ -224,6 +229,44 @@ test('concurrent requests to an identity provider are limited, however many logi
   )
   assert.equal(most, LOGIN_CONCURRENCY_LIMITS.running)
 })
+
+for (const step of ['login', 'auth-url', 'callback']) {
+  test(`a flood of anonymous ${step} requests has a limited rate, and another client gets the next turn`, async (t) => {
+    const RedirectURI = 'https://hanse.example.com/ui/oidc/callback'
+    const provider = await startIdentityProvider([RedirectURI])
+    t.after(() => provider.close())
+    const clock = new ManualClock()
+    await withFederation(async (all) => {
+      const { endpoints } = all.of('dc1')
+      const oidc = { Type: 'oidc', MaxTokenTTL: 3600e9, Config: JSON.parse(JSON.stringify(provider.config)) }
+      await method(all.of('dc1'), step === 'login' ? JWT_METHOD : oidc, 'web')
+      const send = (remoteAddress: string): Promise<unknown> => {
+        const [args, from, AuthMethod] = [{ Token: '', Datacenter: '' }, { remoteAddress }, 'm']
+        if (step === 'login')
+          return endpoints.call(acl.login, { ...args, Auth: ACLLoginParams.of({ AuthMethod }) }, from)
+        return step === 'callback'
+          ? endpoints.call(acl.oidcCallback, { ...args, Auth: ACLOIDCCallbackParams.of({ AuthMethod }) }, from)
+          : endpoints.call(
+              acl.oidcAuthUrl,
+              { ...args, Auth: ACLOIDCAuthURLParams.of({ AuthMethod, RedirectURI }) },
+              from,
+            )
+      }
+      const { running, waiting } = step === 'login' ? LOGIN_CONCURRENCY_LIMITS : OIDC_CONCURRENCY_LIMITS
+      const served: string[] = []
+      for (const client of [...Array<string>(running + waiting).fill('10.0.0.1'), '10.0.0.2']) {
+        void send(client).then(
+          () => served.push(client),
+          (error) => step !== 'auth-url' && !/too many/.test(error.message) && served.push(client),
+        )
+      }
+      await eventually('each slot has served one', () => assert.equal(served.length, running))
+      clock.advance(SECOND_MS)
+      await eventually('each slot has served two', () => assert.equal(served.length, 2 * running))
+      assert.ok(served.includes('10.0.0.2'))
+    }, clock)
+  })
+}
 
 test('while a promotion blocks global tokens, a client that accepts a local token can still log in', () =>
   withFederation(async (all) => {

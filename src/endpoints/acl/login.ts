@@ -2,8 +2,8 @@
  * ACL.Login and ACL.Logout: exchange a credential of an external identity provider for a token, and delete that token.
  *
  * A login runs in the requested datacenter with that datacenter's auth methods; only the primary's auth methods issue
- * global tokens. Logins are unauthenticated and each may call the identity provider, so their concurrency is limited
- * and clients are queued fairly.
+ * global tokens. Logins are unauthenticated and each may call the identity provider, so their concurrency and the
+ * rate of their failures are limited, and clients are queued fairly.
  *
  * Source: docs/protocol/rpc.md §10 "Login".
  */
@@ -24,7 +24,7 @@ import {
   matchingBindingRules,
   TOKEN_RENEWAL_META_KEY,
 } from '#acl'
-import { type Clock, clientNetworkKey } from '#base'
+import { type Clock, clientNetworkKey, SECOND_MS, sleep } from '#base'
 import {
   ACCEPTS_LOCAL_LOGIN_META_KEY,
   type ACLAuthMethod,
@@ -44,6 +44,13 @@ import { isLoginDeniedAfterCompromise } from './compromise-cutoff.ts'
 
 /** Limits on running and queued logins per auth method. */
 export const LOGIN_CONCURRENCY_LIMITS: SemaphoreLimits = { running: 64, waiting: 2048 }
+/** People log in rarely, and a provider blocks a client application that sends it many requests. */
+export const OIDC_CONCURRENCY_LIMITS: SemaphoreLimits = { running: 8, waiting: 64 }
+/**
+ * A request that authenticates nobody keeps its slot for this long after its response, which limits the rate of such
+ * requests. A quota for each address would instead lock out all clients behind the same proxy or client agent.
+ */
+const ANONYMOUS_PAUSE_MS = SECOND_MS
 
 interface InstantiatedAuthMethod {
   readonly method: AuthMethod
@@ -61,7 +68,8 @@ function getOrCreateAuthMethod(stored: ACLAuthMethod, clock: Clock): Instantiate
   if (known !== undefined) return known
   const refusal = () => aclError('LOGIN_UNAVAILABLE', { method: stored.Name, reason: 'too many logins are queued' })
   const method = createAuthMethod(stored, { transport: httpsTransport, clock })
-  const made = { method, turns: new FairSemaphore(LOGIN_CONCURRENCY_LIMITS, refusal) }
+  const limits = method.oidc ? OIDC_CONCURRENCY_LIMITS : LOGIN_CONCURRENCY_LIMITS
+  const made = { method, turns: new FairSemaphore(limits, refusal) }
   authMethodCache.set(stored, made)
   return made
 }
@@ -83,20 +91,33 @@ function namespacedRules(method: string, rules: readonly ACLBindingRule[], { pod
 }
 
 /**
- * Runs `use` with an auth method, within the method's concurrency limit.
+ * Runs `use` with an auth method, within the method's limits.
  *
+ * @param authenticates - whether `use` succeeds only for a client with a valid credential
  * @throws HanseError AUTH_METHOD_NOT_FOUND, LOCAL_TOKENS_DISABLED, LOGIN_UNAVAILABLE
  */
 export function withAuthMethod<T>(
   context: CallContext,
   name: string,
+  { authenticates }: { readonly authenticates: boolean },
   use: (instance: AuthMethod, stored: ACLAuthMethod) => Promise<T>,
 ): Promise<T> {
   requireLocalTokenSupport(context)
   const stored = context.state.read((tx) => tx.aclAuthMethods.get(name)).value
   if (stored === undefined) throw aclError('AUTH_METHOD_NOT_FOUND', { name })
   const { method, turns } = getOrCreateAuthMethod(stored, context.clock)
-  return turns.run(clientNetworkKey(context.remoteAddress), () => use(method, stored))
+  const { promise, resolve, reject } = Promise.withResolvers<T>()
+  const holdSlot = async () => {
+    try {
+      resolve(await use(method, stored))
+      if (authenticates) return
+    } catch (error) {
+      reject(error)
+    }
+    await sleep(context.clock, ANONYMOUS_PAUSE_MS)
+  }
+  turns.run(clientNetworkKey(context.remoteAddress), holdSlot).catch(reject)
+  return promise
 }
 
 interface VerifiedLogin extends Pick<ACLLoginParams, 'Meta'> {
@@ -111,7 +132,7 @@ export async function logIn(
   verify: (instance: AuthMethod) => Promise<VerifiedLogin>,
 ): Promise<ACLToken> {
   const { state, random, clock, datacenter, primaryDatacenter } = context
-  const verified = await withAuthMethod(context, name, async (instance, method) => ({
+  const verified = await withAuthMethod(context, name, { authenticates: true }, async (instance, method) => ({
     instance,
     method,
     ...(await verify(instance)),

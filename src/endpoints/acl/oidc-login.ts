@@ -58,7 +58,7 @@ export const oidcAuthUrl = defineCallOperation({
   scope: 'datacenter',
   publicReason: PUBLIC_REASON,
   run: async (context, { Auth }) =>
-    withAuthMethod(context, Auth.AuthMethod, async (instance) => {
+    withAuthMethod(context, Auth.AuthMethod, { authenticates: false }, async (instance) => {
       const login = await oidcLoginOf(instance)
       return { AuthURL: await login.begin(Auth, await stateKey(context), context.random) }
     }),
