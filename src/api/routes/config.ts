@@ -23,7 +23,7 @@ import { jsonResponse } from '../http/response.ts'
 import type { ReadPlanRequest, Route, RouteHandler } from '../http/route.ts'
 import { accessWriteHandler } from './access-writes.ts'
 import { parseCasIndex } from './cas-parameter.ts'
-import { kindAndName, missingEntry } from './config-paths.ts'
+import { deletedKindAndName, kindAndName, missingEntry } from './config-paths.ts'
 import { findWriteWarnings } from './config-warnings.ts'
 import { entryOwnershipRoute, findUndoWarnings } from './entry-ownership.ts'
 import { localEntryRoutes } from './local-entries.ts'
@@ -143,7 +143,7 @@ function allEntries(context: RouteContext) {
 
 function deleteHandler(context: RouteContext): RouteHandler {
   return accessWriteHandler(context, 'Config entry', async (request, _, warn) => {
-    const { kind, name } = kindAndName(request)
+    const { kind, name } = deletedKindAndName(request)
     if (kind === '' || name === '') throw apiError('CONFIG_ENTRY_UNNAMED', {})
     const conditional = request.query.has('cas')
     const ModifyIndex = parseCasIndex(request.query)

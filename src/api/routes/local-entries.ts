@@ -25,7 +25,7 @@ import { type ReadPlanRequest, type Route, uncachedHandler } from '../http/route
 import { accessWriteHandler } from './access-writes.ts'
 import { parseCasIndex } from './cas-parameter.ts'
 import { clusterParameter } from './cluster-parameter.ts'
-import { kindAndName, missingEntry } from './config-paths.ts'
+import { deletedKindAndName, kindAndName, missingEntry } from './config-paths.ts'
 import { findWriteWarnings } from './config-warnings.ts'
 import { type CommonReadArgs, createReadHandler, type RouteContext } from './read-route.ts'
 
@@ -37,7 +37,7 @@ function queryOf(request: ReadPlanRequest, target: CommonReadArgs, Cluster = '')
 }
 
 function namedEntry(request: ApiRequest): ConfigEntry {
-  const { kind, name } = kindAndName(request)
+  const { kind, name } = deletedKindAndName(request)
   if (kind === '' || name === '') throw apiError('CONFIG_ENTRY_UNNAMED', {})
   if (!isConfigEntryKind(kind)) throw meshError('ENTRY_KIND', { kind })
   return configEntryFromJson(kind, { Name: name }).entry

@@ -153,3 +153,25 @@ for (const defaults of ['0.2', '0.6']) {
     await syncsSoon('cart')
   })
 }
+
+test('intentions for ".." leave neither an entry nor a tombstone', async (context) => {
+  const { tasks, client, kube, group } = await start(context, '0.6')
+  tasks.globalAclReady.resolve()
+  const metadata = { name: 'dots', namespace: 'shop', finalizers: [FINALIZER] }
+  const spec = { destination: { name: '..' }, sources: [{ name: 'ui', action: 'deny' }] }
+  const put = (more = {}) => {
+    const object = { metadata: { ...metadata, ...more }, spec }
+    kube.put(`${group}/serviceintentions/dots`, object)
+  }
+  const expectCounts = (count: number) =>
+    eventually(`there are ${count}`, async () => {
+      for (const path of ['/v1/config', '/v1/internal/local-entries'])
+        assert.equal(JSON.parse(String((await client.expect('GET', `${path}/service-intentions`)).body)).length, count)
+    })
+  put()
+  const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === 'ServiceIntentions') ?? assert.fail()
+  startConfigEntryTasks(tasks, kind, FLAT_SERVICE_NAMING)
+  await expectCounts(1)
+  put({ deletionTimestamp: '2026-01-01T00:00:00Z' })
+  await expectCounts(0)
+})

@@ -2,7 +2,7 @@
  * Reads and writes the federation's config entries, which the primary stores and the other datacenters replicate.
  */
 import { foldCase, HanseError } from '#base'
-import { encodePathSegment, type HttpClient, nonNullList } from '#client'
+import { encodePathSegment, type HttpClient, nonNullList, type QueryParams } from '#client'
 import { any, bool, type ConfigEntry, configEntryName, configEntryToJson } from '#codec'
 import { decodeEntryValue, normalizeEntry } from '#mesh'
 import type { CustomResourceKind } from '../../definitions/custom-resources.ts'
@@ -60,9 +60,20 @@ export async function deleteConfigEntry(
   client: HttpClient,
 ): Promise<void> {
   // Use check-and-set, so that the entry is not deleted if it has changed since its owner was checked.
-  const question = { path: `/v1/config/${entry.Kind}/${encodePathSegment(configEntryName(entry))}`, kind: bool }
-  const deleted = await client.send('DELETE', question, {
-    query: { dc: primaryDatacenter, cas: entry.ModifyIndex, ...PUBLISH },
-  })
+  const query = { dc: primaryDatacenter, cas: entry.ModifyIndex, ...PUBLISH }
+  const deleted = await sendDeletion(client, `/v1/config/${entry.Kind}`, entry, query)
   if (!deleted) throw new Error('the config entry was modified concurrently')
+}
+
+/** Deletes an entry below its kind's path. A name that the servers would remove from a path, such as `..`, goes in the query. */
+export function sendDeletion(
+  client: HttpClient,
+  base: string,
+  entry: ConfigEntry,
+  query: QueryParams,
+): Promise<boolean> {
+  const name = configEntryName(entry)
+  const fitsPath = name.split('/').every((segment) => !['', '.', '..'].includes(segment))
+  const path = `${base}/${fitsPath ? encodePathSegment(name) : ''}`
+  return client.send('DELETE', { path, kind: bool }, { query: fitsPath ? query : { ...query, name } })
 }

@@ -3,14 +3,14 @@
  * and 0.4. No request leaves the datacenter.
  */
 import { errorMessageOf } from '#base'
-import { clientError, encodePathSegment, type HttpClient, lacksLocalEntries, nonNullList } from '#client'
-import { bool, type ConfigEntry, configEntryName, configEntryToJson, LocalEntryStatus } from '#codec'
+import { clientError, type HttpClient, lacksLocalEntries, nonNullList } from '#client'
+import { type ConfigEntry, configEntryName, configEntryToJson, LocalEntryStatus } from '#codec'
 import { API_WRITER, decodeEntryValue, normalizeEntry, SOURCE_DATACENTER_META_KEY } from '#mesh'
 import type { CustomResourceKind } from '../../definitions/custom-resources.ts'
 import { ownerNameOf } from '../../definitions/entry-owners.ts'
 import { RECORD_APIS, readRecords, writeRecords } from '../../record-client.ts'
 import { isSameEntry, type LocalAndPrimaryDatacenters } from './entry-copies.ts'
-import { entryKeyOf } from './federation-entries.ts'
+import { entryKeyOf, sendDeletion } from './federation-entries.ts'
 import { writeOrKeepLastGood } from './rejected-edits.ts'
 
 const PATH = '/v1/internal/local-entries'
@@ -122,8 +122,7 @@ export function localEntryStore(
       const body = { Kind: entry.Kind, Name: configEntryName(entry), Meta }
       await client.expect('PUT', PATH, { query: { ...query, withdraw: true }, body })
     },
-    delete: (entry) =>
-      client.send('DELETE', { path: `${path}/${encodePathSegment(configEntryName(entry))}`, kind: bool }, { query }),
+    delete: (entry) => sendDeletion(client, path, entry, query),
   }
 }
 
