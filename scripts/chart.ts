@@ -4,7 +4,7 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { isMap, isScalar, type Pair, parseDocument, stringify, type YAMLMap } from 'yaml'
-import { DEFAULTS_GENERATIONS, resolveDefaults } from '#base'
+import { DEFAULTS_GENERATIONS, resolveChartOptions, resolveDefaults } from '#base'
 import { DEFAULTED_VALUES } from '#k8s-commands'
 import {
   CUSTOM_RESOURCE_KINDS,
@@ -60,33 +60,15 @@ const METRICS_VALUES = ['enabled', 'enableAgentMetrics', 'enableGatewayMetrics']
   (key) => ({ path: `global.metrics.${key}`, option: 'metrics' }) as const,
 )
 
-/** A generation's defaults for `templates/_workloads.tpl`. `replicas` is for the controller and API gateways. */
-function workloadDefaults(generation: string): object {
-  const { highAvailability, fixedGatewayConcurrency, selectsLinuxNodes } = resolveDefaults(generation)
-  return {
-    replicas: highAvailability ? 2 : 1,
-    spreadsOverZones: highAvailability,
-    hasPriorityClass: highAvailability,
-    hostPortStrategy: highAvailability ? 'RollingUpdate' : 'Recreate',
-    gatewayConcurrency: fixedGatewayConcurrency ? 2 : 0,
-    selectsLinuxNodes,
-    passesMemoryLimit: resolveDefaults(generation).separatesSlowStreams,
-    accessRoles: resolveDefaults(generation).accessRoles,
-  }
-}
-
-/** The Helm values of each generation of defaults, for `templates/_defaults.tpl`. */
+/** The Helm values and the options of each generation of defaults, for `templates/_defaults.tpl`. */
 function defaultsTable(): string {
   const valuesOf = (generation: string) =>
     Object.fromEntries(
       [...DEFAULTED_VALUES, ...METRICS_VALUES].map(({ path, option }) => [path, resolveDefaults(generation)[option]]),
     )
   const values = Object.fromEntries(DEFAULTS_GENERATIONS.map((generation) => [generation, valuesOf(generation)]))
-  const sidecarCpuRequests = Object.fromEntries(
-    DEFAULTS_GENERATIONS.map((each) => [each, resolveDefaults(each).largerSidecarCpuRequest ? '100m' : '20m']),
-  )
-  const workloads = Object.fromEntries(DEFAULTS_GENERATIONS.map((each) => [each, workloadDefaults(each)]))
-  return `${JSON.stringify({ generations: DEFAULTS_GENERATIONS, values, sidecarCpuRequests, workloads }, undefined, 2)}\n`
+  const options = Object.fromEntries(DEFAULTS_GENERATIONS.map((each) => [each, resolveChartOptions(each)]))
+  return `${JSON.stringify({ generations: DEFAULTS_GENERATIONS, values, options }, undefined, 2)}\n`
 }
 
 function customResources(): string {

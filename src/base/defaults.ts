@@ -234,6 +234,48 @@ export function resolveReleaseDefaults(settings: {
   }
 }
 
+/**
+ * Returns the options that the chart's templates read as `.Defaults.options`. `npm run chart` writes them to the chart's
+ * `defaults.json`.
+ */
+export function resolveChartOptions(generation: Generation) {
+  const defaults = resolveDefaults(generation)
+  const { accessRoles, highAvailability, localEntries, meshAddresses, selectsLinuxNodes } = defaults
+  const since = (first: Generation) => compareGenerations(generation, first) >= 0
+  return {
+    accessRoles,
+    localEntries,
+    meshAddresses,
+    selectsLinuxNodes,
+    /** For the controller and each API gateway. */
+    replicas: highAvailability ? 2 : 1,
+    spreadsOverZones: highAvailability,
+    hasPriorityClass: highAvailability,
+    hostPortStrategy: highAvailability ? 'RollingUpdate' : 'Recreate',
+    gatewayConcurrency: defaults.fixedGatewayConcurrency ? 2 : 0,
+    sidecarCpuRequest: defaults.largerSidecarCpuRequest ? '100m' : '20m',
+    passesMemoryLimit: defaults.separatesSlowStreams,
+    /** `server.ports.serflan.port` has an effect, instead of being ignored. */
+    honorsSerfLanPort: since('0.3'),
+    /** An upgrade that changes the servers' host ports fails. */
+    guardsHostPorts: since('0.3'),
+    /** A value that asks for a missing feature is an error, instead of being ignored. */
+    rejectsMissingFeatures: since('0.3'),
+    /** An invalid value is an error even if earlier charts ignored it. */
+    rejectsInvalidNewValues: since('0.3'),
+    /** `helm template` includes the uninstall hook. */
+    alwaysRendersUninstallHook: since('0.3'),
+    /** Whether each feature of `global.optIn` is available without it. */
+    offers: {
+      acceptClusters: defaults.acceptsClusters,
+      catalogSync: defaults.syncsCatalog,
+      clientAgents: since('0.5'),
+      dnsRedirection: defaults.honorsDnsRedirection,
+      serverCert: defaults.honorsServerCert,
+    },
+  } as const
+}
+
 /** Which names services have: flat (`api`), qualified with their Kubernetes namespace (`shop_api`), or both. */
 export interface NamingOptions {
   readonly hasFlatNames: boolean

@@ -1,12 +1,13 @@
 {{/*
-Versioned defaults. defaults.json has the values of each generation; "npm run chart" generates it from
-src/k8s-commands/helm/chart-defaults.ts.
+Versioned defaults. defaults.json has the values and the options of each generation; "npm run chart" generates it from
+src/k8s-commands/helm/chart-defaults.ts and src/base/defaults.ts. Templates read named options, and compare no generation with a number.
 */}}
 
 {{/*
 Gives each value of defaults.json that is null or "auto" the value of the generation, in place and once. values.yaml uses null where it can,
 because earlier charts and readers of "helm get values --all" take null for false. Records the outcome in .Defaults:
 - "generation": global.defaults, or the oldest generation if that is unset
+- "options": the generation's result of resolveChartOptions()
 - "followed": the paths of the values that were replaced
 - "overridden": the paths of the values that are set, and differ from the generation's
 This runs before the values are validated, so it must expect any type.
@@ -36,23 +37,25 @@ This runs before the values are validated, so it must expect any type.
 {{- if has $gossip $followed -}}{{- $_ := set .Values.global.gossipEncryption "autoGenerate" false -}}{{- end -}}
 {{- $followed = without $followed $gossip -}}{{- $overridden = without $overridden $gossip -}}
 {{- end -}}
-{{- $_ := set . "Defaults" (dict "generation" $generation "followed" $followed "overridden" $overridden) -}}
+{{- $_ := set . "Defaults" (dict "generation" $generation "options" (get $table.options $generation) "followed" $followed "overridden" $overridden) -}}
 {{- end -}}
 {{- end -}}
 
-{{/* The first generation that has a feature. @param the key in global.optIn */}}
-{{- define "hanse.generationOf" -}}{{- ternary "0.5" "0.4" (has . (list "clientAgents" "serverCert")) -}}{{- end -}}
+{{/* Whether the first generation is older than the second. Either may be that of a later chart. @param list: two generations */}}
+{{- define "hanse.isOlderGeneration" -}}{{- if semverCompare (print "<" (last .)) (first .) -}}true{{- end -}}{{- end -}}
+
+{{/* Whether the generation has a feature. @param list: root context, the key in global.optIn */}}
+{{- define "hanse.generationOffers" -}}{{- if dig "options" "offers" (last .) false ((first .).Defaults | default dict) -}}true{{- end -}}{{- end -}}
 
 {{/* Whether a feature is available, through the generation or global.optIn. @param list: root context, the key in global.optIn */}}
 {{- define "hanse.offers" -}}
-{{- $root := first . -}}
-{{- if or (semverCompare (print ">=" (include "hanse.generationOf" (last .))) (($root.Defaults).generation | default "0.2")) (include "hanse.optsIn" .) -}}true{{- end -}}
+{{- if or (include "hanse.generationOffers" .) (include "hanse.optsIn" .) -}}true{{- end -}}
 {{- end -}}
 
 {{/* Whether only global.optIn makes the feature available. This can run before the values are validated, so it must expect any type. */}}
 {{- define "hanse.optsIn" -}}
 {{- $root := first . -}}{{- $global := $root.Values.global -}}
-{{- if and (semverCompare (print "<" (include "hanse.generationOf" (last .))) (($root.Defaults).generation | default "0.2")) (kindIs "map" $global) (kindIs "map" $global.optIn) -}}
+{{- if and (not (include "hanse.generationOffers" .)) (kindIs "map" $global) (kindIs "map" $global.optIn) -}}
 {{- if eq (get $global.optIn (last .) | toString | lower) "true" -}}true{{- end -}}
 {{- end -}}
 {{- end -}}
@@ -78,7 +81,7 @@ global.defaults is not set, which means "{{ first $generations }}", the oldest g
 {{- include "hanse.resolveDefaults" . -}}
 {{- $resources := .Values.connectInject.sidecarProxy.resources -}}
 {{- if and (kindIs "map" $resources) (kindIs "map" $resources.requests) (kindIs "invalid" $resources.requests.cpu) -}}
-{{- $_ := set $resources.requests "cpu" (get (.Files.Get "defaults.json" | fromJson).sidecarCpuRequests .Defaults.generation) -}}
+{{- $_ := set $resources.requests "cpu" .Defaults.options.sidecarCpuRequest -}}
 {{- end -}}
 {{- toJson (dict "resources" $resources) -}}
 {{- end -}}
@@ -102,13 +105,13 @@ global.defaults is not set, which means "{{ first $generations }}", the oldest g
 {{- $errors := list -}}{{- $global := .Values.global -}}{{- $generation := .Defaults.generation -}}
 {{- $table := .Files.Get "defaults.json" | fromJson -}}
 {{- /* With the oldest defaults, a denied caller's sidecar falls back to plaintext, which these features would admit. */ -}}
-{{- if and (or .Values.connectInject.allowAuditMode .Values.connectInject.allowPortExceptions) (or (eq $generation (first $table.generations)) (ne (include "hanse.qualifiedNames" .) "true") .Values.connectInject.consulNamespaces.migration) -}}
+{{- if and (or .Values.connectInject.allowAuditMode .Values.connectInject.allowPortExceptions) (or (not .Defaults.options.meshAddresses) (ne (include "hanse.qualifiedNames" .) "true") .Values.connectInject.consulNamespaces.migration) -}}
 {{- $errors = append $errors "connectInject.allowAuditMode and allowPortExceptions require global.defaults 0.3 or later, global.enableConsulNamespaces, and no running migration of names" -}}
 {{- end -}}
 {{- $routingScope := .Values.controller.routingScope | default "federation" | toString -}}
 {{- if not (has $routingScope (list "federation" "cluster")) -}}
 {{- $errors = append $errors "controller.routingScope must be \"federation\" or \"cluster\"" -}}
-{{- else if and (eq $routingScope "cluster") (has $generation (list "0.2" "0.3" "0.4")) -}}
+{{- else if and (eq $routingScope "cluster") (not .Defaults.options.localEntries) -}}
 {{- $errors = append $errors "controller.routingScope \"cluster\" requires global.defaults 0.5 or later" -}}
 {{- end -}}
 {{- $overridden := .Defaults.overridden -}}
@@ -118,7 +121,7 @@ global.defaults is not set, which means "{{ first $generations }}", the oldest g
 {{- range $path, $default := get $table.values $reused | default dict -}}
 {{- if eq $default (get (get $table.values $generation) $path) -}}{{- $overridden = without $overridden $path -}}{{- end -}}
 {{- end -}}
-{{- if and $overridden (semverCompare (print "<" $generation) $reused) -}}
+{{- if and $overridden (include "hanse.isOlderGeneration" (list $reused $generation)) -}}
 {{- $errors = append $errors (printf "global.defaults %q cannot change %s: --reuse-values carries over the defaults of an earlier chart, as if you had set them. Use --reset-then-reuse-values, or pass your values files" $generation (join ", " $overridden)) -}}
 {{- end -}}
 {{- if and (include "hanse.secondary" .) (not $global.federation.invitation.secretName) $global.gossipEncryption.autoGenerate (has "global.gossipEncryption.autoGenerate" .Defaults.followed) -}}

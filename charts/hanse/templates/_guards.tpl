@@ -104,7 +104,7 @@ With a .cluster, they include "hanse.externalServerRules".
 {{- $before := toString (.defaults | default "") -}}
 {{- $generations := (.root.Files.Get "defaults.json" | fromJson).generations -}}
 {{- range $lower := $generations -}}
-{{- if and $before (semverCompare (print "<" $before) $lower) -}}
+{{- if and $before (include "hanse.isOlderGeneration" (list $lower $before)) -}}
 {{- $rule := dict "fact" "defaults" "installed" $before "allowsRollback" true -}}
 {{- if eq $lower (first $generations) -}}
 {{- $rules = append $rules (merge (dict "rejects" "^unset$"
@@ -192,7 +192,7 @@ guard.hanse/rules: {{ include "hanse.serverRules" (set $facts "replicas" (int $f
 {{- range dig "template" "spec" "containers" (list dict) .spec | first | dig "ports" list -}}
 {{- if eq (toString .name) "serflan-tcp" -}}{{- $hostPort = int .hostPort -}}{{- end -}}
 {{- end -}}
-{{- if and (semverCompare ">=0.3" $.Defaults.generation) (ne $hostPort (ternary (include "hanse.serfLanPort" $ | int) 0 $.Values.server.exposeGossipAndRPCPorts)) -}}
+{{- if and $.Defaults.options.guardsHostPorts (ne $hostPort (ternary (include "hanse.serfLanPort" $ | int) 0 $.Values.server.exposeGossipAndRPCPorts)) -}}
 {{- $errors = append $errors (printf "cannot change the servers' host ports in place, because Kubernetes would leave the UDP ports as they are. Run this, which keeps the pods running, and repeat the upgrade: kubectl delete statefulset %s --namespace %s --cascade=orphan" .metadata.name $.Release.Namespace) -}}
 {{- end -}}
 {{- with dig "metadata" "name" "" (index .spec.volumeClaimTemplates 0) -}}

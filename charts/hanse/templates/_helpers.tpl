@@ -82,7 +82,7 @@ release: {{ .Release.Name }}
 {{/* Whether the chart has roles for people. They may forward any port of a server, and etcd authenticates its clients only with certificates. */}}
 {{- define "hanse.hasAccessRoles" -}}
 {{- $acls := .Values.global.acls -}}
-{{- $isWanted := ternary $acls.accessRoles (get (.Files.Get "defaults.json" | fromJson).workloads .Defaults.generation).accessRoles (kindIs "bool" $acls.accessRoles) -}}
+{{- $isWanted := ternary $acls.accessRoles .Defaults.options.accessRoles (kindIs "bool" $acls.accessRoles) -}}
 {{- if and $isWanted $acls.manageSystemACLs (or .Values.global.tls.enabled (include "hanse.hasExternalServers" .)) -}}true{{- end -}}
 {{- end -}}
 
@@ -121,7 +121,7 @@ release: {{ .Release.Name }}
 
 {{/* The servers' LAN gossip port. Earlier charts ignored the value, so agents and firewalls of their releases use 8301 whatever it is. */}}
 {{- define "hanse.serfLanPort" -}}
-{{- ternary (dig "ports" "serflan" "port" 0 .Values.server | default 8301 | int) 8301 (semverCompare ">=0.3" .Defaults.generation) -}}
+{{- ternary (dig "ports" "serflan" "port" 0 .Values.server | default 8301 | int) 8301 .Defaults.options.honorsSerfLanPort -}}
 {{- end -}}
 
 {{/* The name of the servers' volume claim template. */}}

@@ -52,7 +52,7 @@ A line has a value's name and the reason, but never the value, which may be a se
 {{/* From defaults 0.3 on, an error for each ignored value that asks for a missing feature, as a JSON list. */}}
 {{- define "hanse.missingFeatureErrors" -}}
 {{- $errors := list -}}
-{{- if semverCompare ">=0.3" .Defaults.generation -}}
+{{- if .Defaults.options.rejectsMissingFeatures -}}
 {{- $features := list "client.enabled" "syncCatalog.enabled" "syncCatalog.ingress" "telemetryCollector.enabled" "dns.proxy"
       "global.peering.enabled" "global.cloud" "global.dualStack" "global.enablePodSecurityPolicies" "global.trustedCAs"
       "global.metrics.datadog" "global.metrics.enableTelemetryCollector" "server.extraContainers" "server.serverCert" "server.snapshotAgent"

@@ -96,7 +96,7 @@ value, and records its path in .Forgiven of the root context.
 {{- $isNew := printf "\\.(%s)(\\.|$)|^server\\.ports(\\.|$)|^connectInject\\.(imagePullSecrets|affinity|tolerations|nodeSelector|annotations)$" $keys -}}
 {{- range $error := .found.refused -}}
 {{- $path := trimPrefix "Value \"" $error | regexFind "^[][\\w.]+" -}}
-{{- if and (eq (toString ($root.Defaults).generation) "0.2") (regexMatch $isNew $path) (not (hasPrefix "server.disruptionBudget" $path)) -}}
+{{- if and $root.Defaults (not (($root.Defaults).options).rejectsInvalidNewValues) (regexMatch $isNew $path) (not (hasPrefix "server.disruptionBudget" $path)) -}}
 {{- $section := $root.Values.AsMap -}}{{- $steps := regexFindAll "\\w+" $path -1 -}}{{- $key := last $steps -}}
 {{- range initial $steps -}}
 {{- if kindIs "slice" $section -}}{{- $section = index $section (atoi .) -}}{{- else -}}{{- $section = get $section . -}}{{- end -}}

@@ -6,11 +6,6 @@ The standard settings of every workload. Unless noted, each template takes a wor
 - "name": the name of its objects
 */}}
 
-{{/* The generation's defaults for workloads, as JSON. @param root context */}}
-{{- define "hanse.workloadDefaults" -}}
-{{- get (.Files.Get "defaults.json" | fromJson).workloads .Defaults.generation | toJson -}}
-{{- end -}}
-
 {{/* The labels that select a workload's pods. They cannot change, because selectors are immutable. */}}
 {{- define "hanse.selector" -}}
 app: consul
@@ -76,7 +71,7 @@ A workload with .isDaemonSet has no spread.
 {{- define "hanse.placement" -}}
 {{- $root := .root -}}{{- $of := .of -}}
 {{- $pods := dict "matchLabels" (include "hanse.selector" . | fromYaml) -}}
-{{- if (include "hanse.workloadDefaults" $root | fromJson).selectsLinuxNodes -}}
+{{- if $root.Defaults.options.selectsLinuxNodes -}}
 {{- $selector := include "hanse.asYaml" (list (default dict $of.nodeSelector) $root) | fromYaml -}}
 {{- if hasKey $selector "Error" -}}{{- fail (printf "\n\nnodeSelector of the %s must be a YAML map\n" .component) -}}{{- end -}}
 {{- $of = set (omit $of "nodeSelector") "nodeSelector" (merge $selector (dict "kubernetes.io/os" "linux")) -}}
@@ -99,7 +94,7 @@ affinity:
 {{- $constraints := list }}
 {{- if or $of.topologySpreadConstraints (kindIs "slice" $of.topologySpreadConstraints) }}
 {{- $constraints = include "hanse.asYaml" (list $of.topologySpreadConstraints $root) | fromYamlArray }}
-{{- else if and (include "hanse.workloadDefaults" $root | fromJson).spreadsOverZones (not .isDaemonSet) }}
+{{- else if and $root.Defaults.options.spreadsOverZones (not .isDaemonSet) }}
 {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
 {{- $constraint := dict "maxSkew" 1 "topologyKey" . "whenUnsatisfiable" "ScheduleAnyway" }}
 {{- /* Otherwise a rollout counts the pods that it is about to delete, and can leave all new pods in one zone. */}}
@@ -130,7 +125,7 @@ imagePullSecrets:
 {{/* The name of the chart's PriorityClass; empty if it has none. @param root context */}}
 {{- define "hanse.priorityClass" -}}
 {{- $given := .Values.global.createPriorityClass -}}
-{{- if ternary $given (include "hanse.workloadDefaults" . | fromJson).hasPriorityClass (kindIs "bool" $given) -}}
+{{- if ternary $given .Defaults.options.hasPriorityClass (kindIs "bool" $given) -}}
 {{- include "hanse.name" . }}-{{ .Release.Namespace -}}
 {{- end -}}
 {{- end -}}
@@ -243,7 +238,7 @@ value counts as unset. @param root context
 {{- $own := .Values.controller.replicas -}}
 {{- $injector := and .Values.connectInject.enabled .Values.connectInject.replicas -}}
 {{- if and (kindIs "invalid" $own) (not $injector) (include "hanse.fitsOneController" .) -}}1
-{{- else if kindIs "invalid" $own -}}{{- $injector | default (include "hanse.workloadDefaults" . | fromJson).replicas | int -}}
+{{- else if kindIs "invalid" $own -}}{{- $injector | default .Defaults.options.replicas | int -}}
 {{- else if and (eq (int $own) 1) (not .Values.valuesGeneration) -}}{{- $injector | default 1 | int -}}
 {{- else -}}{{- int $own -}}{{- end -}}
 {{- end -}}

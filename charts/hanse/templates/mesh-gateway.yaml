@@ -7,7 +7,7 @@
 {{- $workload := dict "root" . "of" $gateway "component" "mesh-gateway" "name" (print $name "-mesh-gateway") "ports" (list $gateway.containerPort) }}
 {{- $tunnelRole := include "hanse.tunnelRole" . }}
 {{- $bindsHostPort := or $gateway.hostNetwork $gateway.hostPort }}
-{{- $recreates := and $bindsHostPort (eq ($gateway.hostPortStrategy | default (include "hanse.workloadDefaults" . | fromJson).hostPortStrategy) "Recreate") }}
+{{- $recreates := and $bindsHostPort (eq ($gateway.hostPortStrategy | default .Defaults.options.hostPortStrategy) "Recreate") }}
 {{- /* A replacement cannot start until the old pod releases the host port, so draining prolongs the outage unless another pod serves. */}}
 {{- $hasPeers := gt (int (and $gateway.autoscaling.enabled $gateway.autoscaling.minReplicas | default $gateway.replicas)) 1 }}
 {{- $drains := or (not $bindsHostPort) (and $hasPeers (not $recreates)) }}
