@@ -274,19 +274,44 @@ test('a Service that is moving keeps its instances when the mesh starts to use i
   for (const name of ['legacy', 'orders', 'billing']) await isOutside(name, false)
 })
 
-test('a Service loses a name of the mesh if the servers reject its marked instances', TIMEOUT, async (context) => {
-  const { has, put, register, addCluster } = await startDatacenter(context)
+test('a rejected address is reported, and holds up no other change of its Service', TIMEOUT, async (context) => {
+  const { has, addCluster } = await startDatacenter(context)
   const { start, addService, setPods, hasEvent } = await addCluster()
-  await register('orders')
   addService('orders', { name: 'orders' })
+  setPods('orders', { '10.1.0.1': true, '10.1.0.2': true })
   start()
-  await has('orders', POD, '10.9.0.1:1')
-  setPods('orders', { '10.1.0.1': true, '0.0.0.0': true })
-  await hasEvent('orders', /Invalid service address/)
-  await put('config', { Kind: 'terminating-gateway', Name: 'egress', Services: [{ Name: 'orders' }] })
-  await has('orders', '10.9.0.1:1')
-  await hasEvent('orders', /SyncNameDenied/)
+  await has('orders', POD, '10.1.0.2:8080 passing')
+  // They need several transactions.
+  const added = Array.from({ length: 30 }, (_, at) => `10.2.0.${at + 10}`)
+  setPods('orders', { '0.0.0.0': true, '10.1.0.1': false, ...Object.fromEntries(added.map((each) => [each, true])) })
+  await has('orders', '10.1.0.1:8080 critical', ...added.map((each) => `${each}:8080 passing`))
+  await hasEvent('orders', /not fully synced: the servers reject 0\.0\.0\.0: Invalid service address/)
+  setPods('orders', { '10.1.0.1': true })
+  await has('orders', POD)
+  await hasEvent('orders', /"type":"Normal"/)
 })
+
+test(
+  'a rejected address leaves no instance unmarked when the mesh starts to use the name',
+  TIMEOUT,
+  async (context) => {
+    const { has, instances, put, register, addCluster } = await startDatacenter(context)
+    const { start, addService, setPods, hasEvent } = await addCluster()
+    await register('orders')
+    addService('orders', { name: 'orders' })
+    start()
+    await has('orders', POD, '10.9.0.1:1')
+    setPods('orders', { '10.1.0.1': true, '0.0.0.0': true })
+    await hasEvent('orders', /Invalid service address/)
+    await put('config', { Kind: 'terminating-gateway', Name: 'egress', Services: [{ Name: 'orders' }] })
+    await until(async () =>
+      assert.deepEqual(
+        (await instances('orders?tag=k8s')).map(({ Service }) => isOutsideMesh(Service)),
+        [true],
+      ),
+    )
+  },
+)
 
 test('a Service leaves its earlier name even if the servers reject its instances', TIMEOUT, async (context) => {
   const { has, addCluster } = await startDatacenter(context)
@@ -302,7 +327,6 @@ test('a Service leaves its earlier name even if the servers reject its instances
     spec: { ports: PORTS, ipFamilies: ['IPv4'] },
   })
   await has('orders')
-  setPods('orders', { '10.1.0.1': true })
   await has('orders-shop', POD)
 })
 

@@ -4,8 +4,8 @@
  */
 import { hash } from 'node:crypto'
 import { foldCase } from '#base'
-import { type HttpClient, nonNullList } from '#client'
-import { SyncedInstance, string, struct } from '#codec'
+import { clientError, type HttpClient, nonNullList } from '#client'
+import { SyncedInstance, string, struct, TxnResponse } from '#codec'
 import { isAgentNode, isOutsideMesh, SYNC_META_KEYS, syncedCheckId } from '#mesh'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
@@ -24,6 +24,21 @@ export interface SyncedService {
   readonly endpoints: readonly SyncedEndpoint[]
 }
 
+/** The state of a Service after a transaction. */
+export interface SyncProgress {
+  /** Whether nothing is left to send. */
+  readonly isDone: boolean
+  /** Once it is done, the addresses that the servers have rejected, and why. */
+  readonly rejection?: string
+}
+
+interface Change {
+  readonly place: string
+  /** Undefined for a deletion. */
+  readonly instance?: SyncedInstance
+  readonly operations: object[]
+}
+
 const digest = (text: string) => hash('sha256', text).slice(0, 16)
 const placeOf = ({ Node, ID }: SyncedInstance) => `${foldCase(Node)}/${ID}`
 const deletionOf = ({ Node, ID }: SyncedInstance) => ({ Service: { Verb: 'delete', Node, Service: { ID } } })
@@ -34,12 +49,24 @@ function checkOf({ Node, ID, Status }: SyncedInstance) {
   return { Check: { Verb: 'set', Check } }
 }
 
+/** Returns the changes at which a transaction failed, with the reasons. Empty if it failed as a whole. */
+function findRejectedChanges(error: unknown, batch: readonly Change[]): readonly (readonly [Change, string])[] {
+  if (!clientError.is(error, 'API_STATUS') || error.facts['statusCode'] !== 409) return []
+  const { Errors } = TxnResponse.fromJson(JSON.parse(String(error.facts['body'])), '', { unknownKeys: 'skip' })
+  const owners = batch.flatMap((change) => change.operations.map(() => change))
+  return [...Map.groupBy(Errors ?? [], ({ OpIndex }) => owners[OpIndex])].flatMap(([change, [first]]) =>
+    change && first ? [[change, first.What] as const] : [],
+  )
+}
+
 /** Its keys are the `namespace/name` of Services. After a failed write, only `read()` makes it reliable again. */
 export class SyncedCatalog {
   readonly #settings: ControllerSettings
   #registered = new Map<string, readonly SyncedInstance[]>()
   /** The instances that Consul's sync has left, by `namespace/service`. */
   #inherited = new Map<string, readonly SyncedInstance[]>()
+  /** While a Service has more to send, the reasons for its rejected changes, by the digests of their operations. */
+  readonly #rejected = new Map<string, Map<string, string>>()
 
   constructor(settings: ControllerSettings) {
     this.#settings = settings
@@ -91,40 +118,64 @@ export class SyncedCatalog {
   }
 
   /**
-   * Sends at most one transaction, so that a large Service cannot hold up the others.
+   * Sends at most one transaction, so that a large Service cannot hold up the others. A rejected address is left
+   * out until the rest is done.
    *
    * @param service - undefined to remove all instances
-   * @returns whether the Service is now up to date
    * @throws the servers' errors
    */
-  async write(client: HttpClient, key: string, service: SyncedService | undefined): Promise<boolean> {
+  async write(client: HttpClient, key: string, service: SyncedService | undefined): Promise<SyncProgress> {
+    const rejected = this.#rejected.get(key) ?? new Map<string, string>()
+    this.#rejected.delete(key)
+    const reasons: string[] = []
+    const isRejected = ({ operations }: Change) => {
+      const reason = rejected.size > 0 ? rejected.get(digest(JSON.stringify(operations))) : undefined
+      return reason !== undefined && reasons.push(reason) > 0
+    }
     const held = new Map(this.#registered.get(key)?.map((each) => [placeOf(each), each]))
     const gone = new Map(held)
-    type Change = { readonly place: string; readonly instance?: SyncedInstance; readonly operations: object[] }
     const checks: Change[] = []
     const puts: Change[] = []
     for (const { instance, registration } of service ? this.#instancesOf(key, service) : []) {
       const place = placeOf(instance)
       const before = held.get(place)
       gone.delete(place)
-      if (before?.Content !== instance.Content || before.Address !== instance.Address)
-        puts.push({ place, instance, operations: [registration(), checkOf(instance)] })
-      else if (before.Status !== instance.Status) checks.push({ place, instance, operations: [checkOf(instance)] })
+      const isChanged = before?.Content !== instance.Content || before.Address !== instance.Address
+      const put = isChanged && { place, instance, operations: [registration(), checkOf(instance)] }
+      if (put && !isRejected(put)) puts.push(put)
+      else if (before && before.Status !== instance.Status) {
+        const check = { place, instance: { ...before, Status: instance.Status }, operations: [checkOf(instance)] }
+        if (!isRejected(check)) checks.push(check)
+      }
     }
     const deletions = [...gone].map(([place, each]): Change => ({ place, operations: [deletionOf(each)] }))
     // Alternate, so that a Service whose addresses all change neither runs empty nor grows beyond its limit.
     const half = INSTANCES_PER_TRANSACTION / 2
     const changes = [...checks, ...deletions.slice(0, half), ...puts, ...deletions.slice(half)]
-    if (changes.length === 0) return true
+    const others = reasons.length > 1 ? ` (and ${reasons.length - 1} more)` : ''
+    const done = { isDone: true, ...(reasons.length > 0 && { rejection: `${reasons[0]}${others}` }) }
+    if (changes.length === 0) return done
     const batch = changes.slice(0, INSTANCES_PER_TRANSACTION)
-    await client.expect('PUT', '/v1/txn', { body: batch.flatMap(({ operations }) => operations) })
+    try {
+      await client.expect('PUT', '/v1/txn', { body: batch.flatMap(({ operations }) => operations) })
+    } catch (error) {
+      const found = findRejectedChanges(error, batch)
+      // A deletion is never left out, because the caller may depend on it.
+      if (found.length === 0 || found.some(([{ instance }]) => !instance)) throw error
+      for (const [{ instance, operations }, reason] of found)
+        rejected.set(digest(JSON.stringify(operations)), `the servers reject ${instance?.Address}: ${reason}`)
+      this.#rejected.set(key, rejected)
+      return { isDone: false }
+    }
     for (const { place, instance } of batch) {
       if (instance) held.set(place, instance)
       else held.delete(place)
     }
     if (held.size > 0) this.#registered.set(key, [...held.values()])
     else this.#registered.delete(key)
-    return batch.length === changes.length
+    if (batch.length === changes.length) return done
+    if (rejected.size > 0) this.#rejected.set(key, rejected)
+    return { isDone: false }
   }
 
   #instancesOf(key: string, { definition, endpoints }: SyncedService) {

@@ -144,23 +144,29 @@ export class ToCatalogReconciler {
     this.#hasNewNodeAddresses = false
     const queues = [this.#changed, this.#backlog]
     const keys = new Set(queues.flatMap(headOf))
-    const rejections = await forEachConcurrently([...keys], async (key) => {
+    const rejections = new Map<string, string>()
+    const failures = await forEachConcurrently([...keys], async (key) => {
       for (const queue of [...queues, this.#awaitingNames]) queue.delete(key)
       const { service, problem } = this.#plan(key)
       if (service === undefined) this.#quota.resize(key, 0)
-      if (!(await this.#catalog.write(client, key, service))) this.#backlog.add(key)
-      this.#events.set(key, this.#services.get(key)?.metadata, problem)
+      const { isDone, rejection } = await this.#catalog.write(client, key, service)
+      if (!isDone) this.#backlog.add(key)
+      else if (rejection !== undefined) rejections.set(key, rejection)
+      else this.#events.set(key, this.#services.get(key)?.metadata, problem)
     })
-    // The next change or resync retries a rejected Service.
-    for (const { item: key, error } of rejections) {
+    for (const { item: key, error } of failures) {
       if (!isRefusal(error)) throw error
-      const problem = kubernetesError('SYNC_INCOMPLETE', { reason: errorMessageOf(error) })
+      rejections.set(key, errorMessageOf(error))
+    }
+    // The next change or resync retries a rejected Service.
+    for (const [key, reason] of rejections) {
+      const problem = kubernetesError('SYNC_INCOMPLETE', { reason })
       this.#events.set(key, this.#services.get(key)?.metadata, problem)
       const claim = this.#claims.get(key)
       if (claim === undefined || claim.hold === 'none' || this.#catalog.isWithin(key, claim)) continue
       // Its author can provoke the rejection, and would keep instances that get the mesh's calls: unmarked ones, or
       // those of an earlier name, whose use nobody watches any more.
-      for (let isDone = false; !isDone; ) isDone = await this.#catalog.write(client, key, undefined)
+      for (let isDone = false; !isDone; ) ({ isDone } = await this.#catalog.write(client, key, undefined))
       this.#claims.delete(key)
       this.#backlog.add(key)
     }
