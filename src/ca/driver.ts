@@ -53,6 +53,7 @@ import {
   type SecondaryCA,
   type SecondaryCAInput,
 } from './secondary.ts'
+import { VaultLoginGuard } from './vault/login-guard.ts'
 import { type VaultDependencies, VaultDriver } from './vault-driver.ts'
 
 /** Maximum number of queued requests. Further requests are rejected. */
@@ -128,7 +129,8 @@ export class CADriver {
     this.#dependencies = dependencies
     this.#place = place
     this.#files = dependencies.rootFiles && new RootCAFiles(dependencies.rootFiles, dependencies.clock)
-    this.#vault = new VaultDriver(dependencies, () => this.reconcile())
+    const { clock, log } = dependencies
+    this.#vault = new VaultDriver({ clock, log, logins: new VaultLoginGuard(dependencies) }, () => this.reconcile())
     this.#ca = this.#newCA()
   }
 

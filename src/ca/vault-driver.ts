@@ -3,11 +3,16 @@
  * `ask-vault`.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { type Clock, errorMessageOf, foldCase, type Logger, SECOND_MS } from '#base'
+import { errorMessageOf, foldCase, SECOND_MS } from '#base'
 import type { CAEffect } from './authority.ts'
 import type { VaultResult } from './primary-vault.ts'
 import type { VaultSettings } from './vault/settings.ts'
-import { type IntermediateRequest, VaultRoot, type VaultRootContent } from './vault/vault-root.ts'
+import {
+  type IntermediateRequest,
+  VaultRoot,
+  type VaultRootContent,
+  type VaultRootDependencies,
+} from './vault/vault-root.ts'
 
 /** The trust record limits only a member's successful requests, but Vault may store a certificate for a failed one. */
 const PAUSE_AFTER_FAILURE_MS = 5 * SECOND_MS
@@ -25,13 +30,13 @@ export interface VaultDependencies {
 }
 
 export class VaultDriver {
-  readonly #dependencies: { readonly clock: Clock; readonly log: Logger }
+  readonly #dependencies: VaultRootDependencies
   readonly #onChange: () => void
   /** Why a member must wait: Vault is signing for it, or has just failed to. So no member can flood Vault. */
   readonly #waitingMembers = new Map<string, string>()
   #client: { readonly settings: VaultSettings; readonly root: VaultRoot } | undefined
 
-  constructor(dependencies: { readonly clock: Clock; readonly log: Logger }, onChange: () => void) {
+  constructor(dependencies: VaultRootDependencies, onChange: () => void) {
     this.#dependencies = dependencies
     this.#onChange = onChange
   }

@@ -1,5 +1,5 @@
 /**
- * Vault's two PKI calls on loopback, for tests of what the servers do around them. test/ecosystem uses a real Vault.
+ * Vault's two PKI calls and an AppRole's login on loopback, for tests of what the servers do around them. test/ecosystem uses a real Vault.
  */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
@@ -9,13 +9,27 @@ import type { TestContext } from 'node:test'
 import { encodeDistinguishedName, issueMeshCertificate, parseCertificateRequest, signerFromPem } from '#codec'
 import { CompanyPki } from './company-ca.ts'
 
-/** `signed` lists the names that it has signed. While `rename` is set, it signs that name instead. */
+/**
+ * `signed` lists the names that it has signed. While `rename` is set, it signs that name instead. `logins` lists
+ * the secret IDs that it has received.
+ */
 export async function startMockVault(t: TestContext, options: Parameters<CompanyPki['meshCa']>[0] = {}) {
   const { certPem, keyPem } = new CompanyPki().meshCa({ days: 3650, ...options })
   const root = signerFromPem(certPem, keyPem, 'Vault')
   const server = createServer(async (request, response) => {
     if (request.method === 'GET') return void response.end(root.certPem)
-    const { csr, common_name = '', uri_sans = '', ttl = '' } = (await json(request)) as Record<string, string>
+    const {
+      csr,
+      common_name = '',
+      uri_sans = '',
+      ttl = '',
+      secret_id,
+    } = (await json(request)) as Record<string, string>
+    if (secret_id !== undefined) {
+      vault.logins.push(secret_id)
+      if (secret_id === vault.secretId) return void response.end('{"auth":{"client_token":"token"}}')
+      return void response.writeHead(400).end('{"errors":["invalid role or secret ID"]}')
+    }
     if (!csr) return void response.writeHead(400).end()
     const template = {
       serial: BigInt(vault.signed.push(common_name)),
@@ -35,6 +49,8 @@ export async function startMockVault(t: TestContext, options: Parameters<Company
   const vault = {
     signed: [] as string[],
     rename: '',
+    logins: [] as string[],
+    secretId: 'current',
     settings: { address, rootPkiPath: 'pki', auth: { token: 'token' } },
     connect: { enabled: true, ca_provider: 'vault', ca_config: { address, root_pki_path: 'pki', token: 'token' } },
   }

@@ -22,6 +22,7 @@ import { proxyFor, urlAddress } from '#net'
 import { caError } from '../errors.ts'
 import { readText } from '../root-files.ts'
 import { vaultError } from './errors.ts'
+import { REJECTED_LOGIN_PAUSE_MINUTES, type VaultLoginGuard } from './login-guard.ts'
 import type { VaultSettings, VaultTlsSettings } from './settings.ts'
 
 const MAX_CA_FILES = 1_000
@@ -108,9 +109,11 @@ export class VaultApi {
   readonly #signal: AbortSignal
   readonly #name: string
   readonly #clock: Clock | undefined
+  readonly #logins: VaultLoginGuard | undefined
 
   /** @param clock - lets a request with a token wait for a standby that lags behind */
-  constructor(settings: VaultSettings, signal: AbortSignal, clock?: Clock) {
+  constructor(settings: VaultSettings, signal: AbortSignal, clock?: Clock, logins?: VaultLoginGuard) {
+    this.#logins = logins
     this.#clock = clock
     this.#settings = settings
     this.#signal = signal
@@ -185,7 +188,7 @@ export class VaultApi {
       body[name] = text.trim()
     }
     const secrets = Object.entries(body).flatMap(([name, value]) => (PUBLIC_PARAMS.includes(name) ? [] : [value]))
-    const response = await this.#send({ path, namespace, body, secrets, signal: this.#signal })
+    const response = await this.#logIn({ path, namespace, body, secrets, signal: this.#signal })
     if (response.status !== 200) throw this.#denial(`rejects the login at "${path}" (${response.reason})`)
     const token = jsonField(response.body, 'auth', 'client_token')
     if (typeof token !== 'string' || !TOKEN.test(token)) throw this.#denial(`returned no token from "${path}"`)
@@ -195,6 +198,27 @@ export class VaultApi {
       // A token that cannot be revoked, such as a batch token, expires.
       await this.#send({ path: 'auth/token/revoke-self', namespace, token, body: {} }).catch(() => undefined)
     }
+  }
+
+  /** Of the supported auth methods, Vault locks only AppRole. */
+  async #logIn(request: VaultRequest & { readonly body: object }): Promise<VaultResponse> {
+    if (!this.#logins || !('role_id' in request.body)) return this.#send(request)
+    const login = async () => {
+      const response = await this.#send(request)
+      // A locked role gets 403 whatever the secret ID is, and Vault does not count that.
+      const isCounted = response.status === 400 || (response.status !== 200 && /\binvalid\b/.test(response.reason))
+      return isCounted ? { rejection: response.reason } : { response }
+    }
+    const credential = JSON.stringify([this.#settings.address, request.namespace, request.path, request.body])
+    const result = await this.#logins.run(credential, login, this.#signal).catch((error: unknown) => {
+      if (vaultError.is(error)) throw error
+      throw this.failure(`needs a login, but the server cannot record it: ${errorMessageOf(error)}`)
+    })
+    if (result.rejection === undefined) return result.response
+    // No denial, whose backoff would delay a corrected file.
+    throw this.failure(
+      `rejects the login at "${request.path}" (${result.rejection}); to avoid Vault's lockout, the servers repeat it only after ${REJECTED_LOGIN_PAUSE_MINUTES} minutes, or with another credential`,
+    )
   }
 
   async #send({ path, namespace, token, body, secrets = [], signal }: VaultRequest): Promise<VaultResponse> {

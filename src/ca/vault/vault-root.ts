@@ -8,6 +8,7 @@ import { formatCertificateTime } from '../certificates.ts'
 import { VaultApi } from './api.ts'
 import { vaultError } from './errors.ts'
 import { CLOCK_SKEW_MS, findIntermediateProblem } from './intermediate-check.ts'
+import type { VaultLoginGuard } from './login-guard.ts'
 import type { VaultSettings } from './settings.ts'
 
 const POLL_INTERVAL_MS = MINUTE_MS
@@ -38,11 +39,19 @@ function signingParameters({ csr, commonName, uri, ttlMs }: Omit<IntermediateReq
   return { csr, common_name: commonName, exclude_cn_from_sans: true, uri_sans: uri, max_path_length: 0, ttl }
 }
 
+export interface VaultRootDependencies {
+  readonly clock: Clock
+  readonly log: Logger
+  /** Without it, a rejected AppRole credential is sent again. */
+  readonly logins?: VaultLoginGuard
+}
+
 /** The client for one set of settings. Replace it when they change. */
 export class VaultRoot {
   readonly #settings: VaultSettings
   readonly #clock: Clock
   readonly #log: Logger
+  readonly #logins: VaultLoginGuard | undefined
   #content: VaultRootContent = {}
   #requests = new AbortController()
   #onChange: (() => void) | undefined
@@ -51,7 +60,8 @@ export class VaultRoot {
   #accessTestDueMs = Number.NEGATIVE_INFINITY
   #denials = 0
 
-  constructor(settings: VaultSettings, dependencies: { readonly clock: Clock; readonly log: Logger }) {
+  constructor(settings: VaultSettings, dependencies: VaultRootDependencies) {
+    this.#logins = dependencies.logins
     this.#settings = settings
     this.#clock = dependencies.clock
     this.#log = dependencies.log
@@ -84,7 +94,7 @@ export class VaultRoot {
    */
   async signIntermediate(request: IntermediateRequest): Promise<string> {
     const { publicKey } = parseCertificateRequest(request.csr)
-    const api = new VaultApi(this.#settings, this.#requests.signal, this.#clock)
+    const api = new VaultApi(this.#settings, this.#requests.signal, this.#clock, this.#logins)
     const root = new X509Certificate(request.rootPem)
     const rootEndMs = summarizeCertificate(root).notAfterMs
     const startMs = this.#clock.wallMs()
@@ -127,7 +137,7 @@ export class VaultRoot {
   async #poll(): Promise<void> {
     this.#timer = undefined
     const { signal } = this.#requests
-    const api = new VaultApi(this.#settings, signal, this.#clock)
+    const api = new VaultApi(this.#settings, signal, this.#clock, this.#logins)
     const before = this.#content
     let { certPem } = before
     let problem: string | undefined
@@ -140,7 +150,7 @@ export class VaultRoot {
     } catch (error) {
       // Other errors might quote a credential.
       problem = error instanceof HanseError ? String(error.facts.problem) : 'the response of Vault cannot be read'
-      // Repeated failed logins fill Vault's audit log, and can lock the role out.
+      // Repeated failed logins fill Vault's audit log.
       delayMs = RETRY_INTERVAL_MS * (vaultError.is(error, 'CA_VAULT_DENIED') ? 2 ** this.#denials++ : 1)
     }
     if (signal.aborted) return

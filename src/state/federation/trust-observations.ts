@@ -16,6 +16,7 @@ export const TRUST_OBSERVATIONS = {
   replicationProgress: 'replication-progress',
   restoredTrust: 'restored-trust',
   tlsGossip: 'tls-gossip',
+  vaultLogins: 'vault-logins',
 } as const
 
 const isObservation = (name: string) =>
