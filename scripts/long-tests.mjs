@@ -19,7 +19,7 @@ export const LONG_TESTS = [
     'compat',
     'backups chaos dashboard envoy-gateway-moves envoy-name-migration envoy-peer-callers envoy-service-returns local-ca rotate success-rate up-envoy',
   ),
-  ...inFolder('e2e-agent', 'bad-start check-interruptions peering-secondary'),
+  ...inFolder('e2e-agent', 'bad-start check-interruptions local-ca-agents peering-secondary'),
   ...inFolder('servers', 'status-unknown'),
   ...inFolder(
     'e2e-local',

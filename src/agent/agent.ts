@@ -90,7 +90,7 @@ export async function startComponents(
   core.mustStop.throwIfAborted()
   const shutdown = new ShutdownCoordinator(serverShutdown(config, core, dependencies), started, log)
   const parts = { adapter, servers, shutdown, reload, lan: core.gossip.lan, clusterAddress: core.rpcAddress }
-  const agent = connectCommands(parts, dependencies)
+  const agent = connectCommands({ ...parts, primary: () => core.endpoints.primaryDatacenter }, dependencies)
   void removed.then(() => {
     core.store.etcd?.putAside()
     log.error('this server was removed from etcd by the other servers, shutting down')

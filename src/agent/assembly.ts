@@ -53,6 +53,8 @@ export interface RunningAgent {
   readonly lan: GossipPool
   /** A server's RPC address, or a client agent's gossip address. */
   readonly clusterAddress: string
+  /** Returns the primary datacenter; undefined if the agent does not know it yet. */
+  primary(): string | undefined
   /** The routes that the HTTP API serves, such as `GET /v1/agent/self`. */
   readonly routes: readonly string[]
   /**
@@ -98,7 +100,7 @@ export function createWatchRunner(
 
 /** Connects the commands that act on the whole agent to the HTTP API, and returns them. */
 export function connectCommands(
-  parts: Pick<RunningAgent, 'lan' | 'clusterAddress' | 'reload'> & {
+  parts: Pick<RunningAgent, 'lan' | 'clusterAddress' | 'primary' | 'reload'> & {
     readonly adapter: AgentAdapter
     readonly servers: { readonly ports: BoundAddresses; readonly http: Pick<HttpServer, 'routes'> }
     readonly shutdown: ShutdownCoordinator

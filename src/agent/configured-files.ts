@@ -3,6 +3,7 @@
  * sockets. The validation runs at the beginning of startup, before a reload changes anything, and in `hanse validate`.
  */
 import type { Clock } from '#base'
+import { withLocalCaSuccession } from '#ca'
 import type { PemCertAndKey } from '#codec'
 import type { TlsIdentity } from '#net'
 import { inspectEtcdBinary } from '#store'
@@ -10,7 +11,7 @@ import type { RuntimeConfig, TlsInterfaceConfig } from './config/runtime.ts'
 import { readExternalEtcdIdentity, validatedEtcdTlsFiles } from './etcd/certificates.ts'
 import { assertUnixSocketOwnerExists } from './listeners.ts'
 import { deriveIdentity } from './local-ca/certificates.ts'
-import { readLocalCaState } from './local-ca/files.ts'
+import { readLocalCaState, readLocalCaSuccession } from './local-ca/files.ts'
 import { rejectServerDataDirectory } from './store/data-kinds.ts'
 import { describeServerCertificateRemedy, loadTlsIdentity, loadTlsTrust, withCertificate } from './tls-files.ts'
 
@@ -71,7 +72,8 @@ function readClientFiles(config: RuntimeConfig, clock: Clock, issued?: PemCertAn
   const { tls, ports } = config
   const listener = (files: TlsInterfaceConfig) =>
     loadTlsIdentity(files, [], clock) ?? (issued && withCertificate(loadTlsTrust(files), issued))
-  const rpc = loadTlsIdentity(tls.internalRpc, [], clock) ?? loadTlsTrust(tls.internalRpc)
+  const configured = loadTlsIdentity(tls.internalRpc, [], clock) ?? loadTlsTrust(tls.internalRpc)
+  const rpc = { ...configured, caPem: withLocalCaSuccession(configured.caPem, readLocalCaSuccession(config.dataDir)) }
   assertUnixSocketOwnerExists(config)
   rejectServerDataDirectory(config.dataDir)
   return {

@@ -47,6 +47,7 @@ export {
 } from './leaf-manager.ts'
 export {
   advanceLocalCa,
+  findLocalCaSuccession,
   hasReachedLocalCaStep,
   isCaOfRotation,
   isInLineage,
@@ -54,7 +55,10 @@ export {
   isSignedBy,
   type LocalCaState,
   type LocalCaStep,
+  type LocalCaSuccession,
+  lastLocalCaRotation,
   trustedLocalCas,
+  withLocalCaSuccession,
 } from './local-ca.ts'
 export {
   buildServiceSpiffeId,

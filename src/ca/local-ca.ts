@@ -47,14 +47,16 @@ export interface LocalCaStep {
 
 const nameOf = (id: string) => `Hanse Agent CA ${id}`
 const keyOf = (pem: string) => new X509Certificate(pem).publicKey
+const hasKeyOf = (cas: readonly string[], ca: string) => cas.some((each) => keyOf(each).equals(keyOf(ca)))
 const split = (bundle: string) => certificatesFromPem(bundle, 'ca_file').map(String)
+const rotationOf = (caPem: string | undefined) =>
+  caPem && new RegExp(`^CN=${nameOf('(.+)')}$`).exec(new X509Certificate(caPem).subject)?.[1]
 
 /** Whether a CA signed the first certificate of a bundle. */
 export const isSignedBy = (certPem: string, caPem: string): boolean => new X509Certificate(certPem).verify(keyOf(caPem))
 
 /** Whether a rotation created a CA. */
-export const isCaOfRotation = (caPem: string | undefined, id: string): boolean =>
-  caPem !== undefined && new X509Certificate(caPem).subject === `CN=${nameOf(id)}`
+export const isCaOfRotation = (caPem: string | undefined, id: string): boolean => rotationOf(caPem) === id
 
 /** Whether a state concerns a certificate. It does not once the operator has switched to an unrelated CA. */
 export const isInLineage = (state: LocalCaState, certPem: string): boolean =>
@@ -100,7 +102,7 @@ function successorOf(ca: LocalSigner, id: string, clock: Clock): LocalSigner {
 
 /** Adds the current CAs to a bundle, and removes the `withdrawn` ones. Unrelated CAs stay. */
 export function trustedLocalCas(state: LocalCaState, bundle: string, withdrawn = state.retired): string {
-  const kept = split(bundle).filter((ca) => !withdrawn.some((each) => keyOf(each).equals(keyOf(ca))))
+  const kept = split(bundle).filter((ca) => !hasKeyOf(withdrawn, ca))
   const current = state.lineage.filter((ca) => !state.retired.includes(ca)).flatMap(split)
   return [...new Set([...kept, ...current])].join('')
 }
@@ -118,4 +120,50 @@ export function hasReachedLocalCaStep(
       .slice(1)
       .some((cross) => isSignedBy(cross, ca))
   return isSignedBy(certPem, next) && (stage === 'activate' || !trusted.some(isPredecessor))
+}
+
+/** Returns the ID of the rotation whose last step a chain and the CAs that verify it have reached, if any. */
+export function lastLocalCaRotation(identity: { readonly certPem: string; readonly caPem: string }) {
+  if (identity.certPem === '' || identity.caPem === '') return undefined
+  const id = rotationOf(split(identity.caPem).find((ca) => rotationOf(ca) && isSignedBy(identity.certPem, ca)))
+  return id !== undefined && hasReachedLocalCaStep(identity, { id, stage: 'retire', compromised: false })
+    ? id
+    : undefined
+}
+
+/** The CA that a client agent trusts instead of some of its configured ones. */
+export interface LocalCaSuccession {
+  readonly ca: string
+  readonly retired: readonly string[]
+}
+
+/** Applies a succession to the configured CAs, unless the operator has since removed the retired ones. */
+export function withLocalCaSuccession(bundle: string, succession: LocalCaSuccession | undefined): string {
+  if (!succession || bundle === '' || !split(bundle).some((ca) => hasKeyOf(succession.retired, ca))) return bundle
+  return trustedLocalCas({ serial: 0, lineage: [succession.ca], retired: succession.retired, stolen: [] }, bundle)
+}
+
+/**
+ * Returns what a client agent must save, given a server's chain and trusted CAs. A successor needs an unbroken line of
+ * cross-certificates from a CA that the agent trusts, so the holder of a mere certificate cannot plant one.
+ */
+export function findLocalCaSuccession(
+  configured: string,
+  saved: LocalCaSuccession | undefined,
+  server: { readonly certPem: string; readonly caPem: string },
+): LocalCaSuccession | undefined {
+  const id = lastLocalCaRotation(server)
+  const [, ...chain] = id === undefined ? [] : split(server.certPem).slice(0, MAX_CROSS_CERTIFICATES + 1)
+  const next = id === undefined ? undefined : split(server.caPem).find((ca) => isCaOfRotation(ca, id))
+  const end = chain.findIndex(
+    (cross, at) =>
+      !new X509Certificate(cross).ca ||
+      !(at === 0 ? next !== undefined && hasKeyOf([next], cross) : isSignedBy(chain[at - 1] ?? '', cross)),
+  )
+  const line = end < 0 ? chain : chain.slice(0, end)
+  const trusted = split(withLocalCaSuccession(configured, saved))
+  const predecessors = trusted.filter((ca) => line.some((cross) => isSignedBy(cross, ca)))
+  const ca = predecessors.length > 0 ? next : saved?.ca
+  const retired = split(configured).filter((each) => hasKeyOf([...predecessors, ...(saved?.retired ?? [])], each))
+  return ca !== undefined && retired.length > 0 ? { ca, retired } : undefined
 }

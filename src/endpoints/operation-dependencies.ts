@@ -288,6 +288,8 @@ export interface TakeoverSite {
 export interface OperationDependencies {
   /** Returns why a secondary datacenter is degraded; undefined if it is not. */
   readonly degraded?: () => string | undefined
+  /** Returns the RPC port's certificate chain and trusted CAs; undefined without TLS. */
+  readonly rpcCertificates?: () => { readonly certPem: string; readonly caPem: string } | undefined
   /** This datacenter's servers. If unset, leader-only operations run locally. */
   readonly servers?: ServerCluster
   /** The staleness of the tables. If unset, they are always fresh. */

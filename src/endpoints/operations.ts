@@ -113,6 +113,7 @@ export const allRpcOperations: readonly AnyOperation[] = [
   configEntry.listLocalIntentions,
   configEntry.resolveServiceConfig,
   clientAgents.resolveToken,
+  clientAgents.localCa,
   clientAgents.serverSettings,
   connectCa.roots,
   connectCa.configurationGet,

@@ -58,6 +58,7 @@ export { findTokenProblems, overrideStoredReplicationToken, setUpTokenRotation }
 export type { TrustCore } from './trust/trust-core.ts'
 export { authenticatesDatacenters } from './wan/direct-servers.ts'
 export { LocalServerRpcClient } from './wan/local-servers.ts'
+export { supports } from './wan/peer-features.ts'
 export {
   advertiseTrustedCas,
   buildServerGossipTags,

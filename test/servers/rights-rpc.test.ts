@@ -367,6 +367,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Hanse.ACLPreview': { needs: [acl('read')], args: { Rules: 'operator = "read"' }, shows: DONE },
   'Hanse.VirtualUpstreams': { needs: [service('read')], args: OF_PAYROLL, shows: DONE },
   'Hanse.ResolveToken': { open: SELF },
+  'Hanse.LocalCA': { open: 'it returns only public certificates' },
   'Hanse.ServerSettings': { open: 'an agent needs the ACL settings before it can check any token' },
   'Hanse.DataSet': { open: 'a random ID, with which servers detect that they do not share a store' },
   'Hanse.TakeoverServer': { open: 'settings and members that the servers of a datacenter share' },

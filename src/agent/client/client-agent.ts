@@ -35,6 +35,7 @@ import { ClientCertificates } from './client-certificates.ts'
 import { announceRestart } from './client-gossip.ts'
 import { agentTokenOf, type ClientNetwork, startClientNetwork } from './client-network.ts'
 import { listensWithIssuedCertificate } from './client-tls.ts'
+import { followLocalCa } from './local-ca-follower.ts'
 import { type ProxyRelay, startProxyRelay } from './proxy-relay/proxy-relay.ts'
 
 const SERVER_SETTINGS_FILE = 'server-settings.json'
@@ -108,7 +109,7 @@ async function startComponents({ config, reloadConfig }: AgentOptions, context: 
   const servers = await startHttpAndDnsServers(settings, { ...shared, adapter, degraded }, started)
   const { http, dns, ports } = servers
   const watches = createWatchRunner(ports, settings, context, started)
-  const { reload, reloadTls } = createConfigReloader({
+  const { reload: reloadSettings, reloadTls } = createConfigReloader({
     ...{ ...shared, http, dns, watches, log },
     read: reloadConfig,
     loadIdentities: (next) => loadConfigTlsIdentities(next, clock, certificate?.current),
@@ -119,6 +120,9 @@ async function startComponents({ config, reloadConfig }: AgentOptions, context: 
     )
   certificate?.onChange(renewListeners)
   if (certificate) await renewListeners()
+  const following = started.add(new AbortController(), (running) => running.abort())
+  const checkLocalCa = followLocalCa({ ...context, reloadTls }, following.signal)
+  const reload = () => reloadSettings().finally(checkLocalCa)
 
   // Anti-entropy changes the catalog, so it starts only once no port can fail any more.
   network.mustStop.throwIfAborted()
@@ -129,13 +133,17 @@ async function startComponents({ config, reloadConfig }: AgentOptions, context: 
   started.add(stopCoordinates, (stop) => stop())
   const stopWriting = async () => {
     network.stopJoining()
+    following.abort()
     stopCoordinates()
     await stopRelay()
     await stopServices()
   }
   const shutdown = new ShutdownCoordinator(clientShutdown(config, context, stopWriting), started, log)
   const clusterAddress = formatHostPort(config.advertiseAddress, lan.port)
-  const agent = connectCommands({ adapter, servers, shutdown, reload, lan, clusterAddress }, context)
+  // Without the setting, the agent assumes its own datacenter until a server has responded.
+  const primary = () =>
+    config.namesPrimary || endpoints.primaryDatacenter !== config.datacenter ? endpoints.primaryDatacenter : undefined
+  const agent = connectCommands({ adapter, servers, shutdown, reload, lan, clusterAddress, primary }, context)
   servers.open()
   relay.open()
   await watches.replace(config.watches)

@@ -18,8 +18,10 @@ import { agentError } from '../agent-errors.ts'
 import type { ProcessDependencies } from '../assembly.ts'
 import { withCloudJoin } from '../cloud-join/cloud-join.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
+import { LOCAL_CA_TAG, localCaTagOf } from '../members/client-members.ts'
 import { INITIAL_JOIN_BACKOFF_MS } from '../members/lan-join.ts'
 import { RESTART_TAG } from '../members/restart-grace.ts'
+import type { ConfigWithTlsIdentities } from '../settings.ts'
 import type { ServerList } from './server-list.ts'
 
 /** How many rounds of gossip the agent spreads its last message for. */
@@ -28,10 +30,11 @@ const MAX_ANNOUNCEMENT_MS = 1_000
 
 /** @throws GOSSIP_ codes */
 export function startClientGossip(
-  config: RuntimeConfig,
+  settings: ConfigWithTlsIdentities,
   { nodeId, dataDir }: { readonly nodeId: string; readonly dataDir: string },
   { logSink, metrics }: ProcessDependencies,
 ): ReturnType<typeof startGossipOnThisThread> {
+  const { config } = settings
   const { nodeName, datacenter, encrypt, advertisedReconnectTimeoutMs: reconnectMs } = config
   const tags = {
     role: 'node',
@@ -42,6 +45,7 @@ export function startClientGossip(
     vsn_min: String(PROTOCOL_VERSION.min),
     vsn_max: String(PROTOCOL_VERSION.max),
     build: `${CONSUL_VERSION}${HANSE_BUILD_SUFFIX}`,
+    [LOCAL_CA_TAG]: localCaTagOf(settings),
     ...(reconnectMs > 0 && { rc_tm: formatDuration(reconnectMs * NS_PER_MS) }),
   }
   return startGossipOnThisThread({

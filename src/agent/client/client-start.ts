@@ -30,7 +30,7 @@ export async function startClientAgent(options: AgentOptions, given: AgentDepend
   try {
     const node = { nodeId: loadOrCreateNodeId(dataDir, config.nodeId, random, config.nodeName), dataDir }
     const dependencies = { logSink, clock, random, metrics: new Metrics() }
-    const { gossip, rejoined } = await startClientGossip(config, node, dependencies)
+    const { gossip, rejoined } = await startClientGossip(settings, node, dependencies)
     started.add(gossip, (pools) => pools.shutdown())
     const takeEarlyEvents = collectUserEvents(gossip.lan)
     // Loading blocks the thread that gossip runs on.

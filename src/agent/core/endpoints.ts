@@ -89,6 +89,7 @@ export function createServerRpcEndpoints(
       keyring: { lan: gossip.lan.keys, ...(gossip.wan ? { wan: gossip.wan.keys } : {}) },
       ...(ca ? { ca } : {}),
       autoEncrypt: createAutoEncryptTlsSettings(options),
+      rpcCertificates: options.identity,
       events: { fire: (name, payload) => gossip.lan.userEvent(`${USER_EVENT_PREFIX}${name}`, payload, false) },
       untilCopied: (method) => federation.untilReplicated(method),
       degraded: () => federation.degraded(),

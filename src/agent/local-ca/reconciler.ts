@@ -5,7 +5,7 @@
  * Any server that has the CA's key advances the state, and the others read it from the store. On Kubernetes no server
  * has the key: the controller changes the mounted files.
  */
-import type { Clock } from '#base'
+import type { Clock, Timer } from '#base'
 import {
   advanceLocalCa,
   hasReachedLocalCaStep,
@@ -13,6 +13,7 @@ import {
   isInLineage,
   isRotatableCa,
   type LocalCaState,
+  type LocalCaStep,
 } from '#ca'
 import {
   advertiseTrustedCas,
@@ -20,16 +21,23 @@ import {
   type LocalCaAbility,
   localCaStepName,
   localCaStepOf,
+  serversWithout,
   startReconcileLoop,
 } from '#federation'
 import type { ServerCore } from '../core/server-core.ts'
-import { hasClientAgents } from '../members/client-members.ts'
+import {
+  agentsAgainstLocalCaRotation,
+  agentsBehindLocalCaRotation,
+  hasClientAgents,
+} from '../members/client-members.ts'
 import type { ConfigWithTlsIdentities } from '../settings.ts'
 import { findConfiguredCa, needsRenewal } from './certificates.ts'
 import { readLocalCaState, writeLocalCaState } from './files.ts'
 
 /** The state's key in the `trustSecrets` table, which is not replicated. */
 const SECRET = 'local-ca'
+/** Thousands of agents may change at once. */
+const AGENTS_CHECK_DELAY_MS = 250
 
 interface Dependencies {
   readonly core: ServerCore
@@ -47,7 +55,8 @@ export class LocalCaReconciler {
   readonly #dataDir: string
   readonly #stop = new AbortController()
   #state: LocalCaState | undefined
-  #report = { LocalCA: '', LocalCAStep: '' }
+  #report = { LocalCA: '', LocalCAStep: '', LocalCAAgents: '' }
+  #agentsCheck: Timer | undefined
 
   constructor(dependencies: Dependencies) {
     this.#dependencies = dependencies
@@ -57,11 +66,20 @@ export class LocalCaReconciler {
     const { signal } = this.#stop
     this.trigger = startReconcileLoop('update the local certificates', signal, () => this.#run(), trust.dependencies)
     signal.addEventListener('abort', trust.onChange(this.trigger), { once: true })
+    const unsubscribe = dependencies.core.gossip.lan.on((event) => {
+      if (!('members' in event)) return
+      this.#agentsCheck ??= dependencies.clock.after(AGENTS_CHECK_DELAY_MS, () => {
+        this.#agentsCheck = undefined
+        if (this.#awaitedAgents(localCaStepOf(trust.record()?.Rotation)) !== this.#report.LocalCAAgents) this.trigger()
+      })
+    })
+    signal.addEventListener('abort', unsubscribe, { once: true })
     trust.contribute(() => this.#report)
   }
 
   stop(): void {
     this.#stop.abort()
+    this.#agentsCheck?.cancel()
   }
 
   async #run(): Promise<void> {
@@ -86,12 +104,30 @@ export class LocalCaReconciler {
     core.store.etcd?.updateTlsFiles()
     // An operator who replaces the CA by hand also restarts the servers, and does not take the lease for that.
     if (step || state) await core.store.etcd?.loadCas(core.engine, this.#stop.signal)
-    const LocalCAStep = step && hasReachedLocalCaStep(identity, step) ? localCaStepName(step) : ''
+    const LocalCAAgents = this.#awaitedAgents(step)
+    const LocalCAStep = step && !LocalCAAgents && hasReachedLocalCaStep(identity, step) ? localCaStepName(step) : ''
     // A datacenter that has begun follows all steps, so the primary must keep waiting for it.
     const LocalCA = step && isCaOfRotation(state?.lineage.at(-1), step.id) ? 'able' : this.#ability(identity.certPem)
-    if (LocalCA === this.#report.LocalCA && LocalCAStep === this.#report.LocalCAStep) return
-    this.#report = { LocalCA, LocalCAStep }
+    const report = { LocalCA, LocalCAStep, LocalCAAgents }
+    if (JSON.stringify(report) === JSON.stringify(this.#report)) return
+    this.#report = report
     trust.reportChanged()
+  }
+
+  /**
+   * An agent that is down holds up only the end of the last step, so that it cannot keep a stolen CA in use. An agent
+   * that cannot follow holds up the steps before it, which do it no harm.
+   */
+  #awaitedAgents(step: LocalCaStep | undefined): string {
+    const { core, settings } = this.#dependencies
+    const isRetired = step?.stage === 'retire' && settings.server && hasReachedLocalCaStep(settings.server, step)
+    return isRetired ? agentsBehindLocalCaRotation(core.gossip.lan, step.id) : this.#agentsAgainstRotation()
+  }
+
+  #agentsAgainstRotation(): string {
+    const { lan } = this.#dependencies.core.gossip
+    const [earlier] = hasClientAgents(lan) ? serversWithout(lan.members(), 'agentsFollowCa') : []
+    return earlier ? 'the client agents of a server before 0.6.0' : agentsAgainstLocalCaRotation(lan)
   }
 
   #signerOf(certPem: string) {
@@ -112,8 +148,8 @@ export class LocalCaReconciler {
   }
 
   #ability(certPem: string): LocalCaAbility {
-    const { gossip, state } = this.#dependencies.core
-    const hasClients = hasClientAgents(gossip.lan)
+    const { state } = this.#dependencies.core
+    const hasClients = this.#agentsAgainstRotation() !== ''
     if (state.read(controllerRotatesLocalCa).value) return hasClients ? 'unsafe' : 'able'
     if (hasClients) return 'clients'
     return this.#rotatableCaOf(certPem) ? 'able' : 'no-key'

@@ -43,3 +43,6 @@ export const ResolvedToken = struct('ResolvedToken', {
   Local: bool,
 })
 export type ResolvedToken = ReturnType<typeof ResolvedToken.of>
+
+/** The certificate chain of a server's RPC port, and the CAs that the port trusts. Both are empty without TLS. */
+export const LocalCAReply = struct('LocalCAReply', { CertPEM: string, CAPEM: string })

@@ -270,6 +270,8 @@ export const ServerTrustReport = struct('ServerTrustReport', {
   LocalCA: wireOmitEmpty(string),
   /** The step of that rotation that the server has applied. */
   LocalCAStep: wireOmitEmpty(string),
+  /** Names the client agents that prevent that rotation, or for which its step waits. */
+  LocalCAAgents: wireOmitEmpty(string),
   /** Whether this secondary does not replicate global tokens, so that it cannot be promoted. */
   LacksTokens: wireOmitEmpty(bool),
   /** Whether the server has Vault's settings, with which it could keep a root in Vault after a promotion. */

@@ -165,6 +165,7 @@ test('only the listed operations are public', () => {
     'Catalog.ListDatacenters',
     'Coordinate.ListDatacenters',
     'Hanse.DataSet',
+    'Hanse.LocalCA',
     'Hanse.ResolveToken',
     'Hanse.ServerSettings',
     'Internal.PeeredUpstreams',

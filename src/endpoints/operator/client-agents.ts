@@ -1,7 +1,14 @@
 /**
- * The operations with which a client agent learns what it needs to authorize its own routes.
+ * The operations with which a client agent learns what it needs to verify its servers and to authorize its own routes.
  */
-import { DCSpecificRequest, QueryOptions, ResolvedToken, ServerSettings } from '#codec'
+import {
+  certificatesFromPem,
+  DCSpecificRequest,
+  LocalCAReply,
+  QueryOptions,
+  ResolvedToken,
+  ServerSettings,
+} from '#codec'
 import { endpointError } from '../errors.ts'
 import { catchUpWithStore, satisfiesConsistencyMode } from '../freshness.ts'
 import { defineCallOperation } from '../operation.ts'
@@ -26,6 +33,20 @@ export const serverSettings = defineCallOperation({
       BootstrapDefaults: bootstrapDefaults ?? null,
       Responses: responses,
     }),
+})
+
+export const localCa = defineCallOperation({
+  name: 'Hanse.LocalCA',
+  args: DCSpecificRequest,
+  reply: LocalCAReply,
+  scope: 'here',
+  publicReason: 'it returns only public certificates, which an agent needs whatever its token is',
+  async run({ ports }) {
+    const { certPem = '', caPem = '' } = ports.rpcCertificates?.() ?? {}
+    // The operator's files may also hold keys.
+    const certificatesOf = (pem: string) => pem && certificatesFromPem(pem, 'tls').join('')
+    return LocalCAReply.of({ CertPEM: certificatesOf(certPem), CAPEM: certificatesOf(caPem) })
+  },
 })
 
 /**

@@ -88,7 +88,8 @@ export function validateMemberReport(report: MemberTrustReport, datacenter: stri
   if (encode(MemberTrustReport, report).length > MAX_REPORT_BYTES) throw invalid(`it exceeds ${MAX_REPORT_BYTES} bytes`)
   const servers = [...(report.Servers ?? []).map(({ Name }) => Name), ...(report.Unreported ?? [])]
   if (servers.length > MAX_REPORTED_SERVERS) throw invalid(`it lists more than ${MAX_REPORTED_SERVERS} servers`)
-  const shown = (report.Servers ?? []).flatMap(({ ServerCAID, SigningSubject, Proxies }) => [
+  const shown = (report.Servers ?? []).flatMap(({ ServerCAID, SigningSubject, LocalCAAgents, Proxies }) => [
+    LocalCAAgents,
     ServerCAID,
     SigningSubject,
     ...(Proxies.Lagging ?? []),

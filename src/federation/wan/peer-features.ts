@@ -48,6 +48,8 @@ export const PEER_FEATURES = {
   trafficPolicies: { tag: 'ft_bl', since: '0.6.0' },
   /** Serves and enforces cluster peerings. */
   peering: { tag: 'ft_bl', since: '0.6.0' },
+  /** Gives client agents a rotated local CA. */
+  agentsFollowCa: { tag: 'ft_bl', since: '0.6.0' },
   /** Has `federation.outbound_only`. */
   outboundOnly: { tag: OUTBOUND_ONLY_TAG, since: '0.4.0', needsSettings: true },
 } as const satisfies Record<string, FeatureDefinition>
@@ -56,6 +58,7 @@ export type PeerFeature = keyof typeof PEER_FEATURES
 
 type Tags = Readonly<Record<string, string>>
 
+/** Whether a server advertises a feature. */
 export const supports = (member: { readonly tags: Tags }, feature: PeerFeature): boolean =>
   member.tags[PEER_FEATURES[feature].tag] === '1'
 

@@ -10,8 +10,8 @@ import type { TrustCore } from '../trust-core.ts'
 import { nextRotationStep } from './rotation-record.ts'
 
 /**
- * Whether a server can start its datacenter's rotation. `clients`: client agents depend on the CA. `unsafe`: they
- * do, and a Kubernetes controller would replace it anyway.
+ * Whether a server can start its datacenter's rotation. `clients`: some client agent cannot follow it.
+ * `unsafe`: the same, and a Kubernetes controller would replace the CA anyway.
  */
 export type LocalCaAbility = 'able' | 'no-key' | 'clients' | 'unsafe'
 
@@ -32,18 +32,21 @@ export function localCaRotation(core: TrustCore): StagedRotation {
   const step =
     (stage: LocalCaStep['stage']): RotationStep =>
     async ({ id }) =>
-      core.waitingFor(({ LocalCA, LocalCAStep }, { Datacenter }) => {
-        const isSkipped = LocalCA !== '' && !has(Datacenter, 'able')
-        return isSkipped || LocalCAStep === localCaStepName({ id, stage })
-          ? undefined
+      core.waitingFor(({ LocalCA, LocalCAStep, LocalCAAgents }, { Datacenter }) => {
+        const isSkipped = LocalCA !== '' && !has(Datacenter, 'able') && !has(Datacenter, 'unsafe')
+        if (isSkipped || LocalCAStep === localCaStepName({ id, stage })) return undefined
+        return LocalCAAgents
+          ? `waits for ${LocalCAAgents}`
           : 'has not applied this step yet (on Kubernetes, the controller first updates the Secrets)'
       })
   const outlook: StagedRotation['outlook'] = ({ compromised }) => {
     const members = membersToWaitFor(core.record()).map(({ Datacenter }) => Datacenter)
     const { able = [], skipped = [] } = Object.groupBy(members, (name) => (has(name, 'able') ? 'able' : 'skipped'))
+    const agentsOf = (name: string) =>
+      core.reportOf(name)?.Servers?.find(({ LocalCAAgents }) => LocalCAAgents)?.LocalCAAgents ?? 'its client agents'
     const whyNot = (name: string) =>
       has(name, 'clients') || has(name, 'unsafe')
-        ? 'it has client agents, which would not learn the new CA (see "Rotate the local CA" in the manual)'
+        ? `the new CA would not reach ${agentsOf(name)}; see "The local CA" in docs/reference/rotation.md`
         : 'it lacks the key of its CA, or the CA belongs to your own PKI'
     return {
       preventedBy: [

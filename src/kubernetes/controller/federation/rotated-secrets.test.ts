@@ -44,7 +44,7 @@ async function primary(context: TestContext) {
   context.after(() => bed.stop())
   const [bootstrap, replication] = [randomUUID(), randomUUID()]
   const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: bootstrap } }
-  const dc1 = await bed.make({ name: 'dc1', token: bootstrap, settings: { acl } })
+  const dc1 = await bed.make({ name: 'dc1', token: bootstrap, settings: { acl, auto_encrypt: { allow_tls: true } } })
   dc1.startServer()
   await dc1.ready()
   await eventually('the trust record exists', () => dc1.client.get(ROTATION_STATUS_RESOURCE))
@@ -99,7 +99,7 @@ async function primary(context: TestContext) {
       assert.ok(isReached(JSON.stringify(now?.WaitingFor), now?.FinishedAt !== ZERO_TIME), JSON.stringify(now))
     })
   return {
-    ...{ bed, secrets, put, login, time, rotated, rotation, runUntil, bootstrap, replication },
+    ...{ bed, dc1, secrets, put, login, time, rotated, rotation, runUntil, bootstrap, replication },
     ...{ clientWith, management, ensureReplicationToken },
     rotate: (body: object) => login.client.expect('PUT', ROTATION_STATUS_RESOURCE.path, { body }),
     finish: () => runUntil('the rotation finishes', (_, isFinished) => isFinished),
@@ -146,6 +146,19 @@ test('a rotation and the Secrets of a release', { timeout: 120_000 }, async (con
     await put(NAMES.caKey, `${ca.keyPem}\n`)
     await secrets.write(NAMES.caKey.secretName, { 'tls.key': ca.keyPem, 'tls.crt': ca.certPem })
     await world.rotated.reconcile()
+    // Like the chart's agents, it mounts the Secret with the CA.
+    const settings = {
+      ...{ server: false, bootstrap_expect: undefined, primary_datacenter: undefined, connect: undefined },
+      retry_join: [`127.0.0.1:${world.dc1.ports.serf_lan}`],
+      acl: { tokens: { agent: world.bootstrap } },
+      tls: { defaults: { ca_file: join(root, 'dc1', 'ca.pem') } },
+      auto_encrypt: { tls: true },
+      leave_on_terminate: true,
+    }
+    const gossipKey = await fetchActiveGossipKey(login.client)
+    const agent = await world.bed.make({ name: 'dc1', node: 'n1', label: 'n1', gossipKey, settings })
+    agent.startServer()
+    await agent.ready()
     await eventually('the rotation starts', () => rotate({ Target: 'local-ca' }))
     const mounted = () => ({
       caPem: secrets.required(NAMES.caCert),
@@ -159,12 +172,17 @@ test('a rotation and the Secrets of a release', { timeout: 120_000 }, async (con
       for (const [name, text] of Object.entries(mounted()))
         writeFileSync(join(root, 'dc1', name.replace('Pem', '.pem')), text)
       await login.client.expect('PUT', '/v1/agent/reload')
-      assert.notEqual((await world.rotation())?.FinishedAt, ZERO_TIME)
+      const rotation = await world.rotation()
+      assert.notEqual(rotation?.FinishedAt, ZERO_TIME, JSON.stringify(rotation))
     })
     const [now, nowMs] = [mounted(), Date.now()]
     checkTlsIdentity({ ...now, caPem: ca.certPem }, { nowMs })
     checkTlsIdentity({ ...now, certPem: now.caPem, keyPem: secrets.required(NAMES.caKey) }, { nowMs })
     assert.throws(() => checkTlsIdentity({ ...now, ...ca }, { nowMs }), { code: 'X509_UNKNOWN_CA' })
+    const members = JSON.stringify(await login.client.json('GET', '/v1/agent/members'))
+    assert.ok(members.includes(`"lca":"${(await world.rotation())?.ID}"`), members)
+    await agent.ready()
+    await agent.server?.stop()
   })
 
   await context.test('revoked tokens are replaced, and never created again', async () => {
