@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
-import { HttpPermission, IntentionPermission, ServiceIntentions, SourceIntention } from '#codec'
+import { HttpPermission, IntentionPermission, JwtRequirement, ServiceIntentions, SourceIntention } from '#codec'
 import { findCallerDifferences } from './differences.ts'
 
 const entry = (sources: Readonly<Record<string, string>>) =>
@@ -27,9 +27,14 @@ test('a wider destination decides the callers that an entry omits', () => {
 
 const rule = (Action: string, PathPrefix: string, ...Methods: string[]) =>
   IntentionPermission.of({ Action, HTTP: HttpPermission.of({ PathPrefix, Methods }) })
-const compare = (first: IntentionPermission[], second: IntentionPermission[], defaultAllow: boolean) => {
+const compare = (
+  first: IntentionPermission[],
+  second: IntentionPermission[],
+  defaultAllow: boolean,
+  JWT: JwtRequirement | null = null,
+) => {
   const of = (Permissions: IntentionPermission[]) => [
-    ServiceIntentions.of({ Sources: [SourceIntention.of({ Name: 'web', Permissions })] }),
+    ServiceIntentions.of({ JWT, Sources: [SourceIntention.of({ Name: 'web', Permissions })] }),
   ]
   return findCallerDifferences(of(first), of(second), defaultAllow)[0]?.isMoreOpen
 }
@@ -39,6 +44,18 @@ test('L7 permissions are compared by their effect', () => {
   assert.equal(compare([admin, rule('allow', '/api')], [admin, all], false), false)
   assert.equal(compare([admin, all], [admin], true), undefined)
   assert.equal(compare([admin, all], [admin], false), true)
+})
+
+test("the default policy allows more than a permission that needs the entry's JWT", () => {
+  const [admin, all] = [rule('deny', '/admin'), rule('allow', '/')]
+  const JWT = JwtRequirement.fromJson({ Providers: [{ Name: 'login' }] }, '', { unknownKeys: 'skip' })
+  assert.equal(compare([admin], [admin, all], true, JWT), true)
+  assert.equal(compare([admin, all], [admin], true, JWT), false)
+  assert.equal(compare([admin, rule('allow', '/api')], [admin, all], false, JWT), false)
+})
+
+test('an allow is more open than a deny of another spelling of its path', () => {
+  assert.equal(compare([rule('allow', '/~ann')], [rule('deny', '/%7Eann'), rule('allow', '/')], false), true)
 })
 
 test('L7 permissions that allow a further request are always more open', () => {

@@ -42,9 +42,12 @@ type Decision = ReturnType<ReturnType<typeof deciderOf>>
 function mayAllowMore(one: Decision, other: Decision, defaultAllow: boolean): boolean {
   if (one === 'deny' || other === 'allow' || isDeepStrictEqual(one, other)) return false
   if (typeof one === 'string' || typeof other === 'string') return true
-  const [first = [], second = []] = [one, other].map(({ Permissions }) => [
-    ...(Permissions ?? []).filter((each) => each !== null),
-    ...(defaultAllow || !Permissions?.length ? [ALLOW_EVERY_REQUEST] : []),
+  const [first = [], second = []] = [one, other].map(({ JWT, Permissions }) => [
+    // The entry's JWT requirement binds its permissions, but not the requests that the default policy allows.
+    ...(Permissions?.length ? Permissions : [ALLOW_EVERY_REQUEST]).flatMap((each) =>
+      each ? { ...each, JWT: each.JWT ?? JWT } : [],
+    ),
+    ...(defaultAllow ? [ALLOW_EVERY_REQUEST] : []),
   ])
   return !impliesJwt(one.JWT, other.JWT) || !allowsNoMore(first, second)
 }

@@ -63,10 +63,13 @@ function mayOverlap(first: IntentionPermission, second: IntentionPermission): bo
 
 /** The comparison takes cubic time. */
 const MAX_COMPARED_PERMISSIONS = 32
+/** Proxies decode and normalize such a path, so it can match the same requests as another. */
+const NON_CANONICAL_PATH = /[^\w/.~-]|\/\/|\/\.\.?(\/|$)/
 
 /** Whether the second list is known to allow every request that the first allows. Both deny what they do not match. */
 export function allowsNoMore(first: readonly IntentionPermission[], second: readonly IntentionPermission[]): boolean {
   if (Math.max(first.length, second.length) > MAX_COMPARED_PERMISSIONS) return false
+  if ([...first, ...second].some((each) => NON_CANONICAL_PATH.test(prefixOf(matcherOf(each))))) return false
   return first.every((allow, index) => {
     const isUnreached = (each: IntentionPermission) => first.slice(0, index).some((earlier) => covers(earlier, each))
     if (allow.Action !== 'allow' || isUnreached(allow)) return true
