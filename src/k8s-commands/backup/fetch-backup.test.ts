@@ -16,13 +16,17 @@ const MOUNTED = 'secrets/release/release'
 const backupAt = (time: string) => `data/backups/dc1-1a2b3c4d-20260131T${time}Z.snap.age`
 const changeAt = (time: string) => ({ 'data/backup-trigger': `${Date.parse(`2026-01-31T${time}Z`)} ${'a'.repeat(64)}` })
 const CURRENT = { [backupAt('081500')]: 'first', [MOUNTED]: 'sealed', ...changeAt('08:14:50') }
+const DOWN = {}
 
 /** @param steps - the files that the server has at first, and those that it writes during each pause */
 async function fetched(context: TestContext, steps: Record<string, string>[], prefix?: string) {
   const root = mkdtempSync(join(tmpdir(), 'hanse-backup-'))
   context.after(() => rmSync(root, { recursive: true }))
+  let isDown = false
   const step = () => {
-    for (const [path, text] of Object.entries(steps.shift() ?? {})) {
+    const files = steps.shift()
+    isDown = files === DOWN
+    for (const [path, text] of Object.entries(files ?? {})) {
       mkdirSync(dirname(join(root, path)), { recursive: true })
       writeFileSync(join(root, path), text)
     }
@@ -31,6 +35,7 @@ async function fetched(context: TestContext, steps: Record<string, string>[], pr
     override async kubectl(args: readonly string[], { onOutput }: ToolRunOptions = {}): Promise<string> {
       if (args[2] === 'consul-release-backup') return JSON.stringify({ data: { release: btoa('sealed') } })
       if (args[0] !== 'exec') return super.kubectl(args)
+      if (isDown) throw new Error('container not found')
       const [program = '', ...words] = args.slice(5).map((word) => word.replaceAll('/consul/', `${root}/`))
       const output = execFileSync(program, words)
       onOutput?.(output)
@@ -61,6 +66,11 @@ test('the command waits for the backup of a change that a server has recorded, o
   const next = { [backupAt('081620')]: 'second' }
   assert.deepEqual(await fetched(t, [{ ...CURRENT, ...changeAt('08:16:10') }, {}, next]), ['second', 'Waiting'])
   const steps = [{ ...CURRENT, [MOUNTED]: 'earlier' }, { [MOUNTED]: 'sealed' }, changeAt('08:16:10'), next]
+  assert.deepEqual(await fetched(t, steps), ['second', 'Waiting'])
+})
+
+test('the wait outlasts a restart of the server', async (t) => {
+  const steps = [{ ...CURRENT, ...changeAt('08:16:10') }, DOWN, { [backupAt('081620')]: 'second' }]
   assert.deepEqual(await fetched(t, steps), ['second', 'Waiting'])
 })
 

@@ -54,7 +54,8 @@ export async function fetchNewestBackup(
     const deadlineMs = clock.nowMs() + WAIT_MS
     while (newest.isOutdated && clock.nowMs() < deadlineMs) {
       await sleep(clock, POLL_MS, tools.signal)
-      const next = await findNewestBackup(settings, prefix, tools)
+      // A change of settings restarts the servers.
+      const next = await findNewestBackup(settings, prefix, tools).catch(() => newest)
       // A server records a change only some seconds after the kubelet has mounted it.
       newest = next.name === newest.name ? { ...next, isOutdated: true } : next
     }
