@@ -109,7 +109,7 @@ export class ProxyStateMonitor {
     return this.#problems
   }
 
-  /** Returns the sorted keys of the proxies that, at the last check, admitted no peer to an exported service. */
+  /** Returns the sorted keys of the proxies that, when last seen, admitted no peer to an exported service. */
   refusingPeers(): readonly string[] {
     return this.#refusingPeers
   }
@@ -124,8 +124,13 @@ export class ProxyStateMonitor {
     const hasProxies = state.read(hasRegisteredProxies).value
     const found = hasProxies ? await surveyDatacenter(this.#dependencies) : undefined
     const all = found ? state.read((tx) => resolveProxyStates(tx, found, proxies, clock.wallMs())).value : []
-    this.#refusingPeers = found?.surveys.flatMap(({ survey }) => survey.RefusingPeers ?? []).sort() ?? []
     const lagging = all.filter((proxy) => proxy.state !== 'current')
+    // A sidecar that has lost its server, or whose server is silent, still refuses peers.
+    const refused = new Set(this.#refusingPeers)
+    this.#refusingPeers = [
+      ...(found?.surveys.flatMap(({ survey }) => survey.RefusingPeers ?? []) ?? []),
+      ...lagging.flatMap(({ key, server }) => (server === undefined && refused.has(key) ? key : [])),
+    ].sort()
     // The time for which a pod was starting does not count against it.
     const missing = lagging.filter(({ server, phase }) => server === undefined && phase === '')
     this.#missingSinceMs = new Map(missing.map(({ key }) => [key, this.#missingSinceMs.get(key) ?? startedMs]))
