@@ -281,7 +281,7 @@ test('hanse acl auth-method update with one Kubernetes flag keeps the other sett
   assert.deepEqual(await update('-no-merge'), { Host: 'https://new' })
 })
 
-test('hanse acl auth-method prints the secrets only as JSON', async () => {
+test('hanse acl auth-method prints the secrets only for read, and as JSON', async () => {
   const path = '/v1/acl/auth-method'
   const secrets = { OIDCClientSecret: 'hush', OIDCClientAssertion: { PrivateKey: 'hush' }, ServiceAccountJWT: 'hush' }
   const answer = { body: { Name: 'm', Type: 'oidc', Config: { OIDCClientID: 'hanse', ...secrets }, ...indexes(9) } }
@@ -290,8 +290,8 @@ test('hanse acl auth-method prints the secrets only as JSON', async () => {
     const run = (format: string) =>
       runCommand(`acl auth-method ${line} -name m -format ${format}`.split(' '), { answers })
     const { both } = await run('pretty')
-    assert.match(both, /"OIDCClientID": "hanse",\n +"OIDCClientSecret": "<hidden>"/)
-    assert.doesNotMatch(both, /hush/)
+    assert.match(both, /"OIDCClientID": "hanse",\n +"OIDCClientSecret": "(<hidden>|hush)"/)
+    assert.equal(both.match(/hush/g)?.length, line === 'read' ? 3 : undefined)
     assert.deepEqual(JSON.parse((await run('json')).stdout).Config, answer.body.Config)
   }
 })

@@ -54,11 +54,12 @@ function write(
   return agent.write(errorPrefix, 'PUT', { path, kind: ACLAuthMethod }, body, query)
 }
 
-/** The text ends up in terminals and CI logs. Only the JSON has the secrets, so that a script can write it back. */
-async function printMethod(context: CommandContext, method: ACLAuthMethod): Promise<number> {
-  const shown = (await import('#acl')).redactAuthMethodSecrets(method)
-  return printFormatted(context, ACLAuthMethod.toJson(method), () => formatAuthMethodLines(shown, context.flags))
-}
+const printMethod = (context: CommandContext, method: ACLAuthMethod, inText = method) =>
+  printFormatted(context, ACLAuthMethod.toJson(method), () => formatAuthMethodLines(inText, context.flags))
+
+/** A write's text ends up in terminals and CI logs, although nobody has asked for the secrets. */
+const printWritten = async (context: CommandContext, method: ACLAuthMethod) =>
+  printMethod(context, method, (await import('#acl')).redactAuthMethodSecrets(method))
 
 /** A function that applies the command's flags, except -name, to the fields of an auth method. */
 type Edit = (fields: Readonly<Record<string, unknown>>) => object
@@ -126,7 +127,7 @@ export const create: Command = {
     const body = edit({ Name: nameOf(flags), Type })
     return withAgentApi(context, async (agent) => {
       agent.reportRepeatedKeys(repeatedKeys)
-      return printMethod(context, await write(agent, 'Failed to create new auth method', '/v1/acl/auth-method', body))
+      return printWritten(context, await write(agent, 'Failed to create new auth method', '/v1/acl/auth-method', body))
     })
   },
 }
@@ -158,14 +159,14 @@ export const update: Command = {
         const errorPrefix = `Error updating auth method "${name}"`
         return write(agent, errorPrefix, pathOf(name), edit(kept), { cas: before.ModifyIndex })
       })
-      return printMethod(context, written)
+      return printWritten(context, written)
     })
   },
 }
 
 export const read: Command = {
   name: 'acl auth-method read',
-  help: 'Secrets in the configuration are shown only with -format=json, and only to a token with acl:write.',
+  help: 'Secrets in the configuration are shown only to a token with acl:write.',
   flags: { ...API_FLAGS, ...FORMAT_FLAGS, ...NAME },
   run: (context) =>
     withAgentApi(context, async (agent) => {
