@@ -14,7 +14,7 @@ import { Experiment } from './experiment.ts'
 import { Federation } from './federation.ts'
 import { options } from './options.ts'
 import { type Outcome, tableOf } from './outcome.ts'
-import { PREVIOUS_RELEASE_EVENTS } from './previous-release.ts'
+import { PREVIOUS_RELEASE_EVENTS } from './upgrade-events.ts'
 
 /** Longer than the waits of an event, so that two events never overlap. */
 const LIMIT = { timeout: 1_800_000 }

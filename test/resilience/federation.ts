@@ -7,7 +7,7 @@ import { Installation } from '../kube/installation.ts'
 import { eventually } from '../support/eventually.ts'
 import { CONTEXTS, type Context, echoDefaults, intentions, proxyDefaults, workload } from './manifests.ts'
 import { options } from './options.ts'
-import { providePreviousRelease } from './previous-release.ts'
+import { loadPreviousImage, PREVIOUS_DEFAULTS, previousProgram } from './previous-release.ts'
 
 const SETTLE_MS = 240_000
 const ENTRY_KINDS = 'servicerouters,serviceresolvers,serviceintentions,servicedefaults,proxydefaults'
@@ -84,9 +84,10 @@ export class Federation {
     const size = options.short ? ['server.replicas=1', `meshGateway.replicas=${options.outboundOnly ? 2 : 1}`] : []
     const set = [...size, ...settings].map((setting) => `-set ${setting}`).join(' ')
     const flags = `-invite=${!options.secret} ${options.outboundOnly ? '-outbound-only' : ''} ${set}`
-    const { program, defaults } = options.previousRelease
-      ? providePreviousRelease(this.clusters)
-      : { program: 'hanse', defaults: NEWEST_DEFAULTS }
+    if (options.previousRelease) loadPreviousImage(this.clusters)
+    const [program, defaults] = options.previousRelease
+      ? [previousProgram(), PREVIOUS_DEFAULTS]
+      : ['hanse', NEWEST_DEFAULTS]
     this.clusters.sh(
       `'${program}' k8s federate -primary-context dc1 -secondary-context dc2 -defaults ${defaults} ${flags}`,
     )

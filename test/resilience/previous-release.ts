@@ -1,87 +1,29 @@
 /**
- * The events of a federation that runs the previous release. They follow the manual's pages on upgrades and rollbacks.
+ * The command and the image of the previous release, built from the git history.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { HANSE_VERSION, NEWEST_DEFAULTS } from '#base'
 import type { Clusters } from '../kube/clusters.ts'
 import { defaultsOf, RELEASES, releasedProgram } from '../releases/released.ts'
-import type { MeshEvent, Step } from './events.ts'
-import { CONTEXTS, type Context } from './manifests.ts'
+import { CONTEXTS } from './manifests.ts'
 
 const RELEASE = RELEASES.at(-1) ?? assert.fail('there is no release')
-const DEFAULTS = defaultsOf(RELEASE)
 
-const checkout = () => join(releasedProgram(RELEASE), '..', '..', '..')
-const version = (): string => JSON.parse(readFileSync(join(checkout(), 'package.json'), 'utf8')).version
+/** Its newest generation. */
+export const PREVIOUS_DEFAULTS = defaultsOf(RELEASE)
 
-/** Loads the previous release's image into the clusters. @returns its `hanse` command and its newest defaults */
-export function providePreviousRelease(clusters: Clusters): { program: string; defaults: string } {
-  const [tool, image] = ['"$KUBE_HARNESS/image"', `hanse:${version()}`]
+/** The path of its `hanse` command. */
+export const previousProgram = (): string => releasedProgram(RELEASE)
+
+const checkout = () => join(previousProgram(), '..', '..', '..')
+
+/** Its version, which is also its image's tag. */
+export const previousVersion = (): string => JSON.parse(readFileSync(join(checkout(), 'package.json'), 'utf8')).version
+
+/** Builds its image once per machine, and loads it into the clusters. */
+export function loadPreviousImage(clusters: Clusters): void {
+  const [tool, image] = ['"$KUBE_HARNESS/image"', `hanse:${previousVersion()}`]
   clusters.sh(`${tool} list | grep -qF 'library/${image} ' || flock ${tool} ${tool} build -t ${image} '${checkout()}'`)
   clusters.sh(`${tool} load ${CONTEXTS.join(' ')} -- ${image}`)
-  return { program: releasedProgram(RELEASE), defaults: DEFAULTS }
-}
-
-const upgrade =
-  (context: Context, flags = ''): Step =>
-  ({ clusters }) =>
-    clusters.sh(`hanse k8s upgrade -context ${context} ${flags}`)
-
-const rollBack =
-  (context: Context): Step =>
-  ({ clusters }) => {
-    const release = `--kube-context ${context} --namespace consul`
-    const history: { revision: number; app_version: string }[] = JSON.parse(
-      clusters.sh(`helm history consul ${release} --output json`),
-    )
-    const last = history.findLast(({ app_version }) => app_version === version())
-    clusters.sh(`helm rollback consul ${last?.revision} ${release}`)
-  }
-
-/** The callers keep their first sidecars, and `guest` shows that a new one works as a caller too. */
-const restartApplications: Step = (federation) => {
-  for (const context of CONTEXTS) federation.kubectl(context, 'rollout restart deployment/echo --namespace mesh')
-  federation.kubectl('dc1', 'rollout restart deployment/guest --namespace mesh')
-}
-
-const deny: Step = (_federation, _random, checkDeny) => checkDeny()
-
-const expectRelease =
-  (expected: () => { program: string; version: string }): Step =>
-  async ({ clusters }) => {
-    const { program, version } = expected()
-    for (const context of CONTEXTS) {
-      const images = clusters.sh(`kubectl get pods --context ${context} --namespace consul -o jsonpath='{..image}'`)
-      assert.deepEqual(new Set(images.match(/hanse:\S+/g)), new Set([`hanse:${version}`]))
-      await clusters.until(`${context} is healthy`, `'${program}' k8s status -context ${context}`)
-    }
-  }
-const expectNew = expectRelease(() => ({ program: 'hanse', version: HANSE_VERSION }))
-const expectPrevious = expectRelease(() => ({ program: releasedProgram(RELEASE), version: version() }))
-
-const selectDefaults = (generation: string, contexts: readonly Context[]) =>
-  contexts.map((context) => upgrade(context, `-defaults ${generation}`))
-
-/** They run in this order, because each starts from the result of the one before. */
-export const PREVIOUS_RELEASE_EVENTS: Readonly<Record<string, MeshEvent>> = {
-  'release-upgrade': {
-    title: 'Each cluster is upgraded from the previous release, and the application restarts',
-    steps: [upgrade('dc1'), deny, upgrade('dc2'), restartApplications, expectNew],
-  },
-  'raise-generation': {
-    title: 'Each cluster selects the newest defaults, and the application restarts',
-    steps: [...selectDefaults(NEWEST_DEFAULTS, CONTEXTS), restartApplications, expectNew],
-  },
-  'lower-generation': {
-    title: 'Each cluster returns to its former defaults',
-    steps: selectDefaults(DEFAULTS, CONTEXTS.toReversed()),
-  },
-  rollback: {
-    title: 'Each cluster is rolled back to the previous release, and the application restarts',
-    steps: [rollBack('dc2'), deny, rollBack('dc1'), deny, restartApplications, expectPrevious],
-    // The earlier servers cannot render what a new sidecar has for HTTP. The callers' sidecars are old, and must not drain.
-    expectedDrains: /\/echo-\S+ drains the filter chain (unsent_requests |\S+ local_app_\S+_(http|grpc))/,
-  },
 }
