@@ -87,6 +87,8 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
     retryListeners: stableListeners && build.retries === true && since(1, 36),
     /** The JWT filter is in ECDS, keeps its keys and forwards tokens, and a request that lacks one gets status 401. */
     completesTokenChecks: stableListeners && build.retries === true,
+    /** A terminating gateway matches a wildcard Destination's Host header in any case. */
+    anyCaseWildcards: build.retries === true,
     /** A sidecar can admit plaintext, for audit mode and port exceptions. */
     plaintextPorts: stableListeners,
     /** Ingress and API gateways detect the client's address, also without a `ClientAddress` setting. */

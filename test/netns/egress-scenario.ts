@@ -262,7 +262,9 @@ test('TLS origination verifies each host, at the target port, with the parameter
   }
   const link = { CAFile: 'system' }
   await declare('listed', { Addresses: names, Port: 80, TargetPort: 443 }, { Protocol: 'http', link })
-  await declare('any', { Addresses: ['*.tls.test'], Port: 81, TargetPort: 443 }, { Protocol: 'http', link })
+  // Envoy limits the size of the patterns for long domains.
+  const long = [11, 12, 63].map((length) => `*.${'k'.repeat(63)}.${'s'.repeat(length - 1)}.test`)
+  await declare('any', { Addresses: ['*.tls.test', ...long], Port: 81, TargetPort: 443 }, { Protocol: 'http', link })
   await declare('stream', { Addresses: names, Port: 82, TargetPort: 443 }, { link: { CAFile: CA_FILE } })
   for (const port of [80, 81, 82]) {
     const failure = port === 82 ? 'closed' : '503'

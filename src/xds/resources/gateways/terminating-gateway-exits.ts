@@ -37,20 +37,25 @@ export const isChosenByCaller = (exit: TargetExit | undefined): exit is TargetEx
 const SNI_PREFIX = String.raw`re.extract(connection.requested_server_name, r'^(.+)\.destination\.', r'\1')`
 const REQUEST_HOST = String.raw`re.extract(request.host, r'^([^:]+)', r'\1')`
 
+/** Envoy rejects the whole listener if a regular expression in CEL has more than 100 instructions. */
+const MAX_PATTERN_CHARACTERS = 80
+
+/** Costs one instruction for each character, whereas `(?i)` also adds the Unicode forms of `k` and `s`. */
+const anyCasePattern = (text: string) => text.replace(/[a-z.]/g, (each) => `[${each}${each.toUpperCase()}]`)
+
 /** A format that gives the IP or host that the caller has chosen. A host outside the wildcard becomes NO_HOST. */
-function chosenFormat(exit: TargetExit, chosen: string): string {
+function chosenFormat(exit: TargetExit, chosen: string, anyCase: boolean): string {
   if (exit.Ranges) return `%CEL(${chosen})%`
   const suffix = exit.Address.slice(1).replace(/\.$/, '').toLowerCase()
-  // Envoy has an SNI in lower case, but a Host header as it was sent.
-  const hasSuffix =
-    chosen === REQUEST_HOST ? `matches(r'(?i)${suffix.replaceAll('.', '[.]')}$')` : `endsWith('${suffix}')`
+  const ignoresCase = anyCase && suffix.length <= MAX_PATTERN_CHARACTERS
+  const hasSuffix = ignoresCase ? `matches(r'${anyCasePattern(suffix)}$')` : `endsWith('${suffix}')`
   const isValid = String.raw`${chosen}.${hasSuffix} && ${chosen}.matches(r'^[\w.-]+$')`
   return `%CEL(${isValid} ? ${chosen} : '${NO_HOST}')%`
 }
 
 /** @param namesServer - whether TLS origination takes the server's name from the caller's choice */
-function chosenState(exit: TargetExit, chosen: string, namesServer: boolean): StateValue[] {
-  const format = chosenFormat(exit, chosen)
+function chosenState(exit: TargetExit, chosen: string, namesServer: boolean, anyCase = false): StateValue[] {
+  const format = chosenFormat(exit, chosen, anyCase)
   const value = (object_key: string, inline_string: string, more: StateValue = {}): StateValue => ({
     object_key,
     format_string: { text_format_source: { inline_string } },
@@ -78,11 +83,11 @@ export const connectionChoiceFilter = (exit: TargetExit, namesServer: boolean): 
   }),
 })
 
-/** Passes a request's host to the exit. */
-export const requestChoiceFilter = (exit: TargetExit, namesServer: boolean): HttpFilter => ({
+/** Passes a request's host to the exit. Envoy has an SNI in lower case, but a Host header as it was sent. */
+export const requestChoiceFilter = (exit: TargetExit, namesServer: boolean, envoy: EnvoyFeatures): HttpFilter => ({
   name: 'envoy.filters.http.set_filter_state',
   typed_config: packAny('envoy.extensions.filters.http.set_filter_state.v3.Config', {
-    on_request_headers: chosenState(exit, REQUEST_HOST, namesServer),
+    on_request_headers: chosenState(exit, REQUEST_HOST, namesServer, envoy.anyCaseWildcards),
   }),
 })
 
