@@ -21,6 +21,7 @@ import {
   IntentionBlock,
   Node,
   NodeService,
+  ResolvedHost,
   ServiceIntentions,
   ServiceVirtualIp,
   StoreIdentity,
@@ -340,4 +341,17 @@ test('after a restore, no index or virtual IP is issued again, also in a new sto
   assert.ok(!issued.includes(await allocate(empty, 'c')))
   const { index } = empty.state.read((tx) => tx.nodes.all())
   assert.ok(index > lost.state.index && index < 2 ** 31)
+})
+
+test("a restore keeps the live addresses of Destinations, even with the snapshot's trust", async (t) => {
+  const { state, read, save, restore } = await datacenter(t)
+  const resolveTo = (Address: string) =>
+    state.write((tx) =>
+      tx.putResolvedHost(ResolvedHost.of({ Host: 'db.test', Addresses: [{ Address, MissingSinceMs: 0 }] })),
+    )
+  await resolveTo('192.0.2.1')
+  const snapshot = await save()
+  await resolveTo('192.0.2.2')
+  assert.equal((await restore(snapshot, { rollbackTrust: true })).Trust, 'rollback')
+  assert.equal(read((tx) => tx.resolvedHosts.all())[0]?.Addresses?.[0]?.Address, '192.0.2.2')
 })

@@ -96,6 +96,8 @@ export function mergeRestore(draft: RestoreDraft, rollbackTrust: boolean, lostVi
   keepVirtualIpPosition(draft, lostVirtualIps)
   // The controllers that run now keep their leases, even if the snapshot's trust applies.
   draft.keep('controllerLeases')
+  // A snapshot's addresses may belong to someone else by now.
+  draft.keep('resolvedHosts')
   const Trust = rollbackTrust ? 'rollback' : chooseTrust(draft)
   const peerings = mergePeerings(draft)
   // No restore lifts a block. With the snapshot's trust, its blocks apply too.
