@@ -125,6 +125,25 @@ test('a server follows DNS while the store fails, and stores its answers afterwa
     })
   }))
 
+test('the addresses of a name in use survive the deletion of its record, and still expire', (t) =>
+  withState(async (state) => {
+    const { start, pass, stored } = setUp(t, state)
+    let address = at(1)
+    const watch = start(() => [address])
+    await pass(TTL_MS)
+    address = at(2)
+    await pass(TTL_MS)
+    for (let minute = 0; minute < 14; minute++) {
+      const before = watch.addresses
+      await state.write((tx) => tx.deleteResolvedHost(ID))
+      await setImmediate()
+      assert.deepEqual(watch.addresses, before)
+      await pass(MINUTE_MS)
+      if (minute < 9) assert.equal(stored()?.Addresses?.length, 2)
+    }
+    assert.deepEqual(watch.addresses, [at(2)])
+  }))
+
 test('a name beyond the limit is not resolved, and its record says so', (t) =>
   withState(async (state) => {
     const { start, pass, stored } = setUp(t, state)
@@ -135,14 +154,16 @@ test('a name beyond the limit is not resolved, and its record says so', (t) =>
     assert.equal(stored()?.Problem, 'too many host names')
   }))
 
-test('the leader removes the records that no Destination has', (t) =>
+test('the leader removes the records that no linked Destination has', (t) =>
   withState(async (state) => {
     const { clock, pass } = setUp(t, state)
     const Destination = { Addresses: ['DB.example.test'], Port: 5432 }
     const Meta = { [DESTINATION_NAMESPACE_META_KEY]: 'shop' }
     await state.write((tx) => {
       tx.putConfigEntry(decodeEntryValue({ Kind: 'service-defaults', Name: 'shop_db', Destination, Meta }))
-      for (const id of [ID, { ...ID, Namespace: 'hr' }, { ...ID, Host: 'old.test' }])
+      tx.putConfigEntry(decodeEntryValue({ Kind: 'service-defaults', Name: 'unlinked', Destination }))
+      tx.putConfigEntry(decodeEntryValue({ Kind: 'terminating-gateway', Name: 'out', Services: [{ Name: 'shop_db' }] }))
+      for (const id of [ID, { ...ID, Namespace: 'hr' }, { ...ID, Namespace: '' }, { ...ID, Host: 'old.test' }])
         tx.putResolvedHost(ResolvedHost.of(id))
     })
     t.after(startResolvedHostCleanup(state, { clock, log: silentLogger, defaults: resolveDefaults('0.5') }))

@@ -77,8 +77,10 @@ export class HostWatch implements WatchHandle {
   readonly #id: ResolvedHostId
   readonly #dependencies: HostDependencies
   readonly #done = new AbortController()
-  readonly #stored: DistinctStateWatch<readonly string[]>
+  readonly #stored: DistinctStateWatch<ResolvedHost | undefined>
   readonly #first = Promise.withResolvers<void>()
+  /** The record in use. It outlasts a deletion, as by a leader that still has earlier defaults. */
+  #last: ResolvedHost | undefined
   #addresses: readonly string[]
   /** When each address was answered since the last save, the latest last. Undefined until DNS responds. */
   #answeredMs: Map<string, number> | undefined
@@ -92,10 +94,11 @@ export class HostWatch implements WatchHandle {
     this.#dependencies = dependencies
     this.#stored = new DistinctStateWatch(
       dependencies.state,
-      (tx) => addressesOf(tx.resolvedHosts.get(id)),
+      (tx) => tx.resolvedHosts.get(id),
       () => this.#publish(),
     )
-    this.#addresses = this.#stored.get()
+    this.#last = this.#stored.get()
+    this.#addresses = addressesOf(this.#last)
     this.ready = this.#first.promise
     if (this.#addresses.length > 0) this.#first.resolve()
     else dependencies.clock.after(INITIAL_WAIT_MS, this.#first.resolve)
@@ -117,7 +120,8 @@ export class HostWatch implements WatchHandle {
   #publish(): void {
     if (this.#done.signal.aborted) return
     const before = this.#addresses
-    this.#addresses = reuseIfEqual(before, this.#unsaved ? addressesOf(this.#unsaved) : this.#stored.get())
+    this.#last = this.#unsaved ?? this.#stored.get() ?? this.#last
+    this.#addresses = reuseIfEqual(before, addressesOf(this.#last))
     this.#first.resolve()
     if (this.#addresses !== before) this.#dependencies.onChange()
   }
@@ -172,7 +176,7 @@ export class HostWatch implements WatchHandle {
     const hasNew = known.length < RESOLVED_HOST_LIMITS.addresses && answered?.some((each) => !known.includes(each))
     if (!hasNew && !this.#unsaved && clock.nowMs() < this.#saveAtMs) return
     const merged = (before: ResolvedHost | undefined) => {
-      const old = before?.Addresses ?? null
+      const old = (before ?? this.#last)?.Addresses ?? null
       const all = answered ? withAnswers(old, answered, Math.floor(clock.wallMs())) : old
       return ResolvedHost.of({ ...this.#id, ...(all?.length ? { Addresses: all } : { Problem: problem }) })
     }

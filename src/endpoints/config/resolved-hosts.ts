@@ -3,7 +3,7 @@
  * have none, and removes the records that no Destination needs.
  */
 import { type Clock, type Defaults, errorMessageOf, type Logger, MINUTE_MS } from '#base'
-import type { ConfigEntry, ServiceDefaults } from '#codec'
+import type { ConfigEntry } from '#codec'
 import { destinationNamespaceOf, isResolvedDestination, resolvedHostIdOf, serviceProtocol } from '#mesh'
 import type { ReadTx, State } from '#state'
 import { linkedGatewayNames } from '../catalog/gateway-links.ts'
@@ -11,32 +11,29 @@ import { configEntrySourceForReads } from './entry-source.ts'
 
 const DELETIONS_PER_WRITE = 50
 
-const recordOf = (tx: ReadTx, entry: ServiceDefaults, address: string) =>
-  tx.resolvedHosts.get(resolvedHostIdOf(address, destinationNamespaceOf(entry)))
+/** Returns the names that servers ask for, with their records. Any other record would become outdated. */
+function readNamesInUse(tx: ReadTx, entry: ConfigEntry) {
+  if (entry.Kind !== 'service-defaults' || !entry.Destination) return []
+  if (linkedGatewayNames(tx, 'terminating-gateway', entry.Name).size === 0) return []
+  const { Addresses, Port } = entry.Destination
+  const protocol = serviceProtocol(configEntrySourceForReads(tx), entry.Name)
+  return (Addresses ?? [])
+    .filter((host) => isResolvedDestination(host, Port, protocol))
+    .map((host) => ({ host, record: tx.resolvedHosts.get(resolvedHostIdOf(host, destinationNamespaceOf(entry))) }))
+}
 
 /** Describes the host names of a linked Destination for which the servers have no address. */
-export function readUnresolvedHosts(tx: ReadTx, entry: ConfigEntry): readonly string[] {
-  if (entry.Kind !== 'service-defaults' || !entry.Destination) return []
-  // No server asks for the names of an unlinked Destination, so their records may be outdated.
-  if (linkedGatewayNames(tx, 'terminating-gateway', entry.Name).size === 0) return []
-  const [{ Addresses, Port }, protocol] = [
-    entry.Destination,
-    serviceProtocol(configEntrySourceForReads(tx), entry.Name),
-  ]
-  return (Addresses ?? []).flatMap((address) => {
-    const problem = isResolvedDestination(address, Port, protocol) && recordOf(tx, entry, address)?.Problem
-    return problem
-      ? `the servers cannot resolve "${address}" (${problem}), so sidecars recognize it only by its TLS server name`
-      : []
-  })
-}
+export const readUnresolvedHosts = (tx: ReadTx, entry: ConfigEntry): readonly string[] =>
+  readNamesInUse(tx, entry).flatMap(({ host, record }) =>
+    record?.Problem
+      ? `the servers cannot resolve "${host}" (${record.Problem}), so sidecars recognize it only by its TLS server name`
+      : [],
+  )
 
 function readUnusedRecords(tx: ReadTx, { resolvesDestinations }: Defaults) {
   const all = tx.resolvedHosts.all()
   const entries = all.length > 0 && resolvesDestinations ? configEntrySourceForReads(tx).all('service-defaults') : []
-  const used = new Set(
-    entries.flatMap((entry) => (entry.Destination?.Addresses ?? []).map((each) => recordOf(tx, entry, each))),
-  )
+  const used = new Set(entries.flatMap((entry) => readNamesInUse(tx, entry)).map(({ record }) => record))
   return all.filter((record) => !used.has(record))
 }
 
