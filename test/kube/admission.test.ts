@@ -3,10 +3,8 @@
  * real webhook with the chart's configuration and permissions.
  */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { after, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { promisify } from 'node:util'
 import { silentLogger, systemClock, systemRandom } from '#base'
 import { ClusterTools, listPodsWithoutSidecar } from '#k8s-commands'
 import {
@@ -21,13 +19,11 @@ import {
   withInjection,
 } from '../../src/k8s-commands/testing/commands-fixture.ts'
 import {
-  AdmissionServer,
   AdmissionWebhook,
   CONNECT_INJECT_KEY,
   type InjectablePod,
   inject,
   KubeApi,
-  KubeSecretStore,
   NO_SERVERS,
   PodAdmissionController,
 } from '../../src/kubernetes/testing/admission-fixture.ts'
@@ -304,60 +300,4 @@ test('-wait names the pods that were created without the webhook, until they hav
   assert.match(await list(), /^pod unhooked\/db \(terminating\): has no sidecar.*\n.*typo: .* would be rejected/)
   await here.kubectl(['patch', 'pod', 'db', '--subresource=status', '--patch', '{"status":{"phase":"Succeeded"}}'])
   assert.match(await list(), /^pod unhooked\/typo/)
-})
-
-test('the API server gets warnings at secret paths, which an apply keeps and a rollback removes', async (context) => {
-  const port = await freePort()
-  const rendered = await render({ global: { name: 'consul', defaults: '0.3' } }, ['--kube-version=1.34'])
-  const names = ['consul-controller', 'consul-workloads', 'servicedefaults.consul.hashicorp.com']
-  const items = rendered.filter(
-    ({ kind, metadata }) => /^(?:Role|Validating|Custom)/.test(kind) && names.includes(metadata.name),
-  )
-  const apply = (isEarlierChart = false) => {
-    const input = JSON.stringify({ apiVersion: 'v1', kind: 'List', items }, (key, value) => {
-      if (key === 'service') return { ...value, port }
-      const isEarlier = ({ name }: { name: string }) => !name.includes('.warnings.')
-      return key === 'webhooks' && isEarlierChart ? value.filter(isEarlier) : value
-    })
-    return tools.kubectl(['apply', '--server-side', '--filename=-'], { input })
-  }
-  await apply()
-  const service = { type: 'ExternalName', externalName: 'localhost' }
-  await create('mesh', object('Service', service, 'consul-controller-webhook'))
-  const token = (await tools.kubectl(['create', 'token', 'consul-controller'])).trim()
-  const api = new KubeApi({ server, caPem, token: () => token })
-  const ending = new AbortController()
-  const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal: ending.signal }
-  const secrets = new KubeSecretStore(settings, ['consul-controller-webhook-cert'], dependencies)
-  const admission = new AdmissionServer({ settings, port, secrets, leaderReconcilers: () => [] }, dependencies)
-  const stop = () => {
-    ending.abort(new Error('the controller has stopped'))
-    return admission.close().finally(() => api.close())
-  }
-  context.after(stop)
-
-  await createNamespace('warned', LABELED)
-  const defaults = (spec: object) => object('ServiceDefaults', spec, 'api', 'consul.hashicorp.com/v1alpha1')
-  await eventually('the CRD is served', () => create('warned', defaults({ protocol: 'http' })), PATIENCE)
-  const dryRun = (manifest: object) => {
-    const args = ['--context=dc1', '--namespace=warned', 'apply', '--dry-run=server', '--filename=-']
-    const running = promisify(execFile)('kubectl', args)
-    running.child.stdin?.end(JSON.stringify(manifest))
-    return running.then(({ stderr }) => stderr, String)
-  }
-  const exposed = object('Service', { type: 'NodePort', selector: { app: 'api' }, ports: [{ port: 80 }] })
-  for (const [manifest, expected] of [
-    [defaults({ protocol: 'tcp' }), /Warning: Changing the protocol/],
-    [defaults({ protocol: 'smtp' }), /denied the request/],
-    [exposed, /Warning: sidecars refuse/],
-    [workload('Deployment', 'root', { securityContext: { runAsUser: 5995 } }), /Warning: the pods will be rejected/],
-  ] as const)
-    await eventually(`kubectl prints ${expected}`, async () => assert.match(await dryRun(manifest), expected), PATIENCE)
-
-  await stop()
-  const paths = async () => JSON.stringify(await tools.get(['validatingwebhookconfigurations'])).match(/\/warnings\//g)
-  await apply()
-  assert.equal((await paths())?.length, 3)
-  await apply(true)
-  assert.equal(await paths(), null)
 })

@@ -63,7 +63,6 @@ async function editWebhooks(): Promise<void> {
       for (const hook of webhooks) {
         if (manager === 'hanse') {
           hook.clientConfig.caBundle = btoa('ca')
-          hook.clientConfig.service.path ??= '/warnings/secret'
           hook.rules ??= [{ apiGroups: [''], apiVersions: ['v1'], operations: ['UPDATE'], resources: ['configmaps'] }]
         } else if (metadata.annotations['admissions.enforcer/disabled'] !== 'true')
           hook.namespaceSelector.matchExpressions = [...(hook.namespaceSelector.matchExpressions ?? []), ...AKS_TERMS]

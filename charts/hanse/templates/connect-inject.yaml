@@ -167,7 +167,6 @@ injected pods. A matchCondition cannot read namespace labels, so each of the fir
 ---
 # Kubernetes controllers create a workload's pods, so users never see the injector's warnings and rejections. This webhook gives them as
 # warnings when the workload is applied, and warns if a Service changes the identity of running pods. It never rejects anything.
-# The controller writes caBundle and the secret paths.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
 metadata:
@@ -179,7 +178,7 @@ metadata:
 webhooks:
   {{- $aks = include "hanse.aksTerms" (list "ValidatingWebhookConfiguration" (print $name "-workloads") $limits) | fromJsonArray }}
   {{- range $kind := list "workload" "service" }}
-  - name: {{ $kind }}s.warnings.consul.hashicorp.com
+  - name: {{ $name }}-{{ $kind }}s.consul.hashicorp.com
     admissionReviewVersions: [v1]
     sideEffects: None
     failurePolicy: Ignore
@@ -188,6 +187,7 @@ webhooks:
       service:
         name: {{ $name }}-controller-webhook
         namespace: {{ $own }}
+        path: /validate-{{ $kind }}
     rules:
       {{- if eq $kind "service" }}
       - { apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [services] }

@@ -251,18 +251,6 @@ webhooks:
         apiVersions: [v1alpha1]
         operations: [CREATE, UPDATE, DELETE]
         resources: ["*"]
-  # This webhook only warns. Its warnings describe a namespace's services, so the controller gives it a secret path.
-  - name: resources.warnings.consul.hashicorp.com
-    admissionReviewVersions: [v1]
-    sideEffects: None
-    failurePolicy: Ignore
-    timeoutSeconds: 5
-    clientConfig:
-      service:
-        name: {{ $name }}-controller-webhook
-        namespace: {{ .Release.Namespace }}
-    rules:
-      - { apiGroups: [consul.hashicorp.com], apiVersions: [v1alpha1], operations: [CREATE, UPDATE, DELETE], resources: ["*"] }
   {{- if .Values.connectInject.apiGateway.enabled }}
   # This webhook only warns. It has its own path, because a controller of an earlier release rejects unknown kinds at /validate.
   - name: gateways.consul.hashicorp.com

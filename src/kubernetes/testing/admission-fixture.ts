@@ -2,9 +2,7 @@
  * Test fixture: the parts of admission that test/kube runs against a real API server.
  */
 export { KubeApi } from '../api/kube-api.ts'
-export { AdmissionServer } from '../controller/admission/admission-server.ts'
 export { AdmissionWebhook } from '../controller/admission/webhook.ts'
-export { KubeSecretStore } from '../controller/secrets/secrets.ts'
 export { inject, NO_SERVERS } from '../injection/admission.ts'
 export { CONNECT_INJECT_KEY } from '../injection/annotations.ts'
 export { PodAdmissionController } from '../injection/pod-admissions.ts'

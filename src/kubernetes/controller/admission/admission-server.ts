@@ -20,7 +20,7 @@ import { type ControllerSettings, hasExternalServers, isInstalledAsSecondary } f
 import { readAppliedEntries } from './applied-entries.ts'
 import { createReleaseReviewer, GUARDED_REQUESTS } from './release-review.ts'
 import { AdmissionWebhook } from './webhook.ts'
-import { reconcileWebhookConfiguration, type ServingCertificate } from './webhook-configuration.ts'
+import { reconcileWebhookConfiguration } from './webhook-configuration.ts'
 
 export interface AdmissionServerOptions {
   readonly settings: ControllerSettings
@@ -40,7 +40,7 @@ export class AdmissionServer {
   readonly #configurations: Reconciler[] = []
   /** The names of the webhook configurations that have not been reconciled yet, and of an unlisted DNS Service. */
   readonly #pending = new Set<string>()
-  #serving: ServingCertificate | undefined
+  #caPem: string | undefined
   #serverPods: readonly Pod[] | undefined
   #hasAccess = false
   #isBootstrapped: boolean
@@ -87,7 +87,7 @@ export class AdmissionServer {
       const certificate = await reconcileWebhookCertificate(settings, names, { secrets, clock: dependencies.clock })
       if (certificate === undefined) return
       await this.#webhook.useCertificate(certificate)
-      this.#serving = certificate
+      this.#caPem = certificate.caPem
       for (const configuration of this.#configurations) configuration.trigger()
     }
     this.#certificate = new Reconciler({ name: 'the admission webhook', everyMs: HOUR_MS, run }, dependencies)
@@ -131,21 +131,19 @@ export class AdmissionServer {
         this.#pending.delete(each.name)
         if (present[ACLS_BOOTSTRAPPED_ANNOTATION] === 'true') this.#isBootstrapped = true
       }
-      const options = { ...each, certificate: () => this.#serving, onReconciled }
+      const options = { ...each, caPem: () => this.#caPem, onReconciled }
       this.#configurations.push(reconcileWebhookConfiguration(options, dependencies))
     }
     if (customResources || injection.enabled) {
       // Readiness does not wait for the guard, which an operator may delete to override it.
       const guard = { resource: VALIDATING_WEBHOOKS, name: guardName(this.#options.settings), rules: GUARDED_REQUESTS }
-      const options = { ...guard, certificate: () => this.#serving, onReconciled: () => {} }
+      const options = { ...guard, caPem: () => this.#caPem, onReconciled: () => {} }
       this.#configurations.push(reconcileWebhookConfiguration(options, dependencies))
     }
     if (!injection.enabled) return
     // This webhook only warns, so readiness does not wait for it.
     const workloads = { resource: VALIDATING_WEBHOOKS, name: `${prefix}-workloads`, onReconciled: () => {} }
-    this.#configurations.push(
-      reconcileWebhookConfiguration({ ...workloads, certificate: () => this.#serving }, dependencies),
-    )
+    this.#configurations.push(reconcileWebhookConfiguration({ ...workloads, caPem: () => this.#caPem }, dependencies))
   }
 
   /** The chart cannot know the Service's cluster IP. Readiness waits for it, because a pod keeps its rules for life. */

@@ -1,5 +1,5 @@
 /**
- * Reconciles `caBundle` and the secret paths in the chart's ValidatingWebhookConfiguration or MutatingWebhookConfiguration.
+ * Reconciles `caBundle` in the chart's ValidatingWebhookConfiguration or MutatingWebhookConfiguration.
  *
  * The object is watched, because Helm and Argo CD may create it after the controller has started, and `kubectl replace`
  * clears the field.
@@ -9,7 +9,6 @@ import { isDeepStrictEqual } from 'node:util'
 import { Informer, type InformerDependencies } from '../../api/informer.ts'
 import type { KubeObject, KubeResourceType } from '../../api/kube-api.ts'
 import { Reconciler } from '../reconciler.ts'
-import { warningPathsOf } from './warning-paths.ts'
 
 /** The resync interval, which limits how long `caBundle` can stay wrong if the watch fails silently. */
 const RESYNC_MS = 10_000
@@ -17,22 +16,16 @@ const RESYNC_MS = 10_000
 interface Configuration extends KubeObject {
   readonly webhooks?: readonly {
     readonly name: string
-    readonly failurePolicy?: string
-    readonly clientConfig: { readonly caBundle?: string; readonly service?: { readonly path?: string } }
+    readonly clientConfig: { readonly caBundle?: string }
     readonly rules?: readonly object[]
   }[]
-}
-
-export interface ServingCertificate {
-  readonly caPem: string
-  readonly keyPem: string
 }
 
 export interface WebhookConfigurationOptions {
   readonly resource: KubeResourceType
   readonly name: string
-  /** This replica's serving certificate; undefined until the webhook is serving. */
-  readonly certificate: () => ServingCertificate | undefined
+  /** The CA of this replica's serving certificate; undefined until the webhook is serving. */
+  readonly caPem: () => string | undefined
   /** The requests that each webhook reviews, if the chart leaves them out so that the webhook waits for a controller. */
   readonly rules?: readonly object[]
   /** Returns the annotations to set on the webhook configuration. */
@@ -49,28 +42,21 @@ export function reconcileWebhookConfiguration(
   const { resource, name, rules } = options
   const { api } = dependencies
   const run = async () => {
-    if (options.certificate() === undefined) return
+    if (options.caPem() === undefined) return
     const found = await api.get<Configuration>(resource, name)
-    const { caPem = '', keyPem = '' } = options.certificate() ?? {}
-    const caBundle = Buffer.from(caPem).toString('base64')
+    const caBundle = Buffer.from(options.caPem() ?? '').toString('base64')
     const annotations = options.annotations?.() ?? {}
     const present = found?.metadata.annotations ?? {}
-    const webhooks = found?.webhooks?.map((each) => {
-      const secret = warningPathsOf(keyPem).find(({ webhook }) => webhook === each.name)
-      // With the policy Fail, the API server's error would show the path to the user.
-      const path = each.failurePolicy === 'Ignore' ? secret?.path : '/'
-      const { service } = each.clientConfig
-      const clientConfig = {
-        ...each.clientConfig,
-        caBundle,
-        ...(secret && service && { service: { ...service, path } }),
-      }
-      return { ...each, ...(rules && { rules }), clientConfig }
-    })
     const isCurrent =
-      isDeepStrictEqual(webhooks, found?.webhooks) &&
-      Object.entries(annotations).every(([key, value]) => present[key] === value)
+      found?.webhooks?.every(
+        (each) => each.clientConfig.caBundle === caBundle && (!rules || isDeepStrictEqual(each.rules, rules)),
+      ) && Object.entries(annotations).every(([key, value]) => present[key] === value)
     if (found?.webhooks !== undefined && !isCurrent) {
+      const webhooks = found.webhooks.map((each) => ({
+        ...each,
+        ...(rules && { rules }),
+        clientConfig: { ...each.clientConfig, caBundle },
+      }))
       // A merge patch replaces the whole `webhooks` list. Without `resourceVersion`, the patch could undo a Helm
       // upgrade that happened after the configuration was read.
       const metadata = { name, resourceVersion: found.metadata.resourceVersion, annotations }

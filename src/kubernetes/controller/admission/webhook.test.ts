@@ -8,10 +8,9 @@ import { request } from 'node:https'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { NAMING_MODES, silentLogger } from '#base'
+import { silentLogger } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { MAX_IN_FLIGHT_ADMISSION_REVIEWS } from './in-flight-reviews.ts'
-import { warningPathsOf } from './warning-paths.ts'
 import { AdmissionWebhook } from './webhook.ts'
 
 async function freePort(): Promise<number> {
@@ -74,11 +73,10 @@ test('a deletion or a Gateway update is always allowed, with a warning if it dra
   const port = await freePort()
   const probes = { isReady: () => true, stuck: () => [] }
   const webhook = new AdmissionWebhook({ port, datacenter: 'dc1', gatewayClass: 'consul', log: silentLogger, probes })
-  const certificate = createCertificate({ ca, commonName: 'webhook', dnsNames: ['webhook'] })
-  await webhook.useCertificate(certificate)
+  await webhook.useCertificate(createCertificate({ ca, commonName: 'webhook', dnsNames: ['webhook'] }))
   context.after(() => webhook.close())
   const warnings = async (kind: string, oldObject: object, object: object | null) => {
-    const path = kind === 'Gateway' ? '/validate-gateway' : warningPathsOf(certificate.keyPem)[0]?.path
+    const path = kind === 'Gateway' ? '/validate-gateway' : '/validate'
     const sent = request({ host: '127.0.0.1', port, ca: ca.certPem, servername: 'webhook', method: 'POST', path })
     sent.end(JSON.stringify({ request: { uid: '1', kind: { kind }, oldObject, object } }))
     const { response } = JSON.parse(await text((await once(sent, 'response'))[0]))
@@ -127,43 +125,4 @@ test('a webhook whose port is in use fails until the port is free, and then serv
   const client = connect(port, '127.0.0.1')
   await once(client, 'connect')
   client.destroy()
-})
-
-test("only a secret path looks anything up, and only for the namespace's own services", async (context) => {
-  const ca = createCertificateAuthority({})
-  const [old, current] = [0, 1].map(() => createCertificate({ ca, commonName: 'webhook', dnsNames: ['webhook'] }))
-  assert.ok(old && current)
-  const port = await freePort()
-  const lookups: string[] = []
-  const webhook = new AdmissionWebhook({
-    port,
-    datacenter: 'dc1',
-    naming: { ...NAMING_MODES.qualified, releaseNamespace: 'mesh', reservedNames: [] },
-    log: silentLogger,
-    probes: { isReady: () => true, stuck: () => [] },
-    readApplied: async (_, names) => void lookups.push(...names),
-    serviceWarnings: async () => [`${lookups.push('services')}`],
-    admitWorkload: async () => ({ allowed: lookups.push('workloads') > 0 }),
-  })
-  for (const each of [old, current]) await webhook.useCertificate(each)
-  context.after(() => webhook.close())
-  const lookupsAt = async (paths: readonly string[], namespace = 'shop') => {
-    const spec = { destination: { name: 'api', namespace }, sources: [{ name: 'web', action: 'allow' }] }
-    const object = { metadata: { name: 'api' }, spec }
-    for (const path of paths) {
-      const sent = request({ host: '127.0.0.1', port, ca: ca.certPem, servername: 'webhook', method: 'POST', path })
-      sent.end(
-        JSON.stringify({ request: { uid: '1', kind: { kind: 'ServiceIntentions' }, namespace: 'shop', object } }),
-      )
-      await text((await once(sent, 'response'))[0])
-    }
-    return lookups.splice(0)
-  }
-  const [outdated = [], secret = []] = [old, current].map(({ keyPem }) =>
-    warningPathsOf(keyPem).map(({ path }) => path),
-  )
-  const guessed = ['/', '/validate', '/validate-service', '/validate-workload', '/warnings/']
-  assert.deepEqual(await lookupsAt([...guessed, ...outdated]), [])
-  assert.deepEqual(await lookupsAt(secret), ['shop_api', 'services', 'workloads'])
-  assert.deepEqual(await lookupsAt(secret.slice(0, 1), 'bank'), [])
 })

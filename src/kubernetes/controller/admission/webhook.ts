@@ -1,7 +1,7 @@
 /**
  * The admission webhook server. It validates custom resources (reporting the invalid field), injects the sidecar into
  * new pods, rejects destructive changes of the release, and warns about the pod templates of workloads and about changes
- * that drain connections or reach other clusters. Most warnings need a secret path (warning-paths.ts).
+ * that drain connections or reach other clusters.
  *
  * The same server responds to the kubelet's probes: `/healthz` for readiness, `/livez` for liveness.
  *
@@ -9,7 +9,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { createServer, type Server } from 'node:https'
-import { credentialHash, errorMessageOf, type Logger } from '#base'
+import { errorMessageOf, type Logger } from '#base'
 import type { ConfigEntry, PemCertAndKey } from '#codec'
 import { egressCounterpartOf } from '#mesh'
 import { listenOn, RateLimitedLog } from '#net'
@@ -26,7 +26,6 @@ import { gatewayDrainWarnings } from './gateway-review.ts'
 import { AdmissionReviewLimiter } from './in-flight-reviews.ts'
 import type { ReleaseChange, ReleaseReviewer } from './release-review.ts'
 import { admitCustomResource, changeWarnings, findEntryChanges } from './resource-review.ts'
-import { type WarningPath, warningPathsOf } from './warning-paths.ts'
 
 /** Large enough for an AdmissionReview with both the old and the new object, each of which can be 1.5 MiB. */
 const MAX_REVIEW_BYTES = 4 * 1024 * 1024
@@ -94,7 +93,6 @@ interface WebhookOptions extends Omit<ReviewContext, 'applied'> {
 export class AdmissionWebhook {
   readonly #options: WebhookOptions
   #server: Server | undefined
-  #warningPaths: readonly WarningPath[] = []
   readonly #reviews = new AdmissionReviewLimiter()
   /** A rate-limited logger, because any pod can send requests to the webhook. */
   readonly #log: RateLimitedLog
@@ -109,7 +107,6 @@ export class AdmissionWebhook {
    * @throws LISTEN_IN_USE, LISTEN_FAILED
    */
   async useCertificate({ certPem, keyPem }: PemCertAndKey): Promise<void> {
-    this.#warningPaths = warningPathsOf(keyPem)
     if (this.#server !== undefined) return this.#server.setSecureContext({ cert: certPem, key: keyPem })
     const options = {
       cert: certPem,
@@ -141,7 +138,7 @@ export class AdmissionWebhook {
         this.#log.warn('liveness', 'liveness probe failed: reconcilers are stuck', { stuck: stuck.join(', ') })
       return void end(stuck.length === 0 ? 200 : 503, '{}')
     }
-    const review = this.#reviewerAt(request.url?.split('?')[0] ?? '')
+    const review = this.#reviewerAt(request.url?.split('?')[0])
     if (request.method !== 'POST' || !review) return void end(404, '{}')
     this.#reviews.begin(request)
     try {
@@ -154,18 +151,14 @@ export class AdmissionWebhook {
     }
   }
 
-  #reviewerAt(path: string): ((text: string) => object | Promise<object>) | undefined {
+  #reviewerAt(path: string | undefined): ((text: string) => object | Promise<object>) | undefined {
     const { admitPod, admitWorkload, serviceWarnings, reviewRelease, gatewayClass = '' } = this.#options
-    if (path === '/validate') return (text) => this.#review(text, 'validation')
+    if (path === '/validate') return (text) => this.#review(text)
     if (path === '/validate-gateway') return (text) => gatewayReview(text, gatewayClass)
     if (path === '/validate-release' && reviewRelease) return (text) => releaseReview(text, reviewRelease)
     if (path === '/mutate' && admitPod) return (text) => podReview(text, admitPod)
-    // Comparing hashes keeps the timing from revealing a path.
-    const hash = credentialHash(path)
-    const { subject } = this.#warningPaths.find((each) => credentialHash(each.path) === hash) ?? {}
-    if (subject === 'resources') return (text) => this.#review(text, 'effects')
-    if (subject === 'services' && serviceWarnings) return (text) => serviceReview(text, serviceWarnings)
-    if (subject === 'workloads' && admitWorkload) return (text) => workloadReview(text, admitWorkload)
+    if (path === '/validate-service' && serviceWarnings) return (text) => serviceReview(text, serviceWarnings)
+    if (path === '/validate-workload' && admitWorkload) return (text) => workloadReview(text, admitWorkload)
     return undefined
   }
 
@@ -181,8 +174,7 @@ export class AdmissionWebhook {
     return Buffer.concat(chunks).toString('utf8')
   }
 
-  /** @param part - validation uses nothing but the review, so any client may request it */
-  async #review(text: string, part: 'validation' | 'effects'): Promise<object> {
+  async #review(text: string): Promise<object> {
     const { apiVersion = 'admission.k8s.io/v1', request }: Review = JSON.parse(text)
     if (request === undefined) throw new Error('the admission review has no request')
     const { uid, kind, namespace, object, oldObject } = request
@@ -195,19 +187,14 @@ export class AdmissionWebhook {
     const { rejection, warnings = [] } = after
       ? admitCustomResource(kind.kind, after, oldObject, datacenter, naming, hasLocalEntries)
       : {}
-    if (part === 'validation')
-      return rejection === undefined
-        ? allowed(warnings)
-        : response({ allowed: false, status: { code: 422, message: rejection } })
-    // A rejected resource may name another namespace's service.
-    if (rejection !== undefined) return allowed([])
+    if (rejection !== undefined) return response({ allowed: false, status: { code: 422, message: rejection } })
     const changes = findEntryChanges(kind.kind, { before: oldObject, after }, datacenter, naming)
     const entryKind = (changes[0]?.after ?? changes[0]?.before)?.Kind
     const names = changes.map(({ name }) => name)
     const [relatedKind] = changes.flatMap((each) => (each.after && egressCounterpartOf(each.after)) ?? [])
     const applied =
       entryKind && (await readApplied?.(entryKind, names, relatedKind, changes.find((each) => each.after)?.after))
-    return allowed(changeWarnings(changes, { ...this.#options, applied }))
+    return allowed([...changeWarnings(changes, { ...this.#options, applied }), ...warnings])
   }
 }
 
