@@ -8,7 +8,7 @@ import { PORT_EXCEPTIONS, type PortException } from '../definitions/port-excepti
 import { INJECTED_METADATA_KEYS } from '../injection/annotations.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { resolvePodMeshOptions, shouldInject } from '../injection/pod-options.ts'
-import { hasSelector } from '../registration/service-index.ts'
+import { hasSelector, isHeadless } from '../registration/service-index.ts'
 import { mapServicePorts } from '../registration/service-ports.ts'
 import { type MeshPod, type TrimmedKubeService, trimPod } from '../registration/trimmed-objects.ts'
 import { isAudited } from './policy-plan.ts'
@@ -23,6 +23,8 @@ const exposureOf = (service: TrimmedKubeService | undefined) => [
 export const isNewlyExposed = (before: TrimmedKubeService | undefined, after: TrimmedKubeService): boolean =>
   ['LoadBalancer', 'NodePort'].includes(after.spec?.type ?? '') &&
   hasSelector(after) &&
+  // Only a forged review is exposed and headless. Its warning would name the pods' ports.
+  !isHeadless(after) &&
   after.spec?.selector?.['app'] !== 'consul' &&
   !isDeepStrictEqual(exposureOf(before), exposureOf(after))
 

@@ -73,7 +73,7 @@ export class AdmissionServer {
       defaults: resolveDefaults(settings.defaults),
       isSecondary: isInstalledAsSecondary(settings),
       needsGrants: settings.acls.manage,
-      readApplied: (...query) => readAppliedEntries(() => this.#servers.as('local'), ...query),
+      readApplied: (...query) => readAppliedEntries((credentials) => this.#servers.as(credentials), ...query),
       naming: serviceNamingFromSettings(settings),
       gatewayClass: settings.apiGateways.className,
       log: dependencies.log,

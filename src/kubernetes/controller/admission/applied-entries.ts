@@ -1,6 +1,9 @@
 /**
  * Looks up what the cluster's own servers apply in place of a custom resource, for the webhook's warnings. No request
  * leaves the datacenter, and a slow server costs only the warnings.
+ *
+ * Any pod can post a review, so everything about services is read without a token. The servers do not tell an anonymous
+ * client that they have filtered a list, so no warning may rest on an item's absence from one.
  */
 import { isWildcardName, raceWithAbort, SECOND_MS } from '#base'
 import {
@@ -52,6 +55,7 @@ async function readEntry(client: HttpClient, kind: string, name: string, signal:
   }
   const isDestination = kind === 'service-intentions' && !isWildcardName(name)
   const [stored, listed, locations] = await Promise.all([
+    // This read is denied whenever the list below is filtered, even if the federation has no such entry.
     client
       .get({ path: `/v1/config/${kind}/${encodePathSegment(name)}`, kind: anyConfigEntry }, { signal })
       .catch(absent),
@@ -76,24 +80,27 @@ const readNoEffect = (client: HttpClient, entry: ConfigEntry, signal: AbortSigna
     kubernetesServices: () => client.get(RECORD_APIS.services, { signal }),
   })
 
-/** Reads the entries of one kind with the given names. @returns undefined if the servers do not respond in time */
+/**
+ * Reads the entries of one kind with the given names.
+ * @returns undefined if the servers do not respond in time, or the anonymous token may not read the entries
+ */
 export async function readAppliedEntries(
-  connect: () => HttpClient,
+  connect: (credentials: 'local' | 'nobody') => HttpClient,
   kind: string,
   names: readonly string[],
   relatedKind?: string,
   written?: ConfigEntry,
 ): Promise<AppliedEntries | undefined> {
   const signal = AbortSignal.timeout(TIMEOUT_MS)
-  const read = async (client: HttpClient) => {
+  const read = async (client: HttpClient, controller: HttpClient) => {
     const [datacenters, entries, inherited, related, members, controllers, noEffect] = await Promise.all([
       client.get({ path: '/v1/catalog/datacenters', kind: nonNullList(string) }, { signal }),
       Promise.all(names.map(async (name) => [name, await readEntry(client, kind, name, signal)] as const)),
       kind === 'service-defaults' ? readEntry(client, 'proxy-defaults', 'global', signal) : undefined,
       relatedKind ? client.get(effectiveEntriesResource(relatedKind), { signal }).catch(() => []) : [],
       // A token without `operator:read` costs only the warnings that need these.
-      readFederationMembers(client).catch(() => undefined),
-      readControllers(client, { signal }).catch(() => undefined),
+      readFederationMembers(controller).catch(() => undefined),
+      readControllers(controller, { signal }).catch(() => undefined),
       written ? readNoEffect(client, written, signal).catch(() => []) : [],
     ])
     const active = members?.Members.flatMap(({ Datacenter, Status }) => (Status === 'active' ? Datacenter : []))
@@ -109,7 +116,7 @@ export async function readAppliedEntries(
   }
   try {
     // A login does not follow the signal of the request that starts it.
-    return await raceWithAbort(read(connect()), signal)
+    return await raceWithAbort(read(connect('nobody'), connect('local')), signal)
   } catch {
     return undefined
   }

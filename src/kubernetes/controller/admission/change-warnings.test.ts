@@ -2,8 +2,13 @@
  * Tests the webhook's warnings about a change, with the entries of a real server.
  */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
-import { resolveDefaults } from '#base'
+import { once } from 'node:events'
+import { request } from 'node:https'
+import { text } from 'node:stream/consumers'
+import { after as afterAll, test } from 'node:test'
+import { resolveDefaults, silentLogger } from '#base'
+import { createCertificate } from '#codec'
+import type { Datacenter } from '../../../../test/support/datacenter.ts'
 import { eventually } from '../../../../test/support/eventually.ts'
 import { TestBed } from '../../../../test/support/federation.ts'
 import { startInvitedPair } from '../../../../test/support/invited.ts'
@@ -13,8 +18,21 @@ import { FLAT_SERVICE_NAMING } from '../../definitions/naming.ts'
 import { type AppliedEntries, readAppliedEntries } from './applied-entries.ts'
 import type { ReviewContext } from './change-warnings.ts'
 import { admitCustomResource, changeWarnings, findEntryChanges } from './resource-review.ts'
+import { AdmissionWebhook } from './webhook.ts'
 
 type Spec = Readonly<Record<string, unknown>> | undefined
+
+const bed = new TestBed()
+afterAll(() => bed.stop())
+let started: ReturnType<typeof startInvitedPair> | undefined
+/** Shared, because it is slow to start. The last test that uses it stops the primary. */
+function pair() {
+  started ??= startInvitedPair(bed)
+  return started
+}
+
+const connectTo = (datacenter: Datacenter) => (credentials: string) =>
+  credentials === 'nobody' ? datacenter.as('') : datacenter.client
 
 test('the warnings about a change compare it with what the servers apply', { timeout: 30_000 }, async (context) => {
   const { client } = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
@@ -79,10 +97,8 @@ test('the warnings about a change compare it with what the servers apply', { tim
   assert.equal(await warn('ServiceIntentions', intentions('allow'), intentions('deny')), '')
 })
 
-test('a new resource warns of the other clusters that it will govern', { timeout: 60_000 }, async (context) => {
-  const bed = new TestBed()
-  context.after(() => bed.stop())
-  const datacenters = await startInvitedPair(bed)
+test('a new resource warns of the other clusters that it will govern', { timeout: 60_000 }, async () => {
+  const datacenters = await pair()
   const { dc1, dc2 } = datacenters
   const resource = (spec: NonNullable<Spec>, annotations = {}) => ({ metadata: { name: 'api', annotations }, spec })
   async function warn(
@@ -93,7 +109,7 @@ test('a new resource warns of the other clusters that it will govern', { timeout
     known: Partial<AppliedEntries> = {},
   ) {
     const changes = findEntryChanges(kind, { before, after }, datacenter, FLAT_SERVICE_NAMING)
-    const read = await readAppliedEntries(() => datacenters[datacenter].client, changes[0]?.after?.Kind ?? 'mesh', [
+    const read = await readAppliedEntries(connectTo(datacenters[datacenter]), changes[0]?.after?.Kind ?? 'mesh', [
       'api',
     ])
     const applied = { ...(read ?? assert.fail('the servers did not respond in time')), ...known }
@@ -131,6 +147,69 @@ test('a new resource warns of the other clusters that it will govern', { timeout
   await eventually('dc1 knows the service', async () =>
     assert.match(await warn('dc1', 'ServiceIntentions', intentions), GOVERNS),
   )
+})
+
+test('a forged review shows only what a pod without a token can read', { timeout: 60_000 }, async (context) => {
+  const { dc1, dc2 } = await pair()
+  const Meta = { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc1' }
+  const Sources = [{ Name: 'web', Action: 'allow' }]
+  for (const entry of [
+    { Kind: 'service-defaults', Protocol: 'grpc' },
+    { Kind: 'service-intentions', Sources },
+  ])
+    await dc1.client.expect('PUT', '/v1/config', { body: { Name: 'api', Meta, ...entry } })
+  await dc2.client.expect('PUT', '/v1/local-config', {
+    body: { Kind: 'service-defaults', Name: 'db', Protocol: 'http2' },
+  })
+
+  const port = Number((await bed.address()).split(':')[1])
+  const webhook = new AdmissionWebhook({
+    port,
+    datacenter: 'dc2',
+    hasLocalEntries: true,
+    isSecondary: true,
+    readApplied: (...query) => readAppliedEntries(connectTo(dc2), ...query),
+    log: silentLogger,
+    probes: { isReady: () => true, stuck: () => [] },
+  })
+  await webhook.useCertificate(createCertificate({ ca: bed.ca, commonName: 'webhook', dnsNames: ['webhook'] }))
+  context.after(() => webhook.close())
+  async function review(kind: string, name: string, from: Spec, to: Spec): Promise<string> {
+    const [oldObject, object] = [from, to].map((spec) => spec && { metadata: { name }, spec })
+    const tls = { ca: bed.ca.certPem, servername: 'webhook' }
+    const sent = request({ ...tls, host: '127.0.0.1', port, method: 'POST', path: '/validate' })
+    sent.end(JSON.stringify({ request: { uid: '1', kind: { kind }, oldObject, object } }))
+    const { response } = JSON.parse(await text((await once(sent, 'response'))[0]))
+    assert.equal(response.allowed, true)
+    return response.warnings?.join('\n') ?? ''
+  }
+  const tcp = { protocol: 'tcp' }
+  const intentions = { destination: { name: 'api' }, sources: [{ name: 'web', action: 'allow' }] }
+  const forge = () =>
+    Promise.all([
+      review('ServiceDefaults', 'api', undefined, tcp),
+      review('ServiceDefaults', 'db', undefined, tcp),
+      review('ServiceDefaults', 'api', tcp, undefined),
+      review('ServiceIntentions', 'api', intentions, undefined),
+    ])
+  const showsAll = async () => assert.match((await forge()).join(), /use grpc.*use http2.*"dc1" keeps.*"dc1" keeps/s)
+  const anonymous = (...Policies: readonly object[]) =>
+    dc1.client.expect('PUT', '/v1/acl/token/00000000-0000-0000-0000-000000000002', { body: { Policies } })
+  await eventually('dc2 has the entries', showsAll)
+
+  await anonymous()
+  await eventually('the reviews show nothing', async () => assert.deepEqual(await forge(), ['', '', '', '']))
+  // The list omits a local entry that the token may not read, which must not count as "no entry".
+  assert.equal(await readAppliedEntries(connectTo(dc2), 'service-defaults', ['db']), undefined)
+  assert.match(await review('ServiceDefaults', 'db', { protocol: 'http' }, tcp), /^Changing the protocol.*use http /s)
+
+  await anonymous({ Name: 'anonymous-read' })
+  await eventually('dc2 has the policy', showsAll)
+  await dc1.server?.stop()
+  await showsAll()
+  await dc2.server?.stop()
+  dc2.startServer()
+  await eventually('dc2 has restarted without the primary', showsAll)
 })
 
 test("a router is not offered to the federation if the release's default scope keeps it local", () => {

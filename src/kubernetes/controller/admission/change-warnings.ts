@@ -32,7 +32,7 @@ export interface ReviewContext extends LocalPlace {
   /** False without ACLs, when an invited datacenter needs no grant. */
   readonly needsGrants?: boolean
   readonly defaults?: EgressDefaults
-  /** Undefined if the servers did not respond. The warnings then rest on the manifests alone. */
+  /** Undefined if the servers did not respond or denied the read. The warnings then rest on the manifests alone. */
   readonly applied?: AppliedEntries | undefined
 }
 
