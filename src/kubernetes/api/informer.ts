@@ -6,20 +6,11 @@
  * reported.
  */
 import { isDeepStrictEqual } from 'node:util'
-import {
-  type Clock,
-  HanseError,
-  type Logger,
-  type Random,
-  RetryLoop,
-  type RetryPolicy,
-  raceWithAbort,
-  sleep,
-} from '#base'
+import { type Clock, type Logger, type Random, RetryLoop, type RetryPolicy, raceWithAbort, sleep } from '#base'
 import type { FailingWatch } from '#codec'
 import type { KubeApi, KubeObject, KubeResourceType, ListOptions } from './kube-api.ts'
 import { awaitWithWatchdogPaused } from './progress.ts'
-import { isAtLeast, type WatchEvent } from './shared-watch.ts'
+import { GONE, isAtLeast, statusOf, type WatchEvent } from './shared-watch.ts'
 import type { TrackedWatch, WatchSet } from './watch-set.ts'
 
 const RETRY: RetryPolicy = { name: 'informer', minMs: 200, maxMs: 10_000 }
@@ -28,7 +19,6 @@ const PROVEN_AFTER_MS = 2_000
 const CATCH_UP_POLL_MS = 50
 /** A watch that has not delivered a known change after this long is replaced. */
 const LAGGING_AFTER_MS = 3_000
-const GONE = 410
 const FORBIDDEN = 403
 const NOT_FOUND = 404
 
@@ -248,7 +238,5 @@ export class Informer<T extends KubeObject> implements TrackedWatch {
     return true
   }
 }
-
-const statusOf = (error: unknown) => (error instanceof HanseError ? error.facts['statusCode'] : undefined)
 
 const keyOf = ({ metadata }: KubeObject): string => `${metadata.namespace ?? ''}/${metadata.name}`

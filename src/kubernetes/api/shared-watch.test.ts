@@ -6,10 +6,11 @@ import { type TestContext, test } from 'node:test'
 import { silentLogger, systemClock, systemRandom } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
+import { kubernetesError } from '../errors.ts'
 import { Informer, type InformerOptions } from './informer.ts'
 import { KubeApi, type KubeObject } from './kube-api.ts'
 import { NAMESPACES } from './resources.ts'
-import { parseLabelSelector } from './shared-watch.ts'
+import { parseLabelSelector, SharedWatch, statusOf } from './shared-watch.ts'
 
 const PATH = '/api/v1/namespaces'
 const labelOf = (object?: KubeObject) => object?.metadata.labels?.['v'] ?? 'none'
@@ -96,6 +97,20 @@ test('each informer learns that the kind is not served, and decides whether to g
   put('2')
   await required.sees('1', '2')
   await optional.sees('1')
+})
+
+test('an expired resource version fails only its own subscribers, and a denial fails all', async () => {
+  const outcomesOf = (statusCode: number) => {
+    const open = () => {
+      throw kubernetesError('KUBE_STATUS', { method: 'GET', path: PATH, statusCode, reason: '' })
+    }
+    const shared = new SharedWatch(open, () => {})
+    const subscribe = (version: string) =>
+      shared.subscribe(version, { signals: [], isSelected: () => true, onOpen() {}, onEvent() {} }).catch(statusOf)
+    return Promise.all(['9', '10', '9'].map(subscribe))
+  }
+  assert.deepEqual(await outcomesOf(410), [410, undefined, 410])
+  assert.deepEqual(await outcomesOf(403), [403, 403, 403])
 })
 
 test('label selectors match as in Kubernetes', () => {

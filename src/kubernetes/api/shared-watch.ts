@@ -6,6 +6,10 @@
  * gets only the changes that it lacks.
  */
 import { setImmediate } from 'node:timers/promises'
+import { HanseError } from '#base'
+
+/** The status for a resource version that has expired. */
+export const GONE = 410
 
 interface WatchedObject {
   readonly metadata: { readonly resourceVersion?: string; readonly labels?: Readonly<Record<string, string>> }
@@ -85,7 +89,11 @@ export class SharedWatch {
     } catch (error) {
       failure = { error }
     }
-    if (!signal.aborted) for (const [subscriber] of subscriptions) this.#end(subscriber, failure)
+    if (signal.aborted) return
+    // Only the stream's position has expired. A subscriber that is ahead of it returns without a new list.
+    const hasExpired = statusOf(failure?.error) === GONE
+    for (const [subscriber, { version }] of subscriptions)
+      this.#end(subscriber, hasExpired && !isAtLeast(position, version) ? undefined : failure)
   }
 
   /** @param position - the resource version of the stream before this event */
@@ -121,6 +129,8 @@ export class SharedWatch {
     this.#onUnused()
   }
 }
+
+export const statusOf = (error: unknown) => (error instanceof HanseError ? error.facts['statusCode'] : undefined)
 
 /** Compares resource versions, which are decimal numbers of any length. */
 export const isAtLeast = (version: string, other: string): boolean =>
