@@ -230,7 +230,20 @@ test('concurrent requests to an identity provider are limited, however many logi
   assert.equal(most, LOGIN_CONCURRENCY_LIMITS.running)
 })
 
-for (const step of ['login', 'auth-url', 'callback']) {
+test("the failing logins of one tenant's pods do not keep other pods waiting", () =>
+  withFederation(async (all) => {
+    await method(all.of('dc1'), JWT_METHOD, 'web')
+    const args = { Token: '', Datacenter: '', Auth: ACLLoginParams.of({ AuthMethod: 'm' }) }
+    let refused = 0
+    for (let pod = 0; pod < 500; pod++)
+      all
+        .of('dc1')
+        .endpoints.call(acl.login, args, { remoteAddress: `10.0.${pod >> 8}.${pod & 255}` })
+        .catch(() => refused++)
+    await eventually('all have had their turn, although no time has passed', () => assert.equal(refused, 500))
+  }, new ManualClock()))
+
+for (const step of ['auth-url', 'callback']) {
   test(`a flood of anonymous ${step} requests has a limited rate, and another client gets the next turn`, async (t) => {
     const RedirectURI = 'https://hanse.example.com/ui/oidc/callback'
     const provider = await startIdentityProvider([RedirectURI])
@@ -239,11 +252,9 @@ for (const step of ['login', 'auth-url', 'callback']) {
     await withFederation(async (all) => {
       const { endpoints } = all.of('dc1')
       const oidc = { Type: 'oidc', MaxTokenTTL: 3600e9, Config: JSON.parse(JSON.stringify(provider.config)) }
-      await method(all.of('dc1'), step === 'login' ? JWT_METHOD : oidc, 'web')
+      await method(all.of('dc1'), oidc, 'web')
       const send = (remoteAddress: string): Promise<unknown> => {
         const [args, from, AuthMethod] = [{ Token: '', Datacenter: '' }, { remoteAddress }, 'm']
-        if (step === 'login')
-          return endpoints.call(acl.login, { ...args, Auth: ACLLoginParams.of({ AuthMethod }) }, from)
         return step === 'callback'
           ? endpoints.call(acl.oidcCallback, { ...args, Auth: ACLOIDCCallbackParams.of({ AuthMethod }) }, from)
           : endpoints.call(
@@ -252,7 +263,7 @@ for (const step of ['login', 'auth-url', 'callback']) {
               from,
             )
       }
-      const { running, waiting } = step === 'login' ? LOGIN_CONCURRENCY_LIMITS : OIDC_CONCURRENCY_LIMITS
+      const { running, waiting } = OIDC_CONCURRENCY_LIMITS
       const served: string[] = []
       for (const client of [...Array<string>(running + waiting).fill('10.0.0.1'), '10.0.0.2']) {
         void send(client).then(

@@ -2,8 +2,8 @@
  * ACL.Login and ACL.Logout: exchange a credential of an external identity provider for a token, and delete that token.
  *
  * A login runs in the requested datacenter with that datacenter's auth methods; only the primary's auth methods issue
- * global tokens. Logins are unauthenticated and each may call the identity provider, so their concurrency and the
- * rate of their failures are limited, and clients are queued fairly.
+ * global tokens. Logins are unauthenticated and each may call the identity provider, so their concurrency is limited
+ * and clients are queued fairly.
  *
  * Source: docs/protocol/rpc.md §10 "Login".
  */
@@ -47,8 +47,9 @@ export const LOGIN_CONCURRENCY_LIMITS: SemaphoreLimits = { running: 64, waiting:
 /** People log in rarely, and a provider blocks a client application that sends it many requests. */
 export const OIDC_CONCURRENCY_LIMITS: SemaphoreLimits = { running: 8, waiting: 64 }
 /**
- * A request that authenticates nobody keeps its slot for this long after its response, which limits the rate of such
- * requests. A quota for each address would instead lock out all clients behind the same proxy or client agent.
+ * An OIDC request that authenticates nobody keeps its slot for this long after its response, which limits the rate of such
+ * requests. A quota for each address would instead lock out all clients behind the same proxy or client agent. Workloads'
+ * auth methods have no pause, because one tenant's failing pods would delay the start of all others.
  */
 const ANONYMOUS_PAUSE_MS = SECOND_MS
 
@@ -114,7 +115,7 @@ export function withAuthMethod<T>(
     } catch (error) {
       reject(error)
     }
-    await sleep(context.clock, ANONYMOUS_PAUSE_MS)
+    if (method.oidc) await sleep(context.clock, ANONYMOUS_PAUSE_MS)
   }
   turns.run(clientNetworkKey(context.remoteAddress), holdSlot).catch(reject)
   return promise
