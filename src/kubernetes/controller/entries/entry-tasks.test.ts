@@ -154,24 +154,36 @@ for (const defaults of ['0.2', '0.6']) {
   })
 }
 
-test('intentions for ".." leave neither an entry nor a tombstone', async (context) => {
-  const { tasks, client, kube, group } = await start(context, '0.6')
-  tasks.globalAclReady.resolve()
-  const metadata = { name: 'dots', namespace: 'shop', finalizers: [FINALIZER] }
-  const spec = { destination: { name: '..' }, sources: [{ name: 'ui', action: 'deny' }] }
-  const put = (more = {}) => {
-    const object = { metadata: { ...metadata, ...more }, spec }
-    kube.put(`${group}/serviceintentions/dots`, object)
-  }
-  const expectCounts = (count: number) =>
-    eventually(`there are ${count}`, async () => {
-      for (const path of ['/v1/config', '/v1/internal/local-entries'])
-        assert.equal(JSON.parse(String((await client.expect('GET', `${path}/service-intentions`)).body)).length, count)
-    })
-  put()
-  const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === 'ServiceIntentions') ?? assert.fail()
-  startConfigEntryTasks(tasks, kind, FLAT_SERVICE_NAMING)
-  await expectCounts(1)
-  put({ deletionTimestamp: '2026-01-01T00:00:00Z' })
-  await expectCounts(0)
-})
+for (const name of ['..', 'web\n', 'web/']) {
+  test(`intentions for ${JSON.stringify(name)} leave neither an entry nor a tombstone`, async (context) => {
+    const { tasks, client, kube, group } = await start(context, '0.6')
+    tasks.globalAclReady.resolve()
+    const metadata = { name: 'dots', namespace: 'shop', finalizers: [FINALIZER] }
+    const spec = { destination: { name }, sources: [{ name: 'ui', action: 'deny' }] }
+    const put = (more = {}) => {
+      const object = { metadata: { ...metadata, ...more }, spec }
+      kube.put(`${group}/serviceintentions/dots`, object)
+    }
+    const expectCounts = (count: number) =>
+      eventually(`there are ${count}`, async () => {
+        for (const path of ['/v1/config', '/v1/internal/local-entries'])
+          assert.equal(
+            JSON.parse(String((await client.expect('GET', `${path}/service-intentions`)).body)).length,
+            count,
+          )
+      })
+    put()
+    const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === 'ServiceIntentions') ?? assert.fail()
+    startConfigEntryTasks(tasks, kind, FLAT_SERVICE_NAMING)
+    await expectCounts(1)
+    const requests = context.mock.method(client, 'request')
+    put({ deletionTimestamp: '2026-01-01T00:00:00Z' })
+    await expectCounts(0)
+    const deletions = requests.mock.calls.filter(({ arguments: [method] }) => method === 'DELETE')
+    // Older servers read the name only from the path.
+    assert.deepEqual(
+      new Set(deletions.map(({ arguments: [, path] }) => !path.endsWith('/'))),
+      new Set([name === 'web/']),
+    )
+  })
+}

@@ -65,7 +65,10 @@ export async function deleteConfigEntry(
   if (!deleted) throw new Error('the config entry was modified concurrently')
 }
 
-/** Deletes an entry below its kind's path. A name that the servers would remove from a path, such as `..`, goes in the query. */
+/** What the servers remove from a path, such as `..`, or reject in it. */
+const UNFIT_FOR_PATH = /\/\/|\/\.{1,2}(?:\/|$)|[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u
+
+/** Deletes an entry below its kind's path. The name goes in the query only if it must, because servers before 0.6.0 ignore it. */
 export function sendDeletion(
   client: HttpClient,
   base: string,
@@ -73,7 +76,7 @@ export function sendDeletion(
   query: QueryParams,
 ): Promise<boolean> {
   const name = configEntryName(entry)
-  const fitsPath = name.split('/').every((segment) => !['', '.', '..'].includes(segment))
+  const fitsPath = !UNFIT_FOR_PATH.test(`/${name}`)
   const path = `${base}/${fitsPath ? encodePathSegment(name) : ''}`
   return client.send('DELETE', { path, kind: bool }, { query: fitsPath ? query : { ...query, name } })
 }
