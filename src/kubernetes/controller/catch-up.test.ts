@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { type Clock, silentLogger, sleep, systemClock, systemRandom } from '#base'
+import { type Clock, ManualClock, silentLogger, sleep, systemClock, systemRandom } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { Informer } from '../api/informer.ts'
@@ -71,6 +71,34 @@ test('the barrier covers a deletion, an edit and an addition that a stalled watc
     kube.put('/api/v1/pods/other', { metadata: { name: 'other' } })
     await catchUp().done
     assert.equal(seen.published, expected)
+  }
+})
+
+test('the barrier retries a task that backs off after a rejection', async (t) => {
+  const clock = new ManualClock()
+  const api = new KubeApi((await KubeServer.start(t)).optionsOf('controller'))
+  const dependencies = { api, clock, random: systemRandom, log: silentLogger, signal: t.signal }
+  let [runs, rejectedRuns] = [0, Number.POSITIVE_INFINITY]
+  const run = async () => assert.ok(++runs > rejectedRuns)
+  const task = new Reconciler({ name: 'the records', everyMs: 1e9, run, isRejection: () => true }, dependencies)
+  const advanceUntil = (stepMs: number, check: () => boolean) =>
+    eventually(
+      'the task has run',
+      () => {
+        if (!check()) clock.advance(stepMs)
+        return check()
+      },
+      { pollMs: 1 },
+    )
+  await advanceUntil(1_000, () => runs >= 10)
+  for (const isReported of [true, false]) {
+    const [startedMs, before] = [clock.nowMs(), runs]
+    let isDone = false
+    if (!isReported) rejectedRuns = runs + 2
+    void new CatchUp([{ task, isReportedOnObject: () => isReported }], dependencies).done.then(() => (isDone = true))
+    await advanceUntil(100, () => isDone)
+    assert.equal(runs - before, isReported ? 1 : 3)
+    assert.ok(clock.nowMs() - startedMs < 10_000)
   }
 })
 

@@ -41,9 +41,12 @@ export class CatchUp {
     const flush = (publisher: Publisher) =>
       this.#step(`reconciling ${publisher.task.name}`, () =>
         this.#flush(publisher).catch((error: unknown) => {
-          if (!publisher.isReportedOnObject(error)) throw error
+          if (publisher.isReportedOnObject(error)) return
+          publisher.task.endBackoff()
+          throw error
         }),
       )
+    for (const { task } of publishers) task.endBackoff()
     // Tasks trigger each other, and in a busy cluster they are never all idle.
     for (let round = 0; round < MAX_ROUNDS; round++) await Promise.all(publishers.map(flush))
   }

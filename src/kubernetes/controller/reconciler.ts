@@ -72,6 +72,7 @@ export class Reconciler {
   /** The run that has yet to start for the last trigger, and the one that started last. */
   #due: PromiseWithResolvers<void> | undefined = pendingRun()
   #latest = Promise.resolve()
+  #isBackingOff = false
 
   constructor(task: ReconcileTask, dependencies: ReconcilerDependencies) {
     this.#task = task
@@ -87,6 +88,11 @@ export class Reconciler {
   trigger(): void {
     this.#due ??= pendingRun()
     this.#loop.trigger()
+  }
+
+  /** Schedules an immediate run if the task is waiting after a rejection, whose cause may have gone. */
+  endBackoff(): void {
+    if (this.#isBackingOff) this.trigger()
   }
 
   /** Waits for a run that started after the last trigger. It may never settle once the signal aborts. @throws that run's error */
@@ -126,6 +132,7 @@ export class Reconciler {
     this.#progress = new ReconcileProgress(this.#dependencies.clock)
     const run = this.#due ?? pendingRun()
     this.#due = undefined
+    this.#isBackingOff = false
     this.#latest = run.promise
     try {
       await raceWithAbort(
@@ -136,6 +143,7 @@ export class Reconciler {
       run.resolve()
       return this.#task.everyMs
     } catch (error) {
+      this.#isBackingOff = this.#task.isRejection?.(error) ?? false
       run.reject(error)
       throw error
     } finally {
