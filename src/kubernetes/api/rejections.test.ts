@@ -19,6 +19,9 @@ test("an object's rejection never hides another one's transient failure", () => 
   for (const transient of [
     ofServers('GET', 500, 'No path to datacenter'),
     ofServers('PUT', 500, 'No cluster leader'),
+    ofServers('PUT', 500, 'No path to datacenter'),
+    ofServers('PUT', 500, 'Remote DC has no server currently reachable: no gateway'),
+    ofServers('PUT', 500, 'rpc error making call: EOF'),
     ofServers('PUT', 403, 'ACL not found'),
     ofKubernetes(403, 'User "controller" cannot patch resource "services"'),
     ofKubernetes(409, 'the object has been modified'),

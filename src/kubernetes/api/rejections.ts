@@ -1,7 +1,7 @@
 /**
  * Distinguishes a rejected write, which fails again until something changes, from an outage, which may end at any moment.
  */
-import { HanseError } from '#base'
+import { errorMessageOf, HanseError } from '#base'
 import { clientError } from '#client'
 import { kubernetesError } from '../errors.ts'
 
@@ -10,6 +10,12 @@ const REFUSAL_STATUSES: readonly unknown[] = [400, 409, 413]
 const KUBE_REJECTION_STATUSES: readonly unknown[] = [400, 403, 422]
 const RBAC_DENIAL = /cannot \w+ resource/
 const ENTRY_PATH = /^\/v1\/(?:config|internal\/local-)/
+/** An outage has the status of an invalid entry, and a denied transaction that of an invalid one. */
+const OUTAGE_OR_DENIAL =
+  /No cluster leader|No path to datacenter|Remote DC has no server|rpc error getting client|cannot connect to|yamux|\bEOF\b|Permission denied/
+
+/** Whether the error's text names a cause that is not in the written object, and that can end without a trigger. */
+export const isOutageOrDenial = (error: unknown): boolean => OUTAGE_OR_DENIAL.test(errorMessageOf(error))
 
 /** Whether the servers refused a write for its content, as opposed to failing to process it. */
 export const isRefusal = (error: unknown): boolean =>
@@ -19,10 +25,10 @@ export const isRefusal = (error: unknown): boolean =>
 export function isEntryRejection(error: unknown): boolean {
   if (!(error instanceof HanseError)) return error instanceof Error && isEntryRejection(error.cause)
   if (!clientError.is(error, 'API_STATUS')) return kubernetesError.is(error, 'ENTRY_TAKEN')
-  const { method, path, statusCode, body } = error.facts
+  const { method, path, statusCode } = error.facts
   if (method === 'GET' || !ENTRY_PATH.test(String(path))) return false
   // As in Consul, an invalid entry has status 500. Most outages also fail the read that precedes each write.
-  return isRefusal(error) || (statusCode === 500 && !String(body).includes('No cluster leader'))
+  return isRefusal(error) || (statusCode === 500 && !isOutageOrDenial(error))
 }
 
 /** Whether the servers or the Kubernetes API rejected one object. */

@@ -26,6 +26,7 @@ import { KubernetesCluster } from '#codec'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeApi } from '../api/kube-api.ts'
 import { allSecretNames, memberInvitationSecretRef } from '../api/object-names.ts'
+import { isOutageOrDenial } from '../api/rejections.ts'
 import { hasStartedWithSecret, PODS, type Pod } from '../api/resources.ts'
 import { WatchSet } from '../api/watch-set.ts'
 import { NamespacePolicyController } from '../audit/policy-controller.ts'
@@ -535,7 +536,7 @@ class Leader {
       CATALOG_RESYNC_MS,
       run,
       () => pods.hasWrittenAll,
-      () => pods.hasWrittenAll,
+      (error) => pods.hasWrittenAll && !isOutageOrDenial(error),
     )
     this.#tasks.startTokenCleanup('injected pods', APPLICATION_AUTH_METHOD, () => pods.pods())
   }

@@ -238,11 +238,10 @@ export class GatewayReconcileTasks {
       planned.resolve()
       isPlanned = true
       if (gateways.knowsGateways) this.#apiGatewaysKnown.resolve()
-      try {
-        await gateways.run()
-      } finally {
-        await gateways.updateStatus()
-      }
+      const failures: unknown[] = []
+      await gateways.run().catch((error: unknown) => failures.push(error))
+      await gateways.updateStatus().catch((error: unknown) => failures.push(error))
+      throwMostUrgent(failures)
     }
     this.#planning = this.#tasks.startPublisher('API gateways', 30 * SECOND_MS, plan, () => isPlanned)
     const local = async () => {
