@@ -11,7 +11,7 @@ import { CompanyPki } from './company-ca.ts'
 
 /**
  * `signed` lists the names that it has signed. While `rename` is set, it signs that name instead. `logins` lists
- * the secret IDs that it has received.
+ * the secret IDs that it has received. While `loginFailure` is set, every login gets that response.
  */
 export async function startMockVault(t: TestContext, options: Parameters<CompanyPki['meshCa']>[0] = {}) {
   const { certPem, keyPem } = new CompanyPki().meshCa({ days: 3650, ...options })
@@ -27,6 +27,8 @@ export async function startMockVault(t: TestContext, options: Parameters<Company
     } = (await json(request)) as Record<string, string>
     if (secret_id !== undefined) {
       vault.logins.push(secret_id)
+      const { status, error } = vault.loginFailure ?? {}
+      if (status) return void response.writeHead(status).end(JSON.stringify({ errors: [error] }))
       if (secret_id === vault.secretId) return void response.end('{"auth":{"client_token":"token"}}')
       return void response.writeHead(400).end('{"errors":["invalid role or secret ID"]}')
     }
@@ -51,6 +53,7 @@ export async function startMockVault(t: TestContext, options: Parameters<Company
     rename: '',
     logins: [] as string[],
     secretId: 'current',
+    loginFailure: undefined as { status: number; error: string } | undefined,
     settings: { address, rootPkiPath: 'pki', auth: { token: 'token' } },
     connect: { enabled: true, ca_provider: 'vault', ca_config: { address, root_pki_path: 'pki', token: 'token' } },
   }

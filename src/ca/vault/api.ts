@@ -205,8 +205,8 @@ export class VaultApi {
     if (!this.#logins || !('role_id' in request.body)) return this.#send(request)
     const login = async () => {
       const response = await this.#send(request)
-      // A locked role gets 403 whatever the secret ID is, and Vault does not count that.
-      const isCounted = response.status === 400 || (response.status !== 200 && /\binvalid\b/.test(response.reason))
+      // Vault counts only wrong credentials: no locked role, missing mount, forbidden address or failure of its own.
+      const isCounted = (response.status === 400 ? /\binvalid\b/ : /\binvalid (role|secret)/).test(response.reason)
       return isCounted ? { rejection: response.reason } : { response }
     }
     const credential = JSON.stringify([this.#settings.address, request.namespace, request.path, request.body])

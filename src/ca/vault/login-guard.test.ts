@@ -75,6 +75,16 @@ test('five servers send a stale secret ID once in 20 minutes, and a corrected on
   assert.deepEqual(vault.logins, ['stale', 'stale'])
 
   writeFileSync(file, vault.secretId)
+  // Other failures say nothing about the credential, so they cause no pause.
+  for (const [status, error] of [
+    [500, 'failed to read from storage: invalid connection'],
+    [400, 'source address unauthorized by CIDR restrictions on the role'],
+  ] as const) {
+    vault.loginFailure = { status, error }
+    await allReport(new RegExp(`${error}\\)$`))
+  }
+  vault.loginFailure = undefined
+  await runFor(1)
   await allReport(/^$/)
   for (const secret_id of ['mistyped', vault.secretId]) {
     auth = { mountPath: 'approle', params: { ...params, secret_id } }

@@ -3,7 +3,7 @@
  * without a pause of 15 minutes. Vault counts the logins of all servers, so they take turns and share the rejections
  * through the store.
  */
-import { hash } from 'node:crypto'
+import { scrypt } from 'node:crypto'
 import { type Clock, MINUTE_MS, SECOND_MS, sleep } from '#base'
 import { type ReadTx, type State, TRUST_OBSERVATIONS } from '#state'
 
@@ -22,6 +22,12 @@ interface Logins {
   readonly turnAtMs: number
 }
 
+/** A slow hash, because snapshots contain it, and a rejected secret ID may be guessable and still valid. */
+const digestOf = (credential: string) =>
+  new Promise<string>((resolve, reject) =>
+    scrypt(credential, 'hanse-vault-login', 16, (error, key) => (error ? reject(error) : resolve(key.toString('hex')))),
+  )
+
 function readLogins(tx: ReadTx): Logins {
   const text = tx.trustSecrets.get(TRUST_OBSERVATIONS.vaultLogins)
   return text === undefined ? { rejections: [], rejectedAtMs: 0, turnAtMs: 0 } : JSON.parse(text)
@@ -30,6 +36,7 @@ function readLogins(tx: ReadTx): Logins {
 export class VaultLoginGuard {
   readonly #state: State
   readonly #clock: Clock
+  #last: { readonly credential: string; readonly digest: string } | undefined
 
   constructor({ state, clock }: { readonly state: State; readonly clock: Clock }) {
     this.#state = state
@@ -47,7 +54,8 @@ export class VaultLoginGuard {
     login: () => Promise<T>,
     signal: AbortSignal,
   ): Promise<T | { readonly rejection: string }> {
-    const digest = hash('sha256', credential).slice(0, 32)
+    const digest = this.#last?.credential === credential ? this.#last.digest : await digestOf(credential)
+    this.#last = { credential, digest }
     const earlier = await this.#takeTurn(digest, signal)
     if (earlier !== undefined) return { rejection: earlier }
     let result: T | undefined
