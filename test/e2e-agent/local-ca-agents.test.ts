@@ -79,9 +79,21 @@ test('client agents follow rotations of the local CA, and the command names thos
     for (const agent of [web, db]) assertFollowed(agent)
   })
 
+  await t.test('`force-leave` ends the wait for an agent, which catches up after two rotations', async () => {
+    await db.server?.stop('SIGKILL')
+    const command = bed.programs.start('rotate without db', [HANSE, ...words], { env })
+    await eventually('the command names the agent', () => assert.match(command.output, /"db" \(is down/))
+    assert.equal((await bed.programs.hanse(['force-leave', 'db'], env)).code, 0)
+    await eventually('the rotation ends', () => assert.match(command.output, /The rotation is complete/))
+    assert.equal((await bed.programs.hanse(words, env)).code, 0)
+    await start(db)
+    await eventually('db follows', () => assertFollowed(db))
+  })
+
   await t.test('after another rotation, agents restart with the first CA, with or without their data', async () => {
     const { code, output } = await bed.programs.hanse([...words, '-compromised'], env)
     assert.equal(code, 0, output)
+    assert.match(output, /replace the ca_file of every client agent/)
     for (const agent of [web, db]) assertFollowed(agent)
     await Promise.all([web, db].map((agent) => agent.server?.stop('SIGKILL')))
     for (const name of ['local-ca', 'auto-encrypt.json'])

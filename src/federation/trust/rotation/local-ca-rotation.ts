@@ -63,7 +63,7 @@ export function localCaRotation(core: TrustCore): StagedRotation {
       ),
       remaining: [
         ...skipped.map((name) => `The local CA of ${name} was not replaced: ${whyNot(name)}.`),
-        'Clients and running proxies still trust the old local CA, and new servers need the new one. See "Rotate the local CA" in the manual.',
+        `Clients and running proxies still trust the old local CA, and new servers need the new one.${compromised ? ' Also replace the ca_file of every client agent on machines.' : ''} See "The local CA" in docs/reference/rotation.md.`,
       ],
     }
   }
