@@ -3,7 +3,7 @@
  * It needs the harness, which builds Vault's image.
  */
 import assert from 'node:assert/strict'
-import { randomUUID } from 'node:crypto'
+import { randomUUID, X509Certificate } from 'node:crypto'
 import { dirname, join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
 import { parse } from 'yaml'
@@ -13,7 +13,8 @@ import { seconds } from '../support/eventually.ts'
 import { Page } from '../support/pages.ts'
 import { Clusters } from './clusters.ts'
 import { testImage } from './images.ts'
-import { Installation, merged } from './installation.ts'
+import { Installation, merged, primaryValues } from './installation.ts'
+import { untilHealthy } from './trust.ts'
 
 const page = new Page('docs/reference/node-agents.md')
 const IMAGE = testImage('hanse-test-vault', join(import.meta.dirname, 'vault'), dirname(process.env.HANSE_VAULT ?? ''))
@@ -22,6 +23,8 @@ const VALUES = merged(parse(page.text('values.yaml')), {
   server: { replicas: 1 },
   controller: { replicas: 1 },
 })
+/** A rotation needs a federation. */
+const FEDERATED = primaryValues(VALUES)
 const SLOW = { timeout: 600_000 }
 
 let clusters: Clusters
@@ -169,12 +172,36 @@ test('an agent logs in again when its token is deleted', SLOW, async () => {
   assert.equal(agentPod().status.containerStatuses[0].restartCount, 0)
 })
 
+test('a running agent follows a rotation of the local CA, and so does the next one', SLOW, async () => {
+  dc1.apply(FEDERATED)
+  for (const workload of ['statefulset/consul-server', 'daemonset/consul-client'])
+    clusters.sh(dc1.kubectl(`rollout status ${workload} --timeout 240s`))
+  await untilHealthy(clusters, dc1)
+  await clusters.until('the rotation is possible', dc1.consulAsManager('federation rotate local-ca -dry-run'))
+  const { uid } = agentPod().metadata
+  assert.match(clusters.sh(dc1.consulAsManager('federation rotate local-ca')), /The rotation is complete/)
+  assert.equal(agentPod().metadata.uid, uid)
+  const { subject } = new X509Certificate(dc1.secrets().get('consul-ca-cert/tls.crt') ?? '')
+  const tag = `"lca":"${subject.replace('CN=Hanse Agent CA ', '')}"`
+  const untilFollowed = async () => {
+    await clusters.until('the agent has only the new CA', request('agent/members'), (text) => text.includes(tag))
+    await clusters.until(
+      'it reaches the server',
+      dc1.kubectl('exec daemonset/consul-client -- consul catalog datacenters'),
+    )
+  }
+  await untilFollowed()
+  clusters.sh(dc1.kubectl('rollout restart daemonset/consul-client'))
+  clusters.sh(dc1.kubectl('rollout status daemonset/consul-client --timeout 240s'))
+  await untilFollowed()
+})
+
 test('the status and the uninstallation cover the agents', SLOW, async () => {
   const status = 'hanse k8s status -context dc1 -namespace consul || true'
   await clusters.until('the agent is listed', status, (text) => /pod consul-client-\w+: ready/.test(text))
   clusters.sh(dc1.kubectl('delete daemonset consul-client'))
   assert.throws(() => clusters.sh('hanse k8s check -context dc1 -namespace consul'), /DaemonSet.*consul-client/)
-  dc1.apply(VALUES)
+  dc1.apply(FEDERATED)
   clusters.sh('hanse k8s uninstall -context dc1 -namespace consul -delete-data')
   assert.equal(clusters.sh(dc1.kubectl('get daemonsets,pods --selector component=client --output name')), '')
   const { nodeName } = JSON.parse(clusters.sh('kubectl --context dc1 -n vault get pod vault --output json')).spec
