@@ -10,6 +10,7 @@ import { CONNECT_INJECT_KEY } from '../injection/annotations.ts'
 import { InjectionSettings } from '../injection/injection-settings.ts'
 import { createServiceReviewer } from '../registration/identity-warnings.ts'
 import { testPod, testService } from '../registration/testing/cluster-fixture.ts'
+import { isNewlyExposed } from './exposure-warnings.ts'
 
 test('a LoadBalancer gets a warning only while sidecars would refuse its clients', async (context) => {
   const kube = await KubeServer.start(context)
@@ -36,4 +37,12 @@ test('a LoadBalancer gets a warning only while sidecars would refuse its clients
   const exception = { metadata: { name: 'web', namespace: 'a' }, spec: { service: 'web', ports: [8080] } }
   kube.put('/apis/consul.hashicorp.com/v1alpha1/namespaces/a/portexceptions/web', exception)
   assert.equal(await review({}), '')
+})
+
+test("a headless Service is never exposed, so that a forged review cannot learn the pods' ports", () => {
+  for (const type of ['LoadBalancer', 'NodePort']) {
+    const isExposed = (clusterIP: string) =>
+      isNewlyExposed(undefined, testService('a/web', undefined, { type, clusterIP }))
+    assert.deepEqual(['10.2.0.1', '', 'None'].map(isExposed), [true, true, false])
+  }
 })
