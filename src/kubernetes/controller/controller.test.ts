@@ -1,6 +1,6 @@
 /**
- * Tests the whole controller against a fake API server, with no Hanse server running: its probes and its webhooks'
- * `caBundle`.
+ * Tests the whole controller against a fake API server, with no Hanse server running: its probes, its webhooks'
+ * `caBundle` and its retries.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -8,12 +8,16 @@ import type { IncomingMessage } from 'node:http'
 import { get } from 'node:https'
 import { type AddressInfo, createServer } from 'node:net'
 import { type TestContext, test } from 'node:test'
-import { NEWEST_DEFAULTS, silentLogger, systemClock, systemRandom } from '#base'
+import { ManualClock, NEWEST_DEFAULTS, silentLogger, systemClock, systemRandom } from '#base'
+import { HttpClient } from '#client'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
+import { testPod } from '../registration/testing/cluster-fixture.ts'
 import { runController } from './controller.ts'
+import { LeaderTasks } from './leader-tasks.ts'
 import { ACLS_BOOTSTRAPPED_ANNOTATION, isControllerReady } from './readiness.ts'
+import { Reconciler } from './reconciler.ts'
 import { ControllerSettings } from './settings.ts'
 
 const ADMISSION = '/apis/admissionregistration.k8s.io/v1'
@@ -210,3 +214,41 @@ test('an evicted leader keeps the Lease and its webhook until its replacement is
   putPod('replacement', {}, 'True')
   await eventually('it releases the Lease', () => heldBy(''))
 })
+
+for (const [What, backsOff] of [
+  ["Permission denied: anonymous token lacks permission 'service:write'", false],
+  ['invalid upstream', true],
+] as const) {
+  test(`the task for pods ${backsOff ? 'backs off' : 'retries every second'} after "${What}"`, async (context) => {
+    const kube = await KubeServer.start(context)
+    kube.put('/api/v1/pods/web-1', testPod('a/web-1', { isFlat: true, isReady: false }))
+    // Only the task for pods has this clock, and it stands still during a run.
+    const clock = new ManualClock()
+    const attemptsMs: number[] = []
+    let isRunning = false
+    context.mock.method(HttpClient.prototype, 'request', async (_: string, path: string) => {
+      if (path !== '/v1/txn') return { status: 200, headers: {}, body: Buffer.from('[]') }
+      attemptsMs.push(clock.nowMs())
+      return { status: 409, headers: {}, body: Buffer.from(JSON.stringify({ Errors: [{ What }] })) }
+    })
+    const { startPublisher } = LeaderTasks.prototype
+    function startWithClock(this: LeaderTasks, ...args: Parameters<typeof startPublisher>) {
+      const [name, everyMs, reconcile, , isRejection] = args
+      if (name !== 'injected pods in the catalog') return startPublisher.apply(this, args)
+      const run = (signal: AbortSignal) => {
+        isRunning = true
+        return reconcile(signal).finally(() => (isRunning = false))
+      }
+      return new Reconciler({ name, everyMs, run, isRejection }, { ...this.dependencies, clock })
+    }
+    context.mock.method(LeaderTasks.prototype, 'startPublisher', startWithClock)
+    await start(context, kube, undefined, { ...SETTINGS, acls: { ...SETTINGS.acls, manage: false } })
+    const hasRetried = () => {
+      if (!isRunning) clock.advance(500)
+      return attemptsMs.length >= 12
+    }
+    await eventually('it has retried', hasRetried, { pollMs: 1 })
+    const pausesMs = attemptsMs.slice(1).map((atMs, index) => atMs - (attemptsMs[index] ?? 0))
+    assert.equal(Math.max(...pausesMs) > 2_000, backsOff, String(pausesMs))
+  })
+}
