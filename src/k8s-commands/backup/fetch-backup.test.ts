@@ -17,6 +17,7 @@ const backupAt = (time: string) => `data/backups/dc1-1a2b3c4d-20260131T${time}Z.
 const changeAt = (time: string) => ({ 'data/backup-trigger': `${Date.parse(`2026-01-31T${time}Z`)} ${'a'.repeat(64)}` })
 const CURRENT = { [backupAt('081500')]: 'first', [MOUNTED]: 'sealed', ...changeAt('08:14:50') }
 const DOWN = {}
+const GONE = ''
 
 /** @param steps - the files that the server has at first, and those that it writes during each pause */
 async function fetched(context: TestContext, steps: Record<string, string>[], prefix?: string) {
@@ -28,7 +29,8 @@ async function fetched(context: TestContext, steps: Record<string, string>[], pr
     isDown = files === DOWN
     for (const [path, text] of Object.entries(files ?? {})) {
       mkdirSync(dirname(join(root, path)), { recursive: true })
-      writeFileSync(join(root, path), text)
+      if (text === GONE) rmSync(join(root, path))
+      else writeFileSync(join(root, path), text)
     }
   }
   class Cluster extends FakeCluster {
@@ -71,6 +73,12 @@ test('the command waits for the backup of a change that a server has recorded, o
 
 test('the wait outlasts a restart of the server', async (t) => {
   const steps = [{ ...CURRENT, ...changeAt('08:16:10') }, DOWN, { [backupAt('081620')]: 'second' }]
+  assert.deepEqual(await fetched(t, steps), ['second', 'Waiting'])
+})
+
+test('an older backup does not end the wait when the newest becomes unreachable', async (t) => {
+  const older = { [backupAt('081500')]: GONE, [backupAt('081455')]: 'older', [MOUNTED]: 'sealed' }
+  const steps = [{ ...CURRENT, [MOUNTED]: 'earlier' }, older, { [backupAt('081620')]: 'second' }]
   assert.deepEqual(await fetched(t, steps), ['second', 'Waiting'])
 })
 

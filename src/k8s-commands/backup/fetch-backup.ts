@@ -51,13 +51,13 @@ export async function fetchNewestBackup(
     warn(
       `Waiting up to ${WAIT_MS / MINUTE_MS} minutes for a backup of ${change}. To take an earlier one, pass -prefix ${newest.series}`,
     )
-    const deadlineMs = clock.nowMs() + WAIT_MS
+    const [outdatedStamp, deadlineMs] = [newest.stamp, clock.nowMs() + WAIT_MS]
     while (newest.isOutdated && clock.nowMs() < deadlineMs) {
       await sleep(clock, POLL_MS, tools.signal)
       // A change of settings restarts the servers.
       const next = await findNewestBackup(settings, prefix, tools).catch(() => newest)
       // A server records a change only some seconds after the kubelet has mounted it.
-      newest = next.name === newest.name ? { ...next, isOutdated: true } : next
+      newest = next.stamp > outdatedStamp ? next : { ...next, isOutdated: true }
     }
     if (newest.isOutdated)
       warn(`Warning: ${newest.name} predates ${change}, so it may need an earlier private key. See "hanse k8s status"`)
