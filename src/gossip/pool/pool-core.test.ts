@@ -173,6 +173,21 @@ test('a suspicion of the local node is refuted with a higher incarnation, and wo
   assert.equal(status(core, 'me'), 'alive')
 })
 
+test('a refutation that the accuser has missed is sent again, with the same incarnation', () => {
+  const core = agent()
+  receive(core, aliveMessage('you', '10.0.0.2'), 0)
+  const accusation = encodeMessage(SWIM_MESSAGE_TYPE.suspect, Suspect, { Incarnation: 5, Node: 'me', From: 'you' })
+  const refutations = (untilMs: number) =>
+    ofType(run(core, untilMs), SWIM_MESSAGE_TYPE.alive)
+      .map(({ body }) => decode(Alive, body))
+      .flatMap(({ Node, Incarnation }) => (Node === 'me' ? Incarnation : []))
+  receive(core, accusation, 10)
+  run(core, 2_000)
+  assert.deepEqual(refutations(3_000), [])
+  receive(core, accusation, 3_000)
+  assert.deepEqual(new Set(refutations(4_000)), new Set([6]))
+})
+
 function pushPull(nodes: readonly PushNodeState[], join: boolean, userState: Buffer = Buffer.alloc(0)) {
   const state = { join, nodes, userState }
   return { kind: 'request', stream: 1, address: '10.0.0.2:4', message: { kind: 'pushPull', state } } as const

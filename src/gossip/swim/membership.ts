@@ -165,6 +165,8 @@ export class SwimMembership {
   suspect(message: Suspect): void {
     const { nodes, name, runtime, timing, queue } = this.#context
     const node = nodes.get(message.Node)
+    // The accuser has missed the refutation, as when the path to it came up later. No ack would end its suspicion.
+    if (node?.name === name && message.Incarnation < node.incarnation && !this.leaving) this.#broadcastAlive(node)
     if (!node || message.Incarnation < node.incarnation || !this.#context.restrictions.acceptsClaimAbout(node.name))
       return
     const broadcast = () =>
