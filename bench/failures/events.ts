@@ -68,8 +68,9 @@ export const EVENTS: Readonly<Record<string, FailureEvent>> = {
   'shut-down': {
     ...ONE_APPLICATION,
     title: 'One of three applications shuts down gracefully',
-    // HTTP/1.1 cannot say whether a server that closes an idle connection has read the next request.
-    losesCallsInFlight: ({ protocol }) => protocol === 'post',
+    // HTTP/1.1 cannot say whether a server that closes an idle connection has read the next request. The sidecar
+    // repeats a GET, but if that is refused, the GET may have crashed the application, and goes to no other instance.
+    losesCallsInFlight: ({ appProtocol }) => appProtocol === 'http',
     inject: inApplications(firstPods, 'shut-down'),
   },
   'failover-refused': {
