@@ -151,12 +151,16 @@ async function startPod(service: Service, name: string, binary = ENVOY) {
   return { ...sidecar, proxy, stopListening, finish: slow.resolve }
 }
 
-/** Runs the steps while every caller calls the services. No call may fail or run twice. */
-async function underLoad(services: readonly Service[], steps: (moreCalls: () => Promise<unknown>) => Promise<void>) {
+/** Runs the steps while the callers call the services. No call may fail or run twice. */
+async function underLoad(
+  services: readonly Service[],
+  steps: (moreCalls: () => Promise<unknown>) => Promise<unknown>,
+  from = callers,
+) {
   const results: string[] = []
   let isRunning = true
   const loops = services.flatMap((service) =>
-    [...callers, ...callers].map(async (ports) => {
+    [...from, ...from].map(async (ports) => {
       for (; isRunning; await pause(40))
         results.push(`${await call(service, ports).catch(String)} (${service}, caller ${callers.indexOf(ports)})`)
     }),
@@ -200,7 +204,7 @@ describe('a terminating pod', { concurrency: true }, () => {
         startPod(service, 'leaving', service === 'grpc' ? OLD_ENVOY : ENVOY),
         startPod(service, 'staying'),
       ])
-      await underLoad([service], async (moreCalls) => {
+      const terminate = async (moreCalls: () => Promise<unknown>) => {
         const sidecarHook = pod.hook(injected.preStop)
         assert.equal(await pod.hook(appHook?.path), '200')
         pod.stopListening()
@@ -208,7 +212,10 @@ describe('a terminating pod', { concurrency: true }, () => {
         await moreCalls()
         assert.deepEqual(await pod.envoy.stop(), { code: 0, signal: null })
         await moreCalls()
-      })
+      }
+      // A mesh gateway cannot see that the sidecar refuses, and may give it every attempt of a TCP connection.
+      await underLoad([service], terminate, service === 'tcp' ? callers.slice(0, 1) : callers)
+      await underLoad([service], (moreCalls) => moreCalls())
     })
   }
 
