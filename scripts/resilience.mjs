@@ -26,6 +26,8 @@ const { values, positionals: events } = parseArgs({
 const { short, secret, 'outbound-only': outboundOnly, 'previous-release': previousRelease, keep, reuse } = values
 const seed = Number(values.seed ?? (short ? 1 : randomInt(1_000_000)))
 if (!Number.isSafeInteger(seed)) stop({ problem: `invalid seed "${values.seed}"`, hint: 'pass an integer' })
+if ([secret, outboundOnly, previousRelease].filter(Boolean).length > 1)
+  stop({ problem: 'the options conflict', hint: 'pass only one of --secret, --outbound-only and --previous-release' })
 
 await ensurePackages()
 const clusters = await prepareClusters(undefined, CLUSTERS, {
