@@ -54,6 +54,18 @@ export const LONG_TESTS = [
   ...inFolder('takeover', 'hints listener-names vault way-back'),
   ...inFolder('servers', 'traffic-bad-reports'),
   ...inFolder('simulation', 'gossip'),
+  ...inFolder('compat', 'envoy-gateway-certificates envoy-kept-connections envoy-slow-readers issuer-policy'),
+  ...inFolder('e2e-agent', 'cloud-join direct-federation'),
+  ...inFolder('e2e-local', 'demo-traffic members promote service-exports'),
+  ...inFolder('etcd', 'endpoints expiry handover'),
+  ...inFolder(
+    'releases',
+    'blocks client-agent external-servers invited-federation kubernetes-services members outbound-only trust',
+  ),
+  ...inFolder('servers', 'own-server-ca xds-recomputations'),
+  ...inFolder('takeover', 'import'),
+  ...inFolder('browser', 'namespaces traffic-graph'),
+  'src/kubernetes/controller/gateway-api/any-forbidden-kind.test.ts',
 ]
 
 /** The other Kubernetes files occupy all clusters, and would add all of their minutes to the run. */
@@ -75,19 +87,24 @@ function sliceOf(turn) {
 }
 
 /**
- * Returns the long files that this run adds. The turn is the day of the last commit, in UTC, so a commit always runs
- * the same files, and so does a fix on the same day.
+ * The turn is the day of the last commit, in UTC, so a commit always runs the same tests, and so does a fix on that day.
  *
- * @param {string} [choice] - `auto`, `none`, or the number of a turn
+ * @param {string} choice - `auto`, or the number of a turn
  */
-export function currentSlice(choice = process.env.HANSE_SLICE || 'none') {
-  if (choice === 'none') return []
-  if (/^\d+$/.test(choice)) return sliceOf(Number(choice))
+function turnOf(choice) {
+  if (/^\d+$/.test(choice)) return Number(choice)
   if (choice !== 'auto') throw new Error(`invalid HANSE_SLICE "${choice}": expected auto, none or a number`)
   const { stdout } = spawnSync('git', ['log', '-1', '--no-show-signature', '--format=%ct'], { cwd: root })
   // A source archive has no commits.
-  return sliceOf(Math.floor(Number(stdout ?? 0) / DAY_SECONDS))
+  return Math.floor(Number(stdout ?? 0) / DAY_SECONDS)
 }
+
+/** Returns the long files that this run adds. */
+export const currentSlice = (choice = process.env.HANSE_SLICE || 'none') =>
+  choice === 'none' ? [] : sliceOf(turnOf(choice))
+
+/** Returns the part that `.ci/run` leaves out in a turn. Even the short form of each takes several minutes. */
+export const skippedPart = (choice) => (choice === 'none' ? '' : ['applications', 'conformance'][turnOf(choice) % 2])
 
 /**
  * Returns a shard's share of a suite's files. The long files are dealt out first, so that each shard gets as many.
@@ -102,4 +119,8 @@ export function shardOf(files, shard = '1/1', offset = 0) {
   return files.filter((file) => (dealt.indexOf(file) + offset) % count === number - 1)
 }
 
-if (process.argv[1] === import.meta.filename) process.stdout.write(`${currentSlice('auto').join('\n')}\n`)
+if (process.argv[1] === import.meta.filename) {
+  const choice = process.env.HANSE_SLICE || 'auto'
+  const lines = process.argv[2] === '--skipped-part' ? [skippedPart(choice)] : currentSlice(choice)
+  process.stdout.write(`${lines.join('\n')}\n`)
+}

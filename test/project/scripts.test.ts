@@ -102,14 +102,20 @@ test('the lock file pins one Node version for Linux, the same major version for 
 
 /** Runs `.ci/run` with a fake npm that reports two tests per suite; one test fails in the suite `failing`. */
 function runCi(t: TestContext, failing = 'none', script = '.ci/run', ...parts: readonly string[]) {
+  return runCiInTurn(t, 'none', failing, script, parts)
+}
+
+function runCiInTurn(t: TestContext, turn: string, failing: string, script: string, parts: readonly string[]) {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-ci-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
   const npm = `echo "$*\${HANSE_LONG:+ (long)}\${HANSE_SHARD#1/1}" >> "$0.calls"; [ "$2" = ${failing} ] && echo '1 passed, 1 failed' || echo '2 passed, 0 failed'`
-  for (const [name, program] of Object.entries({ npm, node: 'echo 24' })) {
+  const node = `[ "$1" = scripts/long-tests.mjs ] && exec '${process.execPath}' "$@"; echo 24`
+  for (const [name, program] of Object.entries({ npm, node })) {
     writeFileSync(join(folder, name), `#!/bin/sh\n${program}\n`, { mode: 0o700 })
   }
   writeFileSync(join(folder, 'npm.calls'), '')
-  const env = { ...process.env, PATH: `${folder}:${process.env.PATH}`, HANSE_LONG: '', HANSE_SHARD: '' }
+  const variables = { HANSE_LONG: '', HANSE_SHARD: '', HANSE_SLICE: turn }
+  const env = { ...process.env, PATH: `${folder}:${process.env.PATH}`, ...variables }
   const { status, stdout } = spawnSync(join(root, script), parts, { encoding: 'utf8', env })
   const calls = readFileSync(join(folder, 'npm.calls'), 'utf8').trim().split('\n')
   return { status, calls, stdout, last: stdout.trim().split('\n').at(-1) }
@@ -129,6 +135,14 @@ test('.ci/run runs npm test and then every other suite, and also counts suites t
     const run = runCi(t, failing)
     assert.deepEqual([run.status, run.last], [1, `${all - 1} passed, 1 failed`], failing)
   }
+})
+
+test('applications and conformance take turns in .ci/run, unless they are named', (t) => {
+  const ran = (turn: string, script: string, ...parts: readonly string[]) =>
+    runCiInTurn(t, turn, 'none', script, parts).calls.flatMap((call) => /applications|conformance/.exec(call) ?? [])
+  assert.deepEqual([ran('6', '.ci/run'), ran('7', '.ci/run')], [['conformance'], ['applications']])
+  assert.deepEqual(ran('6', '.ci/run', 'applications'), ['applications'])
+  assert.deepEqual(ran('6', '.ci/long'), ['applications', 'conformance'])
 })
 
 test('.ci/long runs the same suites in their long form, and the files that only it runs exist', async (t) => {
