@@ -179,6 +179,10 @@ test('pods keep a port that a destination shares, and each connection is logged 
   await put('/v1/catalog/register', { Node: 'exit', Address: '10.4.0.1', Service })
   await startPlainServer('10.50.0.1', 8080)
   await expectCalls({ '10.50.0.1:8080': 'exit destination.10-50-0-1.site' })
+  // Envoy applies a table before the listener that stops logging the connections which the table forwards.
+  await eventually('the listeners are updated', async () =>
+    (await listeners()).every((dump) => dump.includes("in [b'named_destinations'") && !dump.includes('warming_state')),
+  )
   await expectCalls(OUTSIDE)
   await expectCalls({ '10.1.0.1:8080': 'first web' })
   for (const { program } of world.envoys) {
