@@ -3,7 +3,7 @@
  * connection because of one stream, and a connection between proxies carries the calls of many clients.
  */
 import type { FlowScope } from './flow-control.ts'
-import { HOPS, type Hop, UNLIMITED } from './hops.ts'
+import { FIELD_KB, HOPS, type Hop, UNLIMITED } from './hops.ts'
 import type { HttpConnectionManagerConfig } from './listener-settings.ts'
 
 type Options = NonNullable<HttpConnectionManagerConfig['http2_protocol_options']>
@@ -11,8 +11,6 @@ type Options = NonNullable<HttpConnectionManagerConfig['http2_protocol_options']
 /** Their clients have no mesh certificate, so their listeners keep Envoy's protection against floods. */
 const PUBLIC_HOPS: readonly Hop[] = ['ingress', 'exposedPath', 'kubelet']
 const GRPC_BRIDGE = 'envoy.filters.http.grpc_http1_bridge'
-/** The range that Envoy allows as the limit of one header. */
-const FIELD_KB = { default: 64, max: 256 }
 
 const TOLERANT: Options = {
   override_stream_error_on_invalid_http_message: true,

@@ -128,6 +128,9 @@ export const REPLACEABLE = {
 /** Without an idle timeout, only this stops an unauthenticated client from holding a connection forever. */
 export const TLS_HANDSHAKE_TIMEOUT_MS = 60_000
 
+/** The range that Envoy allows as the limit of one HTTP/2 header. */
+export const FIELD_KB = { default: 64, max: 256 }
+
 /** The application decides what is too large. Go's HTTP server, which is the most generous, accepts 1 MiB. */
 const LARGE_HEADERS = { kilobytes: 1_024, count: 10_000 }
 /** The application's own keepalive probes end at its sidecar, so each hop across the network needs its own. */

@@ -5,6 +5,7 @@ import type { AccessLogs } from '#codec'
 import type { ProxyConfig } from '#mesh'
 import { type AnyMessage, type Message, typeUrlOf } from '../messages.ts'
 import { listenerAccessLogs, networkFilterAccessLogs } from './access-logs.ts'
+import { FIELD_KB } from './hops.ts'
 import { isExposedPathListener } from './inbound/pod-listeners.ts'
 import type { Cluster, Filter, FilterChain, HttpFilter, Listener, ProxyResources } from './kinds.ts'
 import { memoized, type StageMemo } from './stage-memo.ts'
@@ -97,11 +98,21 @@ function withSettings(listener: Listener, context: SettingsContext, maxHeadersKb
   const manager: HttpConnectionManagerConfig = {
     ...logged,
     ...(tracing ? { tracing } : {}),
-    ...(maxHeadersKb > 0 ? { max_request_headers_kb: maxHeadersKb } : {}),
   }
-  if (Object.keys(manager).length === 0) return listener
-  const adding = (fields: object) => (config: AnyMessage) => ({ ...config, ...fields })
-  const change = (chain: FilterChain) => mapTerminalFilters(chain, adding(manager), adding(logged))
+  if (Object.keys(manager).length === 0 && maxHeadersKb <= 0) return listener
+  const change = (chain: FilterChain) =>
+    mapTerminalFilters(
+      chain,
+      (own) => ({ ...own, ...manager, ...(maxHeadersKb > 0 && headerLimits(own, maxHeadersKb)) }),
+      (own) => ({ ...own, ...logged }),
+    )
   const changed = mapFilterChains(listener, memoized(context, tracing ? 'traced settings' : 'settings', change))
   return { ...changed, ...listenerAccessLogs(settings.accessLogs) }
+}
+
+/** Envoy rejects a listener whose limit for one HTTP/2 header exceeds the limit for all, or is below its default. */
+function headerLimits(own: HttpConnectionManagerConfig, kilobytes: number): HttpConnectionManagerConfig {
+  const { max_header_field_size_kb: field = 0, ...others } = own.http2_protocol_options ?? {}
+  const lowered = { ...others, ...(kilobytes > FIELD_KB.default && { max_header_field_size_kb: kilobytes }) }
+  return { max_request_headers_kb: kilobytes, ...(field > kilobytes && { http2_protocol_options: lowered }) }
 }
