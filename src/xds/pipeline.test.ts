@@ -33,6 +33,7 @@ interface Said {
   readonly extensions?: readonly object[]
   readonly protocol?: string
   readonly ports?: readonly object[]
+  readonly upstream?: string
   /** Additional service-defaults fields. */
   readonly defaults?: object
 }
@@ -40,12 +41,12 @@ interface Said {
 /** The xDS resources of a sidecar with one upstream, and the problems found while building them. */
 async function told(
   envoy: EnvoyBuild,
-  { config = {}, extensions = [], protocol = 'http', defaults = {}, ports = [] }: Said,
+  { config = {}, extensions = [], protocol = 'http', defaults = {}, ports = [], upstream = 'orders' }: Said,
 ) {
   const registered = {
     ...{ DestinationServiceName: 'front', LocalServicePort: 8080, Config: { protocol, ...config } },
     LocalServicePorts: ports,
-    Upstreams: [{ DestinationName: 'orders', LocalBindPort: 5001 }],
+    Upstreams: [{ DestinationName: upstream, LocalBindPort: 5001 }],
   }
   const sidecar = { Kind: 'connect-proxy', ID: 'front-proxy', Name: 'front-proxy', Address: '10.1.0.10', Port: PORT }
   const http = { HTTP: { PathPrefix: '/open' }, Action: 'allow' }
@@ -232,6 +233,23 @@ testBothForms('gateways get access logs, tracing and header limits from proxy-de
       assert.deepEqual([kb, tracing, countLogs(logs)], [96, { random_sampling: { value: 7 } }, 1], name)
     }
   }
+})
+
+testBothForms('the limit of one header never exceeds the configured limit of all', async (envoy) => {
+  for (const [limit, expected] of [[2], [64], [96, 96], [512, 256]]) {
+    const { resources } = await told(envoy, { config: { max_request_headers_kb: limit } })
+    const manager = managerAt(listenerOf(resources, LISTENER))
+    assert.deepEqual(
+      [manager?.max_request_headers_kb, manager?.http2_protocol_options?.max_header_field_size_kb],
+      [limit, envoy.stableListeners ? expected : undefined],
+    )
+  }
+})
+
+testBothForms('the upstream * gets no listener', async (envoy) => {
+  const hasListener = async (upstream: string) =>
+    (await told(envoy, { upstream })).resources.listeners.some(({ name }) => name?.endsWith(':5001'))
+  assert.deepEqual([await hasListener('orders'), await hasListener('*')], [true, false])
 })
 
 testBothForms('a required L7 extension removes the public listener of a TCP service', async (envoy) => {

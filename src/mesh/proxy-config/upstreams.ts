@@ -93,7 +93,7 @@ export interface UpstreamContext {
 /** Upstream listeners bind to loopback by default, so that only the application can use them. */
 const BIND_ADDRESS_DEFAULT = '127.0.0.1'
 
-/** Returns the queries for a registration's upstreams. Skips prepared queries, which have no chain. */
+/** Returns the queries for a registration's upstreams that have a discovery chain. */
 export function buildUpstreamQueries(context: UpstreamContext): UpstreamQuery[] {
   return (context.proxy.Proxy.Upstreams ?? []).filter(hasDiscoveryChain).map((upstream) => {
     const peer = upstream.DestinationPeer
@@ -143,9 +143,9 @@ export function buildUpstreamQuery(
   }
 }
 
-/** Whether an upstream has a discovery chain. A prepared query does not. */
-export function hasDiscoveryChain({ DestinationType }: ReturnType<typeof Upstream.of>): boolean {
-  return DestinationType !== 'prepared_query'
+/** A prepared query has no discovery chain. Nor has `*`, which is no service, and which Envoy takes for all routes. */
+export function hasDiscoveryChain({ DestinationType, DestinationName }: ReturnType<typeof Upstream.of>): boolean {
+  return DestinationType !== 'prepared_query' && DestinationName !== '*'
 }
 
 function centralConfig({ defaults }: UpstreamContext, service: string, peer: string): Config {
