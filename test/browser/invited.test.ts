@@ -15,6 +15,7 @@ const NEEDS_PRIMARY = 'This page needs that datacenter’s own UI'
 /** What each page shows. `DC` stands for the datacenter. */
 const PAGES: Readonly<Record<string, string | RegExp>> = {
   federation: 'Certificates',
+  peers: 'No peers yet',
   services: 'mesh-gateway',
   'services/web/instances': 'server-DC',
   'services/web/topology': /^api/,
