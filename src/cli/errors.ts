@@ -95,7 +95,8 @@ export const cliError = errorTable({
   NO_SIDECAR: {
     status: 404,
     message: ({ service }: { service: string }) => `No sidecar proxy registered for ${service}`,
-    hint: () => 'register the service with "connect": {"sidecar_service": {}}, or specify its proxy with -proxy-id',
+    hint: () =>
+      'register the service with "connect": {"sidecar_service": {}}, or specify its proxy with -proxy-id. If it is registered, check that the token may read it, and that the agent reaches a server',
   },
   NO_GATEWAY: {
     status: 404,
