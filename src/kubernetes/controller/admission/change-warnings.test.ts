@@ -31,8 +31,11 @@ function pair() {
   return started
 }
 
-const connectTo = (datacenter: Datacenter) => (credentials: string) =>
-  credentials === 'nobody' ? datacenter.as('') : datacenter.client
+/** Keeps its clients, as the controller does. A new one for each read would exceed the server's limit of connections. */
+function connectTo(datacenter: Datacenter) {
+  const anonymous = datacenter.as('')
+  return (credentials: string) => (credentials === 'nobody' ? anonymous : datacenter.client)
+}
 
 test('the warnings about a change compare it with what the servers apply', { timeout: 30_000 }, async (context) => {
   const { client } = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
@@ -98,8 +101,8 @@ test('the warnings about a change compare it with what the servers apply', { tim
 })
 
 test('a new resource warns of the other clusters that it will govern', { timeout: 60_000 }, async () => {
-  const datacenters = await pair()
-  const { dc1, dc2 } = datacenters
+  const { dc1, dc2 } = await pair()
+  const connect = { dc1: connectTo(dc1), dc2: connectTo(dc2) }
   const resource = (spec: NonNullable<Spec>, annotations = {}) => ({ metadata: { name: 'api', annotations }, spec })
   async function warn(
     datacenter: 'dc1' | 'dc2',
@@ -109,9 +112,7 @@ test('a new resource warns of the other clusters that it will govern', { timeout
     known: Partial<AppliedEntries> = {},
   ) {
     const changes = findEntryChanges(kind, { before, after }, datacenter, FLAT_SERVICE_NAMING)
-    const read = await readAppliedEntries(connectTo(datacenters[datacenter]), changes[0]?.after?.Kind ?? 'mesh', [
-      'api',
-    ])
+    const read = await readAppliedEntries(connect[datacenter], changes[0]?.after?.Kind ?? 'mesh', ['api'])
     const applied = { ...(read ?? assert.fail('the servers did not respond in time')), ...known }
     return changeWarnings(changes, { datacenter, hasLocalEntries: true, applied }).join('\n')
   }
@@ -162,13 +163,14 @@ test('a forged review shows only what a pod without a token can read', { timeout
     body: { Kind: 'service-defaults', Name: 'db', Protocol: 'http2' },
   })
 
+  const connect = connectTo(dc2)
   const port = Number((await bed.address()).split(':')[1])
   const webhook = new AdmissionWebhook({
     port,
     datacenter: 'dc2',
     hasLocalEntries: true,
     isSecondary: true,
-    readApplied: (...query) => readAppliedEntries(connectTo(dc2), ...query),
+    readApplied: (...query) => readAppliedEntries(connect, ...query),
     log: silentLogger,
     probes: { isReady: () => true, stuck: () => [] },
   })
@@ -200,7 +202,7 @@ test('a forged review shows only what a pod without a token can read', { timeout
   await anonymous()
   await eventually('the reviews show nothing', async () => assert.deepEqual(await forge(), ['', '', '', '']))
   // The list omits a local entry that the token may not read, which must not count as "no entry".
-  assert.equal(await readAppliedEntries(connectTo(dc2), 'service-defaults', ['db']), undefined)
+  assert.equal(await readAppliedEntries(connect, 'service-defaults', ['db']), undefined)
   assert.match(await review('ServiceDefaults', 'db', { protocol: 'http' }, tcp), /^Changing the protocol.*use http /s)
 
   await anonymous({ Name: 'anonymous-read' })
