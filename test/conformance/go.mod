@@ -1,7 +1,7 @@
 // The Gateway API and Multi-Cluster Services conformance suites, and the programs that their pods run.
 module hanse/test/conformance
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/onsi/ginkgo/v2 v2.28.0

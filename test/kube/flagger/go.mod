@@ -1,7 +1,7 @@
 // Flagger, which test/kube/manual-automated-canary.test.ts runs against a cluster.
 module hanse/test/flagger
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/fluxcd/flagger/cmd/flagger
 
