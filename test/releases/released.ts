@@ -1,8 +1,8 @@
 /**
- * Unpacks earlier releases from the git history, so that tests can run them with this checkout's packages.
+ * Unpacks earlier releases from the git history, so that tests can run them with their own packages and their own Node.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { NO_DEFAULTS } from '../support/server-defaults.ts'
@@ -10,6 +10,15 @@ import { NO_DEFAULTS } from '../support/server-defaults.ts'
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 /** Limit on the output of `git archive`. */
 const MAX_ARCHIVE_BYTES = 268_435_456
+const INSTALL = [
+  'ci',
+  '--ignore-scripts',
+  '--include=dev',
+  '--prefer-offline',
+  '--no-audit',
+  '--no-fund',
+  '--loglevel=error',
+]
 
 /**
  * The released commits, oldest first. The first three report version 0.1.0, `298de0fd` is 0.2.0, `65b1d807` is 0.3.0,
@@ -59,7 +68,7 @@ export function unpackRelease(release: string, folder: string): string {
   mkdirSync(place, { recursive: true })
   const archive = execFileSync('git', ['archive', release], { cwd: ROOT, maxBuffer: MAX_ARCHIVE_BYTES })
   execFileSync('tar', ['-x', '-C', place], { input: archive })
-  symlinkSync(join(ROOT, 'node_modules'), join(place, 'node_modules'))
+  execFileSync('npm', INSTALL, { cwd: place })
   // Releases with Envoy support generate the Envoy API definitions at install time.
   callScript(place, 'envoy-messages.mjs', 'ensureEnvoyMessages')
   return program
@@ -70,7 +79,7 @@ export function unpackRelease(release: string, folder: string): string {
  * seconds to start. `77d8d88` has no build and runs from its source.
  */
 export function releasedProgram(release: string): string {
-  const cache = join(ROOT, '.hanse', 'releases')
+  const cache = join(ROOT, '.hanse', 'released')
   const place = join(cache, release)
   if (!existsSync(place)) {
     mkdirSync(cache, { recursive: true })
@@ -93,5 +102,5 @@ export function releasedProgram(release: string): string {
 function callScript(place: string, file: string, name: string): void {
   if (!existsSync(join(place, 'scripts', file))) return
   const script = `await (await import('./scripts/${file}')).${name}()`
-  execFileSync(process.execPath, ['--input-type=module', '--eval', script], { cwd: place })
+  execFileSync(join(place, 'scripts', 'node.sh'), ['--input-type=module', '--eval', script], { cwd: place })
 }
