@@ -416,15 +416,17 @@ function finish(stream: ServerHttp2Stream, status: GrpcStatus, text: string): vo
   }
   stream.once('wantTrailers', () => {
     stream.sendTrailers(trailers)
-    // Defer closing, because a stream that is closed in the same event-loop tick never sends its trailers.
-    setImmediate(() => stopReading(stream))
+    stopReading(stream)
   })
   stream.end()
 }
 
 /** Stops reading the request and tells the client to stop sending it. */
 function stopReading(stream: ServerHttp2Stream): void {
-  if (!stream.readableEnded) stream.close(constants.NGHTTP2_NO_ERROR)
+  // A stream that is closed in the same event-loop tick never sends its status.
+  setImmediate(() => {
+    if (!stream.readableEnded) stream.close(constants.NGHTTP2_NO_ERROR)
+  })
 }
 
 /** Percent-encodes "%" and all bytes that are not allowed in a header. */
