@@ -9,9 +9,9 @@ FROM debian:bookworm-slim AS base
 # In a highly available datacenter, each server runs a managed etcd member.
 FROM quay.io/coreos/etcd:v3.5.21 AS etcd
 
-# The files that nftables and the runtime user add to the base image. nftables redirects the traffic of injected pods to their sidecars.
+# The files that packages and the runtime user add to the base image. nftables redirects the traffic of injected pods, and Node needs libatomic.
 # dpkg cannot run another architecture's install scripts, so this unpacks the packages, and records them for vulnerability scanners.
-FROM --platform=$BUILDPLATFORM node:24-bookworm-slim AS system
+FROM --platform=$BUILDPLATFORM node:26-bookworm-slim AS system
 ARG TARGETARCH
 COPY --from=base /var/lib/dpkg/status /added/var/lib/dpkg/status
 COPY --from=base /etc/passwd /etc/group /etc/shadow /etc/gshadow /added/etc/
@@ -19,7 +19,7 @@ RUN set -e; \
   apt="apt-get -o APT::Architecture=$TARGETARCH -o APT::Architectures=$TARGETARCH -o Dir::State::status=/added/var/lib/dpkg/status"; \
   mkdir -p /debs/partial /unpacked /added/usr/local/bin /added/consul/data; \
   $apt update; \
-  $apt -o Dir::Cache::archives=/debs install --yes --no-install-recommends --download-only nftables; \
+  $apt -o Dir::Cache::archives=/debs install --yes --no-install-recommends --download-only nftables libatomic1; \
   for deb in /debs/*.deb; do \
     dpkg-deb --extract "$deb" /unpacked; \
     { dpkg-deb --field "$deb" | sed '1a Status: install ok installed'; echo; } >> /added/var/lib/dpkg/status; \
@@ -32,7 +32,7 @@ RUN set -e; \
   mkdir -p /added/home/node; \
   chown -R 1000:1000 /added/consul /added/home/node
 
-FROM --platform=$BUILDPLATFORM node:24-bookworm-slim AS bundle
+FROM --platform=$BUILDPLATFORM node:26-bookworm-slim AS bundle
 WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts

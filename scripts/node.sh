@@ -4,7 +4,7 @@
 # It also silences the type stripping warning and sets up a per-user compile cache.
 set -eu
 
-MIN_MAJOR=24
+MIN_MAJOR=26
 root=$(CDPATH='' cd -- "$(dirname "$0")/.." && pwd -P)
 machine="$(uname -s) $(uname -m)"
 
@@ -29,6 +29,16 @@ if [ -n "$package" ] && [ -e "${loader:-/}" ]; then
     fi
   done
 fi
+# Minimal systems lack libatomic. Starting Node takes time, so it is tried only if the library is not in a usual place.
+has_libatomic() {
+  for library in /usr/lib/*/libatomic.so.1 /usr/lib64/libatomic.so.1 /usr/lib/libatomic.so.1; do
+    if [ -e "$library" ]; then return; fi
+  done
+  case $("$node" --version 2>&1) in *libatomic*) return 1 ;; esac
+}
+lacks_libatomic=''
+if [ -n "$node" ] && [ -n "$loader" ] && ! has_libatomic; then node='' lacks_libatomic=1; fi
+
 if [ -z "$node" ]; then
   found='none in PATH'
   if system=$(command -v node); then
@@ -42,7 +52,7 @@ if [ -z "$node" ]; then
     # Drop these flags on other major versions: they only save memory, and Node does not start with an unknown flag.
     while [ "${version%%.*}" != "$MIN_MAJOR" ]; do
       case ${1:-} in
-        --no-node-snapshot | --no-maglev | --flush-baseline-code | --heap-growing-percent=* | --scavenger-*) shift ;;
+        --no-node-snapshot | --no-maglev | --flush-baseline-code | --heap-growing-percent=*) shift ;;
         *) break ;;
       esac
     done
@@ -56,6 +66,9 @@ if [ -z "$node" ]; then
   elif [ ! -e "${loader:-/}" ]; then
     why="the pinned Node needs glibc ($loader), which this system does not have"
     hint="install Node $MIN_MAJOR or newer and put it in PATH"
+  elif [ -n "$lacks_libatomic" ]; then
+    why='the pinned Node needs libatomic.so.1, which this system does not have'
+    hint='install the package "libatomic1" (Debian, Ubuntu, SUSE) or "libatomic" (RHEL, Amazon Linux)'
   else
     why="the package \"$package\" is not installed"
     hint="run \"npm ci --ignore-scripts\" in $root, or install Node $MIN_MAJOR or newer"

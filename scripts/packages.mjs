@@ -12,7 +12,7 @@ import { delimiter, join } from 'node:path'
 import { ensureEnvoyMessages } from './envoy-messages.mjs'
 import { root } from './processes.mjs'
 
-const MIN_NODE_MAJOR = 20
+const MIN_NODE_MAJOR = 26
 /** Interval between progress lines when stderr is not a terminal. */
 const PROGRESS_MS = 5_000
 /** npm prints the cause first, followed by a page of usage text. */

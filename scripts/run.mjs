@@ -1,7 +1,7 @@
 /**
  * `npm start`: installs missing packages, then runs the hanse command with the given arguments (`up`, `up --check`).
  *
- * This script is plain JavaScript, so that it starts on Node 20 or newer. The command itself runs on the pinned Node.
+ * This script is plain JavaScript, so that it starts on the system's Node. The command itself runs on the pinned Node.
  * The script forwards Ctrl-C once and waits for the command to clean up.
  */
 import { join } from 'node:path'

@@ -32,7 +32,7 @@ export class LockHolder {
 
   /** Runs a cycle every `loop_wait`, and a last one when the signal is aborted. */
   async hold(firstWaitMs: number, signal: AbortSignal): Promise<void> {
-    for (let dueMs = performance.now() + firstWaitMs; !signal.aborted; ) {
+    for (let dueMs = performance.now() + firstWaitMs; !signal.aborted;) {
       await delay(Math.max(0, dueMs - performance.now()), undefined, { signal }).catch(() => {})
       dueMs = performance.now() + LOOP_WAIT_MS
       await this.#cycle().catch(() => this.demotions++)

@@ -59,7 +59,7 @@ async function attempt(caller: Caller, id: string): Promise<{ readonly name?: st
 async function warmUp({ id, host, kind, instances }: Flow): Promise<readonly Caller[]> {
   const callers = Array.from({ length: clients }, () => callerOf(host, kind))
   const missing = new Set(instances)
-  for (let succeeded = 0; succeeded < clients || missing.size > 0; ) {
+  for (let succeeded = 0; succeeded < clients || missing.size > 0;) {
     // A pooled TCP connection stays with its instance, so only further clients can reach the others.
     const { name, error } = await attempt(callers[succeeded] ?? callerOf(host, kind), 'warm-up')
     if (name === undefined) process.stdout.write(`${id}: ${error}\n`)

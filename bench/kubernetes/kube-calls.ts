@@ -19,7 +19,7 @@ const call = (): Promise<string> =>
     request.on('error', () => resolve('refused'))
   })
 
-for (let last = ''; ; ) {
+for (let last = ''; ;) {
   const end = await call()
   if (end !== last) process.stdout.write(`${Date.now()} ${end}\n`)
   last = end

@@ -54,7 +54,7 @@ async function compare(what: string, [hanse, consul]: readonly DatacenterNode[],
   }
   const costs = { hanse: [] as number[], consul: [] as number[] }
   for (const agent of [hanse, consul]) {
-    for (let responses = 0; responses < WARM_UP_RESPONSES; ) responses += await load(agent)
+    for (let responses = 0; responses < WARM_UP_RESPONSES;) responses += await load(agent)
   }
   for (let round = 0; round < ROUNDS; round++) {
     costs.consul.push(await costOf(consul))

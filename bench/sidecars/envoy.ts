@@ -45,7 +45,7 @@ async function ask(connections: readonly Connection[], runMs: number): Promise<R
   const tookMs: number[] = []
   await Promise.all(
     connections.map(async (connection) => {
-      for (let startedMs = beginMs; startedMs < beginMs + runMs; ) {
+      for (let startedMs = beginMs; startedMs < beginMs + runMs;) {
         await connection.ask()
         const now = performance.now()
         tookMs.push(now - startedMs)

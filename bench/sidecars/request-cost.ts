@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
-import { connect, createServer as createHttp2Server } from 'node:http2'
+import { connect, createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2'
 import type { AddressInfo, Server } from 'node:net'
 import { SECOND_MS } from '#base'
 import { eventually } from '../../test/support/eventually.ts'
@@ -76,7 +76,7 @@ const GRPC_WORKLOAD: Workload = {
   label: 'a gRPC call',
   protocol: 'grpc',
   application: (served) =>
-    createHttp2Server().on('stream', (stream) => {
+    createHttp2Server().on('stream', (stream: ServerHttp2Stream) => {
       stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }))
       stream.resume().on('end', () => {
         served()
@@ -112,7 +112,7 @@ async function round({ envoys, clients }: Loaded): Promise<number> {
 /** Returns the costs of adjacent rounds of both builds. Each pair meets every other, and goes first half of the time. */
 async function inTurns(own: readonly Loaded[], released: readonly Loaded[], durationMs: number) {
   const turns: { ownUs: number; releasedUs: number }[] = []
-  for (const endMs = performance.now() + durationMs; performance.now() < endMs; ) {
+  for (const endMs = performance.now() + durationMs; performance.now() < endMs;) {
     const at = turns.length
     const [mine, theirs] = [own[at % PAIRS]!, released[(at + Math.floor(at / (4 * PAIRS))) % PAIRS]!]
     if (at % 2 === 0) turns.push({ ownUs: await round(mine), releasedUs: await round(theirs) })

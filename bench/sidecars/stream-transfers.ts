@@ -3,7 +3,7 @@
  * HANSE_DEFAULTS names. It runs in namespaces of its own, and prints megabits per second as JSON.
  */
 import { once } from 'node:events'
-import { connect, createServer, type Http2Session } from 'node:http2'
+import { connect, createServer, type Http2Session, type ServerHttp2Stream } from 'node:http2'
 import type { Readable, Writable } from 'node:stream'
 import { setTimeout as delay } from 'node:timers/promises'
 import { SECOND_MS } from '#base'
@@ -44,11 +44,11 @@ async function measure() {
   await world.allow('web', 'files')
   const secondary = await world.startSecondary('dc2', { defaults, link: LINK })
   const application = createServer(OPTIONS).on('session', widen)
-  application.on('stream', (stream) => stream.on('error', ignore).respond())
+  application.on('stream', (stream: ServerHttp2Stream) => stream.on('error', ignore).respond())
   await secondary.startService('files', { application })
   const web = await primary.startService('web', { upstreams: [{ DestinationName: 'files', Datacenter: 'dc2' }] })
   await eventually('a call succeeds', async () => {
-    application.once('stream', (stream) => stream.end())
+    application.once('stream', (stream: ServerHttp2Stream) => stream.end())
     await web.call()
   })
   application.removeAllListeners('stream')

@@ -126,7 +126,7 @@ async function startConsul(program: string, directory: string): Promise<Asked> {
  */
 async function warm(port: number, questions: readonly Question[]): Promise<void> {
   const connections = await openFor(port, questions)
-  for (let count = 0; count < WARM_WRITES; ) count += await load(connections, RUN_MS)
+  for (let count = 0; count < WARM_WRITES;) count += await load(connections, RUN_MS)
   for (const connection of connections) connection.close()
 }
 

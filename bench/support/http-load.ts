@@ -27,7 +27,7 @@ export class Connection {
   constructor(socket: Socket, question: Question) {
     this.#socket = socket
     this.#question = question
-    socket.on('data', (chunk) => this.#read(chunk))
+    socket.on('data', (chunk: Buffer) => this.#read(chunk))
     socket.once('end', () => this.#fail?.(ended()))
   }
 

@@ -31,6 +31,6 @@ test('the container image runs the pinned Node', () => {
 test('on any other Node the fast path is off, and the log says why', () => {
   const lines: string[] = []
   const log = { ...silentLogger, info: (message: string) => void lines.push(message) }
-  for (const version of ['24.11.0', '99.0.0']) assert.equal(shouldUseHttpFastPath(true, log, version), false)
+  for (const version of ['26.0.0', '99.0.0']) assert.equal(shouldUseHttpFastPath(true, log, version), false)
   assert.equal(lines.filter((line) => /untested on this Node version/.test(line)).length, 2)
 })

@@ -8,7 +8,7 @@ import type { Logger } from '#base'
  * The Node versions on which the HTTP fast path is known to work. Add a version only after the tests of `src/api/` have
  * passed on it.
  */
-export const FAST_PATH_NODEJS_VERSIONS: readonly string[] = ['24.24.0']
+export const FAST_PATH_NODEJS_VERSIONS: readonly string[] = ['26.15.1']
 
 /**
  * Whether the HTTP fast path is both enabled and tested on this Node version.

@@ -187,7 +187,7 @@ function askTcp(port: number, message: Buffer): Promise<Buffer> {
     const socket = connect(port, '127.0.0.1')
     let received = Buffer.alloc(0)
     socket.once('error', reject)
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       received = Buffer.concat([received, chunk])
       if (received.length < 2 || received.length < 2 + received.readUInt16BE(0)) return
       socket.destroy()

@@ -50,7 +50,7 @@ function chunked<I extends object>(list: readonly I[]): readonly (readonly I[])[
   const known = chunksOf.get(list) as readonly (readonly I[])[] | undefined
   if (known) return known
   const chunks: (readonly I[])[] = []
-  for (let from = 0; from < list.length; ) {
+  for (let from = 0; from < list.length;) {
     const first = list[from]!
     let chunk = chunkAt.get(first) as readonly I[] | undefined
     if (!chunk || !matchesAt(list, from, chunk)) {

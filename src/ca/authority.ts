@@ -124,8 +124,7 @@ export interface IntermediateCall {
 
 /** Whom an intermediate from Vault is for: the primary, which has its key, or the member with this ID, if it has one. */
 export type VaultPurpose =
-  | { readonly key: KeyObject }
-  | { readonly call: IntermediateCall; readonly memberId: string | undefined }
+  { readonly key: KeyObject } | { readonly call: IntermediateCall; readonly memberId: string | undefined }
 
 /**
  * This datacenter's CA certificate and key: the root in the primary, an intermediate in a secondary or if Vault holds

@@ -83,7 +83,7 @@ export class ResponseReader {
   }
 
   async #line(): Promise<string> {
-    for (let line = ''; ; ) {
+    for (let line = ''; ;) {
       await this.#fill()
       const end = this.#unread.indexOf('\n') + 1
       const part = this.#take(end || this.#unread.length)

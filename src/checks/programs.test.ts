@@ -180,7 +180,7 @@ test('DockerStreamDecoder returns the frame payloads however the stream is split
   for (let round = 0; round < 500; round++) {
     const given: Buffer[] = []
     const pieces = new DockerStreamDecoder((piece) => void given.push(piece))
-    for (let at = 0; at < stream.length; ) {
+    for (let at = 0; at < stream.length;) {
       const end = at + 1 + random.int(6)
       pieces.take(stream.subarray(at, end))
       at = end

@@ -11,7 +11,7 @@ import { errorCodeOf, errorMessageOf } from '#base'
 export function writeAllSync(file: number, text: string): void {
   const bytes = Buffer.from(text)
   // Write in a loop, because a nearly full disk may accept only part of the bytes.
-  for (let at = 0; at < bytes.length; ) at += writeSync(file, bytes, at)
+  for (let at = 0; at < bytes.length;) at += writeSync(file, bytes, at)
 }
 
 /**

@@ -93,7 +93,7 @@ test('serveRpcStream() reproduces the recorded responses byte for byte, and clos
       const expected = Buffer.from(call.response_hex, 'hex')
       socket.write(Buffer.from(call.request_hex, 'hex'))
       const got: Buffer[] = []
-      for (let bytes = 0; bytes < Math.max(expected.length, 1); ) {
+      for (let bytes = 0; bytes < Math.max(expected.length, 1);) {
         const [chunk] = await Promise.race([once(socket, 'data'), once(socket, 'end')])
         if (chunk === undefined) break
         got.push(chunk)

@@ -84,7 +84,7 @@ export class FrameParser {
    */
   push(chunk: Buffer, maxFrames = Number.POSITIVE_INFINITY): number {
     let at = 0
-    for (let frames = 0; at < chunk.length && frames < maxFrames; ) {
+    for (let frames = 0; at < chunk.length && frames < maxFrames;) {
       if (this.#header) {
         const piece = chunk.subarray(at, at + this.#payloadLeft)
         at += piece.length

@@ -128,7 +128,7 @@ export class HostWatch implements WatchHandle {
 
   async #poll(): Promise<void> {
     const { clock, log } = this.#dependencies
-    for (const { signal } = this.#done; ; ) {
+    for (const { signal } = this.#done; ;) {
       const { problem, pauseMs } = await this.#ask()
       signal.throwIfAborted()
       await this.#save(problem).catch((error: unknown) =>

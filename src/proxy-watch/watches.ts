@@ -246,7 +246,7 @@ export class BlockingWatch<T> implements QueryWatch<T> {
 }
 
 async function* changedResults<T>(query: BlockingQueryFn<T>, clock: Clock, signal: AbortSignal): AsyncGenerator<T> {
-  for (let known = 0; ; ) {
+  for (let known = 0; ;) {
     const { value, index } = await query(known, signal)
     if (index === known) await sleep(clock, UNCHANGED_PAUSE_MS, signal)
     else yield value

@@ -24,7 +24,7 @@ export class ByteStreamReader {
 
   /** Yields the next `count` bytes in chunks. @throws SNAPSHOT_DAMAGED if the stream ends early */
   async *chunks(count: number): AsyncGenerator<Buffer> {
-    for (let left = count; left > 0; ) {
+    for (let left = count; left > 0;) {
       const chunk = await this.#next()
       if (chunk === undefined) throw snapshotError('SNAPSHOT_DAMAGED', { reason: 'it is truncated' })
       const part = chunk.subarray(0, left)

@@ -50,7 +50,7 @@ export class SpoolFile {
         bavail * bsize - bytes.byteLength < Math.min(STORE_RESERVE_BYTES, this.#bytes + bytes.byteLength)
       )
         throw new Error("the disk is nearly full, and the rest is reserved for the server's store")
-      for (let at = 0; at < bytes.byteLength; ) at += writeSync(this.#file.fd, bytes, at, bytes.byteLength - at)
+      for (let at = 0; at < bytes.byteLength;) at += writeSync(this.#file.fd, bytes, at, bytes.byteLength - at)
     } catch (error) {
       throw noSpace(this.#directory, error)
     }
@@ -60,7 +60,7 @@ export class SpoolFile {
   /** Appends bytes without blocking the process. @throws SNAPSHOT_NO_SPACE */
   async write(bytes: Uint8Array): Promise<void> {
     try {
-      for (let at = 0; at < bytes.byteLength; ) {
+      for (let at = 0; at < bytes.byteLength;) {
         at += (await this.#file.write(bytes, at, bytes.byteLength - at)).bytesWritten
       }
     } catch (error) {
@@ -71,7 +71,7 @@ export class SpoolFile {
 
   /** Reads a range, or everything written so far. Each chunk is a separate allocation. */
   async *read(from = 0, to = this.#bytes, chunkBytes = CHUNK_BYTES): AsyncGenerator<Buffer> {
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       const chunk = Buffer.allocUnsafeSlow(Math.min(chunkBytes, to - at))
       const { bytesRead } = await this.#file.read(chunk, 0, chunk.length, at)
       if (bytesRead === 0) throw noSpace(this.#directory, new Error('the file is shorter than what was written'))

@@ -352,7 +352,7 @@ export class State {
       await this.#follower.applied(await this.#engine.barrier())
       return this.#follower.revision !== begunAt
     }
-    for (let conflicts = 0; conflicts < MAX_WRITE_ATTEMPTS; ) {
+    for (let conflicts = 0; conflicts < MAX_WRITE_ATTEMPTS;) {
       const begunAt = this.#follower.revision
       let attempt: Attempt<T>
       try {

@@ -52,8 +52,7 @@ export interface Transaction {
  * conditions.
  */
 export type CommitResult =
-  | { readonly ok: true; readonly revision: number }
-  | { readonly ok: false; readonly conflicts: readonly string[] }
+  { readonly ok: true; readonly revision: number } | { readonly ok: false; readonly conflicts: readonly string[] }
 
 /** A record as `load()` returns it, with its create and mod revisions. */
 export interface StoredRecord {

@@ -306,7 +306,7 @@ export class SqliteDatabase {
 function entriesOf({ numbers, bytes }: PackedTransactions): UnpackedWrite[][] {
   const transactions: UnpackedWrite[][] = []
   let at = 0
-  for (let position = 0; position < numbers.length; ) {
+  for (let position = 0; position < numbers.length;) {
     const entries: UnpackedWrite[] = []
     for (let left = numbers[position++] ?? 0; left > 0; left--, position += 3) {
       const keyBytes = numbers[position] ?? 0

@@ -191,7 +191,7 @@ export class TrafficHistory<R extends HistoryRow> {
       .slice(0, this.#logged)
       .map((_, at) => at)
       .sort((a, b) => ids[a]! - ids[b]!)
-    for (let next = 0; next < order.length; ) next = this.#writeLoggedRow(writer, order, next)
+    for (let next = 0; next < order.length;) next = this.#writeLoggedRow(writer, order, next)
     this.#tiers[0]?.push(writer.finish(this.#currentMs))
     this.#loggedRows.fill(undefined, 0, this.#logged)
     this.#logged = 0

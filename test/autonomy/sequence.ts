@@ -103,7 +103,7 @@ class Sequence {
 
   #edits(count: number, among: readonly string[] = DATACENTERS): void {
     const random = this.#random
-    for (const end = this.steps.length + count; this.steps.length < end; ) {
+    for (const end = this.steps.length + count; this.steps.length < end;) {
       const [cluster, group, choice] = [pick(random, among), pick(random, this.#groups), random.int(12)]
       const copy = this.#applied.get(this.#anyBut(cluster))?.get(group)
       if (choice === 0) this.#delete(cluster, this.#groups)

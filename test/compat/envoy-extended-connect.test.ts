@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { connect, createServer } from 'node:http2'
+import { connect, createServer, type ServerHttp2Stream } from 'node:http2'
 import { after, test } from 'node:test'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -11,7 +11,7 @@ import { startSidecarPairs } from '../support/sidecar-pairs.ts'
 
 const ignore = () => {}
 const http2 = createServer({ settings: { enableConnectProtocol: true } })
-http2.on('stream', (stream) => stream.on('error', ignore).respond())
+http2.on('stream', (stream: ServerHttp2Stream) => stream.on('error', ignore).respond())
 
 const bed = new TestBed()
 after(() => bed.stop())

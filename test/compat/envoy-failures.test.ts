@@ -5,7 +5,12 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, request, type Server } from 'node:http'
-import { connect as connectHttp2, constants, createServer as createHttp2Server } from 'node:http2'
+import {
+  connect as connectHttp2,
+  constants,
+  createServer as createHttp2Server,
+  type ServerHttp2Stream,
+} from 'node:http2'
 import { type AddressInfo, connect, createServer as createTcpServer, type Server as TcpServer } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, before, describe, test } from 'node:test'
@@ -135,7 +140,7 @@ describe('failing applications', { concurrency: true }, () => {
       ['/reset', constants.NGHTTP2_INTERNAL_ERROR],
     ])
     const app = (id: string) =>
-      createHttp2Server().on('stream', (stream, { ':path': path = '' }) => {
+      createHttp2Server().on('stream', (stream: ServerHttp2Stream, { ':path': path = '' }) => {
         stream.on('error', () => undefined)
         record(path, id)
         if (codes.has(path) && received.get(path)?.length === 1) return stream.close(codes.get(path))

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { Agent, createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
-import { createServer as createHttp2Server } from 'node:http2'
+import { createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2'
 import { buffer, text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
 import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
@@ -70,7 +70,7 @@ const diagnosed = (pattern: RegExp) =>
 
 /** Allows a CheckRequest that contains the password. */
 const grpcAuthorizer = () =>
-  createHttp2Server().on('stream', async (stream) => {
+  createHttp2Server().on('stream', async (stream: ServerHttp2Stream) => {
     const code = (await buffer(stream)).includes('open-sesame') ? 0 : 7
     stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true })
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }))

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
-import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
+import { connect as connectHttp2, createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2'
 import { connect, createServer as createTcpServer, type Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, test } from 'node:test'
@@ -36,7 +36,7 @@ const http = createServer({ maxHeaderSize: 1_000_000, keepAliveTimeout: 0 }, asy
 }).on('upgrade', ({ headers }, socket) =>
   socket.end(`HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: ${headers.upgrade}\r\n\r\n`),
 )
-const http2 = createHttp2Server({ maxSessionMemory: 1_000 }).on('stream', (stream) =>
+const http2 = createHttp2Server({ maxSessionMemory: 1_000 }).on('stream', (stream: ServerHttp2Stream) =>
   stream.on('error', () => undefined).respond(),
 )
 const tcp = createTcpServer((socket) =>
@@ -113,7 +113,7 @@ test('more than 1,024 streams of one HTTP/2 connection are open, spread over sev
   timeout: 60_000,
 }, async (context) => {
   const sessions = new Set<unknown>()
-  http2.on('stream', (stream) => sessions.add(stream.session))
+  http2.on('stream', (stream: ServerHttp2Stream) => sessions.add(stream.session))
   const session = connectHttp2(`http://127.0.0.1:${ports.http2.upstream}`)
   context.after(() => session.destroy())
   const responses = await Promise.all(Array.from({ length: MANY }, () => once(session.request(), 'response')))

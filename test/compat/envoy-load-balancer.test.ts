@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer as createHttpServer } from 'node:http'
-import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
+import { connect as connectHttp2, createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2'
 import { connect, createServer } from 'node:net'
 import { pipeline } from 'node:stream'
 import { after, before, test } from 'node:test'
@@ -28,7 +28,7 @@ let pings = 0
 const applications = {
   grpc: createHttp2Server()
     .on('session', (session) => session.on('ping', () => pings++))
-    .on('stream', (stream) => {
+    .on('stream', (stream: ServerHttp2Stream) => {
       stream.respond()
       pipeline(stream, stream, () => {})
     }),

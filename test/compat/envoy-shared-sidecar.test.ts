@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
-import { createServer as createHttp2Server, connect as http2Connect } from 'node:http2'
+import { createServer as createHttp2Server, connect as http2Connect, type ServerHttp2Stream } from 'node:http2'
 import { createServer as createTcpServer, type Socket } from 'node:net'
 import { after, before, describe, test } from 'node:test'
 import { ProxiesReply } from '#codec'
@@ -28,7 +28,7 @@ before(async () => {
   for (const name of ['one', 'two', 'three'] as const) ports[name] = await responder(name)
   ports.database = await application(createTcpServer((socket) => void socket.pipe(socket).write(GREETING)))
   ports.grpc = await application(
-    createHttp2Server().on('stream', (stream) => {
+    createHttp2Server().on('stream', (stream: ServerHttp2Stream) => {
       stream.on('error', () => undefined).respond({ 'content-type': 'application/grpc' })
       stream.pipe(stream)
     }),

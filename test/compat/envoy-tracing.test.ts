@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, request } from 'node:http'
-import { createServer as createHttp2Server } from 'node:http2'
+import { createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2'
 import { text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
 import { findFreePorts } from '#local'
@@ -25,7 +25,7 @@ let exposed = 0
 const application = createServer(({ headers }, response) => response.end(headers['traceparent'] ?? 'untraced'))
 /** The bodies of the collector's export requests. */
 const exported: Buffer[] = []
-const collector = createHttp2Server().on('stream', (stream, headers) => {
+const collector = createHttp2Server().on('stream', (stream: ServerHttp2Stream, headers) => {
   stream.on('error', () => undefined)
   if (headers[':path'] === '/opentelemetry.proto.collector.trace.v1.TraceService/Export') {
     stream.on('data', (chunk: Buffer) => exported.push(chunk))

@@ -18,10 +18,7 @@ export type Step =
 
 /** `nothing`: the call is known to have neither written nor read anything. */
 export type Outcome =
-  | { readonly ok: true; readonly reads?: readonly string[] }
-  | { readonly ok: false }
-  | 'unknown'
-  | 'nothing'
+  { readonly ok: true; readonly reads?: readonly string[] } | { readonly ok: false } | 'unknown' | 'nothing'
 
 export interface Call {
   readonly object: string

@@ -61,7 +61,7 @@ test('servers that share an etcd race for a lock while its leader dies: there is
       // The session is created here and used immediately on the next server, which may not have seen it yet.
       await insist(state, (tx) => tx.putSession(session(id)))
       const { state: next } = servers[(servers.findIndex((each) => each.state === state) + 1) % SERVERS] ?? { state }
-      for (let mine = 0; mine < TURNS; ) {
+      for (let mine = 0; mine < TURNS;) {
         if (!(await insist(next, (tx) => tx.lockKv(locking(id))))) continue
         assert.equal(holder, '', `${id} and ${holder} hold the lock`)
         holder = id

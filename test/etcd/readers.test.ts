@@ -59,7 +59,7 @@ test('every thread reports the age of its data once the store stops responding',
     for (let round = 0; round < 4; round++) assert.ok((await oldest()).every((ageMs) => ageMs <= 2_000))
     const silentMs = performance.now()
     await etcd.members[0]?.signal('SIGSTOP')
-    for (let lastMs = 0; lastMs < 4_000; ) {
+    for (let lastMs = 0; lastMs < 4_000;) {
       const passedMs = performance.now() - silentMs
       // A response from the store may still have been in flight.
       const ages = await oldest()

@@ -26,7 +26,7 @@ const call = (): Promise<string> =>
   })
 
 const counts = new Map<string, number>()
-for (const endMs = Date.now() + Number(seconds) * 1_000; Date.now() < endMs && !existsSync(stopFile); ) {
+for (const endMs = Date.now() + Number(seconds) * 1_000; Date.now() < endMs && !existsSync(stopFile);) {
   const end = await call()
   counts.set(end, (counts.get(end) ?? 0) + 1)
   await new Promise((resolve) => setTimeout(resolve, PAUSE_MS))

@@ -51,8 +51,9 @@ test('the SBOM of the release and `npm sbom --omit dev` both list every bundled 
   const args = ['sbom', '--sbom-format', 'cyclonedx', '--omit', 'dev', '--package-lock-only']
   const production = refsOf(execFileSync('npm', args, { cwd: root, encoding: 'utf8' }))
   // The pinned Node is an optional dependency and is not bundled.
-  // The AWS SDK declares packages that it never loads on Node.
-  const unused = /^(?:node-(?:linux|darwin|bin-darwin)-\w+|tslib|@aws-sdk\/types|@smithy\/fetch-http-handler)@/
+  // The AWS SDK declares packages that it never loads on Node, and the build leaves out gRPC's parser of .proto files.
+  const unused =
+    /^(?:node-(?:linux|darwin|bin-darwin)-\w+|tslib|protobufjs|@aws-sdk\/types|@smithy\/fetch-http-handler)@/
   assert.deepEqual(bundled.toSorted(), production.filter((ref) => !unused.test(ref)).sort())
   const licenses = readFileSync(join(folder, 'LICENSES-OF-PACKAGES.txt'), 'utf8')
   for (const ref of bundled) assert.ok(licenses.includes(`${ref.replace(/@(?=\d)/, ' ')} (`), ref)

@@ -109,7 +109,7 @@ function runCiInTurn(t: TestContext, turn: string, failing: string, script: stri
   const folder = mkdtempSync(join(tmpdir(), 'hanse-ci-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
   const npm = `echo "$*\${HANSE_LONG:+ (long)}\${HANSE_SHARD#1/1}" >> "$0.calls"; [ "$2" = ${failing} ] && echo '1 passed, 1 failed' || echo '2 passed, 0 failed'`
-  const node = `[ "$1" = scripts/long-tests.mjs ] && exec '${process.execPath}' "$@"; echo 24`
+  const node = `[ "$1" = scripts/long-tests.mjs ] && exec '${process.execPath}' "$@"; echo 26`
   for (const [name, program] of Object.entries({ npm, node })) {
     writeFileSync(join(folder, name), `#!/bin/sh\n${program}\n`, { mode: 0o700 })
   }
@@ -300,15 +300,15 @@ test('bin/hanse passes the memory-saving options only to a server, and only on a
   const { folder, hanse } = madeUpCheckout(t, { main: 'console.log(process.execArgv.join(), process.argv[2])' })
   assert.match(
     hanse(join(folder, 'bin/hanse'), ['agent']).stdout,
-    /,--no-node-snapshot,--no-maglev,--flush-baseline-code,--heap-growing-percent=30,--scavenger-max-new-space-capacity-mb=8,--expose-gc agent\n$/,
+    /,--no-node-snapshot,--no-maglev,--flush-baseline-code,--heap-growing-percent=30,--expose-gc agent\n$/,
   )
   assert.doesNotMatch(hanse(join(folder, 'bin/hanse'), ['members', 'agent']).stdout, /snapshot/)
   for (const [version, expected] of [
     [
-      '24.1.0',
-      / --no-node-snapshot --no-maglev --flush-baseline-code --heap-growing-percent=30 --scavenger-max-new-space-capacity-mb=8 --expose-gc \S+main.ts agent\n$/,
+      '26.1.0',
+      / --no-node-snapshot --no-maglev --flush-baseline-code --heap-growing-percent=30 --expose-gc \S+main.ts agent\n$/,
     ],
-    ['26.0.0', /Warning --expose-gc \S+main.ts agent\n$/],
+    ['28.0.0', /Warning --expose-gc \S+main.ts agent\n$/],
   ] as const) {
     const other = madeUpCheckout(t, { pinned: false, systemNode: fakeNode(version) })
     assert.match(other.hanse(join(other.folder, 'bin/hanse'), ['agent']).stdout, expected)
@@ -329,23 +329,37 @@ test('servers and other commands use separate compile caches', (t) => {
 })
 
 test('bin/hanse falls back to the system Node if it is new enough', (t) => {
-  const { folder, hanse } = madeUpCheckout(t, { pinned: false, systemNode: fakeNode('24.1.0') })
+  const { folder, hanse } = madeUpCheckout(t, { pinned: false, systemNode: fakeNode('26.1.0') })
   const { stdout, status } = hanse(join(folder, 'bin/hanse'), ['version'])
   assert.equal(stdout, `fake --disable-warning=ExperimentalWarning ${join(folder, 'src/cli/main.ts')} version\n`)
   assert.equal(status, 0)
 })
 
 test('bin/hanse reports the Node version that it found, with a hint, when none is new enough', (t) => {
-  const old = madeUpCheckout(t, { pinned: false, systemNode: fakeNode('20.20.2') })
+  const old = madeUpCheckout(t, { pinned: false, systemNode: fakeNode('24.24.0') })
   const answer = old.hanse(join(old.folder, 'bin/hanse'))
   assert.equal(answer.status, 1)
   assert.match(
     answer.stderr,
-    /cannot find a Node that is 24 or newer: the package "node-.*" is not installed; Node found: 20\.20\.2/,
+    /cannot find a Node that is 26 or newer: the package "node-.*" is not installed; Node found: 24\.24\.0/,
   )
   assert.match(answer.stderr, /hint: run "npm ci --ignore-scripts" in /)
   const none = madeUpCheckout(t, { pinned: false })
   assert.match(none.hanse(join(none.folder, 'bin/hanse')).stderr, /Node found: none in PATH/)
+})
+
+test('bin/hanse names the package to install if the pinned Node lacks libatomic', {
+  skip: process.platform !== 'linux',
+}, (t) => {
+  const { folder, hanse } = madeUpCheckout(t, { pinned: false })
+  const [bin, launcher] = [join(folder, `node_modules/node-linux-${process.arch}/bin`), join(folder, 'scripts/node.sh')]
+  mkdirSync(bin, { recursive: true })
+  const failing = '#!/bin/sh\necho "error while loading shared libraries: libatomic.so.1" >&2; exit 127\n'
+  writeFileSync(join(bin, 'node'), failing, { mode: 0o755 })
+  writeFileSync(launcher, readFileSync(launcher, 'utf8').replaceAll('/usr/lib', `${folder}/lib`))
+  const { status, stderr } = hanse(join(folder, 'bin/hanse'))
+  assert.match(stderr, /the pinned Node needs libatomic.*\nhint: install the package "libatomic1"/)
+  assert.equal(status, 1)
 })
 
 test('on a platform without a pinned Node, bin/hanse reports that the system Node must be new enough', (t) => {
@@ -358,7 +372,7 @@ test('on a platform without a pinned Node, bin/hanse reports that the system Nod
   assert.equal(status, 1)
   assert.match(
     stderr,
-    /the pinned Node is not available for FreeBSD arm64, so the system's Node must be 24 or newer; Node found: 22\.0\.0/,
+    /the pinned Node is not available for FreeBSD arm64, so the system's Node must be 26 or newer; Node found: 22\.0\.0/,
   )
 })
 

@@ -60,7 +60,7 @@ const isFileRequest = (resource: string) => /^(FSReq|CloseReq|FileHandleCloseReq
 
 /** Waits until a turn of the event loop finds no I/O. Loopback delivers during the write, so none is under way then. */
 async function idle(): Promise<void> {
-  for (let quiet = 0, seen = -1; quiet < 2; ) {
+  for (let quiet = 0, seen = -1; quiet < 2;) {
     await setImmediate()
     const { events } = performance.nodeTiming.uvMetricsInfo
     quiet = events === seen ? quiet + 1 : 0

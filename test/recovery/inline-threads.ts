@@ -38,7 +38,7 @@ class InlineWorker extends EventEmitter {
   }
 
   postMessage(message: unknown, transfer?: readonly Transferable[]): void {
-    this.#channel.port1.postMessage(message, transfer)
+    this.#channel.port1.postMessage(message, [...(transfer ?? [])])
   }
 
   async terminate(): Promise<void> {

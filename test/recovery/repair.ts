@@ -102,7 +102,7 @@ export async function repair(world: World): Promise<void> {
   const repeatsOf = (problem: Problem) => applied.filter((commands) => commands === commandsOf(problem)).length
   // A remedy is a last resort if it has not helped before, or if its hint makes it conditional.
   const doubtOf = (problem: Problem) => 2 * repeatsOf(problem) + Number(problem.Hint.includes('Only if'))
-  for (let waits = 0; ; ) {
+  for (let waits = 0; ;) {
     await repeatForgottenRemovals(world)
     const broken = await brokenInvariant(world)
     if (broken === '') break

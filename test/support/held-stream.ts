@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { createServer as createHttpServer } from 'node:http'
-import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
+import { connect as connectHttp2, createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2'
 import type { Server, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { echoApplication, GREETING } from './held-connection.ts'
@@ -26,7 +26,7 @@ export const STREAM_APPLICATIONS: Readonly<Record<StreamProtocol, () => Server>>
       echo(socket)
     }),
   grpc: () =>
-    createHttp2Server().on('stream', (stream) => {
+    createHttp2Server().on('stream', (stream: ServerHttp2Stream) => {
       stream.respond({ ':status': 200, 'content-type': 'application/grpc' })
       echo(stream)
     }),

@@ -27,7 +27,7 @@ const DISTCC_PORT = 3632
 
 /** The service "down" is not serving, and "missing" is unknown. */
 function grpcServer(): http2.Http2Server {
-  return http2.createServer().on('stream', (stream) => {
+  return http2.createServer().on('stream', (stream: http2.ServerHttp2Stream) => {
     stream.on('error', () => {})
     stream.once('data', (data: Buffer) => {
       if (stream.destroyed || stream.closed) return

@@ -18,7 +18,7 @@ export function encode(...fields: readonly Field[]): Buffer {
 /** Returns the values of a length-delimited field. */
 export function read(message: Uint8Array | undefined, number: number): Buffer[] {
   const values: Buffer[] = []
-  for (const reader = new BinaryReader(message ?? new Uint8Array()); reader.pos < reader.len; ) {
+  for (const reader = new BinaryReader(message ?? new Uint8Array()); reader.pos < reader.len;) {
     const [found, type] = reader.tag()
     if (found === number) values.push(Buffer.from(reader.bytes()))
     else reader.skip(type, found)
@@ -31,7 +31,7 @@ export const text = (message: Uint8Array, number: number): string => read(messag
 /** Returns a message without some of its fields. The others are sorted, because their order has no effect. */
 export function omit(message: Uint8Array, numbers: readonly number[]): Buffer {
   const others: [number, Uint8Array][] = []
-  for (const reader = new BinaryReader(message); reader.pos < reader.len; ) {
+  for (const reader = new BinaryReader(message); reader.pos < reader.len;) {
     const start = reader.pos
     const [found, type] = reader.tag()
     reader.skip(type, found)

@@ -80,7 +80,7 @@ export function FederationMap({ datacenters, links, chosen, onLink, onDatacenter
 }
 
 /** Tracks an element's content width in pixels. */
-function useWidth(element: RefObject<Element>): number {
+function useWidth(element: RefObject<Element | null>): number {
   const [width, setWidth] = useState(0)
   useEffect(() => {
     const observer = new ResizeObserver(([entry]) => setWidth(Math.round(entry?.contentRect.width ?? 0)))

@@ -13,11 +13,7 @@ import { type ConfigTree, type ConfigTreeValue, describeConfigKeySource } from '
 
 /** A JSON value in a service or check definition. */
 export type DefinitionJsonValue =
-  | string
-  | number
-  | boolean
-  | DefinitionJsonValue[]
-  | { readonly [key: string]: DefinitionJsonValue }
+  string | number | boolean | DefinitionJsonValue[] | { readonly [key: string]: DefinitionJsonValue }
 
 /** JSON body of `/v1/agent/service/register`. `Name` is set and `Port` is between 0 and 65535. */
 export interface ServiceDefinitionBody {

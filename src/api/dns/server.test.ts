@@ -175,7 +175,7 @@ test('DnsServer answers several questions on one TCP connection and closes it on
     Buffer.concat([Buffer.from([message.length >> 8, message.length & 0xff]), message])
   const socket = connect(port, '127.0.0.1')
   const received: Buffer[] = []
-  socket.on('data', (chunk) => received.push(chunk))
+  socket.on('data', (chunk: Buffer) => received.push(chunk))
   const closed = new Promise((resolve) => socket.once('close', resolve))
   socket.write(framed(query('web.service.consul', 'A', 1)))
   socket.write(framed(query('web.service.consul', 'SRV', 2)))

@@ -212,7 +212,6 @@ test('a body arrives intact when each byte is a separate chunk', async (context)
 
 test('a body with too many chunks is rejected, and the connection is closed if it continues, on any route', async (context) => {
   const { dial } = await serve(context)
-  const chunks = '1\r\nx\r\n'.repeat(MAX_BODY_CHUNKS + 1)
   for (const [method, path, answer] of [
     ['PUT', '/v1/kv/crumbs', /400 Bad Request.*the limit is 8192/s],
     ['GET', '/v1/status/leader', /200 OK/],
@@ -220,12 +219,16 @@ test('a body with too many chunks is rejected, and the connection is closed if i
   ] as const) {
     const socket = dial()
     socket.write(`${method} ${path} HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n`)
-    socket.write(chunks)
-    await until(socket, answer)
-    const closed = once(socket, 'close')
-    socket.resume()
-    socket.write(chunks)
-    await closed
+    let received = ''
+    socket.setNoDelay().on('data', (data) => {
+      received += data
+    })
+    for (let chunks = 0; !socket.destroyed; chunks++) {
+      assert.ok(chunks < 4 * MAX_BODY_CHUNKS, 'the connection is still open')
+      socket.write('1\r\nx\r\n')
+      await new Promise(setImmediate)
+    }
+    assert.match(received, answer)
   }
 })
 

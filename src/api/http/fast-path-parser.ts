@@ -71,7 +71,7 @@ export function parseFastPathRequest(
 /** Parses the header lines. @returns undefined if any header requires the slow path */
 function readHeaders(text: string, from: number, end: number): Map<string, string> | undefined {
   const headers = new Map<string, string>()
-  for (let at = from; at < end; ) {
+  for (let at = from; at < end;) {
     const colon = text.indexOf(':', at)
     const lineEnd = text.indexOf(LINE_END, colon)
     const name = text.slice(at, colon).toLowerCase()

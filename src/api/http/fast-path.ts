@@ -65,11 +65,11 @@ export class HttpFastPath {
 
   /** Intercepts the data of a connection that node:http has just set up. */
   attach(socket: Socket, onIdle?: ConnectionIdleCallback): void {
-    const [toParser, ...others] = socket.listeners('data')
+    const [toParser, ...others] = socket.listeners('data') as ((chunk: Buffer) => void)[]
     if (toParser === undefined || others.length > 0) return
     const connection = new Connection(this.#rebalance.time, onIdle)
     this.#connections.set(socket, connection)
-    socket.removeListener('data', toParser as (chunk: Buffer) => void)
+    socket.removeListener('data', toParser)
     const read = (chunk: Buffer) => {
       // Drop the bytes that are still queued for a closed connection, because node:http has already freed the
       // connection's parser.

@@ -20,7 +20,7 @@ export const MAX_UNAUTHORIZED_BODY_BYTES = 32 * 1024
 
 /**
  * Maximum chunks per request body. A size limit alone is not enough, because processing even a one-byte chunk costs as
- * much as processing several hundred bytes.
+ * much as processing several hundred bytes. node:http merges the chunks of one read, so they count as one.
  */
 export const MAX_BODY_CHUNKS = 8_192
 /** Maximum bytes to read and discard from a body that is no longer needed. */

@@ -220,7 +220,7 @@ class ClientConnection {
     this.#onForwarded = onForwarded
     this.#sent = sent
     this.#settled = { read: this.#sent, written: -1 }
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       const request = this.#isAtStart ? requestCacheKey(chunk) : ''
       if (request !== '' && this.#isFree && worker.serveCached(request, socket)) {
         this.#setTimeout()

@@ -39,7 +39,7 @@ export function s3BackupDestination({ prefix, ...access }: S3Settings, env?: Nod
     },
     write: (name, content, signal) => upload(client, prefix + name, content, signal),
     async *read(name, signal) {
-      for (let offset = 0; ; ) {
+      for (let offset = 0; ;) {
         const { bytes, isLast } = await client.call(signal, 'read', prefix + name, offset)
         yield bytes
         if (isLast) return

@@ -120,7 +120,7 @@ function resumingReader(client: S3, Bucket: string): BucketRequests['read'] {
 
 async function readSome(chunks: AsyncIterator<Uint8Array>): ReturnType<BucketRequests['read']> {
   const pieces: Uint8Array[] = []
-  for (let size = 0; size < READ_BYTES; ) {
+  for (let size = 0; size < READ_BYTES;) {
     const { done, value } = await chunks.next()
     if (done) return { bytes: Buffer.concat(pieces), isLast: true }
     pieces.push(value)

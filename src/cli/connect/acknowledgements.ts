@@ -151,7 +151,7 @@ async function pollDatacenters(
   try {
     polls.set('', poll(undefined))
     // Each datacenter may name further ones.
-    for (let awaited = 0; awaited < polls.size; ) {
+    for (let awaited = 0; awaited < polls.size;) {
       awaited = polls.size
       await Promise.allSettled(polls.values())
     }

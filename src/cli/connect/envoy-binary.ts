@@ -130,7 +130,7 @@ function writeUnlinkedFile(text: string): number {
     const file = openSync(path, 'wx+', SECRET_FILE_MODE)
     unlinkSync(path)
     const bytes = Buffer.from(text)
-    for (let at = 0; at < bytes.length; ) at += writeSync(file, bytes, at, bytes.length - at, at)
+    for (let at = 0; at < bytes.length;) at += writeSync(file, bytes, at, bytes.length - at, at)
     return file
   } catch (error) {
     throw cliError('FILE_UNWRITABLE', { path, reason: errorMessageOf(error) }, error)

@@ -47,9 +47,7 @@ export function findSidecarIds(
 
 /** Selects a proxy by proxy ID, by the ID of the service behind the sidecar, or by gateway kind. */
 export type ProxySelector =
-  | { readonly id: string }
-  | { readonly sidecarFor: string }
-  | { readonly gateway: string; readonly service?: string }
+  { readonly id: string } | { readonly sidecarFor: string } | { readonly gateway: string; readonly service?: string }
 
 const ERROR_PREFIX = 'Error looking up the proxy'
 

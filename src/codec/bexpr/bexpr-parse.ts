@@ -17,14 +17,7 @@ export class FilterSyntaxError extends Error {}
 
 /** The operators of the filter language, named as in error messages. */
 export type FilterOperator =
-  | 'Equal'
-  | 'Not Equal'
-  | 'In'
-  | 'Not In'
-  | 'Is Empty'
-  | 'Is Not Empty'
-  | 'Matches'
-  | 'Not Matches'
+  'Equal' | 'Not Equal' | 'In' | 'Not In' | 'Is Empty' | 'Is Not Empty' | 'Matches' | 'Not Matches'
 
 /** The syntax tree of a filter. A selector is the path to a field, with one name per level. */
 export type FilterAstNode =

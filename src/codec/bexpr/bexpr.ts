@@ -23,14 +23,7 @@ import { compileRegex } from './bexpr-regex.ts'
  * - `{'*': …}`: a map whose values have the given type
  */
 export type FilterFieldType =
-  | 'string'
-  | 'number'
-  | 'float'
-  | 'bool'
-  | 'list'
-  | 'map'
-  | FilterFields
-  | readonly [FilterFields]
+  'string' | 'number' | 'float' | 'bool' | 'list' | 'map' | FilterFields | readonly [FilterFields]
 /** The fields that a filter may select, with their types. */
 export interface FilterFields {
   readonly [name: string]: FilterFieldType

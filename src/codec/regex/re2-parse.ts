@@ -119,7 +119,7 @@ const BYTE_STATES_PER_CHARACTER = 12
 function sizeOf(node: SyntaxNode, known: Map<SyntaxNode, RegexSize>): RegexSize {
   // Iterate instead of recursing: `a{0,1000}` expands to a tree two thousand nodes deep, and groups can nest such
   // trees.
-  for (const pending = [node]; pending.length > 0; ) {
+  for (const pending = [node]; pending.length > 0;) {
     const next = pending.at(-1) ?? node
     const unmeasured = known.has(next) ? [] : next.subs.filter((sub) => !known.has(sub))
     for (const sub of unmeasured) pending.push(sub)

@@ -103,7 +103,7 @@ export interface DerItem {
  */
 export function parseDerItems(bytes: Buffer): DerItem[] {
   const items: DerItem[] = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const tag = bytes[at] ?? 0
     const first = bytes[at + 1]
     if (first === undefined) throw x509Error('X509_BAD_DER', { reason: 'truncated header' })

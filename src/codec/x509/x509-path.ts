@@ -27,7 +27,7 @@ export function certificatePath(
   trusted: readonly X509Certificate[],
 ): readonly X509Certificate[] {
   const path: X509Certificate[] = []
-  for (let next = leaf; next !== undefined; ) {
+  for (let next = leaf; next !== undefined;) {
     const current = next
     path.push(current)
     if (signedBy(current, current)) break

@@ -40,7 +40,7 @@ export function readVirtualIpRanges(tx: ReadTx): readonly string[] {
     .reduce((most, block) => Math.max(most, block), 0)
   const end = Math.min(highest + 2, VIRTUAL_IP_BLOCKS)
   const ranges = []
-  for (let block = 0; block < end; ) {
+  for (let block = 0; block < end;) {
     const bits = 31 - Math.clz32(end - block)
     ranges.push(`${prefixOf(block)}.0/${24 - bits}`)
     block += 2 ** bits

@@ -184,7 +184,7 @@ export const transferLeader = defineWriteOperation({
 
 /** Waits until the target server is the leader. */
 async function waitForLeader({ clock }: CallContext, port: ServerCluster, target?: DatacenterServer): Promise<boolean> {
-  for (const deadline = clock.nowMs() + TRANSFER_TIMEOUT_MS; clock.nowMs() < deadline; ) {
+  for (const deadline = clock.nowMs() + TRANSFER_TIMEOUT_MS; clock.nowMs() < deadline;) {
     const leader = (await port.list()).find((server) => server.leader)
     if (leader && (!target || leader.id === target.id)) return true
     await sleep(clock, TRANSFER_POLL_MS)

@@ -87,7 +87,7 @@ export class NodeTable {
    * reshuffled.
    */
   nextToProbe(accept: (node: NodeRecord) => boolean, onWrap: () => void): NodeRecord | undefined {
-    for (let checked = 0; checked <= this.#order.length; ) {
+    for (let checked = 0; checked <= this.#order.length;) {
       if (this.#probeIndex >= this.#order.length) {
         onWrap()
         this.#order = shuffled(this.#order, this.#random)

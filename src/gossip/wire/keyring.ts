@@ -51,8 +51,7 @@ export function parseGossipKey(text: string): GossipKey {
 
 /** The result of a keyring change. `error` is shown to the requester. */
 export type KeyringChangeResult =
-  | { readonly ok: true; readonly changed: boolean }
-  | { readonly ok: false; readonly error: string }
+  { readonly ok: true; readonly changed: boolean } | { readonly ok: false; readonly error: string }
 
 /** A pool's keys, which can be changed at runtime. */
 export class Keyring {

@@ -166,7 +166,7 @@ export class ToCatalogReconciler {
       if (claim === undefined || claim.hold === 'none' || this.#catalog.isWithin(key, claim)) continue
       // Its author can provoke the rejection, and would keep instances that get the mesh's calls: unmarked ones, or
       // those of an earlier name, whose use nobody watches any more.
-      for (let isDone = false; !isDone; ) ({ isDone } = await this.#catalog.write(client, key, undefined))
+      for (let isDone = false; !isDone;) ({ isDone } = await this.#catalog.write(client, key, undefined))
       this.#claims.delete(key)
       this.#backlog.add(key)
     }

@@ -74,11 +74,7 @@ export function buildPodServerConnection(
  * - `nobody`: anonymously
  */
 export type ServerClientCredentials =
-  | { readonly tokenIn: SecretKeyRef }
-  | { readonly writingIn: string }
-  | 'local'
-  | 'recovery'
-  | 'nobody'
+  { readonly tokenIn: SecretKeyRef } | { readonly writingIn: string } | 'local' | 'recovery' | 'nobody'
 
 /**
  * `ServerClientCredentials` with Secret references resolved to tokens. `loginIn` is the datacenter that issues a global

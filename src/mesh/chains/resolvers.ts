@@ -88,7 +88,7 @@ export class ResolverNodeBuilder {
   /** Follows redirects, then the default subset. */
   #resolve(asked: DiscoveryTargetRef): DiscoveryTargetRef {
     const path = [discoveryTargetId(asked)]
-    for (let name = asked; ; ) {
+    for (let name = asked; ;) {
       if (name.peer !== '') return name
       this.#context.visit(name.service)
       const entry = this.#context.source.get('service-resolver', name.service)

@@ -39,7 +39,7 @@ export function mayCompete(one: ServiceDefaults, other: ServiceDefaults): boolea
 export function destinationsOverlap(one: ServiceDefaults, other: ServiceDefaults): boolean {
   if (!mayCompete(one, other)) return false
   const [left, right] = [sortedRangesOf(one), sortedRangesOf(other)]
-  for (let i = 0, j = 0; i < left.length && j < right.length; ) {
+  for (let i = 0, j = 0; i < left.length && j < right.length;) {
     const a = left[i]!
     const b = right[j]!
     if (a.startsWith(b) || b.startsWith(a)) return true

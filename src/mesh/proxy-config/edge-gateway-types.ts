@@ -127,8 +127,7 @@ export interface IngressVirtualHost {
  * its upstream ID.
  */
 export type VirtualHostRoute =
-  | RouteTableEntry
-  | (Pick<RouteTableEntry, 'Match' | 'IsGrpc'> & { readonly Upstream: string })
+  RouteTableEntry | (Pick<RouteTableEntry, 'Match' | 'IsGrpc'> & { readonly Upstream: string })
 
 /** The complete configuration of one terminating gateway. */
 export interface TerminatingGatewayConfig extends CommonMtlsProxyConfig {

@@ -5,7 +5,12 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { Agent, createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
-import { connect as connectHttp2, createServer as createHttp2Server, type IncomingHttpHeaders } from 'node:http2'
+import {
+  connect as connectHttp2,
+  createServer as createHttp2Server,
+  type IncomingHttpHeaders,
+  type ServerHttp2Stream,
+} from 'node:http2'
 import { connect, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -216,7 +221,7 @@ test('a WebSocket on an allowed path is forwarded, and closed when it is no long
 test('HTTP/2: each stream is authorized separately, and forwarded with its body and trailers', async () => {
   const seen: string[] = []
   const app = createHttp2Server()
-  app.on('stream', (stream, headers) => {
+  app.on('stream', (stream: ServerHttp2Stream, headers) => {
     seen.push(String(headers[':path']))
     stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true })
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }))

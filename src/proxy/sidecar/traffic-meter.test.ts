@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { Agent, createServer, request } from 'node:http'
-import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
+import { connect as connectHttp2, createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2'
 import { connect, createServer as createNetServer, type Server } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
@@ -118,7 +118,7 @@ test('HTTP/1.1 requests count for the failover target that got them, and only 5x
 })
 
 test('HTTP/2 streams count with their latency and bytes, and a reset stream is an error', async () => {
-  const app = createHttp2Server().on('stream', (stream, headers) => {
+  const app = createHttp2Server().on('stream', (stream: ServerHttp2Stream, headers) => {
     clock.advance(200)
     stream.on('error', () => undefined)
     if (headers[':path'] === '/reset') return stream.close(2)

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { Agent, createServer, type IncomingMessage, type RequestListener, request } from 'node:http'
-import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
+import { connect as connectHttp2, createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2'
 import { connect, createServer as createNetServer } from 'node:net'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
@@ -191,7 +191,7 @@ test('upstream limits are enforced, and an unreachable service yields 503', asyn
 test('HTTP/2: calls on one connection are routed by path to different services', async () => {
   const grpc = (name: string) => {
     const server = createHttp2Server()
-    server.on('stream', (stream, headers) => {
+    server.on('stream', (stream: ServerHttp2Stream, headers) => {
       stream.respond({ ':status': 200, 'x-by': name }, { waitForTrailers: true })
       stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }))
       stream.end(`${name} ${headers[':path']} ${headers['x-new']}`)
@@ -219,7 +219,7 @@ test('HTTP/2: calls on one connection are routed by path to different services',
 
 test('HTTP/2: a timeout or an unreachable service fails only the affected call', async () => {
   const server = createHttp2Server()
-  server.on('stream', (stream, headers) => {
+  server.on('stream', (stream: ServerHttp2Stream, headers) => {
     if (headers[':path'] === '/quick') stream.respond({ ':status': 200 }, { endStream: true })
   })
   const silent = await listening(server)

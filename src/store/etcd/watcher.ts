@@ -189,7 +189,7 @@ export class GenerationWatcher {
     if (reply.fragment) return
     const events = this.#pending
     this.#pending = []
-    for (let at = 0; at < events.length; ) {
+    for (let at = 0; at < events.length;) {
       const revision = events[at]?.kv?.modRevision ?? 0
       let end = at
       while (end < events.length && events[end]?.kv?.modRevision === revision) end++

@@ -125,7 +125,7 @@ export function checkExpectations(check: Check): void {
     const read = async () => (await loaded(engine)).records[0]
     await committed(engine, { writes: [put('n', '0')] })
     const writer = async () => {
-      for (let done = 0; done < 5; ) {
+      for (let done = 0; done < 5;) {
         const record = await read()
         assert.ok(record)
         const next = String(Number(textOf(record.value)) + 1)

@@ -69,7 +69,7 @@ export const createWatchHandler = <R extends Indexed>(
 ): GrpcHandler =>
   withGrpcStatus(async function* (call) {
     let last: Buffer | undefined
-    for (let MinQueryIndex = 0; !call.signal.aborted; ) {
+    for (let MinQueryIndex = 0; !call.signal.aborted;) {
       const reply = await query({ MinQueryIndex, MaxQueryTime: WAIT_NS }, call)
       // Authenticate again, because the token may have been deleted since the last response.
       await authenticateGrpcCall(endpoints, call)

@@ -74,6 +74,6 @@ export class Fields {
 
 /** Returns the first field with this number; empty if there is none. */
 export function fieldOf(message: Buffer, number: number): Buffer {
-  for (const fields = new Fields(message); fields.next(); ) if (fields.number === number) return fields.bytes()
+  for (const fields = new Fields(message); fields.next();) if (fields.number === number) return fields.bytes()
   return Buffer.alloc(0)
 }

@@ -87,7 +87,7 @@ export class ResourcePool {
   /** Recognizes SdsSecretConfig, EdsClusterConfig, Rds and ExtensionConfigSource by where their ConfigSource is. */
   *#referencesIn(message: Buffer, parent: Buffer, owner: ResourceName): Generator<ResourceName> {
     const text = (number: number) => String(fieldOf(message, number))
-    for (const fields = new Fields(message); fields.next(); ) {
+    for (const fields = new Fields(message); fields.next();) {
       const bytes = fields.bytes()
       if (!bytes.includes(V3)) continue
       if (!isAdsSource(bytes)) yield* this.#referencesIn(bytes, message, owner)

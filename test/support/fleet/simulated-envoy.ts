@@ -179,7 +179,7 @@ export class SimulatedEnvoy {
     const kind = KINDS.find((each) => TYPE_URLS[each] === typeUrl)
     if (kind === undefined) throw new Error(`the server sent the unknown resource type "${typeUrl}"`)
     let nonce = ''
-    for (const fields = new Fields(response); fields.next(); ) {
+    for (const fields = new Fields(response); fields.next();) {
       if (fields.number === 2) this.#put(pool.acquire(kind, fields.inner()))
       else if (fields.number === 5) nonce = fields.text()
       // Envoy keeps endpoints, routes and secrets for as long as something references them.

@@ -104,7 +104,7 @@ export async function fixture(
 const LIMIT_MS = 10_000
 /** Waits until a condition holds. @param clock - a manual clock, whose due timers are run while waiting */
 export async function until(what: string, holds: () => boolean, clock?: ManualClock): Promise<void> {
-  for (const end = systemClock.nowMs() + LIMIT_MS; !holds(); ) {
+  for (const end = systemClock.nowMs() + LIMIT_MS; !holds();) {
     assert.ok(systemClock.nowMs() < end, `timed out waiting for: ${what}`)
     clock?.advance(0)
     await new Promise((resolve) => setTimeout(resolve, 5))

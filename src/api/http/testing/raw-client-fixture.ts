@@ -43,7 +43,7 @@ export async function open(port: number) {
 
 /** Splits a text at random positions, or not at all. */
 function* cut(text: string, random: Random): Generator<string> {
-  for (let from = 0; from < text.length; ) {
+  for (let from = 0; from < text.length;) {
     const size = random.float() < 0.5 ? text.length : 1 + random.int(60)
     yield text.slice(from, from + size)
     from += size

@@ -16,7 +16,7 @@ const MAX_BYTES = 16 * 1024 * 1024
 /** Repeats a call until it has the expected result, or its time is over. */
 export async function runTestCall(call: TestCall, signal: AbortSignal): Promise<TestCallResult> {
   const endMs = systemClock.nowMs() + call.RetryMs
-  for (let inARow = 0; ; ) {
+  for (let inARow = 0; ;) {
     const result = await (call.Kind === 'echo' ? echo(call, signal) : request(call, signal))
     inARow = result.IsExpected ? inARow + 1 : 0
     const isFinal = result.IsExpected ? inARow >= call.Count : result.Step === 'idle' || systemClock.nowMs() >= endMs

@@ -59,7 +59,7 @@ export async function revokeTokensInBatches(
   state: Pick<State, 'write'>,
   select: (tx: ReadTx) => readonly ACLToken[],
 ): Promise<void> {
-  for (let count = MAX_TOKEN_DELETES_PER_TXN; count === MAX_TOKEN_DELETES_PER_TXN; ) {
+  for (let count = MAX_TOKEN_DELETES_PER_TXN; count === MAX_TOKEN_DELETES_PER_TXN;) {
     const written = await state.write((tx) => {
       const some = select(tx).slice(0, MAX_TOKEN_DELETES_PER_TXN)
       for (const token of some) revokeToken(tx, token)

@@ -141,8 +141,7 @@ export async function verifyFederationSecret(
 
 /** The result of a TLS handshake with the primary through the secret's mesh gateways, using the secret's CA. */
 export type PrimaryProbeResult =
-  | { readonly is: 'trusted' | 'unreachable' }
-  | ({ readonly is: 'untrusted' } & ReceivedSecretProblem)
+  { readonly is: 'trusted' | 'unreachable' } | ({ readonly is: 'untrusted' } & ReceivedSecretProblem)
 
 /**
  * Dials a server in the primary the way a local server would.

@@ -216,7 +216,7 @@ test('lanes with an unreadable version or without a port are closed and removed,
   ledger.update({ ...inputs('+web'), ports: [] })
   assert.deepEqual(ledger.step(0, false), { changed: 'nothing', nextMs: undefined })
   const failedMs = new Map<number, number>()
-  for (let nowMs: number | undefined = 0; nowMs !== undefined; ) {
+  for (let nowMs: number | undefined = 0; nowMs !== undefined;) {
     const result = ledger.step(nowMs, true)
     for (const { serial, isFailing } of ledger.lanes)
       if (isFailing && !failedMs.has(serial)) failedMs.set(serial, nowMs)
@@ -397,7 +397,7 @@ const namespaces = (prefix: string, length: number) => numbered(prefix, length).
 /** Steps and renders as a stream does, until nothing is scheduled before `untilMs`. */
 function play(ledger: LaneLedger, given: LaneInputs, fromMs = 0, untilMs = Infinity): void {
   ledger.update(given)
-  for (let nowMs = fromMs; nowMs < untilMs; ) {
+  for (let nowMs = fromMs; nowMs < untilMs;) {
     const { changed, nextMs = Infinity } = ledger.step(nowMs, true)
     if (changed === 'all') ledger.update(given)
     if (changed === 'nothing') nowMs = nextMs
