@@ -2,6 +2,14 @@
  * Buffers for data that arrives in chunks. Small chunks are coalesced, so that a peer that sends single bytes does not
  * cost one object per byte.
  */
+import type { Readable } from 'node:stream'
+
+/** Takes all bytes that a paused stream has buffered. One `read()` returns only the first chunk. */
+export function readBuffered(stream: Readable): Buffer {
+  const chunks: Buffer[] = []
+  for (let chunk = stream.read(); chunk !== null; chunk = stream.read()) chunks.push(chunk)
+  return Buffer.concat(chunks)
+}
 
 /** Adjacent chunks are coalesced if their total size is at most this. */
 export const MAX_COALESCED_BYTES = 4096

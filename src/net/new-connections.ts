@@ -2,6 +2,7 @@
  * Helps a port through a burst of new connections, such as after a restart.
  */
 import type { Duplex } from 'node:stream'
+import { readBuffered } from './chunks.ts'
 
 /** Node accepts one connection per event-loop tick, so a tick without one shows that the kernel's queue is empty. */
 export class AcceptActivity {
@@ -24,7 +25,7 @@ export class AcceptActivity {
  */
 export function startUnlessAbandoned(socket: Duplex, start: () => void, onAbandoned: () => void): void {
   // A socket reports its end only once its data has been read, and at the earliest in the next tick.
-  const hello: Buffer = socket.read()
+  const hello = readBuffered(socket)
   const begin = () => {
     if (socket.readableEnded || socket.destroyed) return onAbandoned()
     socket.unshift(hello)

@@ -3,6 +3,7 @@
  * server requests a client certificate.
  */
 import type { Socket } from 'node:net'
+import { readBuffered } from './chunks.ts'
 import { parseClientHello } from './client-hello.ts'
 
 /** The first byte of a TLS handshake. No HTTP/2 preface starts with it. */
@@ -29,9 +30,7 @@ export function peekOfferedProtocols(
     }
   }
   const onReadable = () => {
-    const chunk: Buffer | null = socket.read()
-    if (chunk === null) return
-    bytes = Buffer.concat([bytes, chunk])
+    bytes = Buffer.concat([bytes, readBuffered(socket)])
     const hello = offered()
     if (hello === undefined) return
     socket.removeListener('readable', onReadable)
