@@ -24,7 +24,7 @@ export interface IdentityProviderRequest {
   readonly caPem?: string
   /** How errors refer to `caPem`. */
   readonly caName?: string
-  readonly tls?: Pick<ConnectionOptions, 'cert' | 'key' | 'servername' | 'rejectUnauthorized'>
+  readonly tls?: Pick<ConnectionOptions, 'cert' | 'key' | 'servername' | 'checkServerIdentity' | 'rejectUnauthorized'>
   /** The HTTP proxy to tunnel an `https://` request through. */
   readonly proxy?: URL | undefined
   readonly signal?: AbortSignal

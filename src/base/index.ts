@@ -83,6 +83,7 @@ export * from './shell-quote.ts'
 export * from './sidecar-ports.ts'
 export { trustSystemCas } from './system-trust.ts'
 export { PerTickTaskLimiter } from './tick-budget.ts'
+export { tlsServerName } from './tls-server-name.ts'
 export {
   BUILD_DATE,
   CONSUL_VERSION,

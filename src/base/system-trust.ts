@@ -41,8 +41,7 @@ export function trustSystemCas(): boolean {
   const added = new Map([...keychain, ...storeFiles().flatMap(readCertificates)].map((pem) => [keyOf(pem), pem]))
   for (const pem of defaults) added.delete(keyOf(pem))
   const valid = [...added.values()].filter(isCertificate)
-  // A system's own Node before 24.5 lacks the function.
-  if (valid.length > 0) tls.setDefaultCACertificates?.([...defaults, ...valid])
+  if (valid.length > 0) tls.setDefaultCACertificates([...defaults, ...valid])
   return isLoaded
 }
 

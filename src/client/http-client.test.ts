@@ -5,10 +5,11 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import http from 'node:http'
+import https from 'node:https'
 import { type AddressInfo, connect } from 'node:net'
 import { test } from 'node:test'
 import { errorCodeOf, errorMessageOf } from '#base'
-import { DirEntry, list, string } from '#codec'
+import { createCertificate, createCertificateAuthority, DirEntry, list, string } from '#codec'
 import {
   AGENT_MEMBERS_RESOURCE,
   AGENT_SELF_RESOURCE,
@@ -203,4 +204,20 @@ test('request() times out connecting long before the response timeout', async ()
     for (const socket of waiting) socket.destroy()
     silent.kill('SIGKILL')
   }
+})
+
+test('a TLS server name that is an IP address is verified against the certificate', async (context) => {
+  const ca = createCertificateAuthority()
+  const { certPem: cert, keyPem: key } = createCertificate({ ca, commonName: 'server', ipAddresses: ['10.0.0.1'] })
+  const server = https.createServer({ cert, key }, (_, response) => response.end('{}')).listen(0, '127.0.0.1')
+  context.after(() => server.close())
+  await once(server, 'listening')
+  const read = (serverName: string) => {
+    const address = `https://127.0.0.1:${(server.address() as AddressInfo).port}`
+    const client = new HttpClient({ address, tls: { caPem: ca.certPem, serverName } })
+    context.after(() => client.close())
+    return client.expect('GET', '/v1/agent/self')
+  }
+  assert.equal((await read('10.0.0.1')).status, 200)
+  await assert.rejects(read('10.0.0.2'), /10\.0\.0\.2/)
 })

@@ -8,7 +8,15 @@ import { V4MAPPED } from 'node:dns'
 import http from 'node:http'
 import { isIP, type LookupFunction } from 'node:net'
 import { type Duplex, pipeline, Readable } from 'node:stream'
-import { errorCodeOf, errorMessageOf, HanseError, isAclNotFound, trustSystemCas, withoutBrackets } from '#base'
+import {
+  errorCodeOf,
+  errorMessageOf,
+  HanseError,
+  isAclNotFound,
+  tlsServerName,
+  trustSystemCas,
+  withoutBrackets,
+} from '#base'
 import { codecError, parseGoJson } from '#codec'
 import { clientError } from './errors.ts'
 import { OUTDATED_HEADER, OutdatedServers } from './outdated-servers.ts'
@@ -184,7 +192,7 @@ export class HttpClient {
           ...(tls?.caPem ? { ca: tls.caPem } : {}),
           ...(tls?.certPem ? { cert: tls.certPem } : {}),
           ...(tls?.keyPem ? { key: tls.keyPem } : {}),
-          ...(tls?.serverName ? { servername: tls.serverName } : {}),
+          ...tlsServerName(tls?.serverName),
         })
       : new http.Agent(keepAlive)
     const { connect: open } = options

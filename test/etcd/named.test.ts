@@ -100,3 +100,23 @@ test('servers share an external etcd with TLS, survive its outage, and do not to
   await s2.has('b', '3')
   for (const said of await unanswered) assert.match(said, /No cluster leader: etcd "https:.*" is not responding/)
 })
+
+test("without a server name, the endpoint's IP address must be in etcd's certificate", async (context) => {
+  const dc = await EtcdDatacenter.make(context, ['s1', 's2'])
+  const [client = 0, peer = 0] = await findFreePorts(2)
+  const [listed, unlisted] = [`https://127.0.0.1:${client}`, `https://127.0.0.2:${client}`]
+  const paths = makeCertificate(dc.root, dc.ca, 'etcd.example.com')
+  const peerUrl = `http://127.0.0.1:${peer}`
+  dc.programs.start('etcd', [
+    ...[etcdBinary(), '--name', 'e1', '--data-dir', join(dc.root, 'named'), '--log-level', 'warn'],
+    ...['--listen-client-urls', `${listed},${unlisted}`, '--advertise-client-urls', listed],
+    ...['--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl, '--initial-cluster', `e1=${peerUrl}`],
+    ...['--cert-file', paths.cert, '--key-file', paths.key],
+  ])
+  const at = (url: string) => ({ bootstrap_expect: 0, store: { etcd: { endpoints: [url], ca_file: paths.ca } } })
+  const [s1, s2] = dc.servers
+  assert.ok(s1 && s2)
+  s1.start(at(listed))
+  await s1.serves()
+  assert.match(await s2.refuses(at(unlisted)), /127\.0\.0\.2 is not in the cert's list/)
+})

@@ -9,7 +9,7 @@ import type { RequestOptions } from 'node:https'
 import { homedir } from 'node:os'
 import { delimiter, dirname, join, resolve } from 'node:path'
 import { parseDocument } from 'yaml'
-import { environment, errorCodeOf, formatHostPort } from '#base'
+import { environment, errorCodeOf, formatHostPort, tlsServerName } from '#base'
 import { parseJson } from './requests.ts'
 
 const SERVICE_ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'
@@ -65,7 +65,7 @@ function readKubeconfig(path: string): ApiAccess {
     ca: content(cluster, 'certificate-authority'),
     cert: issued['clientCertificateData'] ?? content(user, 'client-certificate'),
     key: issued['clientKeyData'] ?? content(user, 'client-key'),
-    servername: cluster['tls-server-name'],
+    ...tlsServerName(cluster['tls-server-name']),
     rejectUnauthorized: String(cluster['insecure-skip-tls-verify']) !== 'true',
     headers: token ? { authorization: `Bearer ${token}` } : {},
   }

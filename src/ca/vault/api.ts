@@ -16,6 +16,7 @@ import {
   redactSecrets,
   SECOND_MS,
   sleep,
+  tlsServerName,
 } from '#base'
 import { certificatesFromPem } from '#codec'
 import { proxyFor, urlAddress } from '#net'
@@ -81,7 +82,7 @@ async function readTlsOptions({ caFile, caPath, certFile, keyFile, serverName, s
     throw caError('CA_BAD_FILE', { path: caFile || caPath || '', reason: 'it contains no certificate' })
   const tls = {
     ...(certFile && keyFile ? { cert: await readText(certFile), key: await readText(keyFile) } : {}),
-    ...(serverName ? { servername: serverName } : {}),
+    ...tlsServerName(serverName),
     rejectUnauthorized: !skipVerify,
   }
   return { tls, ...(caPem === undefined ? {} : { caPem }) }

@@ -130,8 +130,9 @@ async function forwardPort(start: KubectlStarter, pod: string, port: number, isT
 const RELAY_SCRIPT = `
 const { env, stdin, stdout, exit } = require('process'), { protocol, hostname, port } = new URL(env.CONSUL_HTTP_ADDR)
 const file = (path) => (path ? require('fs').readFileSync(path) : undefined), isTls = protocol === 'https:'
+const name = env.CONSUL_TLS_SERVER_NAME, identity = require('net').isIP(name) ? { checkServerIdentity: (_, cert) => require('tls').checkServerIdentity(name, cert) } : { servername: name }
 require('http2').createServer().on('stream', (stream) => {
-  const tls = isTls && { ca: file(env.CONSUL_CACERT), cert: file(env.CONSUL_CLIENT_CERT), key: file(env.CONSUL_CLIENT_KEY), servername: env.CONSUL_TLS_SERVER_NAME }
+  const tls = isTls && { ca: file(env.CONSUL_CACERT), cert: file(env.CONSUL_CLIENT_CERT), key: file(env.CONSUL_CLIENT_KEY), ...identity }
   const socket = require(isTls ? 'tls' : 'net').connect({ host: hostname, port: port || (isTls ? 443 : 80), timeout: 10000, ...tls }, () => {
     if (stream.destroyed) return
     stream.respond({ ':status': 200 })

@@ -7,7 +7,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:http2'
 import { isIP } from 'node:net'
-import { canonicalHost, errorMessageOf, formatHostPort, parseHostPort, trustSystemCas } from '#base'
+import { canonicalHost, errorMessageOf, formatHostPort, parseHostPort, tlsServerName, trustSystemCas } from '#base'
 import { clientError, HttpClient, nonNullList, OUTDATED_HEADER } from '#client'
 import { string } from '#codec'
 import type { ControllerSettings } from '../controller/settings.ts'
@@ -117,7 +117,7 @@ export class ExternalServerList {
     if (tls && !tls.caPem) trustSystemCas()
     const session = connect(`${tls ? 'https' : 'http'}://${formatHostPort(host, port)}`, {
       ...(tls?.caPem && { ca: tls.caPem }),
-      ...(tls?.serverName && { servername: tls.serverName }),
+      ...tlsServerName(tls?.serverName),
     })
     session.on('error', () => {})
     const timeout = AbortSignal.timeout(PROBE_TIMEOUT_MS)

@@ -8,6 +8,7 @@
  * The first response pins the etcd cluster ID. A member is skipped if it belongs to another cluster or its data has
  * been rolled back. If all members are skipped, the call fails with STORE_OTHER_ETCD.
  */
+import { isIP } from 'node:net'
 import {
   ChannelCredentials,
   Client,
@@ -18,7 +19,17 @@ import {
   type ServiceError,
   status,
 } from '@grpc/grpc-js'
-import { type BackoffLimits, backoffMs, type Clock, errorMessageOf, type Random, sleep, trustSystemCas } from '#base'
+import {
+  type BackoffLimits,
+  backoffMs,
+  type Clock,
+  errorMessageOf,
+  type Random,
+  sleep,
+  tlsServerName,
+  trustSystemCas,
+  withoutBrackets,
+} from '#base'
 import type { ProtobufMessage } from '#codec'
 import { storeError } from '../errors.ts'
 import { type EtcdHeader, type EtcdMethod, statusRpc } from './methods.ts'
@@ -329,8 +340,11 @@ function memberOf(endpoint: string): Member {
   return { endpoint, client: undefined, identity: undefined }
 }
 
+const SNI_FOR_ADDRESSES = 'etcd.invalid'
+
 function connect(endpoint: string, identity: EtcdTlsCredentials | undefined, maxReplyBytes = MAX_REPLY_BYTES): Client {
-  const { host, protocol } = new URL(endpoint)
+  const { host, hostname, protocol } = new URL(endpoint)
+  const name = identity?.serverName || withoutBrackets(hostname)
   const options: ClientOptions = {
     'grpc.max_receive_message_length': maxReplyBytes,
     'grpc.initial_reconnect_backoff_ms': 100,
@@ -343,26 +357,25 @@ function connect(endpoint: string, identity: EtcdTlsCredentials | undefined, max
     'grpc.enable_channelz': 0,
     // Ignore HTTP proxy environment variables, which are meant for internet access and not for etcd.
     'grpc.enable_http_proxy': 0,
-    ...(identity?.serverName ? { 'grpc.ssl_target_name_override': identity.serverName } : {}),
+    // grpc-js would send an IP address as the SNI, which Node rejects. The credentials verify the address.
+    'grpc.ssl_target_name_override': isIP(name) ? SNI_FOR_ADDRESSES : name,
   }
-  return new Client(host, credentialsFor(protocol, identity), options)
+  return new Client(host, credentialsFor(protocol, identity, name), options)
 }
 
 /**
- * Caches gRPC credentials per TLS identity, so that clients with the same identity share one connection per member. The
+ * Caches gRPC credentials per TLS identity and server name, so that clients with the same identity share one connection per member. The
  * gRPC library shares a connection only between clients that use the same credentials object.
  */
-const credentialsCache = new WeakMap<EtcdTlsCredentials, ChannelCredentials>()
+const credentialsCache = new WeakMap<EtcdTlsCredentials, Map<string, ChannelCredentials>>()
 
-function credentialsFor(protocol: string, identity: EtcdTlsCredentials | undefined): ChannelCredentials {
+function credentialsFor(protocol: string, identity: EtcdTlsCredentials | undefined, name: string): ChannelCredentials {
   if (protocol !== 'https:') return ChannelCredentials.createInsecure()
   if (!identity?.ca) trustSystemCas()
-  if (identity === undefined) return credentials.createSsl()
-  const known = credentialsCache.get(identity)
-  if (known !== undefined) return known
-  const made = credentials.createSsl(identity.ca ?? null, identity.key ?? null, identity.cert ?? null)
-  credentialsCache.set(identity, made)
-  return made
+  const { checkServerIdentity } = tlsServerName(name)
+  const create = () => credentials.createSsl(identity?.ca, identity?.key, identity?.cert, { checkServerIdentity })
+  if (identity === undefined) return create()
+  return credentialsCache.getOrInsertComputed(identity, () => new Map()).getOrInsertComputed(name, create)
 }
 
 /**

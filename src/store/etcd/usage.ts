@@ -6,7 +6,7 @@
 import { once } from 'node:events'
 import { get as getHttp, type IncomingMessage } from 'node:http'
 import { get as getHttps } from 'node:https'
-import { type Clock, errorMessageOf, type Logger, MINUTE_MS, trustSystemCas } from '#base'
+import { type Clock, errorMessageOf, type Logger, MINUTE_MS, tlsServerName, trustSystemCas } from '#base'
 import type { StoreUsage } from '../engine.ts'
 import type { EtcdClient, EtcdTlsCredentials } from './client.ts'
 import { ETCD_BACKEND_QUOTA_BYTES } from './member-arguments.ts'
@@ -71,7 +71,7 @@ async function fetchMetrics(endpoint: string, { serverName, ...tls }: EtcdTlsCre
   if (url.protocol === 'https:' && !tls.ca) trustSystemCas()
   const request =
     url.protocol === 'https:'
-      ? getHttps(url, { ...options, ...tls, ...(serverName && { servername: serverName }) })
+      ? getHttps(url, { ...options, ...tls, ...tlsServerName(serverName) })
       : getHttp(url, options)
   // After the response has begun, an error also ends the loop below.
   request.on('error', () => {})
