@@ -218,6 +218,13 @@ test('a WebSocket on an allowed path is forwarded, and closed when it is no long
   socket.destroy()
 })
 
+test('a WebSocket request with a body is forwarded as an ordinary request', async () => {
+  const { upstreamPort, seen } = await service()
+  const headers = { Connection: 'Upgrade', Upgrade: 'websocket' }
+  const { status, text } = await ask(upstreamPort, '/public/socket', { method: 'POST', body: 'ab', headers })
+  assert.deepEqual([status, text, seen], [200, 'ab', ['POST /public/socket']])
+})
+
 test('HTTP/2: each stream is authorized separately, and forwarded with its body and trailers', async () => {
   const seen: string[] = []
   const app = createHttp2Server()

@@ -127,7 +127,8 @@ export class Http1Proxy {
       requestTimeout: 0,
       keepAliveTimeout: 0,
       // Only WebSocket upgrades are allowed. Any other upgrade could tunnel requests past the authorization checks.
-      shouldUpgradeCallback: isWebSocket,
+      // A handshake has no body. For a request with one, Node would hand over a wrapper instead of the socket.
+      shouldUpgradeCallback: (request) => isWebSocket(request) && !hasBody(request),
     })
     this.#server.maxRequestsPerSocket = 0
     this.#server.on('request', (request, response) => this.#orClose(request, () => this.#onRequest(request, response)))
