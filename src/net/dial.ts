@@ -223,7 +223,7 @@ function startTls(socket: Socket, { identity, servername, verifyName, alpn }: Di
     const tls = connectTls({
       secureContext: cachedSecureContext(identity),
       socket,
-      servername,
+      servername: isIP(servername) ? '' : servername,
       ALPNProtocols: alpn === undefined ? [] : [alpn],
       checkServerIdentity: (_host, certificate) =>
         verifyName === undefined ? undefined : checkServerIdentity(verifyName, certificate),
