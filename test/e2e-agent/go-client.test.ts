@@ -122,10 +122,11 @@ test('a prepared query that is no template may set RemoveEmptyTags', async () =>
 
 test('a debug monitor shows requests', async () => {
   for (const each of [server, agent]) {
-    const { body } = await fetch(`http://127.0.0.1:${each.httpPort}/v1/agent/monitor?loglevel=debug`)
+    // Keep the response: fetch cancels the unread body of one that is garbage-collected.
+    const response = await fetch(`http://127.0.0.1:${each.httpPort}/v1/agent/monitor?loglevel=debug`)
     await json(each, 'GET', 'agent/version')
     let lines = ''
-    for await (const chunk of body ?? []) {
+    for await (const chunk of response.body ?? []) {
       lines += Buffer.from(chunk).toString()
       if (lines.includes('/v1/agent/version')) break
     }
