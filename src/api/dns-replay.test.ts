@@ -70,6 +70,8 @@ const MORE_THAN_RECORDED = new Set([114, 121])
 const META_FROM = 102
 /** From here on the second server has different settings. */
 const RELOADED_FROM = 118
+/** An AAAA query that gets an A record. Unlike Consul, Hanse adds the SOA record that makes the answer cacheable. */
+const WITH_ADDED_SOA = 60
 
 const S2_SETTINGS: Partial<DnsSettings> = {
   nodeTtlSeconds: 10,
@@ -229,7 +231,8 @@ for (const [n, asked] of vector.queries.entries()) {
       const kept = (each: Decoded) => !isRandom || each.type !== 'OPT'
       const mine = ours[section].filter(kept).map(text).sort()
       const theirs = recorded[section].filter(kept).map(text).sort()
-      if (!isRandom) assert.deepEqual(mine, theirs, section)
+      if (n === WITH_ADDED_SOA && section === 'authorities') assert.match(mine.join('\n'), /^consul 0 SOA .*$/)
+      else if (!isRandom) assert.deepEqual(mine, theirs, section)
       else if (MORE_THAN_RECORDED.has(n)) assert.ok(mine.length >= theirs.length, section)
       else assert.equal(mine.length, theirs.length, `${section}: ${mine.join(', ')}`)
     }

@@ -366,11 +366,13 @@ export class DnsResolver {
       resolveVirtualIp(this.#options.endpoints, lookup, { token, signal }),
     )
     const families = this.settings.virtualIpFamilies.Default
-    const units = virtualIpsIn(address, families)
+    const isAsked = (record: DnsRecord) => matchesQueryType(type, record.type)
+    const records = virtualIpsIn(address, families)
       .map((ip) => createAddressRecord(undefined, ip, 0))
-      .filter((record) => matchesQueryType(type, record.type) || !families?.includes('IPv6'))
-      .map(toAnswerGroup)
-    return createDnsLookupResult({ units, sources: undefined })
+      .filter((record) => isAsked(record) || !families?.includes('IPv6'))
+    // CoreDNS caches an answer of another type only with an SOA record, and would have nothing to serve in an outage.
+    const authority = records.every(isAsked) ? [] : [this.#soa(lookup.domain)]
+    return createDnsLookupResult({ units: records.map(toAnswerGroup), authority, sources: undefined })
   }
 
   /**
