@@ -34,6 +34,7 @@ const IMAGES = {
   ),
   'echo-advanced': ['registry.k8s.io/gateway-api/echo-advanced:v1.5.1'],
   'network-tools': ['docker.io/alpine/socat:1.7.4.4', 'docker.io/nicolaka/netshoot:v0.15'],
+  coredns: ['registry.k8s.io/coredns/coredns:v1.12.2'],
 }
 
 /**
