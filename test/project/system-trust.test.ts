@@ -11,7 +11,7 @@ const EXCEPTIONS = {
   'src/agent/cloud-join/': 'the entry point of the process calls it',
   'src/backup/s3/': 'the entry point of the process calls it',
   'src/checks/http2.ts': 'gets a connected socket',
-  'src/k8s-commands/preflight/preflight.ts': 'always has a CA',
+  'src/k8s-commands/preflight/api-url-check.ts': 'always has a CA',
   'src/k8s-commands/ui/sign-in-page.ts': 'its script runs in the browser',
   'src/federation/trust/identity/server-ca-files.ts': 'connects only to itself',
   'src/net/': 'servers are verified only with their own CA',

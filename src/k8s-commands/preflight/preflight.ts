@@ -4,11 +4,9 @@
  * The chart validates the values itself (`templates/_validate.tpl`), so it is rendered once. The checks here are those
  * that depend on the cluster.
  */
-import { isIP } from 'node:net'
-import { connect } from 'node:tls'
 import { isDeepStrictEqual } from 'node:util'
 import { parseAllDocuments } from 'yaml'
-import { type Clock, errorCodeOf, errorMessageOf, HanseError, resolveDefaults } from '#base'
+import { type Clock, errorMessageOf, HanseError, resolveDefaults } from '#base'
 import {
   type ControllerSettings,
   expectedFederationSettings,
@@ -47,6 +45,7 @@ import { merged } from '../federate/federation-values.ts'
 import { checkFieldConflicts, FORCE_CONFLICTS } from '../helm/field-conflicts.ts'
 import { readUserValues } from '../helm/user-values.ts'
 import { checkPlatform } from '../platforms/helm-advice.ts'
+import { checkApiUrl } from './api-url-check.ts'
 import { checkDefaults } from './defaults-check.ts'
 import { checkGatewayApi } from './gateway-api-check.ts'
 import { checkInvitation } from './invitation-check.ts'
@@ -78,7 +77,6 @@ export interface RenderedChart {
 
 const MIN_KUBERNETES_MINOR = 25
 const KUBE_VERSION_FLAG = `--kube-version=1.${MIN_KUBERNETES_MINOR}`
-const CONNECT_TIMEOUT_MS = 5_000
 
 const ok = (what: string, text: string): Finding => ({ level: 'ok', what, text })
 const problem = (what: string, text: string, hint?: string): Finding => ({
@@ -470,50 +468,4 @@ async function checkAuthMethodHost(
   if (!acls.manage || host === '') return []
   const finding = await checkApiUrl(host, tools, 'externalServers.k8sAuthMethodHost', 'the servers')
   return [finding.level === 'ok' ? finding : { ...finding, level: 'warning' }]
-}
-
-/**
- * Checks that a URL points to this cluster's API server, by verifying the TLS certificate served at that URL against
- * the cluster CA.
- */
-async function checkApiUrl(
-  host: string,
-  tools: ClusterTools,
-  what = 'global.federation.k8sAuthMethodHost',
-  callers = "the primary's pods",
-): Promise<Finding> {
-  interface RootCa {
-    readonly data: Readonly<Record<string, string>>
-  }
-  const ca = (await tools.get<RootCa>(['configmap', 'kube-root-ca.crt', '--namespace', 'kube-system']))?.data['ca.crt']
-  if (ca === undefined) return problem(what, "failed to read this cluster's CA certificate")
-  const url = new URL(host)
-  const { promise, resolve, reject } = Promise.withResolvers<void>()
-  const socket = connect(
-    {
-      host: url.hostname,
-      port: Number(url.port || 443),
-      ca,
-      timeout: CONNECT_TIMEOUT_MS,
-      // SNI does not allow IP addresses.
-      ...(isIP(url.hostname) === 0 ? { servername: url.hostname } : {}),
-    },
-    () => resolve(),
-  )
-  socket.on('error', reject)
-  socket.on('timeout', () => reject(new Error(`no response within ${CONNECT_TIMEOUT_MS / 1_000} s`)))
-  try {
-    await promise
-    return ok(
-      what,
-      `${host} is this cluster's API server, as verified from this machine; ${callers} must be able to reach this URL too`,
-    )
-  } catch (error) {
-    const hint = `run kubectl config view to see the API server's URL; it must be reachable from ${callers}`
-    const isAnother = /CERT|SIGNATURE|ALTNAME/.test(errorCodeOf(error) ?? '')
-    const reason = isAnother ? 'its certificate was issued by another CA or for another name' : errorMessageOf(error)
-    return problem(what, `failed to verify ${host} as this cluster's API server: ${reason}`, hint)
-  } finally {
-    socket.destroy()
-  }
 }
