@@ -72,16 +72,18 @@ async function playEvents(): Promise<BenchResult[]> {
   }
 }
 
-function measureCpu(): Promise<BenchResult[]> {
-  const program = flags.baseline ?? releasedProgram(RELEASE_0_5_0)
-  return compareCpu(build, { program, defaults: flags['baseline-defaults'] })
-}
+const baseline = () => ({
+  program: flags.baseline ?? releasedProgram(RELEASE_0_5_0),
+  defaults: flags['baseline-defaults'],
+})
 
 if (flags.part) {
-  const results = await (flags.part === CPU ? measureCpu() : playEvents())
+  const results = await (flags.part === CPU ? compareCpu(build, baseline()) : playEvents())
   if (flags.results) appendFileSync(flags.results, results.map((result) => `${JSON.stringify(result)}\n`).join(''))
   else process.stdout.write(`\n${asText(results)}`)
 } else {
+  // The namespace cannot reach the package registry.
+  if (names.includes(CPU)) baseline()
   for (const part of new Set(names.map((name) => (name === CPU ? CPU : 'events')))) {
     const command = [process.execPath, ...process.execArgv, ...process.argv.slice(1), '--part', part]
     if (spawnSync('unshare', ['--net', ...command], { stdio: 'inherit' }).status !== 0) process.exitCode = 1

@@ -55,6 +55,8 @@ function stepNamed(name: string) {
 }
 
 const steps = positionals.map(stepNamed)
+// Installed first, because the namespace cannot reach the package registry.
+const released = values.released ? baselineRelease() : undefined
 if (values.real && !values.isolated) {
   const command = [process.execPath, ...process.execArgv, ...process.argv.slice(1), '--isolated']
   process.exit(spawnSync('unshare', ['--net', ...command], { stdio: 'inherit' }).status ?? 1)
@@ -62,7 +64,6 @@ if (values.real && !values.isolated) {
 if (values.real) setUpNetwork()
 if (values.profile) mkdirSync(values.profile, { recursive: true })
 
-const released = values.released ? baselineRelease() : undefined
 const baseline = values.checkout ? checkoutRelease(values.checkout) : released
 const layout = values['one-receiver'] ? ONE_RECEIVER : undefined
 const program = baseline?.program ?? HANSE

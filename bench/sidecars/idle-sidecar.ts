@@ -91,6 +91,8 @@ async function measure(seconds: number): Promise<BenchResult[]> {
 
 /** Measures in a child process, because the pods need a network namespace of their own. */
 export async function run(seconds = WINDOW_SECONDS): Promise<readonly BenchResult[]> {
+  // The namespace cannot reach the package registry.
+  baselineRelease()
   const command = [process.execPath, ...process.execArgv, import.meta.filename, '--isolated', String(seconds)]
   return JSON.parse(execFileSync('unshare', ['--net', ...command], { encoding: 'utf8' }))
 }

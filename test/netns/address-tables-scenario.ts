@@ -8,7 +8,6 @@ import { connect, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
 import { formatHostPort, NEWEST_DEFAULTS } from '#base'
 import { TrafficSummary } from '#codec'
-import { releasedProgram } from '../releases/released.ts'
 import { startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import {
@@ -37,7 +36,7 @@ before(async () => {
   redirectIpv6()
   const ports = { http: 8500, dns: 8600, server: 8300, serf_lan: 8301, serf_wan: 8302, grpc: 8502 }
   world.dc1 = await bed.make({ name: 'dc1', ports, defaults: '0.4' })
-  world.dc1.startServer(releasedProgram('d6af859a0'))
+  world.dc1.startServer(process.env['HANSE_EARLIER_PROGRAM'] ?? assert.fail('HANSE_EARLIER_PROGRAM is not set'))
   await world.dc1.ready()
   await startPod({ name: 'first', address: '10.1.0.1', services: WEB, taggedAddresses: hostPortAt('10.5.0.1') })
   await publish('web', { ClusterIPs: ['10.96.0.1'], Ports })

@@ -77,6 +77,8 @@ export function unpackRelease(release: string, folder: string): string {
 /**
  * Returns the `hanse` command of a release. It is built once per checkout, because freshly unpacked source takes several
  * seconds to start. `77d8d88` has no build and runs from its source.
+ *
+ * The first call downloads packages, so make it before entering a network namespace.
  */
 export function releasedProgram(release: string): string {
   const cache = join(ROOT, '.hanse', 'released')
