@@ -275,7 +275,7 @@ test("Consul's URLs for the tabs of services, instances and nodes open those tab
     'nodes/worker-1/lock-sessions': 'No lock sessions on this node',
     'nodes/server-dc1/metadata': 'consul-version',
     'overview/server-status': '1 failing check: basket in dc1',
-    peers: 'The federation is healthy: all 2 datacenters are connected',
+    peers: 'No peers yet',
   }
   const page = await federation.open('/ui/', { isSmall: true, isDark: true })
   for (const [path, text] of Object.entries(parts)) {
