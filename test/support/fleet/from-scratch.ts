@@ -18,12 +18,15 @@ import { SimulatedEnvoy, XdsTotals } from './simulated-envoy.ts'
 const WAIT = { timeoutMs: 20_000, pollMs: 20 }
 const { messages } = await (await loadXdsHandlers()).ResourceEncoder.load()
 
+const lanesOf = (envoy: SimulatedEnvoy) =>
+  envoy.resources('clusters').filter(({ name }) => name.text.startsWith('lane:'))
+
 /** Retained filter chains and lanes depend on what Envoy had before, which the versions of these resources record. */
 const historyOf = (envoy: SimulatedEnvoy) => [
   // The server must remove this listener, and so responds even if all others are up to date.
   envoy.options.pool.acquire('listeners', new Fields(Buffer.concat([field(1, '1'), field(3, 'obsolete')]))),
   ...envoy.resources('listeners'),
-  ...envoy.resources('clusters').filter(({ name }) => name.text.startsWith('lane:')),
+  ...lanesOf(envoy),
 ]
 
 /** Each server issues its own leaf certificates, so only their identities can be equal. */
@@ -47,6 +50,9 @@ async function assertSameAt(port: number, envoy: SimulatedEnvoy): Promise<void> 
   const options = { ...envoy.options, target: { ...envoy.options.target, port }, totals: new XdsTotals() }
   const attempt = async () => {
     assert.ok(envoy.isReady, envoy.problem)
+    // Closing a lane takes several ACKs, and each comparison in this process would delay them.
+    const closing = lanesOf(envoy).filter(({ version }) => version.includes('"revoked"'))
+    assert.equal(closing.map(({ name }) => name.text).join(), '', 'revoked lanes remain')
     const reference = new SimulatedEnvoy(options, historyOf(envoy))
     try {
       await eventually(
