@@ -93,6 +93,7 @@ export const OF_NO_CLUSTER = kubeTests(
   'server-values',
   'external-values',
   'platform-values',
+  'peering-values',
 )
 
 /** It runs first, because it takes over the federation of the previous suite, which the other tests would uninstall. */
