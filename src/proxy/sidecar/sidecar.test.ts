@@ -155,7 +155,8 @@ test('calls are distributed over clusters and endpoints by weight', async () => 
     { Cluster: 'v1', Weight: 90 },
     { Cluster: 'v2', Weight: 10 },
   ]
-  const web = sidecar({ random: seededRandom(1) })
+  // With a real clock, a slow handshake would time out, and the sidecar would then avoid that endpoint.
+  const web = sidecar({ random: seededRandom(1), clock: new ManualClock() })
   await web.proxy.apply({
     ...told,
     Upstreams: [{ ...told.Upstreams[0], Splits }],
