@@ -635,6 +635,22 @@ test('trust is not applied while a large CDS response waits, even behind the ACK
   assert.deepEqual(next(), [['clusters +dns-large:2'], true])
 })
 
+test('a stream whose large listener waits for another one sleeps until the next event', () => {
+  const [stream, clock] = [started({ listeners: ['!in'] }), new ManualClock()]
+  const budget = new SendBudget(clock)
+  const wake = () => assert.fail('a stream that wakes itself never yields to the event loop')
+  const pacer = new ResponsePacer(stream, (bytes) => budget.request('pod', bytes, wake))
+  const next = () => {
+    pacer.written()
+    return pacer.next(clock.nowMs())
+  }
+  stream.update(resources({ clusters: ['dns'], listeners: ['!in', 'large', 'out@dns'] }))
+  const [clusters] = next()
+  assert.deepEqual(next(), [])
+  stream.request(asks('clusters', { responseNonce: clusters!.nonce }))
+  assert.deepEqual(said(next()), ['listeners +large:1 +out:1'])
+})
+
 test('the send budget serves clients round-robin, and skips a stream that has closed', () => {
   const clock = new ManualClock()
   const budget = new SendBudget(clock)
@@ -642,10 +658,11 @@ test('the send budget serves clients round-robin, and skips a stream that has cl
   const permits = ['a1', 'a2', 'a3', 'b1', 'c1'].map((name) =>
     budget.request(name.slice(0, 1), SEND_BUDGET_BYTES, () => granted.push(name)),
   )
+  assert.equal(permits[0]?.isGranted, true)
   for (const at of [3, 0, 0]) permits[at]?.release()
-  assert.deepEqual(granted, ['a1', 'a2'])
+  assert.deepEqual(granted, ['a2'])
   clock.advance(2 * SEND_PERMIT_MS)
-  assert.deepEqual(granted, ['a1', 'a2', 'c1', 'a3'])
+  assert.deepEqual(granted, ['a2', 'c1', 'a3'])
 })
 
 test('a listener with many route configurations is updated without them', () => {

@@ -17,7 +17,7 @@ export class ResponsePacer {
   #grantedMs: number | undefined
   #hasUsedPermit = false
 
-  /** @param request - requests a permit, and arranges a call of next() for when it is granted */
+  /** @param request - requests a permit. If the permit has to wait, next() must be called when it is granted */
   constructor(stream: DeltaStream, request: (bytes: number) => SendPermit) {
     this.#stream = stream
     this.#request = request

@@ -32,14 +32,18 @@ export class SendBudget {
     this.#clock = clock
   }
 
-  /** Requests a permit. `onGranted` may be called before this method returns. */
+  /**
+   * Requests a permit. `onGranted` is called only if the permit had to wait. A stream that its own request woke would
+   * repeat the request for as long as it has nothing to send, and block the event loop.
+   */
   request(client: string, bytes: number, onGranted: () => void): SendPermit {
     let expiry: Timer | undefined
+    let isWaiting = false
     const grant = () => {
       this.#bytes += bytes
       expiry = this.#clock.after(SEND_PERMIT_MS, release)
       permit.isGranted = true
-      onGranted()
+      if (isWaiting) onGranted()
     }
     const release = () => {
       if (queue.delete(grant) && queue.size === 0) this.#waiting.delete(client)
@@ -53,7 +57,8 @@ export class SendBudget {
     const queue = this.#waiting.get(client) ?? new Set()
     this.#waiting.set(client, queue.add(grant))
     this.#grant()
-    if (!permit.isGranted) this.#metrics?.count('hanse.xds.responses_deferred')
+    isWaiting = !permit.isGranted
+    if (isWaiting) this.#metrics?.count('hanse.xds.responses_deferred')
     return permit
   }
 
