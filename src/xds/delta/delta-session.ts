@@ -506,7 +506,8 @@ export class DeltaSession {
     this.#scheduleResend()
     this.#recordTrust()
     const isAcked = this.#recordAcks()
-    this.#waits = responses.length > 0 || !this.#stepRevocation()
+    // Envoy can withhold an ACK for minutes, and only a step without responses sets all timers and closes connections.
+    this.#waits = responses.length === 0 && !this.#stepRevocation()
     this.#isSteady &&= isAcked && this.#waits && !this.#fallbackRenderer && !this.#stream.hasNacks
     return responses
   }

@@ -3,9 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
-import { systemClock as clock, Metrics, silentLogger } from '#base'
+import { type Clock, systemClock as clock, ManualClock, Metrics, silentLogger } from '#base'
 import { ACLServiceIdentity, ACLToken } from '#codec'
 import { AuditLog } from '#endpoints'
 import { decodeEntryValue, normalizeAndHashEntry } from '#mesh'
@@ -20,6 +21,7 @@ import { CONNECTION_REVOCATION_LISTENER } from '../revocation/health-checks.ts'
 import { DeltaStream } from './delta-stream.ts'
 import { ResourceEncoder } from './encoder.ts'
 import { serveDeltaXds } from './serve-delta.ts'
+import { CLUSTER_WARMING_TIMEOUT_MS } from './update-holds.ts'
 
 test('a stream fails with UNAVAILABLE if the server began to shut down while the handler was loading', {
   timeout: 10_000,
@@ -62,6 +64,8 @@ const message = (...fields: readonly (readonly [number, string | Uint8Array])[])
   return Buffer.from(writer.finish())
 }
 
+const type = (name: string) => [2, `type.googleapis.com/envoy.config.${name}`] as const
+
 test('denied connections are closed even if the stream broke right after the new intentions were sent', {
   timeout: 20_000,
 }, async (context) => {
@@ -77,7 +81,7 @@ test('denied connections are closed even if the stream broke right after the new
   await registerSidecar(dc1, 'web')
   await dc1.state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: 'one' })))
   const proxies = new ConnectedProxies({ clock, metrics: new Metrics() })
-  const type = [2, 'type.googleapis.com/envoy.config.route.v3.RouteConfiguration'] as const
+  const routes = type('route.v3.RouteConfiguration')
 
   /** Subscribes to the route table that closes connections, and ACKs each version when the next one is requested. */
   async function* tables(initialVersion?: Buffer) {
@@ -86,7 +90,7 @@ test('denied connections are closed even if the stream broke right after the new
       ? [[5, message([1, CONNECTION_REVOCATION_LISTENER], [2, initialVersion])] as const]
       : []
     messages.write(
-      message([1, message([1, 'web-sidecar-proxy'])], type, [3, CONNECTION_REVOCATION_LISTENER], ...initial),
+      message([1, message([1, 'web-sidecar-proxy'])], routes, [3, CONNECTION_REVOCATION_LISTENER], ...initial),
     )
     const call: GrpcCall = {
       ...{ path: DELTA_ADS_METHOD_PATH, message: Buffer.alloc(0), messages, metadata: () => '' },
@@ -97,7 +101,7 @@ test('denied connections are closed even if the stream broke right after the new
       for (const resource of fieldsOf(response, 2)) {
         yield { version: fieldsOf(resource, 1)[0], closes: resource.includes('/web') }
       }
-      messages.write(message(type, [6, fieldsOf(response, 5)[0] ?? '']))
+      messages.write(message(routes, [6, fieldsOf(response, 5)[0] ?? '']))
     }
   }
 
@@ -117,7 +121,11 @@ test('denied connections are closed even if the stream broke right after the new
   assert.ok(isClosed)
 })
 
-test('a proxy is behind from a change of endpoints until its ACK, and a NACK is reported', async (context) => {
+const FIRST_REQUEST = message([1, message([1, 'web-sidecar-proxy'])], type('cluster.v3.Cluster'))
+const ackOf = (response: Buffer) => message([2, fieldsOf(response, 4)[0]!], [6, fieldsOf(response, 5)[0]!])
+
+/** Opens a stream for the sidecar of `web`, whose upstream is `db`. */
+async function openStream(context: TestContext, streamClock: Clock = clock) {
   const datacenters = await federation(['dc1'], { clock })
   const dc1 = datacenters.of('dc1')
   const { proxies: proxyConfigs } = proxyWatcherFor(dc1)
@@ -127,9 +135,8 @@ test('a proxy is behind from a change of endpoints until its ACK, and a NACK is 
   await registerSidecar(dc1, 'web', { upstreams: ['db'] })
   await dc1.state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: 'one' })))
   const proxies = new ConnectedProxies({ clock, metrics: new Metrics() })
-  const shortcut = context.mock.method(DeltaStream.prototype, 'replaceEndpoints')
   const served = serveDeltaXds(
-    { proxyConfigs, proxies, encoder: ResourceEncoder.load, clock, log: silentLogger },
+    { proxyConfigs, proxies, encoder: ResourceEncoder.load, clock: streamClock, log: silentLogger },
     {
       path: DELTA_ADS_METHOD_PATH,
       message: Buffer.alloc(0),
@@ -147,13 +154,27 @@ test('a proxy is behind from a change of endpoints until its ACK, and a NACK is 
     await datacenters.close()
   })
   const responses = sent[Symbol.asyncIterator]()
-  const nextAck = async () => {
-    const { value } = await responses.next()
-    return message([2, fieldsOf(value, 4)[0]!], [6, fieldsOf(value, 5)[0]!])
-  }
-  const type = (name: string) => [2, `type.googleapis.com/envoy.config.${name}`] as const
+  return { dc1, proxies, messages, nextResponse: async (): Promise<Buffer> => (await responses.next()).value }
+}
+
+test('a timeout expires while Envoy withholds its CDS ACK and sends nothing', { timeout: 20_000 }, async (context) => {
+  const streamClock = new ManualClock()
+  const { dc1, messages, nextResponse } = await openStream(context, streamClock)
+  messages.write(FIRST_REQUEST)
+  messages.write(ackOf(await nextResponse()))
+  await registerSidecar(dc1, 'web', { upstreams: ['cache'] })
+  assert.ok((await nextResponse()).includes('cache.default.dc1'))
+  await setImmediate()
+  streamClock.advance(CLUSTER_WARMING_TIMEOUT_MS)
+  assert.deepEqual(fieldsOf(await nextResponse(), 6).map(String), ['db.default.dc1.internal.one.consul'])
+})
+
+test('a proxy is behind from a change of endpoints until its ACK, and a NACK is reported', async (context) => {
+  const shortcut = context.mock.method(DeltaStream.prototype, 'replaceEndpoints')
+  const { dc1, proxies, messages, nextResponse } = await openStream(context)
+  const nextAck = async () => ackOf(await nextResponse())
   for (const request of [
-    message([1, message([1, 'web-sidecar-proxy'])], type('cluster.v3.Cluster')),
+    FIRST_REQUEST,
     message(type('endpoint.v3.ClusterLoadAssignment'), [3, 'db.default.dc1.internal.one.consul']),
     message(type('listener.v3.Listener')),
     message(type('route.v3.RouteConfiguration'), [3, CONNECTION_REVOCATION_LISTENER]),
