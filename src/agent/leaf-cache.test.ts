@@ -17,8 +17,16 @@ const WAIT = { minIndex: 0, waitMs: 600_000, signal: new AbortController().signa
 /** Cache capacity in these tests. */
 const LIMIT = 40
 
+const TRANSIENT_ERRORS = ['CA_NOT_READY', 'CA_RATE_LIMITED'] as const
+
+interface Faults {
+  readonly refusals: number
+  readonly code?: (typeof TRANSIENT_ERRORS)[number]
+  readonly known?: boolean
+}
+
 /** Creates a leaf cache whose CA rejects the first `refusals` requests. */
-async function leafs(context: TestContext, { refusals, known = true }: { refusals: number; known?: boolean }) {
+async function leafs(context: TestContext, { refusals, code = 'CA_NOT_READY', known = true }: Faults) {
   const clock = new ManualClock()
   const { state, endpoints } = await fixture(context)
   const begin = () => state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: 'c', Roots: [] })))
@@ -26,7 +34,7 @@ async function leafs(context: TestContext, { refusals, known = true }: { refusal
   const { certPem } = createCertificate({ ca: createCertificateAuthority({}), commonName: 'web' })
   let asked = 0
   const sign = async () => {
-    if (++asked <= refusals) throw caError('CA_NOT_READY', {})
+    if (++asked <= refusals) throw caError(code, {})
     const [ValidAfter, ValidBefore] = [0, 3_600_000].map((ms) => new Date(clock.wallMs() + ms).toISOString())
     return IssuedCert.of({ CertPEM: certPem, ValidAfter, ValidBefore })
   }
@@ -47,13 +55,15 @@ async function leafs(context: TestContext, { refusals, known = true }: { refusal
   }
 }
 
-test('a request for a new leaf waits while the CA restarts', async (context) => {
-  const { made, clock, refused } = await leafs(context, { refusals: 1 })
-  const got = made.get('web', WAIT)
-  await refused(1)
-  clock.advance(3_000)
-  assert.match((await got).certificate.CertPEM, /BEGIN CERTIFICATE/)
-})
+for (const code of TRANSIENT_ERRORS) {
+  test(`a request for a new leaf waits out ${code}`, async (context) => {
+    const { made, clock, refused } = await leafs(context, { refusals: 1, code })
+    const got = made.get('web', WAIT)
+    await refused(1)
+    clock.advance(3_000)
+    assert.match((await got).certificate.CertPEM, /BEGIN CERTIFICATE/)
+  })
+}
 
 test('without a CA, a request for a new leaf fails after seven seconds, and later requests fail immediately', async (context) => {
   const { made, clock, refused } = await leafs(context, { refusals: 1_000 })

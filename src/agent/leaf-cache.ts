@@ -136,11 +136,12 @@ function wakeAll(waiting: Iterable<() => void>): void {
 
 /**
  * Returns the time at which to report `error` to the requests that are waiting for a service's first leaf certificate.
- * CA_NOT_READY gets a grace period, because the CA may only be restarting. So does every error of a remote CA other than
- * a denial, such as a rate limit. Other errors fail the requests immediately.
+ * A CA that is restarting or at its rate limit gets a grace period. So does every error of a remote CA other than a
+ * denial. Other errors fail the requests immediately.
  */
 function failureDeadlineMs(error: HanseError, { firstRequestedMs }: LeafRequest, isRemote: boolean): number {
-  const isTransient = caError.is(error, 'CA_NOT_READY') || (isRemote && !isDenial(error))
+  const isBusy = caError.is(error, 'CA_NOT_READY') || caError.is(error, 'CA_RATE_LIMITED')
+  const isTransient = isBusy || (isRemote && !isDenial(error))
   return isTransient ? firstRequestedMs + CA_WAIT_MS : Number.NEGATIVE_INFINITY
 }
 
