@@ -12,6 +12,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { parseAllDocuments } from 'yaml'
+import { HANSE_VERSION } from '#base'
 import { reportDefaults } from '../../test/support/server-defaults.ts'
 import { withChildren } from '../support/process-use.ts'
 import { asText } from '../support/report.ts'
@@ -21,6 +22,7 @@ import { type ListedObject, PODS, type PodState, startListedCluster } from './li
 const CHART = join(import.meta.dirname, '../../charts/hanse')
 const SAMPLE_MS = 20
 const VALUES = { global: { name: 'consul', enableConsulNamespaces: true }, connectInject: { enabled: true } }
+const RELEASE = { name: 'consul', chart: `hanse-${HANSE_VERSION}`, app_version: HANSE_VERSION, status: 'deployed' }
 
 /** The arguments, how many pods the command must read, and what it must print. */
 const COMMANDS: Readonly<Record<PodState, readonly (readonly [string, number, RegExp])[]>> = {
@@ -92,9 +94,10 @@ exec "${real('kubectl')}" "$@"`,
   write(
     'helm',
     `#!/bin/sh
-case "$1 $2" in
+case "$*" in
+  list*json*) echo '${JSON.stringify([RELEASE])}' ;;
   list*) echo consul ;;
-  'get values' | 'get manifest') cat "${folder}/$2" ;;
+  'get values '* | 'get manifest '*) cat "${folder}/$2" ;;
   template*) exec "${real('helm')}" "$@" ;;
 esac`,
   )
