@@ -27,6 +27,8 @@ const CASES = [false, true].flatMap((isConnected) => [5, 100].map((callers) => (
 
 /** Calls a pod, and keeps the connection open. */
 async function call(fleet: Fleet, host: string, caller: string): Promise<TLSSocket> {
+  // Release 0.4.0 does not wait out the CA's rate limit.
+  await eventually(`${caller} has a certificate`, () => identityOf(fleet.datacenter, caller))
   const socket = connect({ host, port: SIDECAR_PORTS.public, ...(await identityOf(fleet.datacenter, caller)) })
   socket.on('error', () => undefined).write('GET /stream HTTP/1.1\r\nHost: app\r\n\r\n')
   await once(socket, 'data', { signal: AbortSignal.timeout(5_000) })
