@@ -5,10 +5,9 @@
  * Generation g consists of `RECORDS + g` records with the value g, in several batches, so that a mix of two generations
  * is detectable.
  */
-import { writeSync } from 'node:fs'
 import { argv } from 'node:process'
 import type { KeyValueRecord } from '../engine.ts'
-import { openCrashTestStore } from './crash-store.ts'
+import { openCrashTestStore, printLine } from './crash-store.ts'
 
 export const RECORDS = 400
 const BATCH_RECORDS = 50
@@ -38,6 +37,6 @@ if (import.meta.main) {
   for (;;) {
     last++
     const { revision } = await engine.replaceAll(batches(last))
-    writeSync(1, `${last} ${revision}\n`)
+    await printLine(`${last} ${revision}`)
   }
 }

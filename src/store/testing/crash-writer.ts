@@ -5,9 +5,8 @@
  * Each line is: writer, round, revision. In one transaction, a writer sets `w/<writer>` to the round by
  * compare-and-set, adds `log/<writer>/<round>`, and deletes the log entry from two rounds earlier.
  */
-import { writeSync } from 'node:fs'
 import { argv } from 'node:process'
-import { openCrashTestStore } from './crash-store.ts'
+import { openCrashTestStore, printLine } from './crash-store.ts'
 
 const WRITERS = 16
 
@@ -36,7 +35,7 @@ async function write(writer: string): Promise<void> {
     })
     if (!result.ok) throw new Error(`writer ${writer} had a conflict on ${result.conflicts.join(', ')}`)
     modRevision = result.revision
-    writeSync(1, `${writer} ${round} ${result.revision}\n`)
+    await printLine(`${writer} ${round} ${result.revision}`)
   }
 }
 
