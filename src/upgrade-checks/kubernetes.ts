@@ -1,0 +1,4 @@
+/**
+ * What the upgrade from the previous release changes in a Kubernetes cluster.
+ */
+export {}

@@ -1,0 +1,4 @@
+/**
+ * What the upgrade from the previous release changes on a machine.
+ */
+export {}
