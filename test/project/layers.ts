@@ -39,6 +39,7 @@ export const LAYERS = [
   'agent',
   'kubernetes',
   'k8s-commands',
+  'upgrade-checks',
   'local',
   'cli',
 ] as const
