@@ -5,7 +5,6 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { NO_DEFAULTS } from '../support/server-defaults.ts'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 /** Limit on the output of `git archive`. */
@@ -22,10 +21,22 @@ const INSTALL = [
 
 /**
  * The released commits, oldest first. The first three report version 0.1.0, `298de0fd` is 0.2.0, `65b1d807` is 0.3.0,
- * `d6af859a0` is 0.4.0, and `e0f0cb121` is 0.5.0.
+ * `d6af859a0` is 0.4.0, `e0f0cb121` is 0.5.0, and `2a6b7676f` is 0.6.0.
  */
-export const RELEASES = ['77d8d88', 'dcb3d7b', '1fa59881', '298de0fd', '65b1d807', 'd6af859a0', 'e0f0cb121'] as const
+export const RELEASES = [
+  '77d8d88',
+  'dcb3d7b',
+  '1fa59881',
+  '298de0fd',
+  '65b1d807',
+  'd6af859a0',
+  'e0f0cb121',
+  '2a6b7676f',
+] as const
 export type Release = (typeof RELEASES)[number]
+
+/** The only release that can run beside this one, in a rolling upgrade or a rollback. */
+export const PREVIOUS_RELEASE = '2a6b7676f' satisfies Release
 
 /** Checks whether a release supports Envoy, pods, and intentions that match on the caller's datacenter. */
 export const supportsEnvoy = (release: Release): boolean => RELEASES.indexOf(release) >= RELEASES.indexOf('1fa59881')
@@ -39,17 +50,18 @@ export const SINCE_0_4: readonly Release[] = RELEASES.slice(RELEASES.indexOf('d6
 /** The releases from 0.5.0 on, which have local entries, roles for people, egress control and Vault as the mesh CA. */
 export const SINCE_0_5: readonly Release[] = RELEASES.slice(RELEASES.indexOf('e0f0cb121'))
 
-/** The releases after 0.5.0, which have peerings. */
-export const SINCE_0_6: readonly Release[] = SINCE_0_5.slice(1)
+/** The releases from 0.6.0 on, which have blocks, peerings and JWT providers. */
+export const SINCE_0_6: readonly Release[] = RELEASES.slice(RELEASES.indexOf('2a6b7676f'))
 
 const GENERATIONS: Readonly<Partial<Record<Release, string>>> = {
   '65b1d807': '0.3',
   d6af859a0: '0.4',
   e0f0cb121: '0.5',
+  '2a6b7676f': '0.6',
 }
 
-/** Returns the generation of defaults that a new installation of a release selects, and keeps in an upgrade. */
-export const defaultsOf = (release: Release): string => GENERATIONS[release] ?? NO_DEFAULTS
+/** Returns the generation of defaults that a new installation of a release selects; empty before 0.3.0. */
+export const defaultsOf = (release: Release): string => GENERATIONS[release] ?? ''
 
 /**
  * Unpacks a release into a subdirectory of `folder`.
