@@ -15,7 +15,6 @@ import type { DatacenterStatus, FederationProblem, FederationStatus } from '#fed
 import { findFreePorts } from '#local'
 import { eventually } from './eventually.ts'
 import { HANSE, type Program, type Programs } from './programs.ts'
-import { withDefaults } from './server-defaults.ts'
 
 const dependencies = { clock: systemClock, random: systemRandom }
 const LOOPBACK = '127.0.0.1'
@@ -57,8 +56,6 @@ export interface DatacenterOptions {
   /** The `hanse` binaries for the server and for the gateway and sidecars, to run a different release. */
   readonly serverProgram?: string
   readonly proxyProgram?: string
-  /** The generation of defaults, if not the newest. A released binary rejects generations that came after it. */
-  readonly defaults?: string
   /** Additional server settings. */
   readonly settings?: Readonly<Record<string, unknown>>
 }
@@ -116,7 +113,7 @@ export class Datacenter {
   }
 
   #writeFiles(directory: string): void {
-    const { name, primary, ca, gossipKey, primaryGateways, defaults, settings = {} } = this.#options
+    const { name, primary, ca, gossipKey, primaryGateways, settings = {} } = this.#options
     const files = { ca: join(directory, 'ca.pem'), cert: join(directory, 'cert.pem'), key: join(directory, 'key.pem') }
     const domain = `server.${name}.consul`
     const certificate = createCertificate(
@@ -161,7 +158,7 @@ export class Datacenter {
       },
       ...settings,
     }
-    writeFileSync(this.#configFile, JSON.stringify(withDefaults(config, defaults), null, 2), { mode: 0o600 })
+    writeFileSync(this.#configFile, JSON.stringify(config, null, 2), { mode: 0o600 })
   }
 
   /** Replaces top-level settings for the next start. */

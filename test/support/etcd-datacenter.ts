@@ -16,7 +16,6 @@ import { type EtcdMemberInfo, EtcdMembership, type EtcdTlsCredentials } from '#s
 import { etcdBinary } from './etcd.ts'
 import { eventually } from './eventually.ts'
 import { HANSE, type Program, Programs } from './programs.ts'
-import { withDefaults } from './server-defaults.ts'
 
 const LOOPBACK = '127.0.0.1'
 const SERVING_MS = 60_000
@@ -80,8 +79,6 @@ export class EtcdServer {
   settings: Settings
   /** Path of the binary that starts the server. */
   command = HANSE
-  /** The generation of defaults, if it is not the newest. */
-  defaults: string | undefined
   #program: Program | undefined
 
   constructor(name: string, place: Place, root: string, settings: Settings, programs: Programs) {
@@ -102,7 +99,7 @@ export class EtcdServer {
   /** Starts the server. `settings` also apply to later starts. */
   start(settings: Settings = {}, env: Record<string, string> = {}): Program {
     this.settings = { ...this.settings, ...settings }
-    writeFileSync(this.#file, JSON.stringify(withDefaults(this.settings, this.defaults)))
+    writeFileSync(this.#file, JSON.stringify(this.settings))
     this.#program = this.#programs.start(this.name, [this.command, 'agent', '-config-file', this.#file], { env })
     return this.#program
   }

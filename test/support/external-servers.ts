@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { NEWEST_DEFAULTS, systemClock } from '#base'
+import { systemClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { ControllerSettings } from '#kubernetes'
 import { findFreePorts } from '#local'
@@ -59,7 +59,6 @@ export async function externalServers(context: TestContext, shared = {}) {
           namespace: 'mesh',
           datacenter: 'dc1',
           domain: 'consul',
-          defaults: NEWEST_DEFAULTS,
           cluster: 'east',
           tls: { enabled: true, caCert: { secretName: 'ca' } },
           servers: { port: https },

@@ -1,5 +1,5 @@
 /**
- * Two independent meshes on loopback, each with one server, ACLs that deny by default, and the newest defaults.
+ * Two independent meshes on loopback, each with one server and ACLs that deny by default.
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -33,5 +33,5 @@ export function withDefaults(settings: Settings, defaults: string = NEWEST_DEFAU
   }
 }
 
-/** The command that starts a development server with the newest defaults, but without ACLs. */
-export const DEV_AGENT = `hanse agent -dev -defaults ${NEWEST_DEFAULTS} -hcl 'acl { enabled = false }'`
+/** The command that starts a development server without ACLs. */
+export const DEV_AGENT = 'hanse agent -dev'

@@ -13,7 +13,6 @@ import { LogSink, systemClock, systemRandom } from '#base'
 import { HttpClient } from '#client'
 import { findFreePorts } from '#local'
 import { openMemoryStore, type StoreEngine } from '#store'
-import { withDefaults } from './server-defaults.ts'
 
 /** One server's view of a shared store. Closing it releases the server's leases and cancels its subscriptions. */
 export function sharedStore(engine: StoreEngine): StoreEngine {
@@ -144,7 +143,7 @@ export async function testServers(
         ...shared,
         ...settings,
       }
-      writeFileSync(file, JSON.stringify(withDefaults(config)))
+      writeFileSync(file, JSON.stringify(config))
       const args = ['-config-file', file]
       const log: string[] = []
       const logSink = new LogSink({ level: 'debug', json: false, write: (line) => void log.push(line) })
