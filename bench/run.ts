@@ -7,7 +7,7 @@
  */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { arch, cpus, loadavg, platform, release, totalmem } from 'node:os'
-import { releaseOf, runObservingDefaults } from './support/provenance.ts'
+import { releaseOf } from './support/provenance.ts'
 import { useReleaseBuild } from './support/release.ts'
 import { asMarkdown, asText, FOLDER, type Results, recordedResults } from './support/report.ts'
 import type { BenchResult } from './support/result.ts'
@@ -97,11 +97,11 @@ async function main(names: readonly string[]): Promise<number> {
     process.stdout.write(`\n${name}\n`)
     const measuredOn = machine()
     try {
-      const { defaults, results } = await runObservingDefaults(async () => (await load()).run())
+      const results = await (await load()).run()
       process.stdout.write(asText(results))
       const day = new Date().toISOString().slice(0, 10)
-      record({ [name]: { machine: measuredOn, day, release: version, defaults, results } })
-      process.stdout.write(`  recorded in bench/results/ for release ${version}, defaults ${defaults}\n`)
+      record({ [name]: { machine: measuredOn, day, release: version, results } })
+      process.stdout.write(`  recorded in bench/results/ for release ${version}\n`)
     } catch (error) {
       failures++
       process.stdout.write(`  FAILED: ${error instanceof Error ? error.stack : String(error)}\n`)

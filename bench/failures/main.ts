@@ -5,7 +5,6 @@
 import { spawnSync } from 'node:child_process'
 import { appendFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import { NEWEST_DEFAULTS } from '#base'
 import { defaultsOf, releasedProgram } from '../../test/releases/released.ts'
 import { HANSE } from '../../test/support/programs.ts'
 import { asText } from '../support/report.ts'
@@ -29,7 +28,6 @@ const { values: flags, positionals } = parseArgs({
     seconds: { type: 'string' },
     short: { type: 'boolean', default: false },
     errors: { type: 'boolean', default: false },
-    defaults: { type: 'string', default: NEWEST_DEFAULTS },
     baseline: { type: 'string' },
     'baseline-defaults': { type: 'string', default: defaultsOf(RELEASE_0_5_0) },
     results: { type: 'string' },
@@ -52,7 +50,7 @@ if (kinds.length === 0) throw new Error(`--kinds matches none of ${KINDS.map(({ 
 const load = { kinds, rate: positive('rate'), clients: positive('clients') }
 const seconds = flags.seconds === undefined ? undefined : positive('seconds')
 const events = names.filter((name) => name !== CPU).map((name) => ({ name, event: EVENTS[name]! }))
-const build = { program: HANSE, defaults: flags.defaults }
+const build = { program: HANSE }
 
 async function playEvents(): Promise<BenchResult[]> {
   const world = new World(build)

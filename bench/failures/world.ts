@@ -35,10 +35,10 @@ const ANONYMOUS_TOKEN = '00000000-0000-0000-0000-000000000002'
 /** A called Service. */
 export type Target = keyof typeof SERVICES
 
-/** A `hanse` command, and the generation of defaults that its servers select. */
+/** A `hanse` command, and for an earlier release its `defaults` setting. */
 export interface Build {
   readonly program: string
-  readonly defaults: string
+  readonly defaults?: string
 }
 
 const addAddress = (ip: string) => execFileSync('ip', ['address', 'add', `${ip}/32`, 'dev', 'lo'])

@@ -31,7 +31,6 @@ const { values, positionals } = parseArgs({
     rolling: { type: 'string', default: '10' },
     connected: { type: 'string' },
     settings: { type: 'string', default: '{}' },
-    defaults: { type: 'string' },
     memory: { type: 'string' },
     neighbor: { type: 'string', default: '0' },
     released: { type: 'boolean' },
@@ -72,7 +71,6 @@ const isInspected = values['live-heap'] || Boolean(values.profile)
 const fleet = new Fleet({
   program,
   servers: Number(values.servers),
-  ...(values.defaults && { defaults: values.defaults }),
   ...baseline,
   ...layout,
   settings: { ...layout?.settings, ...(values.real && { client_addr: '0.0.0.0' }), ...JSON.parse(values.settings) },

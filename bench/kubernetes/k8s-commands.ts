@@ -13,7 +13,6 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { parseAllDocuments } from 'yaml'
 import { HANSE_VERSION } from '#base'
-import { reportDefaults } from '../../test/support/server-defaults.ts'
 import { withChildren } from '../support/process-use.ts'
 import { asText } from '../support/report.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
@@ -155,7 +154,6 @@ async function measure(command: readonly string[], env: NodeJS.ProcessEnv) {
 }
 
 export async function run(): Promise<readonly BenchResult[]> {
-  reportDefaults('0.6')
   // The stand-in has no tokens.
   const manifest = render(
     '--set-string',

@@ -4,11 +4,9 @@
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { NEWEST_DEFAULTS } from '#base'
 import type { Clusters } from '../../test/kube/clusters.ts'
 import { Installation } from '../../test/kube/installation.ts'
 import { eventually } from '../../test/support/eventually.ts'
-import { reportDefaults } from '../../test/support/server-defaults.ts'
 
 /** Timeout after which a request fails and the caller retries. */
 const ANSWER_MS = 2_000
@@ -49,9 +47,8 @@ export const FEDERATE_OUTPUT = 'federate.txt'
 
 /** Installs the recommended set-up in dc1 and dc2. Each has one mesh gateway, as in the measurement of Consul. */
 export async function federate(clusters: Clusters, servers: number): Promise<void> {
-  reportDefaults(NEWEST_DEFAULTS)
   await clusters.shAsync(`set -o pipefail
-    hanse k8s federate -primary-context dc1 -secondary-context dc2 -defaults ${NEWEST_DEFAULTS} -verify=false \\
+    hanse k8s federate -primary-context dc1 -secondary-context dc2 -verify=false \\
       -set server.replicas=${servers} -set meshGateway.replicas=1 | tee ${FEDERATE_OUTPUT}`)
 }
 

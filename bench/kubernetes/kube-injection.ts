@@ -5,11 +5,10 @@
  * the kubelet's share. Requires a cluster: run it with `npm run bench:kube -- kube-injection`.
  */
 import { setTimeout } from 'node:timers/promises'
-import { NEWEST_DEFAULTS, SECOND_MS } from '#base'
+import { SECOND_MS, SHORTHAND } from '#base'
 import { deploy } from '../../test/kube/applications.ts'
 import { Clusters } from '../../test/kube/clusters.ts'
 import { eventually } from '../../test/support/eventually.ts'
-import { reportDefaults } from '../../test/support/server-defaults.ts'
 import { median } from '../support/child.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
 import { isReady, KubeDatacenter, type Pod } from './kube-datacenter.ts'
@@ -48,8 +47,7 @@ async function secondsUntilReady(datacenter: KubeDatacenter, isInjected: boolean
 
 async function measure(clusters: Clusters, datacenter: KubeDatacenter): Promise<readonly BenchResult[]> {
   clusters.sh(`helm install consul "$(hanse k8s chart)" --kube-context dc1 --create-namespace --namespace consul --wait \\
-    --set-string global.defaults=${NEWEST_DEFAULTS} --set global.name=consul,server.replicas=1,connectInject.enabled=true`)
-  reportDefaults(NEWEST_DEFAULTS)
+    --set-string global.defaults=${SHORTHAND} --set global.name=consul,server.replicas=1,connectInject.enabled=true`)
   deploy(clusters, 'dc1', NAME)
   clusters.sh(`kubectl --context dc1 rollout status deployment/${NAME}`)
   const rounds = []

@@ -4,11 +4,9 @@
  *
  * The two pods are loaded alternately in short rounds, because machine speed drifts.
  */
-import { NEWEST_DEFAULTS } from '#base'
 import { AS_APPLICATION, envoyCpuUs, PodNetwork } from '../../test/netns/pod-network.ts'
 import { ENVOY } from '../../test/support/envoy.ts'
 import { eventually } from '../../test/support/eventually.ts'
-import { reportDefaults } from '../../test/support/server-defaults.ts'
 import { median } from '../support/child.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
 import { application } from '../support/static-envoys.ts'
@@ -61,7 +59,6 @@ export async function run(): Promise<readonly BenchResult[]> {
   const network = new PodNetwork()
   try {
     await network.start()
-    reportDefaults(NEWEST_DEFAULTS)
     return await measure(network)
   } finally {
     await network.stop()

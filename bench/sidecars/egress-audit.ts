@@ -5,13 +5,11 @@
  * The pods are loaded alternately in short rounds, because machine speed drifts.
  */
 import assert from 'node:assert/strict'
-import { NEWEST_DEFAULTS } from '#base'
 import { createCertificate } from '#codec'
 import { SERVER_NAMES_CONFIG_KEY } from '#mesh'
 import { API, AS_APPLICATION, envoyCpuUs, OUTSIDE, type Pod, PodNetwork } from '../../test/netns/pod-network.ts'
 import { newCa } from '../../test/support/datacenter.ts'
 import { eventually } from '../../test/support/eventually.ts'
-import { reportDefaults } from '../../test/support/server-defaults.ts'
 import { median } from '../support/child.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
 
@@ -67,7 +65,6 @@ export async function run(): Promise<readonly BenchResult[]> {
   const network = new PodNetwork()
   try {
     await network.start()
-    reportDefaults(NEWEST_DEFAULTS)
     return await measure(network)
   } finally {
     await network.stop()

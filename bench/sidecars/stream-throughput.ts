@@ -3,7 +3,7 @@
  * root, Go and HANSE_ENVOY.
  */
 import { fileURLToPath } from 'node:url'
-import { MINUTE_MS, NEWEST_DEFAULTS } from '#base'
+import { MINUTE_MS } from '#base'
 import { ENVOY_MEMORY_LIMIT_VARIABLE } from '#mesh'
 import { runScenario } from '../../test/netns/scenario.ts'
 import { baselineCheckout, checkoutRelease } from '../support/baseline.ts'
@@ -17,9 +17,9 @@ const measure = async (variables: Record<string, string>): Promise<Record<(typeo
 
 export async function run(): Promise<readonly BenchResult[]> {
   const { program, defaults, version } = checkoutRelease(baselineCheckout())
-  const released = await measure({ HANSE_PROGRAM: program, HANSE_DEFAULTS: defaults })
-  const own = await measure({ HANSE_DEFAULTS: NEWEST_DEFAULTS })
-  const limited = await measure({ HANSE_DEFAULTS: NEWEST_DEFAULTS, [ENVOY_MEMORY_LIMIT_VARIABLE]: String(256 << 20) })
+  const released = await measure({ HANSE_PROGRAM: program, ...(defaults && { HANSE_DEFAULTS: defaults }) })
+  const own = await measure({})
+  const limited = await measure({ [ENVOY_MEMORY_LIMIT_VARIABLE]: String(256 << 20) })
   return DIRECTIONS.flatMap((direction) => {
     const question = (more = '') => `One HTTP/2 ${direction} at a round trip of 80 ms${more}, against ${version}`
     return [

@@ -1,6 +1,6 @@
 /**
- * Part of stream-throughput.ts: one download and one upload between two datacenters, with the generation that
- * HANSE_DEFAULTS names. It runs in namespaces of its own, and prints megabits per second as JSON.
+ * Part of stream-throughput.ts: one download and one upload between two datacenters. HANSE_DEFAULTS has the
+ * setting for an earlier release. It runs in namespaces of its own, and prints megabits per second as JSON.
  */
 import { once } from 'node:events'
 import { connect, createServer, type Http2Session, type ServerHttp2Stream } from 'node:http2'

@@ -4,7 +4,7 @@
 import { Resolver } from 'node:dns/promises'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { NEWEST_DEFAULTS } from '#base'
+import { SHORTHAND } from '#base'
 import { HttpClient } from '#client'
 import type { Fleet } from '../../test/support/fleet/fleet.ts'
 import { HANSE, type Program } from '../../test/support/programs.ts'
@@ -24,7 +24,7 @@ export class ClientAgent {
   constructor(fleet: Fleet) {
     const { bed, datacenter, token } = fleet
     const config = {
-      defaults: NEWEST_DEFAULTS,
+      defaults: SHORTHAND,
       datacenter: 'dc1',
       node_name: 'machine',
       data_dir: join(bed.root, 'machine'),

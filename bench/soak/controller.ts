@@ -11,7 +11,7 @@ import { join } from 'node:path'
 import { pipeline } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { createServer as createTlsServer } from 'node:tls'
-import { NEWEST_DEFAULTS, systemClock } from '#base'
+import { systemClock } from '#base'
 import { createCertificate } from '#codec'
 import { SERVICE_ACCOUNT_FOLDER } from '#kubernetes'
 import type { Fleet } from '../../test/support/fleet/fleet.ts'
@@ -29,7 +29,6 @@ const SETTINGS = {
   namespace: 'consul',
   datacenter: 'dc1',
   domain: 'consul',
-  defaults: NEWEST_DEFAULTS,
   customResources: true,
   servers: { port: PORTS.server },
   tls: { enabled: true, caCert: { secretName: 'ca' } },

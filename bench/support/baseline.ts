@@ -3,9 +3,7 @@
  */
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { DEFAULTS_GENERATIONS } from '#base'
 import { defaultsOf, releasedProgram } from '../../test/releases/released.ts'
-import { NO_DEFAULTS } from '../../test/support/server-defaults.ts'
 import { releaseOf } from './provenance.ts'
 
 const RELEASE_0_4_0 = 'd6af859a0'
@@ -26,6 +24,7 @@ export function checkoutRelease(checkout: string) {
   const program = resolve(checkout, 'dist/bin/hanse')
   if (!existsSync(program)) throw new Error(`${program} does not exist: run "npm run build" in ${checkout}`)
   const version = releaseOf(program)
-  const defaults = DEFAULTS_GENERATIONS.find((each) => version.startsWith(`${each}.`)) ?? NO_DEFAULTS
+  // Up to 0.6.0, a release has its newest behavior only with this setting.
+  const defaults = /^0\.[3-6](?=\.)/.exec(version)?.[0]
   return { program, defaults, version }
 }
