@@ -31,7 +31,7 @@ export const LONG_TESTS = [
   ),
   ...inFolder(
     'kube',
-    `admission autonomy changes declared-federation document egress external-servers gateways growth guards mesh migration mistakes neighbours own-pki protocols recovery security traffic trust
+    `admission autonomy changes declared-federation document egress external-servers gateways growth guards guide-upgrade mesh migration mistakes neighbours own-pki protocols recovery security traffic trust
     catalog-sync client-agents client-agents-external from-consul helm-versions join-in-use machines missing-objects platform-values trust-guide two-secondaries upgrade upgrade-command values variations`,
   ),
   ...inFolder(

@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test'
 import { Page } from '../support/pages.ts'
 import { deploy, endsOfCallsDuring } from './applications.ts'
 import { Clusters } from './clusters.ts'
-import { commandOf, type Guide, readGuide } from './guide.ts'
+import { callOf, commandOf, deployAcrossClusters, fileOf, type Guide, readGuide } from './guide.ts'
 import { allowWeb } from './trust.ts'
 
 const SMALL = '-set server.replicas=1 -set meshGateway.replicas=1 -set controller.replicas=1'
@@ -23,9 +23,7 @@ after(() => clusters?.end())
 
 /** Writes the first YAML block that matches `line`. */
 function write(name: string, line: RegExp, change: (text: string) => string = (text) => text): void {
-  const text = guide.files.find((file) => line.test(file))
-  assert.ok(text, `the guide has no file with ${line}`)
-  clusters.write(name, change(text))
+  clusters.write(name, change(fileOf(guide, line)))
 }
 
 /** Parses tabular output into rows keyed by column name. */
@@ -105,6 +103,11 @@ test("the guide's verification shows all servers alive, and the services of the 
   }
 })
 
+test("a pod calls across the guide's clusters", async () => {
+  clusters.sh('kubectl config set-context dc1 --namespace default')
+  await deployAcrossClusters(clusters, ['web'])
+})
+
 test('one cluster installs without a load balancer, and a second joins while its calls continue', {
   timeout: 900_000,
 }, async () => {
@@ -123,9 +126,7 @@ test('one cluster installs without a load balancer, and a second joins while its
   await first.run('start', clusters)
   await first.run('pods', clusters)
   assert.equal(await first.until('call', clusters), serverIn('dc1'))
-  const fetchApi = `fetch('http://api').then((response) => response.text()).then(console.log)`
-  const callApi = `kubectl --context dc1 exec deployment/web --container main -- node -e "${fetchApi}"`
-  await clusters.until('web calls api', callApi, (text) => text === 'api in dc1\n')
+  await clusters.until('web calls api', callOf('web', 'http://api'), (text) => text === 'api in dc1\n')
 
   // The call below crosses the clusters, and manual-start.test.ts verifies a federation.
   const federate = second.example('federate')

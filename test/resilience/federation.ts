@@ -1,13 +1,12 @@
 /**
  * Installs the recommended federation with the workload, and reads and changes its Kubernetes objects.
  */
-import { NEWEST_DEFAULTS } from '#base'
 import type { Clusters } from '../kube/clusters.ts'
 import { Installation } from '../kube/installation.ts'
+import { loadPreviousImage, previousProgram } from '../kube/previous-release.ts'
 import { eventually } from '../support/eventually.ts'
 import { CONTEXTS, type Context, echoDefaults, intentions, proxyDefaults, workload } from './manifests.ts'
 import { options } from './options.ts'
-import { loadPreviousImage, PREVIOUS_DEFAULTS, previousProgram } from './previous-release.ts'
 
 const SETTLE_MS = 240_000
 const ENTRY_KINDS = 'servicerouters,serviceresolvers,serviceintentions,servicedefaults,proxydefaults'
@@ -79,18 +78,17 @@ export class Federation {
     this.primary = new Installation(clusters, 'dc1')
   }
 
-  /** Installs Hanse with the newest defaults, and with further `name=value` settings. */
+  /** Installs Hanse with further `name=value` settings. */
   install(settings: readonly string[]): void {
     const size = options.short ? ['server.replicas=1', `meshGateway.replicas=${options.outboundOnly ? 2 : 1}`] : []
     const set = [...size, ...settings].map((setting) => `-set ${setting}`).join(' ')
+    if (options.previousRelease) {
+      loadPreviousImage(this.clusters)
+      this.clusters.sh(`'${previousProgram()}' k8s install -context dc1 -context dc2 ${set}`)
+      return
+    }
     const flags = `-invite=${!options.secret} ${options.outboundOnly ? '-outbound-only' : ''} ${set}`
-    if (options.previousRelease) loadPreviousImage(this.clusters)
-    const [program, defaults] = options.previousRelease
-      ? [previousProgram(), PREVIOUS_DEFAULTS]
-      : ['hanse', NEWEST_DEFAULTS]
-    this.clusters.sh(
-      `'${program}' k8s federate -primary-context dc1 -secondary-context dc2 -defaults ${defaults} ${flags}`,
-    )
+    this.clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 ${flags}`)
   }
 
   /** Creates or updates the workload. */

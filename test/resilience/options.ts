@@ -12,7 +12,7 @@ interface Options {
   secret: boolean
   /** The secondary drops all inbound connections. Each cluster has two mesh gateways, also in the short form. */
   outboundOnly: boolean
-  /** The federation starts with the previous release and its defaults. */
+  /** The federation starts with the previous release. */
   previousRelease: boolean
   reuse: boolean
 }
