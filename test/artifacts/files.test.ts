@@ -92,7 +92,7 @@ test('the npm package and the archives contain every page and section that the p
     [],
   )
   for (const arch of Object.keys(ELF_MACHINES)) sh(`diff -r package/docs ${arch}/${NAME}/docs`)
-  assert.match(bare(`${hanse} help docs/upgrading/generations.md`), /^#+ Generations of defaults\n/)
+  assert.match(bare(`${hanse} help docs/upgrading/data-formats.md`), /^#+ Releases and data formats\n/)
   assert.match(bare(`${hanse} help diagnose`), /hanse k8s check/)
 })
 

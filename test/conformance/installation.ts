@@ -3,7 +3,6 @@
  */
 
 import { fileURLToPath } from 'node:url'
-import { NEWEST_DEFAULTS } from '#base'
 import type { Clusters } from '../kube/clusters.ts'
 import { Installation } from '../kube/installation.ts'
 
@@ -50,7 +49,7 @@ export async function install(clusters: Clusters): Promise<void> {
   clusters.write('values.json', VALUES)
   const values = '-primary-values values.json -secondary-values values.json'
   // An invited cluster would need a grant for the namespaces that the suites create.
-  const setUp = `-defaults ${NEWEST_DEFAULTS} -invite=false -verify=false`
+  const setUp = `-invite=false -verify=false`
   clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 ${setUp} ${values}`)
   // `federate` only warns if it fails to configure DNS, but the tests of clusterset.local depend on it.
   for (const context of CONTEXTS) {

@@ -7,7 +7,7 @@ import { randomUUID, X509Certificate } from 'node:crypto'
 import { dirname, join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
 import { parse } from 'yaml'
-import { NEWEST_DEFAULTS } from '#base'
+import { SHORTHAND } from '#base'
 import { TOKEN_RULES } from '../ecosystem/token-rules.ts'
 import { seconds } from '../support/eventually.ts'
 import { Page } from '../support/pages.ts'
@@ -19,7 +19,7 @@ import { untilHealthy } from './trust.ts'
 const page = new Page('docs/reference/node-agents.md')
 const IMAGE = testImage('hanse-test-vault', join(import.meta.dirname, 'vault'), dirname(process.env.HANSE_VAULT ?? ''))
 const VALUES = merged(parse(page.text('values.yaml')), {
-  global: { name: 'consul', defaults: NEWEST_DEFAULTS, networkPolicy: { enabled: true } },
+  global: { name: 'consul', defaults: SHORTHAND, networkPolicy: { enabled: true } },
   server: { replicas: 1 },
   controller: { replicas: 1 },
 })

@@ -127,7 +127,7 @@ test('the secondary is installed by hand, and each reads the other', async (t) =
   await clusters.until('all servers are alive', members, alive)
 })
 
-test('with defaults 0.2, admission warns of a Service that would rename running pods', () => {
+test('with flat names, admission warns of a Service that would rename running pods', () => {
   clusters.sh(`set -eo pipefail
     kubectl create namespace shop --context dc2
     kubectl label namespace shop consul.hashicorp.com/connect-inject=true --context dc2

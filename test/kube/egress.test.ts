@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { chmodSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
+import { SHORTHAND } from '#base'
 import { createCertificate } from '#codec'
 import { newCa } from '../support/datacenter.ts'
 import { Page } from '../support/pages.ts'
@@ -74,7 +74,7 @@ before(
 
     const dc1 = new Installation(clusters, 'dc1')
     const one = { replicas: 1 }
-    const global = { name: 'consul', defaults: NEWEST_DEFAULTS }
+    const global = { name: 'consul', defaults: SHORTHAND }
     dc1.apply({ global, server: one, controller: one, terminatingGateways: { defaults: one } })
     await new Page('docs/guides/terminating-gateway.md').run('enable', clusters)
     shop = new Namespace(clusters, 'dc1', 'shop')

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
+import { SHORTHAND } from '#base'
 import { seconds } from '../support/eventually.ts'
 import { Page } from '../support/pages.ts'
 import { configure, deploy, endsOfCallsDuring } from './applications.ts'
@@ -308,7 +308,7 @@ test('a cluster joins the servers of another cluster', SLOW, async () => {
   for (const name of ['east', 'west'] as const) run(name, 'hanse k8s uninstall -delete-data')
   clusters.clean(clusters.names)
   new Installation(clusters, CONTEXTS.west).apply({
-    global: { name: 'consul', defaults: NEWEST_DEFAULTS },
+    global: { name: 'consul', defaults: SHORTHAND },
     server: { replicas: 1 },
     controller: { replicas: 1 },
   })

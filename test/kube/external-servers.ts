@@ -2,7 +2,7 @@
  * The servers of a datacenter on machines beside the harness's clusters, with managed etcd, TLS and ACLs.
  */
 import assert from 'node:assert/strict'
-import { NEWEST_DEFAULTS } from '#base'
+import { SHORTHAND } from '#base'
 import type { Clusters } from './clusters.ts'
 import { Machine } from './machine.ts'
 
@@ -50,7 +50,7 @@ export class ExternalServers {
     )
     this.#clusters.write(`${name}/server.json`, {
       server: true,
-      defaults: NEWEST_DEFAULTS,
+      defaults: SHORTHAND,
       node_name: name,
       data_dir: `${name}/data`,
       bind_addr: machine.address,

@@ -26,7 +26,7 @@ export function merged(under: Values, over: Values): Values {
 const isValues = (value: unknown): value is Values =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
-/** Values for a primary with TLS, ACLs and gossip encryption. Like those of Consul's guide, they select no generation. */
+/** Values for a primary with TLS, ACLs and gossip encryption. As in Consul's guide, names are flat. */
 export function primaryValues(more: Values = {}): Values {
   const global = {
     name: 'consul',

@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
+import { SHORTHAND } from '#base'
 import { deploy, endsOfCallsDuring } from './applications.ts'
 import { Clusters } from './clusters.ts'
 import { Installation } from './installation.ts'
@@ -15,7 +15,7 @@ import { allowWeb, changedKeys, untilHealthy, untilSynced } from './trust.ts'
 const SLOW = { timeout: 900_000 }
 const ANSWER = 'api in dc2'
 const URLS = { dc1: 'http://api.virtual.dc2.consul', dc2: 'http://api' }
-const FEDERATE = `hanse k8s federate -primary-context dc1 -secondary-context dc2 -defaults ${NEWEST_DEFAULTS} -verify=false -primary-values small.json`
+const FEDERATE = `hanse k8s federate -primary-context dc1 -secondary-context dc2 -verify=false -primary-values small.json`
 
 let clusters: Clusters
 let dc1: Installation
@@ -45,7 +45,7 @@ before(async () => {
   clusters.write('small.json', small)
   dc2.apply({
     ...small,
-    global: { name: 'consul', datacenter: 'dc2', defaults: NEWEST_DEFAULTS },
+    global: { name: 'consul', datacenter: 'dc2', defaults: SHORTHAND },
     connectInject: { enabled: true },
   })
   await untilHealthy(clusters, dc2)

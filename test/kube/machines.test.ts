@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
+import { SHORTHAND } from '#base'
 import { Page } from '../support/pages.ts'
 import { configure } from './applications.ts'
 import { Clusters } from './clusters.ts'
@@ -46,7 +46,7 @@ before(async () => {
   clusters.sh('kubectl config use-context dc1')
   replicas = clusters.sh('kubectl get nodes --output name').trim().split('\n').length > 3 ? 3 : 1
   dc1.apply({
-    global: { name: 'consul', defaults: NEWEST_DEFAULTS },
+    global: { name: 'consul', defaults: SHORTHAND },
     server: { replicas },
     controller: { replicas: 1 },
   })

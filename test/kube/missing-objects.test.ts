@@ -6,14 +6,14 @@
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
 import { parseAllDocuments } from 'yaml'
-import { NEWEST_DEFAULTS } from '#base'
+import { SHORTHAND } from '#base'
 import type { Finding } from '#k8s-commands'
 import { eventually } from '../support/eventually.ts'
 import { Clusters } from './clusters.ts'
 import type { Rendered } from './rendering.ts'
 
 const VALUES = {
-  global: { name: 'consul', defaults: NEWEST_DEFAULTS },
+  global: { name: 'consul', defaults: SHORTHAND },
   server: { replicas: 1 },
   controller: { replicas: 1 },
   connectInject: { allowAuditMode: true },

@@ -6,7 +6,7 @@ import { createPublicKey, X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { parse } from 'yaml'
-import { NEWEST_DEFAULTS } from '#base'
+import { SHORTHAND } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { VAULT_POLICY, VaultServer } from '../ecosystem/vault-server.ts'
 import { Page } from '../support/pages.ts'
@@ -82,7 +82,7 @@ test("the servers' certificate is renewed without a restart, and pods start whil
   const fromPage = page.text('vault.yaml').replace('https://vault.example.com:8200', vault.address)
   const values = merged(merged(documented, parse(fromPage)), {
     global: {
-      ...{ name: 'consul', defaults: NEWEST_DEFAULTS, networkPolicy: { enabled: true } },
+      ...{ name: 'consul', defaults: SHORTHAND, networkPolicy: { enabled: true } },
       secretsBackend: { vault: { consulServerRole: 'hanse', connectCA: { authMethodPath: 'projected' } } },
     },
     controller: { replicas: 1 },

@@ -9,7 +9,6 @@ import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
 import { decryptBackup } from '#backup'
-import { NEWEST_DEFAULTS } from '#base'
 import { readReleaseBackup } from '#kubernetes'
 import { eventually } from '../support/eventually.ts'
 import { Page } from '../support/pages.ts'
@@ -69,9 +68,7 @@ before(async () => {
   clusters.sh(dc1.kubectl('create namespace consul'))
   clusters.sh(dc1.kubectl('create configmap extra --from-literal extra.json={}'))
   const values = '-primary-values small.json -primary-values extra.json -secondary-values small.json'
-  clusters.sh(
-    `hanse k8s federate -primary-context dc1 -secondary-context dc2 -defaults ${NEWEST_DEFAULTS} -verify=false ${values}`,
-  )
+  clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -verify=false ${values}`)
   for (const [context, name] of Object.entries(APPLICATIONS)) deploy(clusters, context, name)
   // Without a grant, only the servers of dc2 store this one.
   allowWeb(clusters, 'dc2', 'api')

@@ -5,7 +5,6 @@
 
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
 import { LONG } from '../support/long.ts'
 import { Clusters } from './clusters.ts'
 import { DATABASE_IMAGE } from './images.ts'
@@ -123,11 +122,12 @@ test('no container has restarted, and hanse k8s check finds no problem', async (
   )
 })
 
-test('the secondary has joined as requested, and an upgrade cannot drop its generation by accident', () => {
+test('the secondary has joined as requested, and an upgrade cannot drop its protections by accident', () => {
   const { global } = JSON.parse(
     clusters.sh('helm get values consul --kube-context dc2 --namespace consul --output json'),
   )
-  assert.deepEqual([global.defaults, 'invitation' in global.federation], [NEWEST_DEFAULTS, !LONG])
+  const switches = [global.tls.enabled, global.acls.manageSystemACLs, global.enableConsulNamespaces]
+  assert.deepEqual([...switches, 'invitation' in global.federation], [true, true, true, !LONG])
   clusters.write('dropped.json', { global: { name: 'consul', datacenter: 'dc2' } })
   assert.match(clusters.sh('! hanse k8s preflight -context dc2 -f dropped.json'), /cannot unset global\.defaults/)
 })

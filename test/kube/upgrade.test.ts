@@ -6,13 +6,13 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { NEWEST_DEFAULTS } from '#base'
+import { SHORTHAND } from '#base'
 import { seconds } from '../support/eventually.ts'
 import { Clusters, IMAGE } from './clusters.ts'
 import { federated, Installation, primaryValues, secondaryValues } from './installation.ts'
 
 const LOAD = fileURLToPath(new URL('load.ts', import.meta.url))
-const global = { defaults: NEWEST_DEFAULTS }
+const global = { defaults: SHORTHAND }
 const SEVERAL = { global, server: { replicas: 3 }, meshGateway: { replicas: 2 } }
 
 let clusters: Clusters

@@ -126,7 +126,7 @@ test('.ci/run runs npm test and then every other suite, and also counts suites t
   const suites = Object.keys(scripts).filter((name) => /^test:(?!harness|registry|platforms|ecosystem)/.test(name))
   const others = [...suites, 'build', 'check']
     .map((name) => (/conformance|resilience/.test(name) ? `run ${name} -- --short` : `run ${name}`))
-    .concat('start -- --check', 'start -- --check --envoy --defaults 0.6')
+    .concat('start -- --check', 'start -- --check --envoy')
   const { status, calls, last } = runCi(t)
   assert.deepEqual([calls[0], calls.slice(1).sort()], ['test', others.sort()])
   const all = 2 * (suites.length + 2) + 3
