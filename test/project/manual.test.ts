@@ -31,7 +31,7 @@ test(`a task page has at most ${MAX_WORDS} words`, () => {
   )
 })
 
-test('only the section on upgrading mentions generations, earlier releases and flat names', () => {
+test('only the section on upgrading mentions generations and earlier releases', () => {
   const others = select((path) => USER_PAGE.test(path) && !GENERATED.test(path) && !path.startsWith('docs/upgrading/'))
   assert.deepEqual(olderInstallationMentions(others), [])
 })
@@ -56,7 +56,7 @@ test('claimViolations() reports unnamed, unclaimed and missing blocks, and outpu
 
 test('olderInstallationMentions() reports the terms, but not addresses or link targets', () => {
   const count = (text: string) => olderInstallationMentions(new Map([['a.md', text]])).length
-  for (const text of ['With flat\nnames', 'defaults `0.4`', 'Before 0.3.0.', 'an earlier release', 'a generation'])
+  for (const text of ['With older\ndefaults', 'defaults `0.4`', 'Before 0.3.0.', 'an earlier release', 'a generation'])
     assert.equal(count(text), 1, text)
-  assert.equal(count('10.1.0.5, 10.0.1.0/24, 0.6.0 and [this](upgrading/generations.md)'), 0)
+  assert.equal(count('10.1.0.5, 10.0.1.0/24, 0.7.0 and [this](upgrading/generations.md)'), 0)
 })

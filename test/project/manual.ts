@@ -1,5 +1,5 @@
 /**
- * The rules of the manual: task pages are short, tests run their commands, and only one section is about older installations.
+ * The rules of the manual: task pages are short, tests run their commands, and only one section is about earlier releases.
  */
 import { blocksOf, commandsOf } from '../../scripts/docs/code-blocks.ts'
 import type { Tree } from './checkout.ts'
@@ -18,11 +18,10 @@ const COMPARES_OUTPUT = /^(?:examples?|run|until)$/
 const OLDER_INSTALLATIONS = new RegExp(
   [
     String.raw`\bgenerations?\b`,
-    String.raw`\bflat\s+(?:service\s+)?names?\b`,
     String.raw`\b(?:older|earlier|newer|newest)\s+(?:Hanse\s+)?(?:defaults|releases?|charts?)\b`,
     String.raw`\b(?:older|earlier)\s+Hanse\b`,
-    String.raw`\bdefaults[\s=]+[\x60"]?0\.\d`,
-    String.raw`(?<![\w.])0\.[1-5]\.0(?!\.?\w)`,
+    String.raw`\bdefaults[\s=]+[\x60"]?0\.[2-5]`,
+    String.raw`(?<![\w.])0\.[1-6]\.0(?!\.?\w)`,
   ].join('|'),
   'gi',
 )
@@ -72,7 +71,7 @@ export function claimViolations(pages: Tree, tests: Tree): string[] {
   return violations
 }
 
-/** Lists the mentions of generations, earlier releases and flat names. A link may lead to them. */
+/** Lists the mentions of generations and earlier releases. A link may lead to them. */
 export function olderInstallationMentions(pages: Tree): string[] {
   return [...pages].flatMap(([path, source]) => {
     const text = source.replaceAll(/\]\([^)]*\)/g, ']')
