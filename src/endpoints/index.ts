@@ -57,7 +57,6 @@ export {
   redirectedPortsOf,
   type ServiceAddresses,
 } from './catalog/pod-addresses.ts'
-export { readPublishedExports } from './catalog/published-exports.ts'
 export {
   type AliasCheckTarget,
   authorizeRegistration,
@@ -184,7 +183,6 @@ export { findOrCreateInPrimary, indexAclObjects } from './operator/copy-to-prima
 export {
   hashSumOfRecords,
   readServiceDigests,
-  withStoredServiceLists,
   writeServiceRecords,
 } from './operator/federated-services.ts'
 export * as federationState from './operator/federation-state.ts'

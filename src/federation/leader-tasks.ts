@@ -14,11 +14,11 @@ import { PrimaryGatewaysPusher } from './gateways/primary-gateways.ts'
 import type { PushedStates } from './peers/pushed-states.ts'
 import { StatePusher } from './peers/state-pusher.ts'
 import type { ReplicationManager } from './replication/replicators.ts'
-import { maintainInlineLists, reapServiceRecords } from './services/upkeep.ts'
+import { reapServiceRecords } from './services/upkeep.ts'
 import type { TrustRuntime } from './trust/trust-runtime.ts'
-import { primaryLacks, serviceRecordSupport } from './wan/feature-gates.ts'
+import { primaryLacks, primaryStoresRecords } from './wan/feature-gates.ts'
 import type { WanRouter } from './wan/router.ts'
-import { isServerMemberEvent, parseServerMember, serversWithout } from './wan/servers.ts'
+import { isServerMemberEvent, parseServerMember } from './wan/servers.ts'
 
 interface LeaderTaskDependencies extends FederationDependencies {
   readonly router: WanRouter
@@ -65,7 +65,7 @@ export class FederationLeaderTasks {
 
   #startAntiEntropy(endpoints: RpcEndpoints): () => void {
     const { state, clock, random, log, metrics, lan, wan, router } = this.#dependencies
-    let support = serviceRecordSupport(this.#options, this.#dependencies)
+    let storesRecords = primaryStoresRecords(this.#options, this.#dependencies)
     const antiEntropy = new FederationStateAntiEntropy(this.#options.datacenter, {
       state,
       clock,
@@ -73,8 +73,7 @@ export class FederationLeaderTasks {
       metrics,
       log: log.named('federation-state'),
       servers: () => this.#ownServers(),
-      defaults: this.#options.defaults,
-      storesRecords: () => support.storesRecords,
+      storesRecords: () => storesRecords,
       onServicesChange: () => statePusher.trigger(),
       apply: async (request) => {
         if (primaryLacks(this.#options, router, 'federationStates')) return undefined
@@ -88,19 +87,15 @@ export class FederationLeaderTasks {
       ...this.#dependencies,
       log: log.named('federation-state'),
       antiEntropy,
-      storesRecords: () => support.storesRecords,
+      storesRecords: () => storesRecords,
     })
     const upkeep = new AbortController()
-    const checkLists = maintainInlineLists(() => support.needsLists, upkeep.signal, this.#dependencies)
     if (isPrimary(this.#options)) reapServiceRecords(upkeep.signal, this.#dependencies)
     const checkServers = () => {
-      antiEntropy.setInstanceRouting(serversWithout(lan.members(), 'instanceRouting').length === 0)
-      const before = support
-      support = serviceRecordSupport(this.#options, this.#dependencies)
-      if (support.storesRecords !== before.storesRecords) antiEntropy.recheck()
-      if (support.needsLists !== before.needsLists) checkLists()
+      const before = storesRecords
+      storesRecords = primaryStoresRecords(this.#options, this.#dependencies)
+      if (storesRecords !== before) antiEntropy.recheck()
     }
-    checkServers()
     const stops = [lan, wan].map((pool) => pool?.on((event) => void (isServerMemberEvent(event) && checkServers())))
     antiEntropy.start()
     if (!isPrimary(this.#options)) statePusher.start()

@@ -33,15 +33,9 @@ export const FederationState = struct('FederationState', {
    * same name.
    */
   Servers: wireOnly(wireOmitEmpty(list(FederationStateReporter))),
-  /**
-   * Hanse extension: the datacenter publishes FederatedService records, and the next three lists are only for servers
-   * of earlier releases. Such a server drops this field when it writes the state, and the lists then count again.
-   */
+  /** Hanse extension: the datacenter publishes FederatedService records. Only without them do the stored lists below count. */
   HasServiceRecords: wireOnly(wireOmitEmpty(bool)),
-  /**
-   * Stored only: the `PrimaryModifyIndex` of a replica with service records. Its lists are not the primary's, so after
-   * a rollback the earlier release must find no index, which makes it replace the replica.
-   */
+  /** Stored only: the `PrimaryModifyIndex` of a replica with service records. */
   ReplicatedIndex: wireOnly(wireOmitEmpty(uint)),
   /**
    * Stored only: how many pushes of the datacenter itself have changed this state or its service records since they
@@ -52,11 +46,7 @@ export const FederationState = struct('FederationState', {
    * Hanse extension: the datacenter's mesh services, for which every other datacenter allocates its own virtual IPs.
    */
   Services: wireOnly(wireOmitEmpty(list(string))),
-  /**
-   * Hanse extension: the ports and pods of Kubernetes Services. Pods and Services with named ports are left out of the
-   * `Services` field, because an earlier Hanse release would treat each pod as a service and route all of a Service's
-   * ports to a single port.
-   */
+  /** Hanse extension: the ports and pods of Kubernetes Services. `Services` lacks the pods, and Services with named ports. */
   KubernetesServices: wireOnly(wireOmitEmpty(list(FederatedKubernetesService))),
   /** Hanse extension: the Services that the datacenter exports with Multi-Cluster Services. */
   ServiceExports: wireOnly(wireOmitEmpty(list(ServiceExport))),

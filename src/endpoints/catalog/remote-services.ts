@@ -1,6 +1,6 @@
 /**
  * Reads the services that datacenters have published. A datacenter's federation state says where they are: in service
- * records, or in the state's own lists, as release 0.2 writes them. The publisher is not trusted, so invalid data is
+ * records, or in the lists of a state that was stored without them. The publisher is not trusted, so invalid data is
  * skipped. No read here depends on the endpoints of exports.
  */
 import { foldCase, ObjectIdentityMemo } from '#base'

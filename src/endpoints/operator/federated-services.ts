@@ -58,13 +58,6 @@ export function writeServiceRecords(
   throw refused(`the datacenter has reached its quota of ${totalBytes} bytes or ${exports} exports`)
 }
 
-/** Returns a state to store. With service records, it keeps the lists that were stored for earlier releases. */
-export function withStoredServiceLists(tx: ReadTx, state: FederationState): FederationState {
-  if (!state.HasServiceRecords) return state
-  const { Services, KubernetesServices, ServiceExports } = tx.federationStates.get(state.Datacenter) ?? NO_SERVICE_LISTS
-  return { ...state, Services, KubernetesServices, ServiceExports }
-}
-
 const digests = new ObjectIdentityMemo<number>()
 
 /** Returns the digest of each datacenter's records. It includes the ages that the primary adds. */

@@ -25,12 +25,7 @@ import { deleteFederationStateRetainingExports, exportAgeConfirmation } from '..
 import { endpointError } from '../errors.ts'
 import { ANY_DATACENTER, defineReadOperation, defineWriteOperation, type ReadContext } from '../operation.ts'
 import { type AclPermissions, filterVisibleItems } from '../permissions.ts'
-import {
-  hashSumOfRecords,
-  readFederationChanges,
-  withStoredServiceLists,
-  writeServiceRecords,
-} from './federated-services.ts'
+import { hashSumOfRecords, readFederationChanges, writeServiceRecords } from './federated-services.ts'
 
 /**
  * Writes or deletes one datacenter's federation state in the primary, or changes its service records.
@@ -83,9 +78,7 @@ export function putPublishedState(tx: WriteTx, state: FederationState, digest: n
   const isSwitch = HasServiceRecords && !tx.federationStates.get(Datacenter)?.HasServiceRecords
   if (isSwitch && hashSumOfRecords(tx.federatedServices.publishedBy(Datacenter)) !== digest) return false
   const ServiceExports = state.ServiceExports?.map(exportAgeConfirmation(tx, Datacenter, wallMs)) ?? null
-  tx.putFederationState(
-    withStoredServiceLists(tx, { ...state, ServiceExports, PrimaryModifyIndex: 0, ReplicatedIndex: 0 }),
-  )
+  tx.putFederationState({ ...state, ServiceExports, PrimaryModifyIndex: 0, ReplicatedIndex: 0 })
   return true
 }
 
@@ -158,7 +151,7 @@ export const list = defineReadOperation({
   query(tx, { Cursor }, context) {
     const { States, Changes } = Cursor
       ? readFederationChanges(tx, Cursor)
-      : { States: tx.federationStates.all().map((state) => ({ ...state, HasServiceRecords: false })), Changes: null }
+      : { States: tx.federationStates.all(), Changes: null }
     return IndexedFederationStates.of({ States: States.map((state) => withPrimaryIndex(state, context)), Changes })
   },
 })

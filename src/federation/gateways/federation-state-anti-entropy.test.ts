@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, Metrics, seededRandom, silentLogger, sleep, systemClock } from '#base'
-import { ConnectProxyConfig, type FederationState, Node, NodeService, ServiceResolver } from '#codec'
+import { CheckServiceNode, ConnectProxyConfig, FederationState, Node, NodeService, ServiceResolver } from '#codec'
 import { INSTANCE_ROUTING_META, routesToInstances } from '#mesh'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
@@ -51,7 +51,7 @@ function registerSidecar(state: State, DestinationServiceName: string) {
   return state.write((tx) => tx.putService('s2', NodeService.of({ ...service, Proxy: sidecar })))
 }
 
-test('anti-entropy publishes each change to the local gateways and services exactly once', async () => {
+test('anti-entropy publishes each change to the local gateways exactly once', async () => {
   const { state, close } = await openState()
   const told: FederationState[] = []
   const antiEntropy = new FederationStateAntiEntropy('dc2', {
@@ -82,9 +82,6 @@ test('anti-entropy publishes each change to the local gateways and services exac
   await state.write((tx) => tx.putNode(Node.of({ Node: 'other', Address: '127.0.0.2', Datacenter: 'dc2' })))
   await sleep(systemClock, 100)
   assert.equal(told.length, 3)
-  await registerSidecar(state, 'web')
-  await eventually('the service is published', () => told.length === 4)
-  assert.deepEqual(told[3]?.Services, ['web'])
   antiEntropy.stop()
   await close()
 })
@@ -114,7 +111,7 @@ test('anti-entropy retries after a failure, immediately when the primary is back
   await close()
 })
 
-test('services are published only once to a primary that does not store them', async () => {
+test('the state is published only once to a primary that drops its extensions', async () => {
   const { state, close } = await openState()
   await registerGateway(state, 8443)
   await registerSidecar(state, 'web')
@@ -129,7 +126,7 @@ test('services are published only once to a primary that does not store them', a
     apply: async ({ State: given }) => {
       told++
       if (given)
-        await state.write((tx) => tx.putFederationState({ ...given, Services: null, PrimaryModifyIndex: told }))
+        await state.write((tx) => tx.putFederationState({ ...given, GatewayRoutes: null, PrimaryModifyIndex: told }))
     },
   })
   antiEntropy.start()
@@ -140,12 +137,15 @@ test('services are published only once to a primary that does not store them', a
   await close()
 })
 
-test('subsets are published after a delay, and instance routing only while all servers support it', async () => {
+test('subsets are published after a delay, and so is instance routing for gateways that ran without it', async () => {
   const { state, close } = await openState()
   await registerGateway(state, 8443)
   const Subsets = { v1: { Filter: '', OnlyPassing: false } }
   await state.write((tx) => tx.putConfigEntry(ServiceResolver.of({ Name: 'web', Subsets })))
+  const running = FederationState.of({ Datacenter: 'dc2', MeshGateways: [CheckServiceNode.of()] })
+  await state.write((tx) => tx.putFederationState(running))
   const clock = new ManualClock()
+  const sinceMs = clock.nowMs()
   const antiEntropy = new FederationStateAntiEntropy('dc2', {
     metrics: new Metrics(),
     state,
@@ -166,6 +166,7 @@ test('subsets are published after a delay, and instance routing only while all s
     const routes = state.read((tx) => tx.federationStates.get('dc2')).value?.GatewayRoutes
     return Boolean(routes && !routes.Subsets?.length)
   })
+  assert.ok(!routesToInstances(state.read((tx) => tx.federationStates.get('dc2')).value?.MeshGateways ?? []))
   await published('the subset', ({ GatewayRoutes }) => GatewayRoutes?.Subsets?.join() === 'v1.web')
   const proxy = ConnectProxyConfig.of({ DestinationServiceName: 'new', Config: { earlier_identities: ['old'] } })
   await state.write((tx) => {
@@ -176,12 +177,8 @@ test('subsets are published after a delay, and instance routing only while all s
     )
   })
   await published('the rename', ({ RenamedCallers }) => RenamedCallers?.join() === 'new old')
-  for (const isSupported of [true, false]) {
-    const sinceMs = clock.nowMs()
-    antiEntropy.setInstanceRouting(isSupported)
-    await published('the support', ({ MeshGateways }) => routesToInstances(MeshGateways ?? []) === isSupported)
-    assert.equal(clock.nowMs() - sinceMs >= GATEWAY_RECONFIGURATION_MS, isSupported)
-  }
+  await published('the support', ({ MeshGateways }) => routesToInstances(MeshGateways ?? []))
+  assert.ok(clock.nowMs() - sinceMs >= GATEWAY_RECONFIGURATION_MS)
   antiEntropy.stop()
   await close()
 })

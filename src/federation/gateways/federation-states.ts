@@ -2,14 +2,13 @@
  * Publishes a datacenter's federation state, with its mesh gateways, and its services to the primary.
  *
  * Publishing is anti-entropy: whatever differs between the local catalog and the replica of the primary's data is
- * written to the primary. Services go into service records, or into the state's own lists if the primary stores none.
+ * written to the primary. Services go into service records, which a primary that runs Consul lacks.
  *
  * Source: docs/protocol/federation.md §5, docs/protocol/rpc.md §11.
  */
 import { isDeepStrictEqual } from 'node:util'
 import {
   type Clock,
-  type Defaults,
   type Logger,
   type Metrics,
   ObjectIdentityMemo,
@@ -20,29 +19,21 @@ import {
 } from '#base'
 import {
   CheckServiceNode,
-  FederatedKubernetesService,
   type FederatedService,
   FederationState,
   type FederationStateReporter,
   type FederationStateRequest,
 } from '#codec'
 import { listLocalMeshGateways, listLocalRenames, summarizeLocalAllows } from '#endpoints'
-import {
-  confirmInstanceRouting,
-  encodeExportAsPublished,
-  NO_SERVICE_LISTS,
-  routesToInstances,
-  type ServiceLists,
-} from '#mesh'
+import { confirmInstanceRouting, NO_SERVICE_LISTS, routesToInstances, type ServiceLists } from '#mesh'
 import type { State, StateReadResult, Watch } from '#state'
 import type { ReplicationDiff } from '../replication/replication.ts'
-import { fitInlineLists, type InlineLists, reportOmitted, spaceForLists } from '../services/inline-lists.ts'
 import { cachedRead, LocalServices } from '../services/local-services.ts'
 import { ServiceRecordPublisher } from '../services/record-publisher.ts'
 import { PublishedSubsets } from './published-subsets.ts'
 
 /**
- * The time that running gateways get to reconnect and to load their new clusters after the last server was upgraded.
+ * The time that running gateways get to reconnect and to load their new clusters after their servers began to route instances.
  * Until then, they would close every connection that has an instance SNI.
  */
 export const GATEWAY_RECONFIGURATION_MS = 300_000
@@ -67,23 +58,18 @@ const SERVICES_PER_DEBOUNCE_MS = 10
 const UNKNOWN_DIGEST = Number.MAX_SAFE_INTEGER
 
 const texts = new ObjectIdentityMemo<string>()
-const textOf = <T>(list: readonly T[] | null, serialize: (item: T) => string = String) =>
-  list ? texts.get([list], () => list.map(serialize).join()) : undefined
+const textOf = (list: readonly string[] | null) => (list ? texts.get([list], () => list.join()) : undefined)
 
-/** Serializes the fields that Consul or an earlier Hanse release may drop. A missing field is undefined. */
+/** Serializes the fields that Consul drops. A missing field is undefined. */
 function extensionsOf(state: FederationState): Extensions {
-  const { Services, KubernetesServices, ServiceExports } = state.HasServiceRecords ? NO_SERVICE_LISTS : state
   return {
-    services: textOf(Services),
-    records: textOf(KubernetesServices, (each) => JSON.stringify(FederatedKubernetesService.toJson(each))),
-    exports: textOf(ServiceExports, (each) => encodeExportAsPublished(each).toString('latin1')),
     subsets: textOf(state.GatewayRoutes && (state.GatewayRoutes.Subsets ?? [])),
     allows: textOf(state.LocalAllows),
     renames: textOf(state.RenamedCallers),
   }
 }
 
-const EXTENSIONS = ['services', 'records', 'exports', 'subsets', 'allows', 'renames'] as const
+const EXTENSIONS = ['subsets', 'allows', 'renames'] as const
 type Extensions = Readonly<Record<(typeof EXTENSIONS)[number], string | undefined>>
 
 /**
@@ -103,6 +89,13 @@ export function haveSameContent(one: FederationState, other: FederationState): b
     comparableForm(one.MeshGateways) === comparableForm(other.MeshGateways) &&
     isDeepStrictEqual(extensionsOf(one), extensionsOf(other))
   )
+}
+
+/** Keeps the lists of a state that was stored without service records, so that its services stay until records replace them. */
+function withStoredLists(own: FederationState, stored: FederationState | undefined): FederationState {
+  if (!stored || stored.HasServiceRecords) return own
+  const { Services, KubernetesServices, ServiceExports } = stored
+  return { ...own, Services, KubernetesServices, ServiceExports }
 }
 
 /** What a datacenter publishes about itself. */
@@ -126,7 +119,6 @@ export interface AntiEntropyDependencies {
   /** Whether all servers of the primary store service records; undefined while none of them is known. */
   readonly storesRecords?: () => boolean | undefined
   readonly onServicesChange?: () => void
-  readonly defaults?: Defaults | undefined
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
@@ -140,15 +132,15 @@ export class FederationStateAntiEntropy {
   readonly #stop = new AbortController()
   readonly #loop: RetryLoop
   /**
-   * The service lists that were last published, and the ModifyIndex of the locally replicated federation state before
-   * that write. The lists are remembered here because a Consul primary does not store them.
+   * The extensions that were last published, and the ModifyIndex of the locally replicated federation state before
+   * that write. They are remembered here because a Consul primary does not store them.
    */
   #published:
     | {
         readonly extensions: Extensions
         readonly before: number | undefined
         readonly atMs: number
-        /** The `UpdatedAt` of the first write with these lists. */
+        /** The `UpdatedAt` of the first write with these extensions. */
         readonly sinceWallMs: number
       }
     | undefined
@@ -157,9 +149,8 @@ export class FederationStateAntiEntropy {
   readonly #readAllows: () => StateReadResult<readonly string[]>
   readonly #readRenames: () => StateReadResult<readonly string[]>
   readonly #subsets = new PublishedSubsets()
-  #inline: (InlineLists & { readonly all: ServiceLists; readonly spaceBytes: number }) | undefined
-  /** When to start confirming the gateways' support for instance routing; Infinity while a server lacks it. */
-  #confirmAtMs = Infinity
+  /** When to start confirming the gateways' support for instance routing. */
+  readonly #confirmAtMs: number
   /** Resolves when an input other than the state has changed since the current round began. */
   #changed = Promise.withResolvers<void>()
   #wanted: (Pick<Publication, 'records' | 'replicated'> & { readonly lists: ServiceLists }) | undefined
@@ -169,8 +160,11 @@ export class FederationStateAntiEntropy {
     this.#datacenter = datacenter
     this.#dependencies = dependencies
     this.#loop = new RetryLoop(RETRY, dependencies)
-    const { state, apply, servers } = dependencies
-    this.#services = new LocalServices(state, dependencies.defaults, () => {
+    const { state, clock, apply, servers } = dependencies
+    const gateways = state.read((tx) => tx.federationStates.get(datacenter)).value?.MeshGateways ?? []
+    const mustReconfigure = gateways.length > 0 && !gateways.some((each) => routesToInstances([each]))
+    this.#confirmAtMs = clock.nowMs() + (mustReconfigure ? GATEWAY_RECONFIGURATION_MS : 0)
+    this.#services = new LocalServices(state, () => {
       this.recheck()
       dependencies.onServicesChange?.()
     })
@@ -231,16 +225,6 @@ export class FederationStateAntiEntropy {
     this.#changed.resolve()
   }
 
-  /** Sets whether all servers of this datacenter support instance routing. */
-  setInstanceRouting(isSupported: boolean): void {
-    if (isSupported === Number.isFinite(this.#confirmAtMs)) return
-    const { state, clock } = this.#dependencies
-    const gateways = state.read((tx) => tx.federationStates.get(this.#datacenter)).value?.MeshGateways ?? []
-    const isUpgrade = gateways.length > 0 && !gateways.some((each) => routesToInstances([each]))
-    this.#confirmAtMs = isSupported ? clock.nowMs() + (isUpgrade ? GATEWAY_RECONFIGURATION_MS : 0) : Infinity
-    this.#changed.resolve()
-  }
-
   /** Publishes what is out of date, and waits for the next change. */
   async #publish(): Promise<number> {
     const { state, storesRecords } = this.#dependencies
@@ -253,7 +237,7 @@ export class FederationStateAntiEntropy {
     const withRecords = { ...own.state, HasServiceRecords: true }
     const writeState = async (usesRecords: boolean, digest = UNKNOWN_DIGEST) =>
       (usesRecords ? await this.#write(withRecords, replica.state, digest) : undefined) ??
-      (await this.#write(this.#withLists(own.state, services.lists, replica.state), replica.state, 0))
+      (await this.#write(withStoredLists(own.state, replica.state), replica.state, 0))
     const hasRecords = replica.state?.HasServiceRecords === true
     const usesRecords = storesRecords?.() ?? hasRecords
     let digest: number | undefined
@@ -297,14 +281,6 @@ export class FederationStateAntiEntropy {
     }
   }
 
-  #withLists(own: FederationState, all: ServiceLists, stored: FederationState | undefined): FederationState {
-    const [last, spaceBytes] = [this.#inline, spaceForLists(own)]
-    if (last?.all === all && last.spaceBytes === spaceBytes) return { ...own, ...last.lists }
-    this.#inline = { ...fitInlineLists(all, stored ?? NO_SERVICE_LISTS, spaceBytes), all, spaceBytes }
-    reportOmitted(this.#datacenter, this.#inline, last, this.#dependencies)
-    return { ...own, ...this.#inline.lists }
-  }
-
   /**
    * Writes the state, unless the primary has it.
    * @returns when to check again; undefined if the primary's service records do not match `ServicesDigest`
@@ -315,8 +291,7 @@ export class FederationStateAntiEntropy {
     ServicesDigest: number,
   ): Promise<number | undefined> {
     const { clock, log, apply } = this.#dependencies
-    const dueMs = stored === undefined ? -Infinity : this.#nextWriteMs(wanted, stored)
-    if (clock.nowMs() < dueMs) return dueMs
+    if (stored && this.#isCurrent(stored, wanted)) return Infinity
     this.#stop.signal.throwIfAborted()
     const wallMs = clock.wallMs()
     const State = { ...wanted, UpdatedAt: new Date(wallMs).toISOString() }
@@ -329,22 +304,17 @@ export class FederationStateAntiEntropy {
     return clock.nowMs() + FEDERATION_STATE_REPUBLISH_MS
   }
 
-  /** Returns when the stored state must be overwritten: -Infinity for at once, and Infinity for never. */
-  #nextWriteMs(wanted: FederationState, stored: FederationState): number {
+  #isCurrent(stored: FederationState, wanted: FederationState): boolean {
     const [last, ours, theirs] = [this.#published, extensionsOf(wanted), extensionsOf(stored)]
     // A stored state that predates this server's write means that the primary was restored or replaced. In that case
     // a missing list must be published again: it is no sign that the primary cannot store the list.
     const isOlder = Date.parse(stored.UpdatedAt) < (last?.sinceWallMs ?? 0)
     const arrived = last?.before === stored.ModifyIndex || isOlder ? undefined : last?.extensions
-    const isSame =
+    return (
       stored.HasServiceRecords === wanted.HasServiceRecords &&
       comparableForm(stored.MeshGateways) === comparableForm(wanted.MeshGateways) &&
       EXTENSIONS.every((name) => (theirs[name] ?? arrived?.[name] ?? '') === (ours[name] ?? ''))
-    if (!isSame) return -Infinity
-    // A primary on an older Hanse release drops some lists. Republish them, so that it stores them once it is upgraded.
-    const isDropped = (name: keyof Extensions) => Boolean(ours[name]) && theirs[name] === undefined
-    const awaitsUpgrade = (isDropped('records') && theirs.services) || isDropped('exports') || isDropped('allows')
-    return awaitsUpgrade ? (last?.atMs ?? 0) + FEDERATION_STATE_REPUBLISH_MS : Infinity
+    )
   }
 
   /** Waits until an input changes or the deadline passes, which may be infinite. @throws the signal's reason */
@@ -385,9 +355,9 @@ export function diffFederationStates(
     // Compare `UpdatedAt` as well as the index. After a promotion, the replica's index comes from the previous primary,
     // and may match the new primary's index by coincidence.
     if (copy?.UpdatedAt !== state.UpdatedAt || copy.HasServiceRecords !== state.HasServiceRecords) return false
-    // The primary also writes a state to derive its lists, which is no reason to wake this datacenter's proxies.
+    // A primary of 0.6.0 also writes a state to derive lists, which is no reason to wake this datacenter's proxies.
     if (state.HasServiceRecords) return isDeepStrictEqual(asPublished(copy), asPublished(state))
-    // A replica written by an older release lacks the Kubernetes Services, the routes, the exports or their confirmed ages.
+    // A replica that an older release has stored lacks the Kubernetes Services, the routes, the exports or their confirmed ages.
     const isPartial =
       (state.KubernetesServices && !copy.KubernetesServices) ||
       (state.GatewayRoutes && !copy.GatewayRoutes) ||

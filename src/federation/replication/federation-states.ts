@@ -1,7 +1,7 @@
 /**
  * Replicates federation states and service records. A round normally gets only the changes since the last round. It
  * resyncs if the primary does not know them, or if the result has another digest than the primary's: it then fetches the
- * records of each datacenter whose digest differs. Consul and earlier Hanse releases always send all states.
+ * records of each datacenter whose digest differs. Consul always sends all states.
  *
  * What another secondary has pushed stays until a resync finds that the primary has caught up (peers/pushed-states.ts).
  *
@@ -16,7 +16,7 @@ import {
   type FederationState,
   type IndexedFederationStates,
 } from '#codec'
-import { deleteFederationStateRetainingExports, readServiceDigests, withStoredServiceLists } from '#endpoints'
+import { deleteFederationStateRetainingExports, readServiceDigests } from '#endpoints'
 import { costOfRecords, SERVICE_RECORD_LIMITS, sumOfHashes } from '#mesh'
 import { federatedServiceKey, type ReadTx, type State, type WriteTx } from '#state'
 import { diffFederationStates } from '../gateways/federation-states.ts'
@@ -159,9 +159,7 @@ export class FederationStateReplication implements ReplicationSpec<Item> {
     await write(deletions.filter(isState), STATES_PER_COMMIT, (tx, { Datacenter }) =>
       deleteFederationStateRetainingExports(tx, Datacenter),
     )
-    await write(upserts.filter(isState), STATES_PER_COMMIT, (tx, entry) =>
-      tx.putFederationState(withStoredServiceLists(tx, replicaOf(entry))),
-    )
+    await write(upserts.filter(isState), STATES_PER_COMMIT, (tx, entry) => tx.putFederationState(replicaOf(entry)))
     await writeServices(deletions)
   }
 

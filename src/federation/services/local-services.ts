@@ -5,7 +5,7 @@
  * Source: docs/protocol/federation.md §5.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { type Defaults, foldCase } from '#base'
+import { foldCase } from '#base'
 import { FederatedKubernetesService, type ServiceExport } from '#codec'
 import {
   findKubernetesServiceForVirtualIps,
@@ -32,7 +32,7 @@ interface LocalService {
   readonly isClientOnly: boolean
 }
 
-function readLocalService(tx: ReadTx, service: string, defaults: Defaults | undefined): LocalService | undefined {
+function readLocalService(tx: ReadTx, service: string): LocalService | undefined {
   const addresses = tx.virtualAddresses
     .ofService(service)
     .map(({ Service }) => parseUpstreamId(Service, ''))
@@ -57,7 +57,7 @@ function readLocalService(tx: ReadTx, service: string, defaults: Defaults | unde
       SharesIntentionsWith: record.SharesIntentionsWith,
       Audit: isAuditedService(tx, record),
     })
-  return { names, kubernetes, isClientOnly: Boolean(defaults?.skipsClientOnlyPods && isClientOnlyService(tx, service)) }
+  return { names, kubernetes, isClientOnly: isClientOnlyService(tx, service) }
 }
 
 const listAllServices = (tx: ReadTx): readonly string[] =>
@@ -84,7 +84,6 @@ export function cachedRead<T>(state: State, query: (tx: ReadTx) => T): () => Sta
 /** Follows the services of this datacenter. */
 export class LocalServices {
   readonly #state: State
-  readonly #defaults: Defaults | undefined
   readonly #onChange: () => void
   readonly #unsubscribe: () => void
   readonly #readLinked: () => StateReadResult<readonly string[]>
@@ -94,9 +93,8 @@ export class LocalServices {
   #outdated: Set<string> | undefined
   #last: { readonly lists: ServiceLists; readonly linked: readonly string[] } | undefined
 
-  constructor(state: State, defaults?: Defaults, onChange = () => {}) {
+  constructor(state: State, onChange = () => {}) {
     this.#state = state
-    this.#defaults = defaults
     this.#onChange = onChange
     this.#readLinked = cachedRead(state, listLinkedServiceNames)
     this.#readExports = cachedRead(state, listExports)
@@ -128,7 +126,7 @@ export class LocalServices {
   #refresh(name: string): void {
     const before = this.#services.get(name)
     before?.unwatch()
-    const { value, watch } = this.#state.read((tx) => readLocalService(tx, name, this.#defaults))
+    const { value, watch } = this.#state.read((tx) => readLocalService(tx, name))
     if (value === undefined) this.#services.delete(name)
     else this.#services.set(name, { value, unwatch: watch.onFire(() => this.#invalidate([name])) })
     if (!isDeepStrictEqual(before?.value, value)) this.#last = undefined

@@ -11,8 +11,9 @@ import { federatedServiceKey } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
 import { dependencies } from '../replication/testing/replication-fixture.ts'
 import { exportOf, publishingFederation, putExported } from '../testing/services-fixture.ts'
+import { LocalServices } from './local-services.ts'
 import { ServiceRecordPublisher } from './record-publisher.ts'
-import { maintainInlineLists, ROLLBACK_LISTS_MS, reapServiceRecords } from './upkeep.ts'
+import { reapServiceRecords } from './upkeep.ts'
 
 const range = (length: number, first = 0) => Array.from({ length }, (_, at) => first + at)
 
@@ -99,8 +100,8 @@ test('replicas resync in pages, and records that a replica or the primary has lo
   await expectImports(...range(80, 10).map((at) => `bank/s${at} 1`))
 })
 
-test('no import is ever missing while a datacenter moves between lists and records', async (t) => {
-  const { dc2, dc3, inline, put, until, expectImports, send } = await threeDatacenters(t)
+test('no import is ever missing while service records replace the stored lists', async (t) => {
+  const { dc1, dc2, dc3, withoutRecords, until, expectImports, send } = await threeDatacenters(t)
   const seen = new Set<number | undefined>()
   const observe = () => {
     const { value, watch } = dc3.state.read((tx) => findClusterSetService(tx, 'dc3', 'shop_api'))
@@ -108,50 +109,33 @@ test('no import is ever missing while a datacenter moves between lists and recor
     watch.onFire(observe)
   }
   observe()
-  inline.add('dc2')
-  await put('shop/api', 5)
+  withoutRecords.add('dc2')
+  const { KubernetesServices } = new LocalServices(dc2.state).read().lists
+  const ServiceExports = [exportOf('shop/api', range(5))]
+  const stored = FederationState.of({ Datacenter: 'dc2', KubernetesServices, ServiceExports })
+  await dc1.state.write((tx) => tx.putFederationState(stored))
   await expectImports('shop/api 5')
   await send({ Services: { Put: null, Delete: [{ Datacenter: 'dc2', Service: 'shop_api', Shard: 0 }] } })
   const State = FederationState.of({ Datacenter: 'dc2', HasServiceRecords: true })
   assert.equal(await send({ Op: 'upsert', State }), false)
-  inline.clear()
+  withoutRecords.clear()
   dc2.publisher.recheck()
   await until(
     'records count again',
     () => dc3.state.read((tx) => tx.federationStates.get('dc2')!.HasServiceRecords).value,
     5_000,
   )
-  await expectImports('shop/api 5')
+  await expectImports('shop/api 200')
   assert.deepEqual([...seen], [1])
 })
 
-test('only earlier releases are sent lists, and other datacenters derive them slowly for a rollback', async (t) => {
-  const { dc3, clock, serveEarlierRelease, put, until, expectImports } = await threeDatacenters(t)
-  const { watch } = dc3.state.read((tx) => tx.federationStates.all())
-  const list = serveEarlierRelease()
-  await put('shop/api', 2)
-  await until('the lists are current', async () =>
-    assert.deepEqual((await list()).States?.[1]?.ServiceExports, [exportOf('shop/api', range(2))]),
-  )
-  await expectImports('shop/api 2')
-  const stored = () => dc3.state.read((tx) => tx.federationStates.get('dc2')?.ServiceExports?.length).value
-  assert.deepEqual([stored(), watch.fired], [undefined, false])
-  maintainInlineLists(() => false, t.signal, { ...dependencies, clock, state: dc3.state })
-  await until('the first lists are derived at once', () => stored() === 1, 0)
-  await put('shop/db', 1)
-  await expectImports('shop/api 2', 'shop/db 1')
-  assert.equal(stored(), 1)
-  await until('the lists are updated', () => stored() === 2, ROLLBACK_LISTS_MS)
-})
-
-test("a replica reports the primary's index, but stores none that 0.2.0 would take for current lists", async (t) => {
+test("a replica reports the primary's index", async (t) => {
   const { dc1, dc3, until } = await threeDatacenters(t)
   const reported = async ({ endpoints }: typeof dc1) => {
     const { State } = await endpoints.call(federationState.get, federationState.get.args.of({ Datacenter: 'dc2' }))
     return [State?.PrimaryModifyIndex, State?.ReplicatedIndex]
   }
   await until('the indexes match', async () => assert.deepEqual(await reported(dc3), await reported(dc1)))
-  assert.equal(dc3.state.read((tx) => tx.federationStates.get('dc2')?.PrimaryModifyIndex).value, 0)
 })
 
 test('a member writes only its own records, cannot backdate them, and loses them on eviction', async (t) => {

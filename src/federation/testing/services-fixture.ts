@@ -18,7 +18,6 @@ import type { WriteTx } from '#state'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import { FederationStateAntiEntropy } from '../gateways/federation-states.ts'
 import { createReplicators, dependencies } from '../replication/testing/replication-fixture.ts'
-import { maintainInlineLists } from '../services/upkeep.ts'
 
 /** Returns the export of `namespace/name`, with one endpoint for each number. */
 export function exportOf(id: string, pods: readonly number[]): ServiceExport {
@@ -50,7 +49,6 @@ export function putExported(tx: WriteTx, exported: ServiceExport): void {
 export async function publishingFederation(names: readonly string[], clock: Clock = systemClock) {
   const all = await federation(names)
   const primary = all.of(names[0]!)
-  const stop = new AbortController()
   /** The bytes of the RPC requests and responses that each datacenter has exchanged with the primary. */
   const traffic = new Map<string, number>()
   const handle = primary.endpoints.handle.bind(primary.endpoints)
@@ -60,8 +58,8 @@ export async function publishingFederation(names: readonly string[], clock: Cloc
     traffic.set(name, (traffic.get(name) ?? 0) + body.length + reply.length)
     return reply
   }
-  /** The datacenters that publish as release 0.2 does. */
-  const inline = new Set<string>()
+  /** The datacenters that take the primary for one without service records. */
+  const withoutRecords = new Set<string>()
   const start = async (name: string) => {
     const { state, endpoints } = all.of(name)
     await state.write((tx) => {
@@ -72,7 +70,7 @@ export async function publishingFederation(names: readonly string[], clock: Cloc
     const publisher = new FederationStateAntiEntropy(name, {
       ...parts,
       servers: () => [],
-      storesRecords: () => !inline.has(name),
+      storesRecords: () => !withoutRecords.has(name),
       apply: (request) => endpoints.call(federationState.apply, FederationStateRequest.of(request), { internal: true }),
     })
     const replicators = createReplicators(state, parts, primary.name)
@@ -85,14 +83,8 @@ export async function publishingFederation(names: readonly string[], clock: Cloc
   return {
     members,
     traffic,
-    inline,
-    /** Makes the primary derive the lists for a secondary of release 0.2, and returns that secondary's query. */
-    serveEarlierRelease() {
-      maintainInlineLists(() => true, stop.signal, { ...dependencies, state: primary.state })
-      return () => primary.endpoints.call(federationState.list, federationState.list.args.of())
-    },
+    withoutRecords,
     async close() {
-      stop.abort()
       for (const { publisher, replicators } of members) {
         publisher.stop()
         replicators.stop()

@@ -7,22 +7,17 @@ import { type PeerFeature, supports } from './peer-features.ts'
 import type { WanRouter } from './router.ts'
 import { serversAmong } from './servers.ts'
 
-/** Whether the primary stores service records, and whether an earlier Hanse release reads this datacenter's store. */
-export function serviceRecordSupport(
-  options: FederationOptions,
+/** Whether the primary stores service records, which Consul does not; undefined while none of its servers is known. */
+export function primaryStoresRecords(
+  { primaryDatacenter }: FederationOptions,
   { lan, wan }: Pick<FederationDependencies, 'lan' | 'wan'>,
-): { readonly storesRecords: boolean | undefined; readonly needsLists: boolean } {
-  const { datacenter, primaryDatacenter } = options
+): boolean | undefined {
   const servers = serversAmong([...lan.members(), ...(wan?.members() ?? [])])
   const primary = servers.filter((server) => server.datacenter === primaryDatacenter)
-  const readers = servers.filter((server) => isPrimary(options) || server.datacenter === datacenter)
-  return {
-    storesRecords: primary.length === 0 ? undefined : primary.every((server) => supports(server, 'serviceRecords')),
-    needsLists: readers.some((server) => server.isHanse && !supports(server, 'serviceRecords')),
-  }
+  return primary.length === 0 ? undefined : primary.every(({ isHanse }) => isHanse)
 }
 
-/** Whether the primary's servers predate a feature. Failed servers count only if none is alive: they may be replaced. */
+/** Whether the primary's servers lack a feature. Failed servers count only if none is alive: they may be replaced. */
 export function primaryLacks(options: FederationOptions, router: WanRouter, feature: PeerFeature): boolean {
   const all = isPrimary(options) ? [] : router.servers(options.primaryDatacenter)
   const alive = all.filter(({ status }) => status === 'alive')
