@@ -231,14 +231,10 @@ export function validateCAConfiguration(configuration: CAConfiguration): Validat
   }
 }
 
-/** Adds the TTLs that a validated configuration leaves to their defaults. */
-export const withDefaultTtls = (shown: CAConfiguration): CAConfiguration =>
-  CAConfiguration.of({ ...shown, Config: { ...DEFAULT_TTLS, ...shown.Config } })
-
 /** Validates the configuration that a CA starts with. As in Consul, it shows all TTLs. */
 export function validateInitialCAConfiguration(configuration: CAConfiguration): ValidatedCAConfiguration {
   const { settings, shown } = validateCAConfiguration(configuration)
-  return { settings, shown: withDefaultTtls(shown) }
+  return { settings, shown: CAConfiguration.of({ ...shown, Config: { ...DEFAULT_TTLS, ...shown.Config } }) }
 }
 
 /**

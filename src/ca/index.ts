@@ -17,7 +17,6 @@ export {
   VAULT_CA_PROVIDER,
   type VaultKey,
   validateCAConfiguration,
-  withDefaultTtls,
   withoutVaultSettings,
 } from './configuration.ts'
 export { convertConsulCA, type ImportedCA } from './consul-ca.ts'

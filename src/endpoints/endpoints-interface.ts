@@ -37,6 +37,8 @@ export interface Endpoints {
   readonly primaryDatacenter: string
   /** Maximum size of a KV value, in bytes. */
   readonly maxValueBytes: number
+  /** Whether reading the CA roots is an error, because the servers have the service mesh disabled. */
+  readonly rejectsCaRoots: boolean
   readonly responses: ResponseOptions
   /** Default `Proxy.Config` values for Envoy bootstrap configs. */
   readonly bootstrapDefaults: Readonly<Record<string, boolean>> | undefined

@@ -35,6 +35,8 @@ export interface RpcEndpointsOptions {
   readonly minSessionTtlMs?: number
   /** `limits.kv_max_value_size`: maximum size of a KV value, in bytes. */
   readonly maxValueBytes?: number
+  /** Set if the service mesh is disabled. */
+  readonly rejectsCaRoots?: boolean
   readonly responses?: ResponseOptions
   /** Query timeouts, from `default_query_time`, `max_query_time` and `limits.rpc_client_timeout`. */
   readonly waits?: QueryTimeouts

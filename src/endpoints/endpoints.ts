@@ -86,6 +86,7 @@ export class RpcEndpoints implements Endpoints {
   readonly datacenter: string
   /** Maximum size of a KV value, in bytes. */
   readonly maxValueBytes: number
+  readonly rejectsCaRoots: boolean
   readonly responses: ResponseOptions
   readonly bootstrapDefaults: RpcEndpointsOptions['bootstrapDefaults']
   readonly #options: RpcEndpointsOptions
@@ -122,6 +123,7 @@ export class RpcEndpoints implements Endpoints {
   constructor(options: RpcEndpointsOptions) {
     this.datacenter = options.datacenter
     this.maxValueBytes = options.maxValueBytes ?? DEFAULT_MAX_KV_VALUE_BYTES
+    this.rejectsCaRoots = options.rejectsCaRoots ?? options.responses?.RejectsCARoots ?? false
     this.responses = options.responses ?? ResponseOptions.zero()
     this.bootstrapDefaults = options.bootstrapDefaults
     this.#options = options
@@ -197,7 +199,7 @@ export class RpcEndpoints implements Endpoints {
       metrics: options.metrics,
       minSessionTtlMs,
       maxValueBytes,
-      responses: this.responses,
+      rejectsCaRoots: this.rejectsCaRoots,
       acl,
       permissionsOf,
     }

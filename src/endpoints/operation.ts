@@ -17,7 +17,6 @@ import type {
   QueryOptions,
   QuerySource,
   ResolvedToken,
-  ResponseOptions,
   Struct,
   VirtualIpFamilies,
 } from '#codec'
@@ -205,7 +204,7 @@ export interface CallContext extends ReadContext {
   readonly minSessionTtlMs: number
   /** Maximum size of a KV value, in bytes. */
   readonly maxValueBytes: number
-  readonly responses: ResponseOptions
+  readonly rejectsCaRoots: boolean
   /** The permissions of the request's token. */
   readonly permissions: AclPermissions
   readonly acl: AclSettingsAndTokens

@@ -2,7 +2,7 @@
  * The settings and server components that the parts of the federation share.
  */
 
-import type { Clock, Defaults, Logger, Metrics, Random } from '#base'
+import type { Clock, Logger, Metrics, Random } from '#base'
 import type { CertificateExpiry } from '#ca'
 import type { Gossip, GossipPool } from '#gossip'
 import type { State } from '#state'
@@ -21,7 +21,6 @@ export interface FederationOptions {
   readonly acls: boolean
   /** The addresses at which to join a federation without gateways. */
   readonly join?: WanJoinSettings
-  readonly defaults?: Defaults
 }
 
 export interface FederationDependencies {

@@ -18,12 +18,10 @@ import {
   type CallOptions,
   configEntry,
   type Endpoints,
-  egressDefaultsOf,
   isDefaultIntentionAllow,
   type ReadOperation,
   type ReadOperationArgs,
 } from '#endpoints'
-import type { EgressDefaults } from '#mesh'
 import { netError } from '#net'
 import { type FetchResult, fetchedValueOr } from './facts.ts'
 
@@ -41,7 +39,6 @@ export class TroubleshootClient {
   readonly primaryDatacenter: string
   readonly allowsWithoutIntention: boolean
   /** The options of this datacenter's servers. */
-  readonly egressDefaults: EgressDefaults
   readonly #endpoints: Endpoints
   readonly #caller: CallOptions
   readonly #others: TroubleshootSources
@@ -55,7 +52,6 @@ export class TroubleshootClient {
     this.datacenter = endpoints.datacenter
     this.primaryDatacenter = endpoints.primaryDatacenter
     this.allowsWithoutIntention = isDefaultIntentionAllow(endpoints.acl)
-    this.egressDefaults = egressDefaultsOf(endpoints)
     this.#endpoints = endpoints
     this.#caller = caller
     this.#others = others

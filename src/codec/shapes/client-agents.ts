@@ -6,10 +6,10 @@ import { ACLPolicy } from './acl.ts'
 
 /** Where the HTTP API's responses depend on the servers' configuration. */
 export const ResponseOptions = struct('ResponseOptions', {
-  NumericJWKSTimeout: bool,
   RejectsCARoots: bool,
+  /** Client agents of 0.6.0 read this field and the rest, which are always true. */
+  NumericJWKSTimeout: bool,
   OmitsDefaultTTLs: bool,
-  /** The options of the generation on which warnings about Destinations and terminating gateways depend. */
   ResolvesDestinations: bool,
   VerifiesOriginatedTLS: bool,
   RefusesUncheckedEdits: bool,
@@ -24,6 +24,7 @@ export const ServerSettings = struct('ServerSettings', {
   IntentionsAllowByDefault: bool,
   RestrictsAddressClaims: bool,
   RejectsUnknownACLFields: bool,
+  /** Always true, for client agents of 0.6.0. */
   RejectsRepeatedKeys: bool,
   MaxValueBytes: int,
   BootstrapDefaults: map(bool),

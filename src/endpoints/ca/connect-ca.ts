@@ -16,7 +16,6 @@ import {
   readCARootsForClients,
   suspendedDatacenters,
   trustDomainForClusterId,
-  withDefaultTtls,
   withSuspended,
 } from '#ca'
 import {
@@ -93,8 +92,7 @@ export const configurationGet = defineCallOperation({
     const stored = context.state.read((tx) => tx.caRoots()).value
     if (!stored) return CAConfiguration.of()
     const { ClusterID, Configuration, CreateIndex, ModifyIndex } = stored
-    const shown = context.responses.OmitsDefaultTTLs ? Configuration : withDefaultTtls(Configuration)
-    return CAConfiguration.of({ ...shown, ClusterID, CreateIndex, ModifyIndex })
+    return CAConfiguration.of({ ...Configuration, ClusterID, CreateIndex, ModifyIndex })
   },
 })
 

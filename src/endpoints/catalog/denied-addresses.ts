@@ -2,7 +2,7 @@
  * Maps the destination address of a denied connection to the service that a transparent proxy tried to reach. The proxy
  * itself knows only the address, because it has no upstream for a service that intentions deny.
  */
-import { canonicalHost, createCidrMatcher, type Defaults } from '#base'
+import { canonicalHost, createCidrMatcher } from '#base'
 import {
   ANY_NODE,
   CLUSTER_SET_DOMAIN,
@@ -14,7 +14,7 @@ import {
 import type { ReadTx, State, StateReadResult } from '#state'
 import { callableDestinationPredicate } from '../config/callable-destinations.ts'
 import { PEERS_DATACENTER } from '../peering/import-virtual-ips.ts'
-import { isPermissiveService, podSidecarsAt, redirectedPortsOf } from './pod-addresses.ts'
+import { podSidecarsAt, redirectedPortsOf } from './pod-addresses.ts'
 import { findClusterSetService } from './service-imports.ts'
 import { readVirtualIpRanges } from './virtual-ip-pool.ts'
 
@@ -24,17 +24,16 @@ export interface ServiceInDatacenter {
   readonly datacenter: string
 }
 
-type Owner = ServiceInDatacenter & { readonly isVirtual: boolean }
 /**
  * By `<address> <port>`, where port 0 stands for any port. A Service's addresses have the prefix `<cluster> `.
  * A ClusterIP is also listed without a port, because a Service's excluded ports have no owner.
  */
-type Owners = ReadonlyMap<string, readonly Owner[]>
+type Owners = ReadonlyMap<string, readonly ServiceInDatacenter[]>
 
 function ownersOf(tx: ReadTx, here: string): Owners {
-  const owners = new Map<string, Owner[]>()
+  const owners = new Map<string, ServiceInDatacenter[]>()
   const add = (key: string, service: string) =>
-    (owners.get(key) ?? owners.set(key, []).get(key))?.push({ service, datacenter: here, isVirtual: false })
+    (owners.get(key) ?? owners.set(key, []).get(key))?.push({ service, datacenter: here })
   for (const record of tx.kubernetesServices.all()) {
     // Without a virtual IP the service is not in the mesh, and no intention applies to it.
     if (tx.virtualAddresses.get(record.Service) === undefined) continue
@@ -44,7 +43,7 @@ function ownersOf(tx: ReadTx, here: string): Owners {
   }
   for (const { Service, Address, Manual } of tx.virtualAddresses.all()) {
     const { service, datacenter } = parseUpstreamId(Service, here)
-    const owner = { service, datacenter, isVirtual: true }
+    const owner = { service, datacenter }
     for (const address of [...withVirtualIpv6(Address), ...(Manual ?? [])])
       owners.set(`${canonicalHost(address)} 0`, [owner])
   }
@@ -59,7 +58,7 @@ function ownersOnNodes(
   ip: string,
   port: number,
   known: Owners,
-): readonly Owner[] {
+): readonly ServiceInDatacenter[] {
   const ofPod = podSidecarsAt(tx, ip)
   const nodes =
     ofPod.length > 0
@@ -73,7 +72,7 @@ function ownersOnNodes(
     .filter((sidecar) =>
       redirectedPortsOf(sidecar).some((each) => (ofPod.length > 0 ? each.port : each.hostPort?.Port) === port),
     )
-    .map((sidecar) => ({ service: sidecar.Proxy.DestinationServiceName, datacenter: here, isVirtual: false }))
+    .map((sidecar) => ({ service: sidecar.Proxy.DestinationServiceName, datacenter: here }))
 }
 
 /**
@@ -91,14 +90,10 @@ function exporterOf(tx: ReadTx, here: string, service: string): string {
 export class DeniedDestinationResolver {
   readonly #state: State
   readonly #defaultAllow: boolean
-  readonly #hasMeshAddresses: boolean
-  readonly #closesVirtualIps: boolean
   #virtualIps: StateReadResult<ReturnType<typeof createCidrMatcher>> | undefined
   #owners: StateReadResult<Owners> | undefined
 
-  constructor(state: State, defaultAllow: boolean, defaults?: Defaults) {
-    this.#hasMeshAddresses = defaults?.meshAddresses ?? false
-    this.#closesVirtualIps = defaults?.closesVirtualIps ?? false
+  constructor(state: State, defaultAllow: boolean) {
     this.#state = state
     this.#defaultAllow = defaultAllow
   }
@@ -112,12 +107,10 @@ export class DeniedDestinationResolver {
       const [owner] = owners
       // Only the peer knows its intentions.
       if (!owner || owner.datacenter === PEERS_DATACENTER) return undefined
-      const { service, datacenter, isVirtual } = owner
+      const { service, datacenter } = owner
       const query = { source, datacenter: here, defaultAllow: this.#defaultAllow, allowsRequests: true }
       const isCallable = callableDestinationPredicate(tx, query)
       if (owners.some((each) => isCallable(each.service))) return undefined
-      // With older defaults, the proxy connects in plaintext, and a permissive service accepts the connection.
-      if (!this.#hasMeshAddresses && !isVirtual && isPermissiveService(tx, service)) return undefined
       return { service, datacenter: datacenter === CLUSTER_SET_DOMAIN ? exporterOf(tx, here, service) : datacenter }
     }).value
   }
@@ -132,7 +125,6 @@ export class DeniedDestinationResolver {
   }
 
   #isClosedVirtualIp(ip: string): boolean {
-    if (!this.#closesVirtualIps) return false
     if (!this.#virtualIps || this.#virtualIps.watch.fired)
       this.#virtualIps = this.#state.read((tx) => createCidrMatcher(readVirtualIpRanges(tx)))
     return this.#virtualIps.value?.(ip) === true
@@ -144,12 +136,12 @@ export class DeniedDestinationResolver {
     return this.#owners.value
   }
 
-  #ownersAt(tx: ReadTx, known: Owners, cluster: string, ip: string, port: number): readonly Owner[] {
+  #ownersAt(tx: ReadTx, known: Owners, cluster: string, ip: string, port: number): readonly ServiceInDatacenter[] {
     return (
       known.get(`${ip} 0`) ??
       known.get(`${cluster} ${ip} 0`) ??
       known.get(`${cluster} ${ip} ${port}`) ??
-      (this.#hasMeshAddresses ? ownersOnNodes(tx, this.#state.datacenter, cluster, ip, port, known) : [])
+      ownersOnNodes(tx, this.#state.datacenter, cluster, ip, port, known)
     )
   }
 }

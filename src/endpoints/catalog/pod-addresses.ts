@@ -74,14 +74,6 @@ export const isPermissiveSidecar = (tx: ReadTx, sidecar: NodeService): boolean =
 const isPermissiveWith = (configured: string | undefined, { Proxy: proxy }: NodeService): boolean =>
   (proxy.MutualTLSMode || configured) === 'permissive'
 
-/** Whether any sidecar of a service is in permissive mTLS mode or, if it has none, would be. */
-export function isPermissiveService(tx: ReadTx, name: string): boolean {
-  const sidecars = tx.services.connectFor(name).filter(({ service }) => service.Kind === 'connect-proxy')
-  const mode = configuredMtlsMode(tx, name)
-  if (sidecars.length === 0) return mode === 'permissive'
-  return sidecars.some(({ service }) => isPermissiveWith(mode, service))
-}
-
 /**
  * Whether a pod's port accepts plaintext. Only an exception's port counts, because it may name any of the pod's services.
  *

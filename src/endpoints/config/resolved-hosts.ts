@@ -2,7 +2,7 @@
  * The stored addresses of Destinations' host names, which proxy-watch/resolved-hosts.ts writes: reports the names that
  * have none, and removes the records that no Destination needs.
  */
-import { type Clock, type Defaults, errorMessageOf, type Logger, MINUTE_MS } from '#base'
+import { type Clock, errorMessageOf, type Logger, MINUTE_MS } from '#base'
 import type { ConfigEntry } from '#codec'
 import { destinationNamespaceOf, isResolvedDestination, resolvedHostIdOf, serviceProtocol } from '#mesh'
 import type { ReadTx, State } from '#state'
@@ -30,9 +30,9 @@ export const readUnresolvedHosts = (tx: ReadTx, entry: ConfigEntry): readonly st
       : [],
   )
 
-function readUnusedRecords(tx: ReadTx, { resolvesDestinations }: Defaults) {
+function readUnusedRecords(tx: ReadTx) {
   const all = tx.resolvedHosts.all()
-  const entries = all.length > 0 && resolvesDestinations ? configEntrySourceForReads(tx).all('service-defaults') : []
+  const entries = all.length > 0 ? configEntrySourceForReads(tx).all('service-defaults') : []
   const used = new Set(entries.flatMap((entry) => readNamesInUse(tx, entry)).map(({ record }) => record))
   return all.filter((record) => !used.has(record))
 }
@@ -40,10 +40,10 @@ function readUnusedRecords(tx: ReadTx, { resolvesDestinations }: Defaults) {
 /** Starts the leader's task that removes unused records. Returns a function that stops it. */
 export function startResolvedHostCleanup(
   state: State,
-  { clock, defaults, log }: { readonly clock: Clock; readonly defaults: Defaults; readonly log: Logger },
+  { clock, log }: { readonly clock: Clock; readonly log: Logger },
 ): () => void {
   const clean = async () => {
-    const unused = state.readUntracked((tx) => readUnusedRecords(tx, defaults))
+    const unused = state.readUntracked(readUnusedRecords)
     for (let at = 0; at < unused.length; at += DELETIONS_PER_WRITE)
       await state.write((tx) => unused.slice(at, at + DELETIONS_PER_WRITE).map((each) => tx.deleteResolvedHost(each)))
   }

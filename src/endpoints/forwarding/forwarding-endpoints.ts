@@ -99,6 +99,10 @@ export class ForwardingEndpoints implements Endpoints {
     return this.#settings.degraded
   }
 
+  get rejectsCaRoots(): boolean {
+    return this.#settings.learned?.Responses.RejectsCARoots ?? false
+  }
+
   /** The servers' options, or the agent's own if it has never reached a Hanse server. */
   get responses(): ResponseOptions {
     return this.#settings.learned?.Responses ?? this.#options.responses ?? ResponseOptions.zero()

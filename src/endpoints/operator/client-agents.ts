@@ -19,7 +19,15 @@ export const serverSettings = defineCallOperation({
   reply: ServerSettings,
   scope: 'here',
   publicReason: 'an agent needs the settings before it can check any token, and HTTP responses reveal them anyway',
-  run: async ({ acl, primaryDatacenter, allowsWithoutIntention, maxValueBytes, bootstrapDefaults, responses, ports }) =>
+  run: async ({
+    acl,
+    primaryDatacenter,
+    allowsWithoutIntention,
+    maxValueBytes,
+    bootstrapDefaults,
+    rejectsCaRoots,
+    ports,
+  }) =>
     ServerSettings.of({
       PrimaryDatacenter: primaryDatacenter,
       ACLsEnabled: acl.enabled,
@@ -27,11 +35,18 @@ export const serverSettings = defineCallOperation({
       IntentionsAllowByDefault: allowsWithoutIntention,
       RestrictsAddressClaims: acl.restrictsAddressClaims,
       RejectsUnknownACLFields: acl.rejectsUnknownFields,
-      RejectsRepeatedKeys: acl.rejectsRepeatedKeys,
+      RejectsRepeatedKeys: true,
       MaxValueBytes: maxValueBytes,
       Degraded: ports.degraded?.() ?? '',
       BootstrapDefaults: bootstrapDefaults ?? null,
-      Responses: responses,
+      Responses: {
+        RejectsCARoots: rejectsCaRoots,
+        NumericJWKSTimeout: true,
+        OmitsDefaultTTLs: true,
+        ResolvesDestinations: true,
+        VerifiesOriginatedTLS: true,
+        RefusesUncheckedEdits: true,
+      },
     }),
 })
 

@@ -16,7 +16,7 @@ import { type DatacenterSurvey, proxyKey } from './survey.ts'
 const NOW_MS = 1_000_000
 const LONG_AGO_MS = NOW_MS - ATTENTION_AFTER_MS
 const pod = (uid: string) => ({ Meta: { [POD_UID_META_KEY]: uid } })
-const CONTEXT = { runsConsul: () => false, missingSinceMs: () => LONG_AGO_MS, expectsAllProxies: true }
+const CONTEXT = { runsConsul: () => false, missingSinceMs: () => LONG_AGO_MS }
 
 async function catalog(context: TestContext) {
   const engine = await openMemoryStore()
@@ -105,10 +105,6 @@ test('a proxy without a server needs attention, unless it is starting, stopping 
     unchecked: 'disconnected',
   }
   assert.deepEqual(summary(surveys), expected)
-  assert.deepEqual(summary(surveys, {}, { ...CONTEXT, expectsAllProxies: false }), {
-    ...expected,
-    machine: 'disconnected',
-  })
   assert.equal(summary(surveys, {}, { ...CONTEXT, missingSinceMs: () => NOW_MS })['ready'], 'disconnected')
   assert.equal(summary(surveys, {}, { ...CONTEXT, runsConsul: () => true })['machine'], 'unknown external')
   assert.equal(summary(surveys, { older: ['s2'] })['ready'], 'unknown')

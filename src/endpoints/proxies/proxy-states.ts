@@ -41,7 +41,7 @@ export interface RegisteredProxyState extends ServiceInstance {
 
 type Verdict = Omit<RegisteredProxyState, 'key' | 'node' | 'service'>
 type Stream = Pick<Verdict, 'state' | 'server' | 'sinceMs' | 'reason'> & { readonly connectedMs: number }
-type Context = Pick<ProxyDirectory, 'runsConsul' | 'missingSinceMs' | 'expectsAllProxies'>
+type Context = Pick<ProxyDirectory, 'runsConsul' | 'missingSinceMs'>
 
 /** Lists the sidecars and gateways in the catalog. */
 export const registeredProxies = (tx: ReadTx): readonly ServiceInstance[] =>
@@ -234,7 +234,7 @@ function missing(
   if (older.length > 0)
     return quiet('unknown', '', `it may be connected to ${older.join(' or ')}, whose release does not report its state`)
   // Without a passing check, nothing shows that a proxy runs at all.
-  const isExpected = hasRun || (checksOf(instance).length > 0 && (isPod || context?.expectsAllProxies === true))
+  const isExpected = hasRun || checksOf(instance).length > 0
   const needsAttention = isExpected && sinceMs > 0 && nowMs - sinceMs >= ATTENTION_AFTER_MS
   const reason = last?.Reason ?? 'no server has a connection from it'
   if (silent.length === 0) return { state: 'disconnected', phase: '', reason, sinceMs, needsAttention }

@@ -8,14 +8,13 @@ import {
   destinationNamespaceOf,
   findMatchWarnings,
   findOriginationWarnings,
-  findVerificationWarnings,
   linksToDestination,
   sidecarPodNamespace,
 } from '#mesh'
 import { diagnoseFailedQuery } from '../diagnose-service.ts'
 import { healthyInstancesOf } from '../diagnose-target.ts'
 import { type CallFacts, fetchedValueOr, type TargetFacts } from '../facts.ts'
-import { brokenHop, doubted, type HopDiagnosis, observed, unknownHop, warningHop, workingHop } from '../hop.ts'
+import { brokenHop, doubted, type HopDiagnosis, observed, unknownHop, workingHop } from '../hop.ts'
 import type { DestinationFacts, OutsideAddress } from './egress-facts.ts'
 
 /** Whether a text has a name or an address as a whole, and not as a part of a longer one. */
@@ -45,7 +44,7 @@ export function diagnoseDestination(
   external: DestinationFacts,
   sidecars: readonly NodeService[],
 ): readonly HopDiagnosis[] {
-  const { entry, dialedPort, callerMode, defaults } = external
+  const { entry, dialedPort, callerMode } = external
   const { Name, Destination } = entry
   if (sidecars.some(({ Proxy: { Mode } }) => (Mode || callerMode) !== 'transparent')) {
     const text = `${Name} is a Destination, which needs transparent proxy, but a sidecar of ${source} is not in that mode`
@@ -71,7 +70,7 @@ export function diagnoseDestination(
   const unresolved = external.problems
     .filter((text) => Destination?.Addresses?.some((each) => mentions(text, each)))
     .map((text) => observed(unknownHop('destination', text)))
-  const limited = findMatchWarnings(entry, defaults).map((text) => unknownHop('destination', text))
+  const limited = findMatchWarnings(entry).map((text) => unknownHop('destination', text))
   const doubts = [...reported, ...unresolved, ...limited]
   const [first, ...more] = Destination?.Addresses ?? []
   const addresses = `${first}${more.length > 0 ? ` and ${more.length} more` : ''}`
@@ -81,7 +80,7 @@ export function diagnoseDestination(
 
 /** Checks that a healthy terminating gateway serves the Destination. */
 export function diagnoseTerminatingGateways(external: DestinationFacts, end: TargetFacts): readonly HopDiagnosis[] {
-  const { entry, defaults, gatewayEntries, gatewayProxies, isPartial } = external
+  const { entry, gatewayEntries, gatewayProxies, isPartial } = external
   const { Name } = entry
   const { chosen, target } = end
   const links = linksToDestination(Name, gatewayEntries)
@@ -117,8 +116,7 @@ export function diagnoseTerminatingGateways(external: DestinationFacts, end: Tar
   return [
     ...states,
     ...links.flatMap(({ link }) => [
-      ...findOriginationWarnings(entry, link, defaults).map((text) => unknownHop('gateway', text)),
-      ...findVerificationWarnings(link, defaults).map((text) => warningHop('gateway', text)),
+      ...findOriginationWarnings(entry, link).map((text) => unknownHop('gateway', text)),
     ]),
   ]
 }

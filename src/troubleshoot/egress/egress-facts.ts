@@ -2,7 +2,6 @@
  * The facts about a call that leaves the mesh.
  */
 import type { ConfigEntry, ProxiesReply, ServiceDefaults } from '#codec'
-import type { EgressDefaults } from '#mesh'
 
 /** A Destination, and what its calls depend on. */
 export interface DestinationFacts {
@@ -16,7 +15,6 @@ export interface DestinationFacts {
   readonly dialedPort: number
   /** The mode of the caller's sidecars, unless their registration has one. */
   readonly callerMode: string
-  readonly defaults: EgressDefaults
   /** The visible `terminating-gateway` entries. */
   readonly gatewayEntries: readonly ConfigEntry[]
   /** Whether further entries may exist. */

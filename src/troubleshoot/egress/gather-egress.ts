@@ -160,7 +160,6 @@ async function destinationFacts(
     problems: applied?.Problems ?? [],
     dialedPort,
     callerMode: defaultProxyMode(new ConfigEntrySet(ofCaller.flatMap((each) => each?.Entry ?? [])), source),
-    defaults: client.egressDefaults,
     gatewayEntries,
     isPartial: !('value' in gateways) || gateways.isPartial,
     gatewayProxies: proxies.flatMap((each) => fetchedValueOr(each, undefined)?.Proxies ?? []),

@@ -14,8 +14,6 @@ const MAX_MESSAGE_CHARACTERS = 1_000
 export interface FederationJoinContext {
   readonly core: TrustCore
   readonly domain: string
-  /** The `defaults` setting; empty if it is unset. */
-  readonly generation: string
   /** Whether ACLs are enabled in this datacenter. */
   readonly acls: boolean
   /** `federation.outbound_only`. */

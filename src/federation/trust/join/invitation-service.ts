@@ -30,7 +30,7 @@ import { syncRotatedKeyring } from './rotated-keyring.ts'
 import { syncWanKeyring } from './wan-keyring.ts'
 
 export interface InvitationServiceOptions
-  extends Pick<FederationJoinContext, 'domain' | 'acls' | 'local' | 'outboundOnly' | 'generation'> {
+  extends Pick<FederationJoinContext, 'domain' | 'acls' | 'local' | 'outboundOnly'> {
   readonly wanIdentity: WanTlsIdentityProvider
   /** The path in `federation.invitation_file`; empty if unset, as are the paths in `serverCa`. */
   readonly invitationFile: string
@@ -55,7 +55,6 @@ export class InvitationService {
       acls,
       local,
       outboundOnly: options.outboundOnly,
-      generation: options.generation,
       caFiles: serverCa.certFile ? new ServerCaFileLoader(files) : undefined,
     }
     this.#context = context

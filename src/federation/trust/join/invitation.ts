@@ -5,7 +5,7 @@
  * joining datacenter checks the pinned CA.
  */
 import { hash } from 'node:crypto'
-import { isGenerationName, parseHostPort } from '#base'
+import { parseHostPort } from '#base'
 import { joinError } from './errors.ts'
 
 /**
@@ -18,7 +18,7 @@ export const MAX_INVITATION_GATEWAYS = 16
 
 const PREFIX = 'hanse-invite-'
 const VERSION = '1'
-/** Releases before 0.4.0 ignore unknown fields, but refuse an unknown version. */
+/** The version that 0.6.0 writes for an outbound-only datacenter, and so must be read. */
 const OUTBOUND_ONLY_VERSION = '2'
 const CHECKSUM_CHARACTERS = 8
 /** The latest time that a Date can hold. */
@@ -47,7 +47,7 @@ export interface Invitation {
   /** Whether the federation encrypts gossip. */
   readonly encrypted: boolean
   readonly domain: string
-  /** The primary's generation of defaults, if it has set one and runs 0.5.0 or later. */
+  /** The shorthand, without which the `federation join` of 0.6.0 would give a new member its oldest behavior. */
   readonly defaults?: string
 }
 
@@ -73,7 +73,7 @@ const FIELDS: Readonly<Record<keyof Invitation, (value: unknown) => boolean>> = 
   acls: isBoolean,
   encrypted: isBoolean,
   domain: matches(/^[a-z0-9_][a-z0-9_.-]{0,252}$/),
-  defaults: (value) => value === undefined || (typeof value === 'string' && isGenerationName(value)),
+  defaults: (value) => value === undefined || matches(/^\d{1,3}\.\d{1,3}$/)(value),
 }
 
 const checksumOf = (payload: string) => hash('sha256', payload, 'hex').slice(0, CHECKSUM_CHARACTERS)
@@ -81,7 +81,7 @@ const checksumOf = (payload: string) => hash('sha256', payload, 'hex').slice(0, 
 /** Returns the invitation as one line. */
 export function renderInvitation(invitation: Invitation): string {
   const payload = Buffer.from(JSON.stringify(invitation)).toString('base64url')
-  return `${PREFIX}${invitation.outboundOnly ? OUTBOUND_ONLY_VERSION : VERSION}.${payload}.${checksumOf(payload)}`
+  return `${PREFIX}${VERSION}.${payload}.${checksumOf(payload)}`
 }
 
 /**

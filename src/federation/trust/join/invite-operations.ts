@@ -3,7 +3,7 @@
  * for the federation secret.
  */
 import { GLOBAL_MANAGEMENT_ID } from '#acl'
-import { credentialHash, DAY_MS, formatHostPort, NS_PER_MS, parseDuration, uuid } from '#base'
+import { credentialHash, DAY_MS, formatHostPort, NS_PER_MS, parseDuration, SHORTHAND, uuid } from '#base'
 import { findActiveFederationMember, withIssuerBindingEnabled, withUpdatedFederationMember } from '#ca'
 import {
   Empty,
@@ -191,10 +191,10 @@ export function createInviter(context: FederationJoinContext, keeper: ServerCaRe
       const Invitation = renderInvitation({
         ...{ primary: core.datacenter, datacenter, gateways, caId },
         ...{ id, secret, expiresAtMs, acls, encrypted: core.dependencies.wan?.encrypted ?? false, domain },
-        ...(context.generation && { defaults: context.generation }),
         ...(direct && { direct: true }),
         ...(OutboundOnly && { outboundOnly: true }),
         ...(declared && { declared: true }),
+        defaults: SHORTHAND,
       })
       return FederationInviteReply.of({
         Invitation,

@@ -2,7 +2,6 @@
  * Keeps a secondary from following a primary that has forgotten a change of trust, as after a rebuild from an old
  * backup. Replication would bring back retired CAs and revoked tokens, and delete newer denies.
  */
-import { type Defaults, isUnknownRpcMethod } from '#base'
 import { isPrimaryOutdated, OUTDATED_PRIMARY_KEY } from '#endpoints'
 import { hasForgottenTrust, lastTrustChange } from '#state'
 import { membershipError } from '../errors.ts'
@@ -11,11 +10,7 @@ import type { TrustCore } from '../trust-core.ts'
 import type { TrustSummaries } from './summary.ts'
 
 /** Compares the primary's history with the local one, and stores the result. @throws PRIMARY_OUTDATED, RPC errors */
-export async function requireCurrentPrimary(
-  core: TrustCore,
-  summaries: TrustSummaries,
-  defaults: Defaults | undefined,
-): Promise<void> {
+export async function requireCurrentPrimary(core: TrustCore, summaries: TrustSummaries): Promise<void> {
   const { primary } = core
   const { state } = core.dependencies
   // Read first, so that a current primary has at least this history.
@@ -25,15 +20,7 @@ export async function requireCurrentPrimary(
     if (state.read(isPrimaryOutdated).value) await state.write((tx) => tx.deleteTrustSecret(OUTDATED_PRIMARY_KEY))
     return
   }
-  const summary = await summaries.request(primary).catch((error: unknown) => {
-    // A server of Hanse 0.2.0 keeps no history.
-    if (isUnknownRpcMethod(error)) return undefined
-    throw error
-  })
-  const isOutdated =
-    summary !== undefined &&
-    hasForgottenTrust(primary, summary.History, history) &&
-    (defaults?.refusesOutdatedPrimary === true || summary.Authorities !== (await summaries.own()).Authorities)
+  const isOutdated = hasForgottenTrust(primary, (await summaries.request(primary)).History, history)
   if (isOutdated !== state.read(isPrimaryOutdated).value) {
     await state.write((tx) =>
       isOutdated
