@@ -70,8 +70,6 @@ export interface DatacenterTrustStatus {
   useOf(rootId: string): 'yes' | 'no' | 'unknown'
   /** Returns the key IDs of the CAs that a member's servers and proxies use. */
   keyIdsInUse(datacenter: string): readonly string[]
-  /** Whether a server of any member runs a release of Hanse that does not support intermediates with a subject name. */
-  hasEarlierRelease(): boolean
   /** Returns the trust record with the datacenter added as a member, if it is not listed yet. */
   registered(trust: FederationTrust, datacenter: string): FederationTrust
 }
@@ -98,8 +96,6 @@ export interface VaultObservation {
   /** The root of the mount. Unset until Vault has responded once. */
   readonly certPem?: string | undefined
   readonly problem?: string | undefined
-  /** The name of a server in this datacenter whose release could not run the CA with Vault. */
-  readonly earlierServer?: string | undefined
   /** Whether the servers of secondaries may connect without a certificate, which names their datacenter. */
   readonly hasAnonymousCallers?: boolean
 }
@@ -109,7 +105,7 @@ export interface IntermediateCertRequester {
   /** The datacenter in the caller's server certificate. */
   readonly datacenter: string | undefined
   /**
-   * Whether the caller supports intermediates with a subject name. False for Consul and older Hanse releases. If issuer
+   * Whether the caller supports intermediates with a subject name. False for Consul. If issuer
    * binding is enforced, such callers get a subject name anyway, because proxies then reject intermediates without one.
    */
   readonly acceptsName: boolean

@@ -388,7 +388,6 @@ export class CADriver {
     const handover = state.read(readCAHandover).value
     const vault = this.#vault.content && {
       ...this.#vault.content,
-      earlierServer: usesVault(this.#ca) ? undefined : this.#dependencies.vault?.earlierServer(),
       hasAnonymousCallers: this.#dependencies.vault?.identifiesCallers() === false,
     }
     const peers = state.read(readPeerRoots).value

@@ -45,15 +45,6 @@ test('an earlier release gets a named intermediate only once the binding is enfo
   assert.equal(datacenterIssuers(all.federation.trust, 'dc3')[0]?.Released, true, 'a first issuer is released at once')
 })
 
-test('while a member runs an earlier release, no intermediate is named before the binding starts', () => {
-  const subjects = ['', 'preparing'].map((binding) => {
-    const all = new BoundAuthorities(binding, ['dc3'])
-    all.hasEarlierRelease = true
-    return all.request('dc3').split('.')[0]
-  })
-  assert.deepEqual(subjects, ['', 'CN=dc3'])
-})
-
 test("nobody gets an intermediate without a secondary's certificate, in the primary's name, or after an eviction", () => {
   const all = new BoundAuthorities('preparing')
   all.changeTrust((trust) => withUpdatedFederationMember(trust, 'dc2', (member) => ({ ...member, Status: 'evicted' })))

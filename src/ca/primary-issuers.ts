@@ -213,11 +213,7 @@ export function signIntermediate<S extends CommonCAState>(
   }
   const trust = isSecondary && own ? (context.members?.registered(own, datacenter) ?? own) : undefined
   const isMember = isSecondary && trust !== undefined && findActiveFederationMember(trust, datacenter) !== undefined
-  // Omit the intermediate's subject name while any server runs an older release, unless issuer binding needs the name.
-  // With `auto_encrypt`, older releases mistake a leaf whose issuer has a subject name for a certificate from the CA
-  // that signs the servers' TLS certificates.
-  const mayName = acceptsName && (Boolean(trust?.IssuerBinding) || !context.members?.hasEarlierRelease())
-  if (isMember && (mayName || trust.IssuerBinding === 'enforced' || usesVault(state))) {
+  if (isMember && (acceptsName || trust.IssuerBinding === 'enforced' || usesVault(state))) {
     enforceNewIssuerRateLimit(trust, datacenter, authority.rootId, context.nowMs)
     if (usesVault(state)) return { state, effects: signWithVault(state, call, { datacenter, trust }, context) }
     const issued = issueNamed(state, authority, { datacenter, publicKey: request.publicKey, trust }, context)

@@ -54,14 +54,13 @@ type Primary = CommonCAState & { readonly isFederated: boolean; readonly vaultFa
 /** Returns why Vault's root cannot replace the active one, as far as that is known without a signature. */
 function findVaultRootProblem(state: Primary, rootPem: string, context: CAStepContext): string | undefined {
   if (isVaultRootActive(state, rootPem) || state.staging.nextRoot?.rootPem === rootPem) return undefined
-  const earlier = usesVault(state) ? undefined : context.vault?.earlierServer
-  if (earlier !== undefined) return `server "${earlier}" runs a release that does not support Vault`
   // The switch must not strand a secondary: Vault signs only intermediates that carry the caller's name.
-  if (hasActiveRootKey(state) && activeFederationMembers(context.trust).length > 1) {
-    if (context.vault?.hasAnonymousCallers)
-      return 'with secondaries, Vault needs "tls.internal_rpc.verify_incoming", so that the primary can identify them'
-    if (context.members?.hasEarlierRelease()) return 'a secondary may run Hanse 0.1, which does not support Vault'
-  }
+  if (
+    hasActiveRootKey(state) &&
+    activeFederationMembers(context.trust).length > 1 &&
+    context.vault?.hasAnonymousCallers
+  )
+    return 'with secondaries, Vault needs "tls.internal_rpc.verify_incoming", so that the primary can identify them'
   const problem = findNewRootProblem(state, new X509Certificate(rootPem), context)
   return problem && `the root in Vault ${problem}`
 }
@@ -87,10 +86,9 @@ export function reconcileVault<S extends Primary>(
     return { state: next, effects: [persistCAStateEffect(next), { kind: 'log', level: 'info', text }] }
   }
   // A promoted secondary already has an intermediate from Vault, so it takes over the root even while Vault is sealed.
-  // It waits for its servers of earlier releases, which cannot load the provider "vault".
   const { authority } = state
   const inherited = state.roots.find(({ ID }) => ID === authority?.rootId && ID === context.trust?.VaultRootID)
-  if (vault && vault.earlierServer === undefined && authority && inherited && !usesVault(state)) {
+  if (vault && authority && inherited && !usesVault(state)) {
     const options = { crossSigns: false, leafTtlMs: state.configuration.settings.leafTtlMs }
     return activateRoot(state, { signer: authority.signer, rootPem: inherited.RootCert }, options, context)
   }

@@ -29,7 +29,6 @@ test('after a failed write of its intermediate, the primary waits before it asks
       log: { ...silentLogger, error: (message) => void failures.push(message) },
       vault: {
         settings: () => vault.settings,
-        earlierServer: () => undefined,
         identifiesCallers: () => true,
         requireTrustRecord: () => undefined,
       },

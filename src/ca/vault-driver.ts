@@ -21,8 +21,6 @@ const PAUSE_AFTER_FAILURE_MS = 5 * SECOND_MS
 export interface VaultDependencies {
   /** Only the primary uses them. Call the driver's reconcile() when they change. */
   settings(): VaultSettings | undefined
-  /** Returns the name of a server in this datacenter whose release does not support Vault. */
-  earlierServer(): string | undefined
   /** Whether the servers of other datacenters must present a certificate to this server. */
   identifiesCallers(): boolean
   /** Starts this server's federation tasks in a datacenter that runs alone, because issuer binding needs them. */

@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { DAY_MS, MINUTE_MS } from '#base'
 import { CAConfiguration, parseCertificateRequest, signerFromPem, splitPem } from '#codec'
 import { CompanyPki } from '../../test/support/company-ca.ts'
-import { serializeForComparison, toStoredCA, usesVault } from './authority.ts'
+import { serializeForComparison, toStoredCA } from './authority.ts'
 import { issueIntermediateCertificate, isVaultRoot, privateKeyToPem } from './certificates.ts'
 import { newPrimaryCA, nextPrimaryCATickMs } from './primary.ts'
 import { rootRotationProgress } from './primary-staging.ts'
@@ -146,24 +146,13 @@ test('a root that fails the trial is never published, and is not tried again at 
   assert.match(problemOf(all) ?? '', /^the root in Vault cannot sign certificates/)
 })
 
-test('a switch waits until all servers of the primary support Vault', () => {
-  const all = new BoundAuthorities('')
-  const { signed, rootPem } = mount(all)
-  all.federation = { ...all.federation, vault: { certPem: rootPem, earlierServer: 's2' } }
-  all.settle()
-  assert.deepEqual([signed, problemOf(all)], [[], 'server "s2" runs a release that does not support Vault'])
-})
-
 test('a switch waits while a secondary could not get an intermediate from Vault', () => {
   const all = new BoundAuthorities('')
-  const { signed, rootPem, use } = mount(all)
+  const { signed, rootPem } = mount(all)
   all.federation = { ...all.federation, vault: { certPem: rootPem, hasAnonymousCallers: true } }
   all.settle()
   assert.match(problemOf(all) ?? '', /verify_incoming/)
-  use()
-  all.hasEarlierRelease = true
-  all.settle()
-  assert.deepEqual([signed, problemOf(all)], [[], 'a secondary may run Hanse 0.1, which does not support Vault'])
+  assert.deepEqual(signed, [])
 })
 
 test("a new federation generates a root if Vault's settings are removed before Vault has signed", () => {
@@ -307,18 +296,6 @@ test('a promoted secondary does not return to a replaced root that its mount sti
   promote(all)
   assert.equal(activeRoot(all)?.RootCert, rootPem)
   assert.match(problemOf(all) ?? '', /already been replaced/)
-})
-
-test('a promoted secondary stores the provider only when all its servers support Vault', () => {
-  const { all, vault } = switched()
-  const bundle = all.bundle('dc1')
-  all.federation = { ...all.federation, vault: { certPem: vault.rootPem, earlierServer: 's2' } }
-  promote(all)
-  assert.deepEqual([usesVault(all.primary), all.bundle('dc1')], [false, bundle])
-  assert.match(problemOf(all) ?? '', /server "s2" runs a release/)
-  vault.use()
-  all.inPrimary({ kind: 'tick' })
-  assert.ok(usesVault(all.primary))
 })
 
 test('imported roots without a key stay, and the primary requests its intermediate', () => {

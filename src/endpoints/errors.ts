@@ -80,12 +80,6 @@ export const endpointError = errorTable({
     status: 400,
     message: ({ problem }: { problem: string }) => `Cannot change the local config entry: ${problem}`,
   },
-  LOCAL_ENTRIES_UNSUPPORTED: {
-    status: 409,
-    message: ({ servers }: { servers: readonly string[] }) =>
-      `Cannot write a local config entry, because these servers of the datacenter would ignore it: ${someOf(servers)}`,
-    hint: () => 'upgrade these servers. Remove a permanently failed server with "hanse force-leave"',
-  },
   GATEWAY_API_INVALID: {
     status: 400,
     message: ({ problem }: { problem: string }) => `Cannot write Gateway API records: ${problem}`,

@@ -218,23 +218,11 @@ export interface ProxyDirectory {
   runsConsul(node: string): boolean
   /** Returns when this server first found a registered proxy connected to no server. */
   missingSinceMs(key: string): number | undefined
-  /** Whether a healthy proxy on a machine is expected to connect, even if no server remembers that it ever did. */
-  readonly expectsAllProxies: boolean
 }
 
-/** The features of intentions and other config entries that Consul and earlier Hanse versions lack. */
-export type IntentionFeature =
-  | 'callerDatacenters'
-  | 'namespaceWildcards'
-  | 'localEntries'
-  | 'destinationExtensions'
-  | 'blocks'
-  | 'peering'
-  | 'trafficPolicies'
-
-/** The servers and datacenters that lack, or may lack, support for an intention feature. */
+/** The servers and datacenters that lack, or may lack, Hanse's extensions. */
 export interface IntentionFeatureSupport {
-  /** The servers that do not support the feature. */
+  /** The servers that run Consul, or count as Consul's. */
   readonly unaware: readonly FederatedServer[]
   /** The requested datacenters in which no server has been discovered yet. */
   readonly unheard: readonly string[]
@@ -307,10 +295,8 @@ export interface OperationDependencies {
   readonly ca?: DatacenterCA
   /** Auto-encrypt settings. If unset, this server issues no certificates to client agents. */
   readonly autoEncrypt?: AutoEncryptTlsSettings | undefined
-  /**
-   * Reports the servers that do not support an intention feature. If unset, all servers support every feature.
-   */
-  readonly callerDatacenters?: (datacenters: readonly string[], feature: IntentionFeature) => IntentionFeatureSupport
+  /** Reports the servers that lack Hanse's extensions. If unset, none does. */
+  readonly callerDatacenters?: (datacenters: readonly string[]) => IntentionFeatureSupport
   /** Whether the server port demands a client certificate for RPC. If unset, it does not. */
   readonly verifiesIncoming?: () => boolean
   readonly refusesPeering?: boolean

@@ -37,7 +37,6 @@ import { markDirectFederation } from './wan/activation.ts'
 import { authenticatesDatacenters } from './wan/direct-servers.ts'
 import { primaryLacks, requireFederationStates } from './wan/feature-gates.ts'
 import { WanRouter } from './wan/router.ts'
-import { serversWithout } from './wan/servers.ts'
 import { WanMembership } from './wan/wan-membership.ts'
 
 /** Runs everything that connects this server to other datacenters. */
@@ -92,7 +91,7 @@ export class Federation {
         this.#leaderTasks.pushGatewaysTo(datacenter)
       },
     })
-    const requireCurrent = () => requireCurrentPrimary(this.trust, summaries, options.defaults)
+    const requireCurrent = () => requireCurrentPrimary(this.trust, summaries)
     this.identity = new PrimaryIdentityGuard(options, { ...dependencies, requireCurrent })
     this.trust = new TrustRuntime(
       { ...options, primary: () => this.#options.primaryDatacenter, isActive: () => this.isActive },
@@ -297,9 +296,7 @@ export class Federation {
   /** Replicates the config entries and blocks that the primary has now. Returns the skipped entries; undefined on failure. */
   async replicateConfigEntries(): Promise<readonly string[] | undefined> {
     const Type = 'config-entries'
-    // A leader of an earlier release would report a failure for blocks.
-    const hasBlocks = serversWithout(this.#dependencies.lan.members(), 'blocks').length === 0
-    const rounds = [Type, ...(hasBlocks ? [BLOCK_REPLICATION] : [])].map((each) =>
+    const rounds = [Type, BLOCK_REPLICATION].map((each) =>
       this.#connected.call(this.#replicateNow, { Type: each }, { internal: true }),
     )
     if ((await Promise.all(rounds)).includes(false)) return undefined

@@ -68,6 +68,7 @@ export {
   isServerCertificate,
   isServerMemberEvent,
   parseServerMember,
+  serversOfUnsupportedReleases,
   serversWithout,
 } from './wan/servers.ts'
 export { WanFloodJoiner } from './wan/wan-flood.ts'

@@ -17,10 +17,7 @@ export const requirePeeringWrite = (permissions: AclPermissions): void =>
 export const notPossible = (name: string, reason: string) => peeringError('PEERING_NOT_POSSIBLE', { name, reason })
 
 /** @returns this mesh's trust domain @throws PEERING_INVALID, PEERING_NOT_POSSIBLE */
-export function checkRequest(
-  { ports, state, datacenter }: CallContext,
-  { PeerName, Meta }: PeeringWriteRequest,
-): string {
+export function checkRequest({ ports, state }: CallContext, { PeerName, Meta }: PeeringWriteRequest): string {
   if (!isPeerName(PeerName)) {
     const text = `${PeerName.slice(0, 128)} is not a valid peer name: a valid peering name must consist of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character`
     throw peeringError('PEERING_INVALID', { text })
@@ -34,12 +31,6 @@ export function checkRequest(
     const text = `Meta may have ${pairs} keys of ${key} characters, with values of ${value} characters`
     throw peeringError('PEERING_INVALID', { text })
   }
-  const older = ports.callerDatacenters?.([], 'peering').unaware.filter((each) => each.datacenter === datacenter) ?? []
-  if (older.length > 0)
-    throw notPossible(
-      PeerName,
-      `upgrade these servers to Hanse 0.6.0 first: ${older.map(({ node }) => node).join(', ')}`,
-    )
   const roots = ports.ca && state.read((tx) => tx.caRoots()).value
   if (!roots?.Roots?.length) throw notPossible(PeerName, 'the service mesh is disabled, or has no CA yet')
   return trustDomainForClusterId(roots.ClusterID)

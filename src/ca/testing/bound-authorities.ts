@@ -13,7 +13,6 @@ import { Authorities, makeKey } from './fixture.ts'
 export class BoundAuthorities extends Authorities {
   trusting: ReturnType<DatacenterTrustStatus['trustOf']> = 'some'
   using: ReturnType<DatacenterTrustStatus['useOf']> = 'no'
-  hasEarlierRelease = false
 
   /** @param others - further members, which have no CA in the fixture */
   constructor(IssuerBinding: string, others: readonly string[] = []) {
@@ -25,7 +24,6 @@ export class BoundAuthorities extends Authorities {
         trustOf: () => this.trusting,
         useOf: () => this.using,
         keyIdsInUse: () => [],
-        hasEarlierRelease: () => this.hasEarlierRelease,
         registered: (trust) => trust,
       },
     }

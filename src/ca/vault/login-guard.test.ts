@@ -34,7 +34,7 @@ test('five servers send a stale secret ID once in 20 minutes, and a corrected on
   let auth: VaultSettings['auth'] = { mountPath: 'approle', params, paramFiles: { secret_id: file } }
   const start = async () => {
     const settings = () => ({ ...vault.settings, auth })
-    const rest = { earlierServer: () => undefined, identifiesCallers: () => true, requireTrustRecord: () => undefined }
+    const rest = { identifiesCallers: () => true, requireTrustRecord: () => undefined }
     const place = { datacenter: 'dc1', domain: 'consul' }
     const driver = new CADriver(place, { ...shared, state, clock, vault: { settings, ...rest } })
     await driver.start()

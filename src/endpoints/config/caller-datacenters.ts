@@ -2,7 +2,7 @@
  * Rejects intentions that specify a source datacenter or a namespace wildcard while some servers in the federation do not
  * support that feature.
  *
- * Consul and earlier Hanse versions receive such an intention as a wider deny (`downgradeDatacenterIntentions` and
+ * Consul receives such an intention as a wider deny (`downgradeDatacenterIntentions` and
  * `downgradeNamespaceIntentions` in codec/). That is safe but not what the operator specified, so new intentions of this
  * kind are rejected while such servers exist. An intention written before those servers joined remains, and can be
  * changed or deleted.
@@ -12,16 +12,11 @@ import { findActiveFederationMember } from '#ca'
 import type { ConfigEntry, Intention, ServiceIntentions } from '#codec'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
-import type {
-  FederatedServer,
-  IntentionFeature,
-  IntentionFeatureSupport,
-  OperationDependencies,
-} from '../operation-dependencies.ts'
+import type { FederatedServer, IntentionFeatureSupport, OperationDependencies } from '../operation-dependencies.ts'
 import { describeAddedNamespaceWildcard } from './namespace-wildcards.ts'
 
 const describe = ({ node, datacenter, isHanse, build }: FederatedServer): string =>
-  `"${node}" in "${datacenter}" (${isHanse ? 'an earlier release' : `Consul ${build}`})`
+  `"${node}" in "${datacenter}" (${isHanse ? 'an unsupported release' : `Consul ${build}`})`
 
 /** Names the servers that lack a feature, or may. */
 export const describeLacking = ({ unaware, unheard }: IntentionFeatureSupport): readonly string[] => [
@@ -46,17 +41,13 @@ export const replicatingDatacenters = (tx: ReadTx): readonly string[] =>
  */
 function rejectIfUnsupported(
   { callers, intention }: { readonly callers: string | undefined; readonly intention: string | undefined },
-  support: (feature: IntentionFeature) => IntentionFeatureSupport,
+  support: () => IntentionFeatureSupport,
 ): void {
-  const lacking = (feature: IntentionFeature) => describeLacking(support(feature))
-  if (callers !== undefined) {
-    const servers = lacking('callerDatacenters')
-    if (servers.length > 0) throw endpointError('CALLER_DATACENTER_UNKNOWN', { callers, servers })
-  }
-  if (intention !== undefined) {
-    const servers = lacking('namespaceWildcards')
-    if (servers.length > 0) throw endpointError('NAMESPACE_WILDCARD_UNSUPPORTED', { intention, servers })
-  }
+  if (callers === undefined && intention === undefined) return
+  const servers = describeLacking(support())
+  if (servers.length === 0) return
+  if (callers !== undefined) throw endpointError('CALLER_DATACENTER_UNKNOWN', { callers, servers })
+  if (intention !== undefined) throw endpointError('NAMESPACE_WILDCARD_UNSUPPORTED', { intention, servers })
 }
 
 const describeSource = (name: string, datacenter: string): string => `"${name}" in datacenter "${datacenter}"`
@@ -89,8 +80,8 @@ export function requireEnforceableIntentions(
   if (entry.Kind !== 'service-intentions' || callerDatacenters === undefined) return
   const known = sourcesWithDatacenter(before?.Kind === 'service-intentions' ? before : undefined)
   const added = [...sourcesWithDatacenter(entry)].find(([key]) => !known.has(key))
-  rejectIfUnsupported({ callers: added?.[1], intention: describeAddedNamespaceWildcard(entry, before) }, (feature) =>
-    callerDatacenters(replicatingDatacenters(tx), feature),
+  rejectIfUnsupported({ callers: added?.[1], intention: describeAddedNamespaceWildcard(entry, before) }, () =>
+    callerDatacenters(replicatingDatacenters(tx)),
   )
 }
 
@@ -106,8 +97,8 @@ export function requirePrimarySupportsIntention(
 ): void {
   if (about === null || callerDatacenters === undefined) return
   const callers = 'Kind' in about ? entryCallers(about) : intentionCallers(about)
-  rejectIfUnsupported({ callers, intention: describeAddedNamespaceWildcard(about) }, (feature) => {
-    const { unaware, unheard } = callerDatacenters([primary], feature)
+  rejectIfUnsupported({ callers, intention: describeAddedNamespaceWildcard(about) }, () => {
+    const { unaware, unheard } = callerDatacenters([primary])
     return { unaware: unaware.filter(({ datacenter }) => datacenter === primary), unheard }
   })
 }

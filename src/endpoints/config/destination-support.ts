@@ -12,7 +12,7 @@ const extensionsOf = (entry: ConfigEntry | undefined): readonly string[] =>
   entry?.Kind === 'service-defaults' ? destinationExtensionsOf(entry.Destination) : []
 
 const supportOf = ({ callerDatacenters }: OperationDependencies, datacenters: readonly string[]) =>
-  callerDatacenters?.(datacenters, 'destinationExtensions') ?? { unaware: [], unheard: [] }
+  callerDatacenters?.(datacenters) ?? { unaware: [], unheard: [] }
 
 function rejectIfLacking(extension: string, entry: ConfigEntry, support: IntentionFeatureSupport): void {
   const members = [...new Set(describeLacking(support))]

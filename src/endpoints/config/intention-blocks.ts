@@ -16,7 +16,7 @@ import { readServiceEverywhere } from '../catalog/remote-services.ts'
 import { endpointError } from '../errors.ts'
 import { type CallContext, defineReadOperation, defineWriteOperation } from '../operation.ts'
 import { filterVisibleItems } from '../permissions.ts'
-import { describeLacking, replicatingDatacenters } from './caller-datacenters.ts'
+import { describeLacking } from './caller-datacenters.ts'
 
 const invalid = (problem: string) => endpointError('BLOCK_INVALID', { problem })
 
@@ -41,15 +41,9 @@ export const isKnownCaller = (tx: ReadTx, name: string): boolean =>
   isWildcardName(name) ||
   tx.services.named(name).length + tx.services.connectFor(name).length + readServiceEverywhere(tx, name).length > 0
 
-/** Names the servers that ignore blocks, in this datacenter or in all. */
-export function describeServersWithoutBlocks(
-  { ports, datacenter }: CallContext,
-  tx: ReadTx,
-  isLocal: boolean,
-): readonly string[] {
-  const support = ports.callerDatacenters?.(isLocal ? [] : replicatingDatacenters(tx), 'blocks')
-  const unaware = support?.unaware.filter((each) => !isLocal || each.datacenter === datacenter) ?? []
-  const servers = describeLacking({ unaware, unheard: [] })
+/** Names the servers of other datacenters that ignore the federation's blocks. */
+function describeServersWithoutBlocks({ ports }: CallContext): readonly string[] {
+  const servers = describeLacking({ unaware: ports.callerDatacenters?.([]).unaware ?? [], unheard: [] })
   return servers.length === 0 ? [] : [`These servers ignore blocks, and so do their proxies: ${servers.join(', ')}`]
 }
 
@@ -63,7 +57,7 @@ function warningsOf(context: CallContext, tx: ReadTx, block: IntentionBlock): re
     ...(lacksPeer ? [`Datacenter "${context.datacenter}" has no peer named "${peer}"`] : []),
     ...(isUnknown ? [`No datacenter is known to have a service named "${SourceName}"`] : []),
     ...(['', ...datacenters].includes(SourceDatacenter) ? [] : [`No datacenter is named "${SourceDatacenter}"`]),
-    ...describeServersWithoutBlocks(context, tx, Local),
+    ...(Local ? [] : describeServersWithoutBlocks(context)),
   ]
 }
 

@@ -374,12 +374,6 @@ test('a silent cluster blocks an edit and keeps an allow only until its lease ex
   assert.deepEqual([await apply('delete', both('west'), west), allowed()], [true, []])
 })
 
-test('the first local entry waits until all servers of the datacenter support it', async (t) => {
-  const { all, put } = await datacenter(t)
-  all.unaware.push({ node: 'old', datacenter: 'dc2', isHanse: true, build: '' })
-  await assert.rejects(put(intentions({ web: 'deny' })), { code: 'LOCAL_ENTRIES_UNSUPPORTED' })
-})
-
 test('a lease and a record decide which edits a controller would undo', async (t) => {
   const { all, put, apply, renew, clock } = await datacenter(t)
   const [Entry, east] = [intentions({ web: 'allow' }, 'dc2/east'), { Cluster: 'east', IsPublished: true }]

@@ -153,15 +153,6 @@ export const listEffectiveEntries = defineReadOperation({
 
 const invalidLocalEntry = (problem: string) => endpointError('LOCAL_ENTRY_INVALID', { problem })
 
-/** An earlier release ignores local entries, so its proxies would stay open. @throws HanseError LOCAL_ENTRIES_UNSUPPORTED */
-function requireSupport({ ports, datacenter }: CallContext, tx: ReadTx): void {
-  const unaware = ports.callerDatacenters?.([], 'localEntries').unaware ?? []
-  const servers = unaware.filter((each) => each.datacenter === datacenter).map(({ node }) => `"${node}"`)
-  // Once entries are stored, refusing to change them would only keep outdated ones in effect.
-  if (servers.length > 0 && tx.localEntries.all().every(({ IsOverlay }) => IsOverlay))
-    throw endpointError('LOCAL_ENTRIES_UNSUPPORTED', { servers })
-}
-
 /** Returns the other clusters' records of an entry, each with how long its controller has been silent. */
 function rivalsOf({ ports }: CallContext, tx: ReadTx, { Entry, Cluster }: LocalEntry) {
   const tracker = ports.controllers?.()
@@ -193,7 +184,6 @@ function deleteRecord(context: CallContext, tx: WriteTx, key: LocalEntry): boole
 
 function change(context: CallContext, tx: WriteTx, Op: string, record: LocalEntry): boolean | HanseError {
   if (Op === 'delete') return deleteRecord(context, tx, record)
-  requireSupport(context, tx)
   const problem = Op === 'upsert' ? findLimitProblem(tx, record) : undefined
   if (problem !== undefined) {
     context.metrics.count('hanse.catalog.limit_reached', 1, { limit: 'local_entries' })

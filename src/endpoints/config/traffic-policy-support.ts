@@ -8,8 +8,7 @@ import type { OperationDependencies } from '../operation-dependencies.ts'
 import { describeLacking } from './caller-datacenters.ts'
 
 /**
- * Removes the fields that Consul and releases before 0.6.0 lack. The new hash makes a secondary replace its replica
- * after its upgrade.
+ * Removes the fields that Consul lacks. The new hash makes a secondary replace its replica after a takeover.
  */
 export function withoutTrafficPolicies(entry: ConfigEntry): ConfigEntry {
   if (entry.Kind === 'service-resolver' && entry.LoadBalancer?.SlowStart)
@@ -26,7 +25,7 @@ export function requirePrimaryStoresTrafficPolicies(
   entry: ConfigEntry,
 ): void {
   if (callerDatacenters === undefined || withoutTrafficPolicies(entry) === entry) return
-  const { unaware, unheard } = callerDatacenters([primary], 'trafficPolicies')
+  const { unaware, unheard } = callerDatacenters([primary])
   const members = describeLacking({ unaware: unaware.filter(({ datacenter }) => datacenter === primary), unheard })
   const field = entry.Kind === 'service-resolver' ? 'LoadBalancer.SlowStart' : 'PerCaller, Callers or PerAddress'
   const what = `${field} of ${entry.Kind} "${configEntryName(entry)}"`

@@ -11,7 +11,6 @@ import type { ReadTx } from '#state'
 import { canReadInstance } from '../acl-filters.ts'
 import { isDefaultIntentionAllow } from '../acl-settings.ts'
 import { logicalServiceName } from '../catalog/service-topology.ts'
-import { describeServersWithoutBlocks } from '../config/intention-blocks.ts'
 import { endpointError } from '../errors.ts'
 import { type CallContext, defineCallOperation } from '../operation.ts'
 import type { AclPermissions } from '../permissions.ts'
@@ -69,7 +68,6 @@ function describeOpenCalls(context: CallContext, tx: ReadTx, args: Acknowledgeme
   const listed = all.filter(mayList).slice(0, MAX_OPEN_CALLS)
   const others = all.length - listed.length
   return [
-    ...(args.IsBlock && args.Denied?.length ? describeServersWithoutBlocks(context, tx, true) : []),
     ...listed.map(({ text }) => text),
     ...(others > 0 ? [`Further calls that may pass, not listed here or hidden from this token: ${others}`] : []),
   ]

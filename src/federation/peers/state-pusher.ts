@@ -96,7 +96,7 @@ export class StatePusher {
     for (const name of [datacenter, primaryDatacenter]) others.delete(name)
     const isCutOff = isCutOffFromPrimary(this.#options, this.#dependencies)
     // A pushed state must stay current until the primary's equals it. An earlier release may never store an equal one.
-    const pushed = primaryLacks(this.#options, router, 'pushedStates') ? [] : pushedStates.list()
+    const pushed = primaryLacks(this.#options, router, 'hanseExtensions') ? [] : pushedStates.list()
     this.#wanted = isCutOff ? others : new Set(pushed.map(({ Datacenter }) => Datacenter))
     this.#isCutOff = isCutOff || antiEntropy.isFailing
     const isDue = (name: string) => this.#isCutOff || this.#wanted.has(name) || pushedStates.wantsPushes(name)
@@ -115,7 +115,7 @@ export class StatePusher {
     return (
       (storesRecords() ?? own?.HasServiceRecords ?? true) &&
       findActiveFederationMember(trust, name) !== undefined &&
-      (alive.length > 0 ? alive : all).every((server) => supports(server, 'pushedStates'))
+      (alive.length > 0 ? alive : all).every((server) => supports(server, 'hanseExtensions'))
     )
   }
 

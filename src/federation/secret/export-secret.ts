@@ -64,7 +64,7 @@ export async function exportFederationSecret(
 
 /** Returns the federation's current server CA. After a CA rotation, it differs from the CA in the files. */
 async function serverCaOf(client: HttpClient, self: AgentSelf, files: FederationSecretFileContents) {
-  if (!supports({ tags: self.Member.Tags ?? {} }, 'trust')) return files.ca()
+  if (!supports({ tags: self.Member.Tags ?? {} }, 'hanseExtensions')) return files.ca()
   const { CertPEM, KeyPEM, Source } = await client.get(SERVER_CA)
   if (Source === 'tls') return files.ca()
   if (KeyPEM !== '') return { caCert: CertPEM, caKey: KeyPEM }

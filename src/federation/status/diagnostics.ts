@@ -47,6 +47,7 @@ import type {
 } from './status.ts'
 import type { TunnelPlan } from './tunnel-plan.ts'
 import { withTunnels } from './tunnels.ts'
+import { findUnsupportedReleaseProblems } from './unsupported-releases.ts'
 
 /**
  * A configuration mismatch detected by gossip counts as resolved if it has not been reported again for this long.
@@ -189,6 +190,7 @@ export class FederationDiagnostics {
     // separately.
     names.delete(PLACEHOLDER_PRIMARY_NAME)
     const certificates = this.#dependencies.certificates()
+    const withoutExtensions = serversWithout(wan?.members() ?? [], 'hanseExtensions')
     const view: FederationView = {
       Datacenter: datacenter,
       PrimaryDatacenter: primaryDatacenter,
@@ -201,19 +203,11 @@ export class FederationDiagnostics {
       Unknown: this.#dependencies.clock.nowMs() - this.#startedMs < WARM_UP_MS ? ['Problems'] : [],
       Problems: [
         ...this.#generalProblems(),
+        ...findUnsupportedReleaseProblems([...this.#dependencies.lan.members(), ...(wan?.members() ?? [])]),
         ...findStaleSidecarProblems(this.#dependencies.state),
-        ...findDatacenterIntentionProblems(
-          this.#dependencies.state,
-          serversWithout(wan?.members() ?? [], 'callerDatacenters'),
-        ),
-        ...findNamespaceWildcardProblems(
-          this.#dependencies.state,
-          serversWithout(wan?.members() ?? [], 'namespaceWildcards'),
-        ),
-        ...findDestinationProblems(
-          this.#dependencies.state,
-          serversWithout(wan?.members() ?? [], 'destinationExtensions'),
-        ),
+        ...findDatacenterIntentionProblems(this.#dependencies.state, withoutExtensions),
+        ...findNamespaceWildcardProblems(this.#dependencies.state, withoutExtensions),
+        ...findDestinationProblems(this.#dependencies.state, withoutExtensions),
         ...findOlderConsulProblems(this.#dependencies.state, this.#dependencies.consulMembers.list()),
         ...findAmbiguousSettingProblems(this.#dependencies.state),
         ...findCertificateExpiryProblems(certificates, this.#options),

@@ -34,7 +34,9 @@ export function readTunnelPlan(
 ): TunnelPlan {
   const servers = serversAmong(wan?.members() ?? []).filter(({ status }) => status === 'alive')
   const declared = new Set(servers.filter((each) => supports(each, 'outboundOnly')).map((each) => each.datacenter))
-  const unsupported = new Set(servers.filter((each) => !supports(each, 'tunnels')).map((each) => each.datacenter))
+  const unsupported = new Set(
+    servers.filter((each) => !supports(each, 'hanseExtensions')).map((each) => each.datacenter),
+  )
   return state.read((tx) => {
     const topology = readTunnelTopology(state, tx, here)
     const datacenters = new Set([here, ...topology.datacenters()].sort())

@@ -97,8 +97,8 @@ export const diagnoseClosedPrimary = (primary: string, members: readonly string[
 export const diagnoseUnsupported = (datacenter: string, members: readonly string[]): FederationProblem => ({
   Code: 'TUNNELS_UNSUPPORTED',
   Datacenter: datacenter,
-  Message: `Datacenter "${datacenter}" has servers of Consul or of a release before 0.4.0, which cannot reach outbound-only datacenters: ${listed(members)}`,
-  Hint: `upgrade all servers of "${datacenter}" to Hanse 0.4.0 or later`,
+  Message: `Datacenter "${datacenter}" has servers of Consul, which cannot reach outbound-only datacenters: ${listed(members)}`,
+  Hint: `replace the servers of "${datacenter}" with Hanse's`,
 })
 
 /** Rewords a failed dial from or to an outbound-only datacenter, which has no WAN address to check. */

@@ -11,7 +11,7 @@ import type {
   ServerTrustReport,
 } from '#codec'
 import { supports } from '../wan/peer-features.ts'
-import type { ServerMember } from '../wan/servers.ts'
+import { productOf, type ServerMember } from '../wan/servers.ts'
 
 export type ServerGossipInfo = Pick<ServerMember, 'node' | 'status' | 'isHanse' | 'tags'>
 
@@ -41,8 +41,8 @@ export interface FederationMembersView {
  * Returns why a datacenter cannot take part in federation trust, or undefined if all of its known servers support it.
  */
 export function trustUnsupportedReason(servers: readonly ServerGossipInfo[]): string | undefined {
-  const without = servers.find((server) => !supports(server, 'trust'))
-  return without && `server "${without.node}" runs ${without.isHanse ? 'an earlier release of Hanse' : 'Consul'}`
+  const without = servers.find((server) => !supports(server, 'hanseExtensions'))
+  return without && `server "${without.node}" runs ${productOf(without)}`
 }
 
 /**
@@ -56,7 +56,7 @@ export function membersToWaitFor(
   return activeFederationMembers(trust).filter(({ Absent, Lost }) => !Absent && (includeLost || !Lost))
 }
 
-/** Returns the members that run Consul or an earlier release, or whose version is still unknown. */
+/** Returns the members that run Consul, or whose version is still unknown. */
 export function membersWithoutTrustSupport(view: FederationMembersView): readonly BlockingDatacenter[] {
   return membersToWaitFor(view.trust).flatMap(({ Datacenter, JoinedBy, Unsupported }) => {
     const servers = view.serversOf(Datacenter)

@@ -90,7 +90,8 @@ export class TrustReporter {
     const core = this.#core
     const notify = async () => {
       const others = this.#servers().filter(({ node }) => node !== core.nodeName)
-      if (this.#gather || !others.some((server) => supports(server, 'trust')) || core.record() === undefined) return
+      if (this.#gather || !others.some((server) => supports(server, 'hanseExtensions')) || core.record() === undefined)
+        return
       // The leader also gathers periodically, so a notification that fails is not repeated.
       await core.endpoints.call(this.#reportChanged, Empty.of(), { internal: true, signal }).catch(() => undefined)
     }
@@ -131,7 +132,7 @@ export class TrustReporter {
     const { calls, log } = this.#core.dependencies
     const { node } = server
     if (node === this.#core.nodeName) return this.own()
-    if (server.status !== 'alive' || !supports(server, 'trust')) return undefined
+    if (server.status !== 'alive' || !supports(server, 'hanseExtensions')) return undefined
     try {
       const address = formatHostPort(server.address, server.rpcPort)
       const call = { method: this.#serverReport.name, body: encode(Empty, Empty.of()), timeoutMs: SERVER_TIMEOUT_MS }
@@ -165,7 +166,7 @@ export class TrustReporter {
       await core.callPrimary(memberReportOperation, MemberTrustReportRequest.of({ Report }), { signal })
       this.#sent = { bytes, atMs: clock.nowMs() }
     }
-    const silent = unreported.find((server) => server.status === 'alive' && supports(server, 'trust'))
+    const silent = unreported.find((server) => server.status === 'alive' && supports(server, 'hanseExtensions'))
     if (silent) throw new Error(`server "${silent.node}" did not send its trust report`)
   }
 }

@@ -64,7 +64,7 @@ test('a report does not count for a server that it leaves out', () => {
     node,
     status: 'alive',
     isHanse: true,
-    tags: { ft_tr: '1' },
+    tags: { ft_bl: '1' },
     ...more,
   })
   const reason = (report: MemberTrustReport | undefined, ...servers: readonly ServerGossipInfo[]) =>

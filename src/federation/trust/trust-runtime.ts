@@ -102,7 +102,7 @@ export class TrustRuntime implements TrustCore {
     const servers = this.dependencies.router.servers(this.primary).filter(({ status }) => status === 'alive')
     // If gossip has not found the primary yet, a replicated trust record proves that the primary supports the RPCs.
     if (servers.length === 0) return this.isPrimary || this.record() !== undefined
-    return this.isPrimary || servers.some((server) => supports(server, 'trust'))
+    return this.isPrimary || servers.some((server) => supports(server, 'hanseExtensions'))
   }
 
   record(): FederationTrust | undefined {

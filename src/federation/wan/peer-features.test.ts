@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Member } from '#gossip'
-import { PEER_FEATURES, supports } from './peer-features.ts'
+import { supports } from './peer-features.ts'
 import { buildServerGossipTags, serversWithout } from './servers.ts'
 
 const OPTIONS = {
@@ -28,21 +28,15 @@ test('a server advertises every feature, and ft_da only with the settings for it
   assert.equal(advertised(true), `${always},ft_da=1`)
 })
 
-test('only features of one release share a tag', () => {
-  const releases = new Map(Object.values(PEER_FEATURES).map(({ tag, since }) => [`${tag} ${since}`, tag]))
-  const tags = [...releases.values()]
-  assert.deepEqual(tags, [...new Set(tags)])
-})
-
 test("supports() requires the value 1 in the feature's own tag", () => {
-  assert.ok(supports({ tags: { ft_tr: '1' } }, 'trust'))
-  assert.ok(!supports({ tags: { ft_tr: '0' } }, 'trust'))
-  assert.ok(!supports({ tags: { ft_sr: '1' } }, 'trust'))
+  assert.ok(supports({ tags: { ft_bl: '1' } }, 'hanseExtensions'))
+  assert.ok(!supports({ tags: { ft_bl: '0' } }, 'hanseExtensions'))
+  assert.ok(!supports({ tags: { ft_sr: '1' } }, 'hanseExtensions'))
 })
 
 test('serversWithout() lists a server of both pools once, and a failed one, but none that has left', () => {
   const current = buildServerGossipTags(OPTIONS)
-  const { ft_ir: _, ...earlier } = current
+  const { ft_bl: _, ...earlier } = current
   const member = (name: string, status: Member['status'], tags: Member['tags']): Member => ({
     name,
     status,
@@ -65,8 +59,8 @@ test('serversWithout() lists a server of both pools once, and a failed one, but 
     member('client', 'alive', { role: 'node' }),
   ]
   assert.deepEqual(
-    serversWithout(members, 'instanceRouting').map(({ node }) => node),
+    serversWithout(members, 'hanseExtensions').map(({ node }) => node),
     ['old', 'down'],
   )
-  assert.deepEqual(serversWithout(members, 'trust'), [])
+  assert.deepEqual(serversWithout(members, 'federationStates'), [])
 })

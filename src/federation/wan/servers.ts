@@ -10,7 +10,7 @@ import { createHash } from 'node:crypto'
 import { CONSUL_VERSION, HANSE_BUILD_SUFFIX, isHanseBuild, PROTOCOL_VERSION } from '#base'
 import { certificatesFromPem } from '#codec'
 import { type GossipEvent, type GossipPool, type Member, type MemberEvent, TRUSTED_CAS_TAG } from '#gossip'
-import { PEER_FEATURES, type PeerFeature, RELEASE_FEATURE_TAGS, supports } from './peer-features.ts'
+import { FEATURE_TAGS, type PeerFeature, RELEASE_FEATURE_TAGS, supports } from './peer-features.ts'
 
 /**
  * The gossip tag with the highest store schema version that a server can read. The tag is named like Consul's feature
@@ -63,8 +63,8 @@ export function buildServerGossipTags(options: ServerTagOptions, wanJoinPort?: n
   if (options.bootstrap) tags.bootstrap = '1'
   if (options.expect !== undefined) tags.expect = String(options.expect)
   if (options.useTls) tags.use_tls = '1'
-  if (options.authenticatesDatacenters) tags[PEER_FEATURES.authenticatesDatacenters.tag] = '1'
-  if (options.outboundOnly) tags[PEER_FEATURES.outboundOnly.tag] = '1'
+  if (options.authenticatesDatacenters) tags[FEATURE_TAGS.authenticatesDatacenters] = '1'
+  if (options.outboundOnly) tags[FEATURE_TAGS.outboundOnly] = '1'
   if (options.grpcPort > 0) tags.grpc_port = String(options.grpcPort)
   if (options.grpcTlsPort > 0) tags.grpc_tls_port = String(options.grpcTlsPort)
   if (wanJoinPort !== undefined) tags.wan_join_port = String(wanJoinPort)
@@ -212,6 +212,10 @@ export function isServerMemberEvent(event: GossipEvent): event is MemberEvent {
   return 'members' in event && event.members.some((member) => parseServerMember(member) !== undefined)
 }
 
-/** Returns the datacenters with a server that predates Hanse 0.3.0, which introduced service records. */
-export const datacentersOfEarlierReleases = (members: readonly Member[]): ReadonlySet<string> =>
-  new Set(serversWithout(members, 'serviceRecords').map(({ datacenter }) => datacenter))
+/** Lists the servers, including failed ones, whose release of Hanse cannot run beside this one. */
+export const serversOfUnsupportedReleases = (members: readonly Member[]): readonly ServerMember[] =>
+  serversWithout(members, 'hanseExtensions').filter(({ isHanse }) => isHanse)
+
+/** Names what a server without Hanse's extensions runs. */
+export const productOf = ({ isHanse }: Pick<ServerMember, 'isHanse'>): string =>
+  isHanse ? 'an unsupported release of Hanse' : 'Consul'

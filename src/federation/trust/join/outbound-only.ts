@@ -5,22 +5,13 @@
 import { listLocalMeshGateways } from '#endpoints'
 import { tunnelRoleOf } from '#mesh'
 import { usableGatewayAddresses } from '../../gateways/gateway-locator.ts'
-import { PEER_FEATURES } from '../../wan/peer-features.ts'
-import { serversWithout } from '../../wan/servers.ts'
 import { type FederationJoinContext, readState } from './context.ts'
 import type { Invitation } from './invitation.ts'
-
-function outdatedServer({ core }: FederationJoinContext): string | undefined {
-  const [server] = serversWithout(core.dependencies.lan.members(), 'tunnels')
-  return server && `tunnels need Hanse ${PEER_FEATURES.tunnels.since} or later on server "${server.node}"`
-}
 
 /** Returns why this primary could not reach an outbound-only datacenter, or undefined. */
 export function outboundInviteRefusal(context: FederationJoinContext): string | undefined {
   if (context.core.dependencies.direct)
     return 'an outbound-only datacenter needs a federation through mesh gateways (connect.enable_mesh_gateway_wan_federation)'
-  const outdated = outdatedServer(context)
-  if (outdated) return `the primary must be upgraded first: ${outdated}`
   const accepting = readState(context, listLocalMeshGateways).filter(
     ({ Service }) => tunnelRoleOf(Service) === 'accept',
   )
@@ -36,6 +27,5 @@ export function outboundJoinRefusal(context: FederationJoinContext, invitation: 
   // A member that only replaces its credentials may use any invitation, as the remedies of `federation status` do.
   if (!invitation.outboundOnly && (core.isPrimary || !core.record()))
     return `has set ${setting}, but was invited without -outbound-only`
-  const outdated = outdatedServer(context)
-  return outdated && `must be upgraded first: ${outdated}`
+  return undefined
 }

@@ -16,7 +16,6 @@ import {
   ServerTrustReport,
 } from '#codec'
 import { membersBlockingIssuerBinding, withIssuersReconciled } from './issuer-binding.ts'
-import { mayHaveLegacyHanseMember } from './usage.ts'
 
 const FACTS = { rootIds: ['root'], leafTtlMs: HOUR_MS, nowMs: Date.UTC(2027, 0, 1) }
 
@@ -55,7 +54,7 @@ function viewOf(IssuerBinding: string, Issuers: MeshIssuer[], servers: Record<st
     trust: FederationTrust.of({ Version: 5, IssuerBinding, Members }),
     reportOf: (name: string) => servers[name] && MemberTrustReport.of({ Servers: [servers[name]] }),
     serversOf: (name: string) => [
-      { node: 's', status: 'alive', isHanse: false, tags: { ft_tr: servers[name] ? '1' : '0' } } as const,
+      { node: 's', status: 'alive', isHanse: false, tags: { ft_bl: servers[name] ? '1' : '0' } } as const,
     ],
   }
 }
@@ -97,18 +96,4 @@ test('a replaced issuer is pruned after twice the leaf TTL, unless a leaf still 
   assert.equal(issuersOfDc2(withLeaves(marked, two, next), after(2)).length, 2)
   assert.deepEqual(issuersOfDc2(withLeaves(marked, next), after(2)), [marked[1]])
   assert.deepEqual(issuersOfDc2(withLeaves(marked, next), after(9_000)), [], 'both have expired')
-})
-
-test('an earlier release still counts while gossip does not know its servers', () => {
-  const counts = (Unsupported: string, servers: readonly { isHanse: boolean; tags: Record<string, string> }[]) =>
-    mayHaveLegacyHanseMember({
-      trust: FederationTrust.of({ Members: [FederationMember.of({ Status: 'active', Unsupported })] }),
-      reportOf: () => undefined,
-      serversOf: () => servers.map((each) => ({ node: 's', status: 'alive', ...each })),
-    })
-  const recorded = 'server "s" runs an earlier release of Hanse'
-  assert.equal(counts('', [{ isHanse: true, tags: {} }]), true)
-  assert.equal(counts(recorded, []), true)
-  assert.equal(counts(recorded, [{ isHanse: true, tags: { ft_tr: '1' } }]), false)
-  assert.equal(counts('', []), false)
 })

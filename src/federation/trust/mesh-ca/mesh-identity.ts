@@ -24,7 +24,6 @@ import { meshRootRotation } from './root-rotation.ts'
 import {
   caKeyIdsInUse,
   checkRootInUse,
-  mayHaveLegacyHanseMember,
   membersWithPeers,
   requireRootTrusted,
   trustCapableMembersFailingCheck,
@@ -42,7 +41,6 @@ export function createMemberTrustView(core: TrustCore): DatacenterTrustStatus {
     havePeers: () => membersWithPeers(core.view).length > 0,
     useOf: (rootId) => checkRootInUse(core.view, state.read((tx) => tx.caRoots()).value?.Roots ?? [], rootId),
     keyIdsInUse: (datacenter) => caKeyIdsInUse(core.reportOf(datacenter)),
-    hasEarlierRelease: () => mayHaveLegacyHanseMember(core.view),
     registered: (trust, datacenter) =>
       withRegisteredMember(trust, datacenter, { random, wallMs: () => clock.wallMs() }),
   }

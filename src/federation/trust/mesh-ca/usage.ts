@@ -1,13 +1,11 @@
 /**
  * Determines from the members' reports which roots their proxies trust, and which CAs they still use. Pure.
  *
- * Consul and older Hanse releases send no reports. Their proxies do not check issuers, so a new issuer can start
- * signing without waiting for them.
+ * Consul sends no reports. Its proxies do not check issuers, so a new issuer can start signing without waiting for them.
  */
 import { X509Certificate } from 'node:crypto'
 import { activeFederationMembers, issuerKeyId, peersWithoutRoot, subjectKeyIdOf } from '#ca'
 import type { BlockingDatacenter, CARoot, MemberTrustReport, ServerTrustReport } from '#codec'
-import { supports } from '../../wan/peer-features.ts'
 import {
   type FederationMembersView,
   membersFailingCheck,
@@ -15,18 +13,7 @@ import {
   type ServerReportCheck,
 } from '../blocking-datacenters.ts'
 
-/** Whether any member datacenter runs, or might run, a Hanse release without federation trust. */
-export function mayHaveLegacyHanseMember(view: FederationMembersView): boolean {
-  return activeFederationMembers(view.trust).some(({ Datacenter, Unsupported }) => {
-    const servers = view.serversOf(Datacenter)
-    // Right after startup, gossip may not list the member's servers yet. Fall back to the value in the trust record.
-    return servers.length === 0
-      ? Unsupported !== ''
-      : servers.some((server) => server.isHanse && !supports(server, 'trust'))
-  })
-}
-
-/** Returns the members whose servers fail `check`, except those that cannot send reports (Consul, older releases). */
+/** Returns the members whose servers fail `check`, except those that cannot send reports (Consul). */
 export function trustCapableMembersFailingCheck(
   view: FederationMembersView,
   check: ServerReportCheck,

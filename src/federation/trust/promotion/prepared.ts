@@ -20,7 +20,7 @@ import {
 } from '#codec'
 import { type CallContext, defineWriteOperation, requireNoWriteFence } from '#endpoints'
 import type { ReadTx } from '#state'
-import { datacentersOfEarlierReleases } from '../../wan/servers.ts'
+import { productOf, serversWithout } from '../../wan/servers.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { promotionError } from './errors.ts'
 import {
@@ -64,8 +64,9 @@ export const preparePromotionOperation = (core: TrustCore) =>
       const refused = (reason: string) => promotionError('PROMOTION_NOT_PREPARED', { reason })
       core.requireRecord()
       if (!acl.enabled) throw refused('ACLs are disabled, so a promotion needs no key')
-      const [earlier] = datacentersOfEarlierReleases(core.dependencies.wan?.members() ?? [])
-      if (earlier) throw refused(`a server of "${earlier}" runs Consul or an earlier release, and would ignore the key`)
+      const [without] = serversWithout(core.dependencies.wan?.members() ?? [], 'hanseExtensions')
+      if (without)
+        throw refused(`a server of "${without.datacenter}" runs ${productOf(without)}, and would ignore the key`)
       if (!isVerifier(Key)) throw refused('the request has no valid public key')
       await state.write((tx) => {
         if (tx.federationTrust()?.Primary !== datacenter) throw refused(`"${datacenter}" is not the primary`)

@@ -12,7 +12,7 @@ import { isPrimaryOutdated } from '#endpoints'
 import { type Divergence, isPrimaryInDoubt, lastTrustChange, putDivergences, readDivergences } from '#state'
 import type { ReachabilityTracker } from '../../gateways/reachability.ts'
 import type { ReplicationManager } from '../../replication/replicators.ts'
-import { datacentersOfEarlierReleases } from '../../wan/servers.ts'
+import { serversWithout } from '../../wan/servers.ts'
 import { putJsonSecret } from '../identity/stored-identity.ts'
 import type { PromotionPropagator } from '../promotion/exchange.ts'
 import type { TrustCore } from '../trust-core.ts'
@@ -73,10 +73,10 @@ export class DivergenceMonitor {
   #partners(trust: FederationTrust): readonly string[] {
     const core = this.#core
     const { router, state, clock, random, wan } = core.dependencies
-    // Those would log each probe as a failed handshake.
-    const earlier = datacentersOfEarlierReleases(wan?.members() ?? [])
+    // Consul would log each probe as a failed handshake.
+    const ofConsul = new Set(serversWithout(wan?.members() ?? [], 'hanseExtensions').map((each) => each.datacenter))
     const members = activeFederationMembers(trust).filter(
-      ({ Datacenter, Unsupported }) => Unsupported === '' && !earlier.has(Datacenter),
+      ({ Datacenter, Unsupported }) => Unsupported === '' && !ofConsul.has(Datacenter),
     )
     const names = members.map(({ Datacenter }) => Datacenter).filter((name) => name !== core.datacenter)
     const watched = core.isPrimary ? names : [core.primary]
