@@ -28,12 +28,12 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     ],
     'sidecar-proxy-loopback-source': [
       'boolean',
-      '`false` with `global.defaults: "0.4"` or later, otherwise `true`',
+      '`false`',
       'Whether Envoy connects to an application on loopback from 127.0.0.1, so that [remote callers look local](applications.md#listeners-on-loopback).',
     ],
     'identity-from-owner': [
       'boolean',
-      '`true` with `global.defaults: "0.4"` or later',
+      '`true`',
       "Whether a Job's pod gets its [identity](identities.md#pod-identities) from the Job's owner.",
     ],
     'connect-service-upstreams': [
@@ -71,28 +71,28 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     ],
     'transparent-proxy-expose-metrics': [
       'boolean',
-      '`true` with `global.enableConsulNamespaces` or `global.defaults: "0.3"`',
+      '`true`',
       "Whether the path in the pod's own `prometheus.io` annotations is reachable without mTLS. With `enable-metrics`, the application's metrics from that path are merged with the sidecar's metrics.",
     ],
     'transparent-proxy-expose-prestop': [
       'boolean',
-      '`true` with `global.enableConsulNamespaces` or `global.defaults: "0.3"`',
+      '`true`',
       'Whether `preStop` hooks with `httpGet` are rewritten, like probes, to work without mTLS. Before Kubernetes 1.29, any client that can reach the pod can then call these hooks.',
     ],
     'transparent-proxy-preserve-caller-ip': [
       'boolean',
-      '`true` with `global.defaults: "0.4"` or later',
-      "Whether the application sees [each caller's IP](applications.md#the-callers-address). An explicit `true` also makes Envoy connect to the pod IP despite `connect-service-port`.",
+      '`true`',
+      "Whether the application sees [each caller's IP](applications.md#the-callers-address). An explicit `true` also makes Envoy connect to the pod IP despite `connect-service-port` or [flat names](flat-names.md).",
     ],
     'transparent-proxy-refuse-unavailable': [
       'boolean',
-      '`true` with `global.defaults: "0.4"` or later',
+      '`true`',
       "Whether the pod's connections to [Services without endpoints](applications.md#services-without-endpoints) are refused.",
     ],
     'consul-dns': [
       'boolean',
       '`dns.enableRedirection`',
-      'Whether queries for mesh names [go directly to the servers](dns.md#redirect-queries-in-each-pod). With defaults before `0.4`, requires `global.optIn.dnsRedirection`.',
+      'Whether queries for mesh names [go directly to the servers](dns.md#redirect-queries-in-each-pod).',
     ],
     'transparent-proxy-redirect-ipv6': [
       'boolean',
@@ -229,7 +229,7 @@ export const NON_POD_ANNOTATIONS: PlacedAnnotations = {
   ],
   'hanse/scope': [
     '[custom resource](custom-resources.md) (annotation)',
-    'With `cluster`, the resource [applies only in its own cluster](local-entries.md#staged-rollouts), and is withdrawn from the primary. The default is `federation`, or for routers and splitters the Helm value `controller.routingScope`. Requires defaults `0.5`, and a kind that governs its own cluster.',
+    'With `cluster`, the resource [applies only in its own cluster](local-entries.md#staged-rollouts), and is withdrawn from the primary. The default is `federation`, or for routers and splitters the Helm value `controller.routingScope`. Requires a kind that governs its own cluster.',
   ],
   'migrate-entry': [
     '[custom resource](custom-resources.md) (annotation)',
@@ -258,7 +258,7 @@ export const ANNOTATIONS_SET_BY_HANSE: PlacedAnnotations = {
   'transparent-proxy-status': ['Pod', '`enabled` if the pod was injected with transparent proxy.'],
   'transparent-proxy-ipv6-status': ['Pod', "`enabled` if the pod's IPv6 traffic is redirected too."],
   'namespaces-status': ['Pod', '`enabled` if the pod was injected with `global.enableConsulNamespaces`.'],
-  'defaults-status': ['Pod', 'The value of `global.defaults` when the pod was injected, if it was set.'],
+  'defaults-status': ['Pod', 'Always `0.6`. The previous release reads it during an upgrade or after a rollback.'],
   'job-owner-status': ['Pod', "The kind and name of the Job's owner, if it gives the pod its identity."],
   'exposed-paths': ['Pod', 'The paths and ports of the rewritten probes, as JSON.'],
   'pod-listeners': [

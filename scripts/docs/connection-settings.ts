@@ -52,16 +52,14 @@ const clientTable = () =>
       'Idle HTTP connection',
       'Idle stream',
       'Time to send headers',
-      'Request timeout',
       'HTTP/2 streams',
       'HTTP/2 PING; timeout',
     ],
     ({ client }) => [
       ...peerCells(client),
       ...[client.idleTimeoutMs, client.streamIdleTimeoutMs, client.headersTimeoutMs].map(time),
-      client.isTimed ? '15 s; none with `0.6`' : '15 s; none with `0.3`',
       count(client.http2Streams),
-      client.ping ? `every ${time(client.ping.intervalMs)} with \`0.4\`; ${time(client.ping.timeoutMs)}` : 'none',
+      client.ping ? `every ${time(client.ping.intervalMs)}; ${time(client.ping.timeoutMs)}` : 'none',
     ],
   )
 
@@ -96,7 +94,7 @@ const percent = (share: number) => `${Math.round(100 * share)}%`
 
 const SLOW_READERS = `## Slow readers
 
-**With defaults \`0.6\`, an HTTP/2 connection's window holds the windows of all its streams, so a slow reader delays only itself.** Envoy puts at most ${STREAMS_PER_CONNECTION} streams
+**An HTTP/2 connection's window holds the windows of all its streams, so a slow reader delays only itself.** Envoy puts at most ${STREAMS_PER_CONNECTION} streams
 on a connection, and then opens another. A stream carries at most one window in a round trip.
 
 | A stream's window | From callers in the mesh | From the application or outside clients | From servers in the datacenter | From other datacenters |
@@ -116,7 +114,7 @@ on a connection, and then opens another. A stream carries at most one window in 
 
 ### Memory limits
 
-With defaults \`0.6\`, sidecars and ingress, API and terminating gateways on Kubernetes know their container's memory limit. Elsewhere, set \`${ENVOY_MEMORY_LIMIT_VARIABLE}\`
+Sidecars and ingress, API and terminating gateways on Kubernetes know their container's memory limit. Elsewhere, set \`${ENVOY_MEMORY_LIMIT_VARIABLE}\`
 to a number of bytes for \`hanse connect envoy\`. Such a gateway buffers ${size(GATEWAY_BUFFERS.per_connection_buffer_limit_bytes)} for a connection instead of 1 MiB, unless an extension may wait for a body. Envoy's overload manager then acts, and counts that in the statistics \`overload.*\`:
 
 | Share of the limit in Envoy's heap | Every such proxy | Ingress and API gateways also |
@@ -146,9 +144,9 @@ const RETRIES = `## When the next hop fails
 - A call has four attempts. With zones or failover targets, a request has eight, and moves on to the next of them after every second attempt.
   A route with its own retry conditions uses its own number, and moves on only after ejections.
 - The only healthy instance of a service without failover gets the whole connect timeout of 5 s. Any other timeout that you configure applies to every instance.
-- Concurrent retries are limited to the number of running requests, but at least 1,000. Within a datacenter, that needs defaults \`0.6\`.
+- Concurrent retries are limited to the number of running requests, but at least 1,000.
 - A terminating gateway retries the other instances of a service itself, a safe request also after a reset. It marks no refusal, so a failover waits for an ejection.
-- A sidecar marks refusals if 0.6.0 or later has started it, except in a pod that [tries loopback before its IP](applications.md#listeners-on-loopback), or with an escape hatch for its listener.`
+- A sidecar marks refusals if Hanse has started it, except in a pod that [tries loopback before its IP](applications.md#listeners-on-loopback), or with an escape hatch for its listener.`
 
 const DEAD_PEERS = `## Dead peers
 
@@ -156,8 +154,8 @@ TCP keepalive detects a dead peer on an idle connection. While data is unacknowl
 
 | Connection | Socket option | Closed after |
 |---|---|---|
-| HTTP/2 and gRPC | \`TCP_USER_TIMEOUT\` | ${time(HTTP2_USER_TIMEOUT_MS)}. With defaults \`0.6\`, ${time(REPLACEABLE.http2.userTimeoutMs)} if another instance can take the calls; the keepalive is then ${probes(REPLACEABLE.http2.keepalive)} |
-| To the xDS server, with a bootstrap of 0.6 or later | \`TCP_USER_TIMEOUT\` | As long as its keepalive takes |
+| HTTP/2 and gRPC | \`TCP_USER_TIMEOUT\` | ${time(HTTP2_USER_TIMEOUT_MS)}, or ${time(REPLACEABLE.http2.userTimeoutMs)} if another instance can take the calls; the keepalive is then ${probes(REPLACEABLE.http2.keepalive)} |
+| To the xDS server | \`TCP_USER_TIMEOUT\` | As long as its keepalive takes |
 | Others, on Linux 6.15 or later | \`TCP_RTO_MAX_MS\` | About 22 s |
 | Others, on older kernels or with \`hanse connect envoy -bootstrap\` | None | About 15 minutes, as without the mesh |
 
@@ -165,7 +163,7 @@ Towards a client, Envoy retransmits for about 15 minutes, as the application wou
 With \`TCP_RTO_MAX_MS\`, a TCP server that half-closes its connection and then stops reading for three seconds can lose the end of a large upload.
 For such a server, set a high \`envoy_tcp_user_timeout_ms\` on its callers and gateways, which replaces that option.
 
-With defaults \`0.4\`, the destination's PINGs are such unacknowledged data. So its end of an HTTP/2 connection to a dead caller usually closes at the PING timeout, even when idle.
+The destination's PINGs are such unacknowledged data. So its end of an HTTP/2 connection to a dead caller usually closes at the PING timeout, even when idle.
 Any frame from the caller restarts that timeout. A PING waits behind the response, so a download of many MiB can time out if its connection carries less than about 50 kB/s.
 If the caller's sidecar forwards TCP, the application acknowledges the PINGs, and must not stop reading for that long.
 
@@ -187,9 +185,9 @@ and an HTTP response that precedes a reset can become status 503.
 
 ## Older proxies
 
-An Envoy that was started by Hanse 0.2 or by consul-dataplane keeps Envoy's defaults towards clients, because changing a listener closes its connections.
+An Envoy that Consul or Consul Dataplane started keeps Envoy's defaults towards clients, because changing a listener closes its connections.
 It also gets no retries of safe requests, and no limit on retransmission. Its TCP connections to the application, or from a terminating gateway, stay
-limited to 1,024, so that [a deny can still close them](../decisions/0015-revocation.md). Restart the proxy with this version to get all settings.`
+limited to 1,024, so that [a deny can still close them](../decisions/0015-revocation.md). Restart the proxy with Hanse to get all settings.`
 
 /** Returns the page. A row without a comment is a problem. */
 export function connectionSettingsReference(): ReferencePage {
@@ -218,7 +216,7 @@ export function connectionSettingsReference(): ReferencePage {
     SLOW_READERS,
     '## Towards clients (listeners)',
     clientTable(),
-    'The [request timeout](traffic-management.md#timeouts) depends on the [generation of defaults](../upgrading/generations.md). Probes, terminating gateways and ports with an L7 `appProtocol` have none, and `admin` always has 15 s.',
+    'No hop has a default [request timeout](traffic-management.md#timeouts), except `admin` with 15 s.',
     '## Towards servers (clusters)',
     serverTable(),
     'For a remote exporter of a ServiceImport, the PING follows 1 s of silence and times out after 5 s.',

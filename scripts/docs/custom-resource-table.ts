@@ -18,8 +18,7 @@ export interface ResourceDescription {
 const NO_EFFECT = 'Accepted for compatibility with Consul. Has no effect.'
 const ENTERPRISE = 'Not supported (Consul Enterprise). Setting this field is an error.'
 const PEER_TARGET = 'The peer that exports the service. Only Envoy proxies can call it, and only on its main port.'
-const TIMEOUT =
-  'Default 15 s; none on sidecars with defaults `0.3`, and on gateways with `0.6`. A negative value turns the timeout off.'
+const TIMEOUT = 'Default: none. A negative value turns the timeout off.'
 const SDS = 'Not supported: gateways do not load certificates from an external SDS server.'
 
 const under = (prefix: string, fields: FieldDescriptions): FieldDescriptions =>
@@ -115,7 +114,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
       'upstreamConfig.overrides': ['UpstreamConfig', "Settings for this service's calls to individual upstreams."],
       'upstreamConfig.defaults': ['UpstreamConfig', "Settings for this service's calls to all upstreams."],
       'destination.addresses':
-        "Host names, wildcards such as `*.example.com`, IP addresses or CIDRs of an external destination, which callers reach through a terminating gateway. A CIDR requires `protocol: tcp`. With defaults `0.5` and qualified names, a destination outside the release's namespace applies only to the pods of its own namespace. Cannot be combined with `upstreamConfig`.",
+        "Host names, wildcards such as `*.example.com`, IP addresses or CIDRs of an external destination, which callers reach through a terminating gateway. A CIDR requires `protocol: tcp`. With qualified names, a destination outside the release's namespace applies only to the pods of its own namespace. Cannot be combined with `upstreamConfig`.",
       'destination.port': 'The port that applications dial.',
       'destination.targetPort': 'The port that the terminating gateway dials, if it differs, as for TLS origination.',
       maxInboundConnections: 'The maximum number of connections that each sidecar accepts.',
@@ -347,7 +346,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
         "A CA file in the gateway's container, or `system` for the operating system's CAs. If set, the gateway connects to the service over TLS and verifies its certificate.",
       certFile: 'A client certificate for mTLS to the service. Requires `caFile` and `keyFile`.',
       keyFile: "The client certificate's private key.",
-      sni: "The TLS server name to send, and to verify in the certificate. With defaults `0.5`, it defaults to the dialed host, and without `caFile` it selects TLS with the system's CAs.",
+      sni: "The TLS server name to send, and to verify in the certificate. It defaults to the dialed host, and without `caFile` it selects TLS with the system's CAs.",
       disableAutoHostRewrite: "Keeps the request's `Host` header instead of rewriting it to the service's host name.",
     }),
   },

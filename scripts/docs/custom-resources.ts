@@ -165,7 +165,7 @@ export function customResourceReference(resources = RESOURCES): ReferencePage {
   has the annotation [\`migrate-entry\`](annotations.md#on-other-objects).
 - The webhook [validates](data-planes.md#validation-on-write) a resource when you apply it. The \`Synced\` condition shows whether it is wholly in
   effect in its cluster, and \`Published\` whether the primary has it. \`status.lastSyncedTime\` is when a version last took effect, and equals the
-  \`lastTransitionTime\` of a true \`Synced\`, as Argo Rollouts' Consul plugin requires. Before defaults \`0.5\`, \`Synced\` reports the publication.
+  \`lastTransitionTime\` of a true \`Synced\`, as Argo Rollouts' Consul plugin requires.
 - The tables list the fields of \`spec\`. In a path, \`[]\` is a list item and \`*\` is a map key. A duration is a string such as \`30s\` or \`1m30s\`.
   Regular expressions use RE2 syntax.`,
     table(['Reason', 'A condition is not `True`, because'], REASONS),

@@ -80,10 +80,8 @@ These settings in \`telemetry\` apply to JSON, Prometheus and statsd, except for
 | Setting | Effect |
 |---|---|
 | \`metrics_prefix\` | Replaces \`consul\` at the start of a name |
-| \`disable_hostname\` | Unless it is set, a gauge's name has the host name after the prefix, as in \`consul.web-1.runtime.sys_bytes\`. This applies to plain statsd and, without a \`defaults\` setting, to the HTTP API |
+| \`disable_hostname\` | Unless it is set, a gauge's name has the host name after the prefix, as in \`consul.web-1.runtime.sys_bytes\`. This applies to plain statsd and to the HTTP API, which also keeps the plain name. The chart and \`hanse init\` set it |
 | \`prefix_filter\`, \`filter_default\` | Allow or block the resulting names. The longest prefix decides. A change needs a restart |
-
-Before defaults \`0.4\`, each metric also keeps its original name, which no filter blocks.
 
 ## Consul's metrics that Hanse lacks
 

@@ -17,7 +17,7 @@ export const protocolDifferenceReference = (): ReferencePage => ({
   text: page('Protocol differences', 'protocol-differences.ts', [
     'Clients and applications see the same HTTP, gRPC and TCP with and without the mesh, except for what this page lists. ' +
       'A test suite sends each of its exchanges directly, through two sidecars, across mesh gateways and through an API gateway, and fails for any other difference.',
-    'That holds for Envoy with [defaults `0.6`](../upgrading/generations.md), once 0.6.0 or later has started it. ' +
+    "That holds for Envoy with Hanse's bootstrap. " +
       'With tracing or access logs, proxies also add `x-request-id` and `x-envoy-` headers.',
     '## For security',
     rows('security'),
