@@ -3,7 +3,7 @@
  * with a user's `EnvoyVersion` constraint.
  */
 import type { PodRule } from '#base'
-import { ENVOY_VERSIONS, isVersionAtLeast } from './envoy-versions.ts'
+import { BOOTSTRAP_ENVOY_VERSIONS, ENVOY_VERSIONS, isVersionAtLeast } from './envoy-versions.ts'
 
 /** The environment variable with Envoy's memory limit in bytes, for the command that writes its bootstrap. */
 export const ENVOY_MEMORY_LIMIT_VARIABLE = 'HANSE_ENVOY_MEMORY_LIMIT'
@@ -18,15 +18,11 @@ export interface EnvoyBuild {
   readonly reports?: boolean
   /**
    * Whether Envoy's bootstrap enables internal listeners, and asks for listeners that configuration changes leave
-   * intact. Other Envoys keep the listeners of 0.2, because changing them in a server upgrade would close connections.
+   * intact. Hanse's bootstrap does. An Envoy that Consul started keeps its listeners, and so its connections.
    */
   readonly stableListeners?: boolean
-  /** Whether Envoy has the filters that hold health checks, and a bootstrap after 0.3.0, whose lanes must not change. */
-  readonly longPolls?: boolean
-  /** Whether the bootstrap is of 0.6.0 or later, and asks for the listeners that retries need. */
-  readonly retries?: boolean
-  /** Whether the bootstrap asks for an outbound listener that can get a TLS inspector. */
-  readonly serverNames?: boolean
+  /** Whether Envoy was built without the filters that hold health checks. */
+  readonly lacksHoldFilters?: boolean
   /** The lowest version of Linux that Envoy may be running on, such as `6.8`. Unset for other and unknown systems. */
   readonly linux?: string
   /** Whether Envoy's pod or host has no IPv4 address. */
@@ -37,7 +33,9 @@ export interface EnvoyBuild {
   readonly podRules?: readonly PodRule[]
 }
 
-const OLDEST_MINOR_VERSION = ENVOY_VERSIONS.at(-1)!.split('.', 2).map(Number)
+const oldestMinorOf = (versions: readonly string[]) => versions.at(-1)!.split('.', 2).map(Number)
+const OLDEST_MINOR_VERSION = oldestMinorOf(ENVOY_VERSIONS)
+const OLDEST_FOR_BOOTSTRAP = oldestMinorOf(BOOTSTRAP_ENVOY_VERSIONS)
 
 /** Returns the options of an Envoy. An unknown version counts as older than all others, unless an option says otherwise. */
 export function resolveEnvoyFeatures(build: EnvoyBuild) {
@@ -47,8 +45,8 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
   return {
     /** For messages, and for users' `EnvoyVersion` constraints. */
     version,
-    /** Servers also serve an unsupported Envoy, which may reject its resources. */
-    isSupported: since(...OLDEST_MINOR_VERSION),
+    /** Whether Hanse may start this version. Servers also serve older ones. */
+    acceptsBootstrap: since(...OLDEST_FOR_BOOTSTRAP),
     /** Why operators must upgrade this Envoy. Empty if it is supported, or reports no version. */
     unsupportedReason:
       version === '' || since(...OLDEST_MINOR_VERSION)
@@ -57,7 +55,7 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
     /** A new deny closes only the denied caller's connections. A sidecar's escape hatches can still rule that out. */
     lanes: stableListeners && hasHashableString,
     /** The health checks of lanes are long polls. */
-    longPollsLanes: stableListeners && hasHashableString && build.longPolls === true,
+    holdsChecks: stableListeners && hasHashableString && !build.lacksHoldFilters,
     /** A sidecar connects to its application from each caller's IP. Callers with mTLS need lanes for that. */
     preservesCallerIP: stableListeners && hasHashableString && podRules.includes('preserve-caller-ip'),
     /** Whether the version alone rules that out. */
@@ -69,8 +67,8 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
     retainsChains: stableListeners,
     /** Pod IPs can move to ECDS tables, which needs CEL in format strings, and retained chains for open connections. */
     addressTables: stableListeners && since(1, 36),
-    /** Egress control reports TLS server names. Otherwise it reports only addresses. */
-    readsServerNames: stableListeners && build.serverNames === true,
+    /** Egress control can report TLS server names. Otherwise it reports only addresses. */
+    readsServerNames: stableListeners,
     /** A terminating gateway can connect to the IP that an application dialed. */
     dialsCallersAddress: stableListeners && since(1, 36),
     /** A terminating gateway can refuse the addresses to which a host name resolves. */
@@ -84,15 +82,15 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
     /** Inbound routes take part in the graceful shutdown of a pod. */
     gracefulTermination: stableListeners,
     /** A sidecar marks refused requests, which needs CEL in format strings, and TCP proxies pause between attempts. */
-    retryListeners: stableListeners && build.retries === true && since(1, 36),
+    retryListeners: stableListeners && since(1, 36),
     /** The JWT filter is in ECDS, keeps its keys and forwards tokens, and a request that lacks one gets status 401. */
-    completesTokenChecks: stableListeners && build.retries === true,
-    /** A terminating gateway matches a wildcard Destination's Host header in any case. */
-    anyCaseWildcards: build.retries === true,
+    completesTokenChecks: stableListeners,
     /** A sidecar can admit plaintext, for audit mode and port exceptions. */
     plaintextPorts: stableListeners,
     /** Ingress and API gateways detect the client's address, also without a `ClientAddress` setting. */
     detectsClientAddress: stableListeners,
+    /** A sidecar leaves 127.0.0.1 as its source unasked. A takeover must not change whom an application trusts. */
+    avoidsLoopbackSource: stableListeners,
     /** A mesh gateway's filter chains depend neither on the local servers nor on whether it advertises instance SNIs. */
     constantGatewayChains: stableListeners,
 
@@ -128,7 +126,7 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
     hasMemoryLimit: build.memoryLimit === true,
     /** The kernel knows Linux's numbers for socket options. */
     linuxSocketOptions: Boolean(linux),
-    /** Envoy can bind any address in 127.0.0.0/8. Only a current bootstrap shows that a system is not Linux. */
+    /** Envoy can bind any address in 127.0.0.0/8. Only Hanse's bootstrap shows that a system is not Linux. */
     hasLoopbackRange: Boolean(linux) || !stableListeners,
     /** The kernel has IP_BIND_ADDRESS_NO_PORT. */
     choosesPortsLate: isVersionAtLeast(linux ?? '', [4, 2]),
@@ -141,23 +139,20 @@ export type EnvoyFeatures = ReturnType<typeof resolveEnvoyFeatures>
 
 /** A supported combination of an Envoy release and a bootstrap. */
 export interface EnvoyProfile {
-  /** Such as `1.40` or `1.36-earlier-bootstrap`. */
+  /** Such as `1.40` or `1.36-from-consul`. */
   readonly name: string
-  /** It leaves out the facts of the host and of the generation, which combine with every profile. */
-  readonly build: Required<Omit<EnvoyBuild, 'linux' | 'ipv6Only' | 'memoryLimit' | 'podRules' | 'serverNames'>>
+  /** It leaves out the facts of the host, which combine with every profile. */
+  readonly build: Required<Pick<EnvoyBuild, 'version' | 'tls' | 'reports' | 'stableListeners'>>
 }
 
-/** Each supported version with the current bootstrap, newest first, and then each with the bootstrap of 0.2. */
-export const ENVOY_PROFILES: readonly EnvoyProfile[] = [true, false].flatMap((stableListeners) =>
-  ENVOY_VERSIONS.map((version) => ({
-    name: `${version.split('.', 2).join('.')}${stableListeners ? '' : '-earlier-bootstrap'}`,
-    build: {
-      version,
-      tls: 'BoringSSL',
-      reports: true,
-      stableListeners,
-      longPolls: stableListeners,
-      retries: stableListeners,
-    },
-  })),
-)
+const profileOf = (version: string, stableListeners: boolean): EnvoyProfile => ({
+  name: `${version.split('.', 2).join('.')}${stableListeners ? '' : '-from-consul'}`,
+  build: { version, tls: 'BoringSSL', reports: true, stableListeners },
+})
+
+/** The versions with Hanse's bootstrap, newest first, and then those with Consul's. */
+export const ENVOY_PROFILES: readonly EnvoyProfile[] = [
+  // The oldest stands for the running Envoys without lanes that 0.6.0 started.
+  ...[...BOOTSTRAP_ENVOY_VERSIONS, ENVOY_VERSIONS.at(-1)!].map((version) => profileOf(version, true)),
+  ...ENVOY_VERSIONS.map((version) => profileOf(version, false)),
+]

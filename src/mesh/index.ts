@@ -97,7 +97,7 @@ export {
   type EnvoyProfile,
   resolveEnvoyFeatures,
 } from './envoy-features.ts'
-export { ENVOY_VERSIONS, isVersionAtLeast } from './envoy-versions.ts'
+export { BOOTSTRAP_ENVOY_VERSIONS, ENVOY_VERSIONS, isVersionAtLeast } from './envoy-versions.ts'
 export { meshError } from './errors.ts'
 export {
   LAMBDA_ARN_PATTERN,

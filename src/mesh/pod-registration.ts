@@ -20,9 +20,9 @@ export const GATEWAY_POD_META_KEY = 'hanse-kubernetes'
 export const FAST_STATS_TAGS_CONFIG_KEY = 'envoy_fast_stats_tags'
 /** `Proxy.Config` key that limits Envoy to a short list of statistics. */
 export const SHORT_STATS_CONFIG_KEY = 'envoy_short_stats'
-/** `Proxy.Config` key that lets Envoy's xDS stream and traffic reports share a connection. */
+/** `Proxy.Config` key that, if false, gives Envoy's xDS stream and traffic reports separate connections. */
 export const SHARED_CONNECTION_CONFIG_KEY = 'envoy_shared_server_connection'
-/** `Proxy.Config` key that lets egress control read TLS server names. */
+/** `Proxy.Config` key that, if false, keeps egress control from reading TLS server names. */
 export const SERVER_NAMES_CONFIG_KEY = 'envoy_reads_server_names'
 /** `Proxy.Config` key for whether `x-forwarded-client-cert` includes the caller's certificates. */
 export const XFCC_CERTIFICATES_CONFIG_KEY = 'xfcc_certificates'

@@ -1,7 +1,6 @@
 /**
  * Derives the protocol of a Kubernetes Service's port from its `appProtocol` or its name, and explains the result.
  */
-import type { WorkloadOptions } from '#base'
 import { type KubernetesService, type KubernetesServicePort, PortProtocol } from '#codec'
 import { serviceProtocol } from './chains/context.ts'
 import type { ConfigEntrySource } from './entries/entry-source.ts'
@@ -34,8 +33,9 @@ const EXPLANATIONS = {
   appProtocol: ["the port's appProtocol sets the protocol", SET_APP_PROTOCOL],
   name: ["the port's name sets the protocol", SET_APP_PROTOCOL],
   'other-appProtocol': ["the port's appProtocol is not one that the mesh parses", SET_APP_PROTOCOL],
+  // The source in stored records without port names, and of running pods that 0.6.0 injected without them.
   'older-defaults': [
-    'the port has no HTTP appProtocol, and port names count only for pods injected with defaults 0.3',
+    'the port has no HTTP appProtocol, and its name counts only once its pods are recreated',
     SET_APP_PROTOCOL,
   ],
   'flat-names': [
@@ -57,14 +57,13 @@ const isSource = (text: string): text is PortProtocolSource => Object.hasOwn(EXP
 /** Returns the protocol that a Service's port declares; empty if it declares none. */
 export function resolvePortProtocol(
   { name = '', appProtocol = '' }: { readonly name?: string; readonly appProtocol?: string },
-  { hasQualifiedNames, readsPortNames }: Pick<WorkloadOptions, 'hasQualifiedNames' | 'readsPortNames'>,
+  { hasQualifiedNames }: { readonly hasQualifiedNames: boolean },
 ): { readonly protocol: string; readonly source: PortProtocolSource } {
   if (!hasQualifiedNames) return { protocol: '', source: 'flat-names' }
   if (appProtocol !== '') {
     const protocol = APP_PROTOCOLS.get(appProtocol.toLowerCase())
     return protocol ? { protocol, source: 'appProtocol' } : { protocol: '', source: 'other-appProtocol' }
   }
-  if (!readsPortNames) return { protocol: '', source: 'older-defaults' }
   const protocol = NAMED_PROTOCOLS.find(([pattern]) => pattern.test(name))?.[1]
   return protocol ? { protocol, source: 'name' } : { protocol: '', source: 'none' }
 }

@@ -32,8 +32,6 @@ type Dependencies = Pick<ProxyWatchDependencies, 'state' | 'clock' | 'log' | 'me
 export class AddressTable implements WatchHandle {
   /** The destinations that the sidecars of denied callers close. */
   guarded: readonly GuardedAddress[] = []
-  /** Counts the changes of `guarded`, and of the services that accept plaintext, which may exceed its limit. */
-  guardedChanges = 0
   size = sizeClassOf(0, 0)
   /** The number of pods. One that several Services select counts once for each. */
   #podCount = 0
@@ -132,7 +130,6 @@ export class AddressTable implements WatchHandle {
       const candidates = size.listsStrictServices ? this.#services.values() : this.#open
       const guarded = reuseIfEqual(this.guarded, selectGuardedAddresses([...candidates], size, this.onLimit))
       if (guarded !== this.guarded) topics.add(ADDRESS_TOPICS.guarded)
-      if (changesOpen || guarded !== this.guarded) this.guardedChanges++
       this.guarded = guarded
     }
     for (const listener of new Set([...topics].flatMap((topic) => [...(this.#subscribers.get(topic) ?? [])])))

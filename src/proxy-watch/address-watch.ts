@@ -7,7 +7,7 @@ import { readVirtualIpRanges, type ServiceAddresses } from '#endpoints'
 import { ANY_NODE, type CallerAddresses } from '#mesh'
 import { ADDRESS_LIMITS, withinLimits } from './address-limits.ts'
 import { ADDRESS_TOPICS, AddressTable } from './address-table.ts'
-import { type ListenerBudget, listenerBudgetOf, type Pace, PacedUpdate, TABLE_PACE } from './listener-budget.ts'
+import { listenerBudgetOf, type Pace, PacedUpdate, TABLE_PACE } from './listener-budget.ts'
 import type { WatchRef } from './shared-watches.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { DistinctStateWatch, reuseIfEqual, type WatchHandle } from './watches.ts'
@@ -27,10 +27,10 @@ export class AddressSubscription implements WatchHandle {
     this.#update = new PacedUpdate(factory.dependencies.clock, pace, update)
   }
 
-  /** Replaces the topics. @param request - requests the update for a change */
-  watch(topics: readonly string[], request = (update: PacedUpdate) => update.request()): void {
+  /** Replaces the topics. */
+  watch(topics: readonly string[]): void {
     this.#unsubscribe()
-    this.#unsubscribe = this.table.subscribe(topics, () => request(this.#update))
+    this.#unsubscribe = this.table.subscribe(topics, () => this.#update.request())
   }
 
   end(): void {
@@ -53,31 +53,20 @@ const countOf = ({ pods, denied }: CallerAddresses): number =>
 export class CallerAddressesWatch implements WatchHandle {
   readonly #factory: WatchFactory
   readonly #subscription: AddressSubscription
-  /** With address tables, only a new node changes the listener, so nodes have their own pace. */
+  /** Only a new node changes the listener, so nodes have their own pace. */
   #nodeSubscription: AddressSubscription | undefined
-  readonly #virtualRanges: WatchRef<DistinctStateWatch<readonly string[]>> | undefined
+  readonly #virtualRanges: WatchRef<DistinctStateWatch<readonly string[]>>
   readonly #cluster: string
-  readonly #budget: ListenerBudget
   #last: { readonly services: CallableServices; readonly addresses: CallerAddresses } | undefined
-  /** The table's count at the time of `#last`. */
-  #guardedChanges = 0
   #hasEnded = false
 
-  constructor(factory: WatchFactory, dialsPods: boolean, cluster: string) {
+  constructor(factory: WatchFactory, cluster: string) {
     this.#cluster = cluster
     this.#factory = factory
-    this.#budget = listenerBudgetOf(factory.dependencies, dialsPods)
-    const pace = this.#hasTables ? TABLE_PACE : this.#budget
-    this.#subscription = new AddressSubscription(factory, pace, () => this.#update())
-    if (factory.here.defaults?.closesVirtualIps) {
-      const { state } = factory.dependencies
-      const make = (onChange: () => void) => new DistinctStateWatch(state, readVirtualIpRanges, onChange)
-      this.#virtualRanges = factory.serverWatch('virtual IP ranges', make)
-    }
-  }
-
-  get #hasTables(): boolean {
-    return this.#factory.here.defaults?.addressTables === true
+    this.#subscription = new AddressSubscription(factory, TABLE_PACE, () => this.#update())
+    const make = (onChange: () => void) =>
+      new DistinctStateWatch(factory.dependencies.state, readVirtualIpRanges, onChange)
+    this.#virtualRanges = factory.serverWatch('virtual IP ranges', make)
   }
 
   /** Returns the same object until its content changes. */
@@ -92,10 +81,10 @@ export class CallerAddressesWatch implements WatchHandle {
     this.#hasEnded = true
     this.#subscription.end()
     this.#nodeSubscription?.end()
-    this.#virtualRanges?.end()
+    this.#virtualRanges.end()
   }
 
-  #select(services: CallableServices, readsNodes = !this.#hasTables): CallerAddresses {
+  #select(services: CallableServices, readsNodes = false): CallerAddresses {
     const { table } = this.#subscription
     const { allows, here } = this.#factory
     const called = (services.Upstreams ?? []).filter(
@@ -110,10 +99,9 @@ export class CallerAddressesWatch implements WatchHandle {
       called.some(({ Kubernetes }) => Kubernetes?.some(({ NodePorts }) => NodePorts?.length))
     const names = called.map(({ Service }) => Service)
     if (!this.#hasEnded) this.#watch([...names.map(foldCase), ADDRESS_TOPICS.guarded], hasNodePorts)
-    this.#guardedChanges = table.guardedChanges
     const nodes = hasNodePorts && ((!readsNodes && this.#last?.addresses.nodes) || this.#nodes())
     // Reading an ended watch would start it again.
-    const virtualRanges = !this.#hasEnded && this.#virtualRanges?.part.get()
+    const virtualRanges = !this.#hasEnded && this.#virtualRanges.part.get()
     const found = {
       pods: this.#podsOf(names),
       denied,
@@ -125,21 +113,12 @@ export class CallerAddressesWatch implements WatchHandle {
   }
 
   #watch(topics: readonly string[], hasNodePorts: boolean): void {
-    const ofNodes = hasNodePorts ? [ADDRESS_TOPICS.nodes] : []
-    if (this.#hasTables) {
-      if (hasNodePorts)
-        this.#nodeSubscription ??= new AddressSubscription(this.#factory, this.#budget, () => this.#update(true))
-      this.#nodeSubscription?.watch(ofNodes)
-      this.#subscription.watch(topics)
-    } else this.#subscription.watch([...topics, ...ofNodes], this.#request)
-  }
-
-  readonly #request = (update: PacedUpdate): void => {
-    const defers = this.#factory.here.defaults?.defersPodAddresses && this.#budget.isScarce
-    // A guarded address may accept plaintext, so a caller that lacks it would bypass mTLS instead of failing.
-    if (defers && this.#last && this.#guardedChanges === this.#subscription.table.guardedChanges)
-      update.requestAfterRollout(countOf(this.#last.addresses))
-    else update.request()
+    if (hasNodePorts) {
+      const budget = listenerBudgetOf(this.#factory.dependencies)
+      this.#nodeSubscription ??= new AddressSubscription(this.#factory, budget, () => this.#update(true))
+    }
+    this.#nodeSubscription?.watch(hasNodePorts ? [ADDRESS_TOPICS.nodes] : [])
+    this.#subscription.watch(topics)
   }
 
   #update(readsNodes?: true): number {

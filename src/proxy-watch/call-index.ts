@@ -194,7 +194,7 @@ export class CallIndex implements WatchHandle {
 
   /** Returns undefined if the service has no virtual IP. */
   #read(tx: ReadTx, name: string, destination: Destination): Access | undefined {
-    const { datacenter, defaultAllow, defaults } = this.#here
+    const { datacenter, defaultAllow } = this.#here
     const { metrics, log } = this.#dependencies
     countRecomputation(metrics, 'callers')
     const decisions = new Map<string, boolean>()
@@ -204,8 +204,7 @@ export class CallIndex implements WatchHandle {
         ...readCallableService(tx, name),
         ...this.#readExternal(tx, name, destination),
       })
-      if (defaults?.skipsClientOnlyPods)
-        destination.isClientOnly = isClientOnlyService(tx, name) ?? destination.isClientOnly
+      destination.isClientOnly = isClientOnlyService(tx, name) ?? destination.isClientOnly
       if (destination.isClientOnly) return { service, decisions }
       const rule = readCallerRule(tx, name, { datacenter, defaultAllow, allowsRequests: true })
       for (const source of new Set(['*', ...rule.sources()])) {

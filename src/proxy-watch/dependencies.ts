@@ -2,7 +2,7 @@
  * Dependencies of the proxy config watcher: this server's identity, its state, and the RPC operations that can be
  * forwarded to other datacenters.
  */
-import type { Clock, Defaults, Logger, Metrics, Random } from '#base'
+import type { Clock, Logger, Metrics, Random } from '#base'
 import type { IssuedCert } from '#codec'
 import type { RpcEndpoints } from '#endpoints'
 import type { State } from '#state'
@@ -18,8 +18,6 @@ export interface ProxyWatchServer {
   readonly nodeName: string
   /** Whether a connection is allowed if no intention matches. */
   readonly defaultAllow: boolean
-  /** Undefined for the oldest generation. */
-  readonly defaults?: Defaults
 }
 
 /** Leaf certificates of services, issued and renewed by this server. */

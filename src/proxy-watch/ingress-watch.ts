@@ -143,7 +143,7 @@ function planOf(
   kind: IngressConfig['Kind'],
   context: UpstreamContext & Pick<ServiceInstance, 'node'>,
   allows: Authorizer,
-  { defaultAllow, defaults }: ProxyWatchServer,
+  { defaultAllow }: ProxyWatchServer,
 ): IngressPlan {
   const { Service: name } = context.proxy
   if (kind === 'api-gateway') {
@@ -154,7 +154,7 @@ function planOf(
     const gateway = tx.kubernetesGateways.get(name, cluster)
     if (!gateway || !isConfiguredByKubernetesGateway(gateway, name, entries, context.datacenter)) {
       const listeners = readApiGatewayListeners(entries, name)
-      const plan = planApiGateway({ ...context, listeners, offersHttp2: defaults?.apiGatewaysOfferHttp2 })
+      const plan = planApiGateway({ ...context, listeners })
       return { ...plan, meta: entries.get(kind, name)?.Meta }
     }
     const routes = tx.kubernetesRoutes.ofGateway(name).filter(({ Cluster }) => Cluster === cluster)

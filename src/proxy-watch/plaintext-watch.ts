@@ -44,9 +44,7 @@ export class PlaintextWatch implements WatchHandle {
     // A build can outlast its proxy, and must not start watches that nothing ends.
     if (this.#hasEnded) return this.#access
     const policy = this.#policy.get([proxy], (tx) => readSidecarPolicy(tx, proxy))
-    // With older defaults, permissive ports admit denied pods too, and users may rely on that.
-    const guardsPermissive = this.#factory.here.defaults?.meshAddresses && hasFixedIdentity(proxy)
-    const permissive = guardsPermissive ? served.filter(isPermissiveMtls).flatMap(applicationPortsOf) : []
+    const permissive = hasFixedIdentity(proxy) ? served.filter(isPermissiveMtls).flatMap(applicationPortsOf) : []
     if (!policy && permissive.length === 0 && !this.#sources) return undefined
     const isOwn = (service: string) =>
       [proxy, ...additional].some((each) => foldCase(each.Proxy.DestinationServiceName) === foldCase(service))

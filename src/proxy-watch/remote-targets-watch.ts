@@ -107,10 +107,9 @@ export class RemoteTargetsWatch implements WatchHandle {
   ): Promise<ReadonlyMap<DiscoveryTarget, RemoteTargetState>> {
     const factory = this.#factory
     const { datacenter } = factory.here
-    const refuses = factory.here.defaults?.refusesUnavailableServices
     const needed = queries.flatMap((query, index) => {
       const forRouting = targetsNeedingRemoteState(chains[index]!, datacenter)
-      const isOnlyForRefusal = Boolean(refuses && query.isOptional && forRouting.length === 0)
+      const isOnlyForRefusal = Boolean(query.isOptional && forRouting.length === 0)
       const targets = isOnlyForRefusal ? targetsBehindGateways(chains[index]!, datacenter) : forRouting
       return targets.map((target) => ({ query, target, isOnlyForRefusal }))
     })

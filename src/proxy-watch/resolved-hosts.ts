@@ -79,7 +79,7 @@ export class HostWatch implements WatchHandle {
   readonly #done = new AbortController()
   readonly #stored: DistinctStateWatch<ResolvedHost | undefined>
   readonly #first = Promise.withResolvers<void>()
-  /** The record in use. It outlasts a deletion, as by a leader that still has earlier defaults. */
+  /** The record in use. It outlasts a deletion, as by a leader of 0.6.0 that resolves no hosts. */
   #last: ResolvedHost | undefined
   #addresses: readonly string[]
   /** When each address was answered since the last save, the latest last. Undefined until DNS responds. */
@@ -216,7 +216,7 @@ export class ResolvedHostsWatch implements WatchHandle {
    * @param namespace - to which the Destination is confined; empty if it is not
    */
   async get(destination: ServiceDefaults['Destination'] | undefined, protocol: string, namespace: string) {
-    const all = (this.#factory.here.defaults?.resolvesDestinations && destination?.Addresses) || []
+    const all = destination?.Addresses ?? []
     const resolved = all.filter((each) => isResolvedDestination(each, destination?.Port ?? 0, protocol))
     const hosts = resolved.slice(0, RESOLVED_HOST_LIMITS.perNamespace)
     const keyOf = (host: string) => `host ${JSON.stringify(resolvedHostIdOf(host, namespace))}`

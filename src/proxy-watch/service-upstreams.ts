@@ -67,7 +67,7 @@ export class ServiceUpstreamsWatch implements Builder<ServiceUpstreams> {
   #queriesById: ReadonlyMap<string, UpstreamQuery> = new Map()
 
   constructor(factory: WatchFactory, { service, settings, consumer, external }: ServiceUpstreamsArgs) {
-    const { datacenter, defaults } = factory.here
+    const { datacenter } = factory.here
     const isVisible = ({ Service }: { readonly Service: string }) => factory.allows.serviceRead(Service)
     this.#factory = factory
     this.#external = external
@@ -80,7 +80,7 @@ export class ServiceUpstreamsWatch implements Builder<ServiceUpstreams> {
         const { upstreams, imports } = readImplicitUpstreams(tx, datacenter, service, settings.cluster)
         const routes = upstreams
           .filter(isVisible)
-          .flatMap((each) => buildImplicitUpstreamRoutes(each, datacenter, defaults))
+          .flatMap((each) => buildImplicitUpstreamRoutes(each, datacenter))
           // A deleted Service or port must not turn into a TCP upstream for the moment until its virtual IP is released.
           // An existing upstream stays, so that an instance that registers again closes no connection.
           .filter(({ id, called }) => this.#queriesById.has(id) || !isUnusedVirtualIp(tx, datacenter, called))

@@ -46,7 +46,7 @@ import {
 import type { OnChange } from './shared-watches.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
-import { Memo, type StateWatch, type WatchHandle } from './watches.ts'
+import { Memo, type StateWatch } from './watches.ts'
 
 type SharedInputsRef = ReturnType<typeof acquireSharedSidecarInputs>
 
@@ -96,7 +96,6 @@ export class SidecarWatch {
   #additional: AdditionalServicesWatch | undefined
   #protocol: InboundDefaultsWatch | undefined
   #listenerRules: TransparentProxyRules | undefined
-  #trackedListener: WatchHandle | undefined
 
   /** @param onSharedChange - called instead of the factory's callback for the inputs that sidecars share */
   constructor(factory: WatchFactory, onSharedChange: OnChange) {
@@ -125,7 +124,7 @@ export class SidecarWatch {
     const additional = await this.#additional?.get(listed)
     const serviceProtocol = this.#protocolOf(proxy)
     const { serviceInputs, set, vacant } = shared
-    this.#chargeForListener(set?.listenerRules, set?.dialsPods)
+    this.#chargeForListener(set?.listenerRules)
     const context = { datacenter, trustDomain: serviceInputs.trustDomain, proxy, defaults: serviceInputs.defaults }
     const checks = this.#checksOf(context, node.Node)
     const [collector, queries] = await Promise.all([
@@ -149,7 +148,6 @@ export class SidecarWatch {
         const made = buildOwnSidecarConfig({
           ...{ ...serviceInputs, ...context, node, upstreams, collector, checks, defaultAllow, roots },
           ...{ isTransparent: set !== undefined, serviceProtocol, additional: additional?.inputs ?? [] },
-          avoidsLoopbackSource: this.#factory.here.defaults?.avoidsLoopbackSource,
         })
         return {
           ...made,
@@ -196,7 +194,6 @@ export class SidecarWatch {
       this.#collector,
       this.#additional,
       this.#protocol,
-      this.#trackedListener,
     ])
       part?.end()
   }
@@ -208,13 +205,10 @@ export class SidecarWatch {
     )
   }
 
-  #chargeForListener(rules: TransparentProxyRules | undefined, dialsPods = false): void {
+  #chargeForListener(rules: TransparentProxyRules | undefined): void {
     if (rules === this.#listenerRules) return
-    const budget = listenerBudgetOf(this.#factory.dependencies, dialsPods)
     const chains = rules ? rules.Upstreams.length + rules.Pods.length : 0
-    if (this.#listenerRules) budget.charge(chains)
-    this.#trackedListener?.end()
-    this.#trackedListener = budget.track(chains)
+    if (this.#listenerRules) listenerBudgetOf(this.#factory.dependencies).charge(chains)
     this.#listenerRules = rules
   }
 

@@ -119,7 +119,7 @@ export class TerminatingGatewayWatch {
   }
 
   async #serviceOf(link: GatewayService, trustDomain: string, linked: readonly string[]): Promise<LinkedServiceConfig> {
-    const { datacenter, defaultAllow, defaults } = this.#factory.here
+    const { datacenter, defaultAllow } = this.#factory.here
     const { Name } = link.Service
     const settings = this.#settings
       .of(Name, () => this.#factory.urgent().stateWatch())
@@ -148,7 +148,6 @@ export class TerminatingGatewayWatch {
         return buildLinkedService({
           ...{ ...settings, datacenter, trustDomain, link, leaf, defaultAllow, instances, resolved },
           isConfined: confinedTo !== '',
-          verifiesTls: defaults?.verifiesOriginatedTls,
         })
       })
   }

@@ -5,13 +5,12 @@
  * namespace count only where these change the result, so that sidecars of different services can share a set.
  */
 import { foldCase } from '#base'
-import { isMeshOnly, readEgressMode, readNameServers, readOwnServiceCalls } from '#endpoints'
+import { readEgressMode, readNameServers, readOwnServiceCalls } from '#endpoints'
 import { outboundSettingsOf, sidecarPodNamespace, transparentCallerOf, type UpstreamContext } from '#mesh'
 import type { ReadTx } from '#state'
 import { type CallableService, type CallableServices, type CallIndex, useCallIndex } from './call-index.ts'
 import type { ProxyWatchServer } from './dependencies.ts'
 import { plaintextCallPredicate } from './plaintext-calls.ts'
-import { detectsPodDialers, type PodDialers, podDialersOf } from './pod-dialers.ts'
 import { type BuildSpec, SharedBuildRef } from './shared-build.ts'
 import type { WatchRef } from './shared-watches.ts'
 import { type UpstreamSet, type UpstreamSetArgs, UpstreamSetWatch } from './upstream-set.ts'
@@ -30,7 +29,6 @@ export class ImplicitUpstreamsWatch implements WatchHandle {
   readonly #service: string
   readonly #index: WatchRef<CallIndex>
   readonly #subscription: WatchHandle
-  readonly #dialsPods: ReturnType<PodDialers['watch']> | undefined
   readonly #spec: StateWatch<SetSpec>
   #callable: WatchRef<CallableServices> | undefined
   #isCallableOutdated = false
@@ -42,8 +40,6 @@ export class ImplicitUpstreamsWatch implements WatchHandle {
     this.#factory = factory
     this.#service = service
     this.#spec = factory.stateWatch()
-    if (detectsPodDialers(factory.here.defaults))
-      this.#dialsPods = podDialersOf(factory.dependencies).watch(service, () => factory.notify())
     this.#index = useCallIndex(factory)
     this.#subscription = this.#index.part.subscribe(service, () => {
       this.#isCallableOutdated = true
@@ -75,8 +71,7 @@ export class ImplicitUpstreamsWatch implements WatchHandle {
   }
 
   end(): void {
-    for (const part of [this.#set, this.#spec, this.#callable, this.#subscription, this.#index, this.#dialsPods])
-      part?.end()
+    for (const part of [this.#set, this.#spec, this.#callable, this.#subscription, this.#index]) part?.end()
   }
 
   #select(context: UpstreamContext): SetSpec {
@@ -87,10 +82,7 @@ export class ImplicitUpstreamsWatch implements WatchHandle {
       before?.end()
     }
     const callable = this.#callable.part
-    const dialsPods = this.#dialsPods?.get() ?? false
-    return this.#spec.get([context, callable, dialsPods], (tx) =>
-      readSetSpec(tx, context, callable, dialsPods, this.#factory.here),
-    )
+    return this.#spec.get([context, callable], (tx) => readSetSpec(tx, context, callable, this.#factory.here))
   }
 }
 
@@ -98,16 +90,12 @@ function readSetSpec(
   tx: ReadTx,
   context: UpstreamContext,
   callable: CallableServices,
-  dialsPods: boolean,
-  { defaultAllow, defaults }: ProxyWatchServer,
+  { defaultAllow }: ProxyWatchServer,
 ): SetSpec {
   const { proxy, datacenter } = context
   const egress = readEgressMode(tx, proxy)
-  // Any namespace's label publishes the name servers, which must not change the mesh-wide switch of older defaults.
-  const passesDns = egress === 'enforce' && (defaults?.passesClusterDns || !isMeshOnly(tx))
-  const caller = transparentCallerOf(context, egress, passesDns ? readNameServers(tx, proxy) : [])
-  const dialsPeers = caller.isPod && defaults?.meshAddresses === true
-  const own = readOwnServiceCalls(tx, { source: caller.service, datacenter, defaultAllow }, dialsPeers)
+  const caller = transparentCallerOf(context, egress, egress === 'enforce' ? readNameServers(tx, proxy) : [])
+  const own = readOwnServiceCalls(tx, { source: caller.service, datacenter, defaultAllow }, caller.isPod)
   const folded = foldCase(caller.service)
   const isNamed =
     (own.isExcluded || own.isDialedDirectly || caller.bypassesOwnService) &&
@@ -129,7 +117,6 @@ function readSetSpec(
     settings: outboundSettingsOf(context),
     caller: isNamed ? caller : { ...caller, service: '', bypassesOwnService: false },
     excludesItself: isNamed && own.isExcluded,
-    dialsPods,
     consumers,
   }
   const key = `upstream set ${contentKey([callable.id, options])}`

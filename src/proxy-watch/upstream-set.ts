@@ -37,8 +37,6 @@ export interface UpstreamSetArgs {
   readonly caller: TransparentCaller
   /** Whether the local upstreams of `caller.service` are left out. */
   readonly excludesItself: boolean
-  /** Whether the sidecars were seen to dial pod IPs (pod-dialers.ts). */
-  readonly dialsPods: boolean
   /** By service, where the routes differ between callers. */
   readonly consumers: readonly (readonly [string, RouteConsumer])[]
 }
@@ -50,7 +48,6 @@ export interface UpstreamSet extends Shareable {
   readonly listenerRules: TransparentProxyRules
   /** The rules with upstream aliases. They are built only if a sidecar is in a name migration. */
   readonly migrationRules: () => TransparentProxyRules
-  readonly dialsPods: boolean
   /** Distinct, and sorted by name. */
   readonly clusters: readonly ResolvedCluster[]
   readonly warnings: readonly string[]
@@ -75,7 +72,7 @@ export class UpstreamSetWatch implements Builder<UpstreamSet> {
   readonly #members: readonly Pick<SharedBuildRef<unknown, ServiceUpstreams>, 'current' | 'get' | 'end'>[]
   /** The value of each member from which `#clusters` and `#summary` were built. */
   readonly #values: ServiceUpstreams[] = []
-  readonly #addresses: CallerAddressesWatch | undefined
+  readonly #addresses: CallerAddressesWatch
   readonly #lastAddresses = new Memo<CallerAddresses | undefined>()
   readonly #index: WatchRef<CallIndex>
   readonly #rules = new Memo<Pick<UpstreamSet, 'rules' | 'migrationRules'>>()
@@ -105,8 +102,7 @@ export class UpstreamSetWatch implements Builder<UpstreamSet> {
       this.#lastAddresses.end()
       factory.notify(isUrgent)
     }
-    if (factory.here.defaults?.meshAddresses)
-      this.#addresses = new CallerAddressesWatch(factory.withOnChange(onAddresses), args.dialsPods, args.caller.cluster)
+    this.#addresses = new CallerAddressesWatch(factory.withOnChange(onAddresses), args.caller.cluster)
   }
 
   async build(): Promise<UpstreamSet> {
@@ -124,21 +120,21 @@ export class UpstreamSetWatch implements Builder<UpstreamSet> {
       countRecomputation(this.#factory.dependencies.metrics, 'upstream_set')
       return buildRules(this.#args.caller, { ...inputs(), addresses })
     })
-    const listenerRules = this.#factory.here.defaults?.addressTables ? listenerRulesOf(built.rules) : built.rules
-    return { ...built, listenerRules, dialsPods: this.#args.dialsPods, clusters: this.#clusters, warnings, needsToken }
+    const listenerRules = listenerRulesOf(built.rules)
+    return { ...built, listenerRules, clusters: this.#clusters, warnings, needsToken }
   }
 
   end(): void {
     for (const member of this.#members) member.end()
-    this.#addresses?.end()
+    this.#addresses.end()
     this.#index.end()
   }
 
-  #addressesOf(Upstreams: readonly ImplicitUpstream[]): CallerAddresses | undefined {
+  #addressesOf(Upstreams: readonly ImplicitUpstream[]): CallerAddresses {
     const callable = new Set(this.#args.services.map(({ name }) => name))
     const isDenied = (service: string) =>
       !callable.has(foldCase(service)) && this.#factory.allows.serviceRead(service) && this.#index.part.offers(service)
-    return this.#addresses?.get({ Upstreams, isDenied })
+    return this.#addresses.get({ Upstreams, isDenied })
   }
 
   async #updateMembers(): Promise<void> {

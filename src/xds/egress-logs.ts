@@ -2,6 +2,7 @@
  * The pipeline stage with which a sidecar reports the connections that leave the mesh, and their TLS server names.
  * denials/denial-logs.ts already logs the connections that a sidecar closes. Reasons: docs/decisions/0046-egress.md.
  */
+import { SERVER_NAMES_CONFIG_KEY } from '#mesh'
 import { celLogFilter, serverAccessLog } from './denials/denial-logs.ts'
 import { EGRESS_TAG } from './denials/log-entries.ts'
 import type { AnyMessage, Message } from './messages.ts'
@@ -82,11 +83,12 @@ export function withEgressLogs(
   { envoy }: RenderContext,
 ): ProxyResources {
   const { MeshOnly, Audits = false } = config.Transparent
-  const logs = envoy.denialLogs && (Audits || (MeshOnly && envoy.readsServerNames))
+  const readsNames = envoy.readsServerNames && String(config.Config[SERVER_NAMES_CONFIG_KEY]) !== 'false'
+  const logs = envoy.denialLogs && (Audits || (MeshOnly && readsNames))
   const extensionConfigs = [...(resources.extensionConfigs ?? [])]
   const listeners = resources.listeners.map((rendered) => {
     const logged = logs ? mapFilterChains(rendered, (chain) => withLogs(chain, Audits)) : rendered
-    if (!envoy.readsServerNames || logged.name !== outboundListenerName(config)) return logged
+    if (!readsNames || logged.name !== outboundListenerName(config)) return logged
     const { listener, resource } = withInspector(logged, logs)
     extensionConfigs.push(resource)
     return listener

@@ -47,7 +47,6 @@ import {
   outboundSettingsOf,
   type UpstreamSet,
   upstreamSetOf,
-  usesAddressTables,
 } from './resources/sidecar-parts.ts'
 import { withHybridKeyExchange } from './resources/tls/key-exchange.ts'
 import { withSessionCaches } from './resources/tls/resumption.ts'
@@ -133,7 +132,7 @@ const UPSTREAM_CLUSTER_STAGES: readonly Stage<UpstreamClusterConfig, RenderConte
     ...none,
     secrets: peerRootsSecrets(config.cluster),
     clusters: renderUpstreamCluster(config, config.cluster, config.use, context),
-    endpoints: clusterEndpoints(config.cluster, config.use, context.defaults),
+    endpoints: clusterEndpoints(config.cluster, config.use),
   }),
   withHopSettings,
   ({ overriding, cluster }, ...rest) => withCustomUpstreamClusters(overriding, cluster, ...rest),
@@ -192,7 +191,7 @@ export const renderTransparentPart = (config: ClusterSettings & UpstreamSet, con
 type PodsConfig = ClusterSettings & { readonly pods: PodsTarget }
 
 const PODS_CLUSTER_STAGES: readonly Stage<PodsConfig, RenderContext>[] = [
-  (config, none, context) => ({ ...none, clusters: [podsCluster(config, config.pods, usesAddressTables(context))] }),
+  (config, none, context) => ({ ...none, clusters: [podsCluster(config, config.pods, context.envoy.addressTables)] }),
   withHopSettings,
   ...FINAL_CLUSTER_STAGES,
 ]

@@ -151,9 +151,9 @@ export function renderOwnResources(
 
 /** Returns the context of a proxy's outbound parts. renderOwnResources() reports its invalid settings. */
 export function listenerContextOf(config: CallerConfig, options: Omit<PipelineOptions, 'onProblem'>): ListenerContext {
-  const { envoy, defaults, messages, isFallback = false, omitsRevocation = false } = options
+  const { envoy, messages, isFallback = false, omitsRevocation = false } = options
   const caller = { ...config, Service: outboundIdentityOf(config) }
-  const context = { envoy, defaults, messages, isFallback, omitsRevocation }
+  const context = { envoy, messages, isFallback, omitsRevocation }
   return {
     ...context,
     telemetry: resolveTelemetry(caller, options.telemetryDefaults, { ...context, onProblem: () => undefined }),
@@ -187,7 +187,6 @@ function withRetainedClusters(config: ProxyConfig, resources: ProxyResources, co
   const quiet = {
     envoy: context.envoy,
     hostAddresses: context.hostAddresses,
-    defaults: context.defaults,
     messages: context.messages,
     onProblem: () => undefined,
   }

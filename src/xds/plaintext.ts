@@ -97,8 +97,7 @@ function withRefusals(listener: Listener, publicPort: number, isLogged: boolean)
 }
 
 /** Whether all callers of the mesh dial the sidecar's own port. Otherwise a redirected connection may be mTLS. */
-const isDialedAtSidecar = ({ Config }: SidecarConfig, { defaults }: RenderContext): boolean =>
-  defaults?.meshAddresses === true && podFactsIn(Config).isFixedIdentity
+const isDialedAtSidecar = ({ Config }: SidecarConfig): boolean => podFactsIn(Config).isFixedIdentity
 
 const portTree = (ports: readonly number[]) =>
   ports.length > 0 && {
@@ -127,7 +126,7 @@ export function withPlaintextPorts(
   context: RenderContext,
 ): ProxyResources {
   if (config.Kind !== 'connect-proxy' || config.Transparent.Port === 0) return resources
-  if (!config.Plaintext && !isDialedAtSidecar(config, context)) return resources
+  if (!config.Plaintext && !isDialedAtSidecar(config)) return resources
   const { Public } = primaryService(config)
   const own = resources.listeners.find(({ name }) => name === Public.Name)
   const matcher = own?.filter_chain_matcher
@@ -147,7 +146,7 @@ export function withPlaintextPorts(
   const clusters = [
     ...resources.clusters,
     ...(opensPorts ? [plaintextCluster(context)] : []),
-    ...(isDialedAtSidecar(config, context) ? [synFilterCluster(Public.Port, open, !!config.Plaintext?.Audit)] : []),
+    ...(isDialedAtSidecar(config) ? [synFilterCluster(Public.Port, open, !!config.Plaintext?.Audit)] : []),
   ]
   if (!config.Plaintext) return { ...resources, clusters, listeners: listenersWith(own) }
   const { Audit, Ports, Addresses, MeshAddresses, Denied } = config.Plaintext

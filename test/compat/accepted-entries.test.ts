@@ -30,7 +30,7 @@ let sidecar: (proxy: { readonly Upstreams: readonly object[] }) => object
 const registration = (Service: object) => ({ Node: NODE, Address: LOOPBACK, Service })
 const put = (path: string, body: object) => datacenter.client.expect('PUT', path, { body })
 
-async function startProxies(bed: TestBed, earlierBootstrap: boolean): Promise<void> {
+async function startProxies(bed: TestBed, startedByConsul: boolean): Promise<void> {
   const free = [...(await findFreePorts(28))]
   const next = () => free.pop() ?? 0
   const own = { http: next(), dns: next(), server: next(), serf_lan: next(), serf_wan: next(), grpc: next() }
@@ -70,7 +70,7 @@ async function startProxies(bed: TestBed, earlierBootstrap: boolean): Promise<vo
     Object.keys(proxies).map(async (id) => {
       const binary = id === 'web-proxy' || id === 'ingress' ? OLD_ENVOY : ENVOY
       // Envoy resolves the random host names at the test's own DNS server, which knows none of them.
-      const proxy = { id, node: NODE, dnsPort: own.dns, binary, earlierBootstrap }
+      const proxy = { id, node: NODE, dnsPort: own.dns, binary, startedByConsul }
       envoys.set(id, await startEnvoy(bed.programs, { folder: bed.root, datacenter, ...proxy }))
     }),
   )
@@ -146,12 +146,12 @@ async function assertAllAcked(context: TestContext): Promise<void> {
   for (const [kind, { accepted }] of counts) assert.ok(accepted > 0, `no ${kind} was accepted`)
 }
 
-for (const earlierBootstrap of [false, true]) {
-  const form = earlierBootstrap ? 'an earlier bootstrap and defaults 0.2' : 'the current bootstrap'
+for (const startedByConsul of [false, true]) {
+  const form = startedByConsul ? 'an earlier bootstrap and defaults 0.2' : 'the current bootstrap'
   test(`with ${form}, Envoy ACKs every random write that the server accepts (seed ${SEED})`, async (context) => {
-    const bed = new TestBed(earlierBootstrap ? { defaults: '0.2' } : {})
+    const bed = new TestBed(startedByConsul ? { defaults: '0.2' } : {})
     context.after(() => bed.stop())
-    await startProxies(bed, earlierBootstrap)
+    await startProxies(bed, startedByConsul)
     await assertAllAcked(context)
   })
 }

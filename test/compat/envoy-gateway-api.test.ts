@@ -291,9 +291,9 @@ before(async () => {
   await startGateway()
 })
 
-async function startGateway({ earlierBootstrap = false } = {}): Promise<void> {
+async function startGateway({ startedByConsul = false } = {}): Promise<void> {
   const binary = LONG ? OLD_ENVOY : ENVOY
-  envoy = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'edge', binary, earlierBootstrap })
+  envoy = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'edge', binary, startedByConsul })
   await eventually('the gateway serves its routes', async () => assert.equal(await who('/tls'), 'secure'))
 }
 
@@ -491,7 +491,7 @@ test('the server refuses a route that Envoy would reject, and Envoy has rejected
 
 test('with an earlier bootstrap, the gateway leaves X-Forwarded headers alone, and drops x-envoy headers', async () => {
   await envoy.program.stop()
-  await startGateway({ earlierBootstrap: true })
+  await startGateway({ startedByConsul: true })
   const forwarded = async (sent: Record<string, string>) => {
     const { headers } = (await ask('/', sent)).seen
     return ['x-forwarded-for', 'x-forwarded-proto', 'x-envoy-expected-rq-timeout-ms'].map((name) => headers[name])

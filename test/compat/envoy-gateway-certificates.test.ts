@@ -200,7 +200,7 @@ test('expired and expiring certificates are problems until they are replaced, an
   ]
   const Listeners = [{ Name: 'https', Port: world.port(), Protocol: 'http', TLS: { Certificates } }]
   await world.write({ Kind: 'api-gateway', Name: 'edge', Listeners })
-  await world.gateway('api-gateway', 'edge', { earlierBootstrap: true })
+  await world.gateway('api-gateway', 'edge', { startedByConsul: true })
   const { client, ports: own } = world.datacenter
   const problems = async () =>
     (await world.datacenter.problems()).flatMap(({ Code, Message }) => (Code === 'CERTIFICATE_ENDS' ? Message : []))

@@ -46,7 +46,7 @@ after(async () => {
 })
 
 const startSidecar = (name: string, program: Server, binary?: string) =>
-  startService(bed, datacenter, { name, program, binary, earlierBootstrap: true })
+  startService(bed, datacenter, { name, program, binary, startedByConsul: true })
 
 const intend = (Name: string, ...Sources: readonly object[]) =>
   datacenter.client.expect('PUT', '/v1/config', { body: { Kind: 'service-intentions', Name, Sources } })
@@ -158,7 +158,7 @@ async function startExit(Name: string, services: readonly string[]) {
   const [Port = 0] = await findFreePorts(1)
   const body = { Kind: 'terminating-gateway', Name, Address: LOOPBACK, Port }
   await client.expect('PUT', '/v1/agent/service/register', { body })
-  const { admin } = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: Name, earlierBootstrap: true })
+  const { admin } = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: Name, startedByConsul: true })
   const { TrustDomain } = await client.get({ path: '/v1/connect/ca/roots', kind: IndexedCARoots })
   const identity = await identityOf(datacenter, 'web')
   return {

@@ -90,7 +90,7 @@ for (const [version, binary] of [
         id: pod.id,
         node: POD_NODE,
         binary,
-        earlierBootstrap: !hasLanes,
+        startedByConsul: !hasLanes,
       })
     })
 

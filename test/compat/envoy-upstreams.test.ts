@@ -412,7 +412,7 @@ test('a terminating gateway applies timeouts and hash policies and ejects a brok
   await write('terminating-gateway', 'exit', { Services: [{ Name: 'legacy' }, { Name: 'vendor' }] })
   await put('/v1/agent/service/register', { Kind: 'terminating-gateway', Name: 'exit', Address: LOOPBACK, Port })
   const exit = { folder: bed.root, datacenter, id: 'exit' }
-  const earlier = await startEnvoy(bed.programs, { ...exit, earlierBootstrap: true })
+  const earlier = await startEnvoy(bed.programs, { ...exit, startedByConsul: true })
   await eventually('the sidecar has the destination', async () =>
     assert.match(await admin(envoys[0]!, '/config_dump?resource=dynamic_listeners'), /192\.0\.2\.1/),
   )

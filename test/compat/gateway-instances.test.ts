@@ -61,7 +61,7 @@ test('an instance SNI reaches its instance, or else a healthy instance of the sa
   bed.programs.start('gateway', [HANSE, 'connect', 'proxy', '-gateway=mesh', '-register', ...flags])
   const envoys = await Promise.all([
     startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'new', extraStats: ['*.membership_change'] }),
-    startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'old', binary: OLD_ENVOY, earlierBootstrap: true }),
+    startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'old', binary: OLD_ENVOY, startedByConsul: true }),
   ])
   const { TrustDomain } = await client.get({ path: '/v1/connect/ca/roots', kind: IndexedCARoots })
   const service = `api.default.dc1.internal.${TrustDomain}`

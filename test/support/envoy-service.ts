@@ -23,7 +23,7 @@ export async function startService(
     name,
     program,
     ...envoy
-  }: { readonly name: string; readonly program: Server } & Pick<EnvoyOptions, 'binary' | 'earlierBootstrap'>,
+  }: { readonly name: string; readonly program: Server } & Pick<EnvoyOptions, 'binary' | 'startedByConsul'>,
 ): Promise<{ readonly sidecar: number; readonly envoy: Envoy }> {
   if (!program.listening) await once(program.listen(0, LOOPBACK), 'listening')
   const [sidecar = 0] = await findFreePorts(1)

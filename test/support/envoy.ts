@@ -54,8 +54,8 @@ export interface EnvoyOptions {
   readonly reports?: 'often' | 'on-request'
   /** Statistics that the test reads, and that are not on the short list. `*` stands for any text. */
   readonly extraStats?: readonly string[]
-  /** Omits what 0.3.0 added to the bootstrap, like an Envoy that has been running since before that upgrade. */
-  readonly earlierBootstrap?: boolean
+  /** Omits what Hanse adds to the bootstrap, like an Envoy that has been running since before a takeover. */
+  readonly startedByConsul?: boolean
   /** The limit that a pod would pass to the bootstrap. `isPublic` is for ingress and API gateways. */
   readonly memory?: { readonly limitMib: number; readonly isPublic?: boolean }
   readonly binary?: string
@@ -82,10 +82,10 @@ async function proxyOf(client: HttpClient, id: string, node?: string) {
 
 /** Builds the product's bootstrap, with a runtime that the admin API can change. */
 async function bootstrapOf(options: EnvoyOptions, adminPort: number): Promise<object> {
-  const { datacenter, id, node, token = '', xdsCaPem, dnsPort, reports, extraStats, earlierBootstrap, memory } = options
+  const { datacenter, id, node, token = '', xdsCaPem, dnsPort, reports, extraStats, startedByConsul, memory } = options
   const { client } = datacenter
-  const proxy = client && !earlierBootstrap ? await proxyOf(client, id, node) : undefined
-  const config = earlierBootstrap ? { envoy_traffic_reports: false } : proxy?.Config
+  const proxy = client && !startedByConsul ? await proxyOf(client, id, node) : undefined
+  const config = startedByConsul ? { envoy_traffic_reports: false } : proxy?.Config
   const built = buildBootstrap({
     proxyId: id,
     service: id,
@@ -113,7 +113,7 @@ async function bootstrapOf(options: EnvoyOptions, adminPort: number): Promise<ob
   return {
     ...built,
     layered_runtime: { layers: [...(built.layered_runtime?.layers ?? []), { name: 'admin', admin_layer: {} }] },
-    ...(earlierBootstrap && { node: { ...built.node, metadata: { node_name: node } }, bootstrap_extensions: [] }),
+    ...(startedByConsul && { node: { ...built.node, metadata: { node_name: node } }, bootstrap_extensions: [] }),
     ...(reports === 'on-request' && { stats_flush_on_admin: true }),
     ...(dnsPort !== undefined && { typed_dns_resolver_config: resolver(dnsPort) }),
   }

@@ -25,16 +25,16 @@ export function currentEnvoy(id: string, options: Partial<BootstrapOptions> = {}
   return { id, version: ENVOY_VERSIONS[0] ?? '', tls: 'BoringSSL', metadata }
 }
 
-/** Returns the same Envoy in a pod that has the packet rules of defaults 0.4. */
+/** Returns the same Envoy in a pod that has the packet rules for callers' IPs and refusals. */
 export const withPodRules = (envoy: EnvoySettings): EnvoySettings => ({
   ...envoy,
   metadata: { ...envoy.metadata, hanse_pod_rules: 'preserve-caller-ip,refuse-unavailable' },
 })
 
-const METADATA_OF_0_2 = ['node_name', 'namespace', 'partition', 'hanse_reports']
+const METADATA_OF_CONSUL = ['node_name', 'namespace', 'partition']
 
-/** Returns the same Envoy as release 0.2.0 started it. */
-export const withEarlierBootstrap = (envoy: EnvoySettings): EnvoySettings => ({
+/** Returns the same Envoy as Consul starts it. */
+export const startedByConsul = (envoy: EnvoySettings): EnvoySettings => ({
   ...envoy,
-  metadata: Object.fromEntries(Object.entries(envoy.metadata).filter(([key]) => METADATA_OF_0_2.includes(key))),
+  metadata: Object.fromEntries(Object.entries(envoy.metadata).filter(([key]) => METADATA_OF_CONSUL.includes(key))),
 })

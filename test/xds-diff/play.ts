@@ -6,7 +6,7 @@
  */
 import { Readable } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
-import { errorMessageOf, ManualClock, resolveDefaults, silentLogger } from '#base'
+import * as base from '#base'
 import { CARoot } from '#codec'
 import { StoredRoots } from '#state'
 import { openMemoryStore, type StoreEngine } from '#store'
@@ -16,6 +16,14 @@ import { proxyWatcherFor, watchOptions } from '../../src/proxy-watch/testing/wat
 import { RecordingEnvoy, type XdsHandler } from './recording-envoy.ts'
 import { DATACENTERS, type Recording, type Scenario } from './scenario.ts'
 import { applyWrite } from './writes.ts'
+
+const { errorMessageOf, ManualClock, silentLogger } = base
+/** Only the tree of 0.6.0 has this function, and takes its result as a further dependency. */
+const { resolveDefaults } = base as { resolveDefaults?: (name: string) => object }
+const ofRelease = resolveDefaults ? { defaults: resolveDefaults('0.6') } : {}
+const watcherFor: (
+  ...inputs: [...Required<Parameters<typeof proxyWatcherFor>>, object?]
+) => ReturnType<typeof proxyWatcherFor> = proxyWatcherFor
 
 const ROOTS = StoredRoots.of({
   ClusterID: '11111111-2222-3333-4444-555555555555',
@@ -49,19 +57,21 @@ async function play(
   handler: typeof serveDeltaXds,
 ): Promise<Recording> {
   const { defaultAllow, telemetry } = scenario
-  const defaults = resolveDefaults(scenario.defaults)
   const clock = new ManualClock()
   const acl = { intentionPolicy: defaultAllow ? 'allow' : 'deny' } as const
   const datacenters = await federation(DATACENTERS, { clock, acl, engines })
   const dc1 = datacenters.of('dc1')
   if (scenario.unreachable) datacenters.silent.add(scenario.unreachable)
   if (!scenario.lacksCa) await dc1.state.write((tx) => tx.putCaRoots(ROOTS))
-  const { proxies: proxyConfigs } = proxyWatcherFor(dc1, clock, defaultAllow, defaults)
+  const { proxies: proxyConfigs } = watcherFor(dc1, clock, defaultAllow, ofRelease.defaults)
   const proxies = new ConnectedProxies({ clock, metrics: dc1.metrics })
   // Otherwise a gateway's secrets would depend on how long the scenario has run.
   const timing = { clock, rereadIntervalMs: Number.MAX_SAFE_INTEGER }
   const serve: XdsHandler = (call) =>
-    handler({ proxyConfigs, proxies, encoder: () => encoder, defaults, telemetry, ...timing, log: silentLogger }, call)
+    handler(
+      { proxyConfigs, proxies, encoder: () => encoder, ...ofRelease, telemetry, ...timing, log: silentLogger },
+      call,
+    )
 
   const recording: Recording = new Map()
   const record = async (label: string, output: () => unknown) => {

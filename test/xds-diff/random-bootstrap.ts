@@ -21,7 +21,7 @@ export function bootstrapOptions(c: Choices): BootstrapOptions {
     envoy_stats_config_json: '{}',
     envoy_fast_stats_tags: true,
     envoy_short_stats: true,
-    envoy_shared_server_connection: true,
+    envoy_shared_server_connection: false,
     envoy_traffic_reports: false,
     envoy_tracing_json: '{}',
     envoy_telemetry_collector_bind_socket_dir: '/sockets',

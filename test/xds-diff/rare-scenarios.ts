@@ -27,7 +27,6 @@ const route = (fields: object) => ({
 
 const scenario = (name: string, ids: readonly string[], ...steps: readonly Write[][]): Scenario => ({
   name,
-  defaults: '0.3',
   defaultAllow: true,
   overlaps: true,
   steps,

@@ -11,7 +11,7 @@ import { goldenScenarios } from '../xds-golden/scenarios.ts'
 import { rareScenarios } from './rare-scenarios.ts'
 import { recordWith } from './record.ts'
 import { report } from './report.ts'
-import { generatedScenario, inEarlierForm, recordedScenarios, withEachProfile } from './scenarios.ts'
+import { afterTakeover, generatedScenario, recordedScenarios, withEachProfile } from './scenarios.ts'
 
 const FOR_EACH_PROFILE = ['pod-tcp-invitation', 'pod-http-retained-chains', 'mesh-gateway', 'api-gateway']
 
@@ -25,10 +25,8 @@ if (baseline === undefined || !/^\d+$/.test(values.seed ?? values.seeds)) {
 const scenarios = values.seed
   ? [generatedScenario(Number(values.seed))]
   : [
-      ...[...recordedScenarios(), ...rareScenarios()].flatMap((each) => [each, inEarlierForm(each)]),
-      ...goldenScenarios('0.3').flatMap((each) =>
-        FOR_EACH_PROFILE.includes(each.name) ? withEachProfile(each) : each,
-      ),
+      ...[...recordedScenarios(), ...rareScenarios()].flatMap((each) => [each, afterTakeover(each)]),
+      ...goldenScenarios().flatMap((each) => (FOR_EACH_PROFILE.includes(each.name) ? withEachProfile(each) : each)),
       ...Array.from({ length: Number(values.seeds) }, (_, at) => generatedScenario(at + 1)),
     ]
 

@@ -44,8 +44,6 @@ export interface EnvoySettings {
 
 export interface Scenario {
   readonly name: string
-  /** The server's generation of defaults. */
-  readonly defaults: string
   readonly defaultAllow: boolean
   readonly lacksCa?: boolean
   /** A datacenter that does not respond to dc1. */

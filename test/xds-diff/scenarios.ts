@@ -9,7 +9,7 @@ import { ENVOY_PROFILES, ENVOY_VERSIONS } from '#mesh'
 import { agentRegistration, readScenario, SCENARIOS } from '../../src/xds/testing/scenario-fixture.ts'
 import { RandomEntries } from '../compat/random-entries.ts'
 import { Choices, EXTERNAL, PROTOCOLS, SERVICES } from './choices.ts'
-import { currentEnvoy, withEarlierBootstrap } from './envoys.ts'
+import { currentEnvoy, startedByConsul } from './envoys.ts'
 import { bootstrapOptions } from './random-bootstrap.ts'
 import { gateway, instance, registration, sidecar } from './random-catalog.ts'
 import * as config from './random-config.ts'
@@ -59,15 +59,14 @@ function recordedScenario(name: string): Scenario {
   for (const at of new Set(inputs.map(({ at = 'dc1' }) => at))) step.push({ type: 'federationState', at, body: {} })
   const id = /-proxy-id (\S+)/.exec(proxy)?.[1] ?? ''
   const envoys = [currentEnvoy(id)]
-  return { name, defaults: '0.3', defaultAllow: acl_default_policy !== 'deny', steps: [step], envoys, bootstraps: [] }
+  return { name, defaultAllow: acl_default_policy !== 'deny', steps: [step], envoys, bootstraps: [] }
 }
 
-/** Returns a scenario as it runs in an installation of 0.2 in which only the servers were upgraded. */
-export const inEarlierForm = (scenario: Scenario): Scenario => ({
+/** Returns a scenario as it runs after a takeover, with the Envoys that Consul started. */
+export const afterTakeover = (scenario: Scenario): Scenario => ({
   ...scenario,
-  name: `${scenario.name} (0.2)`,
-  defaults: '0.2',
-  envoys: scenario.envoys.map(withEarlierBootstrap),
+  name: `${scenario.name} (takeover)`,
+  envoys: scenario.envoys.map(startedByConsul),
 })
 
 /** Returns a scenario once for each supported combination of an Envoy version and a bootstrap. */
@@ -75,7 +74,7 @@ export const withEachProfile = (scenario: Scenario): Scenario[] =>
   ENVOY_PROFILES.map(({ name, build: { version, stableListeners } }) => ({
     ...scenario,
     name: `${scenario.name} (${name})`,
-    envoys: scenario.envoys.map((each) => ({ ...(stableListeners ? each : withEarlierBootstrap(each)), version })),
+    envoys: scenario.envoys.map((each) => ({ ...(stableListeners ? each : startedByConsul(each)), version })),
   }))
 
 export function generatedScenario(seed: number): Scenario {
@@ -122,7 +121,6 @@ export function generatedScenario(seed: number): Scenario {
   })
   return {
     name: `seed-${seed}`,
-    defaults: seed % 3 === 0 ? '0.2' : '0.3',
     defaultAllow: !c.oneIn(3),
     telemetry: c.maybe({ accessLogs: c.oneIn(2), tracing }),
     steps: [setup, change(), change()],
@@ -240,5 +238,5 @@ function envoy(c: Choices, id: string): EnvoySettings {
     reconnects: c.oneIn(6),
     rejects: c.maybe(['Listener', ...c.subset(['Cluster', 'RouteConfiguration', 'Secret'], 3)], 4),
   }
-  return c.oneIn(3) ? withEarlierBootstrap(settings) : settings
+  return c.oneIn(3) ? startedByConsul(settings) : settings
 }

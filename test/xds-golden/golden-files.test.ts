@@ -10,7 +10,7 @@ import { GOLDEN_FOLDER, renderGoldenFiles } from './golden-files.ts'
 const files = await renderGoldenFiles()
 
 test('the golden files are those that "npm run xds:golden" writes', () => {
-  assert.deepEqual([...files.keys()].sort(), globSync('*/*', { cwd: GOLDEN_FOLDER }).sort())
+  assert.deepEqual([...files.keys()].sort(), globSync('*', { cwd: GOLDEN_FOLDER }).sort())
 })
 
 for (const [name, text] of files) {

@@ -6,7 +6,6 @@
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { inflateRawSync } from 'node:zlib'
-import { DEFAULTS_GENERATIONS } from '#base'
 import { playAll } from '../xds-diff/play.ts'
 import { decode } from '../xds-diff/report.ts'
 import type { SentResource } from '../xds-diff/scenario.ts'
@@ -15,25 +14,11 @@ import { digest, EnvoyState, isLane } from './envoy-state.ts'
 import { goldenScenarios } from './scenarios.ts'
 
 export const GOLDEN_FOLDER = join(import.meta.dirname, 'resources')
-/** The unset generation stands for `0.2`, which differs from it only in the HTTP API. */
-const GENERATIONS = ['', ...DEFAULTS_GENERATIONS.slice(1)]
 const WIDTH = 130
 
-/** Returns the text of each file by its path. A generation has a file only where it differs from the one before. */
+/** Returns the text of each file by its name. */
 export async function renderGoldenFiles(): Promise<Map<string, string>> {
-  const files = new Map<string, string>()
-  let earlier = new Map<string, string>()
-  for (const generation of GENERATIONS) {
-    const texts = await renderGeneration(generation)
-    for (const [name, text] of texts)
-      if (text !== earlier.get(name)) files.set(`${generation || 'unset'}/${name}.yaml`, text)
-    earlier = texts
-  }
-  return files
-}
-
-async function renderGeneration(generation: string): Promise<Map<string, string>> {
-  const scenarios = goldenScenarios(generation)
+  const scenarios = goldenScenarios()
   const recordings = await playAll(scenarios)
   const envoys = new Map<string | undefined, EnvoyState>()
   return new Map(
@@ -44,7 +29,7 @@ async function renderGeneration(generation: string): Promise<Map<string, string>
       const content = { ...(steps.length > 1 && { effects }), ...differences(envoys.get(base), envoy) }
       const scope = base ? `Shows what differs from ${base}.yaml. "same" refers to that file, or else` : '"same" refers'
       return [
-        name,
+        `${name}.yaml`,
         compactYaml([about, `${scope} to the lane above. Written by \`npm run xds:golden\`.`], content, WIDTH),
       ]
     }),

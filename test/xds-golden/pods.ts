@@ -1,7 +1,6 @@
 /**
  * Turns Kubernetes workloads into the writes and Envoys of a scenario.
  */
-import { resolveDefaults } from '#base'
 import type { TestCluster } from '../../src/kubernetes/registration/testing/cluster-fixture.ts'
 import { deploy, type Workload } from '../../src/kubernetes/registration/testing/workloads-fixture.ts'
 import { currentEnvoy, withPodRules } from '../xds-diff/envoys.ts'
@@ -10,11 +9,9 @@ import type { EnvoySettings, Write } from '../xds-diff/scenario.ts'
 /** The registrations and records that the controller has written for some workloads. */
 export class Deployed {
   readonly #cluster: TestCluster
-  readonly #hasPodRules: boolean
 
   constructor(...inputs: Parameters<typeof deploy>) {
     this.#cluster = deploy(...inputs)
-    this.#hasPodRules = resolveDefaults(inputs[1]?.defaults).preservesCallerIP
   }
 
   get #registrations() {
@@ -39,7 +36,6 @@ export class Deployed {
 
   sidecarOf({ name }: Workload): EnvoySettings {
     const { Node, Service } = this.#cluster.registered.get(name)!.find((each) => each.Service['Kind'])!
-    const envoy = currentEnvoy(Service.ID, { node: Node })
-    return this.#hasPodRules ? withPodRules(envoy) : envoy
+    return withPodRules(currentEnvoy(Service.ID, { node: Node }))
   }
 }

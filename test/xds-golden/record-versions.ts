@@ -1,6 +1,6 @@
 /**
- * `npm run xds:versions -- 0.3.0 COMMIT`: records the xDS versions that a new release writes in the golden scenarios,
- * with its own generation of defaults. Users' Envoys have these versions, so the command never replaces a recording.
+ * `npm run xds:versions -- 0.7.0 COMMIT`: records the xDS versions that a new release writes in the golden scenarios.
+ * Users' Envoys have these versions, so the command never replaces a recording.
  */
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -14,8 +14,7 @@ import { goldenScenarios } from './scenarios.ts'
 const WIDTH = 1_500
 
 const [release = '', source] = process.argv.slice(2)
-const [, generation] = /^(\d+\.\d+)\.\d+$/.exec(release) ?? []
-if (generation === undefined || source === undefined) {
+if (!/^\d+\.\d+\.\d+$/.test(release) || source === undefined) {
   console.error('usage: npm run xds:versions -- RELEASE COMMIT|DIRECTORY')
   process.exit(2)
 }
@@ -25,7 +24,7 @@ if (existsSync(folder)) {
   process.exit(1)
 }
 
-const scenarios = goldenScenarios(generation)
+const scenarios = goldenScenarios()
 const recordings = await recordWith(source, scenarios)
 mkdirSync(folder, { recursive: true })
 for (const [at, { about, base: _, ...scenario }] of scenarios.entries()) {

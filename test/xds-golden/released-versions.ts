@@ -16,7 +16,7 @@ export interface ReleasedVersions {
   readonly scenario: Scenario
 }
 
-/** Returns the fixtures by their paths, such as `0.3.0/machine.yaml`. */
+/** Returns the fixtures by their paths, such as `0.6.0/machine.yaml`. */
 export function readReleasedVersions(): ReadonlyMap<string, ReleasedVersions> {
   const names = globSync('*/*.yaml', { cwd: VERSIONS_FOLDER }).sort()
   return new Map(names.map((name) => [name, parse(readFileSync(join(VERSIONS_FOLDER, name), 'utf8'))]))

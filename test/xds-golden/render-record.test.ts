@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Clock, Metrics, NEWEST_DEFAULTS, sleep } from '#base'
+import { type Clock, Metrics, sleep } from '#base'
 import { loadXdsHandlers } from '#xds'
 import { rounds } from '../support/long.ts'
 import { playAll } from '../xds-diff/play.ts'
@@ -13,7 +13,7 @@ import { encode, text } from '../xds-diff/wire.ts'
 import { goldenScenarios } from './scenarios.ts'
 
 const { BACKGROUND_DELAY_MS, serveDeltaXds } = await loadXdsHandlers()
-const GOLDEN = goldenScenarios(NEWEST_DEFAULTS)
+const GOLDEN = goldenScenarios()
 const golden = (name: string) => GOLDEN.find((each) => each.name === name)!
 
 /** Changes a request on its way to the server. */

@@ -1,11 +1,10 @@
 /**
  * The scenarios that have golden files: the set-ups that users run, each as small as it can be.
  */
-import { resolveDefaults, resolveWorkloadOptions } from '#base'
 import { MIGRATION_ALIAS_DESCRIPTION } from '#mesh'
 import { ENVOY_VERSIONS } from '#xds'
 import { NAMESPACE, type Workload } from '../../src/kubernetes/registration/testing/workloads-fixture.ts'
-import { currentEnvoy, withEarlierBootstrap } from '../xds-diff/envoys.ts'
+import { currentEnvoy, startedByConsul } from '../xds-diff/envoys.ts'
 import type { Scenario, Write } from '../xds-diff/scenario.ts'
 import { accessLogs, continued, entry, federate, INVITATION, intentions, register, type Story } from './builders.ts'
 import { Deployed } from './pods.ts'
@@ -21,18 +20,17 @@ const policy = (fields: object): Write => ({
 const allowWeb = (destination: string) => intentions(destination, { shop_web: 'allow' })
 
 /** Deploys workloads, and connects the sidecar of the first. */
-function pods(defaults: string, workloads: readonly [Workload, ...Workload[]], ...writes: readonly Write[]) {
-  const deployed = new Deployed(workloads, { defaults })
+function pods(workloads: readonly [Workload, ...Workload[]], ...writes: readonly Write[]) {
+  const deployed = new Deployed(workloads)
   return { envoy: deployed.sidecarOf(workloads[0]), steps: [[...deployed.writes(), ...writes]] }
 }
 
-function tcpCallees(defaults: string): Story[] {
-  const { hasFixedIdentity } = resolveWorkloadOptions({ defaults, qualifiedNames: true })
+function tcpCallees(): Story[] {
   const withJobs = (shop_jobs: string) => intentions('shop_db', { shop_web: 'allow', shop_jobs })
   const pod = {
     name: 'pod-tcp',
-    about: `A transparent pod with ${hasFixedIdentity ? 'a fixed identity and ' : ''}a TCP port. Each allowed caller has a lane.`,
-    ...pods(defaults, [DB, WEB], withJobs('allow')),
+    about: 'A transparent pod with a fixed identity and a TCP port. Each allowed caller has a lane.',
+    ...pods([DB, WEB], withJobs('allow')),
   }
   const withPlaintext = [
     continued(
@@ -62,26 +60,26 @@ function tcpCallees(defaults: string): Story[] {
       ...federate(2),
       INVITATION,
     ]),
-    ...(hasFixedIdentity ? withPlaintext : []),
+    ...withPlaintext,
     continued(
       pod,
       'pod-second-service',
-      `A second Service selects the pod, and ${hasFixedIdentity ? 'inherits the allows of its port' : 'has its own identity'}.`,
-      new Deployed([{ ...DB, secondService: 'primary' }], { defaults }).writes(),
+      'A second Service selects the pod, and inherits the allows of its port.',
+      new Deployed([{ ...DB, secondService: 'primary' }]).writes(),
     ),
     {
-      ...continued(pod, 'pod-oldest-envoy', 'The oldest supported Envoy has no lanes.'),
+      ...continued(pod, 'pod-oldest-envoy', 'The oldest Envoy that 0.6.0 started has no lanes.'),
       envoy: { ...pod.envoy, version: ENVOY_VERSIONS.at(-1) ?? '' },
     },
   ]
 }
 
-function httpCallees(defaults: string): Story[] {
+function httpCallees(): Story[] {
   const probed = { ...API, container: { readinessProbe: { httpGet: { path: '/ready', port: 8080 } } } }
   const pod = {
     name: 'pod-http',
     about: 'A transparent pod with an HTTP port, its lanes, and a readiness probe.',
-    ...pods(defaults, [probed, WEB], allowWeb('shop_api')),
+    ...pods([probed, WEB], allowWeb('shop_api')),
   }
   const permissions = [
     { Action: 'deny', HTTP: { PathExact: '/items/all' } },
@@ -98,24 +96,24 @@ function httpCallees(defaults: string): Story[] {
       'pod-http-retained-chains',
       'Access logs change the filter chains. The earlier ones stay, also when the pod gets an upstream.',
       [accessLogs('%PROTOCOL%')],
-      [...new Deployed([DB], { defaults }).writes(), intentions('shop_db', { shop_api: 'allow' })],
+      [...new Deployed([DB]).writes(), intentions('shop_db', { shop_api: 'allow' })],
     ),
     continued(
       pod,
       'pod-http-terminating',
       'The pod is being deleted.',
-      new Deployed([{ ...probed, metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } }], { defaults }).writes(),
+      new Deployed([{ ...probed, metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } }]).writes(),
     ),
   ]
 }
 
-function callers(defaults: string): Story[] {
+function callers(): Story[] {
   const pod = {
     name: 'caller',
     about: 'A pod without ports calls an HTTP Service and a TCP Service transparently.',
-    ...pods(defaults, [WEB, API, DB], allowWeb('shop_api'), allowWeb('shop_db')),
+    ...pods([WEB, API, DB], allowWeb('shop_api'), allowWeb('shop_db')),
   }
-  const remote = new Deployed([{ ...DB, host: 103 }], { defaults })
+  const remote = new Deployed([{ ...DB, host: 103 }])
   const Routes = [{ Match: { HTTP: { PathPrefix: '/items' } }, Destination: { NumRetries: 2, RequestTimeout: '3s' } }]
   return [
     pod,
@@ -135,13 +133,13 @@ function callers(defaults: string): Story[] {
       name: 'caller-headless',
       about: 'The pod calls a pod of a headless Service, and has no intention for another Service.',
       base: pod.name,
-      ...pods(defaults, [WEB, API, { ...DB, isHeadless: true }], allowWeb('shop_db')),
+      ...pods([WEB, API, { ...DB, isHeadless: true }], allowWeb('shop_db')),
     },
   ]
 }
 
-function nameMigration(defaults: string): Story[] {
-  const migrating = { defaults, nameMigration: 'switch' }
+function nameMigration(): Story[] {
+  const migrating = { nameMigration: 'switch' }
   const during = new Deployed([DB, WEB], migrating)
   const Sources = [
     { Name: 'shop_web', Action: 'allow' },
@@ -159,17 +157,16 @@ function nameMigration(defaults: string): Story[] {
       pod,
       'name-migration-finished',
       'The flat names are gone, and their connections stay open.',
-      new Deployed([DB, WEB], { defaults }, migrating).writes(during),
+      new Deployed([DB, WEB], {}, migrating).writes(during),
       [allowWeb('shop_db')],
     ),
   ]
 }
 
-/** What the chart installs without a generation: flat names, and no ACLs, so that calls are allowed by default. */
-function flatNames(defaults: string): Story[] {
-  if (resolveDefaults(defaults).qualifiedNames) return []
+/** What the chart installs with the switches off: flat names, and no ACLs, so that calls are allowed by default. */
+function flatNames(): Story[] {
   const web = { ...WEB, ports: [{ name: 'http', port: 80 }] }
-  const deployed = new Deployed([web, API, DB], { defaults, qualifiedNames: false })
+  const deployed = new Deployed([web, API, DB], { qualifiedNames: false })
   const writes = [...deployed.writes(), entry('service-defaults', 'api', { Protocol: 'http' })]
   const pod = {
     name: 'flat-pod',
@@ -179,20 +176,20 @@ function flatNames(defaults: string): Story[] {
     defaultAllow: true,
   }
   const deny = [intentions('db', { web: 'deny' })]
-  const earlier = continued(pod, 'flat-pod-earlier-bootstrap', 'A deny reaches a pod that 0.2.0 injected.', deny)
+  const ofConsul = continued(pod, 'flat-pod-from-consul', 'A deny reaches an Envoy that Consul started.', deny)
   const http = continued(pod, 'flat-pod-http', 'A pod with an HTTP port gets a deny for one path.', [
     intentions('api', { web: [{ Action: 'deny', HTTP: { PathPrefix: '/admin' } }] }),
   ])
   return [
     pod,
     continued(pod, 'flat-pod-deny', 'One caller is denied.', deny),
-    { ...earlier, envoy: withEarlierBootstrap(pod.envoy) },
+    { ...ofConsul, envoy: startedByConsul(pod.envoy) },
     { ...http, envoy: deployed.sidecarOf(API) },
   ]
 }
 
-function gateways(defaults: string): Story[] {
-  const backends = new Deployed([API], { defaults })
+function gateways(): Story[] {
+  const backends = new Deployed([API])
   const gateway = (Kind: string, about: string, ...writes: readonly Write[]): Story => ({
     name: Kind,
     about,
@@ -270,28 +267,24 @@ function machines(): Story[] {
   return [
     machine,
     {
-      ...continued(machine, 'machine-earlier-bootstrap', 'An Envoy that 0.2.0 started keeps the listeners of 0.2.'),
-      envoy: withEarlierBootstrap(machine.envoy),
+      ...continued(
+        machine,
+        'machine-from-consul',
+        'An Envoy that Consul started keeps its listeners and its source address.',
+      ),
+      envoy: startedByConsul(machine.envoy),
     },
   ]
 }
 
 export type GoldenScenario = Scenario & Pick<Story, 'about' | 'base'>
 
-/** Adds the node metadata that a server's defaults put into a current bootstrap. */
-const startedUnder = (defaults: string, envoy: Story['envoy']): Story['envoy'] =>
-  resolveDefaults(defaults).readsServerNames && envoy.metadata['hanse_stable_listeners']
-    ? { ...envoy, metadata: { ...envoy.metadata, hanse_server_names: 'true' } }
-    : envoy
-
-/** Returns the scenarios for an installation with this generation of defaults. */
-export const goldenScenarios = (defaults: string): GoldenScenario[] =>
+export const goldenScenarios = (): GoldenScenario[] =>
   [tcpCallees, httpCallees, callers, nameMigration, flatNames, gateways, machines]
-    .flatMap((stories) => stories(defaults))
+    .flatMap((stories) => stories())
     .map(({ envoy, defaultAllow = false, ...story }) => ({
       ...story,
-      defaults,
       defaultAllow,
-      envoys: [startedUnder(defaults, envoy)],
+      envoys: [envoy],
       bootstraps: [],
     }))

@@ -7,7 +7,7 @@ import { accessSync, closeSync, constants, existsSync, openSync, unlinkSync, wri
 import { constants as osConstants, tmpdir } from 'node:os'
 import { delimiter, join, resolve } from 'node:path'
 import { errorMessageOf, runChildProcess, systemRandom, TruncatingOutputBuffer, uuid } from '#base'
-import { ENVOY_VERSIONS, resolveEnvoyFeatures } from '#mesh'
+import { BOOTSTRAP_ENVOY_VERSIONS, resolveEnvoyFeatures } from '#mesh'
 import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
 
@@ -20,7 +20,7 @@ const TMPFS_DIRECTORY = '/dev/shm'
 const STDIN = 0
 
 /** The supported Envoy versions, formatted for error messages. */
-const supported = () => ENVOY_VERSIONS.toReversed().join(', ')
+const supported = () => BOOTSTRAP_ENVOY_VERSIONS.toReversed().join(', ')
 
 /** Returns the path given by -envoy-binary, or finds Envoy in PATH. @throws ENVOY_MISSING */
 export function findEnvoyBinary({ flags, env }: Pick<CommandContext, 'flags' | 'env'>): string {
@@ -51,7 +51,7 @@ export async function checkEnvoyVersion(program: string, { env, signal }: Pick<C
   await runChildProcess({ words: [program, '--version'], env, stdout, stderr, signal, graceMs: 0 })
   signal.throwIfAborted()
   const version = /\/(\d+\.\d+\.\d+)[^/]*\//.exec(stdout.text)?.[1]
-  if (version !== undefined && resolveEnvoyFeatures({ version }).isSupported) return version
+  if (version !== undefined && resolveEnvoyFeatures({ version }).acceptsBootstrap) return version
   throw cliError('ENVOY_VERSION', { program, version: version ?? '(unknown)', versions: supported() })
 }
 

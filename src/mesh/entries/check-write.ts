@@ -220,7 +220,7 @@ const hasPermissions = (source: ConfigEntrySource, service: string): boolean =>
   source.get('service-intentions', service)?.Sources?.some((from) => from?.Permissions?.length) === true
 
 /**
- * Whether a service's ports may give it an L7 protocol. With defaults 0.3, its Service need not exist yet, or be known
+ * Whether a service's ports may give it an L7 protocol. Where port names count, its Service need not exist yet, or be known
  * here. That is safe, because on a TCP port a sidecar denies the callers that have L7 permissions.
  */
 const mayHaveL7Ports = (source: ConfigEntrySource, service: string): boolean =>

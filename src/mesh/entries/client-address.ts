@@ -21,7 +21,7 @@ export type TrustedProxies = number | readonly string[] | 'all'
 
 /** How a gateway determines a client's address. */
 export interface ClientAddressSettings {
-  /** Undefined if the generation of defaults decides. */
+  /** Undefined if it is not configured. */
   readonly TrustedProxies: TrustedProxies | undefined
   readonly ProxyProtocol: (typeof PROXY_PROTOCOL_MODES)[number]
 }

@@ -2,13 +2,10 @@
  * The settings of Destinations and terminating gateways that are valid, but may not do what their author expects. Writes,
  * the admission webhook and `troubleshoot` report them.
  */
-import { type Defaults, foldCase } from '#base'
+import { foldCase } from '#base'
 import type { ConfigEntry, ConfigEntryKind, ServiceDefaults, TerminatingGateway } from '#codec'
 import { destinationFormOf, HTTPS_PORT } from '../destinations.ts'
 import { isL7Protocol } from '../names.ts'
-
-/** The options of the generation on which the warnings depend. */
-export type EgressDefaults = Pick<Defaults, 'resolvesDestinations' | 'verifiesOriginatedTls'>
 
 type Link = NonNullable<TerminatingGateway['Services']>[number]
 
@@ -31,31 +28,25 @@ export const linksToDestination = (name: string, entries: readonly ConfigEntry[]
   )
 
 /** Says what a sidecar needs to recognize connections to a Destination. On port 443, TLS is a matter of course. */
-export function findMatchWarnings({ Destination, Protocol }: ServiceDefaults, defaults: EgressDefaults): string[] {
+export function findMatchWarnings({ Destination, Protocol }: ServiceDefaults): string[] {
   if (!Destination || Destination.Port === HTTPS_PORT || isL7Protocol(foldCase(Protocol))) return []
-  const first = (form: string) => Destination.Addresses?.find((each) => destinationFormOf(each) === form)
-  const [host, wildcard] = [defaults.resolvesDestinations ? undefined : first('host'), first('wildcard')]
-  const matched = (address: string) =>
-    `Sidecars match "${address}" on TCP port ${Destination.Port} only by its TLS server name`
+  const wildcard = Destination.Addresses?.find((each) => destinationFormOf(each) === 'wildcard')
+  if (!wildcard) return []
   return [
-    ...(host ? [`${matched(host)}: it needs defaults 0.5 for protocols other than TLS`] : []),
-    ...(wildcard ? [`${matched(wildcard)}: a wildcard needs TLS from the first byte, unlike PostgreSQL or MySQL`] : []),
+    `Sidecars match "${wildcard}" on TCP port ${Destination.Port} only by its TLS server name: a wildcard needs TLS from the first byte, unlike PostgreSQL or MySQL`,
   ]
 }
 
 /** Says where a gateway's TLS settings do not fit a Destination. */
-export function findOriginationWarnings(
-  { Destination }: ServiceDefaults,
-  link: Link,
-  defaults: EgressDefaults,
-): string[] {
+export function findOriginationWarnings({ Destination }: ServiceDefaults, link: Link): string[] {
   const { Name, CAFile, SNI } = link
-  if (!Destination || (CAFile === '' && !(SNI !== '' && defaults.verifiesOriginatedTls))) return []
+  if (!Destination || (CAFile === '' && SNI === '')) return []
   const forms = (Destination.Addresses ?? []).map(destinationFormOf)
   const warnings: string[] = []
   if (SNI !== '' && (forms.includes('wildcard') || forms.filter((form) => form === 'host').length > 1)) {
-    const fix = defaults.verifiesOriginatedTls ? 'omit SNI, and set CAFile' : 'give each host its own service'
-    warnings.push(`The terminating gateway sends and verifies the SNI "${SNI}" for all hosts of "${Name}": ${fix}`)
+    warnings.push(
+      `The terminating gateway sends and verifies the SNI "${SNI}" for all hosts of "${Name}": omit SNI, and set CAFile`,
+    )
   }
   if (Destination.Port === HTTP_PORT && Destination.TargetPort === 0)
     warnings.push(
@@ -64,25 +55,13 @@ export function findOriginationWarnings(
   return warnings
 }
 
-/** Says where a gateway's connections to a service are less safe than its settings suggest. */
-export function findVerificationWarnings({ Name, CAFile, SNI }: Link, defaults: EgressDefaults): string[] {
-  if (defaults.verifiesOriginatedTls || (CAFile === '') === (SNI === '')) return []
-  return SNI === ''
-    ? [`"${Name}" has CAFile without SNI, so the terminating gateway accepts a certificate for any host: set SNI`]
-    : [`"${Name}" has SNI without CAFile, so the terminating gateway sends plaintext: set CAFile`]
-}
+export const findVerificationWarnings = (_: Link): string[] => []
 
 /** Returns the warnings for a written entry. @param others - the entries of the kind that egressCounterpartOf() names */
-export function findEgressWarnings(
-  entry: ConfigEntry,
-  others: readonly ConfigEntry[],
-  defaults: EgressDefaults,
-): string[] {
+export function findEgressWarnings(entry: ConfigEntry, others: readonly ConfigEntry[]): string[] {
   if (entry.Kind === 'service-defaults') {
-    const ofLinks = linksToDestination(entry.Name, others).flatMap(({ link }) =>
-      findOriginationWarnings(entry, link, defaults),
-    )
-    return [...new Set([...findMatchWarnings(entry, defaults), ...ofLinks])]
+    const ofLinks = linksToDestination(entry.Name, others).flatMap(({ link }) => findOriginationWarnings(entry, link))
+    return [...new Set([...findMatchWarnings(entry), ...ofLinks])]
   }
   if (entry.Kind !== 'terminating-gateway') return []
   const byName = new Map(
@@ -90,9 +69,6 @@ export function findEgressWarnings(
   )
   return (entry.Services ?? []).flatMap((link) => {
     const linked = byName.get(foldCase(link.Name))
-    return [
-      ...findVerificationWarnings(link, defaults),
-      ...(linked ? findOriginationWarnings(linked, link, defaults) : []),
-    ]
+    return linked ? findOriginationWarnings(linked, link) : []
   })
 }

@@ -26,7 +26,7 @@ export interface ConfigEntrySource {
 /** The Kubernetes Services of all datacenters. */
 interface KubernetesPortSource {
   portsOf(service: string): readonly KubernetesServicePort[]
-  /** Whether any cluster has defaults 0.3 or later. */
+  /** Whether any cluster derives protocols from port names. */
   readsPortNames(): boolean
 }
 

@@ -61,7 +61,6 @@ const byAge = (a: HttpRoute | TcpRoute, b: HttpRoute | TcpRoute) =>
 export interface ApiGatewayInputs extends UpstreamContext {
   readonly node: Node
   readonly listeners: readonly BoundListener[]
-  readonly offersHttp2?: boolean | undefined
 }
 
 /** Resolves an API gateway's config entries into its listeners and upstream queries. */
@@ -78,7 +77,7 @@ export function planApiGateway(inputs: ApiGatewayInputs): IngressPlan {
       const Protocol = listener.Protocol
       const same = together.filter((each) => each.listener.Protocol === Protocol)
       if (same.length < together.length) unsupported.push(`port ${Port} with several protocols`)
-      const TLS = { ...tlsOf(same), ...(inputs.offersHttp2 && { OffersHttp2: true }) }
+      const TLS = { ...tlsOf(same), OffersHttp2: true }
       // A TLS listener without a certificate is not opened.
       if (TLS.Enabled && TLS.Certificates.length === 0) return []
       const common = { Address, Port, Protocol, TLS }

@@ -238,10 +238,10 @@ function withPortPolicies(
 
 /** Builds the inbound config of one service. The proxy mode is the same for all services of a sidecar. */
 function inboundService(own: ServedService, pod: SidecarPod, sidecar: SidecarParts): InboundService {
-  const { datacenter, trustDomain, node, mesh, defaultAllow, avoidsLoopbackSource } = sidecar
+  const { datacenter, trustDomain, node, mesh, defaultAllow } = sidecar
   const isPerPort = hasFixedIdentity(pod.primary)
   const intentions = isPerPort ? own.intentions : enforcedIntentions(pod, own, own.proxy.Proxy.LocalServicePort)
-  const all = { datacenter, trustDomain, node, mesh, defaultAllow, avoidsLoopbackSource, ...own, intentions }
+  const all = { datacenter, trustDomain, node, mesh, defaultAllow, ...own, intentions }
   const service = {
     ProxyID: own.proxy.ID,
     Service: own.proxy.Proxy.DestinationServiceName,

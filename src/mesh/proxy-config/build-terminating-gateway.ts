@@ -47,8 +47,6 @@ export interface LinkedServiceInputs {
   /** Whether the destination is a tenant's. */
   readonly isConfined?: boolean
   readonly resolved?: ResolvedHosts
-  /** The option `verifiesOriginatedTls`. */
-  readonly verifiesTls?: boolean | undefined
   readonly resolver: ServiceResolver | undefined
   /** The instances of the service as a whole (empty subset name) and of each subset. */
   readonly instances: readonly { subset: string; onlyPassing: boolean; nodes: readonly CheckServiceNode[] }[]
@@ -59,8 +57,8 @@ const SYSTEM_CA_BUNDLE = '/etc/ssl/certs/ca-certificates.crt'
 
 /** Builds the frozen config for one linked service. */
 export function buildLinkedService(inputs: LinkedServiceInputs): LinkedServiceConfig {
-  const { link, trustDomain, intentions, destination, resolver, verifiesTls } = inputs
-  const usesSystemCas = link.CAFile === SYSTEM_CA_FILE || (verifiesTls && link.CAFile === '' && link.SNI !== '')
+  const { link, trustDomain, intentions, destination, resolver } = inputs
+  const usesSystemCas = link.CAFile === SYSTEM_CA_FILE || (link.CAFile === '' && link.SNI !== '')
   return deepFreeze({
     Name: link.Service.Name,
     Leaf: inputs.leaf,
@@ -73,7 +71,6 @@ export function buildLinkedService(inputs: LinkedServiceInputs): LinkedServiceCo
     CertFile: link.CertFile,
     KeyFile: link.KeyFile,
     SNI: link.SNI,
-    ...((verifiesTls || usesSystemCas) && { VerifiesHost: true }),
     // Downstream services address an external destination by its real host names, so the Host header must be preserved.
     RewritesHost: link.AutoHostRewrite && !destination,
     RequestTimeoutMs: Number(resolver?.RequestTimeout ?? 0) / NS_PER_MS,

@@ -164,8 +164,6 @@ export interface LinkedServiceConfig {
   readonly KeyFile: string
   /** The name expected in the service's certificate. */
   readonly SNI: string
-  /** Whether the certificate must name the target's host if `SNI` is empty, and Envoy offers curl's TLS parameters. */
-  readonly VerifiesHost?: true
   /** Whether the Host header is rewritten to the host name of the endpoint. */
   readonly RewritesHost: boolean
   /**

@@ -4,7 +4,7 @@
  * Kubernetes Services.
  */
 import { isIP } from 'node:net'
-import { canonicalHost, type Defaults } from '#base'
+import { canonicalHost } from '#base'
 import { type ClusterSetService, ImplicitUpstream, type KubernetesService, type KubernetesServicePort } from '#codec'
 import { joinServiceAndPodHostName, joinServiceAndPortName, upstreamId } from '../names.ts'
 import { resolveServiceImportPort, serviceImportUpstreamIdSuffix } from './cluster-set.ts'
@@ -80,11 +80,7 @@ export const buildPeerUpstreamRoute = (peer: string, Service: string, Address: s
 })
 
 /** Returns the routes of one callable service, named port or pod. The first route is the catch-all (`isFallback`). */
-export function buildImplicitUpstreamRoutes(
-  called: ImplicitUpstream,
-  here: string,
-  defaults?: Defaults,
-): readonly ImplicitUpstreamRoute[] {
+export function buildImplicitUpstreamRoutes(called: ImplicitUpstream, here: string): readonly ImplicitUpstreamRoute[] {
   type Draft = ImplicitUpstreamRoute & {
     onlyPorts?: readonly number[]
     virtualPorts: number[]
@@ -112,8 +108,7 @@ export function buildImplicitUpstreamRoutes(
     record: KubernetesService | undefined,
     port: KubernetesServicePort | undefined,
     isNodeLocal = false,
-  ) =>
-    routeTo(record && port ? selectionOf(called, record, port, { here, defaults, isNodeLocal }) : { port: called.Port })
+  ) => routeTo(record && port ? selectionOf(called, record, port, isNodeLocal) : { port: called.Port })
 
   const records = called.Destination === null ? (called.Kubernetes ?? []) : []
   const virtual = records.find(({ AppliesToVirtualIPs }) => AppliesToVirtualIPs)
@@ -126,7 +121,7 @@ export function buildImplicitUpstreamRoutes(
   }
   const fallback = routeOf(virtual, virtual && mainPortOf(virtual))
   const mainPort = virtual && mainPortOf(virtual)
-  // Only a record with defaults 0.3 has port names.
+  // A stored record may lack port names.
   if (mainPort?.PortName) {
     const isTaken = virtual?.Ports?.some(({ Port }) => Port === IMPLIED_PORT)
     fallback.onlyPorts = isTaken ? [mainPort.Port] : [mainPort.Port, IMPLIED_PORT]
@@ -172,22 +167,20 @@ export function upstreamIdOfServicePort(
 ): string {
   const here = called.Datacenter
   const isNodeLocal = record.NodeLocal && clusterIpsOf(record).length > 0
-  return idOf(called, selectionOf(called, record, port, { here, defaults: undefined, isNodeLocal }), here)
+  return idOf(called, selectionOf(called, record, port, isNodeLocal), here)
 }
 
 const mainPortOf = ({ Ports }: KubernetesService) => Ports?.find(({ Default }) => Default)
 
 function selectionOf(
-  { Host, Datacenter }: ImplicitUpstream,
+  { Host }: ImplicitUpstream,
   { SessionAffinity }: KubernetesService,
   called: KubernetesServicePort,
-  { here, defaults, isNodeLocal }: { here: string; defaults: Defaults | undefined; isNodeLocal: boolean },
+  isNodeLocal: boolean,
 ): PortSelection {
   const { Name: port } = called
   if (Host !== '') return { port }
-  const picksPod = Datacenter === here || defaults?.meshAddresses === true
-  const hasAffinity = SessionAffinity && picksPod
-  return { port, servicePort: { ...servicePortSettings(called, hasAffinity), ...(isNodeLocal && { isNodeLocal }) } }
+  return { port, servicePort: { ...servicePortSettings(called, SessionAffinity), ...(isNodeLocal && { isNodeLocal }) } }
 }
 
 /**

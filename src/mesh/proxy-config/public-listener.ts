@@ -28,8 +28,6 @@ export interface PublicListenerInputs extends UpstreamContext {
   /** The `mesh` config entry. */
   readonly mesh?: MeshConfigEntry | undefined
   readonly defaultAllow: boolean
-  /** The server's option. It applies to machines, because a pod keeps the options of its injection. */
-  readonly avoidsLoopbackSource?: boolean | undefined
   /** The protocol in the service's own service-defaults entry. Unlike `defaults`, it excludes proxy-defaults. */
   readonly serviceProtocol?: string
 }
@@ -80,8 +78,7 @@ export function buildPublicListener(inputs: PublicListenerInputs, isTransparent:
   const app = localApp(proxy, config)
   // An address in proxy-defaults is meant for machines, and must not override a pod's annotation.
   const source =
-    readOpaqueString(isPod ? (proxy.Proxy.Config ?? {}) : config, LOCAL_SOURCE_CONFIG_KEY) ||
-    (inputs.avoidsLoopbackSource && !isPod ? 'auto' : 'none')
+    readOpaqueString(isPod ? (proxy.Proxy.Config ?? {}) : config, LOCAL_SOURCE_CONFIG_KEY) || (isPod ? 'none' : 'auto')
   const addresses = { bound: Address, advertised: proxy.Address || inputs.node.Address }
   return {
     Name: `public_listener:${Address}:${Port}`,

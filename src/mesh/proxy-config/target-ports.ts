@@ -37,7 +37,7 @@ export function withMatchedTargetPorts(
   if (!servicePort || clusterSet || others.length === 0) return chain
   const own = recordOf(service, datacenter)?.Ports ?? []
   const called = own.find(({ Name }) => Name === query.port)
-  // Only a record with defaults 0.3 has port names.
+  // A stored record may lack port names.
   if (!called?.PortName) return chain
   const moved = others.flatMap((target): DiscoveryTarget[] => {
     const ports = recordOf(target.Service, target.Datacenter)?.Ports ?? []

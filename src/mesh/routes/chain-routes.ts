@@ -1,7 +1,7 @@
 /**
  * Compiles an upstream's discovery chain to the route model.
  */
-import { type Defaults, escapeRegex, NS_PER_MS } from '#base'
+import { escapeRegex, NS_PER_MS } from '#base'
 import type { DiscoveryGraphNode, HeaderModifiers, RouteDestination, RouteHttpMatch, ServiceRoute } from '#codec'
 import { resolveTextMatch, type StringMatchCondition } from '../calls/text-match.ts'
 import { getClusterSetLbPolicy } from '../proxy-config/cluster-set.ts'
@@ -23,29 +23,22 @@ const TOTAL_WEIGHT = 10_000
 const ANY_PATH = { type: 'prefix', value: '/' } as const
 
 /** Returns a chain's routes in match order. */
-export function resolveChainRoutes(upstream: ResolvedUpstream, defaults?: Defaults): ResolvedRoute[] {
+export function resolveChainRoutes(upstream: ResolvedUpstream): ResolvedRoute[] {
   const start = upstream.Chain.Nodes?.[upstream.Chain.StartNode]
   if (!start) return []
   if (start.Type !== 'router') return [routeTo(upstream, upstream.Chain.StartNode, null)]
-  return (start.Routes ?? []).flatMap((route) =>
-    route ? routeTo(upstream, route.NextNode, route.Definition, defaults) : [],
-  )
+  return (start.Routes ?? []).flatMap((route) => (route ? routeTo(upstream, route.NextNode, route.Definition) : []))
 }
 
-function routeTo(
-  upstream: ResolvedUpstream,
-  node: string,
-  route: ServiceRoute | null,
-  defaults?: Defaults,
-): ResolvedRoute {
+function routeTo(upstream: ResolvedUpstream, node: string, route: ServiceRoute | null): ResolvedRoute {
   const clusters = chainClusters(upstream, node)
   const written = route?.Match?.HTTP ? matchOf(route.Match.HTTP) : { path: ANY_PATH }
   const rewrites = [route?.Destination, ...clusters.map((each) => each.destination)].some((each) => each?.PrefixRewrite)
-  const bySegments = upstream.IsHttpRoute && rewrites && defaults?.rewritesWholeSegments
+  const bySegments = upstream.IsHttpRoute && rewrites
   const match = bySegments ? { ...written, path: asWholeSegments(written.path) } : written
   const rewriteTo = (value = ''): PathRewrite | undefined => {
     if (value === '') return undefined
-    return upstream.IsHttpRoute ? resolvePathRewrite(match.path, value, !bySegments) : { type: 'prefix', value }
+    return upstream.IsHttpRoute ? resolvePathRewrite(match.path, value) : { type: 'prefix', value }
   }
   // An API gateway rule without backends responds with 500, so that its requests do not fall through to the next rule.
   if (node === '') return { match, branches: [{ fraction: 1, action: { status: 500 } }] }

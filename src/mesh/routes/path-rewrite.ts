@@ -19,15 +19,12 @@ export const asWholeSegments = (match: PathMatch): PathMatch =>
 /**
  * Returns the rewrite that replaces the matched part of a path, which for an exact or regex match is all of it. One
  * slash separates the replacement from the remaining segments.
- *
- * @param isVerbatim - whether the replacement's end stays as written, instead of following the prefix's. With it, a
- * replacement without a trailing slash can run into the next segment.
  */
-export function resolvePathRewrite(match: PathMatch, replacement: string, isVerbatim = false): PathRewrite | undefined {
+export function resolvePathRewrite(match: PathMatch, replacement: string): PathRewrite | undefined {
   const path = replacement.startsWith('/') ? replacement : `/${replacement}`
   if (!isPathPrefix(match)) return { type: 'prefix', value: path }
   const takesSlash = match.value.endsWith('/')
-  const value = isVerbatim ? path : `${withoutTrailingSlashes(path)}${takesSlash ? '/' : ''}` || '/'
+  const value = `${withoutTrailingSlashes(path)}${takesSlash ? '/' : ''}` || '/'
   if (match.value === '/' && value === '/') return undefined
   return value.endsWith('/') && !takesSlash
     ? { type: 'directory', value, prefix: match.value }

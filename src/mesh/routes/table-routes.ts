@@ -2,7 +2,7 @@
  * Compiles the entries of a Gateway API route table to the route model. A backend's filters win over its rule's.
  */
 import { hash } from 'node:crypto'
-import { type Defaults, NS_PER_MS } from '#base'
+import { NS_PER_MS } from '#base'
 import type { GatewayHeaderFilter, GatewayPathChange, GatewayRedirect, GatewayValueMatch } from '#codec'
 import type { RouteTable, RouteTableEntry, RouteTableTarget } from '../gateway-api/route-table-types.ts'
 import { firstChainNodeAfterRouter } from '../proxy-config/api-gateway-chain.ts'
@@ -31,9 +31,9 @@ const CORS_MAX_AGE_SECONDS = 5
 const DEFAULT_IDLE_TIMEOUT_MS = 300_000
 
 /** Returns an upstream's routes in match order: from its route table if it has one, and otherwise from its chain. */
-export function resolveUpstreamRoutes(upstream: ResolvedUpstream, defaults?: Defaults): ResolvedRoute[] {
+export function resolveUpstreamRoutes(upstream: ResolvedUpstream): ResolvedRoute[] {
   const { Routing } = upstream
-  if (!Routing) return resolveChainRoutes(upstream, defaults)
+  if (!Routing) return resolveChainRoutes(upstream)
   const table = { ...Routing.Table, upstreams: new Map(Routing.Upstreams.map((each) => [each.ID, each])) }
   return table.Routes.map((entry) => resolveTableRoute(entry, table))
 }

@@ -1,7 +1,7 @@
 /**
  * Test fixture: a proxy config watcher on a datacenter with real state, and helpers that register services.
  */
-import { type Clock, resolveDefaults, seededRandom, silentLogger, systemClock } from '#base'
+import { type Clock, seededRandom, silentLogger, systemClock } from '#base'
 import { ConnectProxyConfig, HealthCheck, IssuedCert, Node, NodeService, Upstream } from '#codec'
 import type { RpcEndpoints } from '#endpoints'
 import type { State } from '#state'
@@ -22,7 +22,6 @@ export function proxyWatcherFor(
   { name, state, endpoints }: Datacenter,
   clock: Clock = systemClock,
   defaultAllow = false,
-  defaults = resolveDefaults(),
 ): {
   readonly proxies: ProxyConfigWatcher
   /** The sidecar presence events that were reported. */
@@ -36,7 +35,7 @@ export function proxyWatcherFor(
   const followed = new Set<string>()
   const beforeLeaf = new Map<string, () => Promise<unknown>>()
   const proxies = new ProxyConfigWatcher(
-    { datacenter: name, domain: 'consul', nodeName: NODE, defaultAllow, defaults },
+    { datacenter: name, domain: 'consul', nodeName: NODE, defaultAllow },
     {
       state,
       endpoints,

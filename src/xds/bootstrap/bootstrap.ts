@@ -22,10 +22,7 @@ import {
   HOST_ADDRESSES_METADATA_KEY,
   IPV6_ONLY_METADATA_KEY,
   LINUX_METADATA_KEY,
-  LONG_POLLS_METADATA_KEY,
   MEMORY_LIMIT_METADATA_KEY,
-  RETRIES_METADATA_KEY,
-  SERVER_NAMES_METADATA_KEY,
   STABLE_LISTENERS_METADATA_KEY,
 } from '../resources/render-context.ts'
 import { exactSans, hostSans } from '../resources/tls/tls.ts'
@@ -188,9 +185,10 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
         namespace: 'default',
         partition: 'default',
         [STABLE_LISTENERS_METADATA_KEY]: 'true',
-        [LONG_POLLS_METADATA_KEY]: 'true',
-        [RETRIES_METADATA_KEY]: 'true',
-        ...(settings.flag(SERVER_NAMES_CONFIG_KEY) && { [SERVER_NAMES_METADATA_KEY]: 'true' }),
+        // Only servers of 0.6.0 read these three.
+        hanse_long_polls: 'true',
+        hanse_retries: 'true',
+        ...(settings.flag(SERVER_NAMES_CONFIG_KEY) !== false && { hanse_server_names: 'true' }),
         ...(options.linux && { [LINUX_METADATA_KEY]: options.linux }),
         ...(options.ipv6Only && { [IPV6_ONLY_METADATA_KEY]: 'true' }),
         ...(overload_manager && { [MEMORY_LIMIT_METADATA_KEY]: 'true' }),
@@ -218,7 +216,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
       clusters: [
         // Envoy requires an SDS cluster to precede the clusters that use it.
         ...bearerTokenClusters(options),
-        serverCluster(options, reports, settings.flag(SHARED_CONNECTION_CONFIG_KEY) ?? false),
+        serverCluster(options, reports, settings.flag(SHARED_CONNECTION_CONFIG_KEY) ?? true),
         ...localClusters(options, new Set(shown.map(({ cluster }) => cluster))),
         ...sinkClusters,
         ...settings.messages('envoy_extra_static_clusters_json'),
@@ -358,11 +356,7 @@ const UPSTREAM_CODEC = {
   typed_config: packAny('envoy.extensions.filters.http.upstream_codec.v3.UpstreamCodec', {}),
 }
 
-/**
- * Sends traffic reports on a different connection from the xDS stream. Older servers (commit `1fa59881`) retain the
- * buffers of each rejected report until its connection closes. After 100 reports they accept no new stream on that
- * connection, and after 200 they close the xDS stream.
- */
+/** Sends traffic reports on a different connection from the xDS stream. */
 const CONNECTION_PER_STREAM = { common_http_protocol_options: { max_requests_per_connection: 1 } }
 
 /** The endpoint receives no request, but Envoy runs a cluster's filters only after it has selected one. */

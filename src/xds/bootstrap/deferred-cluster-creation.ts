@@ -18,7 +18,7 @@ export const DEFERRED_CLUSTER_CREATION: Fields = {
   cluster_manager: { enable_deferred_cluster_creation: true },
 }
 
-/** Whether a proxy's `Config` belongs to the sidecar of a pod with this option of `WorkloadOptions`. */
+/** Whether a proxy's `Config` belongs to the sidecar of a pod whose services share one listener. */
 export const hasSharedListener = (config: Readonly<Record<string, unknown>>): boolean =>
   podFactsIn(config).additionalProxyIds !== undefined
 

@@ -7,8 +7,6 @@ const BASE_BYTES = 320 * 1024 * 1024
 /** The memory for one pod: its registrations, token, connections, config and traffic figures. */
 const STREAM_BYTES = 352 * 1024
 const MIN_STREAMS = 500
-/** Release 0.2.0 admits this many streams with any amount of memory, and proxies without TLS and ACLs cost less. */
-const EARLIER_MIN_STREAMS = 5_000
 /** Beyond this number, the server's main thread is the limit, not its memory. */
 const MAX_STREAMS = 30_000
 /** The calls that do not belong to an admitted proxy. */
@@ -28,12 +26,10 @@ export interface StreamLimits {
  * Returns a server's limits.
  *
  * @param configured - `limits.xds_max_streams`; 0 to derive it from the memory
- * @param isMemoryBound - the default `memoryBoundStreams`
  */
-export function deriveStreamLimits(configured: number, memoryBytes: number, isMemoryBound = false): StreamLimits {
-  const least = isMemoryBound ? MIN_STREAMS : EARLIER_MIN_STREAMS
+export function deriveStreamLimits(configured: number, memoryBytes: number): StreamLimits {
   const fitting = Math.floor((memoryBytes - BASE_BYTES) / STREAM_BYTES)
-  const streams = configured || Math.min(MAX_STREAMS, Math.max(least, fitting))
+  const streams = configured || Math.min(MAX_STREAMS, Math.max(MIN_STREAMS, fitting))
   return {
     streams,
     streamsWithGateways: streams + Math.max(100, Math.ceil(streams / 20)),

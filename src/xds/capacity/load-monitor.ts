@@ -7,7 +7,6 @@ import type { ProxyLoad } from '#codec'
 import { reportsLostStore, type ServerCluster } from '#endpoints'
 import type { FederationProblem } from '#federation'
 import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
-import type { PodDialers } from '#proxy-watch'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import type { StreamAdmission } from './admission.ts'
 import { type MovableStream, StreamBalancer } from './balancer.ts'
@@ -30,8 +29,6 @@ interface Dependencies {
   /** Lists the calls in which proxies report their traffic, except those that move with an xDS stream. */
   readonly reportCalls: () => readonly GrpcCall[]
   readonly servers: Pick<ServerCluster, 'now' | 'isOwn' | 'stats'>
-  /** Exchanged with the loads. */
-  readonly podDialers?: Pick<PodDialers, 'keys' | 'merge'> | undefined
   readonly clock: Clock
   readonly metrics: Metrics
   readonly log: Logger
@@ -98,7 +95,6 @@ export class ProxyLoadMonitor {
       Started: admission.total,
       IsRefusing: isServing && admission.isRefusing,
       Build: this.#options.build,
-      PodDialers: this.#dependencies.podDialers?.keys() ?? null,
     }
   }
 
@@ -118,7 +114,6 @@ export class ProxyLoadMonitor {
     const { admission, reportCalls } = this.#dependencies
     const before = this.#peers
     this.#peers = await this.#fetchPeers()
-    for (const load of this.#peers.values()) this.#dependencies.podDialers?.merge(load?.PodDialers ?? [])
     const peers = [...this.#peers.values()].flatMap((load) =>
       load?.Build === this.#options.build && load.Capacity > 0 ? load : [],
     )

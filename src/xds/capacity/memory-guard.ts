@@ -11,8 +11,8 @@ const MIB = 1024 * 1024
 const BASE_RESERVE_BYTES = 24 * MIB
 /** What an admitted proxy needs later: its traffic reports, and the garbage of a rollout. */
 const STREAM_RESERVE_BYTES = 128 * 1024
-/** The largest reserve, as a share of the limit. Release 0.2.0 has none, so earlier defaults keep it small. */
-const MAX_RESERVE_SHARE = { memoryBound: 0.2, earlier: 0.12 }
+/** The largest reserve, as a share of the limit. */
+const MAX_RESERVE_SHARE = 0.2
 /** Refusing so few streams would take down a small mesh and save almost nothing. */
 const MIN_STREAMS = 32
 /** The share of its streams to which a server shrinks, as they end, once most of the reserve is used. */
@@ -40,7 +40,6 @@ export interface MemoryVerdict {
 
 /** Compares the free memory with a reserve. It reads the memory only on demand, so it costs an idle server nothing. */
 export class MemoryGuard {
-  readonly #maxShare: number
   readonly #dependencies: Dependencies
   #sample: { readonly atMs: number; readonly usage: readonly MemoryUsage[] } | undefined
   /** The number of streams at which the current shortage began. */
@@ -48,9 +47,7 @@ export class MemoryGuard {
   #endedStreams = 0
   #nextCollectionMs = Number.NEGATIVE_INFINITY
 
-  /** @param isMemoryBound - the default `memoryBoundStreams` */
-  constructor(isMemoryBound: boolean, dependencies: Dependencies) {
-    this.#maxShare = isMemoryBound ? MAX_RESERVE_SHARE.memoryBound : MAX_RESERVE_SHARE.earlier
+  constructor(dependencies: Dependencies) {
     this.#dependencies = dependencies
   }
 
@@ -98,7 +95,7 @@ export class MemoryGuard {
     return Math.min(
       ...this.#sample.usage.map(
         ({ limitBytes, usedBytes }) =>
-          (limitBytes - usedBytes - promisedBytes) / Math.min(wantedBytes, limitBytes * this.#maxShare),
+          (limitBytes - usedBytes - promisedBytes) / Math.min(wantedBytes, limitBytes * MAX_RESERVE_SHARE),
       ),
     )
   }

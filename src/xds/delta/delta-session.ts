@@ -276,8 +276,8 @@ export class DeltaSession {
     const current = this.#rereads.apply(desired, encoder)
     const { names } = this.#rereads
     this.#presence.setFileSecrets(names)
-    const { clock, defaults, rereadIntervalMs = REREAD_INTERVAL_MS } = this.#dependencies
-    if (names.length === 0 || !defaults?.rereadsCertificateFiles) return current
+    const { clock, rereadIntervalMs = REREAD_INTERVAL_MS } = this.#dependencies
+    if (names.length === 0) return current
     this.#rereadTimer ??= clock.after(rereadIntervalMs, () => {
       this.#rereadTimer = undefined
       if (this.#config) this.#rereads?.next(this.#stream.nacks, configuredCertificatePaths(this.#config))
@@ -297,9 +297,9 @@ export class DeltaSession {
   }
 
   #newRenderer(encoder: ResourceEncoder, isFallback: boolean): ProxyRenderer {
-    const { defaults, telemetry: telemetryDefaults, metrics, buildId } = this.#dependencies
+    const { telemetry: telemetryDefaults, metrics, buildId } = this.#dependencies
     return new ProxyRenderer(
-      { envoy: this.#envoy, hostAddresses: this.#hostAddresses, defaults, telemetryDefaults, isFallback, buildId },
+      { envoy: this.#envoy, hostAddresses: this.#hostAddresses, telemetryDefaults, isFallback, buildId },
       { encoder, metrics, revoker: this.#revocation, stream: this.#stream, record: this.#renderRecord },
     )
   }

@@ -1,7 +1,7 @@
 /**
  * The dependencies of delta xDS streams, and the state that all streams of a server share.
  */
-import { type Clock, type Defaults, type Logger, type Metrics, ObjectIdentityMemo } from '#base'
+import { type Clock, type Logger, type Metrics, ObjectIdentityMemo } from '#base'
 import { RateLimitedLog } from '#net'
 import type { ProxyConfigWatcher } from '#proxy-watch'
 import type { StreamAdmission } from '../capacity/admission.ts'
@@ -26,7 +26,6 @@ export interface DeltaXdsDependencies extends Pick<LaneBudgetDependencies, 'reac
   readonly buildId?: string
   /** Replaces the interval at which a gateway reads its certificate files again. */
   readonly rereadIntervalMs?: number
-  readonly defaults?: Defaults
   readonly telemetry?: TelemetryDefaults
   readonly clock: Clock
   readonly metrics?: Metrics

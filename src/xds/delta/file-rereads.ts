@@ -6,7 +6,7 @@
  * two spellings of the paths. That replaces the TLS context, and closes no connection.
  *
  * Envoy forgets a changed secret before it reads the files. If they are unusable, running TLS contexts keep their
- * certificate, but new ones get none. Older defaults therefore do not poll.
+ * certificate, but new ones get none.
  */
 import { basename, dirname } from 'node:path'
 import type { ProxyConfig } from '#mesh'

@@ -202,7 +202,7 @@ export class ResponseComposer {
       const isTable = isAddressTable(name)
       if (wanted)
         return (wanted.enforces || isTable) && !this.#offers.offered('extensionConfigs', subscription, name, all)
-      // With earlier defaults, Envoy still selects a table's chain until it has the new listener.
+      // Envoy still selects the chain of a table that is no longer wanted, until it has the new listener.
       if (isTable) return false
       // A listener references a missing resource if that resource could not be encoded.
       return [...all.listeners.values()].some(({ extensionConfigs }) => extensionConfigs?.includes(name))

@@ -207,7 +207,7 @@ export class Subscription {
 
   /** Whether Envoy uses a resource of TRAFFIC_KINDS whose content, and so whose clusters, this stream does not know. */
   get hasUnseenResources(): boolean {
-    // With earlier defaults, only retained chains have address tables, and they get no new connections.
+    // Only retained chains have the address tables that are no longer wanted, and they get no new connections.
     const isUsed = (name: string) => !isAddressTable(name) || this.#table.has(name)
     return this.#accepted.deviations().some((name) => this.#accepted.get(name) === UNSEEN && isUsed(name))
   }

@@ -15,11 +15,8 @@ import {
   HOST_ADDRESSES_METADATA_KEY,
   IPV6_ONLY_METADATA_KEY,
   LINUX_METADATA_KEY,
-  LONG_POLLS_METADATA_KEY,
   MEMORY_LIMIT_METADATA_KEY,
   POD_RULES_METADATA_KEY,
-  RETRIES_METADATA_KEY,
-  SERVER_NAMES_METADATA_KEY,
   STABLE_LISTENERS_METADATA_KEY,
 } from '../resources/render-context.ts'
 import { HELD_CHECK_EXTENSIONS } from '../revocation/lanes/held-checks.ts'
@@ -208,9 +205,6 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
   let podRules = ''
   let addresses = ''
   let stableListeners = false
-  let longPolls = false
-  let serverNames = false
-  let retries = false
   readFields(bytes, {
     1: (reader) => (id = nodeText(reader, 'the node ID')),
     3: (reader) => {
@@ -222,9 +216,6 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
       podRules = structText(metadata, POD_RULES_METADATA_KEY)
       addresses = structText(metadata, HOST_ADDRESSES_METADATA_KEY)
       stableListeners = structText(metadata, STABLE_LISTENERS_METADATA_KEY) === 'true'
-      longPolls = structText(metadata, LONG_POLLS_METADATA_KEY) === 'true'
-      serverNames = structText(metadata, SERVER_NAMES_METADATA_KEY) === 'true'
-      retries = structText(metadata, RETRIES_METADATA_KEY) === 'true'
       reports = structText(metadata, TRAFFIC_REPORTS_METADATA_KEY) === 'true'
     },
     8: (reader) =>
@@ -243,7 +234,7 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
   // hasExtensions() scans the whole Node, so call it once here rather than in the metadata handler above, which runs as
   // often as the client repeats that field.
   reports &&= hasExtensions(bytes, DENIAL_LOG_EXTENSIONS)
-  longPolls &&= hasExtensions(bytes, HELD_CHECK_EXTENSIONS)
+  const lacksHoldFilters = stableListeners && !hasExtensions(bytes, HELD_CHECK_EXTENSIONS)
   return {
     id,
     nodeName,
@@ -256,9 +247,7 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
     ...(podRules ? { podRules: parsePodRules(podRules) } : {}),
     ...(addresses ? { hostAddresses: addresses.split(',') } : {}),
     ...(stableListeners ? { stableListeners } : {}),
-    ...(longPolls ? { longPolls } : {}),
-    ...(serverNames ? { serverNames } : {}),
-    ...(retries ? { retries } : {}),
+    ...(lacksHoldFilters ? { lacksHoldFilters } : {}),
   }
 }
 

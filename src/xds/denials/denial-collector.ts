@@ -5,7 +5,7 @@
  * The Envoy's xDS stream may be on another server, so everything about the proxy is read from the catalog.
  */
 
-import { type Clock, type Defaults, foldCase, type Metrics } from '#base'
+import { type Clock, foldCase, type Metrics } from '#base'
 import { trustDomainForClusterId } from '#ca'
 import { type NodeService, TrafficSample } from '#codec'
 import {
@@ -17,7 +17,7 @@ import {
   readSidecarPolicy,
 } from '#endpoints'
 import { clusterOfInstance } from '#mesh'
-import { authorizeAdditionalProxies, type PodDialers, readIssuerPolicy, withAdditionalProxies } from '#proxy-watch'
+import { authorizeAdditionalProxies, readIssuerPolicy, withAdditionalProxies } from '#proxy-watch'
 import type { ReadTx, State } from '#state'
 import {
   type EgressCalls,
@@ -60,8 +60,6 @@ export interface DenialCollectorDependencies {
   }
   /** Whether a call that no intention covers is allowed. */
   readonly defaultAllow: boolean
-  readonly defaults?: Defaults
-  readonly podDialers?: Pick<PodDialers, 'reportMiss'> | undefined
   readonly clock: Clock
   readonly metrics: Pick<Metrics, 'count'>
 }
@@ -110,11 +108,7 @@ export class DenialCollector {
     this.#peerCallers = new PeerCallers(dependencies.clock)
     this.#callers = new PlaintextCallerResolver(dependencies.state, dependencies.clock)
     this.#filtered = new FilteredConnections(dependencies.state, dependencies.clock, this.#callers)
-    this.#addresses = new DeniedDestinationResolver(
-      dependencies.state,
-      dependencies.defaultAllow,
-      dependencies.defaults,
-    )
+    this.#addresses = new DeniedDestinationResolver(dependencies.state, dependencies.defaultAllow)
   }
 
   /** Counts the denials in one message. @throws Error if the message is malformed */
@@ -213,8 +207,7 @@ export class DenialCollector {
     )
     if (owner)
       return { service, sample: TrafficSample.of({ Peer: owner.service, PeerDatacenter: owner.datacenter, Denied }) }
-    const { podDialers, sink } = this.#dependencies
-    podDialers?.reportMiss(service, entry.destination, entry.destinationPort)
+    const { sink } = this.#dependencies
     const refusal = this.#filtered.sampleOf(proxy, entry)
     if (refusal) sink.outsideCallers?.report({ ...refusal, Connections: Denied })
     return undefined

@@ -2,7 +2,6 @@
  * Replaces those of Envoy's defaults that change what HTTP clients and applications see. The differences that remain are
  * in docs/reference/protocol-differences.md, and the reasons in docs/decisions/0052-http-fidelity.md.
  */
-import type { Defaults } from '#base'
 import { packAny } from '../messages.ts'
 import type { Hop } from './hops.ts'
 import type { HttpConnectionManagerConfig, ProxyTelemetry } from './listener-settings.ts'
@@ -29,22 +28,19 @@ const EVERY_REPLY = {
 } as const
 
 /** Returns the HTTP/1.1 options of a hop's cluster. */
-export const faithfulHttp1 = (hop: Hop, defaults: Pick<Defaults, 'preservesHttp'> | undefined): object =>
-  defaults?.preservesHttp && !OWN_HOPS.includes(hop) ? PRESERVED_CASE : {}
+export const faithfulHttp1 = (hop: Hop): object => (OWN_HOPS.includes(hop) ? {} : PRESERVED_CASE)
 
 /** Returns the fields to replace in a hop's connection manager. They change the listener, so they need a new proxy. */
 export function faithfulManagerFields(
   hop: Hop,
   own: HttpConnectionManagerConfig,
-  { defaults, telemetry }: { readonly defaults?: Defaults | undefined; readonly telemetry?: ProxyTelemetry },
+  { telemetry }: { readonly telemetry?: ProxyTelemetry },
 ): HttpConnectionManagerConfig {
   if (OWN_HOPS.includes(hop)) return {}
   const isDestination = DESTINATION_HOPS.includes(hop)
-  // The timer discards what a slow client has not read. A calling proxy needs it, or would miss an early response.
-  const closing = isDestination ? {} : { delayed_close_timeout: '0s' }
-  if (!defaults?.preservesHttp) return closing
   return {
-    ...closing,
+    // The timer discards what a slow client has not read. A calling proxy needs it, or would miss an early response.
+    ...(!isDestination && { delayed_close_timeout: '0s' }),
     proxy_100_continue: true,
     server_header_transformation: 'PASS_THROUGH',
     local_reply_config: namingServer(own, isDestination ? 'envoy-destination' : 'envoy'),

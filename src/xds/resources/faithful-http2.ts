@@ -41,7 +41,7 @@ export const faithfulHttp2 = (hop: Hop, scope: FlowScope): Options =>
 /** Changes a hop's connection manager. That changes the listener, so it needs a new proxy. */
 export function withFaithfulHttp2<T extends HttpConnectionManagerConfig>(hop: Hop, own: T, scope: FlowScope): T {
   if (hop === 'revocation') return own
-  const { envoy, defaults } = scope
+  const { envoy } = scope
   const options: Options = PUBLIC_HOPS.includes(hop)
     ? // In a sidecar, only nghttp2 still limits cancelled calls.
       { ...(hop !== 'ingress' && !envoy?.defaultsToNghttp2 && { use_oghttp2_codec: false }) }
@@ -49,13 +49,13 @@ export function withFaithfulHttp2<T extends HttpConnectionManagerConfig>(hop: Ho
         ...TOLERANT,
         ...(envoy?.http2Limits && UNLIMITED_RESETS),
         // Only a port of HTTP/2 has these options. For an HTTP/1.1 application, the upgrade would lack its key.
-        ...(defaults?.preservesHttp && own.http2_protocol_options && { allow_connect: true }),
+        ...(own.http2_protocol_options && { allow_connect: true }),
       }
   const size = fieldSize(own.max_request_headers_kb ?? HOPS[hop].client.headers.kilobytes, scope)
   return {
     ...own,
     http2_protocol_options: { ...options, ...size, ...own.http2_protocol_options },
     // For an HTTP/1.1 client, the bridge buffers a whole stream, and turns an error's status into 503.
-    ...(defaults?.preservesHttp && { http_filters: own.http_filters?.filter(({ name }) => name !== GRPC_BRIDGE) }),
+    http_filters: own.http_filters?.filter(({ name }) => name !== GRPC_BRIDGE),
   }
 }

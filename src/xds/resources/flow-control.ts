@@ -1,12 +1,11 @@
 /**
  * Chooses a hop's HTTP/2 windows, stream limits and buffer limits, which decide whom a slow reader delays.
  *
- * With `separatesSlowStreams`, a connection's window holds the windows of all its streams. A stream's window is also
+ * A connection's window holds the windows of all its streams. A stream's window is also
  * Envoy's limit for the data that it has yet to send, so a stalled stream takes the windows of both its hops.
  */
-import type { Defaults } from '#base'
 import type { EnvoyFeatures, ProxyConfig } from '#mesh'
-import { HOPS, type Hop, HTTP2_WINDOWS, STREAM_WINDOWS, UNLIMITED } from './hops.ts'
+import { HOPS, type Hop, STREAM_WINDOWS, UNLIMITED } from './hops.ts'
 import type { Cluster } from './kinds.ts'
 import { speaksHttp2 } from './values.ts'
 
@@ -14,7 +13,6 @@ import { speaksHttp2 } from './values.ts'
 export interface FlowScope {
   readonly kind?: ProxyConfig['Kind']
   readonly envoy?: EnvoyFeatures
-  readonly defaults?: Defaults
 }
 
 /** The settings for one end of a hop. */
@@ -50,12 +48,12 @@ const windowsOf = (initial_stream_window_size: number) => ({
 
 /** Returns the settings of a hop's listener. */
 export function clientFlowControl(hop: Hop, scope: FlowScope): FlowControl {
-  const { envoy, defaults } = scope
+  const { envoy } = scope
   const { http2Streams, http2Windows, streamWindow } = HOPS[hop].client
   const windows =
-    defaults?.separatesSlowStreams && envoy?.retryListeners && streamWindow
+    envoy?.retryListeners && streamWindow
       ? windowsOf(STREAM_WINDOWS[streamWindow === 'far' && envoy.hasMemoryLimit ? 'near' : streamWindow])
-      : defaults?.isolatesHttp2Streams && http2Windows
+      : http2Windows
   return {
     http2: { max_concurrent_streams: http2Streams, ...windows },
     ...(hasGatewayBuffers(hop, scope) && { buffers: GATEWAY_BUFFERS }),
@@ -64,10 +62,10 @@ export function clientFlowControl(hop: Hop, scope: FlowScope): FlowControl {
 
 /** Returns the settings of a hop's cluster. */
 export function serverFlowControl(hop: Hop, cluster: Cluster, scope: FlowScope): FlowControl {
-  const { kind = 'connect-proxy', envoy, defaults } = scope
+  const { kind, envoy } = scope
+  if (!kind) return { http2: {} }
   const isGateway = kind !== 'connect-proxy'
   const buffers = isGateway && envoy?.hasMemoryLimit && { buffers: GATEWAY_BUFFERS }
-  if (!defaults?.separatesSlowStreams) return { http2: defaults?.isolatesHttp2Streams ? HTTP2_WINDOWS : {}, ...buffers }
   const { far, near, small } = STREAM_WINDOWS
   const [remote, local] = isGateway || envoy?.hasMemoryLimit ? [near, small] : [far, near]
   // Envoy could not open the further connections, so calls would wait that fit on fewer.
@@ -81,9 +79,9 @@ export function serverFlowControl(hop: Hop, cluster: Cluster, scope: FlowScope):
 
 /** Returns the size up to which Envoy must retry a request, if its listener's window or buffer is less than that. */
 export function retryBufferBytes(hop: Hop, protocol: string, scope: FlowScope): number | undefined {
-  const { envoy, defaults } = scope
+  const { envoy } = scope
   if (hasGatewayBuffers(hop, scope)) return HTTP1_RETRY_BYTES
-  if (!defaults?.separatesSlowStreams || !envoy?.retryListeners) return undefined
+  if (!envoy?.retryListeners) return undefined
   if (hop === 'externalService') return HTTP1_RETRY_BYTES
   // gRPC's default limit of a message.
   return hop === 'upstream' && speaksHttp2(protocol) && !envoy.hasMemoryLimit ? STREAM_WINDOWS.far : undefined

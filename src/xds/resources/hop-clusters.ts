@@ -2,7 +2,6 @@
  * Applies a hop's `server` settings to a cluster: circuit breakers, dead peer detection and HTTP protocol options.
  * Also adapts the cluster's DNS lookups to Envoy's network.
  */
-import type { Defaults } from '#base'
 import { type EnvoyFeatures, isL7Protocol, type ProxyConfig, resolveEnvoyFeatures } from '#mesh'
 import { type Message, packAny } from '../messages.ts'
 import { HTTP_OPTIONS } from './cluster.ts'
@@ -24,12 +23,15 @@ const MAX_KEEPALIVE_PROBES = 127
 const MAX_USER_TIMEOUT_MS = 2 ** 31 - 1
 const ANY_ENVOY = resolveEnvoyFeatures({ version: '' })
 
-/** Applies the settings of a tagged cluster's hop, and removes the tag. The cluster's own fields take precedence. */
+/**
+ * Applies the settings of a tagged cluster's hop, and removes the tag. The cluster's own fields take precedence.
+ *
+ * @param kind - without it, the cluster keeps Envoy's own flow control
+ */
 export function withServerSettings(
   tagged: Tagged<Cluster>,
   envoy: EnvoyFeatures = ANY_ENVOY,
   config: Config = {},
-  generation?: Defaults,
   kind?: ProxyConfig['Kind'],
 ): Cluster {
   const tag = tagged[HOP_TAG]
@@ -44,13 +46,9 @@ export function withServerSettings(
   const server = hasKeepaliveKeys ? withConfiguredKeepalive(defaults, config) : defaults
   const [configured, ...otherPriorities] = cluster.circuit_breakers?.thresholds ?? []
   const thresholds = [{ ...NO_CIRCUIT_BREAKERS, ...configured }, ...otherPriorities]
-  const isQuick =
-    isReplaceable && generation?.leavesSilentPeers && server.limitsRetransmission && envoy.linuxSocketOptions
+  const isQuick = isReplaceable && server.limitsRetransmission && envoy.linuxSocketOptions
   const quick = isQuick && speaksHttp2(protocol) ? REPLACEABLE.http2 : undefined
-  const keepalive =
-    quick?.keepalive ||
-    (server === defaults && generation?.toleratesLostProbes && server.lossTolerantKeepalive) ||
-    server.keepalive
+  const keepalive = quick?.keepalive ?? server.keepalive
   // TCP_USER_TIMEOUT would override the number of keepalive probes that the user has configured.
   const userTimeoutMs =
     positiveInteger(config['envoy_tcp_user_timeout_ms'], MAX_USER_TIMEOUT_MS) ??
@@ -60,12 +58,11 @@ export function withServerSettings(
     ...retransmissionOptions(server, envoy, userTimeoutMs),
     ...(isReplaceable && server.limitsRetransmission ? synRetryOptions(envoy, REPLACEABLE.synRetries) : []),
   ]
-  const ping = (generation?.leavesSilentPeers && server.quickPing) || server.ping
   const isBalanced = cluster.outlier_detection !== undefined || cluster.common_lb_config !== undefined
   const address = cluster.load_assignment?.endpoints?.[0]?.lb_endpoints?.[0]?.endpoint?.address
   const usesTcp = address === undefined || address.socket_address !== undefined
   const http = cluster.typed_extension_protocol_options?.[HTTP_OPTIONS] as HttpOptions | undefined
-  const flow = serverFlowControl(hop, cluster, { kind, envoy, defaults: generation })
+  const flow = serverFlowControl(hop, cluster, { kind, envoy })
   return {
     ...flow.buffers,
     ...cluster,
@@ -80,12 +77,7 @@ export function withServerSettings(
       typed_extension_protocol_options: {
         [HTTP_OPTIONS]: packAny(
           HTTP_OPTIONS,
-          httpOptions(
-            { ...server, ping },
-            faithfulHttp1(hop, generation),
-            { ...faithfulHttp2(hop, { envoy }), ...flow.http2 },
-            http,
-          ),
+          httpOptions(server, faithfulHttp1(hop), { ...faithfulHttp2(hop, { envoy }), ...flow.http2 }, http),
         ),
       },
     }),
@@ -148,11 +140,12 @@ function withConfiguredKeepalive(server: ServerSettings, config: Config): Server
   const time = positiveInteger(read('keepalive_time'), MAX_KEEPALIVE_SECONDS)
   const interval = positiveInteger(read('keepalive_interval'), MAX_KEEPALIVE_SECONDS)
   const probes = positiveInteger(read('keepalive_probes'), MAX_KEEPALIVE_PROBES)
-  if (!server.keepalive || !(time ?? interval ?? probes)) return server
+  const base = server.keepaliveKeyDefaults ?? server.keepalive
+  if (!base || !(time ?? interval ?? probes)) return server
   const keepalive = {
-    keepalive_time: time ?? server.keepalive.keepalive_time,
-    keepalive_interval: interval ?? server.keepalive.keepalive_interval,
-    keepalive_probes: probes ?? server.keepalive.keepalive_probes,
+    keepalive_time: time ?? base.keepalive_time,
+    keepalive_interval: interval ?? base.keepalive_interval,
+    keepalive_probes: probes ?? base.keepalive_probes,
   }
   return { ...server, keepalive }
 }

@@ -1,8 +1,8 @@
 /**
  * The pipeline stages that apply the table of hops, and a hop's `client` settings as fields of a listener.
  *
- * Only an Envoy with stable listeners gets the `client` settings. For any other Envoy, a server upgrade
- * would change the listeners and so close their connections.
+ * Only an Envoy with stable listeners gets the `client` settings. An Envoy that Consul started does not, because
+ * changing its listeners would close its connections.
  */
 import { isL7Protocol, type ProxyConfig } from '#mesh'
 import type { AnyMessage } from '../messages.ts'
@@ -32,7 +32,7 @@ export function withHopSettings(
   resources: ProxyResources,
   context: RenderContext,
 ): ProxyResources {
-  const { envoy, defaults } = context
+  const { envoy } = context
   const hopOfRoutes = new Map<string | undefined, HopTag>()
   const withSettings = memoized(context, 'hop', (chain: FilterChain): FilterChain => {
     const { filters = [], transport_socket } = chain
@@ -62,13 +62,11 @@ export function withHopSettings(
     const { hop } = tag
     const bufferBytes = retryBufferBytes(hop, tag.protocol, context)
     return memoized(context, `routes of ${hop} ${bufferBytes}`, (each: RouteConfiguration) => {
-      const own = envoy.clientSettings ? withRouteSettings(each, HOPS[hop], defaults) : each
+      const own = envoy.clientSettings ? withRouteSettings(each, HOPS[hop]) : each
       return withRetryBuffer(HOPS[hop].retriesRefusals ? withRefusalRetries(own) : own, bufferBytes)
     })(table)
   })
-  const clusters = resources.clusters.map((cluster) =>
-    withServerSettings(cluster, envoy, config.Config, defaults, config.Kind),
-  )
+  const clusters = resources.clusters.map((cluster) => withServerSettings(cluster, envoy, config.Config, config.Kind))
   return { ...resources, clusters, listeners, routes }
 }
 
@@ -76,12 +74,12 @@ export function withHopSettings(
 export function withClientSettings(filter: Filter, scope: FlowScope = {}): Filter {
   const hop = hopOf(filter)
   if (!hop) return filter
-  const { defaults } = scope
   const manager = connectionManagerOf(filter)
   if (!manager) return untagged(filter, { idle_timeout: filter.typed_config?.['idle_timeout'] ?? '0s' })
   return untagged(filter, {
     ...managerFields(hop, manager, scope),
-    ...(manager.route_config && { route_config: withRouteSettings(manager.route_config, HOPS[hop], defaults) }),
+    // A bootstrap's routes to the admin interface keep Envoy's timeout.
+    ...(scope.envoy && manager.route_config && { route_config: withRouteSettings(manager.route_config, HOPS[hop]) }),
   })
 }
 
@@ -126,13 +124,12 @@ function managerFields(hop: Hop, own: HttpConnectionManagerConfig, scope: FlowSc
     http_protocol_options: { ...HTTP1, ...own.http_protocol_options },
     http2_protocol_options: {
       ...clientFlowControl(hop, scope).http2,
-      ...(scope.defaults?.pingsQuietConnections &&
-        client.ping && {
-          connection_keepalive: {
-            interval: msToProtoDuration(client.ping.intervalMs),
-            timeout: msToProtoDuration(client.ping.timeoutMs),
-          },
-        }),
+      ...(client.ping && {
+        connection_keepalive: {
+          interval: msToProtoDuration(client.ping.intervalMs),
+          timeout: msToProtoDuration(client.ping.timeoutMs),
+        },
+      }),
       ...own.http2_protocol_options,
     },
   }
@@ -142,12 +139,12 @@ function managerFields(hop: Hop, own: HttpConnectionManagerConfig, scope: FlowSc
 export function withListenerSockets(
   config: Pick<ProxyConfig, 'Kind'>,
   resources: ProxyResources,
-  { envoy, defaults }: RenderContext,
+  { envoy }: RenderContext,
 ): ProxyResources {
   if (!envoy.clientSettings) return resources
   const listeners = resources.listeners.map((listener) => {
     const hop = hopOfSocket(config, listener)
-    const { buffers } = clientFlowControl(hop, { envoy, defaults })
+    const { buffers } = clientFlowControl(hop, { envoy })
     // Envoy waits for its buffer to empty before it closes, so stalled clients would keep a gateway overloaded.
     // An HTTP listener's name starts with its protocol, and stays the same when its filter chains change.
     const dropsStalled = hop === 'ingress' && envoy.hasMemoryLimit && isL7Protocol(listener.name?.split(':')[0] ?? '')

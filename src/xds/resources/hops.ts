@@ -30,28 +30,24 @@ export interface ClientSettings extends PeerSettings {
   readonly streamIdleTimeoutMs: number
   readonly headersTimeoutMs: number
   readonly http2Streams: number
-  /** Replace Envoy's windows if the generation of defaults has `isolatesHttp2Streams`. */
+  /** Replace Envoy's windows. */
   readonly http2Windows?: Partial<typeof HTTP2_WINDOWS>
-  /** Replaces `http2Windows` if the generation of defaults has `separatesSlowStreams`. */
+  /** Replaces `http2Windows` in an Envoy with `retryListeners`. */
   readonly streamWindow?: keyof typeof STREAM_WINDOWS
-  /** Whether routes without a timeout keep Envoy's 15 seconds until `preservesHttp`, not only `untimedRequests`. */
-  readonly isTimed: boolean
-  /** Periodic HTTP/2 PINGs, if the generation of defaults has `pingsQuietConnections`. */
+  /** Periodic HTTP/2 PINGs. */
   readonly ping?: { readonly intervalMs: number; readonly timeoutMs: number }
 }
 
 /** The settings of a hop's cluster. */
 export interface ServerSettings extends PeerSettings {
-  /** Replaces `keepalive` if the generation of defaults has `toleratesLostProbes`. */
-  readonly lossTolerantKeepalive?: TcpKeepalive
+  /** Replaces `keepalive` as the values of the keys that a user omits, once one of Consul's keys is set. */
+  readonly keepaliveKeyDefaults?: TcpKeepalive
   /** Whether the kernel gives up early on unacknowledged data, during which it sends no keepalive probes. */
   readonly limitsRetransmission?: boolean
   /** Replaces `idleTimeoutMs` for HTTP/1.1, where a server closes an idle connection without notice. */
   readonly http1IdleTimeoutMs?: number
   /** HTTP/2 PINGs: periodic, or only with a request that follows `afterMs` of silence. */
   readonly ping?: { readonly afterMs: number; readonly timeoutMs: number; readonly isPeriodic: boolean }
-  /** Replaces `ping` if the generation of defaults has `leavesSilentPeers`. */
-  readonly quickPing?: ServerSettings['ping']
   /** Whether the server is in another datacenter, and so needs a larger one of {@link STREAM_WINDOWS}. */
   readonly isFar?: boolean
 }
@@ -92,7 +88,7 @@ export const NO_CIRCUIT_BREAKERS: Thresholds = {
 }
 
 /**
- * The flow-control windows towards servers and mesh clients, if the generation of defaults has `isolatesHttp2Streams`.
+ * The flow-control windows towards servers and mesh clients.
  * By default, a stream that is not read takes up to 16 MiB of its connection's 24, so one or two block all others.
  * A stream's window equals Linux's default limit of a TCP send buffer, which bounds throughput without the mesh, and
  * gRPC's default limit of a message. A larger window for the connection would let slow readers exhaust Envoy's memory.
@@ -100,7 +96,7 @@ export const NO_CIRCUIT_BREAKERS: Thresholds = {
 export const HTTP2_WINDOWS = { initial_stream_window_size: 4 << 20, initial_connection_window_size: 64 << 20 }
 
 /**
- * A stream's window if the generation of defaults has `separatesSlowStreams`. A stream carries at most one window in a
+ * A stream's window. A stream carries at most one window in a
  * round trip, so only the hops that may cross a WAN have the largest. Gateways and proxies with a memory limit have less.
  */
 export const STREAM_WINDOWS = { small: 512 << 10, near: 1 << 20, far: HTTP2_WINDOWS.initial_stream_window_size }
@@ -115,7 +111,7 @@ export const REPLACEABLE = {
   synRetries: 1,
   /** A mesh gateway's timeout has no handshake. All of its attempts must end before the caller's timeout does. */
   gatewayConnectTimeoutMs: 750,
-  /** If the generation of defaults has `leavesSilentPeers`. One HTTP/2 connection has all calls to an endpoint. */
+  /** One HTTP/2 connection has all calls to an endpoint. */
   http2: {
     userTimeoutMs: 7_000,
     /** TCP_USER_TIMEOUT replaces the number of probes, so they must be frequent enough to tolerate a lost one. */
@@ -147,7 +143,6 @@ const LOCAL_CLIENT: ClientSettings = {
   http2Streams: UNLIMITED,
   http2Windows: HTTP2_WINDOWS,
   streamWindow: 'near',
-  isTimed: false,
 }
 const MESH_CLIENT: ClientSettings = { ...LOCAL_CLIENT, keepalive: PROBED.keepalive, streamWindow: 'far' }
 /**
@@ -165,7 +160,6 @@ const PUBLIC_CLIENT: ClientSettings = {
   headersTimeoutMs: 60_000,
   headers: { kilobytes: 60, count: 100 },
   http2Streams: 1_024,
-  isTimed: true,
 }
 
 const LOCAL_SERVER: ServerSettings = { idleTimeoutMs: HOUR_MS, headers: LARGE_HEADERS }
@@ -176,14 +170,10 @@ const NETWORK_SERVER: ServerSettings = { ...LOCAL_SERVER, ...PROBED }
  * TCP's probes end at the first mesh gateway, so only a PING tests the whole path. It is not periodic, because it
  * reaches the application behind a sidecar that forwards TCP, and gRPC servers disconnect clients that ping often.
  */
-const PING_WITH_REQUEST = { afterMs: 10_000, timeoutMs: 10_000, isPeriodic: false }
-const PINGED_SERVER = {
-  isFar: true,
-  ping: PING_WITH_REQUEST,
-  quickPing: { ...PING_WITH_REQUEST, afterMs: 1_000, timeoutMs: REPLACEABLE.http2.userTimeoutMs },
-}
+const PING_WITH_REQUEST = { afterMs: 1_000, isPeriodic: false }
+const PINGED_SERVER = { isFar: true, ping: { ...PING_WITH_REQUEST, timeoutMs: REPLACEABLE.http2.userTimeoutMs } }
 /** Gives up sooner, because another datacenter can take the calls. */
-const EXPORTER = { isFar: true, ping: { ...PING_WITH_REQUEST, afterMs: 1_000, timeoutMs: 5_000 } }
+const EXPORTER = { isFar: true, ping: { ...PING_WITH_REQUEST, timeoutMs: 5_000 } }
 
 const LOCAL = { client: LOCAL_CLIENT, server: LOCAL_SERVER }
 const OUTBOUND = { client: LOCAL_CLIENT, server: NETWORK_SERVER }
@@ -275,9 +265,9 @@ const TABLE = {
     // Short, because the next request on a dead idle connection would hang although other gateways are up.
     server: {
       ...NETWORK_SERVER,
-      keepalive: { keepalive_time: 5, keepalive_interval: 1, keepalive_probes: 3 },
-      // As short. At 1% loss, three probes in a row get lost on one of 1,000 idle connections every ten minutes.
-      lossTolerantKeepalive: { keepalive_time: 3, keepalive_interval: 1, keepalive_probes: 5 },
+      // At 1% loss, three probes in a row would get lost on one of 1,000 idle connections every ten minutes.
+      keepalive: { keepalive_time: 3, keepalive_interval: 1, keepalive_probes: 5 },
+      keepaliveKeyDefaults: { keepalive_time: 5, keepalive_interval: 1, keepalive_probes: 3 },
     },
     hasKeepaliveKeys: true,
     // Short, so that several gateways can be tried before the downstream sidecar times out.
@@ -308,10 +298,7 @@ const TABLE = {
     upstreamHttp: HTTP1,
     manager: { codec_type: 'HTTP1' },
   },
-  /**
-   * The health checks that Envoy sends to itself to close denied connections. They use HTTP/1.1, so windows would only
-   * change this listener when the generation of defaults changes.
-   */
+  /** The health checks that Envoy sends to itself to close denied connections. They use HTTP/1.1, and need no windows. */
   revocation: { ...LOCAL, client: { ...LOCAL_CLIENT, http2Windows: {}, streamWindow: undefined }, manager: PROXIED },
   /** Resources that connect to nothing outside this Envoy. */
   internal: LOCAL,

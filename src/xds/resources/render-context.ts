@@ -2,7 +2,6 @@
  * Inputs for rendering one Envoy's resources, other than its proxy config.
  */
 
-import type { Defaults } from '#base'
 import type { EnvoyFeatures } from '#mesh'
 import type { Nack } from '../delta/types.ts'
 import type { EnvoyMessageCodec } from '../messages.ts'
@@ -11,12 +10,6 @@ import type { StageMemo } from './stage-memo.ts'
 
 /** The node metadata key with which a bootstrap sets `EnvoyBuild.stableListeners`. */
 export const STABLE_LISTENERS_METADATA_KEY = 'hanse_stable_listeners'
-/** The node metadata key with which a bootstrap sets `EnvoyBuild.serverNames`. */
-export const SERVER_NAMES_METADATA_KEY = 'hanse_server_names'
-/** The node metadata key with which a bootstrap sets `EnvoyBuild.longPolls`. */
-export const LONG_POLLS_METADATA_KEY = 'hanse_long_polls'
-/** The node metadata key with which a bootstrap sets `EnvoyBuild.retries`. */
-export const RETRIES_METADATA_KEY = 'hanse_retries'
 /** The node metadata key with which a bootstrap sets `EnvoyBuild.linux`. */
 export const LINUX_METADATA_KEY = 'hanse_linux'
 /** The node metadata key with which a bootstrap sets `EnvoyBuild.ipv6Only`. */
@@ -32,8 +25,6 @@ export interface RenderContext {
   readonly envoy: EnvoyFeatures
   /** Some addresses that Envoy can bind. Shared resources must not depend on them. */
   readonly hostAddresses?: readonly string[] | undefined
-  /** The server's generation of defaults. Unset means the oldest. */
-  readonly defaults?: Defaults | undefined
   readonly messages: Pick<EnvoyMessageCodec, 'read' | 'patched'>
   /**
    * Renders the fallback after a NACK. It omits access logs, tracing, hybrid key exchange and optional extensions,

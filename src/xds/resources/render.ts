@@ -26,7 +26,7 @@ import { meshTlsSecrets } from './tls/tls.ts'
 /** Returns the resources of a gateway, or the inbound resources of one port group of a sidecar. */
 export function renderBaseResources(proxyConfig: ProxyConfig, context: RenderContext): ProxyResources {
   if (proxyConfig.Kind === 'connect-proxy') return sidecarResources(proxyConfig, context.group!, context)
-  if (proxyConfig.Kind === 'mesh-gateway') return meshGatewayResources(proxyConfig, context.envoy, context.defaults)
+  if (proxyConfig.Kind === 'mesh-gateway') return meshGatewayResources(proxyConfig, context.envoy)
   return proxyConfig.Kind === 'terminating-gateway'
     ? terminatingGatewayResources(proxyConfig, context)
     : ingressResources(proxyConfig, context)

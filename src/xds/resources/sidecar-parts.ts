@@ -19,7 +19,7 @@ import type { RenderContext } from './render-context.ts'
 
 /** The keys of a proxy's opaque `Config` that outbound resources depend on. Other keys differ between pods. */
 const OUTBOUND_CONFIG_KEY =
-  /^(?:dual_stack|name_migration|max_request_headers_kb|envoy_tcp_user_timeout_ms|envoy_gateway_remote_tcp_\w+)$/
+  /^(?:dual_stack|name_migration|max_request_headers_kb|envoy_reads_server_names|envoy_tcp_user_timeout_ms|envoy_gateway_remote_tcp_\w+)$/
 
 /** The config of a proxy that has upstreams. */
 export type CallerConfig = SidecarConfig | IngressConfig
@@ -57,8 +57,6 @@ export interface ClusterUse {
   readonly owner: ResolvedUpstream
   /** Whether a Gateway API route sends it requests, whatever the port's protocol is. */
   readonly isRouted: boolean
-  /** Whether a Gateway API route retries the cluster's requests. */
-  readonly isRetried: boolean
   /** The upstreams that route to the cluster, without the backends of routes. */
   readonly upstreams: readonly ResolvedUpstream[]
 }
@@ -105,19 +103,13 @@ const NO_RULES = {
   Destinations: NONE,
 }
 
-type Modes = Pick<RenderContext, 'envoy' | 'defaults'>
-
-/** Whether a sidecar has the addresses of pods in address tables, instead of in its outbound listener. */
-export const usesAddressTables = ({ envoy, defaults }: Modes): boolean =>
-  envoy.addressTables && defaults?.addressTables === true
-
 const sets = new ObjectIdentityMemo<UpstreamSet>()
 
 /** Returns a proxy's upstreams: the same object for all configs that have the same ones. */
-export function upstreamSetOf(config: CallerConfig, modes: Modes): UpstreamSet {
+export function upstreamSetOf(config: CallerConfig, { envoy }: Pick<RenderContext, 'envoy'>): UpstreamSet {
   if (config.Kind === 'connect-proxy') {
     const { Upstreams, Collector } = config
-    const Transparent = usesAddressTables(modes) ? listenerRulesOf(config.Transparent) : config.Transparent
+    const Transparent = envoy.addressTables ? listenerRulesOf(config.Transparent) : config.Transparent
     return sets.get([...Upstreams, Transparent, ...(Collector ? [Collector] : [])], () => ({
       Upstreams,
       Collector,

@@ -25,7 +25,7 @@ import {
 
 /** The inputs that stay the same for the life of a stream. */
 export interface RendererOptions
-  extends Pick<PipelineOptions, 'envoy' | 'hostAddresses' | 'defaults' | 'telemetryDefaults' | 'isFallback'> {
+  extends Pick<PipelineOptions, 'envoy' | 'hostAddresses' | 'telemetryDefaults' | 'isFallback'> {
   /** Without it, render records are neither written nor read. */
   readonly buildId?: string | undefined
 }

@@ -55,7 +55,7 @@ interface SetClusters {
 }
 
 /** These objects separate the lists in a memo key. */
-const [RETRIED, ROUTED, NOT_ROUTED] = [{}, {}, {}]
+const [ROUTED, NOT_ROUTED] = [{}, {}]
 
 /** Renders and memoizes clusters. Results live as long as their inputs. */
 export class SharedClusters {
@@ -85,12 +85,7 @@ export class SharedClusters {
     const renderers = new Map<string, ClusterRenderer>()
     for (const [name, use] of clusterUsesOf(set)) {
       const overriding = upstreamsOverriding(set.Upstreams, name)
-      const key = [
-        ...overriding,
-        use.isRetried ? RETRIED : use.isRouted ? ROUTED : NOT_ROUTED,
-        use.owner,
-        ...use.upstreams,
-      ]
+      const key = [...overriding, use.isRouted ? ROUTED : NOT_ROUTED, use.owner, ...use.upstreams]
       renderers.set(
         name,
         this.#renderers.get(key, () => this.#newRenderer(use, overriding)),

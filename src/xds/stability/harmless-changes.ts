@@ -106,7 +106,7 @@ function filterEssence(filter: Filter, matters: (filter: Filter) => boolean, sco
     tracing: null,
     max_request_headers_kb: null,
     stat_prefix: null,
-    // These follow the generation of defaults, and the first also access logs and tracing.
+    // An upgrade from 0.6.0 can change these, and access logs and tracing change the first.
     generate_request_id: null,
     proxy_100_continue: null,
     server_header_transformation: null,

@@ -5,7 +5,6 @@ import { BoundedMap, type Clock, HanseError, internString, type Timer } from '#b
 import type { NodeService } from '#codec'
 import { configEntrySourceForReads, resolvePreparedQuery } from '#endpoints'
 import { additionalProxyIds, MAX_ADDITIONAL_PROXIES, PLAINTEXT_CLUSTER_PREFIX } from '#mesh'
-import type { PodDialers } from '#proxy-watch'
 import type { ReadTx, State } from '#state'
 import {
   type EgressCalls,
@@ -16,7 +15,6 @@ import {
   type TrafficSink,
 } from '#traffic'
 import { routeBackendSampleOf } from '../denials/egress-samples.ts'
-import { PODS_CLUSTER_PREFIX } from '../resources/outbound/transparent.ts'
 import { type CalledService, findServiceForCluster } from './callees.ts'
 import { overflowToSample, servicesWithLimit } from './limit-samples.ts'
 import { type ClusterStats, type MetricsReport, type Overflow, readMetricsReport } from './metrics-report.ts'
@@ -45,9 +43,7 @@ interface KnownLayout {
 
 interface KnownCallee {
   readonly callee: CalledService | undefined
-  /** Whether the cluster carries calls to pod IPs. */
-  readonly isToPods: boolean
-  /** Whether it carries calls to a route's backend without sidecars. */
+  /** Whether the cluster carries calls to a route's backend without sidecars. */
   readonly isPlaintext: boolean
   /**
    * Whether the callee was derived from the cluster name alone, without reading state. Such an entry stays cached as
@@ -64,7 +60,6 @@ export interface TrafficCollectorDependencies {
   readonly limitedCallers?: Pick<LimitedCallers, 'report'>
   readonly instances?: Pick<InstanceTrafficStore, 'report'>
   readonly egress?: Pick<EgressCalls, 'report'>
-  readonly podDialers?: Pick<PodDialers, 'reportCall'> | undefined
   readonly state: State
   readonly clock: Clock
   /** The configured domain, which is the name suffix of a mesh gateway's server clusters. */
@@ -126,7 +121,6 @@ export class EnvoyTrafficCollector {
       [service, ...others],
       clusters.filter((_, index) => !callees[index]?.callee),
     )
-    this.#reportPodCalls(serviceOfProxy(service), clusters, callees)
     this.#reportRouteBackends(service, clusters, callees)
   }
 
@@ -148,14 +142,6 @@ export class EnvoyTrafficCollector {
       else callees[index] = this.#lookUp(layout.owners[index]!)
     })
     return known
-  }
-
-  #reportPodCalls(caller: string, clusters: readonly ClusterStats[], callees: readonly KnownCallee[]): void {
-    clusters.forEach(({ connections, openConnections }, index) => {
-      const { callee, isToPods } = callees[index]!
-      if (callee && isToPods && connections + openConnections > 0)
-        this.#dependencies.podDialers?.reportCall(caller, callee.service)
-    })
   }
 
   /** Enforcing egress denies these calls. Unlike a log, statistics include mirrors and connections that were open. */
@@ -236,9 +222,8 @@ export class EnvoyTrafficCollector {
       service: internString(found.service),
       datacenter: internString(found.datacenter),
     }
-    const isToPods = cluster.startsWith(PODS_CLUSTER_PREFIX) && cluster.includes('~')
     const isPlaintext = cluster.startsWith(PLAINTEXT_CLUSTER_PREFIX) && cluster.includes('~')
-    const entry = { callee, isToPods, isPlaintext, isFixed, idleRounds: NEW_IDLE_ROUNDS }
+    const entry = { callee, isPlaintext, isFixed, idleRounds: NEW_IDLE_ROUNDS }
     this.#callees.set(cluster, entry)
     return entry
   }

@@ -1,6 +1,6 @@
 /**
- * Completes the JWT filter of sidecars and terminating gateways. Only Envoys with a bootstrap of 0.6.0 or later get
- * these changes, because they would drain the filter chains of a running proxy in a server upgrade.
+ * Completes the JWT filter of sidecars and terminating gateways. Only Envoys with Hanse's bootstrap get these
+ * changes, because they would drain the filter chains of an Envoy that Consul started.
  *
  * - The filter's configuration moves to ECDS, so that editing a provider drains nothing.
  * - RBAC shadow rules tell whether a token would have admitted a denied request, which then gets 401 instead of 403.

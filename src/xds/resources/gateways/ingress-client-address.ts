@@ -21,12 +21,12 @@ import { OTHER_CLIENTS, sniMatcher } from './ingress-tls.ts'
 const ENVOY_HEADERS = 'x[-_]envoy[-_].*'
 const FORWARDING_HEADERS = `${ENVOY_HEADERS}|x[-_]forwarded[-_].*|forwarded|x[-_]real[-_]ip`
 
-/** Returns the proxies that a gateway trusts; undefined if the gateway keeps the behavior of 0.2. */
+/** Returns the proxies that a gateway trusts; undefined if the gateway leaves the headers alone, as under Consul. */
 function trustedProxiesOf({ ClientAddress }: IngressConfig, context: RenderContext): TrustedProxies | undefined {
   if (ClientAddress?.TrustedProxies !== undefined) return ClientAddress.TrustedProxies
   const hasProxyProtocol = (ClientAddress?.ProxyProtocol ?? 'none') !== 'none'
   if (!context.envoy.detectsClientAddress && !hasProxyProtocol) return undefined
-  return context.defaults?.sanitizedForwardingHeaders ? 0 : 'all'
+  return 0
 }
 
 /** Applies the gateway's trusted proxies and PROXY protocol mode to a listener for external clients. */

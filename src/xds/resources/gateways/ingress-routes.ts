@@ -1,7 +1,6 @@
 /**
  * The route configurations (RDS) of an ingress or API gateway: one per port, and one per hostname that an SNI selects.
  */
-import type { Defaults } from '#base'
 import type { JwtProvider } from '#codec'
 import {
   effectiveJwtRequirements,
@@ -39,7 +38,6 @@ const MISDIRECTED: Route = { match: { prefix: '/' }, direct_response: { status: 
 export function ingressRoutes(
   listener: IngressListenerConfig,
   upstreams: Upstreams,
-  defaults?: Defaults,
   providers: readonly JwtProvider[] = [],
 ): RouteConfiguration[] {
   const { Port, TLS, Servers = [] } = listener
@@ -50,7 +48,7 @@ export function ingressRoutes(
     (host.Routes ?? [host]).flatMap((route) => {
       if (!('Backends' in route)) {
         const upstream = upstreams.get(route.Upstream)
-        return (upstream ? resolveUpstreamRoutes(upstream, defaults) : []).flatMap((each, at) => {
+        return (upstream ? resolveUpstreamRoutes(upstream) : []).flatMap((each, at) => {
           const tokens = effectiveJwtRequirements(host.JWT, upstream?.RouteJWTs?.[at])
           return withChecks(renderRoute(each), { tokens, auth: undefined }, providers, upstreams)
         })

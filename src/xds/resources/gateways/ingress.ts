@@ -73,7 +73,7 @@ export function ingressResources(config: IngressConfig, context: RenderContext):
       ...backendTls.listeners,
     ],
     routes: Listeners.filter(({ Protocol }) => isL7Protocol(Protocol)).flatMap((each) =>
-      ingressRoutes(each, upstreams, context.defaults, JwtProviders).map((routes) =>
+      ingressRoutes(each, upstreams, JwtProviders).map((routes) =>
         withClientAddressHeader(proxyConfig, withGatewayRateLimits(routes, proxyConfig.RateLimits), context),
       ),
     ),

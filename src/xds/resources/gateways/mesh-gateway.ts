@@ -5,7 +5,6 @@
  *
  * Source: docs/protocol/federation.md §6.
  */
-import type { Defaults } from '#base'
 import {
   datacenterSni,
   type EnvoyFeatures,
@@ -64,12 +63,8 @@ const OWN_CLUSTERS_CHAIN: FilterChain = {
 }
 
 /** Returns all resources of a mesh gateway. */
-export function meshGatewayResources(
-  proxyConfig: MeshGatewayProxyConfig,
-  envoy: EnvoyFeatures,
-  defaults?: Pick<Defaults, 'expiresGatewayClients'>,
-): ProxyResources {
-  const expires = envoy.constantGatewayChains && defaults?.expiresGatewayClients === true
+export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig, envoy: EnvoyFeatures): ProxyResources {
+  const expires = envoy.constantGatewayChains
   const remote = [...remoteServices(proxyConfig), ...remoteServers(proxyConfig, expires), ...tunnelAgent(proxyConfig)]
   const servers = localServers(proxyConfig)
   const routesInstances = (envoy.constantGatewayChains || proxyConfig.RoutesInstances) && envoy.acceptsInstanceSni
@@ -82,7 +77,7 @@ export function meshGatewayResources(
   })
   const chains = [
     ...sniChains('gatewayToRemote', remote),
-    ...(envoy.constantGatewayChains ? anyServerChain(proxyConfig, expires) : sniChains('gatewayToLocal', servers)),
+    ...(envoy.constantGatewayChains ? anyServerChain(proxyConfig) : sniChains('gatewayToLocal', servers)),
     ...(expires ? [OWN_CLUSTERS_CHAIN] : []),
     {
       filters: routesInstances ? instanceSelectionFilters(LOCAL_STAT_PREFIX, envoy) : bySni(LOCAL_STAT_PREFIX),
@@ -217,13 +212,10 @@ function localServers({ Datacenter, Domain, ExposesServers, Servers }: MeshGatew
 }
 
 /** One filter chain for all local servers, which stays the same when servers come and go. */
-function anyServerChain(
-  { Datacenter, Domain, ExposesServers }: MeshGatewayProxyConfig,
-  expires: boolean,
-): FilterChain[] {
+function anyServerChain({ Datacenter, Domain, ExposesServers }: MeshGatewayProxyConfig): FilterChain[] {
   const name = serverSni(Domain, Datacenter)
-  const filter_chain_match = { server_names: [`*.${name}`, ...(expires ? [name] : [])] }
-  return ExposesServers ? [{ filter_chain_match, filters: bySni(serverStatPrefix(Datacenter), expires) }] : []
+  const filter_chain_match = { server_names: [`*.${name}`, name] }
+  return ExposesServers ? [{ filter_chain_match, filters: bySni(serverStatPrefix(Datacenter), true) }] : []
 }
 
 const sniChains = (hop: Hop, destinations: readonly NamedDestination[]): FilterChain[] =>

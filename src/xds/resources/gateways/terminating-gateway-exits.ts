@@ -25,7 +25,7 @@ export const NO_HOST = 'refused.invalid'
 /** Returns why an Envoy cannot serve a target, if it cannot. */
 export function findExitProblem({ Exit }: LinkedServiceTarget, envoy: EnvoyFeatures): string | undefined {
   if (!Exit || (Exit.Ranges ? envoy.dialsCallersAddress : envoy.filtersResolvedAddresses)) return undefined
-  return `the Destination "${Exit.Address}" needs a gateway with Envoy ${Exit.Ranges ? '1.36' : '1.40'} or later, and a current bootstrap`
+  return `the Destination "${Exit.Address}" needs a gateway with Envoy ${Exit.Ranges ? '1.36' : '1.40'} or later, and Hanse's bootstrap`
 }
 
 const isWildcard = ({ Address }: TargetExit) => Address.startsWith('*')
@@ -84,10 +84,10 @@ export const connectionChoiceFilter = (exit: TargetExit, namesServer: boolean): 
 })
 
 /** Passes a request's host to the exit. Envoy has an SNI in lower case, but a Host header as it was sent. */
-export const requestChoiceFilter = (exit: TargetExit, namesServer: boolean, envoy: EnvoyFeatures): HttpFilter => ({
+export const requestChoiceFilter = (exit: TargetExit, namesServer: boolean): HttpFilter => ({
   name: 'envoy.filters.http.set_filter_state',
   typed_config: packAny('envoy.extensions.filters.http.set_filter_state.v3.Config', {
-    on_request_headers: chosenState(exit, REQUEST_HOST, namesServer, envoy.anyCaseWildcards),
+    on_request_headers: chosenState(exit, REQUEST_HOST, namesServer, true),
   }),
 })
 

@@ -57,20 +57,20 @@ export const takesNameFromCaller = ({ CAFile, SNI }: LinkedServiceConfig, { Exit
 function expectedNames(service: LinkedServiceConfig, target: LinkedServiceTarget): readonly string[] {
   if (service.SNI !== '') return [service.SNI]
   // The filter that tells the exit where to connect also sets that name.
-  if (takesNameFromCaller(service, target) || !service.VerifiesHost) return []
+  if (takesNameFromCaller(service, target)) return []
   const hosts = (target.Exit ? [target.Exit] : target.Endpoints).map(({ Address }) => canonicalHost(Address))
   return hosts.length === 0 ? [NO_HOST] : [...new Set(hosts.map((host) => host.replace(/\.$/, '')))].sort()
 }
 
 /** Originates TLS to a target. Its certificate must be signed by the configured CA, and have an expected name. */
 export function tlsOriginationSocket(service: LinkedServiceConfig, target: LinkedServiceTarget): TransportSocket {
-  const { CertFile, SNI, VerifiesHost } = service
+  const { CertFile, SNI } = service
   const names = expectedNames(service, target)
   const hosts = names.filter((name) => isIP(name) === 0 && name !== NO_HOST)
   const sni = SNI || (names.length === 1 && hosts[0])
   return upstreamTlsSocket({
     common_tls_context: {
-      tls_params: VerifiesHost ? CURL_PARAMETERS : {},
+      tls_params: CURL_PARAMETERS,
       ...(CertFile === '' ? {} : { tls_certificate_sds_secret_configs: [sdsSecret(certificateName(service))] }),
       combined_validation_context: {
         default_validation_context:
@@ -81,6 +81,6 @@ export function tlsOriginationSocket(service: LinkedServiceConfig, target: Linke
     ...(sni ? { sni } : hosts.length > 0 && { auto_host_sni: true }),
     // A resumed session is not verified again, and Envoy would offer it to every host of the cluster.
     ...(takesNameFromCaller(service, target) && { max_session_keys: 0 }),
-    ...(VerifiesHost && { allow_renegotiation: true }),
+    allow_renegotiation: true,
   })
 }

@@ -78,7 +78,7 @@ export function terminatingGatewayResources(
       : [],
   )
   const leafs = Object.fromEntries(proxyConfig.Services.map(({ Name, Leaf }) => [Name, Leaf]))
-  const chains = targets.map(({ service, target }) => chainOf(proxyConfig, service, target, context))
+  const chains = targets.map(({ service, target }) => chainOf(proxyConfig, service, target))
   // Deduplicate the JWKS clusters, because several services may use the same JWT provider.
   const keys = new Map(proxyConfig.Services.flatMap(jwksClusters).map((cluster) => [cluster.name, cluster]))
   return {
@@ -117,7 +117,6 @@ function chainOf(
   proxyConfig: TerminatingGatewayConfig,
   service: LinkedServiceConfig,
   target: LinkedServiceTarget,
-  context: RenderContext,
 ): FilterChain {
   const hasPrefix = isChosenByCaller(target.Exit) && !isL7Protocol(service.Protocol)
   const { TLS, TrustDomain } = proxyConfig
@@ -126,7 +125,7 @@ function chainOf(
     : callerSanMatchers(service, TrustDomain)
   return {
     filter_chain_match: { server_names: [`${hasPrefix ? '*.' : ''}${target.SNI.toLowerCase()}`] },
-    filters: filtersOf(proxyConfig, service, target, context),
+    filters: filtersOf(proxyConfig, service, target),
     transport_socket: downstreamMtlsSocket(service.Name, [], TLS.Incoming, callers),
   }
 }
@@ -135,7 +134,6 @@ function filtersOf(
   { Datacenter, HTTP }: TerminatingGatewayConfig,
   service: LinkedServiceConfig,
   target: LinkedServiceTarget,
-  { envoy }: RenderContext,
 ): Filter[] {
   const { SNI: cluster, Exit } = target
   const [chosen, namesServer] = [isChosenByCaller(Exit) ? [Exit] : [], takesNameFromCaller(service, target)]
@@ -155,7 +153,7 @@ function filtersOf(
       mesh: HTTP,
       access: service,
       forwardsCaller: true,
-      filters: chosen.map((exit) => requestChoiceFilter(exit, namesServer, envoy)),
+      filters: chosen.map((exit) => requestChoiceFilter(exit, namesServer)),
     }),
   ]
 }

@@ -147,7 +147,7 @@ export function filterChainsDenyingNamedPorts(proxyConfig: SidecarConfig): Filte
   ]
 }
 
-/** By default, this applies to the services of pods with a fixed identity, which came with defaults 0.3. */
+/** By default, this applies to the services of pods with a fixed identity. */
 const omitsCertificates = (config: SidecarConfig['Config']): boolean =>
   String(config[XFCC_CERTIFICATES_CONFIG_KEY] ?? !podFactsIn(config).sharesIntentions) === 'false'
 

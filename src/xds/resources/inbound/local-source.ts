@@ -2,7 +2,7 @@
  * The pipeline stage that makes Envoy connect to an application on loopback from another address.
  */
 import { isIPv6 } from 'node:net'
-import { localSourceAddress, type ProxyConfig } from '#mesh'
+import { LOCAL_SOURCE_CONFIG_KEY, localSourceAddress, type ProxyConfig } from '#mesh'
 import { HOP_TAG, type Hop, type Tagged } from '../hops.ts'
 import type { Cluster, ProxyResources } from '../kinds.ts'
 import type { RenderContext } from '../render-context.ts'
@@ -12,8 +12,13 @@ import { LATE_PORT_OPTION } from '../socket-options.ts'
 const TO_APPLICATION: readonly (Hop | undefined)[] = ['application', 'exposedPath', 'kubelet']
 
 /** It must run while the clusters of a port group have their hop's tag. */
-export function withLocalSource(_: ProxyConfig, resources: ProxyResources, context: RenderContext): ProxyResources {
+export function withLocalSource(
+  { Config }: ProxyConfig,
+  resources: ProxyResources,
+  context: RenderContext,
+): ProxyResources {
   const { group, envoy, hostAddresses: addresses = [] } = context
+  if (!envoy.avoidsLoopbackSource && !Config[LOCAL_SOURCE_CONFIG_KEY]) return resources
   const app = group?.service.Public.LocalApp
   const address = app && localSourceAddress(app, { addresses, hasLoopbackRange: envoy.hasLoopbackRange })
   if (!address) return resources

@@ -8,7 +8,6 @@
  * endpoint.
  */
 import { hash } from 'node:crypto'
-import type { Defaults } from '#base'
 import {
   isServiceImportUpstream,
   type ResolvedCluster,
@@ -35,13 +34,12 @@ const isLocal = ({ Gateway }: Member): boolean => Gateway === 'none'
 export function exportOverprovisioningFactor(
   { ClusterSet: policy, Targets }: ResolvedCluster,
   target: ResolvedTarget,
-  defaults: Defaults | undefined,
 ): Pick<LoadAssignment, 'policy'> | undefined {
   if (policy === undefined || policy === 'sticky') return undefined
   const sharing = policy === 'balanced' ? Targets : Targets.filter((each) => !isLocal(each))
   if (sharing.length === 1 || !sharing.includes(target)) return undefined
   const areCountsKnown = sharing.every((each) => isLocal(each) || each.Remote?.Instances)
-  const weightOf = defaults?.proportionalImportShares && areCountsKnown ? instanceCount : () => 1
+  const weightOf = areCountsKnown ? instanceCount : () => 1
   const total = sharing.reduce((sum, each) => sum + weightOf(each), 0)
   return { policy: { overprovisioning_factor: Math.max(1, Math.floor((100 * weightOf(target)) / (total || 1))) } }
 }

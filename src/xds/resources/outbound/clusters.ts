@@ -1,7 +1,7 @@
 /**
  * Envoy clusters (CDS) and endpoints (EDS) for the targets of an upstream's discovery chain.
  */
-import { type Defaults, NS_PER_MS, ObjectIdentityMemo } from '#base'
+import { NS_PER_MS, ObjectIdentityMemo } from '#base'
 import type { LoadBalancer } from '#codec'
 import {
   DEFAULT_CONNECT_TIMEOUT_NS,
@@ -60,7 +60,6 @@ export function clusterUses(
   upstreams: readonly ResolvedUpstream[],
   routes = upstreams.flatMap(({ Routing }) => Routing?.Table.Routes ?? []),
 ): ReadonlyMap<string, ClusterUse> {
-  const retried = new Set(routes.flatMap(({ Retry, Backends }) => (Retry ? Backends.map((each) => each.Upstream) : [])))
   const routed = new Set(routes.flatMap(({ Backends }) => Backends.map((each) => each.Upstream)))
   const uses = new Map<string, ClusterUse>()
   for (const [index, upstream] of withRouteBackends(upstreams).entries()) {
@@ -69,7 +68,6 @@ export function clusterUses(
       uses.set(name, {
         owner: known?.owner ?? upstream,
         isRouted: known?.isRouted || routed.has(upstream.ID),
-        isRetried: known?.isRetried || retried.has(upstream.ID),
         upstreams: [...(known?.upstreams ?? []), ...(index < upstreams.length ? [upstream] : [])],
       })
     }
@@ -105,7 +103,7 @@ export function renderUpstreamCluster(
   context: RenderContext,
 ): Cluster[] {
   return clustersOf(caller, asListed(cluster, use), use, balancerOf(cluster, use), context).map((each) => {
-    if (!(use.isRetried || context.defaults?.budgetsRetries) || each.name !== cluster.Name) return each
+    if (each.name !== cluster.Name) return each
     const thresholds = [{ ...each.circuit_breakers?.thresholds?.[0], ...RETRY_BUDGET }]
     return { ...each, circuit_breakers: { thresholds } }
   })
@@ -128,7 +126,7 @@ function clustersOf(
   cluster: ResolvedCluster,
   { owner: upstream, isRouted }: ClusterUse,
   balancer: LoadBalancer | null,
-  { envoy, defaults }: RenderContext,
+  { envoy }: RenderContext,
 ): Cluster[] {
   const hasInstances = envoy.remoteInstances ? hasInstanceEndpoints : undefined
   const all = renderedTargets(cluster)
@@ -136,7 +134,6 @@ function clustersOf(
   const outliers = targetOutlierDetection(proxyConfig.Datacenter, cluster, upstream, {
     hasInstances,
     hasSessions: isHashed(balancer),
-    ejectsHalf: defaults?.leavesSilentPeers,
     isTcp: !isL7Protocol(upstream.Protocol) && !isRouted,
     hasSlowStart,
   })
@@ -145,7 +142,7 @@ function clustersOf(
   const instanceHop = cluster.ClusterSet ? 'importedInstance' : 'remoteInstance'
   const remoteHop = cluster.ClusterSet ? 'importedUpstream' : 'remoteUpstream'
   // One HTTP/2 connection takes any number of requests, so round robin would keep feeding a silent instance.
-  const avoidsStuck = defaults?.leavesSilentPeers && speaksHttp2(upstream.Protocol) && !balancer?.Policy
+  const avoidsStuck = speaksHttp2(upstream.Protocol) && !balancer?.Policy
   const built = all.map((target, index) => {
     const { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } = target
     const discovery = clusterDiscoverySettings(Name, Endpoints)
@@ -189,7 +186,7 @@ function clustersOf(
     cluster_type: aggregateOf(all),
   })
   const members = targets.map(({ load_assignment: inline, ...member }, index) =>
-    inline ? { ...member, load_assignment: asMember(inline, cluster, all[index]!, defaults) } : member,
+    inline ? { ...member, load_assignment: asMember(inline, cluster, all[index]!) } : member,
   )
   return [...members, aggregate]
 }
@@ -201,14 +198,9 @@ function clustersOf(
 const isAggregate = ({ Targets, ClusterSet }: ResolvedCluster): boolean =>
   Targets.length > 1 || ClusterSet !== undefined
 
-const asMember = (
-  assignment: LoadAssignment,
-  cluster: ResolvedCluster,
-  target: ResolvedTarget,
-  defaults: Defaults | undefined,
-): LoadAssignment => ({
+const asMember = (assignment: LoadAssignment, cluster: ResolvedCluster, target: ResolvedTarget): LoadAssignment => ({
   ...assignment,
-  ...(exportOverprovisioningFactor(cluster, target, defaults) ?? NO_SPILLOVER),
+  ...(exportOverprovisioningFactor(cluster, target) ?? NO_SPILLOVER),
 })
 
 /**
@@ -223,20 +215,17 @@ const ranked = (assignment: LoadAssignment, { Tiers }: ResolvedTarget): LoadAssi
 const endpointsCache = new ObjectIdentityMemo<readonly LoadAssignment[]>()
 
 /** Returns the endpoints of one cluster. Memoized, so that all proxies with the cluster share the same objects. */
-export const clusterEndpoints = (
-  cluster: ResolvedCluster,
-  use: ClusterUse,
-  defaults: Defaults | undefined,
-): readonly LoadAssignment[] => assignmentsOf(asListed(cluster, use), defaults)
+export const clusterEndpoints = (cluster: ResolvedCluster, use: ClusterUse): readonly LoadAssignment[] =>
+  assignmentsOf(asListed(cluster, use))
 
-const assignmentsOf = (cluster: ResolvedCluster, defaults: Defaults | undefined): readonly LoadAssignment[] =>
-  endpointsCache.get(defaults ? [defaults, cluster] : [cluster], () =>
+const assignmentsOf = (cluster: ResolvedCluster): readonly LoadAssignment[] =>
+  endpointsCache.get([cluster], () =>
     renderedTargets(cluster).flatMap((target) => {
       const own = [
         ...edsResourcesOf(target.Name, target.Endpoints).map((assignment) => ranked(assignment, target)),
         ...remoteInstanceEndpoints(target),
       ]
-      return isAggregate(cluster) ? own.map((assignment) => asMember(assignment, cluster, target, defaults)) : own
+      return isAggregate(cluster) ? own.map((assignment) => asMember(assignment, cluster, target)) : own
     }),
   )
 

@@ -127,7 +127,6 @@ export const isInRemoteDatacenter = (datacenter: string, { SNI, Peer }: Resolved
  *
  * @param options.hasInstances - whether remote instances replace a target's gateways as its endpoints
  * @param options.hasSessions - whether the load balancer is hashed
- * @param options.ejectsHalf - whether the limit is 50% also without zones, since a lost node can have several instances
  */
 export function targetOutlierDetection(
   datacenter: string,
@@ -136,13 +135,12 @@ export function targetOutlierDetection(
   options: {
     hasInstances?: (target: ResolvedTarget) => boolean
     hasSessions?: boolean
-    ejectsHalf?: boolean
     isTcp?: boolean
     hasSlowStart?: boolean
   } = {},
 ): OutlierDetection[] {
   const { Targets, ClusterSet } = cluster
-  const { hasInstances, hasSessions, ejectsHalf, isTcp, hasSlowStart = false } = options
+  const { hasInstances, hasSessions, isTcp, hasSlowStart = false } = options
   const sessions = hasSessions ? TOLERATE_BROKEN_PAGE : undefined
   const tcp = isTcp ? ONE_CONNECT_FAILURE : undefined
   const configured = configuredOutlierDetection(upstream)
@@ -162,7 +160,8 @@ export function targetOutlierDetection(
       if (remote && !isConfigured) return { ...limited(Endpoints, hasSlowStart, EJECT_UNREACHABLE), ...tcp }
       if (isConfigured) return limited(Endpoints, hasSlowStart, { ...zoneEjection(target), ...configured })
       const thresholds = { ...(sessions ?? (target.Tiers && UNAVAILABLE_FIRST)), ...tcp }
-      return limited(Endpoints, hasSlowStart, { ...(ejectsHalf ? HALF : zoneEjection(target)), ...thresholds })
+      // Also without zones, since a lost node can have several instances.
+      return limited(Endpoints, hasSlowStart, { ...HALF, ...thresholds })
     }
     if (isConfigured) return { max_ejection_percent: ALL, ...ALWAYS_EJECT_ONE_HOST, ...configured }
     if (ClusterSet && !remote) return EJECT_UNREACHABLE

@@ -2,7 +2,6 @@
  * Applies a hop's default request timeout and its retries to routes.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { Defaults } from '#base'
 import { ALREADY_SENT, DEFAULT_RETRY, FAILOVER_RETRY, REFUSED_HEADER } from '#mesh'
 import type { HopSettings } from '../hops.ts'
 import type { Route, RouteConfiguration } from '../kinds.ts'
@@ -23,16 +22,10 @@ const REFUSED = [{ name: REFUSED_HEADER, range_match: ALREADY_SENT, invert_match
 export const REFUSAL_CONDITIONS = 'refused-stream,retriable-headers'
 
 /** Returns a route configuration with the defaults of its listener's hop. */
-export function withRouteSettings(
-  table: RouteConfiguration,
-  row: HopSettings,
-  defaults?: Defaults,
-): RouteConfiguration {
-  const isUntimed = row.client.isTimed ? defaults?.preservesHttp : defaults?.untimedRequests
-  if (!isUntimed && !row.retriesSafeRequests) return table
+export function withRouteSettings(table: RouteConfiguration, row: HopSettings): RouteConfiguration {
   const change = (each: Route): Route[] => {
     if (!each.route) return [each]
-    const route = isUntimed ? { ...each, route: { ...each.route, timeout: each.route.timeout ?? '0s' } } : each
+    const route = { ...each, route: { ...each.route, timeout: each.route.timeout ?? '0s' } }
     return row.retriesSafeRequests ? withSafeRetry(route) : [route]
   }
   return mapRoutes(table, change)

@@ -28,12 +28,10 @@ function caching(cluster: Cluster): Cluster {
 }
 
 /** The pipeline stage that enlarges the session caches. It must precede the issuer checks, which rename the roots. */
-export const withSessionCaches = (
-  _: unknown,
-  resources: ProxyResources,
-  { defaults }: RenderContext,
-): ProxyResources =>
-  defaults?.tlsSessionCache ? { ...resources, clusters: resources.clusters.map(caching) } : resources
+export const withSessionCaches = (_: unknown, resources: ProxyResources): ProxyResources => ({
+  ...resources,
+  clusters: resources.clusters.map(caching),
+})
 
 /** The name of the RBAC policy that closes a connection whose session has outlived its certificate. */
 export const EXPIRED_POLICY = 'expired_certificate'

@@ -5,8 +5,7 @@
  * cluster has one connection, and each call is delayed, so the checks wait in its queue of pending requests. While a
  * lane is revoked, nothing is held and all lanes poll:
  * - The queue cluster is replaced, upon which Envoy fails all its calls at once.
- * - The route table loses the delay, so the queue also empties if the cluster's update is late. The route table of a
- *   0.3.0 server has the same effect.
+ * - The route table loses the delay, so the queue also empties if the cluster's update is late.
  *
  * Reasons: docs/decisions/0015-revocation.md.
  */
@@ -19,7 +18,7 @@ import { msToProtoDuration } from '../../resources/values.ts'
 import type { EnforcingConfig } from '../enforcing-config.ts'
 import { healthCheckListener, revocationHealthCheck } from '../health-checks.ts'
 
-/** The name of the queue cluster, and the host of the checks that may be held. Those of 0.3.0 would time out. */
+/** The name of the queue cluster, and the host of the checks that may be held. */
 const HELD_CHECKS = 'held_checks'
 const QUEUE_PATH = '/queue'
 /** How long the call at the head of the queue takes. It must end before a revoked lane's last round does (lane.ts). */

@@ -110,9 +110,9 @@ export function lanePort(
   service: string,
   destination: Cluster,
   route: Route | undefined,
-  { envoy, defaults }: Pick<RenderContext, 'envoy' | 'defaults'>,
+  { envoy }: Pick<RenderContext, 'envoy'>,
 ): LanePort {
-  const { preservesCallerIP, longPollsLanes, retryListeners } = envoy
+  const { preservesCallerIP, holdsChecks, retryListeners } = envoy
   const { name: cluster = '', load_assignment, transport_socket } = destination
   const isL7 = route !== undefined
   const { peer, suffix = '' } = peerInName(service) ?? {}
@@ -128,7 +128,7 @@ export function lanePort(
     }),
     envoy,
     {},
-    defaults,
+    'connect-proxy',
   )
   const lane = withServerSettings(
     buildCluster('internal', { name: LANE_STATS, alt_stat_name: LANE_STATS, endpoints: atListener(exitName) }),
@@ -145,7 +145,7 @@ export function lanePort(
     ? asCaller(podPort, connector, isL7 && retryListeners)
     : { ...connecting, ...passing, metadata: FEW_STATISTICS }
   const polling = withRevocationCheck(config, { ...lane, ...INTERNAL_BUFFERS, ...target })
-  const template = longPollsLanes ? withHeldCheck(polling) : polling
+  const template = holdsChecks ? withHeldCheck(polling) : polling
   const port = { name, service, isL7, cluster, template, backend: digest([template, NAMESPACE_CHECK]) }
   if (!isDirect) return { ...port, entry, exit: exitOf(exitName, cluster, route) }
   // The entry takes the place of the application's cluster, with its limits, HTTP settings and statistics.

@@ -65,7 +65,7 @@ function policiesOf(config: EnforcingConfig): ReadonlyMap<string, ServicePolicy>
 const heirsOf = (config: ProxyConfig): ReadonlyMap<string, string> =>
   new Map(portAliasesOf(config).map(([port, alias]) => [inboundPortClusterName(port), inboundPolicyOf(alias).name]))
 
-interface LaneContext extends Pick<RenderContext, 'envoy' | 'defaults'> {
+interface LaneContext extends Pick<RenderContext, 'envoy'> {
   /** The lanes that the Envoy already has. The fallback after a NACK only reads them. */
   readonly lanes?: LaneLedger | undefined
   readonly isFallback?: boolean
@@ -86,7 +86,7 @@ export function withLanes(config: ProxyConfig, resources: ProxyResources, contex
   if (ledger.lanes.length === 0) return redirected
   const { clusters, listeners, routes } = laneResources(ledger, ports)
   // Envoy also lists the filters that --disable-extensions has disabled, and then rejects them.
-  const holdsChecks = context.envoy.longPollsLanes && !context.isFallback
+  const holdsChecks = context.envoy.holdsChecks && !context.isFallback
   const checks = holdsChecks
     ? heldCheckResources(config, laneCheckRoutes([]), ledger.isRevoking)
     : { clusters: [], listeners: [healthCheckListener(config)], routes: [laneCheckRoutes([])] }
