@@ -4,16 +4,16 @@
 effects:
 - closes Cluster lane:2:*/*:db
 - closes Cluster lane:6:dc1/web:db
-- drains chain lane:2:*/*:db of Listener lanes:tcp:local_app
-- drains chain lane:6:dc1/web:db of Listener lanes:tcp:local_app
+- drains chain lane:2:*/*:db of Listener lanes:tcp:local_app_db_5432_tcp
+- drains chain lane:6:dc1/web:db of Listener lanes:tcp:local_app_db_5432_tcp
 - removes Cluster lane:2:*/*:db
 - removes Cluster lane:6:dc1/web:db
 Cluster lane:2:*/*:db: absent
 Cluster lane:6:dc1/web:db: absent
 Cluster lane:7:*/*:db:
   xds:
-    version: '["lanes:tcp:local_app","db",false,"FfYdZBmpKauLDgkM","*","*","open",[["*",[["*",["default",[[true,"",[],[]]]]],["web",null]]],["dc1",[]]]]'
-    bytes: 4c6e81a00fdc
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"RgeeUK-05E7vmQey","*","*","open",[["*",[["*",["default",[[true,"",[],[]]]]],["web",null]]],["dc1",[]]]]'
+    bytes: 747919a86c89
   type: STATIC
   connect_timeout: 5s
   per_connection_buffer_limit_bytes: 65536
@@ -25,6 +25,7 @@ Cluster lane:7:*/*:db:
     http_health_check: {host: held_checks, path: /7}
     no_traffic_interval: 0.500s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
+  upstream_bind_config: {source_address: {address: 10.1.0.3, port_value: 0}, socket_options: [{name: "24", int_value: "1"}]}
   metadata.typed_filter_metadata.envoy.stats_matcher:
     inclusion_list.patterns:
     - {suffix: .upstream_cx_total}
@@ -43,8 +44,8 @@ Cluster lane:7:*/*:db:
           address.socket_address: {address: 127.0.0.1, port_value: 5432}
           health_check_config.address.socket_address: {address: 127.118.20.18, port_value: 20700}
           additional_addresses: [{address.socket_address: {address: 10.1.0.3, port_value: 5432}}]
-Listener lanes:tcp:local_app:
-  xds: {version: 6b298a9ec3b7~plain.675f8f7ae92d6e6c22bdf931.e3b15a34eae4, bytes: 2d2351fe97df}
+Listener lanes:tcp:local_app_db_5432_tcp:
+  xds: {version: 10da50cfbff7~plain.a0a3874c10f9f7f5a85f3224.13be8fd0fcd4, bytes: be21aec84cc8}
   same: per_connection_buffer_limit_bytes internal_listener stat_prefix
   filter_chains:
   - {same: lane:1:dc1/*:db}

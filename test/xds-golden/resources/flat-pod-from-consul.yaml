@@ -1,12 +1,12 @@
-# A deny reaches a pod that 0.2.0 injected.
+# A deny reaches an Envoy that Consul started.
 # Shows what differs from flat-pod.yaml. "same" refers to that file, or else to the lane above. Written by `npm run xds:golden`.
 
-effects: [closes all connections with health check /db, drains chain unnamed of Listener public_listener:10.1.0.3:20000]
+effects: [closes all connections with health check /db, drains chain local_app_db_5432_tcp of Listener public_listener:10.1.0.3:20000]
 Cluster api.default.dc1.internal.ID.consul:
-  xds: {version: 4adbd5160c46, bytes: 55cdd3fa7eae}
+  xds: {version: 4197ea336b8d, bytes: cdaae974a792}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection transport_socket common_lb_config alt_stat_name upstream_connection_options typed_extension_protocol_options
 Cluster db.default.dc1.internal.ID.consul:
-  xds: {version: 52d38f69793b, bytes: a59e19b9ed84}
+  xds: {version: 5b57f2251e98, bytes: a393b5ecee4b}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection transport_socket common_lb_config alt_stat_name upstream_connection_options
 Cluster held_checks: absent
 Cluster lane:1:dc1/*:db: absent
@@ -15,9 +15,9 @@ Cluster lane:3:dc1/default_*:db: absent
 Cluster lane:4:dc1/api:db: absent
 Cluster lane:5:dc1/db:db: absent
 Cluster lane:6:dc1/web:db: absent
-Cluster lanes:tcp:local_app: absent
-Cluster local_app:
-  xds: {version: c3db079bce4e, bytes: 9d2f57c966b5}
+Cluster lanes:tcp:local_app_db_5432_tcp: absent
+Cluster local_app_db_5432_tcp:
+  xds: {version: bba6c97537cc, bytes: 0c764d40923d}
   same: type connect_timeout
   health_checks:
   - timeout: 5s
@@ -26,10 +26,11 @@ Cluster local_app:
     healthy_threshold: 1
     http_health_check: {host: open_connections, path: /db}
     no_traffic_interval: 0.500s
+  upstream_bind_config.source_address: {address: 10.1.0.3, port_value: 0}
   close_connections_on_host_health_failure: true
   ignore_health_on_host_removal: true
   load_assignment:
-    cluster_name: local_app
+    cluster_name: local_app_db_5432_tcp
     endpoints:
     - lb_endpoints:
       - endpoint:
@@ -39,12 +40,30 @@ Cluster local_app:
 Cluster original-destination:
   xds: {version: 02b4db9e81b4, bytes: 3f09a39dd2ef}
   same: type connect_timeout lb_policy circuit_breakers upstream_connection_options
+Cluster pods_20000~api.default.dc1.internal.ID.consul:
+  xds: {version: dc180faa075f, bytes: 8d93e2d49431}
+  same: type lb_policy circuit_breakers transport_socket upstream_connection_options original_dst_lb_config
+  connect_timeout: 5s
+Cluster pods_20000~db.default.dc1.internal.ID.consul:
+  xds: {version: 8411c90cbfa0, bytes: 8e808d576e5e}
+  same: type lb_policy circuit_breakers transport_socket upstream_connection_options original_dst_lb_config
+  connect_timeout: 5s
+Cluster pods_20000~web.default.dc1.internal.ID.consul:
+  xds: {version: d5cff08a529c, bytes: 4670d987208b}
+  same: type lb_policy circuit_breakers transport_socket upstream_connection_options original_dst_lb_config
+  connect_timeout: 5s
+Cluster refused_addresses: absent
+Cluster restored_addresses: absent
 Cluster web.default.dc1.internal.ID.consul:
-  xds: {version: 9e00cb5b559d, bytes: 6aeb90a648a8}
+  xds: {version: 49876573bb9a, bytes: 76334c036028}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection transport_socket common_lb_config alt_stat_name upstream_connection_options
-Listener lanes:tcp:local_app: absent
+ClusterLoadAssignment refused_addresses: absent
+ClusterLoadAssignment restored_addresses: absent
+Listener caller_ip: absent
+Listener lanes:tcp:local_app_db_5432_tcp: absent
 Listener mesh_gateways: absent
 Listener named_destinations: absent
+Listener named_destinations_any: absent
 Listener named_destinations_tls: absent
 Listener open_connections:
   xds: {version: "330331159e72", bytes: 42c17c953997}
@@ -60,8 +79,8 @@ Listener open_connections:
         upgrade_configs: [{upgrade_type: websocket}]
         "@type": HttpConnectionManager
 Listener outbound_listener:127.0.0.1:15001:
-  xds: {version: 54412c9ddc0f, bytes: b31bf9ba5608}
-  same: address listener_filters traffic_direction access_log
+  xds: {version: b92d896a564e, bytes: 85012e1ced42}
+  same: address traffic_direction
   filter_chains:
   - filters:
     - name: envoy.filters.network.http_connection_manager
@@ -89,33 +108,86 @@ Listener outbound_listener:127.0.0.1:15001:
         max_connect_attempts: 4
         "@type": TcpProxy
     name: upstream~web
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: upstream.web.default.default.dc1
+        cluster: pods_20000~web.default.dc1.internal.ID.consul
+        max_connect_attempts: 4
+        "@type": TcpProxy
+    name: pods_20000~web.default.dc1.internal.ID.consul
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: upstream.api.default.default.dc1
+        cluster: pods_20000~api.default.dc1.internal.ID.consul
+        max_connect_attempts: 4
+        "@type": TcpProxy
+    name: pods_20000~api.default.dc1.internal.ID.consul
+  - filters:
+    - name: envoy.filters.network.tcp_proxy
+      typed_config:
+        stat_prefix: upstream.db.default.default.dc1
+        cluster: pods_20000~db.default.dc1.internal.ID.consul
+        max_connect_attempts: 4
+        "@type": TcpProxy
+    name: pods_20000~db.default.dc1.internal.ID.consul
   - {same: refused}
+  - filters: [{name: envoy.filters.network.tcp_proxy, typed_config: {stat_prefix: denied, cluster: (denied), "@type": TcpProxy}}]
+    name: denied
+  listener_filters: [{name: envoy.filters.listener.original_dst, typed_config.@type: OriginalDst}]
   default_filter_chain.filters:
   - name: envoy.filters.network.tcp_proxy
-    typed_config:
-      stat_prefix: upstream.original-destination
-      cluster: original-destination
-      access_log:
-      - name: hanse_denials
-        filter.extension_filter:
-          name: envoy.access_loggers.extension_filters.cel
-          typed_config: {expression: response.size <= 7, "@type": ExpressionFilter}
-        typed_config:
-          common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
-          "@type": TcpGrpcAccessLogConfig
-      "@type": TcpProxy
-  filter_chain_matcher.matcher_tree:
-    input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
-    exact_match_map.map:
-      10.96.0.2.action: {name: chain, typed_config: {value: upstream~api, "@type": StringValue}}
-      240.0.0.2.action: {name: chain, typed_config: {value: upstream~api, "@type": StringValue}}
-      10.96.0.3.action: {name: chain, typed_config: {value: upstream~db, "@type": StringValue}}
-      240.0.0.3.action: {name: chain, typed_config: {value: upstream~db, "@type": StringValue}}
-      10.96.0.1.action: {name: chain, typed_config: {value: upstream~web, "@type": StringValue}}
-      240.0.0.1.action: {name: chain, typed_config: {value: upstream~web, "@type": StringValue}}
+    typed_config: {stat_prefix: upstream.original-destination, cluster: original-destination, "@type": TcpProxy}
+  filter_chain_matcher.matcher_list.matchers:
+  - predicate.not_matcher.and_matcher.predicate:
+    - {single_predicate: {input: {name: SourceType, typed_config.@type: SourceTypeInput}, value_match.exact: local}}
+    - {not_matcher.single_predicate: {input: {name: SourceIP, typed_config.@type: SourceIPInput}, value_match.prefix: "127."}}
+    - {not_matcher.single_predicate: {input: {name: SourceIP, typed_config.@type: SourceIPInput}, value_match.exact: ::1}}
+    on_match.matcher:
+      matcher_tree:
+        input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+        exact_match_map.map:
+          240.0.0.2.action: {name: chain, typed_config: {value: upstream~api, "@type": StringValue}}
+          240.0.0.3.action: {name: chain, typed_config: {value: upstream~db, "@type": StringValue}}
+          240.0.0.1.action: {name: chain, typed_config: {value: upstream~web, "@type": StringValue}}
+          10.96.0.1.matcher:
+            matcher_tree:
+              input: {name: DestinationPort, typed_config.@type: DestinationPortInput}
+              exact_match_map.map.80.action: {name: chain, typed_config: {value: upstream~web, "@type": StringValue}}
+            on_no_match.action: {name: chain, typed_config: {value: refused, "@type": StringValue}}
+          10.96.0.2.matcher:
+            matcher_tree:
+              input: {name: DestinationPort, typed_config.@type: DestinationPortInput}
+              exact_match_map.map.8080.action: {name: chain, typed_config: {value: upstream~api, "@type": StringValue}}
+            on_no_match.action: {name: chain, typed_config: {value: refused, "@type": StringValue}}
+          10.96.0.3.matcher:
+            matcher_tree:
+              input: {name: DestinationPort, typed_config.@type: DestinationPortInput}
+              exact_match_map.map.5432.action: {name: chain, typed_config: {value: upstream~db, "@type": StringValue}}
+            on_no_match.action: {name: chain, typed_config: {value: refused, "@type": StringValue}}
+          10.1.0.1.matcher.matcher_tree:
+            input: {name: DestinationPort, typed_config.@type: DestinationPortInput}
+            exact_match_map.map.80.action: {name: chain, typed_config: {value: pods_20000~web.default.dc1.internal.ID.consul, "@type": StringValue}}
+          10.1.0.2.matcher.matcher_tree:
+            input: {name: DestinationPort, typed_config.@type: DestinationPortInput}
+            exact_match_map.map.8080.action: {name: chain, typed_config: {value: pods_20000~api.default.dc1.internal.ID.consul, "@type": StringValue}}
+          10.1.0.3.matcher.matcher_tree:
+            input: {name: DestinationPort, typed_config.@type: DestinationPortInput}
+            exact_match_map.map.5432.action: {name: chain, typed_config: {value: pods_20000~db.default.dc1.internal.ID.consul, "@type": StringValue}}
+      on_no_match.matcher.matcher_list.matchers:
+      - predicate.single_predicate:
+          input: {name: DestinationIP, typed_config.@type: DestinationIPInput}
+          custom_match:
+            name: envoy.matching.matchers.ip
+            typed_config:
+              cidr_ranges: [{address_prefix: 240.0.0.0, prefix_len: 23}, {address_prefix: "fd68:616e:7365::", prefix_len: 96}]
+              stat_prefix: destination
+              "@type": Ip
+        on_match.action: {name: chain, typed_config: {value: denied, "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
-  xds: {version: b548ea6c73ca, bytes: 47a8f73fc0c5}
-  same: address traffic_direction access_log
+  xds: {version: 74150719bdfc, bytes: 8f3cdb15e558}
+  same: address traffic_direction filter_chain_matcher
   filter_chains:
   - filters:
     - name: envoy.filters.network.rbac
@@ -128,7 +200,7 @@ Listener public_listener:10.1.0.3:20000:
         stat_prefix: connect_authz
         "@type": RBAC
     - name: envoy.filters.network.tcp_proxy
-      typed_config: {stat_prefix: public_listener, cluster: local_app, "@type": TcpProxy}
+      typed_config: {stat_prefix: public_listener, cluster: local_app_db_5432_tcp, "@type": TcpProxy}
     transport_socket:
       name: tls
       typed_config:
@@ -142,6 +214,25 @@ Listener public_listener:10.1.0.3:20000:
             validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
         require_client_certificate: true
         "@type": DownstreamTlsContext
+    name: local_app_db_5432_tcp
+  - {same: closed}
+  listener_filters: [{name: envoy.filters.listener.tls_inspector, typed_config.@type: TlsInspector}]
+RouteConfiguration api:
+  xds: {version: bb19a7982aa4, bytes: 049b2dc20c99}
+  same: response_headers_to_remove validate_clusters
+  virtual_hosts:
+  - name: api.default.default.dc1
+    domains: ["*"]
+    routes:
+    - match.prefix: /
+      route:
+        cluster: api.default.dc1.internal.ID.consul
+        retry_policy:
+          retry_on: connect-failure,refused-stream,retriable-headers
+          num_retries: 3
+          retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
+          host_selection_retry_max_attempts: "20"
+          retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
 RouteConfiguration open_connections:
   xds: {version: d0f5d4f488f0, bytes: 00f8206d4445}
   virtual_hosts:
@@ -149,5 +240,16 @@ RouteConfiguration open_connections:
     domains: ["*"]
     routes: [{match.prefix: /, direct_response.status: 200}]
 Secret handshake:db: absent
+TypedExtensionConfig addresses~0: absent
+TypedExtensionConfig addresses~1: absent
+TypedExtensionConfig addresses~2: absent
+TypedExtensionConfig addresses~3: absent
+TypedExtensionConfig addresses~4: absent
+TypedExtensionConfig addresses~5: absent
+TypedExtensionConfig addresses~6: absent
+TypedExtensionConfig addresses~7: absent
+TypedExtensionConfig addresses~8: absent
+TypedExtensionConfig addresses~9: absent
 TypedExtensionConfig connect_authz:db: absent
 TypedExtensionConfig permissive_mtls: absent
+TypedExtensionConfig server_names: absent

@@ -4,12 +4,12 @@
 effects:
 - closes Cluster lane:2:*/*:api
 - closes Cluster lane:6:dc1/web:api
-- drains chain lane:2:*/*:api of Listener lanes:http:local_app
-- drains chain lane:6:dc1/web:api of Listener lanes:http:local_app
+- drains chain lane:2:*/*:api of Listener lanes:http:local_app_api_8080_http
+- drains chain lane:6:dc1/web:api of Listener lanes:http:local_app_api_8080_http
 - removes Cluster lane:2:*/*:api
 - removes Cluster lane:6:dc1/web:api
 Cluster api.default.dc1.internal.ID.consul:
-  xds: {version: a69edf8f2814, bytes: de4d120301e9}
+  xds: {version: 2c9a8236d5ab, bytes: 3886f4a71b1f}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection upstream_bind_config common_lb_config alt_stat_name upstream_connection_options typed_extension_protocol_options
   transport_socket:
     name: tls
@@ -21,9 +21,10 @@ Cluster api.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/api}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: api.default.dc1.internal.ID.consul
+      max_session_keys: 32
       "@type": UpstreamTlsContext
 Cluster db.default.dc1.internal.ID.consul:
-  xds: {version: fcf20c4c41f8, bytes: 14f76a0a2ab7}
+  xds: {version: 754db7d601ec, bytes: 0b58d23445a2}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection upstream_bind_config common_lb_config alt_stat_name upstream_connection_options
   transport_socket:
     name: tls
@@ -35,6 +36,7 @@ Cluster db.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/db}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: db.default.dc1.internal.ID.consul
+      max_session_keys: 32
       "@type": UpstreamTlsContext
 Cluster held_checks:
   xds: {version: 11d00521043b, bytes: 7c1584850b98}
@@ -44,8 +46,8 @@ Cluster held_checks:
     endpoints: [{lb_endpoints: [{endpoint.address.socket_address: {address: 127.193.18.104, port_value: 20700}}]}]
 Cluster lane:1:dc1/*:api:
   xds:
-    version: '["lanes:http:local_app","api",true,"AFo2l-fbtnJqM_FL","dc1","*","open",[["dc1",[["*",["default",[[true,"",[],[]]]]],["default_*",null]]]]]'
-    bytes: 2d2f8cb711ed
+    version: '["lanes:http:local_app_api_8080_http","api",true,"PejzW8y46cllN8iT","dc1","*","open",[["dc1",[["*",["default",[[true,"",[],[]]]]],["default_*",null]]]]]'
+    bytes: 9f85273a2056
   type: STATIC
   connect_timeout: 5s
   per_connection_buffer_limit_bytes: 65536
@@ -57,6 +59,7 @@ Cluster lane:1:dc1/*:api:
     http_health_check: {host: held_checks, path: /1}
     no_traffic_interval: 0.500s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
+  upstream_bind_config: {source_address: {address: 10.1.0.2, port_value: 0}, socket_options: [{name: "24", int_value: "1"}]}
   metadata.typed_filter_metadata.envoy.stats_matcher:
     inclusion_list.patterns:
     - {suffix: .upstream_cx_total}
@@ -79,8 +82,8 @@ Cluster lane:1:dc1/*:db: absent
 Cluster lane:2:*/*:db: absent
 Cluster lane:3:dc1/default_*:api:
   xds:
-    version: '["lanes:http:local_app","api",true,"AFo2l-fbtnJqM_FL","dc1","default_*","open",[["dc1",[["default_*",["default",[[true,"",[],[]]]]],["api",null],["db",null],["web",null]]]]]'
-    bytes: fd7d207c9143
+    version: '["lanes:http:local_app_api_8080_http","api",true,"PejzW8y46cllN8iT","dc1","default_*","open",[["dc1",[["default_*",["default",[[true,"",[],[]]]]],["api",null],["db",null],["web",null]]]]]'
+    bytes: 9aa5cfa70025
   type: STATIC
   connect_timeout: 5s
   per_connection_buffer_limit_bytes: 65536
@@ -92,6 +95,7 @@ Cluster lane:3:dc1/default_*:api:
     http_health_check: {host: held_checks, path: /3}
     no_traffic_interval: 0.500s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
+  upstream_bind_config: {source_address: {address: 10.1.0.2, port_value: 0}, socket_options: [{name: "24", int_value: "1"}]}
   metadata.typed_filter_metadata.envoy.stats_matcher:
     inclusion_list.patterns:
     - {suffix: .upstream_cx_total}
@@ -113,8 +117,8 @@ Cluster lane:3:dc1/default_*:api:
 Cluster lane:3:dc1/default_*:db: absent
 Cluster lane:4:dc1/api:api:
   xds:
-    version: '["lanes:http:local_app","api",true,"AFo2l-fbtnJqM_FL","dc1","api","open",[["dc1",[["api",["default",[[true,"",[],[]]]]]]]]]'
-    bytes: 911ce9086152
+    version: '["lanes:http:local_app_api_8080_http","api",true,"PejzW8y46cllN8iT","dc1","api","open",[["dc1",[["api",["default",[[true,"",[],[]]]]]]]]]'
+    bytes: 5979ebb667eb
   type: STATIC
   connect_timeout: 5s
   per_connection_buffer_limit_bytes: 65536
@@ -126,6 +130,7 @@ Cluster lane:4:dc1/api:api:
     http_health_check: {host: held_checks, path: /4}
     no_traffic_interval: 0.500s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
+  upstream_bind_config: {source_address: {address: 10.1.0.2, port_value: 0}, socket_options: [{name: "24", int_value: "1"}]}
   metadata.typed_filter_metadata.envoy.stats_matcher:
     inclusion_list.patterns:
     - {suffix: .upstream_cx_total}
@@ -147,8 +152,8 @@ Cluster lane:4:dc1/api:api:
 Cluster lane:4:dc1/api:db: absent
 Cluster lane:5:dc1/db:api:
   xds:
-    version: '["lanes:http:local_app","api",true,"AFo2l-fbtnJqM_FL","dc1","db","open",[["dc1",[["db",["default",[[true,"",[],[]]]]]]]]]'
-    bytes: f3b7a65692da
+    version: '["lanes:http:local_app_api_8080_http","api",true,"PejzW8y46cllN8iT","dc1","db","open",[["dc1",[["db",["default",[[true,"",[],[]]]]]]]]]'
+    bytes: f2110aa560d9
   type: STATIC
   connect_timeout: 5s
   per_connection_buffer_limit_bytes: 65536
@@ -160,6 +165,7 @@ Cluster lane:5:dc1/db:api:
     http_health_check: {host: held_checks, path: /5}
     no_traffic_interval: 0.500s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
+  upstream_bind_config: {source_address: {address: 10.1.0.2, port_value: 0}, socket_options: [{name: "24", int_value: "1"}]}
   metadata.typed_filter_metadata.envoy.stats_matcher:
     inclusion_list.patterns:
     - {suffix: .upstream_cx_total}
@@ -182,8 +188,8 @@ Cluster lane:5:dc1/db:db: absent
 Cluster lane:6:dc1/web:db: absent
 Cluster lane:7:*/*:api:
   xds:
-    version: '["lanes:http:local_app","api",true,"AFo2l-fbtnJqM_FL","*","*","open",[["*",[["*",["default",[[true,"",[],[]]]]],["web",["rule",[[false,"/admin",[],[]],[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: 086df1543a8b
+    version: '["lanes:http:local_app_api_8080_http","api",true,"PejzW8y46cllN8iT","*","*","open",[["*",[["*",["default",[[true,"",[],[]]]]],["web",["rule",[[false,"/admin",[],[]],[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: 1a2446924814
   type: STATIC
   connect_timeout: 5s
   per_connection_buffer_limit_bytes: 65536
@@ -195,6 +201,7 @@ Cluster lane:7:*/*:api:
     http_health_check: {host: held_checks, path: /7}
     no_traffic_interval: 0.500s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
+  upstream_bind_config: {source_address: {address: 10.1.0.2, port_value: 0}, socket_options: [{name: "24", int_value: "1"}]}
   metadata.typed_filter_metadata.envoy.stats_matcher:
     inclusion_list.patterns:
     - {suffix: .upstream_cx_total}
@@ -215,9 +222,9 @@ Cluster lane:7:*/*:api:
           additional_addresses: [{address.socket_address: {address: 10.1.0.2, port_value: 8080}}]
 Cluster lane:8:dc1/web:api:
   xds:
-    version: '["lanes:http:local_app","api",true,"AFo2l-fbtnJqM_FL","dc1","web","open",[["dc1",[["web",["rule",[[false,"/admin",[],[]],[true,"",[],[]]]]]]]]]'
-    bytes: 5026c4d57100
-  same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
+    version: '["lanes:http:local_app_api_8080_http","api",true,"PejzW8y46cllN8iT","dc1","web","open",[["dc1",[["web",["rule",[[false,"/admin",[],[]],[true,"",[],[]]]]]]]]]'
+    bytes: ab934ba1205b
+  same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers upstream_bind_config metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
   health_checks:
   - timeout: 130s
     interval: 0.500s
@@ -225,8 +232,8 @@ Cluster lane:8:dc1/web:api:
     healthy_threshold: 1
     http_health_check: {host: held_checks, path: /8}
     no_traffic_interval: 0.500s
-Cluster lanes:http:local_app:
-  xds: {version: e58b032ce78d, bytes: 3e35adf6b108}
+Cluster lanes:http:local_app_api_8080_http:
+  xds: {version: 62afdc2490c5, bytes: b938e664322d}
   type: STATIC
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
@@ -236,21 +243,27 @@ Cluster lanes:http:local_app:
       transport_socket: {name: envoy.transport_sockets.raw_buffer, typed_config.@type: RawBuffer}
       "@type": InternalUpstreamTransport
   metadata.filter_metadata.hanse.lanes: DSAPmpgzCYB-7bMm
-  alt_stat_name: local_app
+  alt_stat_name: local_app_api_8080_http
   load_assignment:
-    cluster_name: lanes:http:local_app
+    cluster_name: lanes:http:local_app_api_8080_http
     endpoints:
-    - lb_endpoints: [{endpoint: {address.envoy_internal_address.server_listener_name: lanes:http:local_app, hostname: 127.0.0.1:8080}}]
+    - lb_endpoints:
+      - endpoint: {address.envoy_internal_address.server_listener_name: lanes:http:local_app_api_8080_http, hostname: 127.0.0.1:8080}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
     common_http_protocol_options: {idle_timeout: 1.500s, max_headers_count: 10000, max_response_headers_kb: 1024}
-    explicit_http_config.http_protocol_options.enable_trailers: true
+    explicit_http_config.http_protocol_options:
+      header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
+      enable_trailers: true
     "@type": HttpProtocolOptions
-Cluster lanes:tcp:local_app: absent
-Cluster local_app:
-  xds: {version: 8b26506b06a7, bytes: 6211b9623350}
-  same: type connect_timeout circuit_breakers
+Cluster lanes:tcp:local_app_db_5432_tcp: absent
+Cluster local_app_api_8080_http:
+  xds: {version: a50de34a58e0, bytes: 457a8a58139d}
+  type: STATIC
+  connect_timeout: 5s
+  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
+  upstream_bind_config: {source_address: {address: 10.1.0.2, port_value: 0}, socket_options: [{name: "24", int_value: "1"}]}
   load_assignment:
-    cluster_name: local_app
+    cluster_name: local_app_api_8080_http
     endpoints:
     - lb_endpoints:
       - endpoint:
@@ -258,10 +271,58 @@ Cluster local_app:
           additional_addresses: [{address.socket_address: {address: 10.1.0.2, port_value: 8080}}]
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
     common_http_protocol_options: {idle_timeout: 1.500s, max_headers_count: 10000, max_response_headers_kb: 1024}
-    explicit_http_config.http_protocol_options.enable_trailers: true
+    explicit_http_config.http_protocol_options:
+      header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
+      enable_trailers: true
     "@type": HttpProtocolOptions
+Cluster local_app_db_5432_tcp: absent
+Cluster pods_20000~api.default.dc1.internal.ID.consul:
+  xds: {version: efd167883450, bytes: 5b137c9896fb}
+  same: type connect_timeout lb_policy circuit_breakers upstream_bind_config upstream_connection_options original_dst_lb_config
+  transport_socket:
+    name: tls
+    typed_config:
+      common_tls_context:
+        tls_params: {tls_maximum_protocol_version: TLSv1_3, ecdh_curves: [X25519MLKEM768, X25519, P-256]}
+        tls_certificate_sds_secret_configs: [{name: leaf:api, sds_config: {ads: {}, resource_api_version: V3}}]
+        combined_validation_context:
+          default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/api}]
+          validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
+      sni: api.default.dc1.internal.ID.consul
+      max_session_keys: 32
+      "@type": UpstreamTlsContext
+Cluster pods_20000~db.default.dc1.internal.ID.consul:
+  xds: {version: 3589c86f689c, bytes: 3431d98779bf}
+  same: type connect_timeout lb_policy circuit_breakers upstream_bind_config upstream_connection_options original_dst_lb_config
+  transport_socket:
+    name: tls
+    typed_config:
+      common_tls_context:
+        tls_params: {tls_maximum_protocol_version: TLSv1_3, ecdh_curves: [X25519MLKEM768, X25519, P-256]}
+        tls_certificate_sds_secret_configs: [{name: leaf:api, sds_config: {ads: {}, resource_api_version: V3}}]
+        combined_validation_context:
+          default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/db}]
+          validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
+      sni: db.default.dc1.internal.ID.consul
+      max_session_keys: 32
+      "@type": UpstreamTlsContext
+Cluster pods_20000~web.default.dc1.internal.ID.consul:
+  xds: {version: a26b6de3d978, bytes: 0c7fc7f71d3a}
+  same: type connect_timeout lb_policy circuit_breakers upstream_bind_config upstream_connection_options original_dst_lb_config
+  transport_socket:
+    name: tls
+    typed_config:
+      common_tls_context:
+        tls_params: {tls_maximum_protocol_version: TLSv1_3, ecdh_curves: [X25519MLKEM768, X25519, P-256]}
+        tls_certificate_sds_secret_configs: [{name: leaf:api, sds_config: {ads: {}, resource_api_version: V3}}]
+        combined_validation_context:
+          default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/web}]
+          validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
+      sni: web.default.dc1.internal.ID.consul
+      max_session_keys: 32
+      "@type": UpstreamTlsContext
 Cluster web.default.dc1.internal.ID.consul:
-  xds: {version: 44da5f9e4181, bytes: 61815189dbd5}
+  xds: {version: 4ef822a50ebf, bytes: bce3928fc041}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection upstream_bind_config common_lb_config alt_stat_name upstream_connection_options
   transport_socket:
     name: tls
@@ -273,9 +334,10 @@ Cluster web.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/web}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: web.default.dc1.internal.ID.consul
+      max_session_keys: 32
       "@type": UpstreamTlsContext
-Listener lanes:http:local_app:
-  xds: {version: 077eb52150d0~plain.3c8fd5b9545f69b364ac9352.64ce98e7c78c, bytes: 3e74d6f24680}
+Listener lanes:http:local_app_api_8080_http:
+  xds: {version: 0b1788f95f9f~plain.b7d57f220db1520f7f9a4dbd.3199941d7fdd, bytes: b7d45d8e1678}
   filter_chains:
   - filters:
     - name: envoy.filters.network.tcp_proxy
@@ -334,11 +396,15 @@ Listener lanes:http:local_app:
         value_match.safe_regex: {google_re2: {}, regex: "spiffe://[^/]+/ns/default/dc/[^/]+/svc/(?:[^/]+)"}
       on_match.action: {name: lane:7:*/*:api, typed_config: {value: lane:7:*/*:api, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
-Listener lanes:tcp:local_app: absent
+Listener lanes:tcp:local_app_db_5432_tcp: absent
 Listener named_destinations:
   xds: {version: 9fc7fa0a9e5e~plain.2993e25384c0232843fab242.6f11ecfb7613, bytes: 81bbe3b357f9}
   same: filter_chains listener_filters traffic_direction access_log stat_prefix enable_reuse_port filter_chain_matcher
   address.pipe.path: "@hanse-destinations-5c238f685ed7071e"
+Listener named_destinations_any:
+  xds: {version: f8a5ac21692e~plain.4ece8631ac03abee5b1390e7.30e5cd9ec029, bytes: c82481227be0}
+  same: filter_chains listener_filters listener_filters_timeout traffic_direction continue_on_listener_filters_timeout access_log stat_prefix enable_reuse_port filter_chain_matcher
+  address.pipe.path: "@hanse-destinations-2e2249025420b56f"
 Listener named_destinations_tls:
   xds: {version: 4e4758f07712~plain.598ac4dd993983b9fdc01d74.7096aee0fc75, bytes: 5cf305685a50}
   same: filter_chains listener_filters traffic_direction access_log stat_prefix enable_reuse_port filter_chain_matcher
@@ -348,7 +414,7 @@ Listener open_connections:
   same: filter_chains metadata
   address.socket_address: {address: 127.193.18.104, port_value: 20700}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 59919cd23bb8~plain.bd7e1e8bb7b0d10a503335c6.1e01be2df27c, bytes: 02fa910bc274}
+  xds: {version: 696b395f76ce~plain.7d506e5977bf03186a692301.8a4ec3a525ea, bytes: 1a9335313ecc}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -359,28 +425,39 @@ Listener public_listener:10.1.0.2:20000:
           format_string.text_format_source.inline_string: "%DOWNSTREAM_PEER_URI_SAN%"
           shared_with_upstream: ONCE
           factory_key: envoy.hashable_string
+        - object_key: hanse.caller_ip
+          format_string.text_format_source.inline_string: "%DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT%"
+          shared_with_upstream: TRANSITIVE
+          factory_key: envoy.hashable_string
         "@type": Config
     - name: envoy.filters.network.http_connection_manager
       typed_config:
         stat_prefix: public_listener
-        rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: public_listener:10.1.0.2:20000#0}
+        rds:
+          config_source: {ads: {}, resource_api_version: V3}
+          route_config_name: public_listener:10.1.0.2:20000#local_app_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_c51e0fa0fdb8, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_4512798aa4d5, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
-        - {name: envoy.filters.http.router, typed_config.@type: Router}
+        - {name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}
         tracing.random_sampling: {}
         http_protocol_options:
           accept_http_10: true
           default_host_for_http_10: unknown.invalid
+          header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
           enable_trailers: true
+          allow_custom_methods: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
         http2_protocol_options:
           max_concurrent_streams: 2147483647
+          initial_stream_window_size: 4194304
+          initial_connection_window_size: 2147483647
           max_outbound_frames: 250000
           max_consecutive_inbound_frames_with_empty_payload: 1000
           max_inbound_priority_frames_per_stream: 10000
           override_stream_error_on_invalid_http_message: true
+          connection_keepalive: {interval: 30s, timeout: 300s}
           max_header_field_size_kb: 256
           stream_reset_burst: "2147483647"
           stream_reset_rate: "2147483647"
@@ -392,19 +469,27 @@ Listener public_listener:10.1.0.2:20000:
           typed_config:
             common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
             "@type": HttpGrpcAccessLogConfig
+        generate_request_id: false
         forward_client_cert_details: APPEND_FORWARD
         set_current_client_cert_details: {subject: true, cert: true, dns: true, uri: true, chain: true}
+        proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
         stream_idle_timeout: 0s
         max_request_headers_kb: 1024
         normalize_path: true
+        server_header_transformation: PASS_THROUGH
         common_http_protocol_options: {idle_timeout: 0s, max_headers_count: 10000}
         local_reply_config.mappers:
         - filter.response_flag_filter.flags: [UF]
-          headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}]
+          headers_to_add:
+          - {header: {key: x-hanse-refused, value: "%UPSTREAM_WIRE_BYTES_SENT%"}}
+          - {header: {key: server, value: envoy-destination}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}
         - filter.response_flag_filter.flags: [UR]
           headers_to_add:
           - header: {key: x-hanse-refused, value: "%CEL(response.code_details.contains('remote_refused_stream_reset') ? 'stream' : '')%"}
+          - {header: {key: server, value: envoy-destination}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}
+        - filter.status_code_filter.comparison: {op: GE, value.runtime_key: "-"}
+          headers_to_add: [{header: {key: server, value: envoy-destination}, append_action: OVERWRITE_IF_EXISTS_OR_ADD}]
         request_headers_timeout: 0s
         "@type": HttpConnectionManager
     transport_socket:
@@ -419,8 +504,9 @@ Listener public_listener:10.1.0.2:20000:
             validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
         require_client_certificate: true
         "@type": DownstreamTlsContext
-    name: "0"
+    name: local_app_api_8080_http
     transport_socket_connect_timeout: 60s
+  - {filters: [{name: envoy.filters.network.direct_response, typed_config.@type: Config}], name: closed}
   listener_filters:
   - name: permissive_mtls
     config_discovery: {config_source: {ads: {}, resource_api_version: V3}, type_urls: [OriginalDst, LocalRateLimit]}
@@ -443,9 +529,20 @@ Listener public_listener:10.1.0.2:20000:
     typed_config:
       common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
       "@type": TcpGrpcAccessLogConfig
+  filter_chain_matcher:
+    matcher_list.matchers:
+    - predicate.single_predicate:
+        input: {name: sni, typed_config.@type: ServerNameInput}
+        value_match.safe_regex: {google_re2: {}, regex: "(?i)(?:)(?:(?:[^.]+)\\.)?api\\.default\\.dc1\\.internal\\.ID\\.consul"}
+      on_match.action: {name: local_app_api_8080_http, typed_config: {value: local_app_api_8080_http, "@type": StringValue}}
+    - predicate.single_predicate:
+        input: {name: sni, typed_config.@type: ServerNameInput}
+        value_match.safe_regex: {google_re2: {}, regex: (?i).*\.internal\.ID\.consul}
+      on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
+    on_no_match.action: {name: local_app_api_8080_http, typed_config: {value: local_app_api_8080_http, "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000: absent
-RouteConfiguration public_listener:10.1.0.2:20000#0:
-  xds: {version: 93fbf42852af, bytes: a2cf60951b46}
+RouteConfiguration public_listener:10.1.0.2:20000#local_app_api_8080_http:
+  xds: {version: f7960cddf24e, bytes: 005b27b7b317}
   virtual_hosts:
   - name: public_listener
     domains: ["*"]
@@ -455,12 +552,16 @@ RouteConfiguration public_listener:10.1.0.2:20000#0:
       response_headers_to_add: [{header: {key: x-hanse-refused, value: terminating}}]
     - match.prefix: /
       route:
-        cluster: lanes:http:local_app
+        cluster: lanes:http:local_app_api_8080_http
+        timeout: 0s
         retry_policy:
           retry_on: reset
           num_retries: 1
           retriable_request_headers: [{name: :method, string_match.safe_regex.regex: GET|HEAD|OPTIONS|TRACE}]
+      response_headers_to_add: [{header: {key: x-hanse-refused, value: "%RESP(x-hanse-unsent)%"}}]
       response_headers_to_remove: [x-hanse-refused]
+    response_headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_REQUEST_ATTEMPT_COUNT%"}, append_action: OVERWRITE_IF_EXISTS}]
+    response_headers_to_remove: [x-hanse-unsent]
     typed_per_filter_config:
       hanse.request_readings:
         source_code.inline_string: |

@@ -1,4 +1,4 @@
-# An Envoy that 0.2.0 started keeps the listeners of 0.2.
+# An Envoy that Consul started keeps its listeners and its source address.
 # Shows what differs from machine.yaml. "same" refers to that file, or else to the lane above. Written by `npm run xds:golden`.
 
 Cluster held_checks: absent
@@ -7,7 +7,7 @@ Cluster lane:2:*/*:ledger: absent
 Cluster lane:3:dc1/shop_*:ledger: absent
 Cluster lanes:tcp:local_app: absent
 Cluster local_app:
-  xds: {version: 423af9097a4e, bytes: 80cefbd1330e}
+  xds: {version: c4449a2e287d, bytes: 0792ce84b8d9}
   same: type connect_timeout
   health_checks:
   - timeout: 5s
@@ -16,7 +16,6 @@ Cluster local_app:
     healthy_threshold: 1
     http_health_check: {host: open_connections, path: /ledger}
     no_traffic_interval: 0.500s
-  upstream_bind_config.source_address: {address: 10.0.0.1, port_value: 0}
   close_connections_on_host_health_failure: true
   ignore_health_on_host_removal: true
   load_assignment:
@@ -45,8 +44,8 @@ Listener open_connections:
         upgrade_configs: [{upgrade_type: websocket}]
         "@type": HttpConnectionManager
 Listener public_listener:10.0.0.1:21000:
-  xds: {version: e52245c6985a, bytes: 4e206d61f9e6}
-  same: address traffic_direction access_log
+  xds: {version: 61ee25513f08, bytes: 1a09503dd008}
+  same: address traffic_direction
   filter_chains:
   - filters:
     - name: envoy.filters.network.rbac

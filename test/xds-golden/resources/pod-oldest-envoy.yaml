@@ -1,4 +1,4 @@
-# The oldest supported Envoy has no lanes.
+# The oldest Envoy that 0.6.0 started has no lanes.
 # Shows what differs from pod-tcp.yaml. "same" refers to that file, or else to the lane above. Written by `npm run xds:golden`.
 
 Cluster held_checks: absent
