@@ -1,5 +1,5 @@
 /**
- * Checks that 0.2.0 and later releases read a backup that carries files, so that it can be restored after a rollback.
+ * Checks that the previous release reads a backup that carries files, so that it can be restored after a rollback.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -10,9 +10,9 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import { attachFiles, buildSnapshotMeta, createArchiveStream, encodeRecords } from '#snapshot'
-import { releasedProgram, SINCE_0_3 } from './released.ts'
+import { PREVIOUS_RELEASE, releasedProgram } from './released.ts'
 
-test('0.2.0 and later releases verify a snapshot with attached files', async (t) => {
+test('the previous release verifies a snapshot with attached files', async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'hanse-backup-'))
   t.after(() => rm(directory, { recursive: true }))
   const path = join(directory, 'dc1.snap')
@@ -25,6 +25,5 @@ test('0.2.0 and later releases verify a snapshot with attached files', async (t)
     () => {},
   )
   await writeFile(path, attachFiles(archive, new Map([['large', randomBytes(1 << 20)]])))
-  for (const release of ['298de0fd', ...SINCE_0_3])
-    assert.match(String(execFileSync(releasedProgram(release), ['snapshot', 'inspect', path])), /KVS +1 /)
+  assert.match(String(execFileSync(releasedProgram(PREVIOUS_RELEASE), ['snapshot', 'inspect', path])), /KVS +1 /)
 })

@@ -1,19 +1,20 @@
 /**
- * A client agent of an earlier release works with an upgraded server. Its own upgrade and rollback keep everything in
- * its data directory: node ID, certificate, gossip keys, known members, tokens, services and checks.
+ * The upgrade of a client agent keeps everything in its data directory: node ID, certificate, gossip keys, known members,
+ * tokens, services and checks. One of the previous release also works with an upgraded server, and can be rolled back.
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { after, test } from 'node:test'
+import { test } from 'node:test'
 import { HttpClient } from '#client'
 import { findFreePorts } from '#local'
 import { newGossipKey } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestBed } from '../support/federation.ts'
+import { aclSettings } from '../support/peered-meshes.ts'
 import { HANSE } from '../support/programs.ts'
-import { defaultsOf, releasedProgram, SINCE_0_3 } from './released.ts'
+import { InstallationBed, installationsOf } from './installations.ts'
+import { releasedProgram, SINCE_0_3 } from './released.ts'
 import { TOKEN } from './server.ts'
 import { missing } from './whole.ts'
 
@@ -21,27 +22,26 @@ const NODE = 'web-1'
 const WEB = { Name: 'web', Port: 80, Tags: ['v1'], Meta: { team: 'shop' }, Check: { TTL: '1h' } }
 const PATHS = ['/v1/agent/services', '/v1/agent/checks', `/v1/catalog/node/${NODE}`, '/v1/health/checks/web']
 
-const bed = new TestBed()
-after(() => bed.stop())
-
 const shown = async (client: HttpClient) =>
   new Map(await Promise.all(PATHS.map(async (path) => [path, await client.json('GET', path)] as const)))
 
-for (const release of SINCE_0_3) {
-  test(`a client agent of ${release} keeps its data through an upgrade and a rollback`, async (context) => {
-    context.after(() => bed.programs.stop())
-    const [earlier, defaults, agentToken] = [releasedProgram(release), defaultsOf(release), randomUUID()]
-    const settings = { auto_encrypt: { allow_tls: true }, acl: { tokens: { initial_management: TOKEN, agent: TOKEN } } }
-    const datacenter = await bed.make({ name: 'dc1', label: release, defaults, token: TOKEN, settings })
+for (const installation of installationsOf(SINCE_0_3)) {
+  const { release, defaults, name, isRolling } = installation
+  test(`a client agent of ${name} keeps its data through an upgrade${isRolling ? ' and a rollback' : ''}`, async (context) => {
+    const bed = new InstallationBed(installation)
+    context.after(() => bed.stop())
+    const [earlier, agentToken] = [releasedProgram(release), randomUUID()]
+    const settings = { auto_encrypt: { allow_tls: true }, acl: aclSettings(TOKEN) }
+    const datacenter = await bed.make({ name: 'dc1', token: TOKEN, settings })
     const server = datacenter.startServer(earlier)
     await datacenter.ready()
     const token = { SecretID: agentToken, NodeIdentities: [{ NodeName: NODE, Datacenter: 'dc1' }] }
     await eventually('ACLs work', () => datacenter.client.expect('PUT', '/v1/acl/token', { body: token }))
 
-    const at = (name: string) => join(bed.root, release, name)
+    const at = (file: string) => join(bed.root, 'dc1', file)
     const [http, serf_lan] = await findFreePorts(2)
     const config = {
-      defaults,
+      ...(defaults && { defaults }),
       node_name: NODE,
       data_dir: at(NODE),
       bind_addr: '127.0.0.1',
@@ -49,9 +49,9 @@ for (const release of SINCE_0_3) {
       encrypt: bed.gossipKey,
       leave_on_terminate: false,
       check_update_interval: '0s',
-      tls: { defaults: { ca_file: at('ca.pem') } },
+      tls: { defaults: { ca_file: at('ca.pem'), verify_outgoing: true } },
       auto_encrypt: { tls: true },
-      acl: { enable_token_persistence: true, tokens: { agent: agentToken } },
+      acl: { enabled: true, default_policy: 'deny', enable_token_persistence: true, tokens: { agent: agentToken } },
     }
     writeFileSync(at('client.json'), JSON.stringify(config), { mode: 0o600 })
     const start = (program: string, ...flags: string[]) =>
@@ -74,14 +74,18 @@ for (const release of SINCE_0_3) {
     await client.expect('PUT', '/v1/agent/token/default', { body: { Token: TOKEN } })
     const Key = newGossipKey()
     await datacenter.client.expect('POST', '/v1/operator/keyring', { body: { Key } })
-    await server.stop()
-    datacenter.startServer(HANSE)
-    await datacenter.ready()
-    await passCheck('with-the-new-server')
+    const upgradeServer = async () => {
+      await server.stop()
+      datacenter.startServer(HANSE)
+      await datacenter.ready()
+    }
+    if (isRolling) await upgradeServer()
+    await passCheck('before-the-upgrade')
 
-    for (const [step, program] of Object.entries({ upgrade: HANSE, rollback: earlier })) {
+    for (const [step, program] of Object.entries({ upgrade: HANSE, ...(isRolling && { rollback: earlier }) })) {
       const [before, issued] = [await shown(client), certificate()]
       await agent.stop()
+      if (!isRolling) await upgradeServer()
       agent = start(program)
       await eventually(`all data is present after the ${step}`, async () =>
         assert.deepEqual(missing(before, await shown(client)), []),

@@ -3,7 +3,6 @@
  * stored formats, so they do not come from this release's code.
  */
 import assert from 'node:assert/strict'
-import { NEWEST_DEFAULTS } from '#base'
 import type { HttpClient } from '#client'
 import { ControllerSettings } from '#kubernetes'
 import { reconcileAccessRoles } from '../../src/kubernetes/controller/acl/testing/roles-fixture.ts'
@@ -114,7 +113,7 @@ export async function assertRolesAreAdopted(client: HttpClient): Promise<void> {
     return ((await Promise.all(lists)).flat() as { ID: string }[]).map(({ ID }) => ID).sort()
   }
   const before = await ids()
-  const release = { name: 'consul', namespace: 'consul', datacenter: 'dc1', defaults: NEWEST_DEFAULTS }
+  const release = { name: 'consul', namespace: 'consul', datacenter: 'dc1' }
   await reconcileAccessRoles(client, ControllerSettings.of(release), { isPrimary: true, reviewer: REVIEWER })
   assert.deepEqual(await ids(), before)
 }

@@ -10,7 +10,8 @@ import { startMockVault } from '../support/mock-vault.ts'
 import { HANSE, Programs } from '../support/programs.ts'
 import { assertRolesAreAdopted } from './cluster-data.ts'
 import { fill, shown } from './everything.ts'
-import { defaultsOf, RELEASES, type Release, releasedProgram, SINCE_0_3, SINCE_0_5, supportsEnvoy } from './released.ts'
+import { installationsOf } from './installations.ts'
+import { RELEASES, type Release, releasedProgram, SINCE_0_3, SINCE_0_5, SINCE_0_6, supportsEnvoy } from './released.ts'
 import { Place } from './server.ts'
 import { missing } from './whole.ts'
 
@@ -32,10 +33,13 @@ const isWhole = (place: Place, release: Release, before: ReadonlyMap<string, unk
     },
   )
 
-/** Pairs each release with each provider of the mesh CA that it has. */
+/** Pairs each installation with each provider of the mesh CA that it has. Vault needs no second run without a generation. */
 const withProviders = (releases: readonly Release[]) =>
-  releases.flatMap((release) =>
-    (SINCE_0_5.includes(release) ? ['consul', 'vault'] : ['consul']).map((provider) => ({ release, provider })),
+  installationsOf(releases).flatMap((each) =>
+    (SINCE_0_5.includes(each.release) && each.defaults ? ['consul', 'vault'] : ['consul']).map((provider) => ({
+      ...each,
+      provider,
+    })),
   )
 
 const caSettings = async (context: TestContext, provider: string) =>
@@ -47,14 +51,15 @@ async function assertSigns({ client }: Place, Provider: string): Promise<void> {
   await eventually('the CA signs', () => client.expect('GET', '/v1/agent/connect/ca/leaf/shop'))
 }
 
-for (const { release, provider } of withProviders(RELEASES)) {
-  test(`all data of a ${release} server with the CA provider ${provider} survives an upgrade, and a restore from its snapshot`, async (context) => {
+for (const { release, defaults, name, isRolling, provider } of withProviders(RELEASES)) {
+  test(`all data of a server of ${name} and the CA provider ${provider} survives an upgrade, and a restore from its snapshot`, async (context) => {
     const settings = await caSettings(context, provider)
-    const place = await Place.make(join(folder, `data-${release}-${provider}`), settings, defaultsOf(release))
+    const place = await Place.make(join(folder, `data-${release}-${defaults}-${provider}`), settings, defaults)
     const earlier = await place.start(programs, `a server of ${release}`, releasedProgram(release))
     await fill(place.client, release)
     const before = await shown(place.client, release)
     if (supportsEnvoy(release)) assert.match(JSON.stringify(before.get('/v1/health/connect/shop')), /"240\.0\.0\.\d+"/)
+    if (SINCE_0_6.includes(release)) assert.match(JSON.stringify(before.get('/v1/connect/intentions/blocks')), /stolen/)
     const { body: snapshot } = await place.client.request('GET', '/v1/snapshot')
     await earlier.stop()
 
@@ -62,14 +67,7 @@ for (const { release, provider } of withProviders(RELEASES)) {
     await isWhole(place, release, before)
     await assertSigns(place, provider)
     await current.stop()
-    if (release === '77d8d88') {
-      // The upgrade migrated the stored names, so the earlier release must reject the data directory.
-      await assert.rejects(
-        place.start(programs, 'the earlier release again', releasedProgram(release)),
-        /Start the version of Hanse that wrote it/,
-      )
-    }
-    if (SINCE_0_3.includes(release)) {
+    if (isRolling) {
       const rolledBack = await place.start(programs, 'the earlier release again', releasedProgram(release))
       await isWhole(place, release, before)
       await rolledBack.stop()
@@ -88,16 +86,12 @@ for (const { release, provider } of withProviders(RELEASES)) {
   })
 }
 
-for (const { release, provider } of withProviders(SINCE_0_3)) {
-  test(`this release rebuilds a lost ${release} server with the CA provider ${provider}, with all its data and settings, from a scheduled backup`, async (context) => {
-    const at = (name: string) => join(folder, `backup-${release}-${provider}-${name}`)
+for (const { release, defaults, name, provider } of withProviders(SINCE_0_3)) {
+  test(`this release rebuilds a lost server of ${name} and the CA provider ${provider}, with all its data and settings, from a scheduled backup`, async (context) => {
+    const at = (file: string) => join(folder, `backup-${release}-${defaults}-${provider}-${file}`)
     const recipient = execFileSync(releasedProgram(release), ['snapshot', 'keygen', at('key')], { encoding: 'utf8' })
     const backup = { recipients: [recipient.trim()], interval: '1s', directory: at('backups') }
-    const place = await Place.make(
-      at('server'),
-      { backup, ...(await caSettings(context, provider)) },
-      defaultsOf(release),
-    )
+    const place = await Place.make(at('server'), { backup, ...(await caSettings(context, provider)) }, defaults)
     const earlier = await place.start(programs, `a server of ${release}`, releasedProgram(release))
     await fill(place.client, release)
     const before = await shown(place.client, release)

@@ -1,6 +1,6 @@
 /**
- * Real Envoy sidecars and gateways keep serving while their server is upgraded, and then receive xDS updates from the new release.
- * From 0.3.0 on, open connections survive the upgrade, and the new server can still close them.
+ * Real Envoy sidecars and gateways keep serving through a rolling upgrade of their server, and then receive xDS updates from
+ * the new release. Open connections survive the upgrade, and the new server can still close them.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -8,22 +8,19 @@ import { createServer, request } from 'node:http'
 import { type AddressInfo, connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { text } from 'node:stream/consumers'
-import { after, type TestContext, test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import type { HttpClient } from '#client'
 import { findFreePorts } from '#local'
 import type { Envoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestBed } from '../support/federation.ts'
 import { assertEchoes, hasEnded, STREAM_APPLICATIONS, startStream } from '../support/held-stream.ts'
+import { InstallationBed, PREVIOUS_INSTALLATIONS } from './installations.ts'
 import { luaExtension, registerInPod, registerPod } from './mesh-data.ts'
-import { defaultsOf, RELEASES, releasedProgram, SINCE_0_3, supportsEnvoy } from './released.ts'
+import { releasedProgram } from './released.ts'
 import { startReleasedEnvoy } from './released-envoy.ts'
 
 const LOOPBACK = '127.0.0.1'
 const HOST = 'shop.example.com'
-
-const bed = new TestBed()
-after(() => bed.stop())
 
 /** Sends one request on a new connection. @returns the status, the header that the Lua extension adds, and the body */
 async function get(port: number): Promise<string> {
@@ -56,7 +53,7 @@ async function registerEcho(context: TestContext, client: HttpClient, protocol: 
   return { id, upstream: { DestinationName: protocol, LocalBindPort } }
 }
 
-/** Changes the filter chains of every Envoy in a way that retains the earlier ones, and checks that none drains. */
+/** Changes the filter chains of every Envoy in a way that retains the earlier ones. */
 async function changeAccessLogs(client: HttpClient, envoys: readonly Envoy[], TextFormat: string): Promise<void> {
   const body = { Kind: 'proxy-defaults', Name: 'global', AccessLogs: { Enabled: true, TextFormat } }
   await client.expect('PUT', '/v1/config', { body })
@@ -65,25 +62,27 @@ async function changeAccessLogs(client: HttpClient, envoys: readonly Envoy[], Te
     const query = { resource: 'dynamic_listeners', mask: 'active_state' }
     const isActive = async () => (await admin.expect('GET', '/config_dump', { query })).body.includes(TextFormat)
     await eventually(`${program.name} has the new listeners`, isActive, { timeoutMs: 60_000 })
-    assert.equal(await statOf(envoy, 'total_(filter_chains|listeners)_draining$'), 0, `${program.name} drains`)
   }
 }
 
-for (const release of RELEASES.filter(supportsEnvoy)) {
-  test(`Envoy sidecars and gateways keep working while their server is upgraded from ${release}`, async (context) => {
+async function assertNoneDrains(envoys: readonly Envoy[]): Promise<void> {
+  for (const envoy of envoys)
+    assert.equal(await statOf(envoy, 'total_(filter_chains|listeners)_draining$'), 0, `${envoy.program.name} drains`)
+}
+
+for (const installation of PREVIOUS_INSTALLATIONS) {
+  const { release, defaults, name } = installation
+  test(`Envoy sidecars and gateways keep working while their server is upgraded from ${name}`, async (context) => {
+    const bed = new InstallationBed(installation)
+    context.after(() => bed.stop())
     const application = createServer((_, response) => response.end('hello')).listen(0, LOOPBACK)
-    context.after(async () => {
-      application.close()
-      await bed.programs.stop()
-    })
+    context.after(() => application.close())
     await once(application, 'listening')
     const { port } = application.address() as AddressInfo
     const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...free] = await findFreePorts(15)
     const [toShop = 0, toMail = 0, ingress = 0, edge = 0] = free.splice(0, 4)
     const options = {
       name: 'dc1',
-      label: release,
-      defaults: defaultsOf(release),
       ports: { http, dns, server, serf_lan, serf_wan, grpc },
     }
     let datacenter = await bed.make({ ...options, serverProgram: releasedProgram(release) })
@@ -104,8 +103,7 @@ for (const release of RELEASES.filter(supportsEnvoy)) {
     const external = { Node: 'external', Address: LOOPBACK, Service: { Service: 'mail', Port: port } }
     await datacenter.client.expect('PUT', '/v1/catalog/register', { body: external })
 
-    const keepsConnections = SINCE_0_3.includes(release)
-    const protocols = keepsConnections ? (['tcp', 'grpc'] as const) : []
+    const protocols = ['tcp', 'grpc'] as const
     const echoes = await Promise.all(protocols.map((each) => registerEcho(context, datacenter.client, each)))
     const Upstreams = [
       ...echoes.map(({ upstream }) => upstream),
@@ -137,18 +135,29 @@ for (const release of RELEASES.filter(supportsEnvoy)) {
       })
     }
     // The held connections are then on retained chains, of which the next server knows only from Envoy's versions.
-    if (keepsConnections) await changeAccessLogs(datacenter.client, envoys, 'before-the-upgrade')
+    await changeAccessLogs(datacenter.client, envoys, 'before-the-upgrade')
+    await assertNoneDrains(envoys)
 
     await earlier.stop()
     await assertTraffic('before')
     datacenter = await bed.make(options)
     datacenter.startServer()
     await datacenter.ready()
-    await assertTraffic('before')
 
-    if (keepsConnections) await changeAccessLogs(datacenter.client, envoys, 'after-the-upgrade')
+    let isUpdated = false
+    const update = changeAccessLogs(datacenter.client, envoys, 'after-the-upgrade').finally(() => {
+      isUpdated = true
+    })
+    const calls = async () => {
+      do await assertTraffic('before')
+      while (!isUpdated)
+    }
+    await Promise.all([update, calls()])
+    await assertTraffic('before')
+    // Without a generation, the new behavior drains the listeners once. Their connections last for Envoy's drain time.
+    if (defaults) await assertNoneDrains(envoys)
     // A revoked lane still echoes until its health check fails.
-    assert.deepEqual(await laneStatesOf(envoys), keepsConnections ? ['open'] : [])
+    assert.deepEqual(await laneStatesOf(envoys), ['open'])
     for (const [Name, stream] of held) {
       await assertEchoes(stream)
       await write({ Kind: 'service-intentions', Name, Sources: [{ Name: 'cart', Action: 'deny' }] })

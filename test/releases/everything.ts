@@ -7,8 +7,9 @@ import { systemClock, systemRandom } from '#base'
 import type { HttpClient } from '#client'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { CLUSTER_PATHS, fillCluster } from './cluster-data.ts'
+import { ENFORCEMENT_PATHS, fillEnforcement } from './enforcement-data.ts'
 import { fillMesh, MESH_PATHS } from './mesh-data.ts'
-import { type Release, SINCE_0_5, supportsEnvoy } from './released.ts'
+import { type Release, SINCE_0_5, SINCE_0_6, supportsEnvoy } from './released.ts'
 
 type Write = readonly [method: string, path: string, body: unknown]
 
@@ -204,6 +205,7 @@ export async function fill(client: HttpClient, release: Release): Promise<void> 
   }
   if (supportsEnvoy(release)) await fillMesh(client)
   if (SINCE_0_5.includes(release)) await fillCluster(client)
+  if (SINCE_0_6.includes(release)) await fillEnforcement(client)
   const session = { Name: 'lock', Node: 'n1', NodeChecks: SESSION_CHECKS, Behavior: 'release', LockDelay: '1s' }
   const { ID: id } = Object(await client.json('PUT', '/v1/session/create', { body: session }))
   await client.json('PUT', `/v1/kv/locks/leader?acquire=${id}`, { body: 'n1' })
@@ -245,6 +247,7 @@ export async function shown(client: HttpClient, release: Release): Promise<Map<s
   const required = [
     ...(supportsEnvoy(release) ? MESH_PATHS : []),
     ...(SINCE_0_5.includes(release) ? CLUSTER_PATHS : []),
+    ...(SINCE_0_6.includes(release) ? ENFORCEMENT_PATHS : []),
   ]
   for (const path of required) answers.set(path, await client.json('GET', path))
   for (const name of Object.keys(Object(answers.get('/v1/catalog/services')))) {

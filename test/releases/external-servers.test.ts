@@ -1,19 +1,18 @@
 /**
- * A Kubernetes cluster keeps its claim, pods and records when its external servers are upgraded, restored and rolled
- * back. This release's controller accepts the servers of both releases.
+ * A Kubernetes cluster keeps its claim, pods and records when its external servers are upgraded and restored, and
+ * rolled back to the previous release, whose servers this release's controller also accepts.
  */
 import assert from 'node:assert/strict'
-import { after, test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
+import { test } from 'node:test'
 import { type HttpClient, KUBERNETES_CLUSTERS_RESOURCE } from '#client'
 import { encodeGoJson, KubernetesCluster } from '#codec'
 import { ControllerSettings, findRefusals } from '#kubernetes'
 import { eventually } from '../support/eventually.ts'
-import { TestBed } from '../support/federation.ts'
 import { HANSE } from '../support/programs.ts'
 import { commandEnv } from '../support/tunnel-gateways.ts'
+import { InstallationBed } from './installations.ts'
 import { CLUSTER_RECORDS } from './mesh-data.ts'
-import { defaultsOf, releasedProgram, SINCE_0_4 } from './released.ts'
+import { defaultsOf, PREVIOUS_RELEASE, releasedProgram, SINCE_0_4 } from './released.ts'
 import { TOKEN } from './server.ts'
 import { missing } from './whole.ts'
 
@@ -34,32 +33,29 @@ const pathOf = (route: string) => `/v1/internal/${route}?cluster=${CLAIM.Name}`
 const PATHS = [`${CLAIMS}?pods`, `/v1/catalog/node/${POD.Node}`, ...Object.keys(CLUSTER_RECORDS).map(pathOf)]
 const CONTROLLER = ControllerSettings.fromJson(
   {
-    ...{ datacenter: 'dc1', domain: 'consul', defaults: NEWEST_DEFAULTS, cluster: CLAIM.Name },
+    ...{ datacenter: 'dc1', domain: 'consul', cluster: CLAIM.Name },
     acls: { manage: true },
   },
   '',
   { unknownKeys: 'refuse' },
 )
 
-const bed = new TestBed()
-after(() => bed.stop())
-
 const shown = async (client: HttpClient) =>
   new Map(await Promise.all(PATHS.map(async (path) => [path, await client.json('GET', path)] as const)))
 
 /** Writes what a controller writes each time it starts. */
 async function attach(client: HttpClient): Promise<void> {
-  assert.deepEqual(await findRefusals(client, { settings: CONTROLLER, claim: CLAIM, network: undefined }), [])
   await client.expect('PUT', CLAIMS, { body: CLAIM })
   await client.expect('PUT', '/v1/catalog/register', { body: POD })
   for (const [route, body] of Object.entries(CLUSTER_RECORDS)) await client.expect('PUT', pathOf(route), { body })
 }
 
 for (const release of SINCE_0_4) {
-  test(`a cluster's claim on servers of ${release} survives an upgrade, a restore and a rollback`, async (context) => {
-    context.after(() => bed.programs.stop())
+  test(`a cluster's claim on servers of ${release} survives an upgrade and a restore${release === PREVIOUS_RELEASE ? ', and a rollback' : ''}`, async (context) => {
+    const bed = new InstallationBed({ defaults: defaultsOf(release) })
+    context.after(() => bed.stop())
     const settings = { acl: { tokens: { initial_management: TOKEN, agent: TOKEN } } }
-    const dc1 = await bed.make({ name: 'dc1', label: release, defaults: defaultsOf(release), token: TOKEN, settings })
+    const dc1 = await bed.make({ name: 'dc1', token: TOKEN, settings })
     const { client } = dc1
     const run = async (program: string) => {
       await dc1.server?.stop()
@@ -81,6 +77,7 @@ for (const release of SINCE_0_4) {
         assert.deepEqual(missing(before, await shown(client)), []),
       )
       await assert.rejects(client.expect('PUT', CLAIMS, { body: RIVAL }), /held by another installation/)
+      assert.deepEqual(await findRefusals(client, { settings: CONTROLLER, claim: CLAIM, network: undefined }), [])
       await attach(client)
     }
     const remove = async () => {
@@ -97,6 +94,7 @@ for (const release of SINCE_0_4) {
     await remove()
     await client.expect('PUT', '/v1/snapshot', { body: snapshot })
     await isStillAttached()
+    if (release !== PREVIOUS_RELEASE) return
     await run(releasedProgram(release))
     await isStillAttached()
     await remove()

@@ -1,6 +1,6 @@
 /**
- * A hub and an outbound-only member that an earlier release has federated stay connected through a rolling upgrade and a
- * rollback. On the way, each release is at each end of the tunnel, and its gateway runs with the other's server.
+ * A hub and an outbound-only member that an earlier release has federated are connected after an upgrade. In a rolling upgrade
+ * and a rollback, each release is at each end of the tunnel, and its gateway runs with the other's server.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -12,11 +12,13 @@ import { type TestContext, test } from 'node:test'
 import { findFreePorts } from '#local'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestBed } from '../support/federation.ts'
+import type { TestBed } from '../support/federation.ts'
 import { GLOBAL_MANAGEMENT, invite, joined, localManagementToken, makeInvited, memberOf } from '../support/invited.ts'
+import { aclSettings } from '../support/peered-meshes.ts'
 import { HANSE } from '../support/programs.ts'
 import { commandEnv, connectEnvoy, portsWithXds } from '../support/tunnel-gateways.ts'
-import { defaultsOf, releasedProgram, SINCE_0_4 } from './released.ts'
+import { InstallationBed, installationsOf } from './installations.ts'
+import { releasedProgram, SINCE_0_4 } from './released.ts'
 
 const PATIENT = { timeoutMs: 120_000, pollMs: 200 }
 const GATEWAY = ['-gateway=mesh', '-register', '-expose-servers', '-drain-timeout=0s']
@@ -72,12 +74,13 @@ async function makeMember(bed: TestBed, hub: Datacenter, proxyProgram: string): 
   return (await makeInvited(bed, invitation, options)).datacenter
 }
 
-for (const release of SINCE_0_4) {
-  test(`an outbound-only member of ${release} stays reachable through an upgrade and a rollback`, async (context) => {
+for (const installation of installationsOf(SINCE_0_4)) {
+  const { release, name, isRolling } = installation
+  test(`an outbound-only member of ${name} is reachable after an upgrade${isRolling ? ' and a rollback, and at each step' : ''}`, async (context) => {
     const [earlier, token] = [releasedProgram(release), GLOBAL_MANAGEMENT]
-    const bed = new TestBed({ defaults: defaultsOf(release) })
+    const bed = new InstallationBed(installation)
     context.after(() => bed.stop())
-    const settings = { acl: { tokens: { initial_management: token, agent: token } } }
+    const settings = { acl: aclSettings(token) }
     const hub = await bed.make({ name: 'dc1', token, ports: await portsWithXds(), proxyProgram: earlier, settings })
     const runHubGateway = await gatewayRunner(bed, hub, token, '-accept-tunnels')
     await runServer(hub, earlier)
@@ -111,18 +114,26 @@ for (const release of SINCE_0_4) {
     }
     await works('before the upgrade')
 
-    await runServer(hub, HANSE)
-    await works("after the upgrade of the hub's server")
-    await runHubGateway(HANSE)
-    await works("after the upgrade of the hub's gateway")
-    await runServer(member, HANSE)
-    await works("after the upgrade of the member's server")
-    await runMemberGateway(HANSE)
-    await works("after the upgrade of the member's gateway")
-    await runServer(hub, earlier)
-    await works("after the rollback of the hub's server")
-    await runHubGateway(earlier)
-    await works("after the rollback of the hub's gateway")
+    if (isRolling) {
+      await runServer(hub, HANSE)
+      await works("after the upgrade of the hub's server")
+      await runHubGateway(HANSE)
+      await works("after the upgrade of the hub's gateway")
+      await runServer(member, HANSE)
+      await works("after the upgrade of the member's server")
+      await runMemberGateway(HANSE)
+      await works("after the upgrade of the member's gateway")
+      await runServer(hub, earlier)
+      await works("after the rollback of the hub's server")
+      await runHubGateway(earlier)
+      await works("after the rollback of the hub's gateway")
+    } else {
+      await member.server?.stop()
+      for (const each of [hub, member]) await runServer(each, HANSE)
+      await runHubGateway(HANSE)
+      await runMemberGateway(HANSE)
+      await works('after the upgrade')
+    }
 
     await intend('deny', '')
     await eventually('the member enforces a new deny', () => assert.rejects(callMember), PATIENT)

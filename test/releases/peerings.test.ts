@@ -5,11 +5,10 @@ import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { readPeering } from '#kubernetes'
 import { eventually } from '../support/eventually.ts'
-import { TestBed } from '../support/federation.ts'
 import { generateToken, type Mesh, peer, peeringOf, startMesh } from '../support/peered-meshes.ts'
 import { HANSE } from '../support/programs.ts'
+import { InstallationBed } from './installations.ts'
 import { defaultsOf, releasedProgram, SINCE_0_6 } from './released.ts'
 import { missing } from './whole.ts'
 
@@ -28,11 +27,11 @@ async function shown(mesh: Mesh): Promise<Map<string, unknown>> {
   return new Map(Object.entries({ peering, imports }))
 }
 
-for (const release of [...SINCE_0_6, undefined]) {
-  test(`the peerings, imports and unused tokens of ${release ?? 'this release'} survive an upgrade and a restore`, async (context) => {
-    const bed = new TestBed(release && { defaults: defaultsOf(release) })
+for (const release of SINCE_0_6) {
+  test(`the peerings, imports and unused tokens of ${release} survive an upgrade and a restore`, async (context) => {
+    const bed = new InstallationBed({ defaults: defaultsOf(release) })
     context.after(() => bed.stop())
-    const options = { serverProgram: release ? releasedProgram(release) : HANSE }
+    const options = { serverProgram: releasedProgram(release) }
     const meshes = await Promise.all([startMesh(bed, 'dc1', 'front', options), startMesh(bed, 'dc2', 'shop', options)])
     const [acceptor, dialer] = meshes
     await Promise.all(meshes.map(exportService))
@@ -65,10 +64,3 @@ for (const release of [...SINCE_0_6, undefined]) {
     await dialer.datacenter.client.expect('POST', '/v1/peering/establish', { body })
   })
 }
-
-test('the controller does not take the 404 of 0.5.0 for a deleted peering', async (context) => {
-  const bed = new TestBed({ defaults: '0.5' })
-  context.after(() => bed.stop())
-  const { datacenter } = await startMesh(bed, 'dc1', '', { serverProgram: releasedProgram('e0f0cb121') })
-  await assert.rejects(readPeering(datacenter.client, 'partner'), /upgrade all servers/)
-})

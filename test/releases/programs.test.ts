@@ -7,17 +7,14 @@
 import assert from 'node:assert/strict'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { after, test } from 'node:test'
+import { test } from 'node:test'
 import { errorMessageOf } from '#base'
 import { findFreePorts } from '#local'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestBed } from '../support/federation.ts'
 import { HANSE } from '../support/programs.ts'
-import { defaultsOf, RELEASES, releasedProgram } from './released.ts'
-
-const bed = new TestBed()
-after(() => bed.stop())
+import { InstallationBed, PREVIOUS_INSTALLATIONS } from './installations.ts'
+import { releasedProgram } from './released.ts'
 
 /** Registers a service with a sidecar, and starts the sidecar. */
 async function serve(datacenter: Datacenter, name: string, port: number, upstreams: readonly object[]): Promise<void> {
@@ -28,25 +25,20 @@ async function serve(datacenter: Datacenter, name: string, port: number, upstrea
   datacenter.startSidecar(name)
 }
 
-for (const release of RELEASES) {
-  test(`servers, gateways, sidecars and commands of ${release} and of this release work together`, async (context) => {
-    const earlier = releasedProgram(release)
-    const defaults = defaultsOf(release)
+for (const installation of PREVIOUS_INSTALLATIONS) {
+  test(`servers, gateways, sidecars and commands of ${installation.name} and of this release work together`, async (context) => {
+    const bed = new InstallationBed(installation)
+    context.after(() => bed.stop())
+    const earlier = releasedProgram(installation.release)
     const primaryGateway = await bed.address()
-    const label = (name: string) => `${release}-${name}`
-    const dc1 = await bed.make({ name: 'dc1', label: label('dc1'), defaults, proxyProgram: earlier })
+    const dc1 = await bed.make({ name: 'dc1', proxyProgram: earlier })
     const dc2 = await bed.make({
       name: 'dc2',
-      label: label('dc2'),
-      defaults,
       primaryGateways: [primaryGateway],
       serverProgram: earlier,
     })
     const hello = createServer((_, response) => response.end('hello')).listen(0, '127.0.0.1')
-    context.after(async () => {
-      hello.close()
-      await bed.programs.stop()
-    })
+    context.after(() => hello.close())
     dc1.startServer()
     await dc1.ready()
     dc1.startGateway(primaryGateway)

@@ -50,7 +50,7 @@ export const SINCE_0_4: readonly Release[] = RELEASES.slice(RELEASES.indexOf('d6
 /** The releases from 0.5.0 on, which have local entries, roles for people, egress control and Vault as the mesh CA. */
 export const SINCE_0_5: readonly Release[] = RELEASES.slice(RELEASES.indexOf('e0f0cb121'))
 
-/** The releases from 0.6.0 on, which have blocks, peerings and JWT providers. */
+/** The releases from 0.6.0 on, which have blocks and peerings, and enforce JWT providers. */
 export const SINCE_0_6: readonly Release[] = RELEASES.slice(RELEASES.indexOf('2a6b7676f'))
 
 const GENERATIONS: Readonly<Partial<Record<Release, string>>> = {

@@ -3,14 +3,12 @@
  * not as local.
  */
 import assert from 'node:assert/strict'
-import { after, test } from 'node:test'
+import { test } from 'node:test'
 import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestBed } from '../support/federation.ts'
-import { defaultsOf, RELEASES, releasedProgram } from './released.ts'
-
-const bed = new TestBed()
-after(() => bed.stop())
+import { HANSE } from '../support/programs.ts'
+import { InstallationBed, installationsOf } from './installations.ts'
+import { RELEASES, releasedProgram } from './released.ts'
 
 const write = (datacenter: Datacenter, Name: string) =>
   datacenter.client.expect('PUT', '/v1/config', { body: { Kind: 'service-defaults', Name, Protocol: 'http' } })
@@ -27,15 +25,15 @@ async function holds(datacenter: Datacenter, names: readonly string[]): Promise<
   })
 }
 
-for (const release of RELEASES) {
-  test(`a secondary with data from ${release} keeps replicating in this release, also after a snapshot restore`, async (context) => {
-    const serverProgram = releasedProgram(release)
-    const defaults = defaultsOf(release)
+for (const installation of installationsOf(RELEASES)) {
+  test(`a secondary with data from ${installation.name} keeps replicating in this release, also after a snapshot restore`, async (context) => {
+    const bed = new InstallationBed(installation)
+    context.after(() => bed.stop())
+    const serverProgram = releasedProgram(installation.release)
     const primaryGateway = await bed.address()
-    const dc1 = await bed.make({ name: 'dc1', label: `${release}-dc1`, defaults, serverProgram })
-    const secondary = { name: 'dc2', label: `${release}-dc2`, defaults, primaryGateways: [primaryGateway] }
+    const dc1 = await bed.make({ name: 'dc1', serverProgram })
+    const secondary = { name: 'dc2', primaryGateways: [primaryGateway] }
     const before = await bed.make({ ...secondary, serverProgram })
-    context.after(() => bed.programs.stop())
     dc1.startServer()
     await dc1.ready()
     dc1.startGateway(primaryGateway)
@@ -46,6 +44,11 @@ for (const release of RELEASES) {
     const { body: snapshot } = await before.client.expect('GET', '/v1/snapshot')
     await earlier.stop()
 
+    if (!installation.isRolling) {
+      await dc1.server?.stop()
+      dc1.startServer(HANSE)
+      await dc1.ready()
+    }
     await write(dc1, 'two')
     const dc2 = await bed.make({ ...secondary, ports: before.ports })
     dc2.startServer()

@@ -8,7 +8,6 @@ import { HttpClient } from '#client'
 import { findFreePorts } from '#local'
 import { eventually } from '../support/eventually.ts'
 import type { Program, Programs } from '../support/programs.ts'
-import { NO_DEFAULTS, withDefaults } from '../support/server-defaults.ts'
 
 /** The management token. */
 export const TOKEN = '5f6e1f8a-2f0b-4f2a-9a55-6f0d1c3b2a11'
@@ -36,12 +35,17 @@ export class Place {
       ports: { http, dns, server, serf_lan, serf_wan: -1, grpc_tls: -1 },
       connect: { enabled: true },
       acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: TOKEN, agent: TOKEN } },
+      ...(defaults && {
+        defaults,
+        encrypt: '',
+        tls: { internal_rpc: { verify_incoming: false, verify_outgoing: false } },
+      }),
       ...more,
     }
-    writeFileSync(this.#file, JSON.stringify(withDefaults(config, defaults)), { mode: 0o600 })
+    writeFileSync(this.#file, JSON.stringify(config), { mode: 0o600 })
   }
 
-  static async make(directory: string, more: object = {}, defaults = NO_DEFAULTS): Promise<Place> {
+  static async make(directory: string, more: object = {}, defaults = ''): Promise<Place> {
     return new Place(directory, await findFreePorts(4), more, defaults)
   }
 

@@ -1,6 +1,6 @@
 /**
- * An Envoy with this build's bootstrap moves between this build's server and that of 0.3.0, which knows no held health
- * checks. Each server keeps the other's lanes open, and can close them.
+ * An Envoy with this build's bootstrap moves between this build's server and that of the previous release.
+ * Each server keeps the other's lanes open, and can close them.
  */
 
 import { after, test } from 'node:test'
@@ -9,25 +9,24 @@ import { findFreePorts } from '#local'
 import { startEnvoy } from '../support/envoy.ts'
 import { identityOf } from '../support/envoy-service.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestBed } from '../support/federation.ts'
 import { assertEchoes, hasEnded, STREAM_APPLICATIONS, startStream } from '../support/held-stream.ts'
 import { CHECK_STATS, checksAreHeld } from '../support/lane-checks.ts'
+import { InstallationBed } from './installations.ts'
 import { POD_NODE, registerPod } from './mesh-data.ts'
-import { defaultsOf, releasedProgram } from './released.ts'
+import { defaultsOf, PREVIOUS_RELEASE, releasedProgram } from './released.ts'
 
 const LOOPBACK = '127.0.0.1'
-const RELEASE = '65b1d807'
 
-const bed = new TestBed()
+const bed = new InstallationBed({ defaults: defaultsOf(PREVIOUS_RELEASE) })
 after(() => bed.stop())
 
-test('lanes stay open and revocable through a rollback to 0.3.0 and the next upgrade', async (context) => {
+test('lanes stay open and revocable through a rollback and the next upgrade', async (context) => {
   const [http = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, port = 0, sidecarPort = 0] = await findFreePorts(7)
   const application = STREAM_APPLICATIONS.tcp().listen(port, LOOPBACK)
   context.after(() => application.close())
   const startServer = async (serverProgram?: string) => {
     const ports = { http, dns: -1, server, serf_lan, serf_wan, grpc }
-    const made = await bed.make({ name: 'dc1', defaults: defaultsOf(RELEASE), ports, serverProgram })
+    const made = await bed.make({ name: 'dc1', ports, serverProgram })
     made.startServer()
     await made.ready()
     return made
@@ -57,9 +56,9 @@ test('lanes stay open and revocable through a rollback to 0.3.0 and the next upg
   await checksAreHeld(envoy, 5)
 
   await datacenter.server?.stop()
-  datacenter = await startServer(releasedProgram(RELEASE))
+  datacenter = await startServer(releasedProgram(PREVIOUS_RELEASE))
   await allow('web', 'cart')
-  await eventually("0.3.0 closes this build's lane", () => hasEnded(batch))
+  await eventually("the previous release closes this build's lane", () => hasEnded(batch))
   const [laterWeb, laterCart] = await Promise.all([hold('web'), hold('cart')])
   await Promise.all([web, cart].map(assertEchoes))
 
