@@ -110,7 +110,7 @@ export function advertisedAddress(service: NodeService, tag: string | undefined,
 /** The most addresses that a mesh gateway has on one side. An invitation holds as many. */
 export const MAX_GATEWAY_ADDRESSES = 16
 
-/** Returns the tag of a gateway's address: `wan`, `wan_2` and so on. Consul and Hanse 0.3.0 read only the first. */
+/** Returns the tag of a gateway's address: `wan`, `wan_2` and so on. Consul reads only the first. */
 export const gatewayAddressTag = (side: GatewayHop['side'], index: number): string =>
   index === 0 ? side : `${side}_${index + 1}`
 

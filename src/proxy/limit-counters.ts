@@ -17,16 +17,10 @@ export class LimitCounters {
     this.#samples.set(key, { Limit, Upstream, Count: (this.#samples.get(key)?.Count ?? 0) + 1 })
   }
 
-  /** Adds the counts to a report, sends it, and resets the counts. */
-  async sendWith<R extends { readonly status: number }>(
-    report: object,
-    send: (body: object) => Promise<R>,
-  ): Promise<R> {
-    const Limits = [...this.#samples.values()]
+  /** Returns the counts, and resets them. */
+  take(): readonly LimitSample[] {
+    const samples = [...this.#samples.values()]
     this.#samples.clear()
-    if (Limits.length === 0) return send(report)
-    const response = await send({ ...report, Limits })
-    // A server of 0.2 rejects the whole report because of the unknown field.
-    return response.status === 400 ? send(report) : response
+    return samples
   }
 }

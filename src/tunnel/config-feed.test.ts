@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { test } from 'node:test'
 import { seededRandom, silentLogger, systemClock } from '#base'
-import { MeshGatewayProxyConfig, type TunnelConfig, TunnelConfigSchema } from '#mesh'
+import { type TunnelConfig, TunnelConfigSchema } from '#mesh'
 import { BlockingServer } from '../client/testing/blocking-fixture.ts'
 import { watchTunnelConfig } from './config-feed.ts'
 
@@ -24,7 +24,7 @@ test('an agent keeps its config through failures, and stops serving while its ga
     },
     update: (next: TunnelConfig) => void events.emit('update', applied.push(next)),
   }
-  respond(MeshGatewayProxyConfig.toJson(MeshGatewayProxyConfig.of()), 'of an earlier release')
+  respond('no leader', '', 500)
   const dependencies = { clock: systemClock, random: seededRandom(1), log: silentLogger, signal: stop.signal }
   const feed = watchTunnelConfig(agent, server.client, { service: 'gateway', address: '10.0.0.1:443' }, dependencies)
   context.after(async () => {

@@ -30,8 +30,6 @@ export async function watchTunnelConfig(
     ...dependencies,
     retry: RETRY,
     onValue: (config) => {
-      // An earlier release ignores `tunnel`, and responds with the gateway's own config.
-      if (config.Gateway.Lan.Address === '') throw new Error('tunnels need Hanse 0.4.0 on the servers and the agent')
       agent.update(config)
       agent.configError = ''
     },

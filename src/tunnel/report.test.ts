@@ -12,7 +12,7 @@ import { HttpClient } from '#client'
 import { TunnelConfigSchema } from '#mesh'
 import { reportTunnels } from './report.ts'
 
-test('a failing tunnel is reported, also to a server that knows only the fields of 0.4.0', async (t) => {
+test('a failing tunnel is reported', async (t) => {
   const server = createServer().listen(0, '127.0.0.1')
   await once(server, 'listening')
   const client = new HttpClient({ address: `127.0.0.1:${(server.address() as AddressInfo).port}` })
@@ -26,9 +26,7 @@ test('a failing tunnel is reported, also to a server that knows only the fields 
   const dependencies = { clock: new ManualClock(), log: silentLogger, metrics: new Metrics(), signal: t.signal }
   void reportTunnels({ config: TunnelConfigSchema.of(), status }, client, gateway, dependencies)
   const peer = { ...shared, Open: 1, Serving: 1, IsRelayed: false }
-  for (const expected of [{ Peers: [{ ...peer, Failing: 1 }], Error: '' }, { Peers: [peer] }]) {
-    const [request, response] = await once(server, 'request')
-    assert.deepEqual(JSON.parse(await text(request)).Tunnels, expected)
-    response.writeHead(400).end()
-  }
+  const [request, response] = await once(server, 'request')
+  assert.deepEqual(JSON.parse(await text(request)).Tunnels, { Peers: [{ ...peer, Failing: 1 }], Error: '' })
+  response.end()
 })

@@ -35,15 +35,12 @@ export async function reportTunnels(
     metrics.gauge('hanse.tunnel.open', status.Tunnels.length)
     metrics.gauge('hanse.tunnel.streams', countStreams(status.Tunnels))
     metrics.gauge('hanse.tunnel.failing', status.Tunnels.filter(isFailing).length)
-    // Without a config, the servers may be of a release that would take the report for Envoy's.
+    // Without a config, the servers may not know the gateway yet.
     if (config) {
-      const Peers = peersOf(status)
-      const error = await send({ Peers, Error: printable(status.Error) })
-        // Release 0.4.0 rejects fields that it does not know. It still shows a peer's error.
-        .then((response) =>
-          response.status === 400 ? send({ Peers: Peers.map(({ Failing: _, ...peer }) => peer) }) : response,
-        )
-        .then((response) => (response.status === 200 ? undefined : response.body.toString().trim()), errorMessageOf)
+      const error = await send({ Peers: peersOf(status), Error: printable(status.Error) }).then(
+        (response) => (response.status === 200 ? undefined : response.body.toString().trim()),
+        errorMessageOf,
+      )
       failures = error === undefined ? 0 : failures + 1
       if (failures === FAILURES_BEFORE_WARNING && !signal.aborted)
         log.warn('failed to report the tunnels to the servers', { error })

@@ -5,7 +5,6 @@ import {
   errorMessageOf,
   escapeControlCharacters,
   isUnknownRpcMethod,
-  isWildcardName,
   MINUTE_MS,
   raceWithAbort,
   sleep,
@@ -166,8 +165,8 @@ function obstacleOf(error: unknown): string {
   const text = errorMessageOf(error)
   if (text.includes('this token is local to'))
     return 'its state is unknown, because the token is local to another datacenter: wait in the primary datacenter'
-  const isOlder = isUnknownRpcMethod(text.slice(text.indexOf('(') + 1)) || /\b404\b/.test(text)
-  return isOlder ? 'its state is unknown: its servers or the agent run Consul, or a release before 0.4.0' : text
+  const isConsul = isUnknownRpcMethod(text.slice(text.indexOf('(') + 1)) || /\b404\b/.test(text)
+  return isConsul ? 'its state is unknown: its servers or the agent run Consul' : text
 }
 
 /** Describes a proxy that is not current. */
@@ -196,7 +195,7 @@ const ignoresBlock = ({ Index, ChecksCalls }: AcknowledgementsReply, { isBlock, 
 const describeOpenCalls = (results: readonly AcknowledgementsReply[], change: Change): readonly string[] =>
   results.flatMap((result) =>
     (ignoresBlock(result, change)
-      ? ['its servers run a release before 0.6.0, which ignores blocks']
+      ? ['its servers do not confirm that they apply blocks']
       : (result.OpenCalls ?? [])
     ).map((line) => `${result.Datacenter}: ${line}`),
   )
@@ -228,17 +227,10 @@ export function reportAcknowledgements(
   if (isConfirmed(results, change)) {
     const which = change.isLocal ? 'the affected proxies of this datacenter' : 'all affected proxies'
     print(escapeControlCharacters(`Acknowledged by ${which}: ${done.join(', ')}.`))
-    const unchecked = results
-      .filter(({ ChecksCalls }) => !ChecksCalls && change.denied?.length && isWildcardName(change.name))
-      .map(
-        ({ Datacenter }) =>
-          `${Datacenter}: its servers predate 0.6.0, and do not report the allows that outrank a deny`,
-      )
     const gaps = results.flatMap((each) =>
       [...(each.Gaps ?? []), ...hidingOf(each)].map((gap) => `${each.Datacenter}: ${gap}`),
     )
-    for (const note of [...unserved, ...gaps, ...openCalls, ...unchecked])
-      warn(escapeControlCharacters(`Note: ${note}`))
+    for (const note of [...unserved, ...gaps, ...openCalls]) warn(escapeControlCharacters(`Note: ${note}`))
     return 0
   }
   const lines = results.flatMap((result) => {

@@ -42,8 +42,6 @@ interface Result {
 }
 
 const allOf = ({ Proxies, Disconnected }: ProxiesReply) => [...(Proxies ?? []), ...(Disconnected ?? [])]
-/** An earlier release reports no state. */
-const stateOf = ({ State, Refusals }: ProxyStatus) => State || (Refusals?.length ? 'rejecting' : 'unknown')
 
 function configurationOf({ Refusals, State, Since }: ProxyStatus): string {
   if (Refusals?.length) return 'refused'
@@ -63,7 +61,7 @@ function certificateTable(proxies: readonly ProxyStatus[]): string {
 
 function rowOf(proxy: ProxyStatus): readonly string[] {
   const { Service, ID, Node, DataPlane, Version, Server, Since, Phase, StateSince } = proxy
-  const state = Phase === '' ? stateOf(proxy) : `${stateOf(proxy)} (${Phase})`
+  const state = Phase === '' ? proxy.State : `${proxy.State} (${Phase})`
   const cells = [Service, ID, Node, `${DataPlane} ${Version}`.trim(), Server, Since, configurationOf(proxy)]
   return [...cells, state, StateSince, proxy.CertificateEnds].map((cell) => cell || '-')
 }

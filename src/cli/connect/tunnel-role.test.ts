@@ -7,7 +7,7 @@ import { runCommand } from '../testing/run-command.ts'
 
 const server = (tags: object, Status = 1) => ({ body: [{ Name: 's1', Status, Tags: { role: 'consul', ...tags } }] })
 const MEMBERS = {
-  old: server({}),
+  Consul: server({}),
   reachable: server({ ft_tn: '1' }),
   'outbound-only': server({ ft_tn: '1', ft_oo: '1' }),
   'failed outbound-only': server({ ft_tn: '1', ft_oo: '1' }, 4),
@@ -16,14 +16,14 @@ const MEMBERS = {
 }
 
 for (const [servers, flags, expected] of [
-  ['old', [], undefined],
+  ['Consul', [], undefined],
   ['reachable', [], undefined],
   ['reachable', ['-accept-tunnels'], 'accept'],
   ['outbound-only', [], 'outbound'],
   ['late outbound-only', [], 'outbound'],
   ['failed outbound-only', [], 'outbound'],
   ['hidden', ['-outbound-only'], 'outbound'],
-  ['old', ['-accept-tunnels'], /0\.4\.0 or later on server "s1"/],
+  ['Consul', ['-accept-tunnels'], /server "s1" runs Consul/],
   ['outbound-only', ['-accept-tunnels'], /cannot accept tunnels/],
   ['reachable', ['-outbound-only'], /needs servers with federation.outbound_only/],
   ['reachable', ['-accept-tunnels', '-outbound-only'], /cannot be used together/],

@@ -47,8 +47,8 @@ export async function resolveTunnelRole(
   const isOutboundOnly = servers.some(({ Tags }) => Tags[OUTBOUND_ONLY_TAG] === '1')
   if (!flag) return isOutboundOnly ? 'outbound' : undefined
   const impossible = (reason: string) => cliError('TUNNEL_NOT_POSSIBLE', { reason })
-  const outdated = servers.find(({ Tags }) => Tags[TUNNELS_TAG] !== '1')
-  if (outdated) throw impossible(`tunnels need Hanse 0.4.0 or later on server "${outdated.Name}"`)
+  const ofConsul = servers.find(({ Tags }) => Tags[TUNNELS_TAG] !== '1')
+  if (ofConsul) throw impossible(`tunnels need Hanse, but server "${ofConsul.Name}" runs Consul`)
   if (flag === 'accept-tunnels') {
     if (isOutboundOnly) throw impossible('its datacenter is outbound-only, so it cannot accept tunnels')
     return 'accept'

@@ -24,7 +24,7 @@ test('a gateway has limits only with PerAddress, which a sidecar ignores', () =>
   assert.deepEqual(sidecarRateLimits(limitsOf({ PerAddress: rate })), [])
 })
 
-test('withoutKeyedRateLimits() keeps the totals, and no route that an earlier release would reject', () => {
+test('withoutKeyedRateLimits() keeps the totals, and no route that Consul would reject', () => {
   const total = { PathExact: '/b', ...rate }
   const Routes = [
     { PathExact: '/a', PerCaller: rate },

@@ -105,7 +105,7 @@ export function gatewayRateLimits(limits: RateLimits): RateLimit[] {
   return all.some(({ PerAddress }) => PerAddress) ? all.map((each) => ({ ...each, PerCaller: null, Callers: [] })) : []
 }
 
-/** Returns what releases before 0.6.0 can store and apply. */
+/** Returns what Consul can store and apply. */
 export function withoutKeyedRateLimits({ InstanceLevel }: RateLimits): RateLimits {
   const none = { PerCaller: null, Callers: null, PerAddress: null }
   const routes = InstanceLevel.Routes?.filter(({ RequestsPerSecond }) => RequestsPerSecond > 0)

@@ -50,8 +50,8 @@ const schemaOf = (name: string): Struct<unknown> | undefined =>
   Object.entries(ARGUMENTS).find(([known]) => known === name)?.[1]
 
 /**
- * Returns the proxy kinds that an extension selects, by the key that selects each. Hanse 0.2.0 and earlier read only
- * `ProxyType`, so its default counts even beside another spelling: sidecars must not lose a filter in an upgrade.
+ * Returns the proxy kinds that an extension selects, by the key that selects each. The default of `ProxyType` counts even
+ * beside another spelling: a stored entry may rely on that, and its sidecars must not lose a filter.
  */
 const selectedProxyKinds = ({ Arguments }: ConfiguredExtension): readonly (readonly [string, unknown])[] =>
   Object.entries({ ProxyType: '', ...Arguments })

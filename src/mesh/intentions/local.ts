@@ -1,6 +1,6 @@
 /**
  * Merges a datacenter's local intentions with the federation's. The local entry decides who may call, and the
- * federation's denies and JWT requirements hold. An overlay, as defaults 0.3 and 0.4 write it, also keeps the federation's
+ * federation's denies and JWT requirements hold. A stored overlay, which nothing writes any more, also keeps the federation's
  * allows for the callers that it omits or names less exactly.
  *
  * The result is an ordinary entry, so sidecars, `intention check` and revocation need no special case.

@@ -19,7 +19,7 @@ import {
 export interface DatacenterOverrides {
   readonly Datacenter: string
   readonly AuditNamespaces: readonly string[]
-  /** The overlays of defaults 0.3 and 0.4, as they were written. */
+  /** The stored overlays, as they were written. */
   readonly LocalIntentions: readonly ServiceIntentions[]
   /** The entries that replace the federation's, as the datacenter applies them. */
   readonly OwnIntentions?: readonly ServiceIntentions[]

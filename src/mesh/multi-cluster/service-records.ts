@@ -13,7 +13,7 @@ const ENDPOINTS_PER_SHARD = 8
 /** The number of shards of the largest export. */
 export const MAX_ENDPOINT_SHARDS = 64
 
-/** A datacenter's services as three lists, which release 0.2 keeps inline in the federation state. */
+/** A datacenter's services as three lists, which a stored federation state may have inline. */
 export type ServiceLists = Pick<FederationState, 'Services' | 'KubernetesServices' | 'ServiceExports'> & {
   /** The `Services` that only make calls, case-folded. Only service records tell them apart. */
   readonly clientOnly?: ReadonlySet<string>

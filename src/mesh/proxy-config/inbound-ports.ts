@@ -41,9 +41,7 @@ export function inboundPorts(service: InboundService): readonly InboundPort[] {
     LocalApp.Port !== 0 || LocalApp.SocketPath !== '' || Boolean(service.Config['envoy_local_cluster_json'])
   const main = { service, port: LocalApp.Port, protocol: Protocol, isUntimed: Untimed, isMain: true, names: [] }
   const all: (InboundPort & { names: string[] })[] = hasMain ? [main] : []
-  for (const { Name, Port: port, Protocol: declared, Untimed: isUntimed } of Ports) {
-    // Infer the protocol if it is missing, because servers of earlier Hanse versions send none for a named port.
-    const protocol = declared || (port === LocalApp.Port ? Protocol : 'tcp')
+  for (const { Name, Port: port, Protocol: protocol, Untimed: isUntimed } of Ports) {
     const known = all.find((each) => each.port === port && each.protocol === protocol)
     if (known) known.names.push(Name)
     else all.push({ service, port, protocol, isUntimed, isMain: false, names: [Name] })

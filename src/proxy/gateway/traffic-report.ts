@@ -29,12 +29,13 @@ export async function reportTraffic(
   let isLogged = false
   while (!signal.aborted) {
     const report = { Service: service, Address: formatHostPort(lan.host, lan.port), Passed: traffic.totals }
-    const put = (body: object) => client.request('PUT', '/v1/internal/gateway-traffic', { body, signal })
-    const failure = await traffic.limits.sendWith(report, put).then(
-      (response) =>
-        response.status === 200 ? undefined : { status: response.status, text: response.body.toString().trim() },
-      (error: unknown) => ({ status: 0, text: errorMessageOf(error) }),
-    )
+    const failure = await client
+      .request('PUT', '/v1/internal/gateway-traffic', { body: { ...report, Limits: traffic.limits.take() }, signal })
+      .then(
+        (response) =>
+          response.status === 200 ? undefined : { status: response.status, text: response.body.toString().trim() },
+        (error: unknown) => ({ status: 0, text: errorMessageOf(error) }),
+      )
     if (signal.aborted) return
     const isForbidden = failure?.status === 403
     if (failure) {

@@ -55,9 +55,10 @@ async function send(proxyId: string, meter: TrafficMeter, { client, log }: Repor
   try {
     const path = `/v1/internal/proxy-traffic/${encodePathSegment(proxyId)}`
     const Samples = meter.take().map((sample) => TrafficSample.toJson(sample))
-    const { status, body } = await meter.limits.sendWith({ Samples }, (report) =>
-      client.request('PUT', path, { body: report, timeoutMs: TIMEOUT_MS }),
-    )
+    const { status, body } = await client.request('PUT', path, {
+      body: { Samples, Limits: meter.limits.take() },
+      timeoutMs: TIMEOUT_MS,
+    })
     if (status === DISABLED || isUnknownPathResponse(status, body.toString())) return false
     if (status !== 200) failed(body.toString().trim())
   } catch (error) {

@@ -114,11 +114,6 @@ test('behind a load balancer, a proxy that comes back is tried again', async () 
   assert.ok(remaining < PROXIES / 10)
 })
 
-test('servers of earlier releases set the pace with their number of streams', async () => {
-  const report = (stats: RaftStats) => ({ ...stats, ProxyLoad: { ...stats.ProxyLoad!, Started: 0 } })
-  assert.deepEqual(await stop({ report }), await stop())
-})
-
 test('proxies that have exited, or that reach only this server, do not hold up the others', async () => {
   const exited = await stop({ route: (proxy) => (proxy < WINDOW || proxy % 5 === 0 ? undefined : toPeers(proxy)) })
   assert.ok(exited.remaining <= WINDOW)

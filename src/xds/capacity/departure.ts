@@ -60,8 +60,7 @@ export async function depart(timeoutMs: number, dependencies: DepartureDependenc
     const peers = [...(await fetchPeers())].flatMap(([name, load]) => (load ? { name, ...load } : []))
     if (!mayContinue()) return 'interrupted'
     const nowMs = clock.nowMs()
-    // Servers before 0.6 lack `Started`. Their number of streams grows too, unless other proxies exit meanwhile.
-    const arrived = sum(peers.map(({ name, Started, Streams }) => peerGrowth(name, Started || Streams)))
+    const arrived = sum(peers.map(({ name, Started }) => peerGrowth(name, Started)))
     const returned = ownGrowth('', started())
     if (arrived > 0) arrivedMs = nowMs
     if (arrived + returned > 0) freedMs = nowMs
