@@ -1,11 +1,9 @@
 /**
- * `npm run chart`: generates the chart's CRDs from the config entry schemas, its table of versioned defaults, and its values schema
- * and README from the comments in `values.yaml`. A test checks that the generated files are up to date.
+ * `npm run chart`: generates the chart's CRDs from the config entry schemas, and its values schema and README from
+ * the comments in `values.yaml`. A test checks that the generated files are up to date.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { isMap, isScalar, type Pair, parseDocument, stringify, type YAMLMap } from 'yaml'
-import { DEFAULTS_GENERATIONS, resolveChartOptions, resolveDefaults } from '#base'
-import { DEFAULTED_VALUES } from '#k8s-commands'
 import {
   CUSTOM_RESOURCE_KINDS,
   crdManifest,
@@ -47,29 +45,12 @@ export function chartFiles(): ReadonlyMap<string, string> {
     ],
     // Templates cannot read values.schema.json, so they get a separate file.
     ['known-values.json', `${JSON.stringify(keysOf(schema))}\n`],
-    ['defaults.json', defaultsTable()],
     ['README.md', readme(values)],
   ])
 }
 
 /** A JSON replacer that omits `x-takes` (a value's type or allowed values), which only `known-values.json` uses. */
 const withoutTypes = (key: string, value: unknown): unknown => (key === 'x-takes' ? undefined : value)
-
-/** Further values that follow the generation. Preflight does not judge them, because changing them breaks nothing. */
-const METRICS_VALUES = ['enabled', 'enableAgentMetrics', 'enableGatewayMetrics'].map(
-  (key) => ({ path: `global.metrics.${key}`, option: 'metrics' }) as const,
-)
-
-/** The Helm values and the options of each generation of defaults, for `templates/_defaults.tpl`. */
-function defaultsTable(): string {
-  const valuesOf = (generation: string) =>
-    Object.fromEntries(
-      [...DEFAULTED_VALUES, ...METRICS_VALUES].map(({ path, option }) => [path, resolveDefaults(generation)[option]]),
-    )
-  const values = Object.fromEntries(DEFAULTS_GENERATIONS.map((generation) => [generation, valuesOf(generation)]))
-  const options = Object.fromEntries(DEFAULTS_GENERATIONS.map((each) => [each, resolveChartOptions(each)]))
-  return `${JSON.stringify({ generations: DEFAULTS_GENERATIONS, values, options }, undefined, 2)}\n`
-}
 
 function customResources(): string {
   const toYaml = (manifests: readonly object[]) =>
@@ -88,8 +69,8 @@ function keysOf({ properties, additionalProperties, 'x-takes': takes }: Schema):
   )
 }
 
-/** Earlier charts ignored these sections, whatever their type. */
-const ONCE_IGNORED_SECTION =
+/** The templates check the type of these sections, because a wrong one can be only a warning. */
+const UNTYPED_SECTION =
   /(?<!^server)\.(?:disruptionBudget|autoscaling|ingress|networkPolicy|serviceMonitor|vault\.\w+|proxy(?:\.\w+)?)$|^client\.|^server\.serverCert$/
 
 /** Builds the JSON schema of a map, and appends its documented values to `values`. */
@@ -121,7 +102,7 @@ function schemaOf(map: YAMLMap, prefix: string, values: Value[]): Schema {
   )
   // The schema does not check value types or unknown keys. templates/validate.yaml checks them, because it coerces "3"
   // to 3, and reports all errors at once.
-  const type = ONCE_IGNORED_SECTION.test(prefix) ? {} : { type: 'object' }
+  const type = UNTYPED_SECTION.test(prefix) ? {} : { type: 'object' }
   return { ...type, properties, ...(acceptsUnknownKeys ? { additionalProperties: true } : {}) }
 }
 

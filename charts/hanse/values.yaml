@@ -6,26 +6,10 @@
 # Alias of global.name, for compatibility with Consul's chart. (type: string)
 fullnameOverride: null
 
-# Do not set. The newest generation that these defaults support; it lets the chart detect "helm upgrade --reuse-values" from an earlier chart.
-valuesGeneration: "0.6"
-
 global:
-  # Generation of defaults. Use "0.6" for new installations: it enables TLS, ACLs, gossip encryption, namespaces, sidecar injection,
-  # metrics and high availability. Unset means "0.2", which enables none of them. A generation includes the earlier ones. Explicit values win.
-  # Read docs/upgrading/README.md before you change it. (type: string)
+  # A shorthand: "0.6" turns on the omitted switches for TLS, ACLs, gossip encryption and namespaces. Explicit values win. See
+  # docs/reference/switches.md. (type: string)
   defaults: null
-  # Single features of defaults 0.4 and 0.5, for a release with older defaults, which otherwise ignores their values. Each changes nothing else.
-  optIn:
-    # Let other clusters use this release's servers as external servers, and add the gRPC port to server.exposeService.
-    acceptClusters: false
-    # Let syncCatalog take effect.
-    catalogSync: false
-    # Let client.enabled take effect before defaults 0.5.
-    clientAgents: false
-    # Let dns.enableRedirection and the annotation consul-dns take effect.
-    dnsRedirection: false
-    # Let server.serverCert take effect, with defaults before 0.5.
-    serverCert: false
   # Prefix for all object names. Cannot be changed after installation. Defaults to "<release>-consul". (type: string)
   name: null
   # Name of this cluster's datacenter. Must be unique in the federation, and cannot be changed after installation.
@@ -33,7 +17,7 @@ global:
   # DNS domain for service discovery.
   domain: consul
   # Make the Kubernetes namespace part of each service's name. If injected pods are already running, follow the migration in
-  # docs/upgrading/flat-names.md#migrate-from-flat-names. If unset, follows global.defaults. (type: boolean)
+  # docs/guides/flat-names.md. Recommended; off if omitted. (type: boolean)
   enableConsulNamespaces: null
   openshift:
     # Let OpenShift assign the UIDs of the chart's pods, and choose the UIDs of injected containers from each namespace's UID range.
@@ -47,14 +31,13 @@ global:
       limits:
         memory: 200Mi
   # Hanse image, used by servers, the controller, init containers and built-in gateways. Defaults to the image that was pushed with this
-  # chart, or else "hanse:<appVersion>". If unset, an upgrade stays in the running image's repository. The exact value "hanse:0.1.0"
-  # counts as unset, because "helm upgrade --reuse-values" carries it over from earlier charts.
+  # chart, or else "hanse:<appVersion>". If unset, an upgrade stays in the running image's repository.
   image: ""
-  # Envoy image, used by sidecars and gateways.
+  # Envoy image, used by sidecars and gateways. Requires Envoy 1.38 or later.
   imageEnvoy: envoyproxy/envoy:v1.40.2
   # Create a PodDisruptionBudget for each gateway, and for a controller with several replicas. Delete your own budgets for these pods first,
-  # because Kubernetes cannot evict a pod that has two. If unset, follows global.defaults. (type: boolean)
-  disruptionBudgets: null
+  # because Kubernetes cannot evict a pod that has two.
+  disruptionBudgets: true
   # Image pull policy: Always, IfNotPresent or Never.
   imagePullPolicy: IfNotPresent
   # Image pull secrets for the chart's pods, as a list of `- name: …`. For injected pods, see connectInject.imagePullSecrets.
@@ -62,8 +45,8 @@ global:
   # Labels for all of the chart's pods and workloads, as a map. They cannot replace the labels that selectors use. (type: string)
   extraLabels: null
   # Create a PriorityClass for the servers, the controller, the redirector and the gateways in these values, so that applications cannot
-  # preempt them. A workload's own priorityClassName wins. If unset, follows global.defaults. (type: switch)
-  createPriorityClass: null
+  # preempt them. A workload's own priorityClassName wins. (type: switch)
+  createPriorityClass: true
   networkPolicy:
     # Create NetworkPolicies that admit only the connections that the pods in the release namespace need. Egress is not restricted.
     enabled: false
@@ -84,17 +67,17 @@ global:
   consulAPITimeout: 5s
 
   metrics:
-    # Expose metrics to Prometheus. For sidecars, connectInject.metrics.defaultEnabled overrides this value. If unset, follows
-    # global.defaults. (type: boolean)
+    # Expose metrics to Prometheus. For sidecars, connectInject.metrics.defaultEnabled overrides this value. Defaults to true,
+    # but then a pod's own prometheus.io annotations win. (type: boolean)
     enabled: null
     # Also expose server metrics and service-to-service traffic metrics. With ACLs, Prometheus needs a token with
-    # agent:read and service:read. If unset, follows global.defaults. (type: boolean)
+    # agent:read and service:read, so the servers get its annotations only if you set this value. Defaults to true. (type: boolean)
     enableAgentMetrics: null
-    # Also expose the metrics of Envoy gateways, on port 20200. If unset, follows global.defaults. (type: boolean)
+    # Also expose the metrics of Envoy gateways, on port 20200. Defaults to true. (type: boolean)
     enableGatewayMetrics: null
     serviceMonitor:
-      # Create the Prometheus Operator's monitors for servers, gateways and injected pods, and a read-only ACL token for them. Turns on the
-      # metrics values above that are unset. Install the operator's CRDs first.
+      # Create the Prometheus Operator's monitors for servers, gateways and injected pods, and a read-only ACL token for them.
+      # Install the operator's CRDs first.
       enabled: false
       # Labels by which your Prometheus selects monitors, such as `release: kube-prometheus-stack`.
       labels: {}
@@ -115,7 +98,8 @@ global:
       samplingPercent: "10"
 
   tls:
-    # Use TLS between all components. Required for federation. "auto" follows global.defaults. (type: boolean)
+    # Use TLS between all components. Recommended, and required for federation. "auto" means omitted, which is off. An installation
+    # must mention TLS, ACLs or gossip encryption: set this to false to install without any of them. (type: boolean)
     enabled: auto
     # Serve the HTTP API only over HTTPS (port 8501).
     httpsOnly: true
@@ -146,7 +130,7 @@ global:
     secretName: null
 
   gossipEncryption:
-    # Generate a gossip encryption key. If unset, follows global.defaults, unless you supply a key. (type: boolean)
+    # Generate a gossip encryption key. Recommended, unless you supply a key; off if omitted. (type: boolean)
     autoGenerate: null
     # Name of a Secret that holds an existing gossip key. In a secondary, use the federation secret.
     secretName: ""
@@ -155,10 +139,10 @@ global:
 
   acls:
     # Enable ACLs with a default-deny policy, and manage the tokens, policies and auth methods of all components.
-    # If unset, follows global.defaults. (type: boolean)
+    # Recommended; off if omitted. (type: boolean)
     manageSystemACLs: null
     # Create the ClusterRoles "<name>-viewer", "<name>-operator" and "<name>-administrator", bound to nobody, whose holders can log in with
-    # `-context`. Requires manageSystemACLs and global.tls.enabled. If unset, true with these and global.defaults 0.5 or later. (type: switch)
+    # `-context`. Requires manageSystemACLs and global.tls.enabled. Defaults to true with these. (type: switch)
     accessRoles: null
     # An existing ACL bootstrap token. With external servers, any management token.
     bootstrapToken:
@@ -260,7 +244,7 @@ server:
   # Number of servers required to bootstrap the datacenter. Use 1 only with a single server. Defaults to server.replicas. (type: integer)
   bootstrapExpect: null
   # Your own certificate for the servers, from the CA in global.tls.caCert; see docs/operations/own-pki.md. The release then needs no CA
-  # key. Before defaults 0.5, requires global.optIn.serverCert.
+  # key.
   serverCert:
     # Name of a Secret with the keys "tls.crt" and "tls.key", such as one from cert-manager. Renewing it does not require a restart. (type: string)
     secretName: null
@@ -332,7 +316,7 @@ server:
   exposeGossipAndRPCPorts: false
   ports:
     serflan:
-      # Port of the servers' LAN gossip. Change it if a client agent on the nodes already uses 8301. Requires global.defaults "0.3" or later.
+      # Port of the servers' LAN gossip. Change it if a client agent on the nodes already uses 8301.
       port: 8301
   exposeService:
     # Create the Service "<name>-expose-servers", which exposes the servers outside the cluster. "-" means false.
@@ -349,7 +333,7 @@ server:
       serf: null
       # Node port for RPC. (type: integer)
       rpc: null
-      # Node port for gRPC, which other clusters need to use these servers. Before defaults 0.4, requires global.optIn.acceptClusters. (type: integer)
+      # Node port for gRPC, which other clusters need to use these servers. (type: integer)
       grpc: null
     # Service annotations, as a YAML string. (type: string)
     annotations: null
@@ -365,7 +349,7 @@ server:
   priorityClassName: ""
   # Pod annotations, as a YAML string. (type: string)
   annotations: null
-  # Topology spread constraints, as a YAML string. With defaults 0.3, pods prefer different zones and nodes; `[]` turns that off. (type: string)
+  # Topology spread constraints, as a YAML string. By default, pods prefer different zones and nodes; `[]` turns that off. (type: string)
   topologySpreadConstraints: null
   # Pod labels, as a map. They cannot replace the labels that selectors use. (type: string)
   extraLabels: null
@@ -378,12 +362,12 @@ server:
 controller:
   # Install the CRDs (ProxyDefaults, ServiceIntentions, …) and sync them to config entries. The controller runs even if this is false.
   enabled: true
-  # Number of controller pods. One is the leader, and all serve the webhooks. Defaults to 2 with defaults 0.3, and otherwise to 1. (type: integer)
+  # Number of controller pods. One is the leader, and all serve the webhooks. Defaults to 2. (type: integer)
   replicas: null
   # Port of the admission webhooks on the controller's pods. In a private GKE cluster, use 10250, which the firewall already allows.
   webhookPort: 9443
   # Scope of the ServiceRouters and ServiceSplitters without the annotation hanse/scope: "federation" or "cluster". With "cluster", they apply only
-  # in this cluster, and those already published are withdrawn. Requires global.defaults "0.5" or later.
+  # in this cluster, and those already published are withdrawn.
   routingScope: federation
   # Log level of the controller. Defaults to global.logLevel.
   logLevel: ""
@@ -404,7 +388,7 @@ controller:
   priorityClassName: ""
   # Pod annotations, as a YAML string. (type: string)
   annotations: null
-  # Topology spread constraints, as a YAML string. With defaults 0.3, pods prefer different zones and nodes; `[]` turns that off. (type: string)
+  # Topology spread constraints, as a YAML string. By default, pods prefer different zones and nodes; `[]` turns that off. (type: string)
   topologySpreadConstraints: null
   # Pod labels, as a map. They cannot replace the labels that selectors use. (type: string)
   extraLabels: null
@@ -456,9 +440,9 @@ meshGateway:
   hostNetwork: false
   # Serve gateway metrics also with hostNetwork. Anyone who can reach the node's port 20200 can then read them.
   hostNetworkMetrics: false
-  # How pods with hostNetwork or hostPort are replaced. Defaults to RollingUpdate with defaults 0.3, which needs a node for each replica,
-  # and otherwise to Recreate, which is an outage. Allowed values: RollingUpdate or Recreate.
-  hostPortStrategy: null
+  # How pods with hostNetwork or hostPort are replaced. RollingUpdate needs a node for each replica, and Recreate is an outage.
+  # Allowed values: RollingUpdate or Recreate.
+  hostPortStrategy: RollingUpdate
   # Pod DNS policy. Defaults to ClusterFirstWithHostNet with hostNetwork, so that the gateways can resolve the servers. (type: string)
   dnsPolicy: null
   # The address that other datacenters use to reach the gateways.
@@ -502,7 +486,7 @@ meshGateway:
   serviceAccount:
     # ServiceAccount annotations, as a YAML string. (type: string)
     annotations: null
-  # Topology spread constraints, as a YAML string. With defaults 0.3, pods prefer different zones and nodes; `[]` turns that off. (type: string)
+  # Topology spread constraints, as a YAML string. By default, pods prefer different zones and nodes; `[]` turns that off. (type: string)
   topologySpreadConstraints: null
   # Pod labels, as a map. They cannot replace the labels that selectors use. (type: string)
   extraLabels: null
@@ -519,8 +503,8 @@ meshGateway:
     maxUnavailable: null
     # Number or percentage of pods that must stay available. Takes precedence over maxUnavailable. (type: string)
     minAvailable: null
-  # Number of Envoy worker threads; 0 means one for each CPU of the node. Defaults to 2 with defaults 0.3, and otherwise to 0. (type: integer)
-  concurrency: null
+  # Number of Envoy worker threads; 0 means one for each CPU of the node.
+  concurrency: 2
   autoscaling:
     # Let a HorizontalPodAutoscaler set the number of pods. Requires the Kubernetes metrics API. (type: boolean)
     enabled: null
@@ -537,13 +521,13 @@ meshGateway:
 
 connectInject:
   # Inject an Envoy sidecar into pods that opt in with the annotation "consul.hashicorp.com/connect-inject: true", or through
-  # connectInject.namespaceLabel or connectInject.default. If unset, follows global.defaults. (type: boolean)
-  enabled: null
+  # connectInject.namespaceLabel or connectInject.default.
+  enabled: true
   # Inject all pods, unless their annotation or their namespace's label opts them out. Does not apply to the release namespace.
   default: false
   # Inject the pods of namespaces that have the label "consul.hashicorp.com/connect-inject: true". Always on with
-  # global.enableConsulNamespaces. If unset, follows global.defaults. (type: boolean)
-  namespaceLabel: null
+  # global.enableConsulNamespaces.
+  namespaceLabel: true
   # Image pull secrets to add to injected pods, as a list of `- name: …`. The Secrets must exist in each pod's namespace.
   imagePullSecrets: []
   # Run the controller in the host network, for clusters whose API server cannot reach pod IPs. Each replica needs its own node, on which
@@ -570,8 +554,7 @@ connectInject:
     # Merged with controller.serviceAccount.annotations. (type: string)
     annotations: null
   disruptionBudget:
-    # Default for controller.disruptionBudget.enabled. In a new installation, true also gives the mesh gateways a budget, unless
-    # global.disruptionBudgets or their own value is set. (type: switch)
+    # Default for controller.disruptionBudget.enabled. (type: switch)
     enabled: null
     # Default for controller.disruptionBudget.maxUnavailable. (type: string)
     maxUnavailable: null
@@ -599,7 +582,7 @@ connectInject:
     mirroringK8SPrefix: ""
     # The namespace of all services if mirroringK8S is false. Must then be "default".
     consulDestinationNamespace: default
-    # The current step of a migration from flat names: "prepare", then "switch", then "". See docs/upgrading/flat-names.md#migrate-from-flat-names.
+    # The current step of a migration from flat names: "prepare", then "switch", then "". See docs/guides/flat-names.md.
     migration: ""
   transparentProxy:
     # Redirect the TCP traffic of injected pods to their sidecars.
@@ -608,7 +591,7 @@ connectInject:
     defaultOverwriteProbes: true
     # Also redirect IPv6 traffic. If false, inbound and outbound IPv6 traffic bypasses mTLS and intentions.
     defaultRedirectIPv6: true
-    # The CIDRs in which sidecars route the externalIPs of Services over mTLS, with defaults 0.3. Any Service can claim these addresses.
+    # The CIDRs in which sidecars route the externalIPs of Services over mTLS. Any Service can claim these addresses.
     externalIPRanges: []
   cni:
     # Install the redirection rules from a privileged DaemonSet (the redirector), so that application pods do not need NET_ADMIN.
@@ -646,14 +629,15 @@ connectInject:
   drainSeconds: 2
   sidecarProxy:
     # Start Envoy before a pod's own init containers, so that they use the mesh. Requires Kubernetes 1.29. Always on with
-    # global.enableConsulNamespaces. A pod annotation can override it. If unset, follows global.defaults. (type: boolean)
-    beforeInitContainers: null
+    # global.enableConsulNamespaces. A pod annotation can override it.
+    beforeInitContainers: true
     # Number of Envoy worker threads. A pod annotation can override it.
     concurrency: 2
-    # Resource requests and limits of the sidecar. Pod annotations can override them. If unset, the CPU request follows global.defaults.
+    # Resource requests and limits of the sidecar. Pod annotations can override them.
     resources:
       requests:
         memory: 32Mi
+        cpu: 100m
       limits: {}
   initContainer:
     # Resource requests and limits of the injected init container.
@@ -690,7 +674,7 @@ connectInject:
       # Under `service.annotations`, a list of the annotations to copy from a Gateway's metadata to its Service.
       copyAnnotations: {}
       deployment:
-        # Number of pods per gateway. Defaults to 2 with defaults 0.3, and otherwise to 1. (type: integer)
+        # Number of pods per gateway. Defaults to 2. (type: integer)
         defaultInstances: null
       # Resource requests and limits of each pod.
       resources:
@@ -712,7 +696,7 @@ connectInject:
       serviceAccount:
         # ServiceAccount annotations, as a YAML string. (type: string)
         annotations: null
-      # Topology spread constraints, as a YAML string. With defaults 0.3, pods prefer different zones and nodes; `[]` turns that off. (type: string)
+      # Topology spread constraints, as a YAML string. By default, pods prefer different zones and nodes; `[]` turns that off. (type: string)
       topologySpreadConstraints: null
       # Pod labels, as a map. They cannot replace the labels that selectors use. (type: string)
       extraLabels: null
@@ -729,7 +713,7 @@ connectInject:
         maxUnavailable: null
         # Number or percentage of pods that must stay available. Takes precedence over maxUnavailable. (type: string)
         minAvailable: null
-      # Number of Envoy worker threads; 0 means one for each CPU of the node. Defaults to 2 with defaults 0.3, and otherwise to 0. (type: integer)
+      # Number of Envoy worker threads; 0 means one for each CPU of the node. Defaults to 2. (type: integer)
       concurrency: null
       autoscaling:
         # Let a HorizontalPodAutoscaler set the number of pods. Requires the Kubernetes metrics API. (type: boolean)
@@ -745,9 +729,9 @@ connectInject:
         # The autoscaler's `behavior`. (type: object)
         behavior: null
   # Let a namespace with the label hanse/audit=true accept and record plaintext, and calls that no intention covers. Requires
-  # global.defaults "0.3" or later.
+  # global.enableConsulNamespaces.
   allowAuditMode: false
-  # Let PortException resources open single ports of their namespace's pods to clients outside the mesh. Requires global.defaults "0.3" or later.
+  # Let PortException resources open single ports of their namespace's pods to clients outside the mesh. Requires global.enableConsulNamespaces.
   allowPortExceptions: false
   zoneAwareRouting:
     # Register pods with the region and zone of their node, and apply the trafficDistribution of Services. Also required for
@@ -795,7 +779,7 @@ ui:
 dns:
   # Create a Service for DNS. "-" inherits global.enabled.
   enabled: "-"
-  # Send injected pods' queries for mesh names to the DNS Service, for clusters whose DNS cannot be edited. Before defaults 0.4, requires global.optIn.dnsRedirection. "-" means false. (type: switch)
+  # Send injected pods' queries for mesh names to the DNS Service, for clusters whose DNS cannot be edited. "-" means false. (type: switch)
   enableRedirection: false
   # Service type: LoadBalancer, NodePort or ClusterIP.
   type: ClusterIP
@@ -849,7 +833,7 @@ dns:
 
 client:
   # Run a client agent on each node, for applications that call one at their host IP; see docs/reference/node-agents.md. Sidecars need none.
-  # Before defaults 0.5, requires global.optIn.clientAgents. "-" means false.
+  # "-" means false.
   enabled: "-"
   # Hanse image of the agents. Defaults to global.image. (type: string)
   image: null
@@ -911,7 +895,7 @@ client:
   readinessProbe: null
 
 syncCatalog:
-  # Sync services between Kubernetes and the catalog. Before defaults 0.4, requires global.optIn.catalogSync.
+  # Sync services between Kubernetes and the catalog.
   enabled: false
   # Register Kubernetes Services in the catalog.
   toConsul: true
@@ -1009,7 +993,7 @@ ingressGateways:
     priorityClassName: ""
     # Pod annotations, as a YAML string. Merged with each gateway's own annotations. (type: string)
     annotations: null
-    # Topology spread constraints, as a YAML string. With defaults 0.3, pods prefer different zones and nodes; `[]` turns that off. (type: string)
+    # Topology spread constraints, as a YAML string. By default, pods prefer different zones and nodes; `[]` turns that off. (type: string)
     topologySpreadConstraints: null
     # Pod labels, as a map. They cannot replace the labels that selectors use. (type: string)
     extraLabels: null
@@ -1026,8 +1010,8 @@ ingressGateways:
       maxUnavailable: null
       # Number or percentage of pods that must stay available. Takes precedence over maxUnavailable. (type: string)
       minAvailable: null
-    # Number of Envoy worker threads; 0 means one for each CPU of the node. Defaults to 2 with defaults 0.3, and otherwise to 0. (type: integer)
-    concurrency: null
+    # Number of Envoy worker threads; 0 means one for each CPU of the node.
+    concurrency: 2
     autoscaling:
       # Let a HorizontalPodAutoscaler set the number of pods. Requires the Kubernetes metrics API. (type: boolean)
       enabled: null
@@ -1075,7 +1059,7 @@ terminatingGateways:
     priorityClassName: ""
     # Pod annotations, as a YAML string. Merged with each gateway's own annotations. (type: string)
     annotations: null
-    # Topology spread constraints, as a YAML string. With defaults 0.3, pods prefer different zones and nodes; `[]` turns that off. (type: string)
+    # Topology spread constraints, as a YAML string. By default, pods prefer different zones and nodes; `[]` turns that off. (type: string)
     topologySpreadConstraints: null
     # Pod labels, as a map. They cannot replace the labels that selectors use. (type: string)
     extraLabels: null
@@ -1092,8 +1076,8 @@ terminatingGateways:
       maxUnavailable: null
       # Number or percentage of pods that must stay available. Takes precedence over maxUnavailable. (type: string)
       minAvailable: null
-    # Number of Envoy worker threads; 0 means one for each CPU of the node. Defaults to 2 with defaults 0.3, and otherwise to 0. (type: integer)
-    concurrency: null
+    # Number of Envoy worker threads; 0 means one for each CPU of the node.
+    concurrency: 2
     autoscaling:
       # Let a HorizontalPodAutoscaler set the number of pods. Requires the Kubernetes metrics API. (type: boolean)
       enabled: null

@@ -14,7 +14,7 @@ This runs before the values are validated, so it must expect any type.
 {{- if kindIs "map" .Values.connectInject -}}{{- if kindIs "map" .Values.connectInject.apiGateway -}}{{- $gateway = .Values.connectInject.apiGateway -}}{{- end -}}{{- end -}}
 {{- if eq (toString $gateway.enabled) "auto" -}}
 {{- $class := ternary $gateway.managedGatewayClass dict (kindIs "map" $gateway.managedGatewayClass) -}}
-{{- $resources := (include "hanse.newValues" . | fromJson).connectInject.apiGateway.managedGatewayClass.resources -}}
+{{- $resources := (include "hanse.missingValues" . | fromJson).connectInject.apiGateway.managedGatewayClass.resources -}}
 {{- $hasResources := and $class.resources (ne (toJson $class.resources) (toJson $resources)) -}}
 {{- $given := dict "class" (omit $class "resources") "others" (pick $gateway "manageExternalCRDs" "manageNonStandardCRDs" "className") -}}
 {{- $isConfigured := or $hasResources (include "hanse.isSet" (dict "value" $given)) -}}
@@ -34,7 +34,7 @@ This runs before the values are validated, so it must expect any type.
 {{- end -}}
 
 {{/*
-Whether Helm manages the GatewayClass, which is the case if an earlier chart version created it. The chart must then keep rendering the
+Whether Helm manages the GatewayClass, which is the case if the release has stored it in its manifest. The chart must then keep rendering the
 class: otherwise Helm would delete it, and could not roll back. In all other cases the controller creates the class, so that the release
 does not depend on a CRD.
 */}}

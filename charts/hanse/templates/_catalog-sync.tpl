@@ -1,9 +1,9 @@
 {{/*
-Catalog sync, a task of the controller. Earlier charts ignored the whole section, so its values are checked only if sync runs.
+Catalog sync, a task of the controller. The section's values are checked only if sync runs.
 */}}
 {{- define "hanse.syncsCatalog" -}}
 {{- $enabled := toString .Values.syncCatalog.enabled | lower -}}
-{{- if and (include "hanse.offers" (list . "catalogSync")) (or (eq $enabled "true") (and (eq $enabled "-") .Values.global.enabled)) -}}true{{- end -}}
+{{- if or (eq $enabled "true") (and (eq $enabled "-") .Values.global.enabled) -}}true{{- end -}}
 {{- end -}}
 
 {{/* The coerced "values", the "errors", and the lines for "ignored" values, as JSON. */}}
@@ -42,7 +42,7 @@ Catalog sync, a task of the controller. Earlier charts ignored the whole section
 {{- if and $sync.toK8S .Values.connectInject.apiGateway.enabled (hasPrefix $own (toString $sync.k8sPrefix)) -}}
 {{- $errors = append $errors (printf "syncCatalog.k8sPrefix must not start with %q: the Services of Gateways need these names" $own) -}}
 {{- end -}}
-{{- else if and (include "hanse.offers" (list . "catalogSync")) (not (has (.Values.syncCatalog.enabled | default false | toString | lower) (list "false" "-"))) -}}
+{{- else if not (has (.Values.syncCatalog.enabled | default false | toString | lower) (list "false" "-")) -}}
 {{- $errors = append $errors "syncCatalog.enabled must be true or false" -}}
 {{- end -}}
 {{- toJson (dict "values" $sync "errors" $errors "ignored" $ignored) -}}

@@ -1,14 +1,18 @@
 {{/*
-Client agents on the nodes. Earlier charts ignored the whole section, so its values are checked only if agents run. Each template takes the
-root context. "-" is the default of client.enabled in every chart, so it starts no agent, whatever global.enabled is.
+Client agents on the nodes. The section's values are checked only if agents run. Each template takes the root context.
+"-" is the default of client.enabled, so it starts no agent, whatever global.enabled is.
 */}}
 {{- define "hanse.runsClients" -}}
-{{- if and (include "hanse.offers" (list . "clientAgents")) (eq (toString .Values.client.enabled | lower) "true") -}}true{{- end -}}
+{{- if eq (toString .Values.client.enabled | lower) "true" -}}
+{{- $tls := .Values.global.tls -}}
+{{- /* Values for external servers often enable client agents only to reach them, and then lack the CA that agents need. */ -}}
+{{- if not (and (include "hanse.hasExternalServers" .) $tls.enabled (not $tls.caCert.secretName)) -}}true{{- end -}}
+{{- end -}}
 {{- end -}}
 
 {{/* The coerced "values", which are empty unless agents run, the "errors", and the lines for "ignored" values, as JSON. */}}
 {{- define "hanse.clientValues" -}}
-{{- $client := dict -}}{{- $errors := list -}}{{- $ignored := list -}}{{- $global := .Values.global -}}
+{{- $client := dict -}}{{- $errors := list -}}{{- $ignored := list -}}
 {{- $enabled := .Values.client.enabled | default false | toString | lower -}}
 {{- if include "hanse.runsClients" . -}}
 {{- $client = omit .Values.client "enabled" | deepCopy -}}
@@ -35,31 +39,31 @@ root context. "-" is the default of client.enabled in every chart, so it starts 
 {{- if kindIs "string" $extra -}}{{- $extra = tpl $extra . | trim | default "{}" | fromJson -}}{{- end -}}
 {{- if or (not (kindIs "map" $extra)) (hasKey $extra "Error") -}}{{- $errors = append $errors "client.extraConfig must be a JSON object" -}}{{- $extra = dict -}}{{- end -}}
 {{- $_ := set $client "extraConfig" $extra -}}
+{{- $hasKey := or (include "hanse.clientGossip" . | fromJson).secretName $extra.encrypt -}}
+{{- range $client.extraVolumes -}}{{- if kindIs "map" . -}}{{- $hasKey = or $hasKey (eq (toString .load) "true") -}}{{- end -}}{{- end -}}
+{{- if and (include "hanse.hasOwnGossipKey" .) (not $hasKey) -}}
+{{- $_ := set $client "extraConfig" (set (deepCopy $extra) "encrypt" (regexFind "\"encrypt\"\\s*:\\s*\"[^\"]*" (include "hanse.extraConfig" .) | splitList "\"" | last)) -}}
+{{- end -}}
+{{- range $key := list "hostNetwork" "exposeGossipPorts" -}}
+{{- if and (get $client $key) $.Values.server.exposeGossipAndRPCPorts (eq (include "hanse.serfLanPort" $) "8301") -}}
+{{- $ignored = append $ignored (printf "client.%s: server.exposeGossipAndRPCPorts needs host port 8301 too; set server.ports.serflan.port to another, such as 9301" $key) -}}
+{{- $_ := set $client $key false -}}
+{{- end -}}
+{{- end -}}
 {{- $ignored = concat $ignored (include "hanse.overriddenClientSettings" (list . $client) | fromJsonArray) -}}
-{{- $errors = concat $errors (include "hanse.clientErrors" (list . $client) | fromJsonArray) -}}
+{{- $errors = concat $errors (include "hanse.clientErrors" $client | fromJsonArray) -}}
 {{- end -}}
 {{- else if eq $enabled "true" -}}
-{{- $ignored = append $ignored "client.enabled: requires global.optIn.clientAgents with defaults before 0.5" -}}
-{{- else if and (include "hanse.offers" (list . "clientAgents")) (not (has $enabled (list "false" "-"))) -}}
+{{- $ignored = append $ignored "client.enabled: with external servers and TLS, requires global.tls.caCert.secretName, for the CA of the servers' RPC port" -}}
+{{- else if not (has $enabled (list "false" "-")) -}}
 {{- $errors = append $errors "client.enabled must be true or false" -}}
 {{- end -}}
 {{- toJson (dict "values" $client "errors" (default list $errors) "ignored" (default list $ignored)) -}}
 {{- end -}}
 
-{{/* Errors in values of the right types, as a JSON list. @param list: root context, the coerced values */}}
+{{/* Errors in values of the right types, as a JSON list. @param the coerced values */}}
 {{- define "hanse.clientErrors" -}}
-{{- $root := first . -}}{{- $client := last . -}}{{- $global := $root.Values.global -}}{{- $errors := list -}}
-{{- if and (or $client.hostNetwork $client.exposeGossipPorts) $root.Values.server.exposeGossipAndRPCPorts (eq (include "hanse.serfLanPort" $root) "8301") -}}
-{{- $errors = append $errors "the client agents and server.exposeGossipAndRPCPorts both need host port 8301: set server.ports.serflan.port to another, such as 9301" -}}
-{{- end -}}
-{{- if and $global.tls.enabled (include "hanse.hasExternalServers" $root) (not $global.tls.caCert.secretName) -}}
-{{- $errors = append $errors "client.enabled with external servers and TLS requires global.tls.caCert.secretName: point it to the CA of the servers' RPC port" -}}
-{{- end -}}
-{{- $hasKey := or (include "hanse.clientGossip" $root | fromJson).secretName $client.extraConfig.encrypt -}}
-{{- range $client.extraVolumes -}}{{- if kindIs "map" . -}}{{- $hasKey = or $hasKey (eq (toString .load) "true") -}}{{- end -}}{{- end -}}
-{{- if and (include "hanse.hasOwnGossipKey" $root) (not $hasKey) -}}
-{{- $errors = append $errors "server.extraConfig sets a gossip key, which the client agents need too: move it to the Secret of global.gossipEncryption.secretName" -}}
-{{- end -}}
+{{- $client := . -}}{{- $errors := list -}}
 {{- with $client.dataDirectoryHostPath -}}
 {{- /* The init container changes the directory's owner on every node. */ -}}
 {{- $shared := "^/(bin|boot|dev|etc|home|lib|mnt|opt|proc|root|run|sbin|srv|sys|tmp|usr(/local)?|var(/(lib|log|run|tmp))?)/?$" -}}

@@ -1,6 +1,5 @@
 {{/*
-The controller's settings, read by src/kubernetes/controller/settings.ts. The first release's controller rejects unknown settings, and may
-still be running during an upgrade. Settings added since then therefore go in a separate file, further.json.
+The controller's settings, read by src/kubernetes/controller/settings.ts. They are in two files, and those of further.json win.
 */}}
 {{- define "hanse.furtherSettings" -}}
 {{- $inject := .Values.connectInject -}}
@@ -51,10 +50,8 @@ still be running during an upgrade. Settings added since then therefore go in a 
 {{- with (include "hanse.declaredMembers" . | fromJson).members -}}{{- $_ := set $settings "members" . -}}{{- end -}}
 {{- if eq (toString .Values.controller.routingScope) "cluster" -}}{{- $_ := set $settings "routingScope" "cluster" -}}{{- end -}}
 {{- with include "hanse.tunnelRole" . -}}{{- $_ := set $settings "tunnelRole" . -}}{{- end -}}
-{{- with .Values.global.defaults -}}{{- $_ := set $settings "defaults" . -}}{{- end -}}
-{{- $optIn := dict -}}
-{{- range list "acceptClusters" "catalogSync" "dnsRedirection" -}}{{- if include "hanse.optsIn" (list $ .) -}}{{- $_ := set $optIn . true -}}{{- end -}}{{- end -}}
-{{- with $optIn -}}{{- $_ := set $settings "optIn" . -}}{{- end -}}
+{{- /* Without this, a controller of 0.6.0 that restarts during the rollout would change its behavior. */ -}}
+{{- $_ := set $settings "defaults" "0.6" -}}
 {{- with include "hanse.clusterName" . -}}
 {{- $_ := set $settings "cluster" . -}}{{- $_ := set $settings "externalServers" (include "hanse.externalServerSettings" $ | fromJson) -}}
 {{- end -}}
@@ -65,14 +62,14 @@ still be running during an upgrade. Settings added since then therefore go in a 
 {{- if and .Values.global.peering.enabled .Values.meshGateway.enabled .Values.controller.enabled -}}true{{- end -}}
 {{- end -}}
 {{- define "hanse.canRedirectDns" -}}
-{{- if and (include "hanse.offers" (list . "dnsRedirection")) .Values.connectInject.enabled (include "hanse.isOn" (list .Values.dns.enabled .)) (ne (toString .Values.dns.clusterIP) "None") -}}true{{- end -}}
+{{- if and .Values.connectInject.enabled (include "hanse.isOn" (list .Values.dns.enabled .)) (ne (toString .Values.dns.clusterIP) "None") -}}true{{- end -}}
 {{- end -}}
 {{- define "hanse.controllerSettings" -}}
 {{- $name := include "hanse.name" . -}}
 {{- $global := .Values.global -}}
 {{- $ca := $global.tls -}}
 {{- $gossipKey := dict "secretName" (include "hanse.gossipSecret" .) "secretKey" (include "hanse.gossipKey" .) -}}
-{{- dict
+{{- $settings := dict
       "name" $name
       "release" .Release.Name
       "logJson" $global.logJSON
@@ -97,6 +94,8 @@ still be running during an upgrade. Settings added since then therefore go in a 
         "k8sAuthMethodHost" ($global.federation.k8sAuthMethodHost | default ""))
       "meshGateway" (dict "enabled" .Values.meshGateway.enabled "service" .Values.meshGateway.consulServiceName
         "port" (int .Values.meshGateway.containerPort)
-        "wanAddress" (dict "source" .Values.meshGateway.wanAddress.source "port" (int .Values.meshGateway.wanAddress.port) "static" .Values.meshGateway.wanAddress.static))
-    | toPrettyJson }}
+        "wanAddress" (dict "source" .Values.meshGateway.wanAddress.source "port" (int .Values.meshGateway.wanAddress.port) "static" .Values.meshGateway.wanAddress.static)) -}}
+{{- /* In a rollback, the chart of 0.6.0 prefers this file. It would refuse values without the shorthand if it saw that of further.json. */ -}}
+{{- if not (include "hanse.isShorthandOn" .) -}}{{- $_ := set $settings "defaults" "0.2" -}}{{- end -}}
+{{- toPrettyJson $settings }}
 {{- end -}}

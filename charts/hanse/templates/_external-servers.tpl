@@ -44,7 +44,7 @@ consul-k8s-component-auth-method{{- with include "hanse.clusterName" . -}}_{{ . 
 
 {{/* Whether other clusters can use this release's servers, through server.exposeService. */}}
 {{- define "hanse.exposesGrpc" -}}
-{{- if and (eq (toString .Values.server.exposeService.enabled) "true") (include "hanse.offers" (list . "acceptClusters")) -}}true{{- end -}}
+{{- if eq (toString .Values.server.exposeService.enabled) "true" -}}true{{- end -}}
 {{- end -}}
 
 {{/* Completes the values in place and once, and resets those that only the chart's own servers use. */}}
@@ -60,7 +60,7 @@ consul-k8s-component-auth-method{{- with include "hanse.clusterName" . -}}_{{ . 
 {{- $_ := set $external "k8sAuthMethodHost" ($external.k8sAuthMethodHost | default $global.federation.k8sAuthMethodHost | default "") -}}
 {{- if and .Values.dns.proxy.enabled (eq (toString .Values.dns.enabled) "-") -}}{{- $_ := set .Values.dns "enabled" true -}}{{- end -}}
 {{- /*
-The servers decide about ACLs and TLS, so under any generation they are on only if a value suggests that the servers have them. The controller
+The servers decide about ACLs and TLS, so even with the shorthand they are on only if a value suggests that the servers have them. The controller
 refuses a wrong guess. With ACLs, TLS is on, so that a forgotten CA cannot send the management token in plaintext.
 */ -}}
 {{- include "hanse.replaceDefault" (list . $global.acls "global.acls.manageSystemACLs" (or $global.bootstrapACLs $global.acls.bootstrapToken.secretName)) -}}
@@ -73,11 +73,8 @@ refuses a wrong guess. With ACLs, TLS is on, so that a forgotten CA cannot send 
 
 {{/* Turns a value on or off, unless the user has set it. @param list: root context, the value's section, its path, whether it is wanted */}}
 {{- define "hanse.replaceDefault" -}}
-{{- $defaults := (first .).Defaults -}}{{- $section := index . 1 -}}{{- $path := index . 2 -}}{{- $key := splitList "." $path | last -}}
-{{- $isWanted := not (empty (last .)) -}}
-{{- if and (has $path $defaults.followed) (ne $isWanted (get $section $key)) -}}
-{{- $_ := set $section $key $isWanted -}}{{- $_ := set $defaults "followed" (without $defaults.followed $path) -}}
-{{- end -}}
+{{- $path := index . 2 -}}
+{{- if has $path (first .).Defaults.followed -}}{{- $_ := set (index . 1) (splitList "." $path | last) (not (empty (last .))) -}}{{- end -}}
 {{- end -}}
 
 {{/* Resets the values that configure servers, so that no template acts on them or rejects them. .ServerValues lists those that were set. */}}
@@ -92,7 +89,7 @@ refuses a wrong guess. With ACLs, TLS is on, so that a forgotten CA cannot send 
       "global.traffic.enabled" true "global.traffic.accessLogs" false "global.traffic.tracing.otlpEndpoint" ""
       "server.replicas" 3 "server.bootstrapExpect" 0 "server.storage" "10Gi" "server.storageClass" "" "server.claimPrefix" "" "server.updatePartition" 0
       "server.extraConfig" "{}" "server.extraVolumes" list "server.extraEnvironmentVars" dict "server.auditLog.enabled" false "server.connect" true
-      "global.optIn.acceptClusters" false "server.exposeGossipAndRPCPorts" false "server.exposeService.enabled" false "server.ports.serflan.port" 8301
+      "server.exposeGossipAndRPCPorts" false "server.exposeService.enabled" false "server.ports.serflan.port" 8301
       "ui.enabled" false "ui.ingress.enabled" false -}}
 {{- $section := $.Values.AsMap -}}{{- $key := splitList "." $path | last -}}
 {{- range splitList "." $path | initial -}}{{- $section = get $section . -}}{{- end -}}
@@ -116,7 +113,6 @@ refuses a wrong guess. With ACLs, TLS is on, so that a forgotten CA cannot send 
 {{- if and .Values.dns.proxy.enabled (not (include "hanse.hasDnsProxy" .)) -}}{{- $lines = append $lines "dns.proxy.enabled: dns.enabled is false" -}}{{- end -}}
 {{- else -}}
 {{- if include "hanse.enablesAnything" (dict "value" .Values.dns.proxy) -}}{{- $lines = append $lines "dns.proxy: requires externalServers.enabled" -}}{{- end -}}
-{{- if and .Values.server.exposeService.nodePort.grpc (not (include "hanse.offers" (list . "acceptClusters"))) -}}{{- $lines = append $lines "server.exposeService.nodePort.grpc: requires global.optIn.acceptClusters with defaults before 0.4" -}}{{- end -}}
 {{- end -}}
 {{- toJson $lines -}}
 {{- end -}}

@@ -37,8 +37,7 @@ data_dir or datacenter there would move the servers' data on upgrade.
 {{- if gt $file "extra-from-values.json" -}}{{- include "hanse.settingsByPath" (dict "of" (fromJson $text) "into" $own "path" "") -}}{{- end -}}
 {{- end -}}
 {{- /* The command-line flags in server.yaml override all files. */ -}}
-{{- $flags := list "node_name" "bind_addr" "client_addr" "advertise_addr" -}}
-{{- if .Values.global.defaults -}}{{- $flags = append $flags "pod_ips" -}}{{- end -}}
+{{- $flags := list "node_name" "bind_addr" "client_addr" "advertise_addr" "pod_ips" -}}
 {{- if gt (int .Values.server.replicas) 1 -}}{{- $flags = append $flags "store.etcd.advertise_host" -}}{{- end -}}
 {{- if include "hanse.gossipSecret" . -}}{{- $flags = append $flags "encrypt" -}}{{- end -}}
 {{- if and .Values.global.acls.manageSystemACLs (include "hanse.secondary" .) -}}

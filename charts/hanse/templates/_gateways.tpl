@@ -112,7 +112,7 @@ all gateways share, including mesh gateways.
 {{- if .Values.connectInject.apiGateway.enabled -}}
 {{- range include "hanse.gatewaySettings" . | fromJsonArray -}}{{- $taken = append $taken .name -}}{{- end -}}
 {{- $service := dict "type" (default "LoadBalancer" $class.serviceType) "ports" list -}}
-{{- $replicas := ternary .Defaults.options.replicas $class.deployment.defaultInstances (kindIs "invalid" $class.deployment.defaultInstances) -}}
+{{- $replicas := ternary 2 $class.deployment.defaultInstances (kindIs "invalid" $class.deployment.defaultInstances) -}}
 {{- $gateway := deepCopy $class -}}
 {{- range $key, $value := dict "name" "GATEWAY-NAME" "replicas" (int $replicas) "service" $service -}}{{- $_ := set $gateway $key $value -}}{{- end -}}
 {{- $gateway = omit $gateway "extraVolumes" "terminationGracePeriodSeconds" -}}
@@ -203,7 +203,7 @@ all gateways share, including mesh gateways.
       valueFrom: { fieldRef: { fieldPath: metadata.uid } }
     - name: NODE_NAME
       valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
-    {{- if and (ne $component "mesh-gateway") $root.Defaults.options.passesMemoryLimit }}
+    {{- if ne $component "mesh-gateway" }}
     # Without a limit, the kubelet passes the node's allocatable memory.
     - name: HANSE_ENVOY_MEMORY_LIMIT
       valueFrom: { resourceFieldRef: { containerName: {{ $component }}, resource: limits.memory, divisor: "1" } }
@@ -252,7 +252,7 @@ all gateways share, including mesh gateways.
 {{/* The first part of the Envoy container spec, up to its volume mounts. @param workload */}}
 {{- define "hanse.gatewayEnvoy" -}}
 {{- $component := .component -}}{{- $root := .root -}}
-{{- $threads := ternary $root.Defaults.options.gatewayConcurrency .of.concurrency (kindIs "invalid" .of.concurrency) | int -}}
+{{- $threads := ternary 2 .of.concurrency (kindIs "invalid" .of.concurrency) | int -}}
 - name: {{ $component }}
   image: {{ include "hanse.envoyImage" $root | quote }}
   imagePullPolicy: {{ $root.Values.global.imagePullPolicy | default "IfNotPresent" }}

@@ -28,31 +28,14 @@ object carries its facts as labels, and the controller's webhook evaluates them 
 {{- include "hanse.asFact" $text -}}
 {{- end -}}
 
-{{/* The values that would lose a protection if global.defaults were lowered from the first generation to the second, as a JSON list. */}}
-{{- define "hanse.loweredValues" -}}
-{{- $values := ((index . 2).Files.Get "defaults.json" | fromJson).values -}}{{- $changed := list -}}
-{{- range $path, $value := get $values (index . 1) -}}
-{{- /* Losing the budgets or the metrics interrupts nothing. */ -}}
-{{- if and (ne $path "global.disruptionBudgets") (not (hasPrefix "global.metrics." $path)) (ne (dig (index $ 0) $path "" $values | toString) (toString $value)) -}}{{- $changed = append $changed $path -}}{{- end -}}
-{{- end -}}
-{{- toJson $changed -}}
-{{- end -}}
-
-{{/* The facts of these values, as JSON. "defaults" ends in "-explicit" if the generation has fewer protections than the newest, but no value follows it. */}}
+{{/* The facts of these values, as JSON. */}}
 {{- define "hanse.facts" -}}
 {{- if not .Facts -}}
 {{- include "hanse.normalizeValues" . -}}
-{{- $defaults := "unset" -}}
-{{- if .Values.global.defaults -}}
-{{- $defaults = .Defaults.generation -}}
-{{- $newest := last (.Files.Get "defaults.json" | fromJson).generations -}}
-{{- $lowered := include "hanse.loweredValues" (list $newest $defaults .) | fromJsonArray -}}{{- $isExplicit := not (empty $lowered) -}}
-{{- $implied := include "hanse.impliedValues" . | fromJsonArray -}}
-{{- range $lowered -}}
-{{- if and (has . $.Defaults.followed) (not (has . $implied)) -}}{{- $isExplicit = false -}}{{- end -}}
-{{- end -}}
-{{- if $isExplicit -}}{{- $defaults = print $defaults "-explicit" -}}{{- end -}}
-{{- end -}}
+{{- $switches := include "hanse.switchFacts" . | fromJson -}}{{- $omitted := dict -}}
+{{- range $fact, $state := $switches -}}{{- if has $state (list "omitted" "extra") -}}{{- $_ := set $omitted $fact $state -}}{{- end -}}{{- end -}}
+{{- /* The rules of 0.6.0 know only this fact. They reject "unset" if the release has the shorthand, and ignore a missing label. */ -}}
+{{- $defaults := ternary "unset" "0.6" (and (not (empty $omitted)) (not (include "hanse.isShorthandOn" .))) -}}
 {{- $facts := dict -}}
 {{- range $fact, $value := dict "name" (include "hanse.name" .) "namespace" .Release.Namespace "release" .Release.Name "defaults" $defaults
       "datacenter" .Values.global.datacenter "replicas" (int .Values.server.replicas) "storage" (include "hanse.asSize" .Values.server.storage) -}}
@@ -60,8 +43,9 @@ object carries its facts as labels, and the controller's webhook evaluates them 
 {{- end -}}
 {{- /* The rules of installed servers reject 0 replicas, and with that a switch to external servers. */ -}}
 {{- with include "hanse.clusterName" . -}}{{- $facts = merge (dict "cluster" . "replicas" "0") (omit $facts "storage") -}}{{- end -}}
-{{- $_ := set $facts "checksum" (toJson $facts | sha256sum | trunc 16) -}}
-{{- $_ := set . "Facts" $facts -}}
+{{- /* No rule rejects "on" or "off", so a change between them need not reach the webhook. */ -}}
+{{- $_ := set $facts "checksum" (merge $omitted $facts | toJson | sha256sum | trunc 16) -}}
+{{- $_ := set . "Facts" (merge $facts $switches) -}}
 {{- end -}}
 {{- toJson .Facts -}}
 {{- end -}}
@@ -95,27 +79,13 @@ guard.hanse/{{ $fact }}: {{ quote $value }}
 {{- end -}}
 
 {{/*
-The rules for an installed .datacenter and generation of .defaults, as a JSON list. They hold even while the servers are deleted.
-With a .cluster, they include "hanse.externalServerRules".
+The rules for an installed .datacenter and its .switches (see "hanse.enabledSwitches"), as a JSON list. They hold even while the servers
+are deleted. With a .cluster, they include "hanse.externalServerRules".
 */}}
 {{- define "hanse.datacenterRules" -}}
 {{- $rules := list (dict "fact" "datacenter" "installed" (include "hanse.asFact" .datacenter) "rejects" ""
       "message" (printf "cannot change global.datacenter from %q to \"{value}\": stored data, certificates and other datacenters refer to the current name. Install a new release instead" .datacenter)) -}}
-{{- $before := toString (.defaults | default "") -}}
-{{- $generations := (.root.Files.Get "defaults.json" | fromJson).generations -}}
-{{- range $lower := $generations -}}
-{{- if and $before (include "hanse.isOlderGeneration" (list $lower $before)) -}}
-{{- $rule := dict "fact" "defaults" "installed" $before "allowsRollback" true -}}
-{{- if eq $lower (first $generations) -}}
-{{- $rules = append $rules (merge (dict "rejects" "^unset$"
-      "message" (printf "cannot unset global.defaults: the release has %q, and would lose those defaults. Pass the value again, or see docs/upgrading/raise-the-generation.md#lower-the-generation to lower it" $before)) $rule) -}}
-{{- end -}}
-{{- with include "hanse.loweredValues" (list $before $lower $.root) | fromJsonArray -}}
-{{- $rules = append $rules (merge (dict "rejects" (printf "^%s$" (regexQuoteMeta $lower))
-      "message" (printf "cannot lower global.defaults from %q to %q while any of these values follows it: %s. Set them explicitly; see docs/upgrading/raise-the-generation.md#lower-the-generation" $before $lower (join ", " .))) $rule) -}}
-{{- end -}}
-{{- end -}}
-{{- end -}}
+{{- $rules = concat $rules (include "hanse.switchRules" .switches | fromJsonArray) -}}
 {{- if .cluster -}}{{- $rules = concat $rules (include "hanse.externalServerRules" . | fromJsonArray) -}}{{- end -}}
 {{- toJson $rules -}}
 {{- end -}}
@@ -155,6 +125,22 @@ With a .cluster, they include "hanse.externalServerRules".
 guard.hanse/rules: {{ include "hanse.serverRules" (set $facts "replicas" (int $facts.replicas)) | quote }}
 {{- end -}}
 
+{{/*
+An error if the installed servers are too old for a rolling upgrade. If the release's record has no version, only their image's tag can
+tell it. @param list: the installed StatefulSet, root context
+*/}}
+{{- define "hanse.unsupportedRelease" -}}
+{{- $servers := first . -}}{{- $namespace := (last .).Release.Namespace -}}
+{{- $record := lookup "v1" "ConfigMap" $namespace (print (trimSuffix "-server" $servers.metadata.name) "-release") -}}
+{{- $image := dig "spec" "template" "spec" "containers" (list dict) $servers | first | dig "image" "" | splitList "@" | first -}}
+{{- $tag := trimPrefix (include "hanse.repositoryOf" $image) $image | trimPrefix ":" | trimPrefix "v" -}}
+{{- $version := regexFind "^0\\.[1-9][0-9]?\\.(0|[1-9][0-9]?)\\b" (dig "data" "version" $tag $record) -}}
+{{- if and $version (semverCompare "<0.6.0" $version) -}}
+cannot upgrade from Hanse {{ $version }}: a rolling upgrade is supported only from 0.6.0. Upgrade to 0.6.0 first, and restart the injected pods.
+{{- "" }} Or accept downtime: run "kubectl delete statefulset {{ $servers.metadata.name }} --namespace {{ $namespace }}", which keeps the volumes, repeat the upgrade, and restart the injected pods
+{{- end -}}
+{{- end -}}
+
 {{/* Errors for changes that an upgrade cannot make, as a JSON list. Empty if Helm has no cluster access, as with "helm template". */}}
 {{- define "hanse.upgradeErrors" -}}
 {{- $name := include "hanse.name" . -}}{{- $rules := list -}}{{- $errors := (include "hanse.imageChoice" . | fromJson).errors -}}
@@ -169,7 +155,9 @@ guard.hanse/rules: {{ include "hanse.serverRules" (set $facts "replicas" (int $f
 {{- $settings := dict -}}
 {{- with $config.data -}}
 {{- $settings = merge (get . "controller.json" | fromJson) (get . "further.json" | default "{}" | fromJson) -}}
-{{- $rules = include "hanse.datacenterRules" (set $settings "root" $) | fromJsonArray -}}
+{{- $extra := dig "data" "extra-from-values.json" "" (lookup "v1" "ConfigMap" $.Release.Namespace (print $settings.name "-server-config")) -}}
+{{- $switches := include "hanse.enabledSwitches" (dict "settings" $settings "extraConfig" $extra) | fromJson -}}
+{{- $rules = include "hanse.datacenterRules" (set $settings "switches" $switches) | fromJsonArray -}}
 {{- end -}}
 {{- $servers := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-server" $name) -}}
 {{- /* If the name prefix changed, only the labels identify this release's servers. */ -}}
@@ -187,13 +175,9 @@ guard.hanse/rules: {{ include "hanse.serverRules" (set $facts "replicas" (int $f
 {{- $installed := dict "name" (trimSuffix "-server" .metadata.name) "release" (dig "metadata" "labels" "release" $.Release.Name .)
       "namespace" $.Release.Namespace "replicas" (int .spec.replicas) "storage" (index .spec.volumeClaimTemplates 0).spec.resources.requests.storage -}}
 {{- $rules = concat $rules (include "hanse.serverRules" $installed | fromJsonArray) -}}
-{{- /* A patch identifies a container's port by its number alone, so it would change the TCP gossip ports but not the UDP ones. */ -}}
-{{- $hostPort := 0 -}}
-{{- range dig "template" "spec" "containers" (list dict) .spec | first | dig "ports" list -}}
-{{- if eq (toString .name) "serflan-tcp" -}}{{- $hostPort = int .hostPort -}}{{- end -}}
-{{- end -}}
-{{- if and $.Defaults.options.guardsHostPorts (ne $hostPort (ternary (include "hanse.serfLanPort" $ | int) 0 $.Values.server.exposeGossipAndRPCPorts)) -}}
-{{- $errors = append $errors (printf "cannot change the servers' host ports in place, because Kubernetes would leave the UDP ports as they are. Run this, which keeps the pods running, and repeat the upgrade: kubectl delete statefulset %s --namespace %s --cascade=orphan" .metadata.name $.Release.Namespace) -}}
+{{- with include "hanse.unsupportedRelease" (list . $) -}}{{- $errors = append $errors . -}}{{- end -}}
+{{- if ne (include "hanse.serfHostPort" . | int | ne 0) $.Values.server.exposeGossipAndRPCPorts -}}
+{{- $errors = append $errors (print "cannot change the servers' host ports in place, because Kubernetes would leave the UDP ports as they are. " (include "hanse.hostPortRemedy" (list . $))) -}}
 {{- end -}}
 {{- with dig "metadata" "name" "" (index .spec.volumeClaimTemplates 0) -}}
 {{- if ne . (include "hanse.claimPrefix" $) -}}

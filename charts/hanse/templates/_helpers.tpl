@@ -29,7 +29,7 @@ release: {{ .Release.Name }}
 {{- end -}}
 {{- define "hanse.isOldEnvoy" -}}
 {{- $version := regexFind ":(?:[a-z-]*)v[0-9]+\\.[0-9]+" (toString .Values.global.imageEnvoy) | regexFind "[0-9]+\\.[0-9]+" -}}
-{{- if $version -}}{{- if semverCompare "<1.36" $version -}}true{{- end -}}{{- end -}}
+{{- if $version -}}{{- if semverCompare "<1.38" $version -}}true{{- end -}}{{- end -}}
 {{- end -}}
 {{- define "hanse.isConsulImage" -}}
 {{- $name := regexReplaceAll "(@.*|:[^/]*)$" (toString .Values.global.image) "" -}}
@@ -82,8 +82,7 @@ release: {{ .Release.Name }}
 {{/* Whether the chart has roles for people. They may forward any port of a server, and etcd authenticates its clients only with certificates. */}}
 {{- define "hanse.hasAccessRoles" -}}
 {{- $acls := .Values.global.acls -}}
-{{- $isWanted := ternary $acls.accessRoles .Defaults.options.accessRoles (kindIs "bool" $acls.accessRoles) -}}
-{{- if and $isWanted $acls.manageSystemACLs (or .Values.global.tls.enabled (include "hanse.hasExternalServers" .)) -}}true{{- end -}}
+{{- if and (ne (toString $acls.accessRoles) "false") $acls.manageSystemACLs (or .Values.global.tls.enabled (include "hanse.hasExternalServers" .)) -}}true{{- end -}}
 {{- end -}}
 
 {{/* The name and key of the Secret that holds the gossip key. The name is empty if gossip is not encrypted. */}}
@@ -119,9 +118,38 @@ release: {{ .Release.Name }}
 {{- end }}
 {{- end -}}
 
-{{/* The servers' LAN gossip port. Earlier charts ignored the value, so agents and firewalls of their releases use 8301 whatever it is. */}}
-{{- define "hanse.serfLanPort" -}}
-{{- ternary (dig "ports" "serflan" "port" 0 .Values.server | default 8301 | int) 8301 .Defaults.options.honorsSerfLanPort -}}
+{{/* The servers' LAN gossip port. */}}
+{{- define "hanse.serfLanPort" -}}{{- (include "hanse.serfLanChoice" . | fromJson).port | int -}}{{- end -}}
+
+{{/* The LAN gossip "port", and the "obstacle" if that is not the one in the values, as JSON. */}}
+{{- define "hanse.serfLanChoice" -}}
+{{- if not .SerfLanChoice -}}
+{{- $port := dig "ports" "serflan" "port" 0 .Values.server | default 8301 | int -}}{{- $obstacle := "" -}}
+{{- if or (lt $port 1024) (gt $port 65535) (has $port (list 2379 2380 8300 8302 8500 8501 8502 8600)) -}}
+{{- $port = 8301 -}}{{- $obstacle = "must be from 1024 to 65535, and differ from the servers' other ports" -}}
+{{- end -}}
+{{- if .Values.server.exposeGossipAndRPCPorts -}}
+{{- $servers := lookup "apps/v1" "StatefulSet" .Release.Namespace (print (include "hanse.name" .) "-server") -}}
+{{- $installed := include "hanse.serfHostPort" $servers | int -}}
+{{- if and $installed (ne $installed $port) -}}
+{{- $port = $installed -}}{{- $obstacle = $obstacle | default (printf "the servers keep the host port %d, which cannot change in place. %s" $installed (include "hanse.hostPortRemedy" (list $servers .))) -}}
+{{- end -}}
+{{- end -}}
+{{- $_ := set . "SerfLanChoice" (dict "port" $port "obstacle" $obstacle) -}}
+{{- end -}}
+{{- toJson .SerfLanChoice -}}
+{{- end -}}
+
+{{/* The host port of LAN gossip; empty or 0 without one. @param the installed StatefulSet */}}
+{{- define "hanse.serfHostPort" -}}
+{{- range dig "spec" "template" "spec" "containers" (list dict) . | first | dig "ports" list -}}
+{{- if eq (toString .name) "serflan-tcp" -}}{{- int .hostPort -}}{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* A patch identifies a container's port by its number alone, so it would change only the TCP ports. @param list: the StatefulSet, root context */}}
+{{- define "hanse.hostPortRemedy" -}}
+Run this, which keeps the pods running, and repeat the upgrade: kubectl delete statefulset {{ (first .).metadata.name }} --namespace {{ (last .).Release.Namespace }} --cascade=orphan
 {{- end -}}
 
 {{/* The name of the servers' volume claim template. */}}
@@ -133,10 +161,7 @@ release: {{ .Release.Name }}
 {{- if eq (toString $value) "-" -}}{{- if $root.Values.global.enabled -}}true{{- end -}}{{- else if $value -}}true{{- end -}}
 {{- end -}}
 
-{{/*
-Returns "true" if global.openshift.enabled applies. Earlier releases ignored the value, so it may be set on other platforms, where nothing
-assigns users or UID ranges.
-*/}}
+{{/* Returns "true" if global.openshift.enabled applies. On other platforms, nothing assigns users or UID ranges. */}}
 {{- define "hanse.onOpenShift" -}}
 {{- if and .Values.global.openshift.enabled (.Capabilities.APIVersions.Has "security.openshift.io/v1") -}}true{{- end -}}
 {{- end -}}

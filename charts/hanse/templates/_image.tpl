@@ -7,7 +7,7 @@ running image.
 
 {{/*
 The "image" and a list of "errors", as JSON. Two kinds of global.image count as unset: a Consul image, from values written for Consul's
-chart, and the default image of earlier charts, which "helm upgrade --reuse-values" carries over.
+chart, and "hanse:0.1.0", a stored default that "helm upgrade --reuse-values" carries from release to release.
 */}}
 {{- define "hanse.imageChoice" -}}
 {{- if not .ImageChoice -}}
@@ -36,16 +36,10 @@ chart, and the default image of earlier charts, which "helm upgrade --reuse-valu
 {{- define "hanse.repositoryOf" -}}{{- regexReplaceAll "(:[^/@]*)?(@.*)?$" . "" -}}{{- end -}}
 
 {{/*
-The installed release's image. Empty if Helm has no cluster access, as with "helm template". The controller's settings come first, because
-an admission policy may have rewritten a workload's image. Consul's chart can have a Deployment of the same name.
+The installed release's image. Empty if Helm has no cluster access, as with "helm template". It comes from the controller's settings, because
+an admission policy may have rewritten a workload's image.
 */}}
 {{- define "hanse.runningImage" -}}
-{{- $name := print (include "hanse.name" .) "-controller" -}}
-{{- $settings := dig "data" "further.json" "{}" (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-config")) | fromJson -}}
-{{- with dig "injection" "image" "" $settings -}}{{- . -}}
-{{- else -}}
-{{- range dig "spec" "template" "spec" "containers" list (lookup "apps/v1" "Deployment" .Release.Namespace $name) -}}
-{{- if contains "k8s controller" (concat (.command | default list) (.args | default list) | join " ") -}}{{- .image -}}{{- end -}}
-{{- end -}}
-{{- end -}}
+{{- $config := lookup "v1" "ConfigMap" .Release.Namespace (print (include "hanse.name" .) "-controller-config") -}}
+{{- dig "data" "further.json" "{}" $config | fromJson | dig "injection" "image" "" -}}
 {{- end -}}

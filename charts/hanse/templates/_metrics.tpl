@@ -2,14 +2,10 @@
 Which components serve Prometheus metrics, and where.
 */}}
 
-{{/* Whether a value under global.metrics is on. Monitors turn on the values that the user left unset. @param list: key, root context */}}
+{{/* Whether a value under global.metrics is on. @param list: key, root context */}}
 {{- define "hanse.hasMetrics" -}}
-{{- $root := last . -}}{{- $metrics := $root.Values.global.metrics -}}{{- $isOn := true -}}
-{{- range list "enabled" (first .) -}}
-{{- $isImplied := and $metrics.serviceMonitor.enabled (has (print "global.metrics." .) $root.Defaults.followed) -}}
-{{- $isOn = and $isOn (or (get $metrics .) $isImplied) -}}
-{{- end -}}
-{{- if $isOn -}}true{{- end -}}
+{{- $metrics := (last .).Values.global.metrics -}}
+{{- if and $metrics.enabled (get $metrics (first .)) -}}true{{- end -}}
 {{- end -}}
 
 {{/* The port on which a gateway serves metrics. Empty if it serves none, as when a listener has the port. @param workload, with .ports */}}

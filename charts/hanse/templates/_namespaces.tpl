@@ -19,6 +19,9 @@
 {{- $errors = append $errors "connectInject.consulNamespaces.migration requires global.enableConsulNamespaces and connectInject.consulNamespaces.mirroringK8S" -}}
 {{- end -}}
 {{- $inject := .Values.connectInject -}}
+{{- if and (or $inject.allowAuditMode $inject.allowPortExceptions) (or (not (include "hanse.qualifiedNames" .)) $mapping.migration) -}}
+{{- $errors = append $errors "connectInject.allowAuditMode and allowPortExceptions require global.enableConsulNamespaces, and no running migration of names" -}}
+{{- end -}}
 {{- range $key, $isOn := dict "apiGateway.allNamespaces" $inject.apiGateway.allNamespaces "multiClusterServices.enabled" $inject.multiClusterServices.enabled -}}
 {{- if and $isOn (not (and $inject.enabled (include "hanse.qualifiedNames" $))) -}}
 {{- $errors = append $errors (printf "connectInject.%s requires connectInject.enabled, global.enableConsulNamespaces and connectInject.consulNamespaces.mirroringK8S" $key) -}}
@@ -38,7 +41,7 @@
 {{- end -}}
 {{- if and $before.enabled (or (gt (sub $to $from) 1) (gt (sub $from $to) 1)) -}}
 WARNING: this upgrade changes service names from "{{ index $steps $from }}" to "{{ index $steps $to }}" and skips a step of the migration.
-Calls of injected pods outside the namespace "default" can fail until the pods are restarted. See docs/upgrading/flat-names.md#migrate-from-flat-names.
+Calls of injected pods outside the namespace "default" can fail until the pods are restarted. See docs/guides/flat-names.md.
 {{- end -}}
 {{- end -}}
 {{- end -}}

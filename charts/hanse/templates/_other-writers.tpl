@@ -9,7 +9,7 @@ annotations:
 {{- end -}}
 
 {{/*
-The terms that keep a webhook out of AKS's own namespaces, as a JSON list. If AKS has edited the configuration of an earlier chart, it owns
+The terms that keep a webhook out of AKS's own namespaces, as a JSON list. If AKS has edited the installed configuration, it owns
 the selectors, so its terms stay as they are. @param list: kind, name, the user's terms
 */}}
 {{- define "hanse.aksTerms" -}}

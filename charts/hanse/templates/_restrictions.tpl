@@ -93,7 +93,7 @@ strictest, and a different UID could not read the servers' existing data.
 {{- toJson $sections -}}
 {{- end -}}
 
-{{/* Errors for the values whose loss would widen access, as a JSON list. Earlier charts accepted them, so no other value may be rejected here. */}}
+{{/* Errors for the values whose loss would widen access, as a JSON list. */}}
 {{- define "hanse.restrictionErrors" -}}
 {{- $errors := list -}}
 {{- range (include "hanse.keys" . | fromJson).ranges -}}

@@ -1,6 +1,5 @@
 {{/*
-The servers' "traffic" section, as JSON. Validated here, so that a bad value cannot stop a server. Defaults are omitted, because servers of
-earlier releases reject the section.
+The servers' "traffic" section, as JSON. Validated here, so that a bad value cannot stop a server. Defaults are omitted.
 */}}
 {{- define "hanse.trafficConfig" -}}
 {{- $values := .Values.global.traffic -}}

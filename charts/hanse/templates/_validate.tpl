@@ -129,10 +129,9 @@ only where true would widen access.
 {{- end -}}
 {{- end -}}
 {{- end -}}
-{{- /* Earlier charts ignored these values, whatever their type. */ -}}
+{{- /* Values written for Consul may give these another type. */ -}}
 {{- if and $must (has .name (list "server.connect" "server.auditLogs" "server.securityContext" "server.containerSecurityContext" "global.podSecurityContext")) -}}
 {{- $_ := set $values $key (ternary true (omit (fromYaml $text) "Error") (eq $key "connect")) -}}
-{{- else if and $must (eq .name "dns.enableRedirection") (not (include "hanse.offers" (list .found.root "dnsRedirection"))) -}}{{- $_ := set $values $key true -}}
 {{- else if $must -}}{{- $_ := set .found "refused" (append .found.refused (printf "%s is %q: it must be %s" .name $text $must)) -}}{{- end -}}
 {{- end -}}
 
@@ -148,14 +147,14 @@ only where true would widen access.
 {{- $input := toJson .Values -}}
 {{- if or (not $input) (ne $input (.CheckedValues | default "")) -}}
 {{- include "hanse.resolveApiGateway" . -}}
-{{- include "hanse.addNewValues" (dict "values" .Values "new" (include "hanse.newValues" . | fromJson)) -}}
+{{- include "hanse.addMissingValues" (dict "values" .Values "new" (include "hanse.missingValues" . | fromJson)) -}}
 {{- include "hanse.resolveDefaults" . -}}
 {{- $found := dict "refused" list "unused" list "unread" list "ranges" list "root" . -}}
 {{- $known := .Files.Get "known-values.json" | fromJson -}}{{- $consul := .Files.Get "consul-values.json" | fromJson -}}
 {{- include "hanse.skipUnusedSections" (list . $known) -}}
 {{- include "hanse.checkKeys" (dict "values" .Values "known" $known "consul" $consul "path" "" "found" $found) -}}
 {{- include "hanse.normalizeGateways" (dict "values" .Values "known" $known "consul" $consul "found" $found) -}}
-{{- include "hanse.forgiveNewValues" (dict "root" . "found" $found) -}}
+{{- include "hanse.forgiveTuning" (dict "root" . "found" $found) -}}
 {{- $_ := unset $found "root" -}}
 {{- $_ := set . "CheckedValues" $input -}}{{- $_ := set . "CheckedKeys" (toJson $found) -}}
 {{- end -}}
@@ -234,8 +233,6 @@ the primary datacenter from server.extraConfig if it is set only there. Every te
 {{- end -}}
 {{- $webhookPort := int .Values.controller.webhookPort -}}
 {{- if or (lt $webhookPort 1024) (gt $webhookPort 65535) -}}{{- $errors = append $errors (printf "controller.webhookPort is %d: it must be from 1024 to 65535, because the controller does not run as root" $webhookPort) -}}{{- end -}}
-{{- $serfPort := include "hanse.serfLanPort" . | int -}}
-{{- if or (lt $serfPort 1024) (gt $serfPort 65535) (has $serfPort (list 2379 2380 8300 8302 8500 8501 8502 8600)) -}}{{- $errors = append $errors (printf "server.ports.serflan.port is %d: it must be from 1024 to 65535, and differ from the servers' other ports" $serfPort) -}}{{- end -}}
 {{- with .Values.server.claimPrefix -}}
 {{- if not (regexMatch "^data-[-a-z0-9]{0,57}[a-z0-9]$" .) -}}{{- $errors = append $errors (printf "server.claimPrefix is %q: it must be a DNS label that starts with \"data-\", such as \"data-hanse\"" .) -}}{{- end -}}
 {{- end -}}
@@ -263,6 +260,7 @@ the primary datacenter from server.extraConfig if it is set only there. Every te
 {{- with .Values.connectInject.apiGateway.className -}}
 {{- if not (regexMatch "^[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?$" .) -}}{{- $errors = append $errors (printf "connectInject.apiGateway.className is %q: it must be a lowercase DNS name" .) -}}{{- end -}}
 {{- end -}}
-{{- $errors = concat $errors (include "hanse.missingFeatureErrors" . | fromJsonArray) (include "hanse.defaultsErrors" . | fromJsonArray) (include "hanse.upgradeErrors" . | fromJsonArray) -}}
+{{- if not (has (.Values.controller.routingScope | default "federation") (list "federation" "cluster")) -}}{{- $errors = append $errors "controller.routingScope must be \"federation\" or \"cluster\"" -}}{{- end -}}
+{{- $errors = concat $errors (include "hanse.missingProtectionErrors" . | fromJsonArray) (include "hanse.switchErrors" . | fromJsonArray) (include "hanse.upgradeErrors" . | fromJsonArray) -}}
 {{- with $errors -}}{{- fail (printf "\n\n%s\n" (join "\n" .)) -}}{{- end -}}
 {{- end -}}

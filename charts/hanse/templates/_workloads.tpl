@@ -71,11 +71,9 @@ A workload with .isDaemonSet has no spread.
 {{- define "hanse.placement" -}}
 {{- $root := .root -}}{{- $of := .of -}}
 {{- $pods := dict "matchLabels" (include "hanse.selector" . | fromYaml) -}}
-{{- if $root.Defaults.options.selectsLinuxNodes -}}
 {{- $selector := include "hanse.asYaml" (list (default dict $of.nodeSelector) $root) | fromYaml -}}
 {{- if hasKey $selector "Error" -}}{{- fail (printf "\n\nnodeSelector of the %s must be a YAML map\n" .component) -}}{{- end -}}
 {{- $of = set (omit $of "nodeSelector") "nodeSelector" (merge $selector (dict "kubernetes.io/os" "linux")) -}}
-{{- end -}}
 {{- range $field := list "nodeSelector" "tolerations" "affinity" }}
 {{- with get $of $field }}
 {{ $field }}:
@@ -94,7 +92,7 @@ affinity:
 {{- $constraints := list }}
 {{- if or $of.topologySpreadConstraints (kindIs "slice" $of.topologySpreadConstraints) }}
 {{- $constraints = include "hanse.asYaml" (list $of.topologySpreadConstraints $root) | fromYamlArray }}
-{{- else if and $root.Defaults.options.spreadsOverZones (not .isDaemonSet) }}
+{{- else if not .isDaemonSet }}
 {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
 {{- $constraint := dict "maxSkew" 1 "topologyKey" . "whenUnsatisfiable" "ScheduleAnyway" }}
 {{- /* Otherwise a rollout counts the pods that it is about to delete, and can leave all new pods in one zone. */}}
@@ -124,8 +122,7 @@ imagePullSecrets:
 
 {{/* The name of the chart's PriorityClass; empty if it has none. @param root context */}}
 {{- define "hanse.priorityClass" -}}
-{{- $given := .Values.global.createPriorityClass -}}
-{{- if ternary $given .Defaults.options.hasPriorityClass (kindIs "bool" $given) -}}
+{{- if ne (toString .Values.global.createPriorityClass) "false" -}}
 {{- include "hanse.name" . }}-{{ .Release.Namespace -}}
 {{- end -}}
 {{- end -}}
@@ -230,16 +227,12 @@ spec:
 {{- end }}
 {{- end -}}
 
-{{/*
-The number of controller pods. "helm upgrade --reuse-values" carries over the 1 that earlier charts had in controller.replicas, so that
-value counts as unset. @param root context
-*/}}
+{{/* The number of controller pods. @param root context */}}
 {{- define "hanse.controllerReplicas" -}}
 {{- $own := .Values.controller.replicas -}}
 {{- $injector := and .Values.connectInject.enabled .Values.connectInject.replicas -}}
 {{- if and (kindIs "invalid" $own) (not $injector) (include "hanse.fitsOneController" .) -}}1
-{{- else if kindIs "invalid" $own -}}{{- $injector | default .Defaults.options.replicas | int -}}
-{{- else if and (eq (int $own) 1) (not .Values.valuesGeneration) -}}{{- $injector | default 1 | int -}}
+{{- else if kindIs "invalid" $own -}}{{- $injector | default 2 | int -}}
 {{- else -}}{{- int $own -}}{{- end -}}
 {{- end -}}
 
@@ -268,7 +261,7 @@ value counts as unset. @param root context
 {{- end -}}
 
 {{/*
-Why the UI has no Ingress although ui.ingress.enabled is true; empty if it has one. Earlier charts ignored the value, so an upgrade must
+Why the UI has no Ingress although ui.ingress.enabled is true; empty if it has one. The values may have had it without effect, so an upgrade must
 not publish an API without ACLs by surprise. @param root context
 */}}
 {{- define "hanse.uiIngressObstacle" -}}

@@ -45,9 +45,9 @@ subjects:
 {{- $config := dict "log_level" ($client.logLevel | default $global.logLevel) "log_json" $global.logJSON "auto_reload_config" true "recursors" $global.recursors
       "retry_join" ($client.join | default (list (printf "%s:%s" $servers (include "hanse.serfLanPort" .))) | toStrings) "retry_interval" "10s"
       "advertise_reconnect_timeout" "15m" }}
-{{- if $global.defaults }}{{- $config = merge $config (include "hanse.serverDefaults" . | fromJson) }}{{- end }}
+{{- $config = merge $config (include "hanse.agentDefaults" (list . (print (include "hanse.extraConfig" .) (toJson $client.extraConfig)) $client.extraVolumes) | fromJson) }}
 {{- if $hasAcls }}{{- $_ := set $config "acl" (dict "enabled" true "default_policy" "deny" "down_policy" "extend-cache") }}{{- end }}
-{{- if include "hanse.hasMetrics" (list "enableAgentMetrics" .) }}{{- $_ := set $config "telemetry" (dict "prometheus_retention_time" $global.metrics.agentMetricsRetentionTime) }}{{- end }}
+{{- if include "hanse.hasMetrics" (list "enableAgentMetrics" .) }}{{- $_ := set $config.telemetry "prometheus_retention_time" $global.metrics.agentMetricsRetentionTime }}{{- end }}
 {{- /* The agent loads the files in alphabetical order, and later files win. */}}
 {{- $files := dict "client.json" (toPrettyJson $config) "extra-from-values.json" (toPrettyJson $client.extraConfig) "fixed.json" (include "hanse.fixedClientConfig" .) }}
 apiVersion: v1

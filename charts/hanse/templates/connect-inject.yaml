@@ -1,13 +1,6 @@
 {{- include "hanse.normalizeValues" . }}
 {{- $name := include "hanse.name" . }}
 {{- $inject := .Values.connectInject }}
-{{- /*
-Consul's chart enables the injector by default. Enabling it here would put all pods of an existing release into the mesh, so the user must
-decide. An upgrade keeps the release as it is.
-*/}}
-{{- if and $inject.default (not $inject.enabled) (has "connectInject.enabled" .Defaults.followed) (not .Release.IsUpgrade) }}
-{{- fail "\n\nconnectInject.default is true, but no pod would get a sidecar, because connectInject.enabled is unset and is off with these defaults. Set connectInject.enabled to true or false, or global.defaults to \"0.3\"\n" }}
-{{- end }}
 {{- if $inject.enabled }}
 {{- $labels := include "hanse.labels" . }}
 # The controller watches injected pods in all namespaces, and the Services that select them.

@@ -110,10 +110,12 @@ metadata:
   labels:
     {{- $labels | nindent 4 }}
     component: controller
-  {{- if $global.defaults }}
+  {{- if include "hanse.isShorthandOn" . }}
+  {{- $paths := list }}
+  {{- range include "hanse.switches" . | fromJson }}{{- if has .path $.Defaults.followed }}{{- $paths = append $paths .path }}{{- end }}{{- end }}
   annotations:
-    # The values that follow global.defaults, for "hanse k8s preflight".
-    hanse/defaulted-values: {{ join "," .Defaults.followed | quote }}
+    # The switches that the values leave to the shorthand, for "hanse k8s preflight".
+    hanse/defaulted-values: {{ join "," $paths | quote }}
   {{- end }}
 data:
   controller.json: |
@@ -252,7 +254,7 @@ webhooks:
         operations: [CREATE, UPDATE, DELETE]
         resources: ["*"]
   {{- if .Values.connectInject.apiGateway.enabled }}
-  # This webhook only warns. It has its own path, because a controller of an earlier release rejects unknown kinds at /validate.
+  # This webhook only warns.
   - name: gateways.consul.hashicorp.com
     admissionReviewVersions: [v1]
     sideEffects: None

@@ -7,7 +7,7 @@
 {{- $workload := dict "root" . "of" $gateway "component" "mesh-gateway" "name" (print $name "-mesh-gateway") "ports" (list $gateway.containerPort) }}
 {{- $tunnelRole := include "hanse.tunnelRole" . }}
 {{- $bindsHostPort := or $gateway.hostNetwork $gateway.hostPort }}
-{{- $recreates := and $bindsHostPort (eq ($gateway.hostPortStrategy | default .Defaults.options.hostPortStrategy) "Recreate") }}
+{{- $recreates := and $bindsHostPort (eq (toString $gateway.hostPortStrategy) "Recreate") }}
 {{- /* A replacement cannot start until the old pod releases the host port, so draining prolongs the outage unless another pod serves. */}}
 {{- $hasPeers := gt (int (and $gateway.autoscaling.enabled $gateway.autoscaling.minReplicas | default $gateway.replicas)) 1 }}
 {{- $drains := or (not $bindsHostPort) (and $hasPeers (not $recreates)) }}
@@ -147,18 +147,6 @@ spec:
         {{- if $tunnelRole }}
         {{- include "hanse.tunnelContainer" (list . (ternary (add $seconds 3) 2 $drains)) | nindent 8 }}
         {{- end }}
-{{- /*
-Consul's chart has no value for the gateways' budget, so the injector's value stands for it. An installed release does not gain the budget
-that way, because the user may have created one, and a pod with two cannot be evicted.
-*/}}
-{{- $hasBudget := $global.disruptionBudgets }}
-{{- if and (not $hasBudget) .Values.connectInject.enabled (has "global.disruptionBudgets" .Defaults.followed) (eq (toString .Values.connectInject.disruptionBudget.enabled) "true") }}
-{{- $hasBudget = true }}
-{{- if .Release.IsUpgrade }}
-{{- $installed := lookup "policy/v1" "PodDisruptionBudget" .Release.Namespace $workload.name }}
-{{- $hasBudget = eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $installed) .Release.Name }}
-{{- end }}
-{{- end }}
-{{- include "hanse.disruptionBudget" (set $workload "hasBudget" $hasBudget) }}
+{{- include "hanse.disruptionBudget" (set $workload "hasBudget" $global.disruptionBudgets) }}
 {{- include "hanse.autoscaler" $workload }}
 {{- end }}

@@ -7,19 +7,18 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
+  version: {{ quote .Chart.AppVersion }}
   name: {{ $name }}-release
   namespace: {{ $namespace }}
   labels:
     {{- $labels | nindent 4 }}
     component: guard
   annotations:
-    guard.hanse/rules: {{ include "hanse.datacenterRules" (dict "root" . "datacenter" .Values.global.datacenter "defaults" .Values.global.defaults
+    guard.hanse/rules: {{ include "hanse.datacenterRules" (dict "datacenter" .Values.global.datacenter "switches" (include "hanse.ownEnabledSwitches" . | fromJson)
       "cluster" $facts.cluster "name" $name "namespace" $namespace "release" .Release.Name) | quote }}
 data:
+  version: {{ quote .Chart.AppVersion }}
   ignored-values: {{ include "hanse.ignoredValueLines" . | fromJsonArray | join "\n" | quote }}
-  {{- with include "hanse.unsetDefaultsWarning" . }}
-  unset-defaults: {{ quote . }}
-  {{- end }}
   {{- with include "hanse.lowMemoryLines" . | fromJsonArray }}
   low-memory: {{ join "\n" . | quote }}
   {{- end }}

@@ -85,14 +85,8 @@ data:
   scheduled-backup-and-audit.json: |
     {{- include "hanse.backupConfig" . | nindent 4 }}
   {{- end }}
-  {{- if $global.defaults }}
   defaults.json: |
-    {{- include "hanse.serverDefaults" . | nindent 4 }}
-  {{- end }}
-  {{- if include "hanse.optsIn" (list . "acceptClusters") }}
-  accept-clusters.json: |
-    {"accept_kubernetes_clusters": true}
-  {{- end }}
+    {{- include "hanse.agentDefaults" (list . (include "hanse.extraConfig" .) .Values.server.extraVolumes) | nindent 4 }}
   {{- with (include "hanse.vaultCA" . | fromJson).config }}
   vault-ca.json: |
     {{- toPrettyJson . | nindent 4 }}

@@ -6,8 +6,6 @@
 {{- $replicas := int .Values.server.replicas }}
 {{- $gossip := include "hanse.gossipSecret" . }}
 {{- $exposed := .Values.server.exposeGossipAndRPCPorts }}
-{{- /* Servers of earlier releases reject both "defaults" and "pod_ips". */}}
-{{- $hasPodIPs := $global.defaults }}
 {{- $serfPort := include "hanse.serfLanPort" . }}
 {{- $certificates := include "hanse.serverCertificates" . }}
 {{- $invitation := $global.federation.invitation }}
@@ -245,10 +243,8 @@ spec:
               valueFrom: { fieldRef: { fieldPath: {{ ternary "status.hostIP" "status.podIP" $exposed }} } }
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
-            {{- if $hasPodIPs }}
             - name: POD_IPS
               valueFrom: { fieldRef: { fieldPath: status.podIPs } }
-            {{- end }}
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             # For CLI commands inside the pod, such as `kubectl exec … -- consul members`.
@@ -272,9 +268,7 @@ spec:
             - -bind=$(POD_IP)
             - -client=$(POD_IP) 127.0.0.1
             - -advertise=$(ADVERTISED_IP)
-            {{- if $hasPodIPs }}
             - -hcl=pod_ips = "$(POD_IPS)"
-            {{- end }}
             - -config-dir=/consul/config
             {{- if gt $replicas 1 }}
             - -hcl=store { etcd { advertise_host = "$(POD_NAME).{{ $name }}-server.{{ .Release.Namespace }}.svc" } }

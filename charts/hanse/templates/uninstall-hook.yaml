@@ -1,8 +1,6 @@
 {{- include "hanse.normalizeValues" . }}
 {{- $detaches := include "hanse.hasExternalServers" . }}
-{{- /* With the oldest defaults and its own servers, "helm template" omits the hook: scripts that wait for all pods of the manifests would also wait for its pod. */}}
-{{- if and (or $detaches (include "hanse.mayHaveFinalizers" .))
-      (or $detaches .Defaults.options.alwaysRendersUninstallHook (lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" "cluster-admin")) }}
+{{- if or $detaches (include "hanse.mayHaveFinalizers" .) }}
 {{- $name := printf "%s-cleanup" (include "hanse.name" .) }}
 {{- $namespace := .Release.Namespace }}
 {{- $metadata := dict "labels" (set (include "hanse.labels" . | fromYaml) "component" "cleanup")

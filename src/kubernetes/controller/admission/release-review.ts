@@ -45,7 +45,7 @@ export function createReleaseReviewer(
     const isRollback = options?.fieldManager?.startsWith('helm') === true
     const broken = (await readRules()).flatMap(({ fact, installed, rejects, message, allowsRollback }) => {
       const value = factOf(object, fact)
-      // An earlier chart's objects have no facts, and a leftover object may keep outdated ones.
+      // The objects of a rollback to 0.6.0 have no facts about the switches, and a leftover object may keep outdated ones.
       if (value === undefined || value === installed || value === factOf(oldObject, fact)) return []
       if ((isRollback && allowsRollback) || !new RegExp(rejects).test(value)) return []
       return [{ fact, message: message.replaceAll('{value}', () => value) }]

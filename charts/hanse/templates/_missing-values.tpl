@@ -1,11 +1,10 @@
 {{/*
-Defaults of the values that were added since the first release. They are repeated here because "helm upgrade --reuse-values" takes all
-defaults from the previously installed chart.
+The defaults of values that can be missing, repeated from values.yaml. Helm drops the default of a key that is set to null. And
+"helm upgrade --reuse-values" takes all defaults from those stored in the release, which lack what was added since its installation.
 */}}
-{{- define "hanse.newValues" -}}
+{{- define "hanse.missingValues" -}}
 {
   "global": {"openshift": {"enabled": false}, "networkPolicy": {"enabled": false},
-    "optIn": {"acceptClusters": false, "catalogSync": false, "clientAgents": false, "dnsRedirection": false, "serverCert": false},
     "gatewayInitContainer": {"resources": {"requests": {"memory": "25Mi", "cpu": "50m"}, "limits": {"memory": "200Mi"}}},
     "metrics": {"agentMetricsRetentionTime": "1m", "serviceMonitor": {"enabled": false}},
     "traffic": {"enabled": true, "accessLogs": false, "tracing": {"otlpEndpoint": "", "samplingPercent": "10"}},
@@ -64,39 +63,39 @@ defaults from the previously installed chart.
   }
 }
 {{- end -}}
-{{- define "hanse.addNewValues" -}}
+{{- define "hanse.addMissingValues" -}}
 {{- $values := .values -}}
 {{- range $key, $value := .new -}}
 {{- if and (kindIs "map" $value) $value (hasKey $values $key) -}}
-{{- with get $values $key -}}{{- if kindIs "map" . -}}{{- include "hanse.addNewValues" (dict "values" . "new" $value) -}}{{- end -}}{{- end -}}
+{{- with get $values $key -}}{{- if kindIs "map" . -}}{{- include "hanse.addMissingValues" (dict "values" . "new" $value) -}}{{- end -}}{{- end -}}
 {{- else if not (hasKey $values $key) -}}{{- $_ := set $values $key $value -}}{{- end -}}
 {{- end -}}
 {{- end -}}
 
-{{/* Earlier charts accepted anything in these values, so they are checked only if they apply. @param list: root context, the known values */}}
+{{/* Values written for Consul may have anything in these sections, so they are checked only if they apply. @param list: root context, the known values */}}
 {{- define "hanse.skipUnusedSections" -}}
 {{- $root := first . -}}{{- $known := last . -}}
-{{- if not (include "hanse.offersServerCert" $root) -}}{{- $_ := set $known.server "serverCert" "any" -}}{{- end -}}
+{{- $_ := set $known "valuesGeneration" "any" -}}{{- $_ := set $known.global "optIn" "any" -}}{{- /* These have no effect. */ -}}
+{{- if include "hanse.hasExternalServers" $root -}}{{- $_ := set $known.server "serverCert" "any" -}}{{- end -}}
 {{- if not (include "hanse.enablesAnything" (dict "value" ((($root.Values.global).secretsBackend).vault).enabled)) -}}
 {{- $_ := set $known.global.secretsBackend "vault" (dict "enabled" "boolean" "*" dict) -}}
 {{- end -}}
 {{- if not (include "hanse.hasExternalServers" $root) -}}
 {{- $_ := set $known "externalServers" (dict "*" dict) -}}{{- $_ := set $known.dns "proxy" "any" -}}
 {{- end -}}
-{{- if not (include "hanse.offers" (list $root "acceptClusters")) -}}{{- $_ := set $known.server.exposeService.nodePort "grpc" "any" -}}{{- end -}}
 {{- end -}}
 
 {{/*
-With the oldest defaults, an invalid value that earlier charts ignored stays ignored. Moves its error out of .found.refused, removes the
-value, and records its path in .Forgiven of the root context.
+An invalid value that only tunes a workload is a warning, unless it asks for a protection. Moves its error out of .found.refused, removes
+the value, and records its path in .Forgiven of the root context.
 */}}
-{{- define "hanse.forgiveNewValues" -}}
+{{- define "hanse.forgiveTuning" -}}
 {{- $root := .root -}}{{- $refused := list -}}
-{{- $keys := "disruptionBudget|autoscaling|ingress|networkPolicy|serviceMonitor|concurrency|readinessProbe|livenessProbe|extraLabels|topologySpreadConstraints|enableGatewayMetrics" -}}
-{{- $isNew := printf "\\.(%s)(\\.|$)|^server\\.ports(\\.|$)|^connectInject\\.(imagePullSecrets|affinity|tolerations|nodeSelector|annotations)$" $keys -}}
+{{- $keys := "disruptionBudget|autoscaling|ingress|serviceMonitor|concurrency|readinessProbe|livenessProbe|extraLabels|topologySpreadConstraints|enableGatewayMetrics" -}}
+{{- $isTuning := printf "\\.(%s)(\\.|$)|^server\\.ports(\\.|$)|^server\\.exposeService\\.nodePort\\.grpc$|^dns\\.enableRedirection$|^connectInject\\.(imagePullSecrets|affinity|tolerations|nodeSelector|annotations)$" $keys -}}
 {{- range $error := .found.refused -}}
 {{- $path := trimPrefix "Value \"" $error | regexFind "^[][\\w.]+" -}}
-{{- if and $root.Defaults (not (($root.Defaults).options).rejectsInvalidNewValues) (regexMatch $isNew $path) (not (hasPrefix "server.disruptionBudget" $path)) -}}
+{{- if and (regexMatch $isTuning $path) (not (regexMatch "^(server\\.disruptionBudget|ui\\.ingress\\.tls)" $path)) -}}
 {{- $section := $root.Values.AsMap -}}{{- $steps := regexFindAll "\\w+" $path -1 -}}{{- $key := last $steps -}}
 {{- range initial $steps -}}
 {{- if kindIs "slice" $section -}}{{- $section = index $section (atoi .) -}}{{- else -}}{{- $section = get $section . -}}{{- end -}}
