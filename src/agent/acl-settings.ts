@@ -18,7 +18,6 @@ export function configuredAclSettings({ acl, nodeName }: RuntimeConfig, tokens: 
     keyListPolicy: acl.enableKeyListPolicy,
     restrictsAddressClaims: acl.restrictAddressClaims,
     rejectsUnknownFields: acl.rejectUnknownFields,
-    rejectsRepeatedKeys: acl.rejectRepeatedKeys,
     recovery() {
       const all = [tokens.get('agent_recovery'), recoveryToken]
       const ofFiles = tokens.isConfigured('agent_recovery') ? all : [recoveryToken]

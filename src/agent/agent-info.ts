@@ -55,7 +55,9 @@ export function buildDebugConfig(config: RuntimeConfig, open: GrpcAddresses): Re
   const capital = (key: string) => key.charAt(0).toUpperCase() + key.slice(1)
   const plain: unknown = JSON.parse(JSON.stringify(config, hide))
   const entries = Object.entries(plain as Record<string, unknown>).map(([key, value]) => [capital(key), value] as const)
-  return { ...Object.fromEntries(entries), ...consulCompatibleFields(config, open) }
+  // Controllers read these before they attach a cluster. Those of 0.6.0 refuse audit mode without `meshAddresses`.
+  const Defaults = { acceptsClusters: config.acceptsClusters, meshAddresses: true }
+  return { ...Object.fromEntries(entries), Defaults, ...consulCompatibleFields(config, open) }
 }
 
 /**

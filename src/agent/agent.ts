@@ -77,10 +77,7 @@ export async function startComponents(
   // Some components depend on components that were created after them. Inject those dependencies now.
   core.certificates.connect(
     () => own.leafs?.certificates() ?? [],
-    () =>
-      own.envoys
-        .suppliedCertificates()
-        .map((each) => (config.defaults.strictGatewayExpiry ? each : { ...each, isAdvisory: true })),
+    () => own.envoys.suppliedCertificates(),
   )
   core.runway.leafs = own.leafs
   core.peering.certificate = own.leafs?.peeringServer.bind(own.leafs)

@@ -5,7 +5,6 @@ import { hash } from 'node:crypto'
 import { type Clock, collectSmallHeap, createCgroupMemoryReader, HANSE_VERSION } from '#base'
 import { isDefaultIntentionAllow } from '#endpoints'
 import { BUILT_IN_PROXY_METHODS, GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
-import { detectsPodDialers, podDialersOf } from '#proxy-watch'
 import {
   DELTA_ADS_METHOD_PATH,
   loadXdsHandlers,
@@ -53,17 +52,12 @@ export function startGrpcServices(
     memory,
     accepts,
   })
-  const podDialers = detectsPodDialers(options.config.defaults)
-    ? podDialersOf({ state, clock, log, metrics })
-    : undefined
   const load = async (): Promise<ReadonlyMap<string, Method>> => {
     const handlers = await loadXdsHandlers()
     const { createDataplaneHandlers, LoginTokenRenewer, ResourceEncoder, serveDeltaXds } = handlers
     const encoder = loadedOnce(() => ResourceEncoder.load())
-    const { defaults, proxyTelemetry: telemetry } = options.config
     const delta = {
-      defaults,
-      telemetry,
+      telemetry: options.config.proxyTelemetry,
       buildId: handlers.readBuildId(),
       proxyConfigs,
       proxies,
@@ -104,10 +98,9 @@ export function startGrpcServices(
         onGateway,
         onCertificates: ({ node, service }, notAfterMs) =>
           proxies.reportCertificates((each) => each.id === service.ID && (each.node || nodeName) === node, notAfterMs),
-        podDialers,
       })
       const defaultAllow = isDefaultIntentionAllow(acl)
-      const denials = new DenialCollector({ sink: traffic, state, clock, metrics, defaultAllow, defaults, podDialers })
+      const denials = new DenialCollector({ sink: traffic, state, clock, metrics, defaultAllow })
       methods.set(STREAM_ACCESS_LOGS_METHOD_PATH, (call) =>
         reports.serve(call, (message, proxy) => denials.collect(message, proxy)),
       )
@@ -148,7 +141,6 @@ export function startGrpcServices(
     admission,
     reportCalls,
     servers,
-    podDialers,
     clock,
     metrics,
     log,
@@ -161,17 +153,17 @@ export function startGrpcServices(
 }
 
 /** Returns undefined if the operator has set the capacity. */
-function memoryGuardOf({ config: { limits, defaults } }: ServerCoreOptions, clock: Clock): MemoryGuard | undefined {
+function memoryGuardOf({ config: { limits } }: ServerCoreOptions, clock: Clock): MemoryGuard | undefined {
   if (limits.xdsMaxStreams > 0) return undefined
-  return new MemoryGuard(defaults.memoryBoundStreams, {
+  return new MemoryGuard({
     clock,
     usage: createCgroupMemoryReader(),
     collect: collectSmallHeap,
   })
 }
 
-function loadMonitorOptions({ config: { nodeName, defaults, proxyTelemetry, performance } }: ServerCoreOptions) {
-  const build = hash('sha256', JSON.stringify([HANSE_VERSION, defaults, proxyTelemetry]))
+function loadMonitorOptions({ config: { nodeName, proxyTelemetry, performance } }: ServerCoreOptions) {
+  const build = hash('sha256', JSON.stringify([HANSE_VERSION, proxyTelemetry]))
   return { nodeName, build, rebalances: performance.rebalancesProxies }
 }
 

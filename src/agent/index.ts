@@ -8,18 +8,15 @@ export type { RunningAgent } from './assembly.ts'
 export { parseCloudEntry } from './cloud-join/entry.ts'
 export { lookUpAddresses } from './cloud-join/lookup.ts'
 export { splitFlagsAndPositionals } from './config/flags.ts'
-export { unsetDefaultsWarning } from './config/generation-changes.ts'
 export {
   findRepetitionsInConfig,
   type LoadedConfig,
   loadConfig,
-  loadConfigTree,
 } from './config/load.ts'
 export type { AuditLogConfig, LogRotation } from './config/runtime.ts'
 export { hasOnlyServicesAndChecks, readServiceFiles } from './config/service-file.ts'
 export { watchFiles } from './config/watch-files.ts'
 export { checkRequiredBinaries, readConfiguredFiles } from './configured-files.ts'
-export { adviseOnGeneration } from './generation-record.ts'
 export { findConfiguredCertificateProblems } from './loaded-certificates.ts'
 export { isNewDataDirectory } from './node-id.ts'
 export { startAgent, startServer } from './start-agent.ts'

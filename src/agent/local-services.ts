@@ -101,10 +101,10 @@ function makeProxyConfigWatcher(
   local: RegisteredServices,
   leafs: LeafCache | undefined,
 ): ProxyConfigWatcher {
-  const { datacenter, domain, altDomain, nodeName, acl, defaults } = config
+  const { datacenter, domain, altDomain, nodeName, acl } = config
   const log = logSink.logger('agent')
   return new ProxyConfigWatcher(
-    { datacenter, domain, altDomain, nodeName, defaults, defaultAllow: isDefaultIntentionAllow(acl) },
+    { datacenter, domain, altDomain, nodeName, defaultAllow: isDefaultIntentionAllow(acl) },
     {
       ...core,
       presence: new SidecarLivenessMonitor(nodeName, { board: local, clock, log }),

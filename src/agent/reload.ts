@@ -33,8 +33,7 @@ export function planReload(running: RuntimeConfig, loaded: RuntimeConfig): Reloa
   const apply: (keyof RuntimeConfig)[] = []
   const restart: string[] = []
   for (const field of fieldsOf(running)) {
-    // A change of the generation shows in `defaults`, which is also the name of the setting.
-    if (field === 'generation' || same(running[field], loaded[field])) continue
+    if (same(running[field], loaded[field])) continue
     if (field === 'limits') {
       const names = (Object.keys(running.limits) as (keyof RuntimeConfig['limits'])[]).filter(
         (name) => running.limits[name] !== loaded.limits[name],

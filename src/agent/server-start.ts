@@ -13,7 +13,6 @@ import { openStandaloneStore } from './core/data.ts'
 import { EffectivePrimaryDatacenter } from './core/effective-primary.ts'
 import { startServerNetwork } from './core/network.ts'
 import type { ServerCoreDependencies, ServerCoreOptions } from './core/options.ts'
-import { reportGeneration } from './generation-record.ts'
 import { loadOrCreateNodeId } from './node-id.ts'
 import { type ConfigWithTlsIdentities, loadConfigTlsIdentities } from './settings.ts'
 import { type DataDirectory, openDataDirectory } from './store/data-directory.ts'
@@ -33,12 +32,9 @@ export async function assembleServer(options: AgentOptions, dependencies: AgentD
   const started = new ComponentStack(dependencies.logSink.logger('agent'))
   const directory = started.add(openDataDirectory(config.dataDir), (opened) => opened.release())
   try {
-    const recordGeneration = reportGeneration(config, directory.path, dependencies.logSink.logger('agent'))
     const member = await startMember(options, dependencies, settings, directory, started)
     const { startComponents } = await import('./agent.ts')
-    const agent = await startComponents(options, member, started)
-    recordGeneration()
-    return agent
+    return await startComponents(options, member, started)
   } catch (error) {
     await started.stop()
     // If two servers start at once on the same empty data directory, the newly created files belong to the server that

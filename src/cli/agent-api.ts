@@ -27,7 +27,7 @@ export class AgentApi {
 
   /**
    * Warns of the keys that lost a value when the command parsed its input. Later writes name the first one to the agent,
-   * which rejects them if its generation of defaults says so.
+   * which rejects them. Consul's agent accepts them.
    */
   reportRepeatedKeys(paths: readonly string[]): void {
     if (paths[0] === undefined) return
@@ -36,7 +36,7 @@ export class AgentApi {
   }
 
   #warnOfRepeatedKeys(paths: string): void {
-    this.#warn?.(`WARNING: these repeated keys lose a value, which is an error with defaults 0.5: ${paths}`)
+    this.#warn?.(`WARNING: these repeated keys lose a value: ${paths}`)
   }
 
   /**

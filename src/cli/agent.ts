@@ -119,7 +119,7 @@ export const command: Command = {
   name: 'agent',
   usage: '[configuration flags]',
   help: `Runs a server (with -server), or else a client agent. Settings come from -config-file and -config-dir (JSON or HCL) and from flags; see docs/reference/configuration.md.
--defaults 0.6 selects the recommended secure defaults; see docs/upgrading/generations.md.
+\`hanse init\` writes the recommended settings for a new server; see docs/reference/switches.md.
 SIGTERM and SIGINT stop the agent. A server first hands its proxies over to the other servers. After SIGINT, a client agent first leaves the datacenter, which deregisters its node.
 SIGHUP reloads the reloadable settings, and SIGUSR1 dumps all metrics to standard error.`,
   flags: {},

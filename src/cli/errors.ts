@@ -135,7 +135,7 @@ export const cliError = errorTable({
     status: 403,
     message: ({ service }: { service: string }) => `The pod's ACL token is not authorized for its service "${service}"`,
     hint: () =>
-      "check that the pod's ServiceAccount matches connectInject.aclBindingRuleSelector, and that no Hanse server still runs an older release",
+      "check that the pod's ServiceAccount matches connectInject.aclBindingRuleSelector",
   },
   TUNNEL_NOT_POSSIBLE: {
     status: 400,

@@ -3,7 +3,7 @@
  */
 import { readdirSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
-import { errorCodeOf, errorMessageOf, NEWEST_DEFAULTS, resolveDefaults, shellQuote, systemRandom, uuid } from '#base'
+import { errorCodeOf, errorMessageOf, rejectShorthandOff, shellQuote, systemRandom, uuid } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { buildFederationConfig } from '#federation'
 import type { Command, Flags } from './command.ts'
@@ -24,7 +24,6 @@ const PUBLIC_MODE = 0o644
 interface FirstServer {
   readonly directory: string
   readonly datacenter: string
-  readonly defaults: string
   readonly dataDir: string
   readonly bind: string | undefined
   /** The address that the server will advertise. */
@@ -35,9 +34,6 @@ export const command: Command = {
   name: 'init',
   help: `Writes the configuration and keys of a new primary datacenter's first server: mTLS between servers, gossip encryption, ACLs
 that deny by default, and the mesh with federation through mesh gateways. It starts nothing, and prints the next commands.
-
-The command follows the newest generation of defaults, also in later releases, unless -defaults pins one. It records the generation
-in server.json, so an upgrade does not change it.
 
 Secrets go only into files that their owner alone can read. Nothing is overwritten: the command fails if the directory already has
 settings or keys, or if an agent has used the data directory. For further datacenters, use \`hanse federation join\`.`,
@@ -56,8 +52,8 @@ settings or keys, or if an agent has used the data directory. For further datace
     'data-dir': { kind: 'string', value: 'directory', help: `The server's data directory (default: ${UNIT_DATA_DIR})` },
     defaults: {
       kind: 'string',
-      value: 'generation',
-      help: `Generation of defaults (default: the newest, now ${NEWEST_DEFAULTS})`,
+      value: 'value',
+      help: 'Has no effect: the command always writes the switches for TLS, ACLs and gossip encryption',
     },
     days: { ...CERTIFICATE_FLAGS.days, help: `Server certificate: ${CERTIFICATE_FLAGS.days.help.toLowerCase()}` },
     'additional-dnsname': CERTIFICATE_FLAGS['additional-dnsname'],
@@ -86,19 +82,18 @@ async function readFirstServer(flags: Flags): Promise<FirstServer> {
   if (!directory) throw cliError('ARGUMENTS', { message: `-config-dir is required, such as ${UNIT_CONFIG_DIR}` })
   for (const flag of ['dc', 'bind', 'data-dir', 'defaults'])
     if (flags.string(flag) === '') throw cliError('FLAG_VALUE', { flag, value: '', wanted: 'a value' })
-  const defaults = flags.string('defaults') ?? NEWEST_DEFAULTS
-  resolveDefaults(defaults)
+  rejectShorthandOff(flags.string('defaults'), 'edit the switches in the files that this command writes')
   const dataDir = resolve(flags.string('data-dir') ?? UNIT_DATA_DIR)
   const bind = flags.string('bind')
   const args = ['-server', `-datacenter=${flags.string('dc') ?? DEFAULT_DATACENTER}`, `-data-dir=${dataDir}`]
   const { loadConfig } = await import('#agent')
   const { datacenter, advertiseAddress } = loadConfig({ args: bind ? [...args, `-bind=${bind}`] : args }).config
-  return { directory: resolve(directory), datacenter, defaults, dataDir, bind, address: advertiseAddress }
+  return { directory: resolve(directory), datacenter, dataDir, bind, address: advertiseAddress }
 }
 
 /** Secret settings have files of their own, so that server.json can be shared and a secret replaced alone. */
 function generateFiles(server: FirstServer, flags: Flags): readonly FileToWrite[] {
-  const { datacenter, defaults, dataDir, bind, address } = server
+  const { datacenter, dataDir, bind, address } = server
   const domain = DEFAULT_CERTIFICATE_DOMAIN
   const at = (name: string) => join(server.directory, name)
   const name = `${datacenter}-server-${domain}-0`
@@ -116,13 +111,13 @@ function generateFiles(server: FirstServer, flags: Flags): readonly FileToWrite[
 }
 `
   const settings = {
-    defaults,
     data_dir: dataDir,
     bind_addr: bind,
     ...buildFederationConfig({
       ...{ datacenter, primaryDatacenter: datacenter, primaryGateways: [], tls },
       ...{ acls: false, gossipKey: undefined, replicationToken: undefined },
     }),
+    telemetry: { disable_hostname: true },
   }
   return [
     { path: tls.ca, text: ca.certPem, mode: PUBLIC_MODE },
@@ -153,13 +148,13 @@ function rejectUsedDirectory(directory: string, files: readonly FileToWrite[]): 
   if (used !== undefined) throw cliError('FILE_EXISTS', { path: join(directory, used) })
 }
 
-function describeNextSteps({ directory, datacenter, defaults, address }: FirstServer): string {
+function describeNextSteps({ directory, datacenter, address }: FirstServer): string {
   const at = (name: string) => shellQuote(join(directory, name))
   const host = address.includes(':') ? `[${address}]` : address
   const withSystemd =
     directory === UNIT_CONFIG_DIR ? '   # or, with the systemd unit: systemctl enable --now hanse' : ''
   return `
-Configured the first server of ${datacenter}, at ${address}, with defaults ${defaults}.
+Configured the first server of ${datacenter}, at ${address}.
 
 Start it:
   hanse agent -config-dir ${shellQuote(directory)}${withSystemd}

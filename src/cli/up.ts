@@ -1,6 +1,7 @@
 /**
  * `hanse up`: runs a federation of datacenters on this host.
  */
+import { rejectShorthandOff } from '#base'
 import type { Command } from './command.ts'
 import { cliError } from './errors.ts'
 
@@ -41,8 +42,8 @@ gateways route by SNI.`,
     },
     defaults: {
       kind: 'string',
-      value: 'generation',
-      help: 'Generation of defaults for a new federation; 0.6 is recommended (default: 0.2)',
+      value: 'value',
+      help: 'Has no effect: TLS is always on, and -acls and -gossip-encryption decide the rest',
     },
     acls: { kind: 'bool', help: 'Enable ACLs with a default deny policy; -acls=false disables ACLs' },
     'gossip-encryption': { kind: 'bool', help: 'Encrypt gossip; -gossip-encryption=false disables encryption' },
@@ -52,7 +53,8 @@ gateways route by SNI.`,
     },
     check: { kind: 'bool', help: 'Verify cross-datacenter queries and calls, then exit (status 0 on success)' },
   },
-  async run({ flags, env, print, warn, signal }) {
+  async run({ flags, env, print, signal }) {
+    rejectShorthandOff(flags.string('defaults'), 'pass -acls=false or -gossip-encryption=false')
     if (flags.bool('outbound-only') && flags.has('envoy') && !flags.bool('envoy'))
       throw cliError('ARGUMENTS', { message: '-outbound-only needs Envoy, so it cannot be used with -envoy=false' })
     const { runLocalFederation } = await import('#local')
@@ -69,12 +71,10 @@ gateways route by SNI.`,
       ...(flags.has('outbound-only') ? { outboundOnly: flags.bool('outbound-only') } : {}),
       ...(flags.has('acls') ? { acls: flags.bool('acls') } : {}),
       ...(flags.has('gossip-encryption') ? { gossipEncryption: flags.bool('gossip-encryption') } : {}),
-      defaults: flags.string('defaults'),
       demoTraffic: flags.bool('demo-traffic'),
       check: flags.bool('check'),
       env,
       print,
-      warn,
       signal,
     })
   },

@@ -34,10 +34,6 @@ agent with flags, such as -server, pass them here too. If validation succeeds, a
 configured ports are free and the configured directories are writable. An expired certificate or CA is an error, and one that expires
 soon is a warning.
 
-Before you raise the generation of defaults, pass the new one, as in -defaults 0.6. The command then validates with it, and lists on
-standard error what it changes for this configuration, marking the changes that can deny calls or need a migration. If the files
-already have another generation than the server last ran with, it lists those changes without the flag.
-
 Before you replace a Consul client agent, run this command with -compare-agent as the agent's user. It probes the network checks in the
 configuration and the data directory, and compares the results with those of the agent at -http-addr. It runs no script and writes no file.`,
   args: [1, Number.POSITIVE_INFINITY],
@@ -56,7 +52,6 @@ configuration and the data directory, and compares the results with those of the
     // Use the agent's loader, so that this command accepts the same files as the agent. The loader is imported only
     // when needed.
     const {
-      adviseOnGeneration,
       rejectConsulDataDirectory,
       checkRequiredBinaries: checkPrograms,
       hasOnlyServicesAndChecks: holdDefinitionsOnly,
@@ -70,22 +65,12 @@ configuration and the data directory, and compares the results with those of the
     if (flags.length === 0) checkArgumentCount(command, paths)
     // Warnings are printed before any error, so that one run shows everything that needs attention.
     const warnings: string[] = []
-    let mayAdvise = !own.bool('quiet')
-    // The flag's comparison with the files comes first, and replaces that with the server's last run.
-    const advise = (text: string | undefined) => {
-      if (text && mayAdvise) warn(text)
-      mayAdvise = false
-    }
     let loaded: { readonly config: LoadedConfig['config']; readonly identity: TlsIdentity | undefined }
     try {
-      const { config } = loadConfig({ paths, args: flags, warnings, onGenerationChange: advise })
+      const { config } = loadConfig({ paths, args: flags, warnings })
       for (const warning of warnings.splice(0)) warn(warning)
-      advise(adviseOnGeneration(config))
-      if (config.cloudJoin.hasOnlyUnusable && !config.bootstrap) {
-        const problem = 'all join addresses are ignored, so a new agent cannot find its datacenter'
-        if (config.defaults.requiresUsableJoin || (await hasNeverRun(config))) throw new Error(problem)
-        warn(`${problem}; this one depends on the members that it remembers, or that remember it`)
-      }
+      if (config.cloudJoin.hasOnlyUnusable && !config.bootstrap)
+        throw new Error('all join addresses are ignored, so a new agent cannot find its datacenter')
       const identities = readNamedFiles(config, systemClock)
       for (const warning of findConfiguredCertificateProblems(config, identities, systemClock)) warn(warning)
       const ofConsul = rejectConsulDataDirectory(config)
@@ -137,13 +122,4 @@ function isReadable(test: () => boolean): boolean {
   } catch {
     return false
   }
-}
-
-/** False if that is unknown, as for a user who cannot read the data directory. */
-async function hasNeverRun(config: LoadedConfig['config']): Promise<boolean> {
-  const { knownMembersPath, readKnownMembers } = await import('#gossip')
-  return readKnownMembers(knownMembersPath(config.dataDir, 'lan'), config).then(
-    ({ bytes }) => bytes === 0,
-    () => false,
-  )
 }

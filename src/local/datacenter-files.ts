@@ -75,19 +75,17 @@ export interface DatacenterSetupData {
   /** Whether ACLs are enabled. If they are, a secondary's setup data also includes `replicationToken`. */
   readonly acls: boolean
   readonly replicationToken: string | undefined
-  readonly defaults?: string | undefined
 }
 
 /** Generates the CA and the gossip key of a new primary. */
 export function newPrimarySetupData(
   name: string,
-  { acls, gossipEncryption, defaults }: LocalSecuritySettings,
+  { acls, gossipEncryption }: LocalSecuritySettings,
 ): DatacenterSetupData {
   return {
     ca: createCertificateAuthority({ days: CA_DAYS, domain: DOMAIN }, environment),
     gossipKey: gossipEncryption ? systemRandom.bytes(32).toString('base64') : undefined,
     acls,
-    defaults,
     replicationToken: undefined,
     primaryDatacenter: name,
     primaryGateways: [],
@@ -209,11 +207,12 @@ export function buildServerConfig(
   const files = datacenterFilePaths(plan)
   const { ports, node } = server
   const all = datacenterServers(plan)
-  const { gossipKey, acls, replicationToken, primaryDatacenter, primaryGateways, defaults } = material
+  const { gossipKey, acls, replicationToken, primaryDatacenter, primaryGateways } = material
   const tls = { ca: files.caCert, cert: files.cert, key: files.key }
   return {
-    // A generation turns both on. Where they are wanted, the settings below replace these.
-    ...(defaults && { defaults, acl: { enabled: false }, encrypt: '' }),
+    // The settings below replace these where the switches are on.
+    acl: { enabled: false },
+    encrypt: '',
     ...buildFederationConfig({
       ...{ datacenter: plan.name, primaryDatacenter, primaryGateways },
       ...{ gossipKey, acls, replicationToken, tls },
@@ -225,7 +224,7 @@ export function buildServerConfig(
     ...(all.length === 1 ? {} : clusterSettings(server, all, etcd)),
     bind_addr: '127.0.0.1',
     client_addr: '127.0.0.1',
-    telemetry: { prometheus_retention_time: '60s' },
+    telemetry: { prometheus_retention_time: '60s', disable_hostname: true },
     ports: {
       http: ports.http,
       dns: ports.dns,

@@ -426,7 +426,7 @@ export class LocalFederationRunner {
   #importSecret(plan: DatacenterPlan, manifest: string): DatacenterSetupData {
     const { secret } = datacenterFilePaths(plan)
     writeFileSync(secret, manifest, { mode: 0o600 })
-    return { ...secondarySetupData(parseFederationSecret(manifest, secret)), defaults: this.#options.plan.defaults }
+    return secondarySetupData(parseFederationSecret(manifest, secret))
   }
 
   /**

@@ -66,8 +66,6 @@ export interface LocalSecuritySettings {
   /** Whether ACLs are enabled, with a default deny policy. */
   readonly acls: boolean
   readonly gossipEncryption: boolean
-  /** The servers' generation of defaults, if one was selected. */
-  readonly defaults?: string | undefined
 }
 
 export interface LocalFederationPlan extends LocalSecuritySettings {

@@ -9,7 +9,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
-import { NEWEST_DEFAULTS, OLDEST_DEFAULTS, resolveDefaults, systemClock, waitForAbort } from '#base'
+import { systemClock, waitForAbort } from '#base'
 import { inspectEtcdBinary } from '#store'
 import { datacenterFilePaths, etcdBinary, isDatacenterSetUp, rewriteServerConfigPaths } from './datacenter-files.ts'
 import { localError } from './errors.ts'
@@ -54,15 +54,12 @@ export interface UpCommandOptions {
   readonly acls?: boolean
   /** Whether gossip is encrypted. Defaults to the setting saved in the data directory, or else true. */
   readonly gossipEncryption?: boolean
-  /** The generation of defaults. Defaults to the one saved in the data directory, or else the oldest. */
-  readonly defaults?: string | undefined
   /** Whether to generate traffic after the verification. */
   readonly demoTraffic?: boolean
   /** Whether to exit after the verification instead of keeping the federation running. */
   readonly check: boolean
   readonly env: Readonly<Record<string, string | undefined>>
   readonly print: (line: string) => void
-  readonly warn: (line: string) => void
   /** Aborted when the user interrupts the command. */
   readonly signal: AbortSignal
 }
@@ -136,7 +133,6 @@ async function planFor(root: string, options: UpCommandOptions): Promise<LocalFe
       ['outbound-only', held.datacenters[0]?.tunnels !== undefined, options.outboundOnly],
       ['acls', held.acls, options.acls],
       ['gossip-encryption', held.gossipEncryption, options.gossipEncryption],
-      ['defaults', held.defaults ?? OLDEST_DEFAULTS, options.defaults],
     ] as const) {
       if (asked !== undefined && asked !== has) {
         throw localError('UP_RESUME_SETTING', { path: root, flag, held: String(has), asked: String(asked) })
@@ -146,15 +142,7 @@ async function planFor(root: string, options: UpCommandOptions): Promise<LocalFe
     return movedTo(root, held)
   }
   const names = parseDatacenters(options.datacenters ?? DEFAULT_DATACENTERS)
-  const { acls = true, gossipEncryption = true, defaults } = options
-  // Fails for an unknown generation before anything is saved.
-  resolveDefaults(defaults)
-  if (!defaults) {
-    options.warn(
-      `Warning: without -defaults, the federation gets the oldest generation, ${OLDEST_DEFAULTS}, in which the stricter checks and newer proxy behavior of the manual are off. Pass -defaults ${NEWEST_DEFAULTS}; see docs/upgrading/generations.md`,
-    )
-  }
-  const safeguards = { acls, gossipEncryption, defaults }
+  const safeguards = { acls: options.acls ?? true, gossipEncryption: options.gossipEncryption ?? true }
   const size = {
     servers: options.servers ?? 1,
     basePort: options.basePort,

@@ -56,6 +56,8 @@ export interface DatacenterOptions {
   /** The `hanse` binaries for the server and for the gateway and sidecars, to run a different release. */
   readonly serverProgram?: string
   readonly proxyProgram?: string
+  /** The `defaults` setting for a `serverProgram` of an earlier release, in which it selects more than the switches. */
+  readonly defaults?: string | undefined
   /** Additional server settings. */
   readonly settings?: Readonly<Record<string, unknown>>
 }
@@ -113,7 +115,7 @@ export class Datacenter {
   }
 
   #writeFiles(directory: string): void {
-    const { name, primary, ca, gossipKey, primaryGateways, settings = {} } = this.#options
+    const { name, primary, ca, gossipKey, primaryGateways, defaults, settings = {} } = this.#options
     const files = { ca: join(directory, 'ca.pem'), cert: join(directory, 'cert.pem'), key: join(directory, 'key.pem') }
     const domain = `server.${name}.consul`
     const certificate = createCertificate(
@@ -134,6 +136,7 @@ export class Datacenter {
     writeFileSync(files.cert, certificate.certPem)
     writeFileSync(files.key, certificate.keyPem, { mode: 0o600 })
     const config = {
+      ...(defaults && { defaults, encrypt: '', acl: { enabled: false } }),
       datacenter: name,
       primary_datacenter: primary,
       ...(primaryGateways ? { primary_gateways: primaryGateways } : {}),

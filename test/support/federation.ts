@@ -15,13 +15,19 @@ export class TestBed {
   readonly ca = newCa()
   readonly gossipKey = newGossipKey()
   readonly #datacenters: Datacenter[] = []
+  readonly #shared: Pick<DatacenterOptions, 'defaults'>
+
+  /** @param shared - options for all datacenters */
+  constructor(shared: Pick<DatacenterOptions, 'defaults'> = {}) {
+    this.#shared = shared
+  }
 
   /**
    * Creates a datacenter without starting it. It uses the test bed's CA and gossip key unless `options` overrides them.
    */
   async make(options: Partial<DatacenterOptions> & { readonly name: string }): Promise<Datacenter> {
     const { root, ca, gossipKey } = this
-    const made = await Datacenter.make({ primary: 'dc1', root, ca, gossipKey, ...options }, this.programs)
+    const made = await Datacenter.make({ primary: 'dc1', root, ca, gossipKey, ...this.#shared, ...options }, this.programs)
     this.#datacenters.push(made)
     return made
   }

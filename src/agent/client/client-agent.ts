@@ -179,14 +179,6 @@ function createEndpoints(context: ClientContext): ForwardingEndpoints {
     agentToken: () => agentTokenOf(tokens),
     settingsFile: join(dataDir, SERVER_SETTINGS_FILE),
     maxValueBytes: config.limits.kvMaxValueBytes,
-    responses: {
-      NumericJWKSTimeout: config.defaults.consulResponses,
-      RejectsCARoots: false,
-      OmitsDefaultTTLs: false,
-      ResolvesDestinations: false,
-      VerifiesOriginatedTLS: false,
-      RefusesUncheckedEdits: false,
-    },
     waits: {
       defaultMs: config.defaultQueryTimeMs,
       maxMs: config.maxQueryTimeMs,

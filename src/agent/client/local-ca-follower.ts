@@ -56,7 +56,7 @@ export function followLocalCa(dependencies: Dependencies, signal: AbortSignal): 
     const servers = lan.members().flatMap((each) => (each.status === 'alive' && parseServerMember(each)) || [])
     const cas = servers.map(({ tags }) => tags[TRUSTED_CAS_TAG])
     const now = JSON.stringify([configured(), trusted(), [...new Set(cas)].sort()])
-    const canAsk = trusted() !== '' && servers.length > 0 && servers.every((each) => supports(each, 'agentsFollowCa'))
+    const canAsk = trusted() !== '' && servers.length > 0 && servers.every((each) => supports(each, 'hanseExtensions'))
     // A server with very many CAs advertises none.
     if (canAsk && (now !== known || cas.includes(undefined))) {
       await ask()

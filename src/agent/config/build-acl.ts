@@ -2,19 +2,19 @@
  * Builds the ACL configuration from the merged configuration tree. A key in the `acl` section takes precedence over its
  * legacy equivalent.
  */
-import type { Defaults } from '#base'
 import type { ConfigTreeReader } from './read.ts'
 import type { AclConfig } from './runtime.ts'
+import type { ImpliedSwitches } from './switches.ts'
 
 /** Builds the ACL settings, falling back to Consul's legacy keys if the current keys are unset. */
-export function buildAclConfig(reader: ConfigTreeReader, defaults: Defaults): AclConfig {
+export function buildAclConfig(reader: ConfigTreeReader, implied: ImpliedSwitches): AclConfig {
   const named = (key: string, old: string) => (!reader.has(`acl.${key}`) && reader.has(old) ? old : `acl.${key}`)
   const intentionPolicy = reader.string('default_intention_policy')
-  const enabled = reader.bool('acl.enabled', defaults.acls || reader.text('acl_datacenter') !== '')
+  const enabled = reader.bool('acl.enabled', implied.acls || reader.text('acl_datacenter') !== '')
   const policyKey = named('default_policy', 'acl_default_policy')
   return {
     enabled,
-    defaultPolicy: defaults.acls && enabled && !reader.has(policyKey) ? 'deny' : reader.text(policyKey),
+    defaultPolicy: implied.acls && enabled && !reader.has(policyKey) ? 'deny' : reader.text(policyKey),
     downPolicy: reader.text(named('down_policy', 'acl_down_policy')),
     tokenTtlMs: Math.min(
       reader.durationMs(named('token_ttl', 'acl_ttl')),
@@ -28,9 +28,8 @@ export function buildAclConfig(reader: ConfigTreeReader, defaults: Defaults): Ac
     ),
     enableTokenPersistence: reader.bool('acl.enable_token_persistence'),
     enableKeyListPolicy: reader.bool(named('enable_key_list_policy', 'acl_enable_key_list_policy')),
-    restrictAddressClaims: reader.bool('acl.restrict_address_claims', defaults.restrictedAddressClaims),
-    rejectUnknownFields: reader.bool('acl.reject_unknown_fields', defaults.strictAclWrites),
-    rejectRepeatedKeys: defaults.rejectsRepeatedKeys,
+    restrictAddressClaims: reader.bool('acl.restrict_address_claims'),
+    rejectUnknownFields: reader.bool('acl.reject_unknown_fields'),
     intentionPolicy: intentionPolicy === 'allow' || intentionPolicy === 'deny' ? intentionPolicy : undefined,
     tokens: tokensOf(reader),
   }

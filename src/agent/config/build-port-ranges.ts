@@ -2,7 +2,6 @@
  * Builds the ranges from which the agent assigns ports to sidecars and exposed checks.
  */
 
-import type { Defaults } from '#base'
 import { type AssignedPortRanges, DEFAULT_PORT_RANGES, type PortRange } from '../services/port-ranges.ts'
 import { type ConfigProblems, configError } from './errors.ts'
 import type { ConfigTreeReader } from './read.ts'
@@ -11,7 +10,6 @@ const MAX_PORT = 65_535
 
 export function buildPortRanges(
   reader: ConfigTreeReader,
-  defaults: Defaults,
   problems: ConfigProblems,
   warnings: string[],
 ): AssignedPortRanges {
@@ -20,16 +18,13 @@ export function buildPortRanges(
     const key = reader.has(min) ? min : max
     if (!reader.has(key)) return DEFAULT_PORT_RANGES[name]
     const place = reader.place(key)
-    if (reader.bool('server') && !defaults.serverPortRanges) {
-      warnings.push(`"${key}" at ${place} is ignored: a server uses this range only with defaults = "0.3"`)
-      return DEFAULT_PORT_RANGES[name]
-    }
     const [first, last] = [reader.number(min), reader.number(max)]
-    if (first < 0 || last > MAX_PORT || (first > last && last !== 0)) {
-      const problem = `${first} to ${last} is not a range of ports; set "${min}" and "${max}"`
-      problems.add(configError('CONFIG_INVALID_VALUE', { key, place, problem }))
-    }
-    return { first, last }
+    if (first >= 0 && last <= MAX_PORT && (first <= last || last === 0)) return { first, last }
+    const problem = `${first} to ${last} is not a range of ports; set "${min}" and "${max}"`
+    // Few servers assign ports, so a range that they cannot use must not keep them from starting.
+    if (reader.bool('server')) warnings.push(`"${key}" at ${place} is ignored: ${problem}`)
+    else problems.add(configError('CONFIG_INVALID_VALUE', { key, place, problem }))
+    return DEFAULT_PORT_RANGES[name]
   }
   return { sidecar: range('sidecar'), expose: range('expose') }
 }

@@ -2,10 +2,10 @@
  * Builds and validates the TLS settings of each interface (HTTPS, gRPC, internal RPC). The keys in an interface's
  * section take precedence over `tls.defaults`, which in turn takes precedence over the legacy top-level keys.
  */
-import type { Defaults } from '#base'
 import { CIPHER_SUITES } from '#net'
 import type { ConfigTreeReader } from './read.ts'
 import type { RuntimeConfig, TlsConfig, TlsInterfaceConfig } from './runtime.ts'
+import type { ImpliedSwitches } from './switches.ts'
 
 const OLD_MIN_VERSIONS: Readonly<Record<string, string>> = { tls12: 'TLSv1_2', tls13: 'TLSv1_3' }
 
@@ -17,9 +17,9 @@ export const TLS_MIN_VERSION_VALUES: readonly string[] = [
   ...UNSUPPORTED_TLS_VERSIONS,
 ]
 
-export function buildTlsConfig(reader: ConfigTreeReader, defaults: Defaults): TlsConfig {
+export function buildTlsConfig(reader: ConfigTreeReader, implied: ImpliedSwitches): TlsConfig {
   return {
-    internalRpc: buildInterface(reader, 'internal_rpc', 'verify_incoming_rpc', defaults.tls),
+    internalRpc: buildInterface(reader, 'internal_rpc', 'verify_incoming_rpc', implied.tls),
     https: buildInterface(reader, 'https', 'verify_incoming_https'),
     grpc: buildInterface(reader, 'grpc'),
   }

@@ -2,7 +2,6 @@
  * Decides the IP families in which DNS and ServiceImports give out virtual IPs.
  */
 import { isIPv6 } from 'node:net'
-import type { Defaults } from '#base'
 import type { VirtualIpFamilies } from '#codec'
 import { IPV4_VIRTUAL_IPS } from '#mesh'
 import type { ConfigTreeReader } from './read.ts'
@@ -13,19 +12,18 @@ export const readPodIps = (reader: ConfigTreeReader): readonly string[] =>
 
 export function buildVirtualIpFamilies(
   reader: ConfigTreeReader,
-  defaults: Defaults,
   advertiseAddress: string,
 ): VirtualIpFamilies {
   const key = 'dns_config.ipv6_virtual_ips'
   const podIps = readPodIps(reader)
   const isIPv6First = isIPv6(podIps[0] ?? advertiseAddress)
   const both = isIPv6First ? ['IPv6', 'IPv4'] : ['IPv4', 'IPv6']
-  if (reader.bool(key, defaults.ipv6VirtualIps && isIPv6First)) {
+  if (reader.bool(key, isIPv6First)) {
     // Some clients try only the A record, even if they have no IPv4 route.
     const families = podIps.length > 0 && podIps.every((ip) => isIPv6(ip)) ? ['IPv6'] : both
     return { Default: families, WithIPv6Export: families }
   }
   // As with ClusterIPs, a cluster whose primary family is IPv4 adds IPv6 only to the Services that ask for it.
-  const isDualStack = reader.bool(key, defaults.ipv6VirtualIps) && podIps.some((ip) => isIPv6(ip))
+  const isDualStack = reader.bool(key, true) && podIps.some((ip) => isIPv6(ip))
   return isDualStack ? { ...IPV4_VIRTUAL_IPS, WithIPv6Export: both } : IPV4_VIRTUAL_IPS
 }

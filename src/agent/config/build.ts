@@ -3,7 +3,7 @@
  * that involve several keys are checked in validate.ts.
  */
 
-import { type Defaults, parseLogLevel } from '#base'
+import { parseLogLevel } from '#base'
 import { DEFAULT_CA_CONFIGURATION } from '#ca'
 import { PLACEHOLDER_PRIMARY_NAME } from '#federation'
 import { isCloudEntry } from '../cloud-join/entry.ts'
@@ -37,13 +37,14 @@ import type { HostEnvironment } from './files.ts'
 import type { FileBackedSetting } from './flags.ts'
 import type { ConfigTreeReader } from './read.ts'
 import type { RuntimeConfig } from './runtime.ts'
+import type { ImpliedSwitches } from './switches.ts'
 import type { ConfigTree } from './tree.ts'
 import { buildWatches } from './watches.ts'
 
 export interface BuildConfigInput {
   readonly tree: ConfigTree
   readonly reader: ConfigTreeReader
-  readonly defaults: Defaults
+  readonly implied: ImpliedSwitches
   readonly machine: HostEnvironment
   readonly dev: boolean
   readonly problems: ConfigProblems
@@ -56,7 +57,7 @@ export interface BuildConfigInput {
  * stays empty.
  */
 export function buildConfig(input: BuildConfigInput): RuntimeConfig {
-  const { tree, reader, defaults, machine, dev, problems, warnings } = input
+  const { tree, reader, implied, machine, dev, problems, warnings } = input
   const datacenter = reader.text('datacenter').toLowerCase()
   const primaryDatacenter = (reader.string('primary_datacenter') ?? reader.text('acl_datacenter')).toLowerCase()
   const invitationFile = reader.text('federation.invitation_file')
@@ -101,8 +102,8 @@ export function buildConfig(input: BuildConfigInput): RuntimeConfig {
     altDomain: withoutDot(reader.text('alt_domain')),
     recursors: [...new Set(reader.strings('recursors'))],
     dnsConfig: buildDnsConfig(reader),
-    virtualIpFamilies: buildVirtualIpFamilies(reader, defaults, addresses.advertiseAddress),
-    enableHttp2: reader.bool('http_config.enable_http2', defaults.offersHttp2),
+    virtualIpFamilies: buildVirtualIpFamilies(reader, addresses.advertiseAddress),
+    enableHttp2: reader.bool('http_config.enable_http2'),
     httpConfig: {
       blockEndpoints: reader.strings('http_config.block_endpoints'),
       responseHeaders: reader.stringMap('http_config.response_headers'),
@@ -167,7 +168,7 @@ export function buildConfig(input: BuildConfigInput): RuntimeConfig {
       readerThreads: reader.has('performance.reader_threads') ? reader.number('performance.reader_threads') : undefined,
     },
 
-    tls: buildTlsConfig(reader, defaults),
+    tls: buildTlsConfig(reader, implied),
 
     logLevel: parseLogLevel(reader.text('log_level')) ?? 'info',
     logJson: reader.bool('log_json'),
@@ -182,8 +183,7 @@ export function buildConfig(input: BuildConfigInput): RuntimeConfig {
     backup: buildBackupSettings(reader),
     pidFile: reader.text('pid_file'),
     autoReload: reader.bool('auto_reload_config'),
-    generation: reader.string('defaults') ?? '',
-    defaults,
+    acceptsClusters: reader.bool('accept_kubernetes_clusters'),
     proxyTelemetry: buildProxyTelemetry(reader),
     collectsTraffic: reader.bool('traffic.enabled'),
     allowsPeering: reader.bool('peering.enabled'),
@@ -195,10 +195,9 @@ export function buildConfig(input: BuildConfigInput): RuntimeConfig {
       disableHostname: reader.bool('telemetry.disable_hostname'),
       naming: {
         prefix: reader.text('telemetry.metrics_prefix'),
-        hostname: defaults.omitsMetricHostname || reader.bool('telemetry.disable_hostname') ? '' : machine.hostname(),
+        hostname: reader.bool('telemetry.disable_hostname') ? '' : machine.hostname(),
         filters: reader.strings('telemetry.prefix_filter'),
         allowsByDefault: reader.bool('telemetry.filter_default'),
-        keepsOriginal: !defaults.onlyConfiguredMetrics,
       },
     },
 
@@ -208,7 +207,7 @@ export function buildConfig(input: BuildConfigInput): RuntimeConfig {
     sessionTtlMinMs: reader.durationMs('session_ttl_min'),
     checkUpdateIntervalMs: reader.durationMs('check_update_interval'),
     checkOutputMaxBytes: reader.number('check_output_max_size'),
-    portRanges: buildPortRanges(reader, defaults, problems, warnings),
+    portRanges: buildPortRanges(reader, problems, warnings),
     discardCheckOutput: reader.bool('discard_check_output'),
     scriptChecks: reader.bool('enable_script_checks')
       ? 'all'
@@ -216,7 +215,7 @@ export function buildConfig(input: BuildConfigInput): RuntimeConfig {
         ? 'configuration'
         : 'none',
     agentTlsForChecks: reader.bool('enable_agent_tls_for_checks'),
-    acl: buildAclConfig(reader, defaults),
+    acl: buildAclConfig(reader, implied),
 
     services: buildServiceDefinitions(tree, problems, warnings),
     checks: buildCheckDefinitions(tree, problems, warnings),

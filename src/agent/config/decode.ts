@@ -81,7 +81,7 @@ export function decodeConfigTree(
     if (merges && earlier) context.warnings.push(`Key "${fullKey}" is given at ${places}: the two are merged`)
     else if (!merges && losesValue) repeatedKeys.push({ key: fullKey, place: places })
     if (isReplaced && !merges) continue
-    // An invalid value in an overwritten section counts as lost, so the generation decides whether it is an error.
+    // An invalid value in an overwritten section counts as lost, which is only a warning.
     const problems = isReplaced ? new ConfigProblems() : context.problems
     const decoded = decodeKey(value, spec, { ...context, problems }, fullKey, place)
     if (isReplaced) for (const problem of problems.messages) repeatedKeys.push({ key: fullKey, place, problem })

@@ -45,12 +45,12 @@ export const ACL_CONFIG_KEYS: ConfigKeyTable = {
     reject_unknown_fields: supportedKey(
       'bool',
       'Reject every unknown field in an ACL write, and not only those that look like a restriction',
-      { unset: 'true with defaults = "0.4" or later, otherwise false' },
+      { default: true },
     ),
     restrict_address_claims: supportedKey(
       'bool',
       'Require `mesh:write` to give a service a new `virtual` tagged address or `Destination`',
-      { unset: 'true with defaults = "0.3" or later, otherwise false' },
+      { default: true },
     ),
     tokens: supportedSection('Tokens that the agent uses', {
       initial_management: supportedKey('string', 'Secret ID of the initial management token', { secret: true }),

@@ -26,7 +26,7 @@ const PORTS: ConfigKeyTable = {
   }),
   sidecar_min_port: supportedKey(
     'int',
-    'First port that the agent assigns to sidecars; 0 assigns none. A server needs defaults `0.3` or later for this',
+    'First port that the agent assigns to sidecars; 0 assigns none',
     { default: DEFAULT_PORT_RANGES.sidecar.first },
   ),
   sidecar_max_port: supportedKey('int', 'Last port that the agent assigns to sidecars', {
@@ -34,7 +34,7 @@ const PORTS: ConfigKeyTable = {
   }),
   expose_min_port: supportedKey(
     'int',
-    'First port that the agent assigns to exposed checks; 0 assigns none. A server needs defaults `0.3` or later for this',
+    'First port that the agent assigns to exposed checks; 0 assigns none',
     { default: DEFAULT_PORT_RANGES.expose.first },
   ),
   expose_max_port: supportedKey('int', 'Last port that the agent assigns to exposed checks', {
@@ -138,7 +138,7 @@ const DNS: ConfigKeyTable = {
     reload: true,
   }),
   ipv6_virtual_ips: supportedKey('bool', 'Give out the IPv6 form of virtual IPs, in AAAA records and ServiceImports', {
-    unset: 'with defaults = "0.3" or later, follows pod_ips, or else the advertise address; otherwise false',
+    unset: 'follows pod_ips, or else the advertise address',
   }),
   disable_compression: supportedKey('bool', 'Disable DNS name compression', {
     default: DNS_DEFAULTS.disableCompression,
@@ -297,7 +297,7 @@ export const HTTP_CONFIG_KEYS: ConfigKeyTable = {
     ),
     enable_http2: supportedKey(
       'bool',
-      'Offer HTTP/2 to new connections on the HTTPS port. Off by default if `defaults` is set to `0.2` or `0.3`',
+      'Offer HTTP/2 to new connections on the HTTPS port',
       {
         default: true,
         reload: true,

@@ -6,7 +6,7 @@
  */
 
 import { DEFAULT_MAX_CONNECTIONS_PER_CLIENT } from '#api'
-import { DAY_MS, DEFAULTS_GENERATIONS } from '#base'
+import { DAY_MS } from '#base'
 import { DEFAULT_CA_CONFIGURATION } from '#ca'
 import { DEFAULT_MAX_CHECK_OUTPUT_BYTES } from '#checks'
 import {
@@ -36,13 +36,12 @@ import { type ConfigKeyTable, ignoredKeys, supportedKey, supportedSection } from
 const IDENTITY_KEYS: ConfigKeyTable = {
   defaults: supportedKey(
     'string',
-    '[Generation of defaults](../upgrading/generations.md#on-machines). Use `0.6` for new installations. From `0.3` on, it enables mTLS between servers, ACLs that deny by default, and gossip encryption, unless other keys disable them',
-    { default: DEFAULTS_GENERATIONS[0] },
+    'With `0.6`, a [shorthand](switches.md#the-shorthand) that turns on mTLS between servers, ACLs that deny by default, and gossip encryption, unless other keys turn them off',
   ),
   accept_kubernetes_clusters: supportedKey(
     'bool',
     'Let Kubernetes clusters attach to this server as one of their [external servers](../guides/external-servers.md). Their controllers check it; ACLs decide what they may write',
-    { unset: 'true with defaults = "0.4" or later, otherwise false' },
+    { default: true },
   ),
   datacenter: supportedKey('string', 'Name of the datacenter, consisting of a-z, 0-9, `-` and `_`', { default: 'dc1' }),
   primary_datacenter: supportedKey(
@@ -290,7 +289,7 @@ const LOG_KEYS: ConfigKeyTable = {
       'Send metrics to this DogStatsD server, such as a Datadog agent or Telegraf. Labels are sent as tags instead of as name segments',
     ),
     dogstatsd_tags: supportedKey('strings', 'Tags added to all metrics sent to `dogstatsd_addr`, such as `env:prod`'),
-    disable_hostname: supportedKey('bool', 'Omit the host name from the names of gauges', {
+    disable_hostname: supportedKey('bool', 'Do not repeat gauges under names that contain the host name', {
       default: false,
     }),
     metrics_prefix: supportedKey(
@@ -300,7 +299,7 @@ const LOG_KEYS: ConfigKeyTable = {
     ),
     prefix_filter: supportedKey(
       'strings',
-      'Prefixes of metrics to allow (`+consul.raft`) or block (`-consul.api`). Before defaults `0.4`, the original names are never blocked',
+      'Prefixes of metrics to allow (`+consul.raft`) or block (`-consul.api`)',
     ),
     filter_default: supportedKey('bool', 'Allow the metrics that no `prefix_filter` matches', { default: true }),
     ...ignoredKeys(

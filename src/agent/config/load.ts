@@ -9,17 +9,16 @@
 
 import { isWildcardAddress } from '#base'
 import { buildConfig } from './build.ts'
-import { buildDefaults } from './build-defaults.ts'
 import { type DecodeContext, decodeConfigTree } from './decode.ts'
 import { buildConfigEntries } from './entries.ts'
 import { ConfigProblems, configError } from './errors.ts'
 import { type HostEnvironment, readConfigSources, readConfigValueFromFile, realHostEnvironment } from './files.ts'
 import { buildNestedObject, type ConfigSource, parseAgentFlags } from './flags.ts'
-import { describeGenerationChanges } from './generation-changes.ts'
 import { CONFIG_KEYS } from './keys.ts'
 import { mergeConfigTreeInto } from './merge.ts'
 import { ConfigTreeReader } from './read.ts'
 import type { RuntimeConfig } from './runtime.ts'
+import { readImpliedSwitches } from './switches.ts'
 import type { ParsedConfigObject } from './text.ts'
 import { type ConfigTree, describeConfigKeySource, setConfigKeySource } from './tree.ts'
 import { validateConfig } from './validate.ts'
@@ -36,8 +35,6 @@ export interface LoadConfigInput {
   readonly machine?: HostEnvironment
   /** Collects the warnings, for a caller that reports them even if loading fails. */
   readonly warnings?: string[]
-  /** Gets the report of what the flag -defaults changes, compared with the files' generation, even if loading fails. */
-  readonly onGenerationChange?: (report: string) => void
 }
 
 /** A loaded and validated configuration. */
@@ -107,12 +104,11 @@ function mergeSources(input: LoadConfigInput) {
     if (text === '') noteEmptyValue(key.join('.').toLowerCase(), context)
     mergeConfigTreeInto(tree, decodeConfigTree(buildNestedObject(key, text), CONFIG_KEYS, context))
   }
-  const generationWithoutFlag = new ConfigTreeReader(tree, CONFIG_KEYS).string('defaults') ?? ''
   for (const { flag, value } of flags.settings) {
     mergeConfigTreeInto(tree, decodeConfigTree(value, CONFIG_KEYS, { file: `flag -${flag}`, problems, warnings }))
   }
   removeConflictingDevDefaults(tree, flags.dev)
-  return { tree, flags, before, fromFiles, problems, warnings, generationWithoutFlag }
+  return { tree, flags, before, fromFiles, problems, warnings }
 }
 
 /** Loads settings that need not form a complete configuration. @throws as loadConfig() */
@@ -142,20 +138,17 @@ export function findRepetitionsInConfig(name: string, text: string): readonly st
  * @throws HanseError CONFIG_* (CONFIG_SEVERAL for multiple problems), HCL_SYNTAX, JSON_SYNTAX, TEXT_TOO_LARGE
  */
 export function loadConfig(input: LoadConfigInput): LoadedConfig {
-  const { tree, flags, before, fromFiles, problems, warnings, generationWithoutFlag } = mergeSources(input)
+  const { tree, flags, before, fromFiles, problems, warnings } = mergeSources(input)
   const reader = new ConfigTreeReader(tree, CONFIG_KEYS)
   const machine = input.machine ?? realHostEnvironment
-  const defaults = buildDefaults(reader, flags.dev, problems)
+  const implied = readImpliedSwitches(reader, flags.dev, problems)
   const { dev, valueFiles } = flags
-  const config = buildConfig({ tree, reader, defaults, machine, dev, problems, warnings, valueFiles })
-  const report = input.onGenerationChange && describeGenerationChanges(tree, config, generationWithoutFlag)
-  if (report) input.onGenerationChange?.(report)
-  validateConfig({ config, reader, defaults, problems, warnings })
+  const config = buildConfig({ tree, reader, implied, machine, dev, problems, warnings, valueFiles })
+  validateConfig({ config, reader, implied, problems, warnings })
   validateServicesAndChecks(config, problems, warnings)
-  for (const { key, place, problem = REPEATED } of problems.repeatedKeys) {
-    if (defaults.rejectsRepeatedKeys) problems.add(configError('CONFIG_INVALID_VALUE', { key, place, problem }))
-    else warnings.push(`Key "${key}" at ${place} loses a value: ${problem}. With defaults 0.5, this is an error`)
-  }
+  // Consul starts with such files, which generators often write.
+  for (const { key, place, problem = REPEATED } of problems.repeatedKeys)
+    warnings.push(`Key "${key}" at ${place} loses a value: ${problem}`)
   problems.throwIfAny()
   const read = [...before, ...flags.sources].flatMap((source) => (source.type === 'text' ? [] : [source.path]))
   const files = new Set([

@@ -16,8 +16,8 @@ names as in Consul. \`hanse validate FILE\` checks a file without starting anyth
 - **Precedence**, from lowest to highest: defaults, \`-dev\`, files and directories in the given order, \`-hcl\`, \`-value-file\`,
   other flags. Within a directory, the \`.json\` and \`.hcl\` files load in name order. A later value replaces an earlier one,
   except that lists are concatenated and objects are merged.
-- **A key with two values in one file**, also in two spellings such as \`acl\` and \`ACL\`, is an error with defaults \`0.5\`. With older
-  defaults, it causes a warning, and the second value wins. Duplicate sections in JSON are merged, with a warning.
+- **A key with two values in one file**, also in two spellings such as \`acl\` and \`ACL\`, causes a warning, and the
+  second value wins. Duplicate sections in JSON are merged, with a warning.
 - **Unknown keys** are errors, reported with the file, the line and the closest known key. Consul keys that Hanse ignores cause
   warnings; the last section lists them. All problems are reported at once.
 - **Durations** are strings with a unit: \`"500ms"\`, \`"30s"\`, \`"1h30m"\`. Sizes are in bytes.

@@ -3,7 +3,7 @@
  */
 
 import type { BackupSettings } from '#backup'
-import type { Defaults, LogLevel, MetricNaming } from '#base'
+import type { LogLevel, MetricNaming } from '#base'
 import type { VaultSettings } from '#ca'
 import type { CAConfiguration, ConfigEntry, VirtualIpFamilies } from '#codec'
 import type { TelemetryDefaults } from '#xds'
@@ -141,7 +141,6 @@ export interface AclConfig {
   readonly enableKeyListPolicy: boolean
   readonly restrictAddressClaims: boolean
   readonly rejectUnknownFields: boolean
-  readonly rejectRepeatedKeys: boolean
   /** Policy for connections that match no intention. If undefined, the ACL default policy applies. */
   readonly intentionPolicy: 'allow' | 'deny' | undefined
   /** The agent's ACL tokens, by their key in `acl.tokens` (`agent`, `replication`, …). The values are secret. */
@@ -365,9 +364,8 @@ export interface RuntimeConfig {
   readonly allowsPeering: boolean
   readonly proxyTelemetry: TelemetryDefaults
   readonly telemetry: TelemetryConfig
-  /** The `defaults` setting; empty if it is unset. */
-  readonly generation: string
-  readonly defaults: Defaults
+  /** Whether Kubernetes clusters may use this server as an external server. */
+  readonly acceptsClusters: boolean
 
   readonly limits: LimitsConfig
   readonly defaultQueryTimeMs: number

@@ -7,12 +7,11 @@
  */
 
 import { isIP } from 'node:net'
-import { type Defaults, DNS_PORT, isCidr, parseHostPort, parseLogLevel } from '#base'
+import { DNS_PORT, isCidr, parseHostPort, parseLogLevel } from '#base'
 import { MAX_CONFIGURABLE_KV_VALUE_BYTES, MAX_SESSION_TTL_MS } from '#endpoints'
 import { authenticatesDatacenters } from '#federation'
 import { isCloudEntry } from '../cloud-join/entry.ts'
 import { validateBackupSettings } from './build-backup.ts'
-import { findMissingCertificates, findMissingGossipKey } from './build-defaults.ts'
 import { validateStoreConfig } from './build-store.ts'
 import { TLS_MIN_VERSION_VALUES, UNSUPPORTED_TLS_VERSIONS, validateTlsConfig } from './build-tls.ts'
 import { validateProxyTelemetry } from './build-traffic.ts'
@@ -20,6 +19,7 @@ import { readPodIps } from './build-virtual-ips.ts'
 import { type ConfigProblems, configError } from './errors.ts'
 import type { ConfigTreeReader } from './read.ts'
 import type { RuntimeConfig } from './runtime.ts'
+import { findMissingCertificates, findMissingGossipKey, type ImpliedSwitches } from './switches.ts'
 import { validateRole } from './validate-role.ts'
 
 /** Valid gossip key lengths, in bytes. */
@@ -32,7 +32,7 @@ export const MAX_META_VALUE_CHARACTERS = 512
 interface ValidationContext {
   readonly config: RuntimeConfig
   readonly reader: ConfigTreeReader
-  readonly defaults: Defaults
+  readonly implied: ImpliedSwitches
   readonly problems: ConfigProblems
   readonly warnings: string[]
 }
@@ -236,12 +236,12 @@ function validateFederation(rules: ValidationContext): void {
 }
 
 function validateEncryption(rules: ValidationContext): void {
-  const { config, reader, defaults, warnings } = rules
-  const certificates = findMissingCertificates(config, defaults)
-  const missing = [certificates, findMissingGossipKey(reader, defaults)].filter(Boolean)
+  const { config, reader, implied, warnings } = rules
+  const certificates = findMissingCertificates(config, implied)
+  const missing = [certificates, findMissingGossipKey(reader, implied)].filter(Boolean)
   if (missing.length > 0) conflict(rules, `"defaults" = "${reader.text('defaults')}"`, missing.join('; '))
   // A template that failed to insert the key looks like an opt-out.
-  if (defaults.gossipEncryption && reader.string('encrypt') === '')
+  if (implied.gossipEncryption && reader.string('encrypt') === '')
     warnings.push(`"encrypt" at ${reader.place('encrypt')} is empty: without a stored keyring, gossip is not encrypted`)
   // The checks of the individual TLS settings would report the same missing files again.
   if (certificates !== undefined) return
@@ -298,15 +298,11 @@ function validateAddressLists(rules: ValidationContext): void {
   for (const [key, address] of Object.entries({ statsd_address: statsdAddress, dogstatsd_addr: dogstatsdAddress })) {
     if (address !== '' && !parseHostPort(address)) invalid(rules, `telemetry.${key}`, `"${address}" is not host:port`)
   }
-  const { prefix, filters, allowsByDefault, keepsOriginal } = config.telemetry.naming
+  const { prefix, filters, allowsByDefault } = config.telemetry.naming
   const blocksMetrics = !allowsByDefault || filters.some((filter) => filter.startsWith('-'))
-  if (!keepsOriginal && (blocksMetrics || prefix !== 'consul'))
+  if (blocksMetrics || prefix !== 'consul')
     rules.warnings.push(
       '"telemetry.metrics_prefix", "prefix_filter" or "filter_default" renames or blocks metrics, so the supplied alerts and dashboards that use them stop working; see docs/reference/monitoring.md#alerts',
-    )
-  if (keepsOriginal && blocksMetrics)
-    rules.warnings.push(
-      '"telemetry.prefix_filter" and "filter_default" block the original names of metrics only with defaults "0.4" or later',
     )
   for (const recursor of config.recursors) {
     if (!isIP(parseHostPort(recursor, DNS_PORT)?.host ?? ''))

@@ -90,7 +90,7 @@ export async function openDatacenterState(
   const store =
     ownStore ??
     started.add(await openSharedStore(options, dependencies, gossip.lan, storeIdGuard), (shared) => shared.close())
-  const firstIndex = config.defaults.clockBasedFirstIndex ? clockBasedIndex(clock.wallMs()) : 0
+  const firstIndex = clockBasedIndex(clock.wallMs())
   const opening = State.open({ engine: store.engine, clock, log: log.named('state'), metrics, datacenter, firstIndex })
   const state = started.add(await opening, (tables) => tables.close())
   if (ownStore !== undefined && state.read((tx) => tx.dataSet()).value === undefined) await untilLookedUp()

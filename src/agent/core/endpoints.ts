@@ -69,19 +69,13 @@ export function createServerRpcEndpoints(
       return federation.isActive
     },
     virtualIpFamilies: config.virtualIpFamilies,
-    responses: {
-      NumericJWKSTimeout: config.defaults.consulResponses,
-      RejectsCARoots: config.defaults.consulResponses && !config.connect.enabled,
-      OmitsDefaultTTLs: config.defaults.omitsDefaultTtls,
-      ResolvesDestinations: config.defaults.resolvesDestinations,
-      VerifiesOriginatedTLS: config.defaults.verifiesOriginatedTls,
-      RefusesUncheckedEdits: config.defaults.refusesUncheckedEdits,
-    },
+    rejectsCaRoots: !config.connect.enabled,
     bootstrapDefaults: {
       ...(!config.collectsTraffic && { [TRAFFIC_REPORTS_CONFIG_KEY]: false }),
-      ...(config.defaults.sharedServerConnection && { [SHARED_CONNECTION_CONFIG_KEY]: true }),
-      ...(config.defaults.readsServerNames && { [SERVER_NAMES_CONFIG_KEY]: true }),
-      ...(config.defaults.shortEnvoyStats && { [SHORT_STATS_CONFIG_KEY]: true }),
+      [SHORT_STATS_CONFIG_KEY]: true,
+      // The bootstraps of 0.6.0 read these two.
+      [SHARED_CONNECTION_CONFIG_KEY]: true,
+      [SERVER_NAMES_CONFIG_KEY]: true,
     },
     state,
     router: federation.router,
@@ -110,10 +104,10 @@ export function createServerRpcEndpoints(
           return remote.length > 0 && remote.every(({ isHanse }) => !isHanse)
         },
       }),
-      callerDatacenters(datacenters, feature) {
+      callerDatacenters(datacenters) {
         const members = [...gossip.lan.members(), ...(gossip.wan?.members() ?? [])]
         return {
-          unaware: serversWithout(members, feature),
+          unaware: serversWithout(members, 'hanseExtensions'),
           unheard: datacentersWithoutServers(members, datacenters),
         }
       },

@@ -20,7 +20,6 @@ export function createInvitationService(
     outboundOnly: config.federation.outboundOnly,
     serverCa: config.federation.serverCa,
     domain: config.domain,
-    generation: config.generation,
     acls: config.acl.enabled,
     local: identity,
     wanIdentity,

@@ -73,7 +73,7 @@ export async function registerLeaderTasks(
   const named = { clock, metrics, log: logSink.logger('agent.virtual-addresses') }
   await leadership.addTask('virtual IPs', () => startVirtualIpReconciler(state, named))
   await leadership.addTask('resolved host names', () =>
-    startResolvedHostCleanup(state, { clock, defaults: config.defaults, log: logSink.logger('agent.proxies') }),
+    startResolvedHostCleanup(state, { clock, log: logSink.logger('agent.proxies') }),
   )
   if (ca) await leadership.addTask('certificate authority', () => ca.lead())
   if (ca) await leadership.addTask("peers' roots", () => watchPeerRoots(state, () => ca.reconcile()))

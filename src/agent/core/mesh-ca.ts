@@ -50,10 +50,6 @@ export function createMeshCa(
       rootFiles: config.connect.caFiles,
       vault: {
         settings,
-        earlierServer: () =>
-          serversWithout(federation.trust.dependencies.lan.members(), 'vaultCa').find(
-            ({ isHanse, status }) => isHanse || status === 'alive',
-          )?.node,
         identifiesCallers: () => federation.identifiesCallers,
         requireTrustRecord: () => federation.activate(),
       },

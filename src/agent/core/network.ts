@@ -92,7 +92,7 @@ export async function startServerNetwork(
 
   const grpcLog = logSink.logger('agent.grpc')
   const memoryBytes = Math.min(totalmem(), cgroupLimits().memoryBytes)
-  const limits = deriveStreamLimits(config.limits.xdsMaxStreams, memoryBytes, config.defaults.memoryBoundStreams)
+  const limits = deriveStreamLimits(config.limits.xdsMaxStreams, memoryBytes)
   const grpcPorts = started.add(
     new GrpcListeners({
       limits,

@@ -45,15 +45,13 @@ export class ProxyInventory implements ProxyDirectory {
   /** Set once the gRPC ports serve proxies. */
   monitor: ProxyLoadMonitor | undefined
   readonly states: ProxyStateMonitor
-  readonly expectsAllProxies: boolean
   readonly #nodeName: string
   readonly #dependencies: Dependencies
   #sources: ProxyInventorySources | undefined
 
-  constructor({ nodeName, defaults }: Pick<RuntimeConfig, 'nodeName' | 'defaults'>, dependencies: Dependencies) {
+  constructor({ nodeName }: Pick<RuntimeConfig, 'nodeName'>, dependencies: Dependencies) {
     this.#nodeName = nodeName
     this.#dependencies = dependencies
-    this.expectsAllProxies = defaults.expectsAllProxies
     this.states = new ProxyStateMonitor({
       ...dependencies,
       proxies: this,

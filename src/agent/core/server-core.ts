@@ -145,7 +145,6 @@ export async function startServerCore(
         resolving: (wan: Pick<GossipPool, 'join'>, signal: AbortSignal) =>
           withCloudJoin(wan, config.cloudJoin.wan, log, signal),
       },
-      defaults: config.defaults,
     }),
     {
       ...dependencies,

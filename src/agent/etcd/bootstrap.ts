@@ -26,11 +26,7 @@ import type { EtcdServerAdvertisement } from './candidates.ts'
 
 /** Maximum number of past proposals to retain. */
 const MAX_PROPOSALS = 64
-/**
- * A server prefixes its nonce with this character to advertise that it supports etcd cluster tokens with a unique
- * suffix. Servers of earlier releases send no prefix. If any server omits it, the cluster token is only the digest of
- * the member list.
- */
+/** Servers of 0.6.0 give the cluster token its unique suffix only if every nonce has this prefix. */
 const NONCE_PREFIX = '+'
 const TOKEN_SUFFIX_CHARACTERS = 8
 
@@ -108,12 +104,7 @@ export class EtcdBootstrap {
     this.#remember(own)
     const unanimous = others.every((other) => other.proposal === proposal)
     if (!unanimous || !this.#isIn(members)) return { kind: 'wait', proposal, present: seen.length, gone: [] }
-    const isUnique = others.every(({ nonce }) => nonce.startsWith(NONCE_PREFIX))
-    return {
-      kind: 'bootstrap',
-      token: own.digest + (isUnique ? proposal.slice(0, TOKEN_SUFFIX_CHARACTERS) : ''),
-      members,
-    }
+    return { kind: 'bootstrap', token: own.digest + proposal.slice(0, TOKEN_SUFFIX_CHARACTERS), members }
   }
 
   #waitWithoutProposal(names: ReadonlySet<string>, gone: readonly string[] = []): EtcdBootstrapDecision {

@@ -7,11 +7,6 @@ import type { Member } from '#gossip'
 /** Name of the LAN gossip tag. */
 export const ETCD_GOSSIP_TAG = 'etcd'
 
-/**
- * Minimum schema version that a server must advertise to reconcile etcd membership. Older releases lack that feature.
- */
-const MIN_RECONCILER_SCHEMA = 2
-
 const PHASES = ['waiting', 'bootstrapping', 'member'] as const
 /** The startup phase of a server's etcd member. */
 export type EtcdStartupPhase = (typeof PHASES)[number]
@@ -59,13 +54,12 @@ export function findEtcdAdvertisements(
 
 /**
  * Whether this server is responsible for reconciling etcd membership. The responsible server is the etcd member with
- * the lowest client URL, ignoring servers whose Hanse version cannot reconcile.
+ * the lowest client URL.
  *
  * @param others - all members of the LAN pool except this server
  */
 export function shouldReconcileEtcdMembers(clientUrl: string, others: readonly Member[], datacenter: string): boolean {
-  const able = others.filter((member) => (parseServerMember(member)?.schema ?? 0) >= MIN_RECONCILER_SCHEMA)
-  return findEtcdAdvertisements(able, datacenter).every(
+  return findEtcdAdvertisements(others, datacenter).every(
     (other) => other.phase !== 'member' || clientUrl < other.clientUrl,
   )
 }

@@ -121,13 +121,7 @@ export class LocalCaReconciler {
   #awaitedAgents(step: LocalCaStep | undefined): string {
     const { core, settings } = this.#dependencies
     const isRetired = step?.stage === 'retire' && settings.server && hasReachedLocalCaStep(settings.server, step)
-    return isRetired ? agentsBehindLocalCaRotation(core.gossip.lan, step.id) : this.#agentsAgainstRotation()
-  }
-
-  #agentsAgainstRotation(): string {
-    const { lan } = this.#dependencies.core.gossip
-    const [earlier] = hasClientAgents(lan) ? serversWithout(lan.members(), 'agentsFollowCa') : []
-    return earlier ? 'the client agents of a server before 0.6.0' : agentsAgainstLocalCaRotation(lan)
+    return isRetired ? agentsBehindLocalCaRotation(core.gossip.lan, step.id) : agentsAgainstLocalCaRotation(core.gossip.lan)
   }
 
   #signerOf(certPem: string) {
@@ -149,7 +143,7 @@ export class LocalCaReconciler {
 
   #ability(certPem: string): LocalCaAbility {
     const { state } = this.#dependencies.core
-    const hasClients = this.#agentsAgainstRotation() !== ''
+    const hasClients = agentsAgainstLocalCaRotation(this.#dependencies.core.gossip.lan) !== ''
     if (state.read(controllerRotatesLocalCa).value) return hasClients ? 'unsafe' : 'able'
     if (hasClients) return 'clients'
     return this.#rotatableCaOf(certPem) ? 'able' : 'no-key'

@@ -41,7 +41,7 @@ export const agentsAgainstLocalCaRotation = (lan: GossipPool): string =>
   describeAgents(lan, ({ tags, status }) => {
     const down = status === 'alive' ? '' : ', and is down'
     if (tags[LOCAL_CA_TAG] === OWN_CERTIFICATE) return `has a cert_file instead of auto_encrypt${down}`
-    return tags[LOCAL_CA_TAG] ? undefined : `runs ${isHanseBuild(tags) ? 'a release before 0.6.0' : 'Consul'}${down}`
+    return tags[LOCAL_CA_TAG] ? undefined : `${isHanseBuild(tags) ? 'has not reported its CA' : 'runs Consul'}${down}`
   })
 
 /** Describes the client agents that may still trust the CA that a rotation has retired. */

@@ -182,8 +182,7 @@ export class CheckRunner {
         this.#log.warn(spec.id, message, { check: spec.id, ...fields })
       const dependencies = { clock, env, identity: identity?.(), signal: stop.signal, maxOutputBytes, warn }
       result = await PROBES_BY_CHECK_KIND[kind]((detour ?? spec).type, dependencies)
-      // Fall back to probing the application directly. A sidecar does not proxy checks while the sidecar is starting,
-      // or if it runs an earlier Hanse version.
+      // Fall back to probing the application directly. A sidecar does not proxy checks while the sidecar is starting.
       if (detour && result.status === 'critical') {
         const direct = await PROBES_BY_CHECK_KIND[kind](spec.type, dependencies)
         if (direct.status !== 'critical') result = direct

@@ -4,7 +4,7 @@
  *
  * A removed check stays in its service's definition, because its siblings' IDs and a sidecar's default checks depend on
  * it. The file lists its ID instead. Likewise, a sidecar that a later registration omits no longer follows from that
- * definition, so the file has the sidecar's own too. Earlier releases ignore both, which keeps a rollback possible.
+ * definition, so the file has the sidecar's own too.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Logger } from '#base'

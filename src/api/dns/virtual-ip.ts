@@ -28,7 +28,7 @@ export async function resolveVirtualIp(
   { token, signal }: { readonly token: string; readonly signal: AbortSignal },
 ): Promise<string> {
   const addressOf = (name: string) => {
-    // A server of an earlier release ignores PeerName, and must not return a local service's address.
+    // A server that ignores PeerName must not return a local service's address.
     const ServiceName = upstreamId(name, peer === '' ? datacenter : `${peer}.peer`, endpoints.datacenter)
     const args = ServiceSpecificRequest.of({ ServiceName, PeerName: peer, Token: token, AllowStale: true })
     return endpoints

@@ -16,7 +16,6 @@ const MAX_REPORTED_CHARACTERS = 100
 /** Bounds the second parse, which is slow and precedes authorization. It leaves room for 10,000 intention sources. */
 const MAX_CHECKED_VALUES = 65_536
 const UNKNOWN = { header: 'X-Hanse-Ignored-Fields', message: 'ignored unknown fields in an ACL write' }
-const REPEATED = { header: 'X-Hanse-Repeated-Keys', message: 'ignored values of repeated keys in a write' }
 const DOUBTFUL = { header: 'X-Hanse-Warnings', message: 'a written config entry may not work as intended' }
 const MAX_WARNING_CHARACTERS = 400
 
@@ -73,18 +72,15 @@ export function accessWriteHandler(
     const check: CheckBody = async (body, kind, lost) => {
       const unknown = lost?.unknown ?? []
       const inBody = repeatedKeysIn(body.toString(), kind)
-      // The CLI converts files to JSON, which loses their repetitions, and does not know the generation of defaults.
+      // The CLI converts files to JSON, which loses their repetitions.
       const inFile = request.query.getAll('repeated-key')
       const repeated = [...(inFile.length > 0 ? inFile : inBody), ...(lost?.repeated ?? [])]
-      if (unknown.length + repeated.length === 0) return
       // A client agent that has just started learns its servers' settings when it first resolves a token.
-      if (endpoints.isClientAgent) await endpoints.permissionsOf('', request.remoteAddress)
+      if (unknown.length > 0 && endpoints.isClientAgent) await endpoints.permissionsOf('', request.remoteAddress)
       const rejected = unknown.find((part) => part.looksLikeRestriction || endpoints.acl.rejectsUnknownFields)
       if (rejected) throw rejection(rejected.problem)
+      if (repeated.length > 0) throw rejection(`a repeated key would lose a value: ${listed(repeated)}`)
       if (unknown.length > 0) warnings.push({ ...UNKNOWN, fields: listed(unknown.map(({ path }) => path)) })
-      if (repeated.length === 0) return
-      if (endpoints.acl.rejectsRepeatedKeys) throw rejection(`a repeated key would lose a value: ${listed(repeated)}`)
-      warnings.push({ ...REPEATED, fields: listed(repeated) })
     }
     const response = await write(request, check, warn)
     if (warnings.length === 0) return response

@@ -1,9 +1,9 @@
 /**
- * Finds the warnings for a written config entry. The agent does so, because a client does not know the generation of defaults.
+ * Finds the warnings for a written config entry.
  */
 import { HanseError } from '#base'
 import { type ConfigEntry, DCSpecificRequest, LocalEntryQuery, ServiceSpecificRequest } from '#codec'
-import { catalog, configEntry, egressDefaultsOf, health } from '#endpoints'
+import { catalog, configEntry, health } from '#endpoints'
 import { egressCounterpartOf, findEgressWarnings, findNoEffectOnService, findNoEffectWarnings } from '#mesh'
 import type { ApiRequest } from '../http/request.ts'
 import { readExportedRoutingWarnings, readUnknownPeerWarnings } from './export-warnings.ts'
@@ -52,7 +52,5 @@ async function readEgressWarnings(
   if (Kind === undefined) return []
   const query = LocalEntryQuery.of({ Kind, Datacenter: request.datacenter, AllowStale: true })
   const { Entries } = await endpoints.call(configEntry.listEffectiveEntries, query, request)
-  // A client agent that has just started learns its servers' settings when it first resolves a token.
-  if (endpoints.isClientAgent) await endpoints.permissionsOf('', request.remoteAddress)
-  return findEgressWarnings(entry, Entries?.map(({ Entry }) => Entry) ?? [], egressDefaultsOf(endpoints))
+  return findEgressWarnings(entry, Entries?.map(({ Entry }) => Entry) ?? [])
 }

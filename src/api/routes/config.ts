@@ -81,12 +81,12 @@ function getHandler(context: RouteContext): RouteHandler {
  * Returns an entry as Consul's Go client expects it. The differences are not part of the schemas, whose JSON also
  * serves to compare entries.
  */
-function entryJson({ endpoints }: RouteContext, entry: ConfigEntry): unknown {
+function entryJson(entry: ConfigEntry): unknown {
   const json = Object(configEntryToJson(entry))
   if (entry.Kind === 'ingress-gateway' && entry.Defaults !== null) {
     json.Defaults = { MaxConnections: 0, MaxPendingRequests: 0, MaxConcurrentRequests: 0, ...json.Defaults }
   }
-  if (entry.Kind === 'jwt-provider' && endpoints.responses.NumericJWKSTimeout) {
+  if (entry.Kind === 'jwt-provider') {
     const timeout = entry.JSONWebKeySet?.Remote?.JWKSCluster?.ConnectTimeout
     if (timeout) json.JSONWebKeySet.Remote.JWKSCluster.ConnectTimeout = Number(timeout)
   }
@@ -102,7 +102,7 @@ function oneEntry(context: RouteContext) {
       return ConfigEntryQuery.of({ ...target, Kind, Name })
     },
     present: ({ Entry }, request) => {
-      if (Entry !== null) return lazyJsonContent(() => entryJson(context, Entry))
+      if (Entry !== null) return lazyJsonContent(() => entryJson(Entry))
       const { kind, name } = kindAndName(request)
       return missingEntry(kind, name)
     },
@@ -117,7 +117,7 @@ function entriesOfKind(context: RouteContext) {
     present: ({ Entries }) =>
       lazyJsonListContent(
         () => Entries,
-        (entry) => entryJson(context, entry),
+        entryJson,
       ),
   })
 }
@@ -136,7 +136,7 @@ function allEntries(context: RouteContext) {
     present: ({ Entries }) =>
       lazyJsonListContent(
         () => Entries,
-        (entry) => entryJson(context, entry),
+        entryJson,
       ),
   })
 }

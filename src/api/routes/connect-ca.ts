@@ -46,10 +46,7 @@ export function connectCaRoutes(context: RouteContext, agent: AgentBackend): Rou
   ]
 }
 
-/**
- * Lists the instances of one kind (`?kind=connect-proxy`). Mesh gateways of the first Hanse version build their routes
- * from this list.
- */
+/** Lists the instances of one kind (`?kind=connect-proxy`). */
 function dumpHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     operation: internal.serviceDump,
@@ -70,7 +67,7 @@ function rootsHandler(context: RouteContext, isAlwaysCached = false): RouteHandl
     present: (reply, { query, datacenter }) => {
       // The RPC responds in any case, because it also tells secondaries which data their primary has.
       const isLocal = datacenter === '' || datacenter === context.endpoints.datacenter
-      if (isLocal && context.endpoints.responses.RejectsCARoots) throw endpointError('CONNECT_DISABLED', {})
+      if (isLocal && context.endpoints.rejectsCaRoots) throw endpointError('CONNECT_DISABLED', {})
       const roots = reply.Roots ?? []
       if (!isPem(query))
         return lazyJsonContent(() => ({ ...(IndexedCARoots.toJson(reply) as object), Roots: roots.map(CARoot.toJson) }))

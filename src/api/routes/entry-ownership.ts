@@ -44,7 +44,7 @@ async function ownershipOf({ endpoints }: RouteContext, request: ApiRequest, Ent
   const Meta = { [EXTERNAL_SOURCE_META_KEY]: EXTERNAL_SOURCE_KUBERNETES, [SOURCE_DATACENTER_META_KEY]: claimed }
   const owned = isOwned ? Entry : { ...Entry, Meta }
   const args = EntryResourcesRequest.of({ Datacenter: request.datacenter, Entry: owned })
-  // The servers may be of an earlier release.
+  // Consul's servers lack the operation.
   const reply = await endpoints.call(configEntry.listEntryResources, args, request).catch(unlessHanseError)
   const Resources = reply ? reply.Resources : presumedResourcesOf(owned, PrimaryDatacenter)
   return EntryOwnership.of({ Entry, PrimaryDatacenter, Resources })
@@ -58,8 +58,8 @@ export function entryOwnershipRoute(context: RouteContext): Route {
     const entry = await read(true).catch((error: unknown) => unlessHanseError(error) ?? read(false))
     const ownership = await ownershipOf(context, request, entry, request.query.get('owner') ?? '')
     const Edit = findUndoneEdit(ownership, 'changed') ?? null
-    const RefusesUnchecked = context.endpoints.responses.RefusesUncheckedEdits
-    return jsonResponse(EntryOwnership.toJson({ ...ownership, Edit, RefusesUnchecked }), request.pretty)
+    // Without RefusesUnchecked, the CLI of 0.6.0 only warns of an edit that it cannot check.
+    return jsonResponse(EntryOwnership.toJson({ ...ownership, Edit, RefusesUnchecked: true }), request.pretty)
   })
   return { pattern: '/v1/internal/entry-ownership/', methods: { GET } }
 }

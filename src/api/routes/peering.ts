@@ -81,7 +81,7 @@ export function peeringRoutes(context: RouteContext): Route[] {
     { pattern: '/v1/peering/token', methods: { POST: write(generatePeeringToken, 'GenerateToken') } },
     { pattern: '/v1/peering/establish', methods: { POST: write(establishPeering, 'Establish') } },
     { pattern: '/v1/peering/', methods: { GET: one('peering', unknown), DELETE: remove } },
-    // On Consul's route, earlier releases respond to every name as if it had no peering.
+    // Unlike Consul's route, this tells a missing peering from an agent that has no such route.
     { pattern: '/v1/internal/peering/', methods: { GET: one('peering or none', absent) } },
     { pattern: '/v1/exported-services', methods: { GET: exported } },
   ]

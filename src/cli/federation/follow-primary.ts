@@ -96,24 +96,6 @@ entries and signs them with the primary's token, which it does not send. The dat
 async function printPlan({ flags, print }: CommandContext, agent: AgentApi): Promise<number> {
   const isJson = flags.choice('format', ['pretty', 'json']) === 'json'
   const plan = await agent.get(DOING, PLAN)
-  const { describeMergePlan } = await import('#acl')
-  print(isJson ? JSON.stringify(MergePlan.toJson(plan)) : describeMergePlan(plan))
-  return 0
-}
-
-/** Returns the request body with which the datacenter can write to the primary; undefined if the operator declines. */
-async function authorization(context: CommandContext, agent: AgentApi, ClusterID: string): Promise<object | undefined> {
-  const { flags, print } = context
-  const [tokenFile, signed] = [flags.string('primary-token-file'), flags.string('approval-file')]
-  if (signed) return { Approval: JSON.parse(await readArgumentText(signed === '-' ? signed : `@${signed}`, context)) }
-  if (tokenFile === undefined) return {}
-  const signsOnly = flags.bool('invited') || flags.has('plan')
-  const token = readTextFile(tokenFile).trim()
-  const plan = await agent.get(DOING, PLAN).catch((error: Error) => {
-    const isEarlierRelease = error.cause instanceof HanseError && error.cause.facts['statusCode'] === 405
-    if (!isEarlierRelease || signsOnly) throw error
-    return MergePlan.of()
-  })
   if (!plan.Invited && !signsOnly) return { PrimaryToken: token }
   if (!flags.bool('keep') || plan.ClusterID !== ClusterID) return {}
   const { approveMerge, describeMergePlan, mergePlanDigest } = await import('#acl')

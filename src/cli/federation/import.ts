@@ -23,7 +23,6 @@ import { ignoredGossipKeyWarning } from '../gossip-key.ts'
 import { readArgumentText } from '../input.ts'
 import { validateNameFlag } from '../tls/ca-create.ts'
 import { buildCertificateFields, CERTIFICATE_FLAGS, DEFAULT_CERTIFICATE_DOMAIN } from '../tls/cert-create.ts'
-import { unsetDirectoryWarning } from './directory-defaults.ts'
 
 const SECRET_MODE = 0o600
 const PUBLIC_MODE = 0o644
@@ -163,7 +162,6 @@ certificate expires. Delete the secret afterwards.`,
       await ignoredGossipKeyWarning(dataDir, secret.gossipEncryptionKey),
       await unusedTokenWarning(config),
       isNew ? await existingDataWarning(dataDir) : undefined,
-      isNew ? await unsetDirectoryWarning(directory) : undefined,
     ]
     for (const warning of warnings) if (warning !== undefined) warn(warning)
     return 0

@@ -53,16 +53,12 @@ expired. With ACLs, the command needs a global token with acl:write and operator
       ...(flags.has('config-write') && { ConfigWritePrefixes: flags.list('config-write') }),
     }
     return withAgentApi(context, async (agent) => {
-      const { Invitation, Datacenter, ExpiresAt, OutboundOnly } = await agent.write(
+      const { Invitation, Datacenter, ExpiresAt } = await agent.write(
         'Error inviting the datacenter',
         'PUT',
         INVITATION,
         body,
       )
-      if (body.OutboundOnly && !OutboundOnly) {
-        const message = '-outbound-only needs Hanse 0.4.0 or later on this agent and on the primary’s servers'
-        throw cliError('ARGUMENTS', { message })
-      }
       print(Invitation)
       warn(`==> Datacenter "${Datacenter}" can use this invitation once, until ${ExpiresAt}.`)
       return 0

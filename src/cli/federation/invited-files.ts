@@ -14,7 +14,6 @@ import { cliError } from '../errors.ts'
 import type { FileToWrite } from '../file-set.ts'
 import { generateGossipKey } from '../keygen.ts'
 import { buildCertificateFields } from '../tls/cert-create.ts'
-import { type InheritedDefaults, inheritDefaults } from './directory-defaults.ts'
 
 export const MANAGEMENT_TOKEN_FILE = 'management.token'
 const SECRET_MODE = 0o600
@@ -25,7 +24,7 @@ interface EarlierSettings {
   readonly defaults?: string
   readonly encrypt?: string
   readonly federation?: { readonly outbound_only?: boolean }
-  readonly acl?: { readonly enabled?: boolean; readonly tokens?: { readonly local_management?: string } }
+  readonly acl?: { readonly tokens?: { readonly local_management?: string } }
 }
 
 const presentText = (path: string) => (existsSync(path) ? readTextFile(path) : undefined)
@@ -51,22 +50,15 @@ function readExistingSettings(path: string, datacenter: string): EarlierSettings
   )
 }
 
-/** A later run, as for a new certificate, must not change the generation of a running datacenter. */
-const keptDefaults = ({ defaults, acl, encrypt }: EarlierSettings): InheritedDefaults => ({
-  defaults,
-  ...(acl?.enabled === false && { acl: { enabled: false } }),
-  ...(encrypt === '' && { encrypt }),
-})
-
 /**
  * Generates the contents of the configuration directory, without writing to disk.
  * @returns the files, and whether the directory already contains this invitation
  */
-export async function generateInvitedDatacenterFiles(
+export function generateInvitedDatacenterFiles(
   invitation: Invitation,
   directory: string,
   flags: Flags,
-): Promise<{ readonly files: readonly FileToWrite[]; readonly isKnown: boolean }> {
+): { readonly files: readonly FileToWrite[]; readonly isKnown: boolean } {
   const { datacenter, domain, acls } = invitation
   const at = (name: string) => join(directory, name)
   const name = `${datacenter}-server-${domain}-0`
@@ -96,11 +88,13 @@ export async function generateInvitedDatacenterFiles(
   })
   const isOutboundOnly = invitation.outboundOnly || earlier.federation?.outbound_only
   const settings = {
-    ...(earlier.federation ? keptDefaults(earlier) : await inheritDefaults(invitation, directory)),
+    // A later run, as for a new certificate, keeps the shorthand and its opt-out, on which other files may rely.
+    defaults: earlier.defaults,
+    ...(earlier.encrypt === '' && { encrypt: '' }),
     ...common,
     domain,
     federation: { invitation_file: invitationFile, ...(isOutboundOnly && { outbound_only: true }) },
-    ...(acls && { acl: { ...Object(acl), tokens: { local_management: token } } }),
+    acl: acls ? { ...Object(acl), tokens: { local_management: token } } : { enabled: false },
   }
   const line = `${renderInvitation(invitation)}\n`
   const files = [

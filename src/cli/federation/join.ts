@@ -13,7 +13,6 @@ import { cliError } from '../errors.ts'
 import { writeFileSet } from '../file-set.ts'
 import { readArgumentText } from '../input.ts'
 import { CERTIFICATE_FLAGS } from '../tls/cert-create.ts'
-import { unsetDirectoryWarning } from './directory-defaults.ts'
 import { FILE_WRITE_OUTCOME_LABELS } from './import.ts'
 import { generateInvitedDatacenterFiles, MANAGEMENT_TOKEN_FILE } from './invited-files.ts'
 
@@ -28,7 +27,7 @@ joins the federation at startup, so start it before the invitation expires. The 
 - the invitation
 - a CA, a server certificate and a gossip key, all used only by this datacenter
 - with ACLs, the datacenter's local management token, in ${MANAGEMENT_TOKEN_FILE}
-- the primary's generation of defaults, if that is 0.5 or later and your own files there name none
+- the settings, with ACLs and gossip encryption as in the primary
 
 If the datacenter has several servers, pass their addresses with -additional-ipaddress, and copy the directory to each server.
 Run the command again with -force to renew the certificate; the CA, gossip key and token stay the same.
@@ -70,7 +69,7 @@ With ACLs, use a token of that datacenter with acl:write and operator:write, or 
         return 0
       })
     }
-    const { files, isKnown } = await generateInvitedDatacenterFiles(invitation, resolve(directory), flags)
+    const { files, isKnown } = generateInvitedDatacenterFiles(invitation, resolve(directory), flags)
     const { datacenter, expiresAtMs } = invitation
     if (!isKnown && expiresAtMs <= systemClock.wallMs()) {
       throw joinError('INVITATION_EXPIRED', { datacenter, expiredAt: new Date(expiresAtMs).toISOString() })
@@ -78,8 +77,6 @@ With ACLs, use a token of that datacenter with acl:write and operator:write, or 
     const outcomes = writeFileSet(files, { replace: flags.bool('force') })
     for (const [index, { path }] of files.entries())
       print(`==> ${FILE_WRITE_OUTCOME_LABELS[outcomes[index] ?? 'saved']} ${path}`)
-    const unset = outcomes.at(-1) === 'saved' && (await unsetDirectoryWarning(resolve(directory), invitation.defaults))
-    if (unset) warn(unset)
     return 0
   },
 }

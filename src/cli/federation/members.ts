@@ -78,7 +78,7 @@ async function fetchMembers(agent: AgentApi): Promise<FederationMembers> {
     throw cliError('REQUEST_FAILED', {
       doing: ERROR_PREFIX,
       reason: 'this datacenter has no list of federation members',
-      hint: 'the member list requires a federation, and a primary that runs this release of Hanse; run: hanse federation status',
+      hint: 'the member list requires a federation, and a primary that runs Hanse; run: hanse federation status',
     })
   }
   if (!local.Members?.some(({ Report }) => Report.State === 'unknown')) return local

@@ -45,12 +45,7 @@ export class HanseApi {
 
   apply(request: Partial<TakeoverApplyRequest>): Promise<void> {
     const body = TakeoverApplyRequest.toJson(TakeoverApplyRequest.of(request))
-    return this.put('Error recording the takeover', '/v1/operator/takeover', { body }).catch((error: unknown) => {
-      // Servers of 0.3 reject this field.
-      const { Plan } = request
-      if (!Plan?.ReplicatedDefaultsIndex || !errorMessageOf(error).includes('ReplicatedDefaultsIndex')) throw error
-      return this.apply({ ...request, Plan: { ...Plan, ReplicatedDefaultsIndex: 0 } })
-    })
+    return this.put('Error recording the takeover', '/v1/operator/takeover', { body })
   }
 
   get<T>(doing: string, resource: ApiResource<T>, query: RequestOptions['query'] = {}): Promise<T> {

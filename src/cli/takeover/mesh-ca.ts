@@ -14,7 +14,7 @@ export function checkCaProvider(
   isPrimary: boolean,
 ): boolean {
   const before = problems.length
-  const report = (provider: string | undefined, problem: string) => {
+  const report = (provider: string, problem: string) => {
     const found = servers.filter(({ Settings }) => Settings && Settings['connect.ca_provider'] === provider)
     if (found.length > 0) problems.push(`${listNames(found.map(({ Name }) => Name))}: ${problem}`)
   }
@@ -26,7 +26,6 @@ export function checkCaProvider(
       )
     return false
   }
-  report(undefined, 'Consul uses Vault as its CA, which needs Hanse 0.5.0 or later')
   if (isPrimary)
     report(
       'consul',

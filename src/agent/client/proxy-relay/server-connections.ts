@@ -11,7 +11,7 @@ import { GRPC_STATUS, type GrpcClientCall, GrpcClientConnection, GrpcError, PROT
 /** The time for TCP, TLS and the server's first HTTP/2 frame. The kernel accepts connections for a hung server. */
 const CONNECT_TIMEOUT_MS = 5_000
 const IDLE_TIMEOUT_MS = 30_000
-/** The statuses that another server might not return. Consul's servers and older releases lack the relayed methods. */
+/** The statuses that another server might not return. Consul's servers lack the relayed methods. */
 const SERVER_FAULTS: readonly number[] = [
   GRPC_STATUS.unavailable,
   GRPC_STATUS.resourceExhausted,
