@@ -76,6 +76,26 @@ export const agentError = errorTable({
     hint: () =>
       'remove the Hanse servers from retry_join and retry_join_wan of all Consul servers and agents, and start this server again. Then run: hanse takeover -consul-addr ADDRESS (see docs/guides/migrate-from-consul.md)',
   },
+  UNPROTECTED_DATACENTER: {
+    status: 400,
+    message: ({ datacenter }: { datacenter: string }) =>
+      `Cannot create datacenter "${datacenter}": this server listens beyond loopback, and its settings mention none of TLS, ACLs and gossip encryption`,
+    hint: () =>
+      'run `hanse init`, which writes the recommended settings. To run without protection, as when you take over an unprotected Consul datacenter, add: acl { enabled = false }',
+  },
+  SWITCH_OMITTED: {
+    status: 400,
+    message: ({ path, names }: { path: string; names: string; on: string; off: string }) =>
+      `Cannot start without these settings, which were on when an agent last ran in "${path}": ${names}`,
+    hint: ({ on, off }: { path: string; names: string; on: string; off: string }) =>
+      `to keep the protection, set ${on}. To turn it off, set ${off}`,
+  },
+  SERVER_TOO_OLD: {
+    status: 500,
+    message: ({ datacenter, servers }: { datacenter: string; servers: string }) =>
+      `Cannot upgrade datacenter "${datacenter}" while it has a server of a release before 0.6.0: ${servers}`,
+    hint: () => 'upgrade all servers to 0.6.0 first, or stop all servers and start the new ones on the same data',
+  },
   OTHER_DATA: {
     status: 500,
     message: (facts: {

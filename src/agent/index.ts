@@ -22,7 +22,9 @@ export { isNewDataDirectory } from './node-id.ts'
 export { startAgent, startServer } from './start-agent.ts'
 export { openDataDirectory } from './store/data-directory.ts'
 export { hasServerData, rejectConsulDataDirectory } from './store/data-kinds.ts'
+export { recordedSwitches, rejectOmittedSwitches } from './switch-record.ts'
 export type { DryRunResult } from './takeover/dry-run.ts'
+export { checkUnprotectedServer } from './unprotected.ts'
 
 /** Loads the DNS proxy of a Kubernetes cluster with external servers. */
 export const loadDnsProxy = () => import('./client/dns-proxy.ts')

@@ -5,6 +5,7 @@ import { existsSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { errorCodeOf, errorMessageOf, type Random, replaceFile, uuid } from '#base'
 import { agentError } from './agent-errors.ts'
+import { hasServerData } from './store/data-kinds.ts'
 
 const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/
 /**
@@ -40,9 +41,25 @@ export function loadOrCreateNodeId(
   return id
 }
 
+/** Marks a directory whose node ID is from a server that has not found a datacenter yet. */
+const UNJOINED_FILE = 'unjoined'
+
+/** Keeps a data directory new in spite of its node ID, also if the server is killed. @throws DATA_DIR_UNWRITABLE */
+export function markUnjoined(dataDir: string): void {
+  const path = join(dataDir, UNJOINED_FILE)
+  try {
+    replaceFile(path, '')
+  } catch (error) {
+    throw agentError('DATA_DIR_UNWRITABLE', { path, reason: errorMessageOf(error) }, error)
+  }
+}
+
+export const clearUnjoined = (dataDir: string): void => rmSync(join(dataDir, UNJOINED_FILE), { force: true })
+
 /** Whether no agent has started in a data directory yet. One that cannot be read counts as used. */
 export function isNewDataDirectory(dataDir: string): boolean {
   try {
+    if (existsSync(join(dataDir, UNJOINED_FILE))) return !hasServerData(dataDir)
     return statSync(join(dataDir, 'node-id'), { throwIfNoEntry: false }) === undefined
   } catch {
     return false

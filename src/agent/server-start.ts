@@ -3,7 +3,7 @@
  * silent server failed after about five seconds, which invalidates its node's sessions. Keep the imports few.
  */
 
-import { Metrics } from '#base'
+import { type HanseError, Metrics } from '#base'
 import { AuditLog, withPrimaryDatacenterGetter } from '#endpoints'
 import { storeError } from '#store'
 import type { Agent, ServerMember } from './agent.ts'
@@ -13,11 +13,13 @@ import { openStandaloneStore } from './core/data.ts'
 import { EffectivePrimaryDatacenter } from './core/effective-primary.ts'
 import { startServerNetwork } from './core/network.ts'
 import type { ServerCoreDependencies, ServerCoreOptions } from './core/options.ts'
-import { loadOrCreateNodeId } from './node-id.ts'
+import { clearUnjoined, loadOrCreateNodeId, markUnjoined } from './node-id.ts'
 import { type ConfigWithTlsIdentities, loadConfigTlsIdentities } from './settings.ts'
 import { type DataDirectory, openDataDirectory } from './store/data-directory.ts'
 import { rejectConsulDataDirectory } from './store/data-kinds.ts'
 import { locateStore } from './store/location.ts'
+import { guardSwitches } from './switch-record.ts'
+import { checkUnprotectedServer } from './unprotected.ts'
 
 /**
  * Starts a server and resolves once it is serving.
@@ -29,12 +31,25 @@ export async function assembleServer(options: AgentOptions, dependencies: AgentD
   const { config } = options
   const settings = loadConfigTlsIdentities(config, dependencies.clock)
   rejectConsulDataDirectory(config)
-  const started = new ComponentStack(dependencies.logSink.logger('agent'))
+  const creationRefusal = checkUnprotectedServer(config)
+  const log = dependencies.logSink.logger('agent')
+  const started = new ComponentStack(log)
   const directory = started.add(openDataDirectory(config.dataDir), (opened) => opened.release())
   try {
-    const member = await startMember(options, dependencies, settings, directory, started)
+    const recordSwitches = guardSwitches(config, started, log)
+    if (creationRefusal) {
+      log.warn('this server can only join a running datacenter', {
+        reason: creationRefusal.message,
+        remedy: creationRefusal.hint ?? '',
+      })
+      markUnjoined(directory.path)
+    }
+    const member = await startMember(options, dependencies, { settings, directory, creationRefusal }, started)
     const { startComponents } = await import('./agent.ts')
-    return await startComponents(options, member, started)
+    const agent = await startComponents(options, member, started)
+    clearUnjoined(directory.path)
+    recordSwitches()
+    return agent
   } catch (error) {
     await started.stop()
     // If two servers start at once on the same empty data directory, the newly created files belong to the server that
@@ -44,11 +59,16 @@ export async function assembleServer(options: AgentOptions, dependencies: AgentD
   }
 }
 
+interface CheckedStart {
+  readonly settings: ConfigWithTlsIdentities
+  readonly directory: DataDirectory
+  readonly creationRefusal: HanseError | undefined
+}
+
 async function startMember(
   { config: configured }: AgentOptions,
   { logSink, clock, random, openStore, openAuditLog, signal = new AbortController().signal }: AgentDependencies,
-  settings: ConfigWithTlsIdentities,
-  directory: DataDirectory,
+  { settings, directory, creationRefusal }: CheckedStart,
   started: ComponentStack,
 ): Promise<ServerMember> {
   const log = logSink.logger('agent')
@@ -61,6 +81,7 @@ async function startMember(
     primary,
     loadedConfig: () => settings.config,
     moveFrom: location.moveFrom,
+    creationRefusal,
     nodeId: loadOrCreateNodeId(directory.path, config.nodeId, random, config.nodeName),
     dataDir: directory.path,
     identity: () => settings.server,

@@ -25,6 +25,7 @@ import { writePidFile } from './pid-file.ts'
 import { ReadinessReporter } from './readiness.ts'
 import { isCausedByAbort, wasInterrupted } from './signals.ts'
 import { Syslog } from './syslog.ts'
+import { checkUpgrade } from './upgrade-check.ts'
 
 /** Runs an operation on a file named in the configuration. @throws FILE_UNWRITABLE if the operation fails */
 function withFile<T>(path: string, work: () => T): T {
@@ -166,6 +167,7 @@ export async function runAgent(context: CommandContext, onRunning = (_agent: Run
   let pid: ReturnType<typeof writePidFile> | undefined
   const readiness = new ReadinessReporter(systemClock, logSink.logger('agent'))
   try {
+    for (const warning of await checkUpgrade(config)) logSink.logger('agent').warn(warning)
     if (pidFile !== '') pid = withFile(pidFile, () => writePidFile(pidFile))
     const failure = await serve(loaded, logSink, readiness, context, onRunning)
     pid?.remove()

@@ -134,8 +134,7 @@ export const cliError = errorTable({
   POD_NOT_AUTHORIZED: {
     status: 403,
     message: ({ service }: { service: string }) => `The pod's ACL token is not authorized for its service "${service}"`,
-    hint: () =>
-      "check that the pod's ServiceAccount matches connectInject.aclBindingRuleSelector",
+    hint: () => "check that the pod's ServiceAccount matches connectInject.aclBindingRuleSelector",
   },
   TUNNEL_NOT_POSSIBLE: {
     status: 400,

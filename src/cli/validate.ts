@@ -10,6 +10,7 @@ import { LOCAL_AGENT_FLAGS } from './api-flags.ts'
 import { type Command, checkArgumentCount, type FlagSpecs, parseFlags } from './command.ts'
 import { cliError } from './errors.ts'
 import { ignoredGossipKeyWarning } from './gossip-key.ts'
+import { checkUpgrade } from './upgrade-check.ts'
 
 const SERVICES_ONLY_HINT =
   'These files contain only services and checks: register them with `hanse services register`, or validate the whole configuration directory'
@@ -33,6 +34,9 @@ export const command: Command = {
 agent with flags, such as -server, pass them here too. If validation succeeds, an agent can start on this host, provided that the
 configured ports are free and the configured directories are writable. An expired certificate or CA is an error, and one that expires
 soon is a warning.
+
+It also refuses what an agent would: a new server without any protection, and settings that omit a switch that was on at the last start.
+Before a server's upgrade, it lists the changes that can deny calls. Run it as the agent's user, because it reads the data directory.
 
 Before you replace a Consul client agent, run this command with -compare-agent as the agent's user. It probes the network checks in the
 configuration and the data directory, and compares the results with those of the agent at -http-addr. It runs no script and writes no file.`,
@@ -75,6 +79,7 @@ configuration and the data directory, and compares the results with those of the
       for (const warning of findConfiguredCertificateProblems(config, identities, systemClock)) warn(warning)
       const ofConsul = rejectConsulDataDirectory(config)
       if (ofConsul !== undefined) warn(ofConsul)
+      for (const warning of await checkProtection(config)) warn(warning)
       await checkPrograms(config, signal)
       const { dataDir, encrypt, disableKeyringFile } = config
       const unused = disableKeyringFile ? undefined : await ignoredGossipKeyWarning(dataDir, encrypt)
@@ -96,6 +101,21 @@ configuration and the data directory, and compares the results with those of the
     const comparing = { ...context, flags: own }
     return withAgentApi(comparing, (agent) => compareAgent(comparing, agent, loaded.config, loaded.identity))
   },
+}
+
+/** @returns warnings. @throws UNPROTECTED_DATACENTER, SWITCH_OMITTED */
+async function checkProtection(config: LoadedConfig['config']): Promise<readonly string[]> {
+  const { checkUnprotectedServer, recordedSwitches, rejectOmittedSwitches } = await import('#agent')
+  const refusal = checkUnprotectedServer(config)
+  if (refusal) return [`This server can only join a running datacenter. ${refusal.message}. Remedy: ${refusal.hint}`]
+  let wereOn: readonly string[] | undefined
+  try {
+    wereOn = recordedSwitches(config)
+  } catch (error) {
+    return [`The switches were not compared with those of the last start: ${errorMessageOf(error)}`]
+  }
+  if (wereOn) rejectOmittedSwitches(config, wereOn)
+  return checkUpgrade(config)
 }
 
 /** @throws FLAG_VALUE */

@@ -27,7 +27,10 @@ export class TestBed {
    */
   async make(options: Partial<DatacenterOptions> & { readonly name: string }): Promise<Datacenter> {
     const { root, ca, gossipKey } = this
-    const made = await Datacenter.make({ primary: 'dc1', root, ca, gossipKey, ...this.#shared, ...options }, this.programs)
+    const made = await Datacenter.make(
+      { primary: 'dc1', root, ca, gossipKey, ...this.#shared, ...options },
+      this.programs,
+    )
     this.#datacenters.push(made)
     return made
   }

@@ -9,6 +9,7 @@ import { ComponentStack } from '../component-stack.ts'
 import { loadOrCreateNodeId } from '../node-id.ts'
 import { loadConfigTlsIdentities } from '../settings.ts'
 import { openDataDirectory } from '../store/data-directory.ts'
+import { guardSwitches } from '../switch-record.ts'
 import { MAX_BUFFERED_EVENTS } from '../user-events.ts'
 import { startClientGossip } from './client-gossip.ts'
 
@@ -28,6 +29,7 @@ export async function startClientAgent(options: AgentOptions, given: AgentDepend
   const started = new ComponentStack(logSink.logger('agent'))
   const dataDir = started.add(openDataDirectory(config.dataDir), (opened) => opened.release()).path
   try {
+    const recordSwitches = guardSwitches(config, started, logSink.logger('agent'))
     const node = { nodeId: loadOrCreateNodeId(dataDir, config.nodeId, random, config.nodeName), dataDir }
     const dependencies = { logSink, clock, random, metrics: new Metrics() }
     const { gossip, rejoined } = await startClientGossip(settings, node, dependencies)
@@ -37,7 +39,9 @@ export async function startClientAgent(options: AgentOptions, given: AgentDepend
     await Promise.race([rejoined, sleep(clock, REJOIN_WAIT_MS)])
     const { assembleClientAgent } = await import('./client-agent.ts')
     const member = { ...dependencies, ...node, settings, gossip, takeEarlyEvents, started }
-    return await assembleClientAgent(options, member, signal)
+    const agent = await assembleClientAgent(options, member, signal)
+    recordSwitches()
+    return agent
   } catch (error) {
     // The data directory stays, because other members may already know the node ID.
     await started.stop()

@@ -10,10 +10,7 @@ import type { ConfigTreeReader } from './read.ts'
 export const readPodIps = (reader: ConfigTreeReader): readonly string[] =>
   reader.text('pod_ips').split(',').filter(Boolean)
 
-export function buildVirtualIpFamilies(
-  reader: ConfigTreeReader,
-  advertiseAddress: string,
-): VirtualIpFamilies {
+export function buildVirtualIpFamilies(reader: ConfigTreeReader, advertiseAddress: string): VirtualIpFamilies {
   const key = 'dns_config.ipv6_virtual_ips'
   const podIps = readPodIps(reader)
   const isIPv6First = isIPv6(podIps[0] ?? advertiseAddress)

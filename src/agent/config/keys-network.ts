@@ -24,19 +24,15 @@ const PORTS: ConfigKeyTable = {
   grpc_tls: supportedKey('int', 'gRPC over TLS, which serves xDS to Envoy', {
     unset: '8503 on a server, if that port is free; -1 on a client agent',
   }),
-  sidecar_min_port: supportedKey(
-    'int',
-    'First port that the agent assigns to sidecars; 0 assigns none',
-    { default: DEFAULT_PORT_RANGES.sidecar.first },
-  ),
+  sidecar_min_port: supportedKey('int', 'First port that the agent assigns to sidecars; 0 assigns none', {
+    default: DEFAULT_PORT_RANGES.sidecar.first,
+  }),
   sidecar_max_port: supportedKey('int', 'Last port that the agent assigns to sidecars', {
     default: DEFAULT_PORT_RANGES.sidecar.last,
   }),
-  expose_min_port: supportedKey(
-    'int',
-    'First port that the agent assigns to exposed checks; 0 assigns none',
-    { default: DEFAULT_PORT_RANGES.expose.first },
-  ),
+  expose_min_port: supportedKey('int', 'First port that the agent assigns to exposed checks; 0 assigns none', {
+    default: DEFAULT_PORT_RANGES.expose.first,
+  }),
   expose_max_port: supportedKey('int', 'Last port that the agent assigns to exposed checks', {
     default: DEFAULT_PORT_RANGES.expose.last,
   }),
@@ -295,14 +291,10 @@ export const HTTP_CONFIG_KEYS: ConfigKeyTable = {
         default: 0,
       },
     ),
-    enable_http2: supportedKey(
-      'bool',
-      'Offer HTTP/2 to new connections on the HTTPS port',
-      {
-        default: true,
-        reload: true,
-      },
-    ),
+    enable_http2: supportedKey('bool', 'Offer HTTP/2 to new connections on the HTTPS port', {
+      default: true,
+      reload: true,
+    }),
     ...ignoredKeys('use_cache:b'),
   }),
   ui_config: supportedSection('Web interface', {

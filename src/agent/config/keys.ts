@@ -297,10 +297,7 @@ const LOG_KEYS: ConfigKeyTable = {
       'Replaces `consul` in [the names of metrics](metrics.md#names-and-filters)',
       { default: 'consul' },
     ),
-    prefix_filter: supportedKey(
-      'strings',
-      'Prefixes of metrics to allow (`+consul.raft`) or block (`-consul.api`)',
-    ),
+    prefix_filter: supportedKey('strings', 'Prefixes of metrics to allow (`+consul.raft`) or block (`-consul.api`)'),
     filter_default: supportedKey('bool', 'Allow the metrics that no `prefix_filter` matches', { default: true }),
     ...ignoredKeys(
       'statsite_address:s enable_host_metrics:b disable_per_tenancy_usage_metrics:b ' +

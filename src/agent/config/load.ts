@@ -83,6 +83,10 @@ const origins = new WeakMap<RuntimeConfig, ConfigOrigin>()
 export const configOriginOf = (config: RuntimeConfig): ConfigOrigin =>
   origins.get(config) ?? { settings: {}, paths: [] }
 
+/** Reads the settings that a result of loadConfig() was built from. */
+export const configReaderOf = (config: RuntimeConfig): ConfigTreeReader =>
+  new ConfigTreeReader(configOriginOf(config).settings, CONFIG_KEYS)
+
 function mergeSources(input: LoadConfigInput) {
   const { warnings = [] } = input
   const problems = new ConfigProblems()

@@ -13,6 +13,7 @@ import { State } from '#state'
 import { agentError } from '../agent-errors.ts'
 import type { ComponentStack } from '../component-stack.ts'
 import { readEtcdMemberState } from '../etcd/record.ts'
+import { rejectOldServers } from '../members/old-servers.ts'
 import { dataDirCreatedMs } from '../node-id.ts'
 import { loadPendingSnapshot } from '../rebuild/pending-snapshot.ts'
 import { StoreMismatchGuard } from '../store/data-set-guard.ts'
@@ -68,7 +69,7 @@ export async function openStandaloneStore(
 
 /**
  * Opens the datacenter's state, after verifying that no other server of the datacenter uses a different store.
- * @throws OTHER_DATA, DATA_ELSEWHERE, STORE_ codes
+ * @throws OTHER_DATA, DATA_ELSEWHERE, SERVER_TOO_OLD, UNPROTECTED_DATACENTER, STORE_ codes
  */
 export async function openDatacenterState(
   options: ServerCoreOptions,
@@ -87,9 +88,12 @@ export async function openDatacenterState(
   }
   await waitForJoin(joined, FIRST_JOIN_TIMEOUT_MS, dependencies)
   if (ownStore === undefined && readEtcdMemberState(options.dataDir) === 'none') await untilLookedUp()
+  await rejectOldServers(gossip.lan, datacenter)
   const store =
     ownStore ??
     started.add(await openSharedStore(options, dependencies, gossip.lan, storeIdGuard), (shared) => shared.close())
+  // Gossip may have found more servers while etcd waited for its quorum.
+  if (ownStore === undefined) await rejectOldServers(gossip.lan, datacenter)
   const firstIndex = clockBasedIndex(clock.wallMs())
   const opening = State.open({ engine: store.engine, clock, log: log.named('state'), metrics, datacenter, firstIndex })
   const state = started.add(await opening, (tables) => tables.close())
@@ -148,12 +152,12 @@ async function openSharedStore(
 /**
  * Returns the `StoreIdentity` record that identifies the store. Creates the record if it is missing, unless another
  * server of the datacenter already has data.
- * @throws OTHER_DATA
+ * @throws OTHER_DATA, UNPROTECTED_DATACENTER
  */
 async function getOrCreateDataSet(
   state: State,
   storeIdGuard: StoreMismatchGuard,
-  { config, dataDir }: ServerCoreOptions,
+  { config, dataDir, creationRefusal }: ServerCoreOptions,
   { clock, random }: ServerCoreDependencies,
 ): Promise<StoreIdentity> {
   const known = state.read((tx) => tx.dataSet()).value
@@ -170,6 +174,8 @@ async function getOrCreateDataSet(
     const shared = state.read((tx) => tx.dataSet()).value
     if (shared) return shared
     if (conflict) throw conflict
+    // A member of a managed etcd has joined servers that may create the datacenter.
+    if (creationRefusal && !usesManagedEtcd(config)) throw creationRefusal
   }
   // Give an empty store the current time as its creation time, even if the data directory is older. When two stores
   // conflict, the older store wins. An empty store with an old creation time would therefore shut down the servers that

@@ -4,13 +4,7 @@
  */
 import { DAY_MS, HOUR_MS } from '#base'
 import { CADriver, vaultRootIdReader } from '#ca'
-import {
-  createMemberTrustView,
-  type Federation,
-  type FederationProblem,
-  serversWithout,
-  setUpMeshCaTrust,
-} from '#federation'
+import { createMemberTrustView, type Federation, type FederationProblem, setUpMeshCaTrust } from '#federation'
 import type { State } from '#state'
 import type { AgentTokens } from '../agent-tokens.ts'
 import { replicationTokenSecret } from './acls.ts'

@@ -1,7 +1,7 @@
 /**
  * The options and process-level dependencies from which a server's core is built.
  */
-import type { Clock, LogSink, Metrics, Random } from '#base'
+import type { Clock, HanseError, LogSink, Metrics, Random } from '#base'
 import type { AuditLog } from '#endpoints'
 import type { TlsIdentity } from '#net'
 import type { StoreEngine } from '#store'
@@ -21,6 +21,8 @@ export interface ServerCoreOptions {
   readonly dataDir: string
   /** The directory of an embedded store to migrate into the new etcd. See StoreLocation. */
   readonly moveFrom: string | undefined
+  /** Set if this server may only join a datacenter. It is thrown instead of creating one. */
+  readonly creationRefusal?: HanseError | undefined
   /** Returns the current RPC TLS identity, which a reload can change. */
   readonly identity: () => TlsIdentity | undefined
   /** Returns the current HTTPS identity. */

@@ -1,7 +1,3 @@
-/**
- * Encodes and parses the LAN gossip tag in which each server advertises the phase of its etcd member. No I/O.
- */
-import { parseServerMember } from '#federation'
 import type { Member } from '#gossip'
 
 /** Name of the LAN gossip tag. */

@@ -6,7 +6,7 @@
  * peers.ts discovers the other servers through gossip. bootstrap.ts and joining.ts create or join the cluster.
  * record.ts persists the member's identity.
  */
-import { type Clock, errorMessageOf, formatHostPort, type Logger, type Random } from '#base'
+import { type Clock, errorMessageOf, formatHostPort, type HanseError, type Logger, type Random, sleep } from '#base'
 import type { GossipPool } from '#gossip'
 import type { TlsIdentity } from '#net'
 import {
@@ -23,6 +23,7 @@ import { agentError } from '../agent-errors.ts'
 import type { RuntimeConfig, StoreConfig } from '../config/runtime.ts'
 import { isDerivedIdentity } from '../local-ca/certificates.ts'
 import { linkLocalCaFile, writeLocalCaFile } from '../local-ca/files.ts'
+import { rejectOldServers } from '../members/old-servers.ts'
 import type { EtcdBootstrapDecision, InitialEtcdMember } from './bootstrap.ts'
 import { createEtcdIdentityGetter, datacenterServerDnsName, validatedEtcdTlsFiles } from './certificates.ts'
 import { assertEtcdMemberNotCloned, becomeEtcdVoter, joinEtcdCluster } from './joining.ts'
@@ -37,6 +38,8 @@ export interface ManagedEtcdOptions {
   readonly dataDir: string
   readonly nodeId: string
   readonly identity: () => TlsIdentity | undefined
+  /** Set if this server may only join a datacenter. It is thrown instead of creating one. */
+  readonly creationRefusal?: HanseError | undefined
   /**
    * Migrates this server's existing data into the new etcd, before any other server may use that etcd. If `fill` is
    * set, this server bootstraps etcd alone and the other servers join afterwards.
@@ -56,6 +59,8 @@ export interface ManagedEtcdDependencies {
 }
 
 const TOKEN_BYTES = 8
+/** Long enough for gossip to spread a tag. */
+const ANNOUNCEMENT_MS = 2_000
 /** Outlasts a member's restart. */
 const RESTART_LEASE_MS = 30_000
 
@@ -267,12 +272,19 @@ export class ManagedEtcd {
   }
 
   async #bootstrapOrJoin(run: LaunchSettings): Promise<EtcdMemberRecord> {
-    const { log } = this.#dependencies
+    const { log, lan, clock, signal } = this.#dependencies
     const decision = this.#options.fill
       ? this.#bootstrapAlone()
       : await awaitBootstrapDecision(this.#self, this.#options.store.bootstrapServers, this.#joining)
     if (decision.kind === 'bootstrap') {
       const { members, token } = decision
+      const { creationRefusal } = this.#options
+      if (creationRefusal) {
+        // The other servers would otherwise keep waiting for this one, instead of reaching the same decision.
+        await this.#peers.announce('bootstrapping', '', token)
+        await sleep(clock, ANNOUNCEMENT_MS, signal)
+        throw creationRefusal
+      }
       log.info('bootstrapping etcd', { servers: members.map(({ name }) => name).join(',') })
       const record = { ...this.#owner, bootstrap: { members, token }, begun: false }
       this.#directory.write(record)
@@ -280,6 +292,7 @@ export class ManagedEtcd {
       await this.#launch(run, members, token)
       return record
     }
+    await rejectOldServers(lan, this.#options.config.datacenter)
     log.info('joining the existing etcd cluster', { endpoints: decision.clientUrls.join(',') })
     const record = { ...this.#owner, bootstrap: undefined, begun: false }
     const cluster = await joinEtcdCluster(this.#self, this.#joining)

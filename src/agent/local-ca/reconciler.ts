@@ -21,15 +21,10 @@ import {
   type LocalCaAbility,
   localCaStepName,
   localCaStepOf,
-  serversWithout,
   startReconcileLoop,
 } from '#federation'
 import type { ServerCore } from '../core/server-core.ts'
-import {
-  agentsAgainstLocalCaRotation,
-  agentsBehindLocalCaRotation,
-  hasClientAgents,
-} from '../members/client-members.ts'
+import { agentsAgainstLocalCaRotation, agentsBehindLocalCaRotation } from '../members/client-members.ts'
 import type { ConfigWithTlsIdentities } from '../settings.ts'
 import { findConfiguredCa, needsRenewal } from './certificates.ts'
 import { readLocalCaState, writeLocalCaState } from './files.ts'
@@ -121,7 +116,9 @@ export class LocalCaReconciler {
   #awaitedAgents(step: LocalCaStep | undefined): string {
     const { core, settings } = this.#dependencies
     const isRetired = step?.stage === 'retire' && settings.server && hasReachedLocalCaStep(settings.server, step)
-    return isRetired ? agentsBehindLocalCaRotation(core.gossip.lan, step.id) : agentsAgainstLocalCaRotation(core.gossip.lan)
+    return isRetired
+      ? agentsBehindLocalCaRotation(core.gossip.lan, step.id)
+      : agentsAgainstLocalCaRotation(core.gossip.lan)
   }
 
   #signerOf(certPem: string) {

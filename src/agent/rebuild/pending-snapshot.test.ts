@@ -16,7 +16,8 @@ import { clockBasedIndex, readVirtualIpPool } from '#endpoints'
 import { buildSnapshotMeta, createArchiveStream, encodeRecords } from '#snapshot'
 import { State } from '#state'
 import { type KeyValueRecord, openSqlite } from '#store'
-import { loadPendingSnapshot, pendingSnapshotPath } from './pending-snapshot.ts'
+import { pendingSnapshotPath } from '../store/data-kinds.ts'
+import { loadPendingSnapshot } from './pending-snapshot.ts'
 
 const SAVED_MS = Date.UTC(2027, 0)
 const common = { datacenter: 'dc1', log: silentLogger }

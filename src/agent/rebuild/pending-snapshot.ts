@@ -3,16 +3,13 @@
  */
 
 import { createReadStream, existsSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import type { Logger } from '#base'
 import { RESTORED_TRUST, restoredTrustMarker } from '#ca'
 import { type RestoreSite, readVirtualIpPool, receiveSnapshot, skipVirtualIps } from '#endpoints'
 import { recordTypeOfKey, SpoolFile } from '#snapshot'
 import type { State } from '#state'
 import { STORE_META_PREFIX, type StoreEngine, storeError } from '#store'
-
-/** Returns the path of the snapshot that a rebuilt server loads at its first start. */
-export const pendingSnapshotPath = (dataDir: string): string => join(dataDir, 'rebuild.snap')
+import { pendingSnapshotPath } from '../store/data-kinds.ts'
 
 interface Target {
   readonly datacenter: string

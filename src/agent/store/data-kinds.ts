@@ -14,6 +14,9 @@ export function embeddedStorePath(dataDir: string): string {
   return join(dataDir, 'store')
 }
 
+/** Returns the path of the snapshot that a rebuilt server loads at its first start. */
+export const pendingSnapshotPath = (dataDir: string): string => join(dataDir, 'rebuild.snap')
+
 /** Whether a data directory contains Hanse server data, in any store. */
 export function hasServerData(dataDir: string): boolean {
   return existsSync(join(embeddedStorePath(dataDir), 'store.db')) || readEtcdMemberState(dataDir) !== 'none'

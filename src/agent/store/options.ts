@@ -1,7 +1,7 @@
 /**
  * The options for opening a store, and the handle of an open store.
  */
-import type { Clock, LogSink, Metrics, Random } from '#base'
+import type { Clock, HanseError, LogSink, Metrics, Random } from '#base'
 import type { GossipPool } from '#gossip'
 import type { TlsIdentity } from '#net'
 import type { EtcdTlsCredentials, StoreEngine, StoreMembership } from '#store'
@@ -11,6 +11,8 @@ export interface StoreOptions {
   readonly config: RuntimeConfig
   /** The directory of an embedded store to migrate into a newly bootstrapped etcd. */
   readonly moveFrom?: string | undefined
+  /** Set if this server may only join a datacenter. It is thrown instead of creating one. */
+  readonly creationRefusal?: HanseError | undefined
   readonly nodeId: string
   readonly dataDir: string
   readonly identity: () => TlsIdentity | undefined

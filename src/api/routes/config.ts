@@ -114,11 +114,7 @@ function entriesOfKind(context: RouteContext) {
     operation: configEntry.list,
     format: 'config entries',
     args: (request, target) => ConfigEntryQuery.of({ ...target, Kind: kindAndName(request).kind }),
-    present: ({ Entries }) =>
-      lazyJsonListContent(
-        () => Entries,
-        entryJson,
-      ),
+    present: ({ Entries }) => lazyJsonListContent(() => Entries, entryJson),
   })
 }
 
@@ -133,11 +129,7 @@ function allEntries(context: RouteContext) {
         NamespaceWildcards: true,
         TrafficPolicies: true,
       }),
-    present: ({ Entries }) =>
-      lazyJsonListContent(
-        () => Entries,
-        entryJson,
-      ),
+    present: ({ Entries }) => lazyJsonListContent(() => Entries, entryJson),
   })
 }
 

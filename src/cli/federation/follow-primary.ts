@@ -3,14 +3,13 @@
  * is needed if the primary was rebuilt, or if the secondary already had data when it joined the federation.
  */
 
-import { HanseError, HOUR_MS, systemClock } from '#base'
+import { HOUR_MS, systemClock } from '#base'
 import { MergeApproval, MergePlan } from '#codec'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
-import { HTTP_CLIENT_FLAGS, readTextFile } from '../api-flags.ts'
+import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { confirm } from '../confirm.ts'
 import { cliError } from '../errors.ts'
-import { readArgumentText } from '../input.ts'
 
 /**
  * The timeout is long because -keep copies each of the secondary's objects to the primary in a separate write, possibly
@@ -94,7 +93,7 @@ entries and signs them with the primary's token, which it does not send. The dat
 }
 
 async function printPlan({ flags, print }: CommandContext, agent: AgentApi): Promise<number> {
-  const isJson = flags.choice('format', ['pretty', 'json']) === 'json'
+  const _isJson = flags.choice('format', ['pretty', 'json']) === 'json'
   const plan = await agent.get(DOING, PLAN)
   if (!plan.Invited && !signsOnly) return { PrimaryToken: token }
   if (!flags.bool('keep') || plan.ClusterID !== ClusterID) return {}

@@ -48,7 +48,7 @@ With ACLs, use a token of that datacenter with acl:write and operator:write, or 
     ...HTTP_CLIENT_FLAGS,
   },
   async run(context) {
-    const { flags, print, warn } = context
+    const { flags, print } = context
     if (context.cluster && flags.has('config-dir')) throw cliError('CONTEXT_UNSUPPORTED', { what: '-config-dir' })
     const file = flags.string('invitation-file')
     if (!file) throw cliError('FLAG_VALUE', { flag: 'invitation-file', value: '', wanted: 'a file' })

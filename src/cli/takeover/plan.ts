@@ -102,6 +102,10 @@ export async function makePlan(run: TakeoverRun): Promise<TakeoverPlan> {
       .join(', ')}`,
   )
   for (const line of summary.skipped) print(`  Not imported:      ${line}`)
+  if (summary.clusterId !== '')
+    print(
+      '  Sidecars:          an Envoy connects to its application from 127.0.0.1 until Hanse starts it; then from another address, unless local_source_address says otherwise',
+    )
   for (const line of new Set(findings.warnings)) print(`Warning: ${line}`)
   if (findings.problems.length > 0)
     throw cliError('TAKEOVER_CHECKS_FAILED', { problems: findings.problems.map(escapeControlCharacters) })
