@@ -25,7 +25,7 @@ export const commandEnv = ({ host, ports }: Datacenter, token = GLOBAL_MANAGEMEN
 /** Starts the server of dc1, with ACLs. */
 export async function startPrimaryServer(bed: TestBed): Promise<Datacenter> {
   const token = GLOBAL_MANAGEMENT
-  const settings = { acl: { tokens: { initial_management: token } } }
+  const settings = { acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: token } } }
   const dc1 = await bed.make({ name: 'dc1', token, ports: await portsWithXds(), settings })
   dc1.startServer()
   await dc1.ready()
