@@ -9,10 +9,9 @@ const optionsOf = (build: EnvoyBuild) =>
   Object.entries(resolveEnvoyFeatures(build)).flatMap(([name, value]) => (value === true ? name : []))
 
 test('each option begins with its Envoy version', () => {
-  const at = (version: string) => optionsOf({ version, tls: 'BoringSSL', stableListeners: true, retries: true })
+  const at = (version: string) => optionsOf({ version, tls: 'BoringSSL', stableListeners: true })
   const added = (before: string, version: string) => at(version).filter((name) => !at(before).includes(name))
   assert.deepEqual(added('1.35.9', '1.36.0'), [
-    'isSupported',
     'addressTables',
     'dialsCallersAddress',
     'retryListeners',
@@ -21,19 +20,19 @@ test('each option begins with its Envoy version', () => {
   ])
   assert.deepEqual(added('1.36.1', '1.36.2'), ['hybridKeyExchange'])
   assert.deepEqual(added('1.36.9', '1.37.0'), ['handshakeFilters', 'gracefulReconnect', 'defaultsToNghttp2'])
-  assert.deepEqual(added('1.37.9', '1.38.0'), ['lanes', 'selectsInstances'])
+  assert.deepEqual(added('1.37.9', '1.38.0'), ['acceptsBootstrap', 'lanes', 'holdsChecks', 'selectsInstances'])
   assert.deepEqual(added('1.38.9', '1.39.0'), ['wasm'])
   assert.deepEqual(added('1.39.9', '1.40.0'), ['filtersResolvedAddresses', 'http2Limits', 'watchedDirectory'])
   assert.deepEqual(at('2.0.0'), at('1.40.0'))
 })
 
-test('an Envoy that reports nothing is unsupported, and is only assumed to watch directories and bind any loopback address', () => {
+test('an Envoy that reports nothing is only assumed to watch directories and bind any loopback address', () => {
   assert.deepEqual(optionsOf({ version: '' }), ['watchedDirectory', 'hasLoopbackRange'])
 })
 
 test('all profiles are supported, and lanes need both the version and the bootstrap', () => {
   const having = (option: string) => ENVOY_PROFILES.filter(({ build }) => optionsOf(build).includes(option))
-  assert.deepEqual(having('isSupported'), ENVOY_PROFILES)
+  for (const { build } of ENVOY_PROFILES) assert.equal(resolveEnvoyFeatures(build).unsupportedReason, '')
   assert.deepEqual(
     having('lanes').map(({ name }) => name),
     ['1.40', '1.39', '1.38'],

@@ -35,7 +35,7 @@ test('any L7 port is enough for routers, splitters and L7 intentions, unless ser
   }
 })
 
-test('with defaults 0.3, L7 intentions may precede their Service', () => {
+test('where port names count, L7 intentions may precede their Service', () => {
   assert.doesNotThrow(write(mesh([], [], true), L7))
 })
 

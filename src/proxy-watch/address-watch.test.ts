@@ -1,10 +1,10 @@
 /**
- * Tests which pod IPs, external addresses and denied addresses a transparent proxy gets with defaults 0.3.
+ * Tests which pod IPs, external addresses and denied addresses a transparent proxy gets.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { ManualClock, resolveDefaults, silentLogger } from '#base'
+import { ManualClock, silentLogger } from '#base'
 import {
   ConnectProxyConfig,
   KubernetesRoute,
@@ -20,8 +20,6 @@ import { type State, StoredRoots, type WriteTx } from '#state'
 import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { ADDRESS_LIMITS } from './address-limits.ts'
 import { ADDRESS_BATCH_MS, ADDRESS_TOPICS, AddressTable } from './address-table.ts'
-import { listenerBudgetOf } from './listener-budget.ts'
-import { POD_DIALER_LIMITS, PodDialers, podDialersOf } from './pod-dialers.ts'
 import { NODE, proxyWatcherFor, watchOptions } from './testing/watcher-fixture.ts'
 
 type Change = (tx: WriteTx) => unknown
@@ -70,8 +68,8 @@ async function mesh(context: TestContext, ...changes: readonly Change[]) {
     while (await assignVirtualIps(dc1.state)) {}
   }
   /** Returns the rules of the sidecar `web-1`. */
-  async function rules(generation = '0.3') {
-    const { proxies } = proxyWatcherFor(dc1, undefined, false, resolveDefaults(generation))
+  async function rules() {
+    const { proxies } = proxyWatcherFor(dc1, undefined, false)
     const { proxyConfig } = await proxies.get({ id: 'web-1' }, watchOptions()).finally(() => proxies.close())
     assert.ok(proxyConfig.Kind === 'connect-proxy')
     const { Pods, Denied, Upstreams, PassesOwnIP } = proxyConfig.Transparent
@@ -99,9 +97,8 @@ test('a sidecar knows allowed pods, denied Services and denied pods, but never c
     pod('strict-1', '10.1.0.4'),
     service('strict', '10.96.0.4'),
   )
-  const [now, earlier] = [await rules(), await rules('0.2')]
+  const now = await rules()
   assert.deepEqual([now.pods, now.denied], [['api 10.1.0.2:80'], ['10.1.0.3:80', '10.1.0.4:80', '10.96.0.4:0']])
-  assert.deepEqual([earlier.pods, earlier.denied], [[], []])
 })
 
 test('when audit mode ends, no version of a config closes an excepted port that the pod does not declare', async (context) => {
@@ -118,7 +115,7 @@ test('when audit mode ends, no version of a config closes an excepted port that 
     pod('db-1', '10.1.0.2'),
     policy(true),
   )
-  const { proxies } = proxyWatcherFor(dc1, undefined, false, resolveDefaults('0.3'))
+  const { proxies } = proxyWatcherFor(dc1, undefined, false)
   context.after(() => proxies.close())
   let hash = ''
   async function nextDenied() {
@@ -144,7 +141,7 @@ test("a renamed pod's plaintext ports refuse the pods that its earlier name deni
     (tx) =>
       tx.putNamespacePolicy(NamespacePolicy.of({ Namespace: 'default', Exceptions: [{ Service: 'db', Port: 80 }] })),
   )
-  const { proxies } = proxyWatcherFor(dc1, undefined, false, resolveDefaults('0.2'))
+  const { proxies } = proxyWatcherFor(dc1, undefined, false)
   context.after(() => proxies.close())
   const refusedBy = async (id: string) => {
     const { proxyConfig } = await proxies.get({ id }, watchOptions())
@@ -219,10 +216,10 @@ test('an external IP captures no ClusterIP, pod IP, virtual IP or external desti
   assert.deepEqual((await rules()).routed['evil'], ['10.96.0.9:80', '192.0.2.2:80'])
 })
 
-test('peers on machines dial each other through the mesh, but not with older defaults', async (context) => {
+test('peers on machines dial each other through the mesh', async (context) => {
   const direct = entry('service-defaults', 'web', { TransparentProxy: { DialedDirectly: true } })
   const { rules } = await mesh(context, sidecar('web-1', ''), sidecar('web-2', '10.0.0.2'), allow('web'), direct)
-  assert.deepEqual([(await rules()).instances, (await rules('0.2')).instances], [['10.0.0.2'], []])
+  assert.deepEqual((await rules()).instances, ['10.0.0.2'])
 })
 
 test("a route's parent is an upstream without pods or config entries", async (context) => {
@@ -235,7 +232,7 @@ test("a route's parent is an upstream without pods or config entries", async (co
     service('api', '10.96.0.2', { AppliesToVirtualIPs: true }),
     route,
   )
-  assert.ok((await rules('0.2')).routed['api']?.includes('10.96.0.2:80'))
+  assert.ok((await rules()).routed['api']?.includes('10.96.0.2:80'))
 })
 
 test('namespaces that fill the address table take nothing from a small one', async (context) => {
@@ -255,7 +252,7 @@ test('namespaces that fill the address table take nothing from a small one', asy
   assert.deepEqual([texts(small), guarded.length], [['10.1.0.5:80', '10.96.0.2:0'], ADDRESS_LIMITS.guarded.total])
 })
 
-/** Starts an allow-all mesh on a server that has spent its listener budget, so that sidecars wait 16 s for pod IPs. */
+/** Starts an allow-all mesh in which sidecars have just got a pod IP, and wait for the next one. */
 async function busyMesh(context: TestContext, ...changes: readonly Change[]) {
   const many: Change = (tx) => {
     for (let at = 0; at < 400; at++) pod(`api-${at}`, `10.2.${at >> 8}.${at & 255}`)(tx)
@@ -270,8 +267,8 @@ async function busyMesh(context: TestContext, ...changes: readonly Change[]) {
     service('api', '10.96.0.1'),
     ...changes,
   )
-  const dependencies = { state, clock: new ManualClock(), log: silentLogger }
-  const { proxies } = proxyWatcherFor(dc1, dependencies.clock, false, resolveDefaults('0.3'))
+  const clock = new ManualClock()
+  const { proxies } = proxyWatcherFor(dc1, clock, false)
   context.after(() => proxies.close())
   const ownersOf = (address: string) =>
     Promise.all(
@@ -286,78 +283,28 @@ async function busyMesh(context: TestContext, ...changes: readonly Change[]) {
   async function start(id: string, address: string) {
     await state.write((tx) => void pod(id, address)(tx))
     for (let ms = 0; ms < 1_000; ms += 10) {
-      dependencies.clock.advance(10)
+      clock.advance(10)
       await setImmediate()
     }
     return ownersOf(address)
   }
   await ownersOf('')
-  listenerBudgetOf(dependencies).charge(Number.POSITIVE_INFINITY)
   assert.deepEqual(await start('api-a', '10.3.0.1'), ['api', 'api'])
   assert.deepEqual(await start('api-b', '10.3.0.2'), [undefined, undefined])
-  return { dependencies, start }
+  return start
 }
-
-test('once any server has seen a service dial a pod IP, only its sidecars stop waiting for new ones', async (context) => {
-  const { dependencies, start } = await busyMesh(context)
-  const otherServer = new PodDialers(dependencies)
-  otherServer.reportMiss('web', '10.3.0.2', 80)
-  otherServer.reportMiss('job', '10.3.0.2', 22)
-  otherServer.reportMiss('job', '192.0.2.1', 80)
-  podDialersOf(dependencies).merge(otherServer.keys())
-  for (const at of [1, 2, 3]) assert.deepEqual(await start(`api-c${at}`, `10.4.0.${at}`), ['api', undefined])
-})
 
 test("no caller waits for a headless Service's pod, even if its IP was another pod's", async (context) => {
   const headless = service('db', '', { ClusterIPs: null, DialedDirectly: true })
-  const { dependencies, start } = await busyMesh(context, pod('db-0', '10.4.0.1'), headless)
+  const start = await busyMesh(context, pod('db-0', '10.4.0.1'), headless)
   assert.deepEqual(await start('db-1', '10.4.0.2'), ['db', 'db'])
   assert.deepEqual(await start('db-2', '10.3.0.1'), ['db', 'db'])
-  podDialersOf(dependencies).reportCall('web', 'db')
-  assert.deepEqual(podDialersOf(dependencies).keys(), [])
-})
-
-test('in a large mesh, a new pod IP waits for a pause with defaults 0.4, unless its pod accepts plaintext', async (context) => {
-  const many: Change = (tx) => {
-    for (let at = 1; at <= 200; at++) pod(`api-${at}`, `10.2.0.${at}`)(tx)
-  }
-  /** Returns whether `web` knows a new pod after one batch, and a second later. */
-  async function knowsPod(generation: string, ...changes: readonly Change[]) {
-    const { state, dc1 } = await mesh(context, WEB, many, service('api', '10.96.0.1'), allow('api'), ...changes)
-    const clock = new ManualClock()
-    const { proxies } = proxyWatcherFor(dc1, clock, false, resolveDefaults(generation))
-    context.after(() => proxies.close())
-    const knowsAfter = async (ms: number) => {
-      clock.advance(ms)
-      const { proxyConfig } = await proxies.get({ id: 'web-1' }, watchOptions())
-      assert.ok(proxyConfig.Kind === 'connect-proxy')
-      return texts(proxyConfig.Transparent.Pods.flatMap(({ AddressPorts }) => AddressPorts)).includes('10.3.0.1:80')
-    }
-    await knowsAfter(0)
-    listenerBudgetOf({ state, clock }).track(2_000 * 2_000)
-    await state.write((tx) => void pod('api-a', '10.3.0.1')(tx))
-    return [await knowsAfter(ADDRESS_BATCH_MS), await knowsAfter(1_000)]
-  }
-  assert.deepEqual(await knowsPod('0.4'), [false, true])
-  assert.deepEqual(await knowsPod('0.4', permissive('api')), [true, true])
-  for (const generation of ['0.3', '0.5']) assert.deepEqual(await knowsPod(generation), [true, true])
-})
-
-test('the services that dial pod IPs are limited for each namespace, and expire', async (context) => {
-  const clock = new ManualClock()
-  const dialers = new PodDialers({ state: (await mesh(context)).state, clock, log: silentLogger })
-  const other = dialers.watch('other_web', () => {})
-  for (let at = 0; at < POD_DIALER_LIMITS.total; at++) dialers.reportCall(`greedy_s${at}`, 'api')
-  dialers.reportCall('other_web', 'api')
-  assert.deepEqual([dialers.keys().length, other.get()], [POD_DIALER_LIMITS.perNamespace + 1, true])
-  clock.advance(POD_DIALER_LIMITS.ttlMs)
-  assert.deepEqual([dialers.keys(), other.get()], [[], false])
 })
 
 test('a pod follows the vacant Services of its namespace, and those whose own intentions allow it', async (context) => {
   const vacant = (name: string, Namespace: string) => service(name, '10.96.0.1', { Namespace, IsVacant: true })
   const { dc1, state } = await mesh(context, WEB, vacant('own', 'default'), vacant('other_db', 'other'), allow('*'))
-  const { proxies } = proxyWatcherFor(dc1, undefined, false, resolveDefaults('0.4'))
+  const { proxies } = proxyWatcherFor(dc1, undefined, false)
   context.after(() => proxies.close())
   const names = async () => {
     await setImmediate()

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { resolveDefaults } from '#base'
 import { ConnectProxyConfig, KubernetesService, KubernetesServicePort, Node, NodeService } from '#codec'
 import { DeniedDestinationResolver } from '#endpoints'
 import {
@@ -20,7 +19,6 @@ import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-f
 import { proxyWatcherFor, watchOptions } from './testing/watcher-fixture.ts'
 
 type Change = (tx: WriteTx) => unknown
-const DEFAULTS = resolveDefaults('0.4')
 const IP = '10.96.0.1'
 
 /** @param ID - the service's name, a hyphen and a number */
@@ -71,7 +69,7 @@ const service =
 async function mesh(context: TestContext, ...changes: readonly Change[]) {
   const all = await federation(['dc1'])
   const dc1 = all.of('dc1')
-  const { proxies } = proxyWatcherFor(dc1, undefined, true, DEFAULTS)
+  const { proxies } = proxyWatcherFor(dc1, undefined, true)
   context.after(() => proxies.close())
   context.after(() => all.close())
   await dc1.state.write((tx) => {
@@ -133,7 +131,7 @@ test("another cluster's addresses are neither routed, nor closed, nor refused", 
   assert.deepEqual(addressesIn(a), ['10.0.0.1', IP, '10.96.0.2', '10.96.0.3', '10.96.0.4'])
   assert.deepEqual([b, await configOf('')].flatMap(addressesIn), [])
   assert.deepEqual(b.Transparent.Denied, [{ Address: '10.1.0.3', Port: 80, IsPod: true }])
-  const denials = new DeniedDestinationResolver(state, true, DEFAULTS)
+  const denials = new DeniedDestinationResolver(state, true)
   assert.deepEqual(
     ['a', 'b'].map((cluster) => denials.deniedOwner('web', cluster, '10.96.0.3', 80)?.service),
     ['db', undefined],

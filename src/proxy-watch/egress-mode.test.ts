@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { resolveDefaults, systemClock } from '#base'
+import { systemClock } from '#base'
 import { ConnectProxyConfig, NamespacePolicy, Node, NodeService } from '#codec'
 import { decodeEntryValue, NAME_SERVERS_NAMESPACE, normalizeAndHashEntry, POD_NAMESPACE_META_KEY } from '#mesh'
 import { StoredRoots } from '#state'
@@ -12,14 +12,10 @@ import { NODE, proxyWatcherFor, watchOptions } from './testing/watcher-fixture.t
 
 const NameServers = ['10.96.0.10']
 
-for (const [defaults, MeshDestinationsOnly, passed] of [
-  ['0.4', false, NameServers],
-  ['0.4', true, undefined],
-  ['0.5', true, NameServers],
-] as const) {
-  test(`with defaults ${defaults} and the mesh-wide switch ${MeshDestinationsOnly ? 'on' : 'off'}, a labeled namespace ${passed ? 'reaches' : 'cannot open'} cluster DNS`, async (context) => {
+for (const MeshDestinationsOnly of [false, true]) {
+  test(`with the mesh-wide switch ${MeshDestinationsOnly ? 'on' : 'off'}, a labeled namespace reaches cluster DNS`, async (context) => {
     const all = await federation(['dc1'])
-    const { proxies } = proxyWatcherFor(all.of('dc1'), systemClock, true, resolveDefaults(defaults))
+    const { proxies } = proxyWatcherFor(all.of('dc1'), systemClock, true)
     context.after(() => {
       proxies.close()
       return all.close()
@@ -38,14 +34,14 @@ for (const [defaults, MeshDestinationsOnly, passed] of [
     })
     const { proxyConfig } = await proxies.get({ id: 'web' }, watchOptions())
     assert.ok(proxyConfig.Kind === 'connect-proxy' && proxyConfig.Transparent.MeshOnly)
-    assert.deepEqual(proxyConfig.Transparent.NameServers, passed)
+    assert.deepEqual(proxyConfig.Transparent.NameServers, NameServers)
   })
 }
 
 test('audit mode uses a Destination that a gateway links with `*`', async (context) => {
   const all = await federation(['dc1'])
   const { state } = all.of('dc1')
-  const { proxies } = proxyWatcherFor(all.of('dc1'), systemClock, true, resolveDefaults('0.5'))
+  const { proxies } = proxyWatcherFor(all.of('dc1'), systemClock, true)
   context.after(() => {
     proxies.close()
     return all.close()

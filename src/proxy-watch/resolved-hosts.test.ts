@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { ManualClock, MINUTE_MS, resolveDefaults, silentLogger } from '#base'
+import { ManualClock, MINUTE_MS, silentLogger } from '#base'
 import { ResolvedHost } from '#codec'
 import { startResolvedHostCleanup } from '#endpoints'
 import { DESTINATION_NAMESPACE_META_KEY, decodeEntryValue } from '#mesh'
@@ -166,7 +166,7 @@ test('the leader removes the records that no linked Destination has', (t) =>
       for (const id of [ID, { ...ID, Namespace: 'hr' }, { ...ID, Namespace: '' }, { ...ID, Host: 'old.test' }])
         tx.putResolvedHost(ResolvedHost.of(id))
     })
-    t.after(startResolvedHostCleanup(state, { clock, log: silentLogger, defaults: resolveDefaults('0.5') }))
+    t.after(startResolvedHostCleanup(state, { clock, log: silentLogger }))
     await pass(MINUTE_MS)
     const left = state.read((tx) => tx.resolvedHosts.all()).value
     assert.deepEqual(

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { resolveDefaults } from '#base'
 import {
   ConnectProxyConfig,
   FederationState,
@@ -353,20 +352,15 @@ test('a change to one of 500 services rebuilds only its cluster', async () => {
   })
 })
 
-test('with defaults 0.3 and default allow, pods without a Service reach each other through the mesh', async () => {
+test('with default allow, pods without a Service reach each other through the mesh', async () => {
   await world({}, async ({ dc1, write }) => {
     await write((tx) =>
       tx.putService(NODE, sidecar('web', { Mode: 'transparent' }, { Meta: { [POD_UID_META_KEY]: 'uid' } })),
     )
-    for (const [generation, expected] of [
-      ['0.2', []],
-      ['0.3', ['web']],
-    ] as const) {
-      const { proxies } = proxyWatcherFor(dc1, undefined, true, resolveDefaults(generation))
-      const { proxyConfig } = await proxies.get({ id: 'web-proxy' }, watchOptions()).finally(() => proxies.close())
-      assert.ok(proxyConfig.Kind === 'connect-proxy')
-      assert.deepEqual(Object.keys(called(proxyConfig)), expected)
-    }
+    const { proxies } = proxyWatcherFor(dc1, undefined, true)
+    const { proxyConfig } = await proxies.get({ id: 'web-proxy' }, watchOptions()).finally(() => proxies.close())
+    assert.ok(proxyConfig.Kind === 'connect-proxy')
+    assert.deepEqual(Object.keys(called(proxyConfig)), ['web'])
   })
 })
 

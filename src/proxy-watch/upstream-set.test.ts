@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { resolveDefaults, seededRandom, shuffled } from '#base'
+import { seededRandom, shuffled } from '#base'
 import {
   ACLPolicy,
   ACLToken,
@@ -67,10 +67,10 @@ const portsOf = ({ Clusters }: SidecarConfig) =>
   Clusters.flatMap(({ Targets }) => Targets).flatMap(({ Endpoints }) => Endpoints.map(({ Port }) => Port))
 
 /** Four services, each with its own token, that may all call each other. */
-async function mesh(t: TestContext, generation = '0.2') {
+async function mesh(t: TestContext) {
   const all = await federation(['dc1', 'dc2'], { acl: { enabled: true, defaultPolicy: 'deny' } })
   const dc1 = all.of('dc1')
-  const { proxies } = proxyWatcherFor(dc1, undefined, false, resolveDefaults(generation))
+  const { proxies } = proxyWatcherFor(dc1, undefined, false)
   t.after(() => {
     proxies.close()
     return all.close()
@@ -231,19 +231,17 @@ test('a change wakes only the callers and destinations that it concerns', async 
   assert.deepEqual(await wokenBy((tx) => putSidecar(tx, 'c_new', { Port: 7 })), ['a_api', 'a_web', 'b_db'])
 })
 
-test('with defaults 0.3, a pod becomes an upstream only when it has a port', async (t) => {
+test('a pod becomes an upstream only when it has a port', async (t) => {
   const Meta = { 'managed-by': POD_MANAGED_BY_META_VALUE }
-  for (const generation of ['0.2', '0.3']) {
-    const { write, configOf } = await mesh(t, generation)
-    await write((tx) => putSidecar(tx, 'c_ci', { Meta }, 0))
-    assert.equal(called(await configOf('a_web')).includes('c_ci'), generation === '0.2')
-    await write((tx) => putSidecar(tx, 'c_ci', { Meta }))
-    assert.ok(called(await configOf('a_web')).includes('c_ci'))
-  }
+  const { write, configOf } = await mesh(t)
+  await write((tx) => putSidecar(tx, 'c_ci', { Meta }, 0))
+  assert.ok(!called(await configOf('a_web')).includes('c_ci'))
+  await write((tx) => putSidecar(tx, 'c_ci', { Meta }))
+  assert.ok(called(await configOf('a_web')).includes('c_ci'))
 })
 
 test("the virtual IP of the main port's name leads to the main port's upstream", async (t) => {
-  const { state, write, configOf } = await mesh(t, '0.3')
+  const { state, write, configOf } = await mesh(t)
   await write(putApiService)
   const config = await configOf('a_web')
   assert.deepEqual(called(config), SERVICES)
@@ -252,7 +250,7 @@ test("the virtual IP of the main port's name leads to the main port's upstream",
 })
 
 test('a deleted Service or port gets no other upstream while its virtual IP awaits release', async (t) => {
-  const { state, write, configOf } = await mesh(t, '0.3')
+  const { state, write, configOf } = await mesh(t)
   const main = KubernetesServicePort.of({ Port: 80, PortName: 'http', Protocol: 'http', Default: true })
   const admin = KubernetesServicePort.of({ Port: 81, Name: 'admin', PortName: 'admin', Protocol: 'http' })
   const putRecord = (tx: WriteTx, Ports: readonly KubernetesServicePort[]) =>

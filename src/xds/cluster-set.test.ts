@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { resolveDefaults } from '#base'
 import {
   ConnectProxyConfig,
   ExportedPort,
@@ -154,7 +153,7 @@ test('exporters share the calls evenly, unless trafficDistribution prefers the l
     assert.deepEqual(await shares(each), [100, 50, 50])
 })
 
-test('the shares follow the numbers of instances only with defaults 0.3', async (context) => {
+test('the shares follow the numbers of instances', async (context) => {
   const { config, cluster } = await importing(context, { dc1: 'http', dc2: 'http' })
   const [local, remote] = cluster!.Targets
   const Endpoints = [{ Address: '10.0.0.2', Port: 8443, Healthy: true, Weight: 1 }]
@@ -165,14 +164,12 @@ test('the shares follow the numbers of instances only with defaults 0.3', async 
   }
   const [unknown, known] = [withRemote(), withRemote(['a', 'b', 'c'])]
   const envoy = resolveEnvoyFeatures({ version: '1.40.0', tls: 'BoringSSL', stableListeners: true })
-  for (const [generation, [near, far]] of Object.entries({ '0.2': [50, 50], '0.3': [25, 75] })) {
-    const options = { envoy, messages, defaults: resolveDefaults(generation), onProblem() {} }
-    const [before, after] = [renderResources(unknown, options).endpoints, renderResources(known, options).endpoints]
-    const shares = (all: typeof before) => all.map(({ policy }) => policy?.overprovisioning_factor)
-    assert.deepEqual(shares(before), [50, 50])
-    assert.deepEqual(shares(after), [near, far])
-    assert.equal(after.at(-1)?.endpoints?.[0]?.lb_endpoints?.length, 3)
-  }
+  const options = { envoy, messages, onProblem() {} }
+  const [before, after] = [renderResources(unknown, options).endpoints, renderResources(known, options).endpoints]
+  const shares = (all: typeof before) => all.map(({ policy }) => policy?.overprovisioning_factor)
+  assert.deepEqual(shares(before), [50, 50])
+  assert.deepEqual(shares(after), [25, 75])
+  assert.equal(after.at(-1)?.endpoints?.[0]?.lb_endpoints?.length, 3)
 })
 
 test('a call has enough attempts to get past the gateways of exporters that are down', async (context) => {

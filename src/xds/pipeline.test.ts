@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NEWEST_DEFAULTS, resolveDefaults } from '#base'
 import { ENVOY_PROFILES, ENVOY_VERSIONS, type EnvoyBuild, resolveEnvoyFeatures } from '#mesh'
 import type { Nack } from './delta/types.ts'
 import { satisfiesVersion } from './extensions/apply.ts'
@@ -17,7 +16,7 @@ const PORT = 20_000
 const LISTENER = `public_listener:10.1.0.10:${PORT}`
 const UPSTREAM = 'orders:127.0.0.1:5001'
 
-/** Runs a test for the newest Envoy, with the current and with the earlier bootstrap. */
+/** Runs a test for the newest Envoy, with Hanse's bootstrap and with Consul's. */
 function testBothForms(title: string, run: (envoy: EnvoyBuild) => Promise<void>): void {
   for (const { name, build } of ENVOY_PROFILES.filter(({ build }) => build.version === ENVOY_VERSIONS[0]))
     test(`${name}: ${title}`, () => run(build))
@@ -25,7 +24,6 @@ function testBothForms(title: string, run: (envoy: EnvoyBuild) => Promise<void>)
 
 const contextOf = (build: EnvoyBuild) => ({
   envoy: resolveEnvoyFeatures(build),
-  defaults: resolveDefaults(build.stableListeners ? NEWEST_DEFAULTS : '0.2'),
 })
 
 interface Said {

@@ -3,7 +3,6 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NEWEST_DEFAULTS, resolveDefaults } from '#base'
 import { ENVOY_PROFILES, type EnvoyProfile, resolveEnvoyFeatures, type SidecarConfig, withIssuerPolicy } from '#mesh'
 import { EnvoyMessageCodec, packAny } from './messages.ts'
 import { type PipelineOptions, renderResources } from './pipeline.ts'
@@ -29,7 +28,6 @@ const rendererFor =
   (config: SidecarConfig, options: Partial<PipelineOptions> = {}) =>
     renderResources(withIssuerPolicy(config, POLICY), {
       envoy: resolveEnvoyFeatures(build),
-      defaults: resolveDefaults(build.stableListeners ? NEWEST_DEFAULTS : '0.2'),
       messages,
       onProblem: ({ reason }) => assert.fail(reason),
       ...options,

@@ -147,9 +147,9 @@ async function assertAllAcked(context: TestContext): Promise<void> {
 }
 
 for (const startedByConsul of [false, true]) {
-  const form = startedByConsul ? 'an earlier bootstrap and defaults 0.2' : 'the current bootstrap'
+  const form = startedByConsul ? "Consul's bootstrap" : "Hanse's bootstrap"
   test(`with ${form}, Envoy ACKs every random write that the server accepts (seed ${SEED})`, async (context) => {
-    const bed = new TestBed(startedByConsul ? { defaults: '0.2' } : {})
+    const bed = new TestBed()
     context.after(() => bed.stop())
     await startProxies(bed, startedByConsul)
     await assertAllAcked(context)

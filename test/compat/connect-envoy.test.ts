@@ -10,13 +10,11 @@ import { createServer, type Server } from 'node:http'
 import { after, before, test } from 'node:test'
 import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
+import { ENVOY, OLDEST_STARTED_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { HANSE, type Program } from '../support/programs.ts'
 
-const ENVOY = process.env.HANSE_ENVOY ?? 'envoy'
-/** The oldest supported Envoy, to test that it interoperates with the newest. */
-const OLD_ENVOY = process.env.HANSE_ENVOY_OLD ?? ENVOY
 const TOKEN = '4f1c5a0e-0000-4000-8000-5ec2e75ec2e7'
 const STARTED = { timeoutMs: 90_000 }
 const bed = new TestBed()
@@ -79,7 +77,7 @@ after(async () => {
 
 test('a call goes through the Envoys of both services until an intention denies it', async () => {
   const web = start('web', at.webAdmin, '-sidecar-for', 'web')
-  const api = start('api', at.apiAdmin, '-sidecar-for', 'api', '-envoy-binary', OLD_ENVOY)
+  const api = start('api', at.apiAdmin, '-sidecar-for', 'api', '-envoy-binary', OLDEST_STARTED_ENVOY)
   await eventually(
     'web reaches api',
     async () => {

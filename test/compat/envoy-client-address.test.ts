@@ -162,12 +162,8 @@ test('the server rejects an invalid setting, and lists the valid ones', async ()
   await assert.rejects(configure({ 'hanse/proxy-protocol': 'true' }), /proxy-protocol.*"required"/)
 })
 
-test("with defaults 0.2, a gateway adds a missing address and leaves a load balancer's headers alone", async () => {
-  await configure({})
-  await datacenter.server?.stop()
-  datacenter = await bed.make({ name: 'dc1', ports: datacenter.ports, defaults: '0.2' })
-  datacenter.startServer()
-  await datacenter.ready()
+test("a gateway that trusts all peers adds a missing address and leaves a load balancer's headers alone", async () => {
+  await configure({ 'hanse/trusted-proxies': 'all' })
   await assertSeen(CLIENT, {}, { 'x-forwarded-for': CLIENT })
   await assertSeen(BALANCER, FORWARDED, FORWARDED)
 })

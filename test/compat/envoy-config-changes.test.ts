@@ -10,13 +10,12 @@ import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import { type TestContext, test } from 'node:test'
 import { findFreePorts } from '#local'
-import { releasedProgram } from '../releases/released.ts'
+import { PREVIOUS_RELEASE, releasedProgram } from '../releases/released.ts'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { invite } from '../support/invited.ts'
 import { longTest } from '../support/long.ts'
-import { NO_DEFAULTS } from '../support/server-defaults.ts'
 
 const LOOPBACK = '127.0.0.1'
 /** The long form adds the first invitation, a server restart and the oldest Envoy. */
@@ -38,8 +37,8 @@ async function echoes(stream: Duplex): Promise<void> {
 }
 
 /** Starts a mesh in which `web` calls the echo services `db` (TCP), `api` (HTTP/2) and `outside` (behind a gateway). */
-async function startMesh(t: TestContext, binary: string, defaults?: string) {
-  const bed = new TestBed({ defaults })
+async function startMesh(t: TestContext, binary: string) {
+  const bed = new TestBed()
   t.after(() => bed.stop())
   const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, db = 0, api = 0, outside = 0, ...free] =
     await findFreePorts(13)
@@ -176,21 +175,28 @@ test('accepted and rejected config changes close no connection', (t) => changesC
 
 longTest('the same holds for the oldest Envoy', (t) => changesCloseNothing(t, OLD_ENVOY))
 
-longTest('current Envoys follow a rollback of their server to 0.2.0, and its next upgrade', async (t) => {
-  const { datacenter, envoys, write, open } = await startMesh(t, ENVOY, NO_DEFAULTS)
-  for (const [round, program] of [releasedProgram('298de0fd'), undefined].entries()) {
-    await eventually('the mesh carries calls', () => open())
-    await datacenter.server?.stop()
-    datacenter.startServer(program)
-    await datacenter.ready()
-    await write({ Kind: 'proxy-defaults', Name: 'global', AccessLogs: { Enabled: true, TextFormat: `round ${round}` } })
-    for (const envoy of envoys) {
-      await eventually("Envoy has only this server's listeners", async () => {
-        assert.ok((await read(envoy, '/config_dump')).includes(`round ${round}`))
-        assert.doesNotMatch(await read(envoy, '/stats'), /^listener_manager.total_\w+_(?:draining|warming): [1-9]/m)
+longTest(
+  'current Envoys follow a rollback of their server to the previous release, and its next upgrade',
+  async (t) => {
+    const { datacenter, envoys, write, open } = await startMesh(t, ENVOY)
+    for (const [round, program] of [releasedProgram(PREVIOUS_RELEASE), undefined].entries()) {
+      await eventually('the mesh carries calls', () => open())
+      await datacenter.server?.stop()
+      datacenter.startServer(program)
+      await datacenter.ready()
+      await write({
+        Kind: 'proxy-defaults',
+        Name: 'global',
+        AccessLogs: { Enabled: true, TextFormat: `round ${round}` },
       })
-      assert.deepEqual((await read(envoy, '/stats')).match(/.*update_rejected: [1-9]/g), null)
+      for (const envoy of envoys) {
+        await eventually("Envoy has only this server's listeners", async () => {
+          assert.ok((await read(envoy, '/config_dump')).includes(`round ${round}`))
+          assert.doesNotMatch(await read(envoy, '/stats'), /^listener_manager.total_\w+_(?:draining|warming): [1-9]/m)
+        })
+        assert.deepEqual((await read(envoy, '/stats')).match(/.*update_rejected: [1-9]/g), null)
+      }
+      await open()
     }
-    await open()
-  }
-})
+  },
+)

@@ -489,7 +489,7 @@ test('the server refuses a route that Envoy would reject, and Envoy has rejected
   assert.doesNotMatch(envoy.program.output, /(Cluster|Listener|RouteConfiguration) rejected/)
 })
 
-test('with an earlier bootstrap, the gateway leaves X-Forwarded headers alone, and drops x-envoy headers', async () => {
+test('in an Envoy that Consul started, the gateway leaves X-Forwarded headers alone, and drops x-envoy headers', async () => {
   await envoy.program.stop()
   await startGateway({ startedByConsul: true })
   const forwarded = async (sent: Record<string, string>) => {

@@ -1,7 +1,7 @@
 /**
  * Revocation on open connections to a real Envoy: once an intention denies a caller, its HTTP requests are denied on
- * existing connections too, and its TCP (L4) connections are closed. These Envoys have an earlier bootstrap, and
- * therefore no lanes; envoy-lanes.test.ts tests the current one.
+ * existing connections too, and its TCP (L4) connections are closed. These Envoys have Consul's bootstrap, and
+ * therefore no lanes; envoy-lanes.test.ts tests Hanse's.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

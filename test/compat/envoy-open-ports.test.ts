@@ -16,7 +16,7 @@ import { promisify } from 'node:util'
 import { systemClock, systemRandom } from '#base'
 import { createCertificateAuthority } from '#codec'
 import { findFreePorts } from '#local'
-import { OLD_ENVOY } from '../support/envoy.ts'
+import { OLDEST_STARTED_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { HANSE } from '../support/programs.ts'
@@ -67,7 +67,7 @@ before(async () => {
   }
   const body = { Name: 'api', Address: LOOPBACK, Port, Connect: { SidecarService: { Port: inbound, Proxy: proxy } } }
   await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
-  const words = ['connect', 'envoy', '-sidecar-for', 'api', '-envoy-binary', OLD_ENVOY]
+  const words = ['connect', 'envoy', '-sidecar-for', 'api', '-envoy-binary', OLDEST_STARTED_ENVOY]
   const at = ['-http-addr', `${LOOPBACK}:${http}`, '-admin-bind', `unix://${adminSocket}`]
   const probed = ['-envoy-ready-bind-address', LOOPBACK, '-envoy-ready-bind-port', String(ready)]
   const url = `http://${LOOPBACK}:${metrics}/prom?all=1`

@@ -13,7 +13,7 @@ import { systemClock, systemRandom } from '#base'
 import { createCertificateAuthority } from '#codec'
 import { findFreePorts } from '#local'
 import { injectedSidecar } from '../../src/kubernetes/injection/testing/running-pod-fixture.ts'
-import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
+import { ENVOY, OLDEST_STARTED_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { HANSE } from '../support/programs.ts'
@@ -63,7 +63,7 @@ after(async () => {
 const AWKWARD = '"] = true} error("x") --]]\\\n\0ü'
 const REDIRECTS = ['/go?login', '/go?http://HOST/a/../go?/login', '/go?/broken', '/loop', '/go?https://example.com/']
 
-for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
+for (const [Name, binary] of Object.entries({ old: OLDEST_STARTED_ENVOY, new: ENVOY })) {
   describe(`${Name} Envoy`, () => {
     let [app, tls, tcp, admin, inbound, upstream] = [0, 0, 0, 0, 0, 0]
     let preStop = ''

@@ -1,13 +1,13 @@
 /**
- * Path rewrites in a real Envoy: an `http-route` entry rewrites as an HTTPRoute does, and earlier defaults keep every
- * result but the doubled slash. `HANSE_SEED` selects other random rules.
+ * Path rewrites in a real Envoy: an `http-route` entry rewrites as an HTTPRoute does.
+ * `HANSE_SEED` selects other random rules.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, request } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { after, test } from 'node:test'
-import { NEWEST_DEFAULTS, seededRandom } from '#base'
+import { seededRandom } from '#base'
 import { findFreePorts } from '#local'
 import { startEnvoy } from '../support/envoy.ts'
 import { startService } from '../support/envoy-service.ts'
@@ -40,10 +40,10 @@ function tableRule([Type, Value, replacement, owner = 'rule']: Rule): object {
 }
 
 /** Starts a gateway in front of `api`, which responds with the request's target. */
-async function startGateway(defaults: string) {
+async function startGateway(name: string) {
   const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, port = 0, Port] = await findFreePorts(8)
-  const [name, ports] = [`dc${defaults.replace('.', '')}`, { http, dns, server, serf_lan, serf_wan, grpc }]
-  const datacenter = await bed.make({ name, primary: name, ports, defaults })
+  const ports = { http, dns, server, serf_lan, serf_wan, grpc }
+  const datacenter = await bed.make({ name, primary: name, ports })
   datacenter.startServer()
   await datacenter.ready()
   const put = (path: string, body: object) => datacenter.client.expect('PUT', `/v1/${path}`, { body })
@@ -83,43 +83,39 @@ async function startGateway(defaults: string) {
   return { put, serve }
 }
 
-/** A rule, a request, and what the application gets: with the newest defaults, and with 0.5 if that differs. */
-const RESULTS: readonly (readonly [Rule, string, string | number, string?])[] = [
+/** A rule, a request, and what the application gets. */
+const RESULTS: readonly (readonly [Rule, string, string | number])[] = [
   [['prefix', '/v1', '/'], '/v1/count?to=/v1//a', '/count?to=/v1//a'],
   [['prefix', '/v1', '/', 'backend'], '/v1/count', '/count'],
   [['prefix', '/v1', '/', 'backends'], '/v1/count', '/count'],
   [['prefix', '/v1', '/'], '/v1?a', '/?a'],
   [['prefix', '/v1', '/'], '/v1//count', '//count'],
-  [['prefix', '/v1', '/'], '/v1beta/count', 404, '/beta/count'],
-  [['prefix', '/v1', '/', 'backends'], '/v1beta/count', 404, '/beta/count'],
+  [['prefix', '/v1', '/'], '/v1beta/count', 404],
+  [['prefix', '/v1', '/', 'backends'], '/v1beta/count', 404],
   [['prefix', '/v1', '/new/'], '/v1/count', '/new/count'],
-  [['prefix', '/v1', '/new/'], '/v1', '/new', '/new/'],
+  [['prefix', '/v1', '/new/'], '/v1', '/new'],
   [['prefix', '/v1', 'new'], '/v1/count', '/new/count'],
   [['prefix', '/v1/', '/'], '/v1/count', '/count'],
   [['prefix', '/v1/', '/'], '/v1', 404],
-  [['prefix', '/v1/', '/new'], '/v1/count', '/new/count', '/newcount'],
-  [['prefix', '/', '/new'], '/count', '/new/count', '/newcount'],
+  [['prefix', '/v1/', '/new'], '/v1/count', '/new/count'],
+  [['prefix', '/', '/new'], '/count', '/new/count'],
   [['prefix', '/v1?a', '/new?b'], '/v1?a=1', 404],
   [['prefix', '/v1', ''], '/v1beta', '/v1beta'],
   [['exact', '/v1', '/new/'], '/v1?a', '/new/?a'],
   [['regex', '/v[0-9]/.*', '/'], '/v1/count?a', '/?a'],
 ]
 
-const gateways = new Map<string, ReturnType<typeof startGateway>>()
-const gatewayOf = (defaults: string) =>
-  gateways.get(defaults) ?? gateways.set(defaults, startGateway(defaults)).get(defaults)!
+let shared: ReturnType<typeof startGateway> | undefined
+const sharedGateway = () => (shared ??= startGateway('dc1'))
 
-for (const defaults of [NEWEST_DEFAULTS, '0.5']) {
-  test(`an http-route rewrites paths with defaults ${defaults}`, async () => {
-    const { serve } = await gatewayOf(defaults)
-    const seen = await Promise.all(RESULTS.map(async ([rule, path]) => (await serve('entry', rule))(path)))
-    for (const [at, [rule, path, newest, earlier = newest]] of RESULTS.entries())
-      assert.equal(seen[at], defaults === NEWEST_DEFAULTS ? newest : earlier, `${rule} for ${path}`)
-  })
-}
+test('an http-route rewrites whole path segments', async () => {
+  const { serve } = await sharedGateway()
+  const seen = await Promise.all(RESULTS.map(async ([rule, path]) => (await serve('entry', rule))(path)))
+  for (const [at, [rule, path, expected]] of RESULTS.entries()) assert.equal(seen[at], expected, `${rule} for ${path}`)
+})
 
 test('an http-route and an HTTPRoute rewrite alike', async () => {
-  const { serve } = await gatewayOf(NEWEST_DEFAULTS)
+  const { serve } = await sharedGateway()
   const seed = Number(process.env.HANSE_SEED ?? 1)
   const random = seededRandom(seed)
   const pick = <T>(...choices: T[]) => choices[random.int(choices.length)]!
@@ -143,7 +139,7 @@ test('an http-route and an HTTPRoute rewrite alike', async () => {
 })
 
 test('intentions decide on the rewritten path', async () => {
-  const { put, serve } = await gatewayOf('0.5')
+  const { put, serve } = await startGateway('dc2')
   const get = await serve('entry', ['prefix', '/v1', '/'])
   const Permissions = [
     { Action: 'deny', HTTP: { PathPrefix: '/admin' } },
@@ -151,6 +147,7 @@ test('intentions decide on the rewritten path', async () => {
   ]
   await put('config', { Kind: 'service-intentions', Name: 'api', Sources: [{ Name: 'edge', Permissions }] })
   await eventually('the deny applies', async () => assert.equal(await get('/v1/admin'), 403))
-  for (const path of ['/v1//admin', '/v1admin', '/v1/a/../admin']) assert.equal(await get(path), 403, path)
+  for (const path of ['/v1//admin', '/v1/a/../admin']) assert.equal(await get(path), 403, path)
+  assert.equal(await get('/v1admin'), 404)
   assert.equal(await get('/v1/count'), '/count')
 })

@@ -194,7 +194,7 @@ for (const [version, binary] of [
         { name: green, ...httpPort(ports.two) },
       ]
       const database = { name: db, port: ports.database }
-      await pod.registerEarlierForm(a)
+      await pod.registerUnfixed(a)
       await responds(blue, '200 one')
       const kept = pod.dial(blue)
       const ask = async () => {
@@ -210,18 +210,18 @@ for (const [version, binary] of [
           assert.equal(await pod.get(blue), '200 one')
         }
       })()
-      await pod.registerEarlierForm(a, b, database)
+      await pod.registerUnfixed(a, b, database)
       const session = await greeted(db)
-      await pod.registerEarlierForm(b, { name: extra, port: ports.three }, database, a)
+      await pod.registerUnfixed(b, { name: extra, port: ports.three }, database, a)
       await responds('', '200 two')
-      await pod.registerEarlierForm(a, database)
+      await pod.registerUnfixed(a, database)
       await responds(green, 'closed')
       isChanging = false
       await load
       assert.equal(await exchange(session, 'still here'), 'still here')
 
       // A caller that has not yet learned of the removal gets a response, and is told to reconnect.
-      await pod.registerEarlierForm(database)
+      await pod.registerUnfixed(database)
       await responds(blue, 'closed')
       await ask()
     })
@@ -233,7 +233,7 @@ for (const [version, binary] of [
         '127.0.0.2',
       )
       const proxy = { Config: { local_fallback_address: '127.0.0.2' } }
-      await pod.registerEarlierForm(
+      await pod.registerUnfixed(
         { name: cache, port: ports.database },
         { name: db, port: ports.database, ports: [{ Name: 'second', Port: second }], proxy },
       )
@@ -247,7 +247,7 @@ for (const [version, binary] of [
       const [redis = '', headless = '', other = ''] = named('redis', 'redis-headless', 'redis-other')
       const port = ports.database
       const proxy = { Config: { headless_service: true } }
-      await pod.registerEarlierForm({ name: redis, port }, { name: headless, port, proxy }, { name: other, port })
+      await pod.registerUnfixed({ name: redis, port }, { name: headless, port, proxy }, { name: other, port })
       const [denied, kept] = [await greeted(headless), await greeted(other)]
       await intend(redis, { Action: 'deny' })
       await eventually('the connection is closed', () => assert.ok(denied.closed))

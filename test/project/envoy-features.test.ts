@@ -1,5 +1,5 @@
 /**
- * Checks that only src/mesh/envoy-features.ts interprets an Envoy's version or the generation of its bootstrap.
+ * Checks that only src/mesh/envoy-features.ts interprets an Envoy's version or the kind of its bootstrap.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

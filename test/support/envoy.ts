@@ -16,8 +16,10 @@ import type { Program, Programs } from './programs.ts'
 
 /** Path of the Envoy binary, as provided by the test runner. */
 export const ENVOY = process.env.HANSE_ENVOY ?? 'envoy'
-/** Binary of the oldest supported Envoy version. */
+/** Binary of the oldest Envoy version that servers serve, which Consul or 0.6.0 may have started. */
 export const OLD_ENVOY = process.env.HANSE_ENVOY_OLD ?? ENVOY
+/** Binary of the oldest version that `hanse connect envoy` starts. */
+export const OLDEST_STARTED_ENVOY = process.env.HANSE_ENVOY_OLDEST_STARTED ?? ENVOY
 
 /** A running Envoy and a client for its admin API. */
 export interface Envoy {

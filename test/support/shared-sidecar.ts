@@ -58,7 +58,7 @@ export async function newPod(datacenter: Datacenter, id: string) {
 
   /** Replaces the pod's services in one transaction. The first is the pod's fixed identity. */
   const register = (...services: readonly PodService[]) =>
-    registerEarlierForm(
+    registerUnfixed(
       ...services.map((service, index) => {
         const Config = {
           ...service.proxy?.Config,
@@ -68,8 +68,8 @@ export async function newPod(datacenter: Datacenter, id: string) {
       }),
     )
 
-  /** Registers a pod of defaults 0.2: the first service is the primary, and each has only its own intentions. */
-  async function registerEarlierForm(...services: readonly PodService[]): Promise<void> {
+  /** Registers a pod without a fixed identity: the first service is the primary, and each has only its own intentions. */
+  async function registerUnfixed(...services: readonly PodService[]): Promise<void> {
     const ids = services.map(({ name }, index) => (index === 0 ? id : `${id}-${name}`))
     const sets = services.map(({ name, port, ports, proxy }, index) => ({
       ...{ Kind: 'connect-proxy', ID: ids[index], Service: `${name}-sidecar-proxy`, Address: LOOPBACK, Port: sidecar },
@@ -106,5 +106,5 @@ export async function newPod(datacenter: Datacenter, id: string) {
       sent.on('error', () => resolve('closed')).end()
     })
 
-  return { id, sidecar, register, registerEarlierForm, dial, get }
+  return { id, sidecar, register, registerUnfixed, dial, get }
 }

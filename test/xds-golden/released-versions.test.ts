@@ -53,19 +53,19 @@ const RECONNECTS: readonly Reconnect[] = [
   ]),
   {
     name: 'lane records in another format would close the lanes',
-    fixture: '0.3.0/pod-tcp.yaml',
+    fixture: '0.6.0/pod-tcp.yaml',
     damage: (version) => version.replace('"open"', '"opened"'),
     effects: / lane:\d+:/,
   },
   {
     name: 'chain histories in another format would drain the chains',
-    fixture: '0.3.0/pod-http-retained-chains.yaml',
+    fixture: '0.6.0/pod-http-retained-chains.yaml',
     damage: (version) => version.replace(/~\w+\.\w+\./, '$&_'),
     effects: /^drains chain /,
   },
   {
     name: 'without lanes, another hash of the intentions would close all connections',
-    fixture: '0.3.0/machine-earlier-bootstrap.yaml',
+    fixture: '0.6.0-unset/machine-earlier-bootstrap.yaml',
     damage: (version) => `0${version}`,
     effects: /^closes all connections /,
   },

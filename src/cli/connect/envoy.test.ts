@@ -39,6 +39,7 @@ const HANSE_METADATA = {
   hanse_stable_listeners: 'true',
   hanse_long_polls: 'true',
   hanse_retries: 'true',
+  hanse_server_names: 'true',
   ...(process.platform === 'linux' && { hanse_linux: '3.0' }),
 }
 
@@ -176,12 +177,12 @@ test('a missing or outdated Envoy is reported with the supported versions, befor
     const missing = await run()
     assert.match(missing.stderr, /^Cannot start Envoy: executable "envoy" not found \(supported versions: .*1\.40\./)
     const old = join(folder, 'envoy')
-    writeFileSync(old, '#!/bin/sh\necho "envoy  version: 0123abc/1.20.7/Clean/RELEASE/BoringSSL"\n')
+    writeFileSync(old, '#!/bin/sh\necho "envoy  version: 0123abc/1.37.0/Clean/RELEASE/BoringSSL"\n')
     chmodSync(old, 0o755)
     const refused = await run()
     assert.match(
       refused.stderr,
-      /Envoy version 1\.20\.7 is not supported \(supported versions: .*1\.40\..*\nhint: .*-ignore-envoy-compatibility/,
+      /Envoy version 1\.37\.0 is not supported \(supported versions: 1\.38\..*1\.40\..*\nhint: .*-ignore-envoy-compatibility/,
     )
     assert.deepEqual([missing.asked, refused.asked], [[], []])
   } finally {

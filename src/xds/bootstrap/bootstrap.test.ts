@@ -77,9 +77,10 @@ function ours(options: BootstrapOptions): Json {
     hanse_stable_listeners: stable,
     hanse_long_polls: longPolls,
     hanse_retries: retries,
+    hanse_server_names: serverNames,
     ...metadata
   } = node?.metadata ?? {}
-  assert.deepEqual([stable, longPolls, retries], ['true', 'true', 'true'])
+  assert.deepEqual([stable, longPolls, retries, serverNames], ['true', 'true', 'true', 'true'])
   const layers = rest.layered_runtime?.layers?.map(({ static_layer = {}, ...layer }) => ({
     ...layer,
     static_layer: Object.fromEntries(Object.entries(static_layer).filter(([key]) => !key.includes('_rst_'))),

@@ -39,7 +39,7 @@ function server(capacity: number) {
     clock,
     metrics: new Metrics(),
     log: silentLogger,
-    memory: new MemoryGuard(true, { clock, collect: assert.fail, usage: () => [{ ...usage }] }),
+    memory: new MemoryGuard({ clock, collect: assert.fail, usage: () => [{ ...usage }] }),
   })
   const admit = (ID: string, Kind = 'connect-proxy', node = 'worker', token = '') => {
     const call = { ...CALL, metadata: () => token }
@@ -53,11 +53,10 @@ function server(capacity: number) {
   return { clock, admission, admit, useMemory }
 }
 
-test('the capacity follows the memory, but falls below the earlier limit only with new defaults', () => {
-  const { streams, calls, backgroundCalls } = deriveStreamLimits(0, 4 * 1024 ** 3, true)
+test('the capacity follows the memory', () => {
+  const { streams, calls, backgroundCalls } = deriveStreamLimits(0, 4 * 1024 ** 3)
   assert.ok(streams >= 10_000 && calls > streams && backgroundCalls >= 3 * streams)
-  assert.ok(deriveStreamLimits(0, 1024 ** 3, true).streams < 5_000)
-  assert.equal(deriveStreamLimits(0, 1024 ** 3).streams, 5_000)
+  assert.ok(deriveStreamLimits(0, 1024 ** 3).streams < 5_000)
 })
 
 test('a full server still admits a gateway, moves one only to stop, and never moves a proxy of its own agent', () => {

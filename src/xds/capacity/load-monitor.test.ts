@@ -24,7 +24,6 @@ function datacenter(reachable: number, builds = ['a', 'a', 'a'], lastContacts = 
     const proxy = { server: at % Math.min(2, reachable), client: String(at), call: { drainConnection } }
     return proxy
   })
-  const merged = builds.map((): string[] => [])
   const monitors = builds.map((build, at): ProxyLoadMonitor => {
     const movable = () => proxies.filter(({ server }) => server === at)
     const admission = {
@@ -45,8 +44,7 @@ function datacenter(reachable: number, builds = ['a', 'a', 'a'], lastContacts = 
           ProxyLoad: monitors[Number(name)]?.load() ?? null,
         }),
     }
-    const podDialers = { keys: () => [`of ${at}`], merge: (keys: readonly string[]) => merged[at]?.push(...keys) }
-    const dependencies = { podDialers, admission, servers, reportCalls: () => [], clock, metrics: new Metrics() }
+    const dependencies = { admission, servers, reportCalls: () => [], clock, metrics: new Metrics() }
     return new ProxyLoadMonitor(
       { nodeName: String(at), build, rebalances: true },
       { ...dependencies, log: silentLogger },
@@ -61,7 +59,7 @@ function datacenter(reachable: number, builds = ['a', 'a', 'a'], lastContacts = 
     }
     return moves
   }
-  return { run, merged, monitors }
+  return { run, monitors }
 }
 
 test('proxies spread evenly after a rolling restart, and then stay', async () => {
@@ -70,12 +68,6 @@ test('proxies spread evenly after a rolling restart, and then stay', async () =>
   await run(3)
   for (const monitor of monitors) assert.ok(Math.abs(monitor.load().Streams - PROXIES / 3) <= PROXIES / 30)
   assert.equal(await run(3), 0)
-})
-
-test('a server learns in one round which services the others saw dial pod IPs', async () => {
-  const { run, merged } = datacenter(3)
-  await run(ROUND_MS / MINUTE_MS)
-  assert.deepEqual(merged[0], ['of 1', 'of 2'])
 })
 
 test('servers stop shedding proxies that cannot reach the idle server', async () => {

@@ -9,10 +9,10 @@ import { MemoryGuard, STREAMS_PER_COLLECTION } from './memory-guard.ts'
 const MIB = 1024 * 1024
 
 /** Returns a function from the usage and the streams of a server with 1,000 MiB to its capacity. */
-function server(isMemoryBound = true) {
+function server() {
   const clock = new ManualClock()
   let usedBytes = 0
-  const guard = new MemoryGuard(isMemoryBound, {
+  const guard = new MemoryGuard({
     clock,
     collect: assert.fail,
     usage: () => [{ limitBytes: 1_000 * MIB, usedBytes }],
@@ -33,9 +33,7 @@ test('a server that is short of memory replaces streams, and adds more only once
   assert.equal(capacityAt(700, 1_700), Infinity)
 })
 
-test('the reserve is smaller with earlier defaults, and with few proxies', () => {
-  assert.equal(server(false)(870, 4_000), Infinity)
-  assert.equal(server(false)(890, 4_000), 4_000)
+test('the reserve is smaller with few proxies', () => {
   assert.equal(server()(950, 100), Infinity)
   assert.equal(server()(999, 0), 32)
 })
@@ -47,7 +45,7 @@ test("refused streams' garbage is collected only while memory is short, and for 
     collections++
     clock.advance(SECOND_MS)
   }
-  const guard = new MemoryGuard(true, { clock, collect, usage: () => [{ limitBytes: 300 * MIB, usedBytes }] })
+  const guard = new MemoryGuard({ clock, collect, usage: () => [{ limitBytes: 300 * MIB, usedBytes }] })
   const refuseAfter = (seconds: number) => {
     clock.advance(seconds * SECOND_MS)
     for (let count = 0; count < STREAMS_PER_COLLECTION; count++) guard.onStreamEnd(200)
@@ -59,6 +57,6 @@ test("refused streams' garbage is collected only while memory is short, and for 
 })
 
 test('without a memory limit, nothing is refused', () => {
-  const guard = new MemoryGuard(true, { clock: new ManualClock(), collect: assert.fail, usage: () => [] })
+  const guard = new MemoryGuard({ clock: new ManualClock(), collect: assert.fail, usage: () => [] })
   assert.deepEqual(guard.check(10_000), { isLow: false, streams: Infinity })
 })

@@ -5,11 +5,9 @@ import assert from 'node:assert/strict'
 import { globSync, readFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { test } from 'node:test'
-import { type Defaults, resolveDefaults } from '#base'
 import { resolveEnvoyFeatures } from '#mesh'
 import { EnvoyMessageCodec } from '../messages.ts'
 import { renderResources } from '../pipeline.ts'
-import { supportsMatcher } from '../stability/chain-selection.ts'
 import { isHarmlessChange } from '../stability/harmless-changes.ts'
 import { proxyConfigOf, readScenario, replay } from '../testing/scenario-fixture.ts'
 import { buildCluster } from './cluster.ts'
@@ -117,20 +115,19 @@ test('a cluster gets only the socket options that suit its kernel, protocol and 
   }
 })
 
-test('Envoy leaves a silent endpoint early only if another can replace it, and closes HTTP/2 only with defaults 0.6', () => {
-  const limitsOf = (protocol: string, isReplaceable: boolean, generation: string) => {
+test('Envoy leaves a silent endpoint early only if another can replace it', () => {
+  const limitsOf = (protocol: string, isReplaceable: boolean) => {
     const built = buildCluster('upstream', { name: 'a', protocol, isReplaceable, connectTimeoutMs: 5_000 })
-    const { connect_timeout, upstream_bind_config } = withServerSettings(built, NEW, {}, resolveDefaults(generation))
+    const { connect_timeout, upstream_bind_config } = withServerSettings(built, NEW)
     return [
       connect_timeout,
       ...(upstream_bind_config?.socket_options ?? []).map((each) => `${each.name}=${each.int_value}`),
     ]
   }
-  assert.deepEqual(limitsOf('tcp', true, '0.5'), ['5s', '44=1500', '7=1'])
-  assert.deepEqual(limitsOf('tcp', false, '0.6'), ['5s', '44=1500'])
-  assert.deepEqual(limitsOf('grpc', true, '0.5'), ['5s', '18=20000', '7=1'])
-  assert.deepEqual(limitsOf('grpc', true, '0.6'), ['4s', '18=7000', '7=1'])
-  assert.deepEqual(limitsOf('grpc', false, '0.6'), ['5s', '18=20000'])
+  assert.deepEqual(limitsOf('tcp', true), ['5s', '44=1500', '7=1'])
+  assert.deepEqual(limitsOf('tcp', false), ['5s', '44=1500'])
+  assert.deepEqual(limitsOf('grpc', true), ['4s', '18=7000', '7=1'])
+  assert.deepEqual(limitsOf('grpc', false), ['5s', '18=20000'])
 })
 
 test("gateways apply Consul's keepalive keys within the kernel's limits", () => {
@@ -152,72 +149,37 @@ test("gateways apply Consul's keepalive keys within the kernel's limits", () => 
   }
 })
 
-test('with defaults 0.4, mesh gateways tolerate more lost probes, unless their keepalive is configured', () => {
-  const probesOf = (generation: string, config = {}) =>
-    withServerSettings(buildCluster('gatewayToRemote', { name: 'a' }), NEW, config, resolveDefaults(generation))
-      .upstream_connection_options?.tcp_keepalive?.keepalive_probes
-  assert.deepEqual([probesOf('0.3'), probesOf('0.4')], [3, 5])
-  assert.equal(probesOf('0.4', { envoy_gateway_remote_tcp_keepalive_probes: 2 }), 2)
-  assert.equal(probesOf('0.4', { envoy_gateway_remote_tcp_enable_keepalive: false }), undefined)
+test('mesh gateways tolerate five lost probes, unless their keepalive is configured', () => {
+  const probesOf = (config = {}) =>
+    withServerSettings(buildCluster('gatewayToRemote', { name: 'a' }), NEW, config).upstream_connection_options
+      ?.tcp_keepalive?.keepalive_probes
+  assert.equal(probesOf(), 5)
+  assert.equal(probesOf({ envoy_gateway_remote_tcp_keepalive_probes: 2 }), 2)
+  assert.equal(probesOf({ envoy_gateway_remote_tcp_enable_keepalive: false }), undefined)
 })
 
-test('defaults 0.3 remove the request timeout of sidecars, but not of edge gateways', async () => {
-  const isUntimed = async (name: string, generation: string) =>
-    JSON.stringify(await replay(readScenario(name), { envoy: NEW, defaults: resolveDefaults(generation) })).includes(
-      '"timeout":"0s"',
-    )
-  assert.equal(await isUntimed('inbound-l7-permissions', '0.2'), false)
-  assert.equal(await isUntimed('inbound-l7-permissions', '0.3'), true)
-  assert.equal(await isUntimed('ingress-http', '0.3'), false)
+test('neither sidecars nor edge gateways have a default request timeout', async () => {
+  for (const name of ['inbound-l7-permissions', 'ingress-http'])
+    assert.match(JSON.stringify(await replay(readScenario(name), { envoy: NEW })), /"timeout":"0s"/, name)
 })
 
-test('an edge gateway retries refusals for all methods, and resets only for safe methods', async () => {
-  const {
-    routes: [table],
-  } = await replay(readScenario('ingress-http'), { envoy: NEW })
-  const [safe, other] = table?.virtual_hosts?.[0]?.routes ?? []
-  assert.equal(safe?.match?.headers?.at(-1)?.name, ':method')
-  assert.equal(safe?.route?.retry_policy?.retry_on, 'connect-failure,reset,refused-stream,retriable-headers')
-  assert.equal(other?.route?.retry_policy?.retry_on, 'connect-failure,refused-stream,retriable-headers')
-  assert.deepEqual(table?.response_headers_to_remove, [other?.route?.retry_policy?.retriable_headers?.[0]?.name])
-})
-
-/** Returns a scenario's listeners without and with an option. */
-async function listenersBy(option: keyof Defaults, scenario: string) {
-  const config = await proxyConfigOf(readScenario(scenario))
-  return [false, true].map((isEnabled) => {
-    const defaults = { ...resolveDefaults('0.4'), [option]: isEnabled }
-    return renderResources(config, { envoy: { ...NEW, retryListeners: true }, defaults, messages, onProblem: () => {} })
-      .listeners
-  })
-}
-
-for (const [option, field] of [
-  ['separatesSlowStreams', /initial_connection_window_size/],
-  ['pingsQuietConnections', /connection_keepalive/],
-  ['isolatesHttp2Streams', /initial_stream_window_size/],
-] as const) {
-  test(`the option ${option} changes HTTP/2 settings, and drains no filter chain`, async () => {
-    const versions = await listenersBy(option, 'extension-ext-authz-grpc')
-    const [without = [], changed = []] = versions.map((each) => each.flatMap(({ filter_chains = [] }) => filter_chains))
-    assert.doesNotMatch(JSON.stringify(without), field)
-    assert.match(JSON.stringify(changed), field)
-    const scope = { isOutbound: false, keepsUnchecked: false, inheritsRoutes: false }
-    for (const [at, chain] of without.entries()) assert.ok(isHarmlessChange(chain, changed[at]!, scope), chain.name)
-  })
-}
-
-test('the HTTP/2 windows leave exposed checks alone, whose filter chains cannot be retained', async () => {
-  const versions = await listenersBy('isolatesHttp2Streams', 'inbound-expose-checks')
-  const [without = [], changed = []] = versions.map((listeners) => listeners.filter((each) => !supportsMatcher(each)))
-  assert.ok(without.length > 0)
-  assert.deepEqual(changed, without)
+test("a sidecar's listener has HTTP/2 windows and PINGs, whose addition drains no filter chain", async () => {
+  const config = await proxyConfigOf(readScenario('extension-ext-authz-grpc'))
+  const { listeners } = renderResources(config, { envoy: NEW, messages, onProblem: () => {} })
+  const chains = listeners.flatMap(({ filter_chains = [] }) => filter_chains)
+  const fields = ['initial_connection_window_size', 'initial_stream_window_size', 'connection_keepalive']
+  for (const field of fields) assert.ok(JSON.stringify(chains).includes(field), field)
+  const scope = { isOutbound: false, keepsUnchecked: false, inheritsRoutes: false }
+  for (const chain of chains) {
+    const without = JSON.parse(JSON.stringify(chain, (key, value) => (fields.includes(key) ? undefined : value)))
+    assert.ok(isHarmlessChange(without, JSON.parse(JSON.stringify(chain)), scope), chain.name)
+  }
 })
 
 test('a cluster spreads its streams over more connections, unless their number is limited', () => {
   const streamsOf = (thresholds: object[]) => {
     const cluster = { ...buildCluster('upstream', { name: 'a', protocol: 'grpc' }), circuit_breakers: { thresholds } }
-    const rendered = JSON.stringify(withServerSettings(cluster, NEW, {}, resolveDefaults('0.6')))
+    const rendered = JSON.stringify(withServerSettings(cluster, NEW, {}, 'connect-proxy'))
     return /"max_concurrent_streams":(\d+)/.exec(rendered)?.[1]
   }
   assert.deepEqual([streamsOf([]), streamsOf([{ max_connections: 1 }])], ['255', undefined])

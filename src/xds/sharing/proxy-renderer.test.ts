@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Metrics, NEWEST_DEFAULTS, resolveDefaults, seededRandom } from '#base'
+import { type Metrics, seededRandom } from '#base'
 import { type ProxyConfig, type ProxyExtension, resolveEnvoyFeatures, type SidecarConfig } from '#mesh'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import { proxyWatcherFor, registerSidecar, watchOptions } from '../../proxy-watch/testing/watcher-fixture.ts'
@@ -18,7 +18,6 @@ import { ProxyRenderer } from './proxy-renderer.ts'
 
 const OUTBOUND = 'outbound_listener:127.0.0.1:15001'
 const OPTIONS = {
-  defaults: resolveDefaults(NEWEST_DEFAULTS),
   // The newest Envoy without lanes, whose versions are no content hashes.
   envoy: resolveEnvoyFeatures({ version: '1.37.0', tls: 'BoringSSL', stableListeners: true }),
   telemetryDefaults: { accessLogs: false, tracing: { collector: { host: 'otlp', port: 4317 }, samplingPercent: 1 } },

@@ -6,7 +6,6 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
-import { NEWEST_DEFAULTS, resolveDefaults } from '#base'
 import {
   DRAINING_CHANGES,
   decodeEntryJson,
@@ -34,8 +33,6 @@ class Listeners {
   versions = new Map<string, string>()
   readonly lanes = new LaneLedger()
   version = '1.40.0'
-  /** The generation of defaults. If it is set, the Envoy also has the current bootstrap. */
-  generation: string | undefined
   resources: ReturnType<typeof renderResources> | undefined
 
   /** Applies a config, and returns what Envoy would drain. */
@@ -45,12 +42,10 @@ class Listeners {
       tls: 'BoringSSL',
       reports: true,
       stableListeners: true,
-      retries: this.generation !== undefined,
     })
     const before = this.resources?.listeners.filter(({ name }) => name !== CONNECTION_REVOCATION_LISTENER) ?? []
     const now = renderResources(config, {
       envoy,
-      defaults: this.generation === undefined ? undefined : resolveDefaults(this.generation),
       messages: encoder.messages,
       onProblem,
       lanes: this.lanes,
@@ -96,19 +91,17 @@ function warningsOf(scenario: string, { setup = [], writes }: MeshEvent): string
     })
 }
 
-async function play(scenario: string, { setup = [], writes }: MeshEvent, generation?: string) {
+async function play(scenario: string, { setup = [], writes }: MeshEvent) {
   const [before, after] = [await configOf(scenario, setup), await configOf(scenario, [...setup, ...writes])]
   const envoy = new Listeners()
-  envoy.generation = generation
   envoy.update(before)
   return { envoy, before, after, drained: envoy.update(after) }
 }
 
 for (const [name, event] of Object.entries(ROUTINE_EVENTS)) {
   test(`${name}: nothing drains`, async () => {
-    const cases = event.scenarios.flatMap((scenario) => [{ scenario }, { scenario, generation: NEWEST_DEFAULTS }])
-    for (const { scenario, generation } of cases) {
-      const { envoy, before, after, drained } = await play(scenario, event, generation)
+    for (const scenario of event.scenarios) {
+      const { envoy, before, after, drained } = await play(scenario, event)
       assert.deepEqual([...drained, ...warningsOf(scenario, event)], [], scenario)
       const { versions } = envoy
       envoy.update(after)
@@ -121,14 +114,6 @@ for (const [name, event] of Object.entries(ROUTINE_EVENTS)) {
     }
   })
 }
-
-test('raising the defaults from 0.5 drains no filter chain of a service or gateway', async () => {
-  for (const scenario of [...ROUTINE_EVENTS['access logs']!.scenarios, 'extension-ext-authz-grpc']) {
-    const { envoy, after } = await play(scenario, { scenarios: [], writes: [] }, '0.5')
-    envoy.generation = '0.6'
-    assert.deepEqual(envoy.update(after), [], scenario)
-  }
-})
 
 for (const [change] of DRAINING_CHANGES) {
   test(`${change}: Envoy drains, and the warning and the manual say so`, async () => {

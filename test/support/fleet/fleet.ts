@@ -4,7 +4,7 @@
  */
 import { randomInt, randomUUID } from 'node:crypto'
 import { join } from 'node:path'
-import { NEWEST_DEFAULTS, type PodRule, resolveDefaults } from '#base'
+import type { PodRule } from '#base'
 import { AccessLogsConfig } from '#codec'
 import { findFreePorts } from '#local'
 import { buildBootstrap, linuxVersion, withPodRules } from '#xds'
@@ -28,7 +28,7 @@ const READY = { timeoutMs: 120_000, pollMs: 20 }
 export interface FleetOptions {
   /** The `hanse` command of the server. */
   readonly program?: string
-  /** The generation of defaults; by default the newest. */
+  /** The `defaults` setting for a `program` of an earlier release. */
   readonly defaults?: string
   readonly settings?: Readonly<Record<string, unknown>>
   /** Further settings for the first server. */
@@ -123,8 +123,8 @@ export class Fleet {
   #createdPods = 0
 
   constructor(options: FleetOptions = {}) {
-    this.#options = { defaults: NEWEST_DEFAULTS, ...options }
-    this.workloads = new Workloads(this.#options.defaults ?? '')
+    this.#options = options
+    this.workloads = new Workloads()
   }
 
   /** The first server, which gets all requests to the HTTP API. */
@@ -137,9 +137,7 @@ export class Fleet {
   }
 
   /** The optional packet rules that the injector gives each pod, and that its bootstrap lists. */
-  get podRules(): readonly PodRule[] {
-    return resolveDefaults(this.#options.defaults).preservesCallerIP ? ['preserve-caller-ip', 'refuse-unavailable'] : []
-  }
+  readonly podRules: readonly PodRule[] = ['preserve-caller-ip', 'refuse-unavailable']
 
   async #addServer(): Promise<void> {
     const { defaults, program, serverPrefix, settings, firstServerSettings, servers = 1, invitation } = this.#options
@@ -161,8 +159,8 @@ export class Fleet {
       token,
       serverProgram: program,
       serverPrefix,
-      defaults,
       settings: {
+        ...(defaults && { defaults }),
         connect: { enabled: true },
         ...(!invitation && { acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: token } } }),
         tls: {

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path'
 import { loadConfig, startServer } from '#agent'
-import { LogSink, NEWEST_DEFAULTS, systemClock, systemRandom } from '#base'
+import { LogSink, systemClock, systemRandom } from '#base'
 import { Workloads } from '../../../src/kubernetes/testing/workloads-fixture.ts'
 import type { Datacenter } from '../datacenter.ts'
 import { eventually } from '../eventually.ts'
@@ -29,7 +29,7 @@ export function startInThisProcess(configFile: string) {
 export class SecondDatacenter {
   datacenter!: Datacenter
   readonly #fleet: Fleet
-  readonly #workloads = new Workloads(NEWEST_DEFAULTS)
+  readonly #workloads = new Workloads()
   readonly #pods = new Map<number, readonly FleetPod[]>()
   #agent: Awaited<ReturnType<typeof startInThisProcess>> | undefined
   #createdPods = 0

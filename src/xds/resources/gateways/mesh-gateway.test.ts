@@ -93,15 +93,13 @@ test("a hub's gateway has one more filter chain and cluster, for all tunnels", (
   assert.deepEqual(hub.names.toSorted(), [...plain.names, '*.tunnel.dc1.consul'].sort())
 })
 
-test("with defaults 0.5, only servers' names get an idle timeout, and the filter chains of calls stay the same", () => {
+test("only servers' names get an idle timeout, and Envoy's own clusters are closed", () => {
   const envoy = { ...resolveEnvoyFeatures({ version: '1.38.0' }), constantGatewayChains: true }
-  const chains = (expiresGatewayClients: boolean) =>
-    meshGatewayResources(proxyConfig, envoy, { expiresGatewayClients }).listeners[0]!.filter_chains!
-  const before = chains(false).map((chain) => JSON.stringify(chain))
-  const changed = chains(true).filter((chain) => !before.includes(JSON.stringify(chain)))
-  assert.ok(changed.pop()?.filter_chain_match?.server_names?.includes('self_admin'))
+  const chains = meshGatewayResources(proxyConfig, envoy).listeners[0]!.filter_chains!
+  assert.ok(chains.some((chain) => chain.filter_chain_match?.server_names?.includes('self_admin')))
+  const expiring = chains.filter((chain) => chain.filters?.at(-1)?.typed_config?.['idle_timeout'])
   assert.deepEqual(
-    changed.map((chain) => [
+    expiring.map((chain) => [
       chain.filter_chain_match?.server_names,
       chain.filters?.at(-1)?.typed_config?.['idle_timeout'],
     ]),

@@ -36,14 +36,14 @@ test('a cluster with slow start does not depend on its instances, and lists the 
   const Nodes = { api: { Type: 'resolver', LoadBalancer: { SlowStart: { Window: '1m' } } } }
   const Chain = CompiledDiscoveryChain.fromJson({ Nodes }, '', { unknownKeys: 'refuse' })
   const owner = { ...upstream('http'), Chain, ClusterOfNode: { api: 'api' } }
-  const use = { owner, isRouted: false, isRetried: false, upstreams: [owner] }
+  const use = { owner, isRouted: false, upstreams: [owner] }
   const context = { envoy: resolveEnvoyFeatures({ version: '1.40.0', tls: '' }) } as RenderContext
   const named = { Name: 'api', ConnectTimeoutMs: 5_000 }
   const target = { ...named, TargetID: 'api', Datacenter: 'dc1', SNI: 'api', SpiffeIDs: [], Pending: false }
   const rendered = [[true], [true, false, false], [true, true], [true, true, true]].map((health) => {
     const Endpoints = health.map((Healthy, index) => ({ Address: `10.0.1.${index}`, Port: 80, Weight: 1, Healthy }))
     const cluster = { ...named, Targets: [{ ...target, Gateway: 'none' as const, Endpoints }] }
-    const [listed] = clusterEndpoints(cluster, use, undefined)
+    const [listed] = clusterEndpoints(cluster, use)
     assert.equal(listed?.endpoints?.[0]?.lb_endpoints?.length, health.filter(Boolean).length)
     return renderUpstreamCluster(sidecarFromJson({ Service: 'web' }), cluster, use, context)
   })
