@@ -4,15 +4,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import {
-  errorMessageOf,
-  LogSink,
-  parseLogLevel,
-  resolveDefaults,
-  surviveUncaughtErrors,
-  systemClock,
-  systemRandom,
-} from '#base'
+import { errorMessageOf, LogSink, parseLogLevel, surviveUncaughtErrors, systemClock, systemRandom } from '#base'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { createLogWriter } from '../log-output.ts'
@@ -44,8 +36,6 @@ With several replicas, one is elected leader and the others stand by. The Helm c
       '#kubernetes'
     )
     const settings = readControllerSettings(required('config-file'))
-    // Refuse an unknown generation before any pod is injected with it.
-    resolveDefaults(settings.defaults)
     const log = new LogSink({ level, json: settings.logJson, write: createLogWriter(stdout) }).logger('controller')
     surviveUncaughtErrors((what, thrown) => log.error(what, { error: errorMessageOf(thrown) }), { holdsData: true })
     const api = createInClusterClient()

@@ -183,7 +183,7 @@ async function waitingPod(context: TestContext, pod: TestPod, rule: object, flag
   const words = [
     ...['k8s', 'pod-init', `-pod=${pod.namespace}/${pod.name}`, `-pod-uid=${pod.uid}`, '-node=n1', `-folder=${folder}`],
     ...[`-http-addr=${agent.ports.http[0]}`, '-grpc-addr=127.0.0.1:8502', `-method=${POD_METHOD}`],
-    ...[`-bearer-token-file=${join(folder, 'token')}`, '-inotify-instances=1024', ...flags],
+    ...[`-bearer-token-file=${join(folder, 'token')}`, ...flags],
   ]
   const ended = runCommandLine(words, { env: {}, stdin: Readable.from([]), stdout, stderr, signal: context.signal })
   return {

@@ -89,11 +89,6 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this
       value: 'service=file',
       help: 'ServiceAccount token file for one service of a multi-port pod; the file is used as soon as it exists',
     },
-    'inotify-instances': {
-      kind: 'number',
-      value: 'count',
-      help: 'Ignored, because Envoy needs no inotify instances to read the ServiceAccount token',
-    },
     'proxy-uid': {
       kind: 'string',
       value: 'user',

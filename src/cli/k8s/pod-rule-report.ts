@@ -16,10 +16,12 @@ const LISTED_RULES = POD_RULES.filter((rule) => rule !== 'syn-filter')
 
 const wantedRules = ({ flags }: CommandContext): readonly PodRule[] => LISTED_RULES.filter((rule) => flags.has(rule))
 
-/** Parses the redirector's response. That of an earlier release lacks the newer rules, or is not JSON. */
+/** Parses the redirector's response. A rule that it does not mention counts as failed. */
 export function parseRedirectorResults(context: CommandContext, body: string): PodRuleResults {
-  const unknown = Object.fromEntries(wantedRules(context).map((rule) => [rule, "the node's redirector is too old"]))
-  return { ...unknown, ...(body.startsWith('{') && JSON.parse(body)) }
+  const unknown = Object.fromEntries(
+    wantedRules(context).map((rule) => [rule, "the node's redirector did not report it"]),
+  )
+  return { ...unknown, ...JSON.parse(body) }
 }
 
 /** Counts the DNS rules as failed if they miss the pod's name server, which the redirector cannot see. */

@@ -28,7 +28,7 @@ Warns of each check that your RBAC or ACL permissions do not allow. Exits with s
     const report = createFindingsPrinter(context)
     const { checkClusterStatus } = await import('#k8s-commands')
     const tools = await createKubectlAndHelm(context)
-    const options = { access: accessFromFlags(context.flags), warn: context.warn } as const
+    const options = { access: accessFromFlags(context.flags) } as const
     const findings = await checkClusterStatus(tools, context.flags.string('release'), systemClock.wallMs(), options)
     return report(findings)
   },

@@ -33,7 +33,7 @@ class User extends FakeCluster {
   constructor(rights: readonly string[], settings: object = {}) {
     super({ qualifiedNames: true })
     this.#rights = rights
-    Object.assign(this.settings, { defaults: '0.5', acls: { manage: true }, accessRoles: true }, settings)
+    Object.assign(this.settings, { acls: { manage: true }, accessRoles: true }, settings)
     this.api = ({ path, body, token }) => {
       if (path === '/v1/acl/logout') this.logouts.push(token)
       return { SecretID: path === '/v1/acl/login' ? JSON.parse(body).BearerToken : token }

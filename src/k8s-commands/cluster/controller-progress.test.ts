@@ -11,7 +11,6 @@ import { waitForController } from './controller-progress.ts'
 
 const failure = (reason: string) => kubernetesError('TOOL_FAILED', { program: 'kubectl', command: 'get', reason })
 const FORBIDDEN = failure('Error from server (Forbidden)')
-const UNKNOWN_ROUTE = httpError(404, 'Invalid URL path')
 const OWN = { Cluster: 'east', Pod: 'leader', Term: 'own', State: 'current', CaughtUpAgeMs: 0 }
 const BEHIND = JSON.stringify({ Controllers: [{ ...OWN, CaughtUpAgeMs: -1, Obstacle: 'is behind' }] })
 const RUNNING = { ...SERVER, status: { ...SERVER.status, containerStatuses: [{ state: { running: {} } }] } }
@@ -55,12 +54,9 @@ test("only this cluster's controller confirms, and not that of a copy", async ()
     assert.match(await wait({ lease: leaseOf(term) }), /^this cluster's controller does not hold/)
 })
 
-test('an earlier release passes with a warning, but only with a leader', async () => {
-  for (const servers of [UNKNOWN_ROUTE, BEHIND]) {
-    assert.match(await wait({ servers, lease: leaseOf('') }), /^warning: .* predate 0.5.0/)
-    for (const lease of ['', leaseOf('', 3_600_000)])
-      assert.match(await wait({ servers, lease }), /^the controller has no leader/)
-  }
+test('a controller without a leader is named as the obstacle', async () => {
+  for (const lease of ['', leaseOf('', 3_600_000)])
+    assert.match(await wait({ servers: BEHIND, lease }), /^the controller has no leader/)
 })
 
 test('a failure that may pass is an obstacle that names the controller', async () => {
@@ -72,9 +68,7 @@ test('a failure that may pass is an obstacle that names the controller', async (
 
 test("without the right to read the Lease, the servers' answer counts", async () => {
   const lease = FORBIDDEN
-  assert.equal(await wait({ lease }, { cluster: '', defaults: '0.5' }), '')
+  assert.equal(await wait({ lease }, { cluster: '' }), '')
   assert.equal(await wait({ lease, servers: BEHIND }), 'the controller "leader" is behind')
-  assert.match(await wait({ lease, servers: UNKNOWN_ROUTE }), /^warning: .* predate 0.5.0/)
-  assert.match(await wait({ lease }), /^warning: .* a copy/)
-  assert.match(await wait({ lease }, { defaults: '0.5' }), /^cannot determine .* a copy/)
+  assert.match(await wait({ lease }), /^cannot determine .* a copy/)
 })

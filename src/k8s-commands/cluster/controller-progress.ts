@@ -14,11 +14,6 @@ import { failedCheck, forbiddenCheck, type WaitCheck } from './wait-check.ts'
 export const hasLeader = (lease: Lease['spec'], wallMs: number): boolean =>
   Boolean(lease?.holderIdentity) && wallMs - Date.parse(lease?.renewTime ?? '') < 2 * LEASE_DURATION_SECONDS * SECOND_MS
 
-const EARLIER_RELEASE: WaitCheck = {
-  obstacles: [],
-  warning: 'the controller or the servers predate 0.5.0, so only existing custom resources were followed',
-}
-
 interface WaitTimes {
   readonly sinceMs: number
   readonly timeoutMs: number
@@ -47,27 +42,22 @@ export async function waitForController(
 async function compareWithLease(
   tools: ClusterTools,
   settings: ControllerSettings,
-  { Obstacle, Term, IsUnsupported }: ControllerWaitResult,
+  { Obstacle, Term }: ControllerWaitResult,
 ): Promise<WaitCheck> {
   const { name, cluster } = settings
-  const isCaughtUp = !IsUnsupported && Obstacle === ''
+  const isCaughtUp = Obstacle === ''
   if (isCaughtUp && cluster === '') return { obstacles: [] }
   let lease: Lease | undefined
   try {
     lease = await tools.get<Lease>(['lease', `${name}-controller`])
   } catch (error) {
     if (!isForbidden(error)) throw error
-    if (!isCaughtUp && !IsUnsupported) return { obstacles: [Obstacle] }
-    const question = isCaughtUp
-      ? 'whether the servers follow this cluster or a copy of it'
-      : 'whether the controller runs, because the servers predate 0.5.0'
-    return forbiddenCheck(question, error, settings)
+    if (!isCaughtUp) return { obstacles: [Obstacle] }
+    return forbiddenCheck('whether the servers follow this cluster or a copy of it', error)
   }
   const term = lease && currentTermOf(lease)
   if (isCaughtUp && term?.ID === Term) return { obstacles: [] }
   if (!hasLeader(lease?.spec, systemClock.wallMs()))
     return { obstacles: [`the controller has no leader: see deployment/${name}-controller`] }
-  // A controller without a term cannot be the one that has caught up.
-  if (IsUnsupported || (term === undefined && !isCaughtUp)) return EARLIER_RELEASE
   return { obstacles: [Obstacle || "this cluster's controller does not hold the lease: see `hanse k8s status`"] }
 }

@@ -1,5 +1,5 @@
 /**
- * Tests that the commands read the custom resources of this release, and of one that lacks the newer CRDs.
+ * Tests that the commands read the custom resources of a release, and what a missing CRD means.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,7 +9,7 @@ import { ClusterTools } from './cluster-tools.ts'
 import { listCustomResources } from './custom-resources.ts'
 
 const NOT_FOUND = 'Error from server (NotFound): the server could not find the requested resource'
-const OF_0_5 = { jwtproviders: NOT_FOUND, gatewaypolicies: NOT_FOUND, routeauthfilters: NOT_FOUND }
+const WITHOUT_CRDS = { gatewaypolicies: NOT_FOUND, routeauthfilters: NOT_FOUND }
 
 /** A cluster in which each list is empty, unless `lists` has its objects or kubectl's error. */
 function clusterWith(lists: Readonly<Record<string, string | readonly object[]>>): ClusterTools {
@@ -24,12 +24,11 @@ function clusterWith(lists: Readonly<Record<string, string | readonly object[]>>
 
 const named = (name: string) => ({ metadata: { name, namespace: 'shop' } })
 
-test('only the CRD of JWTProviders may be missing', async () => {
+test('a list of custom resources fails if a kind cannot be read', async () => {
   const list = (lists: object) =>
     listCustomResources(clusterWith({ meshes: [named('mesh')], ...lists }), CUSTOM_RESOURCE_KINDS)
   assert.deepEqual(await list({ jwtproviders: [named('login')] }), [named('mesh'), named('login')])
-  assert.deepEqual(await list(OF_0_5), [named('mesh')])
-  await assert.rejects(list({ ...OF_0_5, serviceintentions: NOT_FOUND }), /NotFound/)
+  await assert.rejects(list({ jwtproviders: NOT_FOUND }), /NotFound/)
   await assert.rejects(list({ jwtproviders: 'Error from server (Forbidden)' }), /Forbidden/)
 })
 
@@ -47,5 +46,5 @@ test('the status reports GatewayPolicies and RouteAuthFilters that fail, and doe
     'problem: GatewayPolicy shop/login: no Gateway',
     'problem: RouteAuthFilter shop/login: invalid',
   ])
-  assert.deepEqual(await check(OF_0_5), [])
+  assert.deepEqual(await check(WITHOUT_CRDS), [])
 })

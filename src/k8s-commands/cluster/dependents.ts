@@ -2,7 +2,7 @@
  * Finds the pods, clusters and datacenters that depend on a Helm release, so that the user can be warned before
  * uninstalling the release or disabling sidecar injection.
  */
-import { errorMessageOf, resolveReleaseDefaults } from '#base'
+import { errorMessageOf } from '#base'
 import { FEDERATION_STATUS_RESOURCE, type FederationStatus, KUBERNETES_CLUSTERS_RESOURCE } from '#client'
 import {
   type ControllerSettings,
@@ -95,7 +95,7 @@ async function secondaryWarnings(
  */
 export async function listAttachedClusters(connection: ClusterConnection): Promise<readonly string[]> {
   const settings = await connection.settings()
-  if (hasExternalServers(settings) || !resolveReleaseDefaults(settings).acceptsClusters) return []
+  if (hasExternalServers(settings)) return []
   const { Clusters } = await connection.client.get(KUBERNETES_CLUSTERS_RESOURCE)
   return (Clusters ?? []).map(({ Name }) => Name)
 }

@@ -157,7 +157,7 @@ export async function loadDesiredCatalogModel(
   return model
 }
 
-/** Lists the datacenter's proxies. Servers before 0.4.0 ignore the parameter, which saves memory. */
+/** Lists the datacenter's proxies. Omitting their upstreams saves memory. */
 export const listProxies = (client: HttpClient): Promise<ProxiesReply> =>
   client.get(CONNECTED_PROXIES_RESOURCE, { query: { 'omit-upstreams': true } })
 

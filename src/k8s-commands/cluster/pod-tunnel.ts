@@ -125,7 +125,7 @@ async function forwardPort(start: KubectlStarter, pod: string, port: number, isT
 
 /**
  * Runs in the pod, and connects each HTTP/2 stream on its standard streams to the servers. It is a script, not a command of
- * `hanse`, so that it works in the images of earlier releases.
+ * `hanse`, so that it does not depend on the version of the servers' image.
  */
 const RELAY_SCRIPT = `
 const { env, stdin, stdout, exit } = require('process'), { protocol, hostname, port } = new URL(env.CONSUL_HTTP_ADDR)

@@ -12,7 +12,7 @@ import type { WaitCheck } from './wait-check.ts'
 export function syncProblemOf({ metadata, status }: CustomResourceObject): string | undefined {
   const synced = status?.conditions?.find(({ type }) => type === 'Synced')
   if (metadata.deletionTimestamp !== undefined) return synced?.message || 'not yet deleted by the controller'
-  // The controllers and CRDs of earlier releases record no generation. Only a resource's first version is certain then.
+  // A status that Consul's controller wrote has no observedGeneration. Only a resource's first version is certain then.
   if (!synced || (synced.observedGeneration ?? 1) !== (metadata.generation ?? 1))
     return 'not yet reconciled by the controller'
   return synced.status === 'True' ? undefined : synced.message
@@ -22,7 +22,7 @@ export function syncProblemOf({ metadata, status }: CustomResourceObject): strin
 const STAYS_LOCAL: readonly string[] = ['ClusterScope', 'NotGrantedError']
 const MAX_NAMED = 10
 
-/** Returns the condition of a resource that is not published. Defaults before 0.5 have no such condition. */
+/** Returns the condition of a resource that is not published. One without such a condition is stored only by the primary. */
 export const unpublishedConditionOf = ({ status }: CustomResourceObject) =>
   status?.conditions?.find((each) => each.type === 'Published' && each.status !== 'True')
 

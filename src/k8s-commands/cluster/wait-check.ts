@@ -1,9 +1,9 @@
 /**
  * The result of one check of `hanse connect status -context -wait`, and what a failed request means for it.
  */
-import { errorMessageOf, HanseError, resolveForeignDefaults } from '#base'
+import { errorMessageOf, HanseError } from '#base'
 import { clientError, failureReasonOf } from '#client'
-import { type ControllerSettings, kubernetesError } from '#kubernetes'
+import { kubernetesError } from '#kubernetes'
 import { isDenied } from './finding.ts'
 
 /** The result of one check. */
@@ -30,10 +30,7 @@ export function failedCheck(subject: string, error: unknown): WaitCheck {
   return { obstacles: [`the state of ${subject} is unknown: ${errorMessageOf(error)}`] }
 }
 
-/** Returns the result of a check that RBAC forbids, and that roles written for 0.4.0 need not allow. */
-export function forbiddenCheck(question: string, error: unknown, { defaults }: ControllerSettings): WaitCheck {
-  const text = `cannot determine ${question}: ${errorMessageOf(error)}`
-  return resolveForeignDefaults(defaults).requiresWaitPermissions
-    ? { obstacles: [text] }
-    : { obstacles: [], warning: text }
-}
+/** Returns the result of a check that RBAC forbids. */
+export const forbiddenCheck = (question: string, error: unknown): WaitCheck => ({
+  obstacles: [`cannot determine ${question}: ${errorMessageOf(error)}`],
+})

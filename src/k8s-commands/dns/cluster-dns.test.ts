@@ -25,7 +25,7 @@ const COREFILE = `.:53 {
     forward . /etc/resolv.conf
 }
 `
-const HERE = { domain: 'consul', address: '10.0.0.9', fastStaleDns: true }
+const HERE = { domain: 'consul', address: '10.0.0.9' }
 
 test('addServerBlock() appends a block once, and replaces it when the address changes', () => {
   const once = addServerBlock(COREFILE, HERE)
@@ -289,7 +289,7 @@ test('NodeLocal DNSCache gets a block on its own addresses, which queries cluste
   assert.match((await diagnoseDnsForwarding(HERE, tools))?.hint ?? '', /^hanse k8s dns; if an add-on manager reverts/)
 })
 
-test('with defaults before 0.4, the blocks of release 0.3 are up to date', async () => {
+test('stored blocks with another rule are reported as outdated, and replaced', async () => {
   const block = (lines: string) =>
     `# hanse: names of "consul"\nconsul:53 {\n    errors\n    ${lines}\n    forward . 10.0.0.9\n}\n# hanse: end of "consul"\n`
   const maps = {
@@ -297,10 +297,9 @@ test('with defaults before 0.4, the blocks of release 0.3 are up to date', async
     'node-local-dns': { Corefile: CACHE + block('bind __PILLAR__LOCAL__DNS__ __PILLAR__DNS__SERVER__\n    cache 10') },
   }
   const tools = cluster(maps, ofVersion('1.12.2'))
-  const forwarded = { ...HERE, fastStaleDns: false }
-  assert.equal(await diagnoseDnsForwarding(forwarded, tools), undefined)
-  assert.equal(await configureDomainForwarding(forwarded, tools), false)
-  assert.deepEqual(await dnsOutageNotes(forwarded, tools), [])
+  assert.match((await diagnoseDnsForwarding(HERE, tools))?.text ?? '', /in CoreDNS is outdated/)
+  assert.equal(await configureDomainForwarding(HERE, tools), true)
+  assert.equal(await diagnoseDnsForwarding(HERE, tools), undefined)
 })
 
 test('NodeLocal DNSCache is not edited if it might then load the zone twice', async () => {

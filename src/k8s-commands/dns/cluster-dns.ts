@@ -6,7 +6,7 @@
  * Corefile; and kube-dns stub domains. NodeLocal DNSCache also gets a server block in its Corefile. Every pod depends
  * on cluster DNS, so any change that might break it is rejected.
  */
-import { errorMessageOf, resolveWorkloadOptions } from '#base'
+import { errorMessageOf } from '#base'
 import {
   type ControllerSettings,
   DNS_REDIRECTION_HINT,
@@ -414,11 +414,11 @@ export async function configureClusterDns(
 }
 
 /**
- * Returns a note if cluster DNS cannot use the rule that the release's defaults select.
+ * Returns a note if cluster DNS cannot answer quickly during an outage of the servers.
  * @throws the same errors as configureDomainForwarding()
  */
 export async function dnsOutageNotes(forwarded: ForwardedDomain, tools: Tools): Promise<readonly string[]> {
-  if (!forwarded.fastStaleDns || (await editsFor(forwarded, tools)).some(({ failsFast }) => failsFast)) return []
+  if ((await editsFor(forwarded, tools)).some(({ failsFast }) => failsFast)) return []
   return [
     `While the Hanse servers are down, lookups in "${forwarded.domain}" will be slow or fail. To avoid this, all pods of Deployment "coredns" need an image tag of 1.10.0 or later, and must not use the host network; see docs/reference/dns.md#caching-and-server-outages.`,
   ]
@@ -460,11 +460,11 @@ export const additionalDnsDomains = ({ multiClusterServices }: ControllerSetting
  * @throws DNS_OFF, TOOL_FAILED, TOOL_MISSING
  */
 export async function readDnsForwardingTarget(
-  { name, domain, defaults, injection }: ControllerSettings,
+  { name, domain }: ControllerSettings,
   tools: ClusterTools,
 ): Promise<ForwardedDomain> {
   const service = await tools.get<Service>(['service', `${name}-dns`])
   const address = service?.spec?.clusterIP
   if (!address || address === 'None') throw kubernetesError('DNS_OFF', { service: `${name}-dns` })
-  return { domain, address, fastStaleDns: resolveWorkloadOptions({ ...injection, defaults }).fastStaleDns }
+  return { domain, address }
 }

@@ -37,7 +37,7 @@ function serverBlock(
   const root = blocks.find(({ keys }) => keys.some(isRoot))
   const port = (root?.keys.find(isRoot) ?? '.:53').replace(/^[^.]*\./, '')
   const bind = pluginArguments('bind', root)
-  // A start marker before each block, and one end marker, let every earlier CLI remove both blocks.
+  // A block is recognized by the start marker before it.
   const block = (key: string, lines: readonly string[]) =>
     `${startMarker(domain)}\n${key} {\n${lines.map((line) => `    ${line}\n`).join('')}}\n`
   // A build of CoreDNS is only known to have the `bind` plugin if the root zone uses it.

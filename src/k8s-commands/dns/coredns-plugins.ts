@@ -25,8 +25,6 @@ export const FALLBACK_IP = '127.0.0.1'
 export interface ForwardedDomain {
   readonly domain: string
   readonly address: string
-  /** The option of the release's generation of defaults. */
-  readonly fastStaleDns?: boolean
 }
 
 /** The parts of a CoreDNS pod's spec that decide which rule it can load. */
@@ -84,14 +82,13 @@ const PREFETCH_OPTIONS = [
 
 /** Returns the rule with which CoreDNS queries the Hanse servers. */
 export function serverForwardingRule(
-  { domain, address, fastStaleDns }: ForwardedDomain,
+  { domain, address }: ForwardedDomain,
   { canVerify, canFailFast }: CoreDnsFeatures,
   fallbackPort = FALLBACK_PORT,
 ): ForwardingRule {
   const cache = `cache ${CACHE_TTL_SECONDS}`
   const serveStale = canVerify ? [`serve_stale ${SERVE_STALE_DURATION} verify`] : []
-  // Earlier CLIs compare this rule byte for byte.
-  if (!fastStaleDns || !canFailFast) return { plugins: [...plugin(cache, serveStale), `forward . ${address}`] }
+  if (!canFailFast) return { plugins: [...plugin(cache, serveStale), `forward . ${address}`] }
   const plugins = [
     ...plugin(cache, [...serveStale, ...PREFETCH_OPTIONS]),
     ...plugin(`forward . ${address} ${FALLBACK_IP}:${fallbackPort}`, [

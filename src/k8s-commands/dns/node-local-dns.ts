@@ -5,7 +5,7 @@
  * Source: https://kubernetes.io/docs/tasks/administer-cluster/nodelocaldns/
  */
 import { addServerBlock, removeServerBlock } from './coredns-block.ts'
-import { type ForwardedDomain, nodeLocalPlugins, serverForwardingRule } from './coredns-plugins.ts'
+import { type ForwardedDomain, nodeLocalPlugins } from './coredns-plugins.ts'
 import { findZoneBlock, normalizeZone, parseCorefile, pluginArguments } from './corefile.ts'
 
 /** ConfigMap names of NodeLocal DNSCache in the Kubernetes addon and in Kubespray. */
@@ -57,11 +57,6 @@ export function buildNodeLocalCorefile(
   // Give up if the root zone has no "bind" to copy. NodeLocal DNSCache uses the host network, so a server block without
   // "bind" would listen on port 53 of all the node's addresses.
   if (pluginArguments('bind', root) === undefined || (imports.length > 0 && others === corefile)) return undefined
-  if (!forwarded.fastStaleDns) {
-    // The cache's image tag does not reveal its CoreDNS version.
-    const rule = serverForwardingRule(forwarded, { canVerify: false, canFailFast: false })
-    return addServerBlock(corefile, forwarded, { rule })
-  }
   // Another cluster domain is recognized by the placeholder. The reverse zone may go to an outside resolver.
   const placeholder = others.includes(CLUSTER_DNS_PLACEHOLDER) ? [CLUSTER_DNS_PLACEHOLDER] : []
   const next = [upstreamsOf('cluster.local'), placeholder].find(({ length }) => length > 0) ?? [address]

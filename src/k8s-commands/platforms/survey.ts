@@ -1,13 +1,12 @@
 /**
  * Finds the Helm values that a release still lacks on its cluster, from the table and by asking the cluster.
  */
-import { resolveReleaseDefaults } from '#base'
 import { type ControllerSettings, type HelmValues, isOutboundOnly } from '#kubernetes'
 import { checkAdmission } from '../admission/admission-preflight.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
 import { clusterDnsObstacle } from '../dns/cluster-dns.ts'
-import { at } from '../federate/federation-values.ts'
+import { at } from '../helm/values.ts'
 import { type ClusterFacts, readClusterFacts } from './cluster-facts.ts'
 import { isLoadBalancerPending, readGatewayService } from './gateway-service.ts'
 import { socketBalancerFindings } from './socket-balancer.ts'
@@ -58,7 +57,7 @@ export async function surveyPlatform(release: SurveyedRelease, tools: ClusterToo
     // In the host network, the kubelet has port 10250.
     webhook: String(at(values, 'connectInject.hostNetwork')) !== 'true',
     redirector: settings.injection.enabled && settings.injection.transparentProxy,
-    dns: settings.injection.enabled && resolveReleaseDefaults(settings).honorsDnsRedirection,
+    dns: settings.injection.enabled,
     // The files on the servers' volumes belong to the UID with which they were installed.
     uids: !isInstalled,
   }

@@ -106,6 +106,6 @@ function refusedCall(
   const exception = `a PortException in ${namespace} with the spec {service: ${instances[0].shortName}, ports: [${port}]}`
   const hint = settings.injection.allowPortExceptions
     ? `apply ${exception}; see docs/reference/adoption.md#port-exceptions`
-    : `set connectInject.allowPortExceptions, which needs defaults 0.3, and apply ${exception}; for other ways, see docs/reference/transparent-proxy.md#callers-outside-the-mesh`
+    : `set connectInject.allowPortExceptions, which needs global.enableConsulNamespaces, and apply ${exception}; for other ways, see docs/reference/transparent-proxy.md#callers-outside-the-mesh`
   return { level: 'warning', what, text, hint }
 }

@@ -6,7 +6,7 @@
  */
 import { BlockList, isIPv6 } from 'node:net'
 import { isDeepStrictEqual } from 'node:util'
-import { resolveForeignDefaults, SIDECAR_PORTS } from '#base'
+import { SIDECAR_PORTS } from '#base'
 import {
   INJECTED_METADATA_KEYS,
   INJECTED_STATUS,
@@ -274,7 +274,7 @@ function describeBlocks(blocks: readonly Block[], inputs: PolicyInputs): readonl
   const names = new Set(blocks.flatMap(({ policies }) => policies.map(namespacedNameOf)))
   return [
     {
-      level: levelOf(doubt === '', inputs),
+      level: levelOf(doubt === ''),
       what: [...names].map((each) => `NetworkPolicy ${each}`).join(', '),
       text: `blocks connections ${here} ${nameEndpoints(blocks.map((each) => each.own))} ${there} ${listed.join(` and ${there} `)}${doubt}`,
       hint: `${hasValue ? 'set the Helm value global.networkPolicy.enabled=true, or ' : ''}apply this policy, which has the missing rules${wide.length > 0 ? caution : ''}`,
@@ -283,11 +283,10 @@ function describeBlocks(blocks: readonly Block[], inputs: PolicyInputs): readonl
   ]
 }
 
-const levelOf = (isCertain: boolean, { settings }: PolicyInputs): Finding['level'] =>
-  isCertain && resolveForeignDefaults(settings.defaults).strictNetworkPolicyCheck ? 'problem' : 'warning'
+const levelOf = (isCertain: boolean): Finding['level'] => (isCertain ? 'problem' : 'warning')
 
 const levelAt = ({ namespace }: Member, isCertain: boolean, inputs: PolicyInputs): Finding['level'] =>
-  levelOf(isCertain && inputs.otherPoliciesIn(namespace) === undefined, inputs)
+  levelOf(isCertain && inputs.otherPoliciesIn(namespace) === undefined)
 
 /**
  * Reports the rules that allow a port of an application, but not the port to which its sidecar moves the calls.

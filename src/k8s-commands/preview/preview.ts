@@ -195,7 +195,9 @@ function protocolFindings(member: Member, port: ServedPort, configured: Configur
 
 function auditAdvice(what: string, { acls, injection }: ControllerSettings): Finding {
   const text = `a pod that joins refuses callers without a sidecar, including the pods that have not restarted yet${acls.manage ? ', and calls that no intention allows' : ''}`
-  const first = injection.allowAuditMode ? '' : 'set connectInject.allowAuditMode, which needs defaults 0.3, and '
+  const first = injection.allowAuditMode
+    ? ''
+    : 'set connectInject.allowAuditMode, which needs global.enableConsulNamespaces, and '
   const hint = `${first}add the label ${AUDIT_LABEL}=true before you restart the pods, to accept and record these calls; see docs/guides/adopt.md`
   return { level: 'warning', what, text, hint }
 }

@@ -75,7 +75,7 @@ export async function checkApiGatewayStatus(
       return []
     })
   const objects = new Map(await Promise.all(KINDS.map(async (kind) => [kind, await list(kind)] as const)))
-  // Releases before 0.6.0 lack these CRDs.
+  // A release without controller.enabled lacks these CRDs.
   const jwtPolicies = await Promise.all(
     [GATEWAY_POLICIES, ROUTE_AUTH_FILTERS].map(async ({ kind, plural, group }) =>
       ((await list(kind, plural, group)) ?? []).flatMap((each) =>

@@ -3,7 +3,7 @@
  * the primary, and federation problems reported by the servers. Each problem comes with its start time and a hint.
  */
 
-import { DAY_MS, errorMessageOf, HOUR_MS, SECOND_MS } from '#base'
+import { errorMessageOf, HOUR_MS, SECOND_MS } from '#base'
 import {
   FEDERATION_STATUS_RESOURCE,
   type FederationStatus,
@@ -20,7 +20,6 @@ import {
   type CustomResourceObject,
   hasExternalServers,
   ignoredValuesIn,
-  type KubeObject,
   type Lease,
   lowMemoryLimitsIn,
   MESSAGE_DEDUP_WINDOW_MS,
@@ -28,7 +27,6 @@ import {
   parseEventMessage,
   releaseRecordName,
   serviceNamingFromSettings,
-  unsetDefaultsWarningIn,
 } from '#kubernetes'
 import { checkFailedCreates } from '../admission/failed-creates.ts'
 import { type ClusterConnection, withClusterConnection } from '../cluster/cluster-connection.ts'
@@ -88,8 +86,6 @@ const PEERINGS_HIDDEN: Finding = {
 interface StatusOptions extends Pick<ClusterLoginOptions, 'access'> {
   /** Whether to check application pods too. */
   readonly pods?: boolean
-  /** Gets the warning about an unset generation, on a release's first day. */
-  readonly warn?: (line: string) => void
 }
 
 /**
@@ -140,7 +136,7 @@ type Check = () => Promise<readonly Finding[]>
 async function checkRelease(
   connection: ClusterConnection,
   nowMs: number,
-  { pods: hasPods = false, warn }: StatusOptions,
+  { pods: hasPods = false }: StatusOptions,
 ): Promise<readonly Finding[]> {
   const { tools } = connection
   const settings = await connection.settings()
@@ -182,10 +178,7 @@ async function checkRelease(
       return [...checkPodsAndWorkloads(workloads, pods, await events), ...checkDnsProxy(settings, pods)]
     }),
     // Early, because a missing object is the likeliest cause of the other problems.
-    run('objects of the release', async () => {
-      const isNew = isNewRelease(await allWorkloads.catch(() => []), nowMs)
-      return recordFindings(settings, tools, isNew ? warn : undefined)
-    }),
+    run('objects of the release', () => recordFindings(settings, tools)),
     run('federation', async () => {
       const error = await failure
       if (error !== undefined) return [await explainServerFailure(error, connection)]
@@ -242,19 +235,9 @@ function withSafeRestartHints(findings: readonly Finding[]): readonly Finding[] 
   )
 }
 
-/** The workloads tell, because "kubectl apply" leaves no Helm revision, and an upgrade can add the record. */
-const isNewRelease = (workloads: readonly Pick<KubeObject, 'metadata'>[], nowMs: number): boolean =>
-  workloads.every(({ metadata }) => nowMs - Date.parse(metadata.creationTimestamp ?? '') < DAY_MS)
-
 /** Checks the objects that the chart recorded, and lists the Helm values that have no effect. */
-async function recordFindings(
-  settings: ControllerSettings,
-  tools: ClusterTools,
-  warn?: (line: string) => void,
-): Promise<readonly Finding[]> {
+async function recordFindings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
   const record = await tools.get<ConfigMap>(['configmap', releaseRecordName(settings)])
-  const unset = unsetDefaultsWarningIn(record)
-  if (unset) warn?.(`Warning: ${unset}`)
   return [
     ...(await checkReleaseObjects(settings, record, tools)),
     ...ignoredValuesIn(record).map(ignoredValueFinding),

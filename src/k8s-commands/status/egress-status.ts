@@ -2,7 +2,7 @@
  * The part of `hanse k8s status` that compares the namespaces' egress labels with the modes that the servers have stored.
  */
 import { errorMessageOf } from '#base'
-import { nonNullList, readControllers } from '#client'
+import { nonNullList } from '#client'
 import { NamespacePolicy } from '#codec'
 import { egressModeOf, findEgressLabelProblem, type KubeObject } from '#kubernetes'
 import { EGRESS_LABEL } from '#mesh'
@@ -12,14 +12,12 @@ import { listObjects } from '../cluster/mesh-pods.ts'
 
 const POLICIES = { path: '/v1/internal/namespace-policies', kind: nonNullList(NamespacePolicy) }
 
-/** Returns the stored egress mode of each of the cluster's namespaces, or why the modes are unknown. */
-async function readStoredModes(connection: ClusterConnection): Promise<ReadonlyMap<string, string> | string> {
+/** Returns the stored egress mode of each of the cluster's namespaces. */
+async function readStoredModes(connection: ClusterConnection): Promise<ReadonlyMap<string, string>> {
   const { client } = connection
   const { cluster } = await connection.settings()
   const policies = await client.get(POLICIES, { query: { cluster: cluster || undefined } })
-  const modes = new Map(policies.flatMap(({ Namespace, Egress }) => (Egress ? [[Namespace, Egress]] : [])))
-  // Egress modes and controller leases came in the same release.
-  return modes.size > 0 || (await readControllers(client)) ? modes : 'the servers run a release before 0.5.0'
+  return new Map(policies.flatMap(({ Namespace, Egress }) => (Egress ? [[Namespace, Egress]] : [])))
 }
 
 function compareModes(labeled: ReadonlyMap<string, string>, stored: ReadonlyMap<string, string>): Finding[] {
@@ -34,7 +32,7 @@ function compareModes(labeled: ReadonlyMap<string, string>, stored: ReadonlyMap<
         level: 'problem',
         what: `namespace ${name}`,
         text: `the egress mode is ${labeled.get(name) ?? 'off'} by the label, but ${stored.get(name) ?? 'off'} on the servers`,
-        hint: "run the command again in a few seconds; if this remains, check the controller's logs, and that all servers run 0.5.0 or later",
+        hint: "run the command again in a few seconds; if this remains, check the controller's logs",
       }),
     )
   return [...applied, ...different]

@@ -1,7 +1,6 @@
 /**
  * The part of `hanse k8s check` that finds intentions that protect nothing, and allows that no resource backs any more.
  */
-import { resolveForeignDefaults } from '#base'
 import { isOwnEntry, readEffectiveEntries, readServiceLocations } from '#client'
 import type { ServiceIntentions } from '#codec'
 import {
@@ -79,7 +78,6 @@ async function coverageFindings(
     return { hasSidecar: false, ...((source === 'annotation' || recordsIdentity(settings.injection)) && { identity }) }
   }
   const coverage = new IntentionCoverage(surveySidecars(services, slices, podOf), locations, naming)
-  const { strictIntentionCheck } = resolveForeignDefaults(settings.defaults)
   return valid.flatMap((resource): readonly Finding[] => {
     const gap = coverage.gapOf(resource, true)
     if (gap === undefined) return []
@@ -88,7 +86,7 @@ async function coverageFindings(
     if (reason === 'DestinationNotFound') return [{ level: 'ok', what, text }]
     // Without the injector, the cluster's pods are not meant to be in the mesh.
     const isMistake = reason === 'NarrowWildcard' || (!isByWildcard && settings.injection.enabled)
-    const level = strictIntentionCheck && isMistake && reason !== 'NotObserved' ? 'problem' : 'warning'
+    const level = isMistake && reason !== 'NotObserved' ? 'problem' : 'warning'
     return [{ level, what, text, ...(reason === 'PodsWithoutSidecar' && { hint: SIDECAR_HINT }) }]
   })
 }

@@ -39,15 +39,13 @@ test("a tenant sees its namespace's terminating and invalid pods", async () => {
   assert.equal(warning, undefined)
 })
 
-test('a forbidden list is a warning, and with defaults 0.5 an obstacle', async () => {
+test('a forbidden list is an obstacle', async () => {
   for (const kind of ['pods', 'namespaces']) {
     const tools = new FakeCluster()
     tools.pods = [barePod('shop', 'db', '')]
     tools.failures[kind] = `${kind} is forbidden`
     const settings = await readReleaseSettings(undefined, tools)
-    const list = (defaults: string) => listPodsWithoutSidecar(tools, { ...settings, defaults }, '')
     const text = `cannot determine whether all pods have their sidecars: ${kind} is forbidden`
-    assert.deepEqual(await list('0.4'), { obstacles: [], warning: text })
-    assert.deepEqual(await list('0.5'), { obstacles: [text] })
+    assert.deepEqual(await listPodsWithoutSidecar(tools, settings, ''), { obstacles: [text] })
   }
 })

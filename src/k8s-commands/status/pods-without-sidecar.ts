@@ -26,7 +26,7 @@ export async function listPodsWithoutSidecar(
   let unread: WaitCheck = { obstacles: [] }
   const onError = (error: unknown) => {
     unread = isForbidden(error)
-      ? forbiddenCheck('whether all pods have their sidecars', error, settings)
+      ? forbiddenCheck('whether all pods have their sidecars', error)
       : failedCheck('the pods', error)
     return []
   }

@@ -2,7 +2,7 @@
  * Compares a cluster with the list of objects in its release's record (templates/_inventory.tpl). The record is part of
  * the manifests, so the comparison needs neither Helm nor a controller.
  */
-import { errorMessageOf, resolveForeignDefaults } from '#base'
+import { errorMessageOf } from '#base'
 import { type ConfigMap, type ControllerSettings, type KubeObject, releaseRecordName } from '#kubernetes'
 import { type ClusterTools, KIND_NOT_SERVED } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
@@ -70,7 +70,7 @@ function describeAbsence(found: ReleaseObject | undefined): string | undefined {
   return found.kind === INJECTOR_KIND && !found.webhooks?.length ? 'has no webhooks' : undefined
 }
 
-function compareObject(wanted: ReleaseObject, found: ReleaseObject | undefined, isStrict: boolean): readonly Finding[] {
+function compareObject(wanted: ReleaseObject, found: ReleaseObject | undefined): readonly Finding[] {
   const absence = describeAbsence(found)
   const isGone = absence !== undefined
   const paths = isGone ? [] : findDifferences(wanted, found)
@@ -78,7 +78,7 @@ function compareObject(wanted: ReleaseObject, found: ReleaseObject | undefined, 
   const isInjector = wanted.kind === INJECTOR_KIND
   const { name, namespace } = wanted.metadata
   const subject = {
-    level: isStrict || (isInjector && isGone) ? 'problem' : 'warning',
+    level: 'problem',
     code: isInjector ? INJECTOR_DIFFERS : OBJECT_DIFFERS,
     what: `${wanted.kind} ${name}${namespace ? ` in namespace ${namespace}` : ''}`,
   } as const
@@ -92,15 +92,11 @@ function compareObject(wanted: ReleaseObject, found: ReleaseObject | undefined, 
   return [{ ...subject, text, hint: `remove any added fields, and ${RESTORE_HINT}` }]
 }
 
-async function compareObjects(
-  objects: readonly ReleaseObject[],
-  isStrict: boolean,
-  tools: ClusterTools,
-): Promise<readonly Finding[]> {
+async function compareObjects(objects: readonly ReleaseObject[], tools: ClusterTools): Promise<readonly Finding[]> {
   const [first] = objects
   if (first === undefined) return []
   const compareGroups = async (groups: ReadonlyMap<unknown, readonly ReleaseObject[]>) =>
-    (await Promise.all([...groups.values()].map((each) => compareObjects(each, isStrict, tools)))).flat()
+    (await Promise.all([...groups.values()].map((each) => compareObjects(each, tools)))).flat()
   const namespaces = Map.groupBy(objects, ({ metadata }) => metadata.namespace)
   if (namespaces.size > 1) return compareGroups(namespaces)
   const { namespace } = first.metadata
@@ -108,7 +104,7 @@ async function compareObjects(
   try {
     const result = await tools.get<ReleaseObject & { readonly items?: readonly ReleaseObject[] }>(args)
     const found = new Map((result ? (result.items ?? [result]) : []).map((each) => [keyOf(each), each]))
-    return objects.flatMap((each) => compareObject(each, found.get(keyOf(each)), isStrict))
+    return objects.flatMap((each) => compareObject(each, found.get(keyOf(each))))
   } catch (error) {
     tools.signal.throwIfAborted()
     // One unreadable kind fails the whole command, and must not hide the others.
@@ -116,20 +112,16 @@ async function compareObjects(
     if (kinds.size > 1) return compareGroups(kinds)
     // Earlier lines may be warnings about other API groups.
     const message = errorMessageOf(error).split('\n').at(-1) ?? ''
-    if (KIND_NOT_SERVED.test(message)) return objects.flatMap((each) => compareObject(each, undefined, isStrict))
+    if (KIND_NOT_SERVED.test(message)) return objects.flatMap((each) => compareObject(each, undefined))
     const what = `${first.kind} objects`
     if (/\bforbidden\b/i.test(message)) return [{ level: 'warning', what, text: NOT_READABLE }]
     const finding = unknown(message, 'check the Kubernetes API server, and run the command again')
-    return [{ ...finding, level: isStrict ? 'problem' : 'warning', what }]
+    return [{ ...finding, level: 'problem', what }]
   }
 }
 
 /** Without a list, the settings still imply the injector's webhook, and the Role that reads the record implies the record. */
-async function checkWithoutList(
-  settings: ControllerSettings,
-  isStrict: boolean,
-  tools: ClusterTools,
-): Promise<readonly Finding[]> {
+async function checkWithoutList(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
   const role = await tools.get<KubeObject>(['role', `${settings.name}-guard`]).catch(() => undefined)
   const implied: ReleaseObject[] = []
   if (role) implied.push({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: releaseRecordName(settings) } })
@@ -138,8 +130,8 @@ async function checkWithoutList(
     implied.push({ apiVersion: 'admissionregistration.k8s.io/v1', kind: INJECTOR_KIND, metadata })
   }
   return [
-    ...(await compareObjects(implied, isStrict, tools)),
-    unknown(`no list of them is in the ConfigMap ${releaseRecordName(settings)}`, 'apply the chart of 0.5.0 or later'),
+    ...(await compareObjects(implied, tools)),
+    unknown(`no list of them is in the ConfigMap ${releaseRecordName(settings)}`, RESTORE_HINT),
   ]
 }
 
@@ -149,10 +141,9 @@ export async function checkReleaseObjects(
   record: ConfigMap | undefined,
   tools: ClusterTools,
 ): Promise<readonly Finding[]> {
-  const isStrict = resolveForeignDefaults(settings.defaults).strictReleaseCheck
   const objects = objectsIn(record)
-  if (objects === undefined) return checkWithoutList(settings, isStrict, tools)
-  const findings = await compareObjects(objects, isStrict, tools)
+  if (objects === undefined) return checkWithoutList(settings, tools)
+  const findings = await compareObjects(objects, tools)
   const read = objects.filter(({ kind }) => !findings.some(({ what }) => what === `${kind} objects`))
   if (findings.some(({ text }) => text !== NOT_READABLE) || (read.length === 0 && findings.length > 0)) return findings
   const text =
@@ -172,5 +163,5 @@ export async function checkReleaseWithoutSettings(
 ): Promise<readonly Finding[]> {
   const records = await listObjects<ConfigMap>(tools, 'configmaps', '--selector', 'app=consul,component=guard')
   const record = records.find(({ metadata }) => release === undefined || metadata.labels?.['release'] === release)
-  return compareObjects(objectsIn(record) ?? [], true, tools)
+  return compareObjects(objectsIn(record) ?? [], tools)
 }

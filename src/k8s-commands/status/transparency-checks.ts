@@ -5,17 +5,13 @@
 import { HanseError, POD_RULE_FAILURES } from '#base'
 import type { ProxyStatus } from '#codec'
 import {
-  ANNOTATION_PREFIX,
   AnnotationReader,
   asksForDnsRedirection,
   CONSUL_DNS,
-  choosesLoopbackSource,
-  forwardsToPodIP,
   hasOutdatedDnsRedirection,
   INIT_CONTAINER_NAME,
   type InjectionSettings,
   ignoredAnnotationMessage,
-  LOOPBACK_SOURCE,
   type MeshPod,
   namespacedNameOf,
   type PodMeshOptions,
@@ -30,10 +26,6 @@ type Cause = Required<Pick<Finding, 'text' | 'hint'>>
 const MAX_NAMES = 3
 const PAGE = 'docs/reference/applications.md'
 const DNS_PAGE = 'docs/reference/dns.md#redirect-queries-in-each-pod'
-const LOOKS_LOCAL: Cause = {
-  text: 'callers arrive from 127.0.0.1, so an application that trusts loopback, such as PostgreSQL or Redis, admits them without a password',
-  hint: `set the annotation ${ANNOTATION_PREFIX}${LOOPBACK_SOURCE} to "false", and recreate the pods`,
-}
 const OLD_ENVOY: Cause = {
   text: 'Envoy is older than 1.38, so the application sees its own pod IP as every caller',
   hint: `use a newer Envoy image; see ${PAGE}`,
@@ -86,12 +78,9 @@ function causesInOptions(
   const options = optionsOf(pod, settings)
   if (!options) return []
   const annotations = new AnnotationReader(pod.metadata.annotations)
-  const isChosen = choosesLoopbackSource(annotations)
   const dnsReason = asksForDnsRedirection(annotations) && whyDnsRedirectionIsIgnored(options, settings)
-  const looksLocal = !options.avoidsLoopbackSource && !forwardsToPodIP(options, options.hasQualifiedNames)
   const isOld = ({ Version: version }: ProxyStatus) => resolveEnvoyFeatures({ version }).isTooOldForCallerIP
   return [
-    ...(looksLocal && !isChosen ? [LOOKS_LOCAL] : []),
     ...(options.preservesCallerIP && proxies.some(isOld) ? [OLD_ENVOY] : []),
     ...(dnsAddress && hasOutdatedDnsRedirection(pod, options, settings, dnsAddress) ? [OUTDATED_DNS] : []),
     ...(dnsReason ? [{ text: ignoredAnnotationMessage(CONSUL_DNS, dnsReason), hint: `see ${DNS_PAGE}` }] : []),

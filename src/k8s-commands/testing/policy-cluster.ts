@@ -1,7 +1,6 @@
 /**
  * Test fixture: a federated cluster with a release, cluster DNS and two applications, for tests of NetworkPolicies.
  */
-import { NEWEST_DEFAULTS } from '#base'
 import type { KubeObject, MeshPod } from '#kubernetes'
 import { testService } from '../../kubernetes/registration/testing/cluster-fixture.ts'
 import type { Finding } from '../cluster/finding.ts'
@@ -31,7 +30,7 @@ export class PolicyCluster extends FakeCluster {
 
   constructor() {
     super({ transparentProxy: true })
-    Object.assign(this.settings, { defaults: NEWEST_DEFAULTS, servers: { port: 8501 } })
+    Object.assign(this.settings, { servers: { port: 8501 } })
     this.pods = ['shop/web', 'bank/web'].map((key) => podIn('Running', key, { ports: { http: 8080 } }))
     this.selected['app=consul,release=consul'] = [
       releasePod('server', 1),

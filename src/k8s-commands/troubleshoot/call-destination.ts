@@ -67,10 +67,6 @@ export interface CallDestination {
   readonly isOutside?: boolean
   /** The dialed port, if it is not the main port. */
   readonly furtherPort?: number
-  /** The dialed port, if it is not the main port and carries plain TCP. */
-  readonly tcpPort?: number
-  /** The dialed port's `appProtocol`, if it is an L7 protocol. */
-  readonly appProtocol?: string
 }
 
 export interface CallDestinationContext {
@@ -209,13 +205,10 @@ function throughService(
   const services = [...new Set([...(hasPort ? [record.Service] : []), ...sharing])]
   const what = `${isHeadless(service) ? 'the headless Service' : 'the Service'} ${key}`
   const text = `${number === undefined ? '' : `port ${number} of `}${what} leads to ${services.join(' or ')}`
-  const appProtocol = port?.Protocol === 'tcp' ? '' : (port?.Protocol ?? '')
   const hops = [hop('works', target ? `${text}, on port ${target} of ${host || 'its pods'}` : text)]
-  const found = {
+  return {
     ...{ namespace, services, hops },
     ...(number !== undefined && { dialed: `${host && `${host}.`}${name}.${namespace}.svc:${number}` }),
     ...(port?.Default === false && { furtherPort: port.Port }),
   }
-  if (appProtocol !== '') return { ...found, appProtocol }
-  return { ...found, ...(port?.Default === false ? { tcpPort: port.Port } : {}) }
 }

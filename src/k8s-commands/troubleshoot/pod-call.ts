@@ -3,7 +3,7 @@
  * then from the servers' state.
  */
 import { splitPeerSource, splitQualifiedName } from '#base'
-import { CALL_DIAGNOSIS_RESOURCE, CallDiagnosis, CallDiagnosisHop, protocolOfL7Hop } from '#client'
+import { CALL_DIAGNOSIS_RESOURCE, CallDiagnosis, CallDiagnosisHop } from '#client'
 import {
   type ControllerSettings,
   hasExternalServers,
@@ -42,7 +42,6 @@ import type { KubeEvent } from '../status/pod-status.ts'
 import { diagnoseMissingSidecar, RESTART_HINT } from '../status/uninjected-pods.ts'
 import { type CallHop, withKubernetesHints } from './call-advice.ts'
 import {
-  type CallDestination,
   findOutsideDestination,
   inferDestinationFromHostName,
   parseDialedAddress,
@@ -151,15 +150,10 @@ async function followCall(call: PodToServiceCall, connection: ClusterConnection)
     })
   let best: CallDiagnosis | undefined
   for (const service of destination.services.slice(0, MAX_DESTINATIONS)) {
-    let found = await trace(service)
-    const knowsPorts = found.Protocol !== ''
-    if (knowsPorts && destination.furtherPort && service === destination.services[0])
-      found = await trace(service, destination.furtherPort)
+    const found = await trace(service, service === destination.services[0] ? destination.furtherPort : undefined)
     const ends = { source: { service: source, namespace }, destination: { service, namespace: destination.namespace } }
     const context = { ...ends, datacenter: call.datacenter, settings, tools }
-    const hops = found.Hops.map((hop) =>
-      withKubernetesHints(knowsPorts ? hop : onPort(hop, service, destination), context),
-    )
+    const hops = found.Hops.map((hop) => withKubernetesHints(hop, context))
     const { Protocol, Targets, ForeignEntries } = found
     const all = [...ofPod, ...destination.hops, ...(await Promise.all(hops))]
     const diagnosis = { ...concluded(source, service, all), Protocol, Targets, ForeignEntries }
@@ -194,8 +188,7 @@ async function followCall(call: PodToServiceCall, connection: ClusterConnection)
 }
 
 /** Returns the hop that says why `-live` cannot make a diagnosed call; undefined if it can. */
-export function findLiveCallObstacle({ Protocol, Hops }: CallDiagnosis, isOutside = false): CallHop | undefined {
-  if (Protocol === '') return unprobedHop('the servers run an earlier release', 'upgrade the servers')
+export function findLiveCallObstacle({ Hops }: CallDiagnosis, isOutside = false): CallHop | undefined {
   const leavesMesh = isOutside || Hops.some(({ Name }) => Name === 'destination')
   return leavesMesh ? unprobedHop('it leaves the mesh', 'make the call from the application') : undefined
 }
@@ -225,28 +218,6 @@ function virtualAddress(
 ): string {
   const { namespace, name } = splitQualifiedName(service)
   return `${name}.virtual.${namespace}.ns.${call.datacenter ?? datacenter}.dc.${domain}:${Number(port) || 80}`
-}
-
-/**
- * Corrects the intention hop of servers before 0.4.0, which diagnose only the service's main port, using the protocol
- * from the service's config entries. On a TCP port, an intention with L7 permissions denies every connection.
- */
-function onPort(hop: CallHop, service: string, { tcpPort, appProtocol }: CallDestination): CallHop {
-  const assumed = protocolOfL7Hop(hop)
-  if (assumed === undefined) return hop
-  if (appProtocol !== undefined && assumed === 'tcp') {
-    const Text = `the intention to "${service}" has L7 permissions, which allow or deny each ${appProtocol} request`
-    return {
-      ...hop,
-      State: 'unknown',
-      Text,
-      Hint: 'if a ServiceDefaults sets the protocol to tcp, the L7 permissions deny all connections to the main port',
-      Command: '',
-    }
-  }
-  if (tcpPort === undefined) return hop
-  const Text = `the intention to "${service}" has L7 permissions, which deny port ${tcpPort} because it has no HTTP appProtocol`
-  return { ...hop, State: 'broken', Text, Hint: '', Command: '' }
 }
 
 async function readNamespace(name: string, tools: ClusterTools): Promise<KubeObject | undefined> {

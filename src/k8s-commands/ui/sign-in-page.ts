@@ -1,6 +1,6 @@
 /**
- * The page and the script with which a browser signs in to `hanse k8s ui`. The proxy serves them itself, so that they also
- * work with the UI of earlier releases.
+ * The page and the script with which a browser signs in to `hanse k8s ui`. The proxy serves them itself, so that they do not
+ * depend on the servers' version.
  */
 
 export const SIGN_IN_PATH = '/sign-in'

@@ -12,7 +12,7 @@ import { uninstallRelease } from './uninstall.ts'
 const ADDRESS = '10.0.0.9'
 const PLAIN = '.:53 {\n    forward . /etc/resolv.conf\n}\n'
 const forwarding = (text: string, ...domains: readonly string[]) =>
-  domains.reduce((before, domain) => addServerBlock(before, { domain, address: ADDRESS, fastStaleDns: true }), text)
+  domains.reduce((before, domain) => addServerBlock(before, { domain, address: ADDRESS }), text)
 
 interface Stored {
   readonly metadata?: object

@@ -93,7 +93,6 @@ const POD_CAUSES: readonly (readonly [RegExp, Advice])[] = [
       hint: 'make room for two small pods on a node whose taints the controller tolerates, or raise -timeout if an autoscaler adds a node',
     },
   ],
-  [/unknown command/i, { cause: "the release's image is older than 0.4.0", hint: 'upgrade the release' }],
   [
     /\bnft(?:ables)?\b|iptables/,
     {

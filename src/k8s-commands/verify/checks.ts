@@ -1,7 +1,7 @@
 /**
  * The calls of `hanse k8s verify`, and what each result means.
  */
-import { formatHostPort, qualifiedName, resolveWorkloadOptions } from '#base'
+import { formatHostPort, qualifiedName } from '#base'
 import { TEST_POD_PORTS } from '#client'
 import { isOutboundOnly } from '#kubernetes'
 import { checkTransparency } from '../status/transparency-checks.ts'
@@ -78,10 +78,13 @@ export const callerAddressCheck = (here: StartedCluster): CallCheck => ({
     if (client.status?.podIPs?.some(({ ip }) => ip === Caller))
       return passed(`the server saw the client's IP, ${Caller}`)
     const [ofKernel] = checkTransparency([server], () => [], settings.injection)
-    const advice = !resolveWorkloadOptions(settings.injection).preservesCallerIP
+    const isRequested = server.spec.initContainers?.some(({ command }) =>
+      command?.some((word) => word.startsWith('-preserve-caller-ip=')),
+    )
+    const advice = !isRequested
       ? {
-          cause: 'the release has older defaults',
-          hint: 'this needs defaults 0.4; "hanse k8s preflight -defaults 0.4" lists what else they change',
+          cause: 'the controller injected the pod without the rules for it',
+          hint: 'upgrade the release with "hanse k8s upgrade"',
         }
       : {
           cause:

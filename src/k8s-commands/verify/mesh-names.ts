@@ -16,7 +16,7 @@ import { type Advice, record, type StartedCluster, skipped, type TestRun } from 
 /** CoreDNS reloads a new configuration within 45 seconds, some of which have passed while the pods started. */
 const RELOAD_MS = 45_000
 const REDIRECT = {
-  hint: 'set dns.enableRedirection=true, and with defaults before 0.4 also global.optIn.dnsRedirection=true',
+  hint: 'set dns.enableRedirection=true',
   values: { 'dns.enableRedirection': 'true' },
 }
 

@@ -3,7 +3,7 @@
  *
  * A cluster has one ExportedServices, which may be the user's, so the test adds its own service and removes only that.
  */
-import { errorMessageOf, resolveForeignDefaults } from '#base'
+import { errorMessageOf } from '#base'
 import { effectiveEntriesResource } from '#client'
 import { CONSUL_API_GROUP, type KubeObject, kubernetesError, SCOPE_ANNOTATION } from '#kubernetes'
 import { withClusterConnection } from '../cluster/cluster-connection.ts'
@@ -70,7 +70,6 @@ export async function removeTestExport({ tools: { context, namespace }, site }: 
 export async function configureForPeer(here: TestCluster, other: TestCluster, run: TestRun): Promise<void> {
   const { namespace } = run
   const { peer, server } = here.site
-  const isLocal = resolveForeignDefaults(here.settings.defaults).localEntries
   const remote = serviceTowards('remote', other.site, run)
   const objects = [
     resource('ServiceIntentions', 'allow', {
@@ -85,11 +84,14 @@ export async function configureForPeer(here: TestCluster, other: TestCluster, ru
     resource('ServiceResolver', remote, {
       redirect: { service: other.site.server, namespace, peer },
     }),
-  ].map(({ metadata, ...rest }) => ({
-    ...rest,
-    metadata: { ...metadata, ...(isLocal && { annotations: { [SCOPE_ANNOTATION]: 'cluster' } }) },
-  }))
-  await applyObjects(objects, here, run)
+  ]
+  const annotations = { [SCOPE_ANNOTATION]: 'cluster' }
+  const local = objects.map((each) => ({ ...each, metadata: { ...each.metadata, annotations } }))
+  await applyObjects(local, here, run).catch((error: unknown) => {
+    // A controller of 0.6.0 may have no local entries, and then rejects the annotation.
+    if (!errorMessageOf(error).includes(SCOPE_ANNOTATION)) throw error
+    return applyObjects(objects, here, run)
+  })
   const exported = { name: server, namespace, consumers: [{ peer }] }
   await setTestExports(here.tools, run, [exported])
 }

@@ -1,7 +1,7 @@
 /**
  * Applies the test's custom resources: the check `config entries`.
  */
-import { errorMessageOf, resolveForeignDefaults } from '#base'
+import { errorMessageOf } from '#base'
 import { type CustomResourceObject, isInstalledAsSecondary } from '#kubernetes'
 import { listObjects } from '../cluster/mesh-pods.ts'
 import { syncProblemOf, unpublishedConditionOf } from '../cluster/unsynced-resources.ts'
@@ -48,7 +48,7 @@ export interface TestConfig {
 
 /**
  * Applies the resources in one cluster after the other, until one publishes them. The others get them by replication,
- * which is then tested too. If none does, each has the intentions for its own pods and, with defaults 0.5, the routing.
+ * which is then tested too. If none does, each has the intentions and the routing for its own pods.
  *
  * @param clusters - the likeliest writer first
  */
@@ -67,7 +67,7 @@ export async function applyConfig(clusters: readonly TestCluster[], run: TestRun
       hasRouting &&= scope === 'here'
     } catch (error) {
       const otherwise = {
-        cause: `the controller cannot write to ${resolveForeignDefaults(cluster.settings.defaults).localEntries ? 'its servers' : 'the primary datacenter'}`,
+        cause: 'the controller cannot write to the servers',
         hint: "read the controller's log",
       }
       record(

@@ -2,7 +2,7 @@
  * Implements `hanse k8s verify`: the order of its checks. A check whose precondition has failed does not run.
  */
 import { isIPv6 } from 'node:net'
-import { errorMessageOf, resolveNaming, resolveWorkloadOptions, uuid } from '#base'
+import { errorMessageOf, resolveNaming, uuid } from '#base'
 import { hasExternalServers, isInstalledAsSecondary, kubernetesError, type Service } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { readReleaseSettings } from '../cluster/releases.ts'
@@ -97,8 +97,8 @@ function findObstacle(clusters: readonly TestCluster[], { namespace, sites }: Te
     const { injection, customResources } = settings
     if (!injection.enabled || !customResources) return `${site.name} needs connectInject.enabled, and custom resources`
     // With flat names, the test's services and config entries could collide with an application's.
-    if (!resolveWorkloadOptions(injection).hasFixedIdentity || resolveNaming(injection).hasFlatNames)
-      return `${site.name} needs global.defaults 0.3 or later and global.enableConsulNamespaces, with no migration of names in progress`
+    if (resolveNaming(injection).hasFlatNames)
+      return `${site.name} needs global.enableConsulNamespaces, with no migration of names in progress`
     if (
       injection.denyNamespaces?.includes(namespace) ||
       !injection.allowNamespaces?.some((each) => ['*', namespace].includes(each))
