@@ -2,8 +2,8 @@
  * Flags and output formatting shared by the `hanse k8s` commands.
  */
 import { fileURLToPath } from 'node:url'
-import { systemClock } from '#base'
-import type { ClusterTools, Finding } from '#k8s-commands'
+import { rejectShorthandOff, systemClock } from '#base'
+import type { ClusterTools, Finding, UpgradeCheck } from '#k8s-commands'
 import type { CommandContext, FlagSpecs, Flags } from './command.ts'
 import { firstSubjects, sampleFindings } from './finding-samples.ts'
 import { humanDuration } from './human-duration.ts'
@@ -24,6 +24,26 @@ export const MANAGEMENT_TOKEN_FLAG: FlagSpecs = {
 }
 
 export const accessFromFlags = (flags: Flags) => (flags.bool('use-management-token') ? 'management-token' : undefined)
+
+/** For the commands that create an installation. */
+export const IGNORED_DEFAULTS_FLAG: FlagSpecs = {
+  defaults: {
+    kind: 'string',
+    value: '0.6',
+    help: 'Has no effect, because the command writes the four switches itself',
+  },
+}
+
+/** @throws DEFAULTS_UNKNOWN, DEFAULTS_UNPROTECTED */
+export const checkIgnoredDefaultsFlag = (flags: Flags): void =>
+  rejectShorthandOff(
+    flags.string('defaults'),
+    'set global.tls.enabled, global.acls.manageSystemACLs, global.gossipEncryption.autoGenerate or global.enableConsulNamespaces to false in the Helm values',
+  )
+
+/** For the commands that can upgrade a release. */
+export const upgradeCheck: UpgradeCheck = async (upgrade) =>
+  (await import('#upgrade-checks')).checkKubernetesUpgrade(upgrade)
 
 export const FINDINGS_FORMAT_FLAG: FlagSpecs = {
   format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },

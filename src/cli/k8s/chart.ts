@@ -11,7 +11,7 @@ export const command: Command = {
   hanse k8s values > values.yaml
   helm install consul "$(hanse k8s chart)" --create-namespace --namespace consul --values values.yaml
 
-The chart itself chooses no generation of defaults. The values of "hanse k8s values" follow the newest.`,
+In the chart, TLS, ACLs, gossip encryption and namespaces are off unless they are set. "hanse k8s values" turns them on.`,
   flags: {},
   async run({ print }) {
     print(BUNDLED_CHART_PATH)

@@ -5,7 +5,14 @@ import { systemClock, systemRandom } from '#base'
 import type { ClusterTools, VerifyOptions } from '#k8s-commands'
 import type { Command, CommandContext, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { BUNDLED_CHART_PATH, createKubectlAndHelm, KUBERNETES_CLUSTER_FLAGS } from '../k8s-flags.ts'
+import {
+  BUNDLED_CHART_PATH,
+  checkIgnoredDefaultsFlag,
+  createKubectlAndHelm,
+  IGNORED_DEFAULTS_FLAG,
+  KUBERNETES_CLUSTER_FLAGS,
+  upgradeCheck,
+} from '../k8s-flags.ts'
 import { verifyAndPrint } from './verify.ts'
 
 const { namespace, release } = KUBERNETES_CLUSTER_FLAGS
@@ -26,11 +33,11 @@ async function sideOf(context: CommandContext, side: 'primary' | 'secondary', da
 export const FEDERATION_FLAGS: FlagSpecs = {
   invite: {
     kind: 'bool',
-    help: "Join by invitation, so that the secondary gets neither the primary's CA key nor a global token. Also converts a secondary that joined with the federation secret",
+    help: "Join by invitation, so that the secondary gets neither the primary's CA key nor a global token (default: true). A secondary that joined with the federation secret is converted only if you pass the flag; =false joins with that secret",
   },
   'outbound-only': {
     kind: 'bool',
-    help: 'Join a secondary that accepts no connections: it needs no load balancer, and opens tunnels to the primary. Implies -invite for a new member',
+    help: 'Join a secondary that accepts no connections: it needs no load balancer, and opens tunnels to the primary.',
   },
   'config-write': {
     kind: 'list',
@@ -47,16 +54,17 @@ export const FEDERATION_FLAGS: FlagSpecs = {
   'secondary-set': { kind: 'list', value: 'key=value', help: 'Like -set, for the secondary only' },
   'allow-public-load-balancer': {
     kind: 'bool',
-    help: 'With defaults 0.4 or later, on a cloud: give new mesh gateways a public load balancer, or with =false an internal one. Required there, unless your values choose',
+    help: 'On a cloud: give new mesh gateways a public load balancer, or with =false an internal one. Required there, unless your values choose',
   },
   'allow-privileged': {
     kind: 'bool',
-    help: 'With defaults 0.4 or later: install the redirector, a privileged DaemonSet, in a cluster that rejects NET_ADMIN in application pods',
+    help: 'Install the redirector, a privileged DaemonSet, in a cluster that rejects NET_ADMIN in application pods',
   },
   verify: {
     kind: 'bool',
-    help: 'End with "hanse k8s verify", and fail if it fails (default: true with defaults 0.4 or later and transparent proxy)',
+    help: 'End with "hanse k8s verify", and fail if it fails (default: true with transparent proxy)',
   },
+  ...IGNORED_DEFAULTS_FLAG,
   chart: { kind: 'string', value: 'directory', help: 'Path of the Helm chart (default: the bundled chart)' },
   ...(namespace && { namespace }),
   ...(release && { release }),
@@ -72,9 +80,9 @@ export const releaseOptionsOf = ({ flags }: Pick<CommandContext, 'flags'>) => ({
   chart: flags.string('chart') ?? BUNDLED_CHART_PATH,
 })
 
-/** Reads `-defaults`, and those of FEDERATION_FLAGS that apply to all clusters. */
+/** Reads those of FEDERATION_FLAGS that apply to all clusters. */
 export const federationOptionsOf = ({ flags }: CommandContext) => ({
-  defaults: flags.string('defaults') || undefined,
+  upgradeCheck,
   invite: explicit(flags, 'invite'),
   outboundOnly: explicit(flags, 'outbound-only'),
   configWrite: flags.list('config-write'),
@@ -95,14 +103,15 @@ export const federationDependenciesOf = (context: CommandContext) => ({
 
 export const command: Command = {
   name: 'k8s federate',
-  help: `For a new installation, use \`hanse k8s install\`, which also selects the newest generation of defaults.
+  help: `For a new installation, use \`hanse k8s install\`, which also allows audit mode and port exceptions.
 This command installs the Helm chart in both clusters, copies an invitation or the federation secret from the primary to the
 secondary (in memory, never through a file), and waits until each datacenter can query the other. If the command is interrupted, run
 it again to resume.
-An existing Helm release keeps its values, and therefore its Kubernetes object names. The values required for federation override
-the existing values, and the values files and \`-set\` flags are applied last. Without an invitation, a datacenter that becomes a
-secondary adopts the primary's CA and gossip key.
-Prints the values that each cluster's platform needs. With defaults 0.4 or later, also applies those that you have not set.`,
+A new primary gets TLS, ACLs, gossip encryption and namespaces, and a new secondary gets those that its primary has.
+An existing Helm release keeps its values, and therefore these four switches and its Kubernetes object names. The values required for
+federation override the existing values, and the values files and \`-set\` flags are applied last. Without an invitation, a datacenter
+that becomes a secondary adopts the primary's CA and gossip key.
+Prints the values that each cluster's platform needs, and applies those that you have not set.`,
   flags: {
     'primary-context': { kind: 'string', value: 'name', help: 'kubeconfig context of the primary cluster (required)' },
     'secondary-context': {
@@ -114,18 +123,14 @@ Prints the values that each cluster's platform needs. With defaults 0.4 or later
     'secondary-datacenter': { kind: 'string', value: 'name', help: 'Name of the secondary datacenter (default: dc2)' },
     'primary-values': { kind: 'list', value: 'file', help: 'Additional Helm values file for the primary' },
     'secondary-values': { kind: 'list', value: 'file', help: 'Additional Helm values file for the secondary' },
-    defaults: {
-      kind: 'string',
-      value: 'generation',
-      help: 'Generation of defaults (global.defaults). 0.6 is recommended, and implies -invite and -enable-namespaces for new installations. Without this flag, a release keeps its generation, and a new federation gets 0.2',
-    },
     'enable-namespaces': {
       kind: 'bool',
-      help: "Make the Kubernetes namespace part of each service's name (global.enableConsulNamespaces). Fails if injected pods are already running without this setting",
+      help: "Make the Kubernetes namespace part of each service's name (global.enableConsulNamespaces; default: true for a new federation). Fails if injected pods are already running without this setting",
     },
     ...FEDERATION_FLAGS,
   },
   async run(context) {
+    checkIgnoredDefaultsFlag(context.flags)
     const { federateClusters } = await import('#k8s-commands')
     const options = {
       ...federationOptionsOf(context),

@@ -3,17 +3,17 @@
  */
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { createKubectlAndHelm } from '../k8s-flags.ts'
+import { checkIgnoredDefaultsFlag, createKubectlAndHelm } from '../k8s-flags.ts'
 import { FEDERATION_FLAGS, federationDependenciesOf, federationOptionsOf } from './federate.ts'
 
 export const command: Command = {
   name: 'k8s install',
-  help: `Installs Hanse in each cluster, configures cluster DNS, and tests the mesh with real pods. A new installation follows the newest
-generation of defaults, unless \`-defaults\` pins one, and records it in the release's values. It also allows audit mode and port exceptions.
+  help: `Installs Hanse in each cluster, configures cluster DNS, and tests the mesh with real pods. A new installation gets TLS, ACLs, gossip
+encryption and namespaces, unless your values turn them off. It also allows audit mode and port exceptions.
 One cluster needs no load balancer. The first \`-context\` is the primary, and each further one is a secondary that federates with it.
-To add a cluster later, name the primary and the new cluster: it takes the primary's generation, and running pods keep running.
-An existing release keeps its generation, its values and its datacenter's name. One of an earlier version is upgraded, and one of a
-later version or another chart is refused. Run the command again to resume after an interruption, or to rejoin a secondary whose
+To add a cluster later, name the primary and the new cluster: it takes these four switches from the primary, and running pods keep running.
+An existing release keeps its values and its datacenter's name. One of the previous version is upgraded, and one of any
+other version or another chart is refused. Run the command again to resume after an interruption, or to rejoin a secondary whose
 servers have lost their data.`,
   flags: {
     context: {
@@ -26,11 +26,6 @@ servers have lost their data.`,
       value: 'name',
       help: "Name of a new datacenter, once for each -context and in the same order (default: the context's name, if that is a DNS label)",
     },
-    defaults: {
-      kind: 'string',
-      value: 'generation',
-      help: 'Generation of defaults (global.defaults) for a new installation (default: the newest)',
-    },
     values: { kind: 'list', value: 'file', help: 'Helm values file for every cluster; repeatable' },
     'primary-values': { kind: 'list', value: 'file', help: 'Like -values, for the first cluster only' },
     'secondary-values': { kind: 'list', value: 'file', help: 'Like -values, for the further clusters only' },
@@ -38,6 +33,7 @@ servers have lost their data.`,
   },
   async run(context) {
     const { flags } = context
+    checkIgnoredDefaultsFlag(flags)
     const [contexts, datacenters] = [flags.list('context'), flags.list('datacenter')]
     if (datacenters.length > 0 && datacenters.length !== contexts.length)
       throw cliError('ARGUMENTS', { message: 'Pass -datacenter once for each -context, in the same order' })

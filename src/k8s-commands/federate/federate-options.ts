@@ -1,19 +1,13 @@
 /**
  * The options of `hanse k8s federate`, and the Helm values that follow from them. No I/O.
  */
-import { resolveDefaults, resolveNaming } from '#base'
-import { type ControllerSettings, type HelmValues, secretNames } from '#kubernetes'
+import type { ControllerSettings, HelmValues } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { ListedRelease } from '../cluster/releases.ts'
-import {
-  hasConsulNamespacesEnabled,
-  type InvitationJoinOptions,
-  invitationSecretRef,
-  merged,
-  primaryHelmValues,
-  withConsulNamespaces,
-  withGeneration,
-} from './federation-values.ts'
+import { isSwitchedOn, NAMESPACES, newReleaseSwitches } from '../helm/switches.ts'
+import { merged, withValue } from '../helm/values.ts'
+import type { UpgradeCheck } from '../upgrade/installed-version.ts'
+import { type InvitationJoinOptions, invitationSecretRef, primaryHelmValues } from './federation-values.ts'
 
 /** One of the two clusters to federate. */
 export interface ClusterToFederate {
@@ -35,16 +29,15 @@ export interface FederateOptions {
   readonly secondary: ClusterToFederate
   readonly release: string
   readonly chart: string
-  /** The generation of defaults for both clusters. Without it, each release keeps its generation. */
-  readonly defaults?: string | undefined
+  readonly upgradeCheck?: UpgradeCheck | undefined
   /**
-   * Enables `global.enableConsulNamespaces` in both clusters. False only keeps the generation from enabling it: a
+   * Enables `global.enableConsulNamespaces` in both clusters. False only keeps a new release from getting it: a
    * release that has namespaces keeps them.
    */
   readonly enableNamespaces?: boolean | undefined
   /**
    * Joins the secondary with an invitation instead of the shared federation secret. A secondary that already uses the
-   * federation secret is converted. If undefined, the generation decides for a secondary that has not joined yet.
+   * federation secret is converted. If undefined, only a secondary that has not joined yet is invited.
    */
   readonly invite?: boolean | undefined
   /** Whether the secondary accepts no connections, and opens tunnels to the primary. If undefined, its values decide. */
@@ -57,7 +50,7 @@ export interface FederateOptions {
   readonly allowPublicLoadBalancer?: boolean | undefined
   /** Allows the redirector in a cluster that needs it. */
   readonly allowPrivileged?: boolean | undefined
-  /** Whether the command ends with `hanse k8s verify`. If undefined, the generation decides. */
+  /** Whether the command ends with `hanse k8s verify`. If undefined, it does so with transparent proxy. */
   readonly verify?: boolean | undefined
   /** Refuses a new secondary that has a member's name. Otherwise it takes that member's place. */
   readonly protectsMembers?: boolean
@@ -66,8 +59,8 @@ export interface FederateOptions {
 /** The options, after the installed releases and the values files have been taken into account. */
 export interface FederatePlan extends FederateOptions {
   readonly invite: boolean
-  /** Each cluster's generation of defaults; empty if it has none. */
-  readonly generations: { readonly primary: string; readonly secondary: string }
+  /** The values in each cluster's files and flags. */
+  readonly given: Readonly<Record<'primary' | 'secondary', HelmValues>>
   /** Each release's values when the command started; undefined if it was not installed. */
   readonly present: Readonly<Record<'primary' | 'secondary', HelmValues | undefined>>
   /** The values for each cluster's platform, which are known after the preflight checks. */
@@ -78,7 +71,6 @@ export interface FederatePlan extends FederateOptions {
 export interface ClusterPlan extends Omit<FederateOptions, 'primary' | 'secondary'> {
   readonly cluster: ClusterToFederate
   readonly role: 'primary' | 'secondary'
-  readonly generation: string
   readonly present: HelmValues | undefined
   /** The cluster with which it federates, if any. */
   readonly peer?: ClusterTools
@@ -89,17 +81,9 @@ export const clusterPlanOf = (plan: FederatePlan, role: ClusterPlan['role']): Cl
   ...plan,
   cluster: plan[role],
   role,
-  generation: plan.generations[role],
   present: plan.present[role],
   peer: plan[role === 'primary' ? 'secondary' : 'primary'].tools,
 })
-
-/** Adds the cluster's initial values if its release is new. */
-export const withInitialValues = (
-  values: HelmValues,
-  { initialValues = {} }: ClusterToFederate,
-  present: HelmValues | undefined,
-): HelmValues => (present === undefined ? merged(initialValues, values) : values)
 
 export function buildInvitationJoinOptions(
   datacenter: string,
@@ -109,23 +93,20 @@ export function buildInvitationJoinOptions(
   return {
     datacenter,
     invitation: invitationSecretRef(present) ?? { secretName: `${primary.name}-invitation`, secretKey: 'invitation' },
-    acls: primary.acls.manage,
-    encryptsGossip: secretNames(primary).gossipKey.secretName !== '',
   }
 }
 
 export function plannedPrimaryValues(plan: FederatePlan, present: HelmValues | undefined): HelmValues {
-  const generation = plan.generations.primary
-  const values = withGeneration(primaryHelmValues(present, plan.primary.datacenter, plan.invite), generation, present)
+  const { datacenter, initialValues = {} } = plan.primary
+  const start = present === undefined ? merged(initialValues, newReleaseSwitches(plan.given.primary)) : {}
   const hub = plan.outboundOnly ? { meshGateway: { acceptTunnels: true } } : {}
-  const fitted = merged(withInitialValues(values, plan.primary, present), hub, plan.platformValues?.primary ?? {})
-  return withConsulNamespaces(fitted, namespacesByFlag(plan, generation, present))
+  const values = primaryHelmValues(present, datacenter, plan.invite)
+  return merged(start, values, hub, plan.platformValues?.primary ?? {}, namespacesByFlag(plan, present))
 }
 
 /**
- * Completes the values with which the secondary joins. A new secondary inherits the primary's namespaces, because it
- * replicates the primary's config entries. An existing secondary does not inherit the setting, because its pods may
- * still use flat (unqualified) service names.
+ * Completes the values with which the secondary joins. A new secondary gets the primary's switches. An installed one
+ * keeps its own, on which its running pods rely.
  */
 export function plannedSecondaryValues(
   plan: FederatePlan,
@@ -133,26 +114,15 @@ export function plannedSecondaryValues(
   primary: ControllerSettings,
   present: HelmValues | undefined,
 ): HelmValues {
-  const generation = plan.generations.secondary
-  const inherits = present === undefined && !resolveNaming(primary.injection).hasFlatNames
-  const inherited = inherits ? withConsulNamespaces(joining, true) : joining
-  const values = withGeneration(inherited, generation, present, primary)
-  const { outboundOnly } = plan
+  const { outboundOnly, secondary, given } = plan
+  const switches = newReleaseSwitches(merged(joining, given.secondary), primary)
+  const start = present === undefined ? merged(secondary.initialValues ?? {}, switches) : {}
   const member = outboundOnly === undefined ? {} : { global: { federation: { outboundOnly } } }
-  const fitted = merged(
-    withInitialValues(values, plan.secondary, present),
-    member,
-    plan.platformValues?.secondary ?? {},
-  )
-  return withConsulNamespaces(fitted, namespacesByFlag(plan, generation, present))
+  return merged(start, joining, member, plan.platformValues?.secondary ?? {}, namespacesByFlag(plan, present))
 }
 
 /** The Helm value that `-enable-namespaces` sets, if any. */
-function namespacesByFlag(
-  { enableNamespaces }: FederatePlan,
-  generation: string,
-  present: HelmValues | undefined,
-): boolean | undefined {
-  const wouldBeEnabled = resolveDefaults(generation).qualifiedNames && !hasConsulNamespacesEnabled(present)
-  return enableNamespaces || wouldBeEnabled ? enableNamespaces : undefined
+function namespacesByFlag({ enableNamespaces }: FederatePlan, present: HelmValues | undefined): HelmValues {
+  const isKept = enableNamespaces === undefined || (!enableNamespaces && isSwitchedOn(present, NAMESPACES))
+  return isKept ? {} : withValue({}, NAMESPACES.path, enableNamespaces)
 }

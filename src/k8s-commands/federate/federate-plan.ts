@@ -1,8 +1,8 @@
 /**
- * Decides which generation of defaults `hanse k8s federate` installs, and how the secondary joins. Both determine the
- * values that the command passes to Helm, so they must be known before the chart is rendered.
+ * Decides how the secondary of `hanse k8s federate` joins. That determines the values that the command passes to Helm,
+ * so it must be known before the chart is rendered.
  */
-import { errorMessageOf, HanseError, NEWEST_DEFAULTS, resolveDefaults } from '#base'
+import { errorMessageOf, HanseError } from '#base'
 import { type HelmValues, kubernetesError } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { findRelease, isConsulChart, isHanseChart, readHelmValues } from '../cluster/releases.ts'
@@ -10,9 +10,9 @@ import { findUnrepeatableValues, readUserValues } from '../helm/user-values.ts'
 import { findUpgradeObstacle } from '../upgrade/installed-chart.ts'
 import type { ClusterToFederate, FederateOptions, FederatePlan } from './federate-options.ts'
 import {
-  generationIn,
   hasJoinedFederation,
   invitationSecretRef,
+  loadsFederationSecret,
   outboundOnlyIn,
   usesExternalServers,
 } from './federation-values.ts'
@@ -21,7 +21,7 @@ const CONFLICTING_VALUE =
   "-outbound-only contradicts global.federation.outboundOnly in the secondary's values\n  hint: remove one of them"
 const NEEDS_INVITATION = 'an outbound-only secondary cannot use the federation secret\n  hint: pass -invite'
 
-/** @throws CLUSTERS_UNFIT, DEFAULTS_UNKNOWN, SERVERS_EXTERNAL */
+/** @throws CLUSTERS_UNFIT, SERVERS_EXTERNAL */
 export async function planFederation(options: FederateOptions): Promise<FederatePlan> {
   await assertRepeatableValues([options.primary, options.secondary])
   const [inPrimary, inSecondary] = await readReleases(options.release, [options.primary, options.secondary])
@@ -29,17 +29,13 @@ export async function planFederation(options: FederateOptions): Promise<Federate
   await assertOwnServers(options.secondary, inSecondary)
   if (inPrimary) await assertReplaceable(options.release, options.primary)
   if (inSecondary) await assertReplaceable(options.release, options.secondary)
-  const primary = (await findGeneration(options.primary, options.defaults, inPrimary)) ?? ''
-  const inherited = inSecondary === undefined ? primary : ''
-  const secondary = (await findGeneration(options.secondary, options.defaults, inSecondary)) ?? inherited
-  const defaults = [resolveDefaults(primary), resolveDefaults(secondary)]
-  const given = await readUserValues(options.secondary.valuesFiles, options.secondary.set)
-  const outboundOnly = outboundOnlyIn(given) ?? options.outboundOnly ?? outboundOnlyIn(inSecondary)
+  const read = ({ valuesFiles, set }: ClusterToFederate) => readUserValues(valuesFiles, set)
+  const given = { primary: await read(options.primary), secondary: await read(options.secondary) }
+  const outboundOnly = outboundOnlyIn(given.secondary) ?? options.outboundOnly ?? outboundOnlyIn(inSecondary)
   if (options.outboundOnly !== undefined && options.outboundOnly !== outboundOnly)
     throw kubernetesError('CLUSTERS_UNFIT', { problems: [CONFLICTING_VALUE] })
-  // Only the flag converts a secondary, because an invited one can no longer sync its custom resources without a grant.
-  const byDefault =
-    (outboundOnly || defaults.some(({ invitations }) => invitations)) && !hasJoinedFederation(inSecondary)
+  // Only the flag converts a secondary, because an invited one can no longer publish its custom resources without a grant.
+  const byDefault = !hasJoinedFederation(inSecondary) && !loadsFederationSecret(given.secondary)
   // A secondary that has joined by invitation never gets the federation secret.
   const invite = (options.invite ?? byDefault) || invitationSecretRef(inSecondary) !== undefined
   if (outboundOnly && !invite) throw kubernetesError('CLUSTERS_UNFIT', { problems: [NEEDS_INVITATION] })
@@ -47,7 +43,7 @@ export async function planFederation(options: FederateOptions): Promise<Federate
     ...options,
     invite,
     outboundOnly,
-    generations: { primary, secondary },
+    given,
     present: { primary: inPrimary, secondary: inSecondary },
   }
 }
@@ -86,23 +82,9 @@ export async function assertOwnServers(
   throw kubernetesError('SERVERS_EXTERNAL', { action, cluster: tools.name, instead })
 }
 
-/** Returns a warning if the plan installs a new release for which nobody has chosen a generation. */
-export function missingDefaultsWarning(plan: FederatePlan): string | undefined {
-  const { generations, present } = plan
-  const fresh = (['primary', 'secondary'] as const).filter((role) => present[role] === undefined)
-  const names = fresh.filter((role) => generations[role] === '').map((role) => `"${plan[role].datacenter}"`)
-  if (names.length === 0) return undefined
-  // The flag applies to both clusters, so it would also change a release that is running.
-  const advice =
-    fresh.length === 2
-      ? `Use "hanse k8s install", which selects the recommended ones, or pass -defaults ${NEWEST_DEFAULTS};`
-      : `To move the federation to the recommended ${NEWEST_DEFAULTS},`
-  return `Warning: without -defaults, ${names.join(' and ')} will get the oldest defaults, in which namespaces, invitations, high availability and metrics are off unless you turn them on. Raising them later can need a migration. ${advice} see docs/upgrading/generations.md`
-}
-
 /**
  * Returns each cluster's values, or undefined if it has no release. An unreadable release must not count as a new one,
- * which would inherit a generation and a way of joining.
+ * which would get new switches and a new way of joining.
  * @throws CLUSTERS_UNFIT
  */
 export async function readReleases(release: string, clusters: readonly { readonly tools: ClusterTools }[]) {
@@ -118,16 +100,4 @@ export async function readReleases(release: string, clusters: readonly { readonl
   for (const { tools } of clusters) values.push(await read(tools))
   if (problems.length > 0) throw kubernetesError('CLUSTERS_UNFIT', { problems })
   return values
-}
-
-/**
- * Applies Helm's precedence: the release's values, the flag, the values files, and `-set`.
- * @returns undefined if none of them has a generation
- */
-export async function findGeneration(
-  { valuesFiles, set, initialValues }: ClusterToFederate,
-  flag: string | undefined,
-  present: HelmValues | undefined,
-): Promise<string | undefined> {
-  return generationIn(await readUserValues(valuesFiles, set)) ?? flag ?? generationIn(present ?? initialValues)
 }

@@ -1,12 +1,11 @@
 /**
  * Decides which of a platform's values `hanse k8s federate` applies, and which of them wait for the user's flag.
  */
-import { resolveDefaults } from '#base'
 import { type ControllerSettings, type HelmValues, isOutboundOnly } from '#kubernetes'
 import type { Finding } from '../cluster/finding.ts'
 import { readUserValues } from '../helm/user-values.ts'
+import { at, merged, withValue } from '../helm/values.ts'
 import { readFirstIpFamily } from '../platforms/cluster-facts.ts'
-import { checkPlatform } from '../platforms/helm-advice.ts'
 import {
   choosesLoadBalancer,
   conflictsWithText,
@@ -17,7 +16,6 @@ import {
 } from '../platforms/survey.ts'
 import { type FlatValues, type Need, SERVICE_ANNOTATIONS, SERVICE_TYPE } from '../platforms/table.ts'
 import type { ClusterPlan } from './federate-options.ts'
-import { at, merged, withValue } from './federation-values.ts'
 
 const what = PLATFORM_CHECK
 const SERVICE_SPEC = 'meshGateway.service.additionalSpec'
@@ -45,8 +43,7 @@ const apply = (values: FlatValues, reason: string): Decision => ({
   findings: [{ level: 'ok', what, text: `setting ${listed(values)}, because ${reason}` }],
 })
 
-interface PlatformPlan
-  extends Pick<ClusterPlan, 'present' | 'generation' | 'peer' | 'allowPrivileged' | 'allowPublicLoadBalancer'> {
+interface PlatformPlan extends Pick<ClusterPlan, 'present' | 'peer' | 'allowPrivileged' | 'allowPublicLoadBalancer'> {
   readonly cluster: Pick<ClusterPlan['cluster'], 'tools' | 'valuesFiles' | 'set'>
   /** The prefix of the cluster's flags. */
   readonly role: string
@@ -58,14 +55,6 @@ export async function planPlatformValues(plan: PlatformPlan, settings: Controlle
   const { tools, valuesFiles, set } = plan.cluster
   const given = await readUserValues(valuesFiles, set)
   const release = { settings, values: merged(present ?? {}, given), isInstalled: present !== undefined }
-  if (!resolveDefaults(plan.generation).appliesPlatformValues) {
-    const advice = await checkPlatform(release, tools)
-    if (!plan.allowPrivileged && plan.allowPublicLoadBalancer === undefined) return { values: {}, findings: advice }
-    // Ignoring the flags could create a public load balancer for a user who has asked for an internal one.
-    const text = `-allow-privileged and ${PUBLIC_FLAG} need defaults 0.4 or later`
-    const hint = `omit these flags and put the platform's values in -${role}-values, or for a new federation, pass -defaults 0.4 or later`
-    return { values: {}, findings: [...advice, { level: 'problem', what, text, hint }] }
-  }
   const survey = await surveyPlatform(release, tools)
   // A cluster on its own gets its gateways, and their values, when it federates.
   const hasGateways = plan.peer !== undefined || settings.meshGateway.enabled

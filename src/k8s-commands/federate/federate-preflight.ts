@@ -15,10 +15,12 @@ import {
 import { ADMISSION_CHECK } from '../admission/admission-preflight.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
-import { DEFAULTED_VALUES } from '../helm/chart-defaults.ts'
-import { DEFAULTS_CHECK } from '../preflight/defaults-check.ts'
+import { isSwitchedOn, NAMESPACES, SWITCHES } from '../helm/switches.ts'
+import { merged } from '../helm/values.ts'
 import { renderChart, runClusterPreflightChecks } from '../preflight/preflight.ts'
 import type { PendingCaReader } from '../preflight/server-cert-check.ts'
+import { SWITCHES_CHECK } from '../preflight/switch-check.ts'
+import { CHANGES_CHECK } from '../upgrade/installed-version.ts'
 import {
   buildInvitationJoinOptions,
   type ClusterPlan,
@@ -28,12 +30,7 @@ import {
   plannedSecondaryValues,
 } from './federate-options.ts'
 import { planPlatformValues } from './federate-platform.ts'
-import {
-  hasConsulNamespacesEnabled,
-  invitedSecondaryHelmValues,
-  merged,
-  secondaryHelmValues,
-} from './federation-values.ts'
+import { invitedSecondaryHelmValues, secondaryHelmValues } from './federation-values.ts'
 
 export const describeFinding = ({ what, text, hint }: Finding, { name }: ClusterTools): string =>
   `${name}: ${what}: ${text}${hint === undefined ? '' : `\n  hint: ${hint}`}`
@@ -51,15 +48,18 @@ async function readFederationCa(primary: ControllerSettings, tools: ClusterTools
   return (await read(federation, 'caCert')) ?? read(caCert.secretName, caCert.secretKey)
 }
 
-/** Lists the features that only one datacenter would have. With a generation, explicit values can cause that. */
+/** Lists the switches that would be on in only one datacenter. */
 function describeMismatches(primary: ControllerSettings, secondary: ControllerSettings): readonly string[] {
-  return DEFAULTED_VALUES.flatMap(({ path, feature, isOn, migration }) => {
-    const rule = migration?.breaks.federation
-    if (rule === undefined || isOn(primary) === isOn(secondary)) return []
+  return SWITCHES.flatMap(({ path, feature, isOn, breaks, guide }) => {
+    if (breaks.federation === undefined || isOn(primary) === isOn(secondary)) return []
     const where = isOn(primary) ? 'primary' : 'secondary'
-    return [`only the ${where} would have ${feature} (${path})\n  hint: ${rule}; see ${migration?.guide}`]
+    const hint = `${breaks.federation}, and an installed release keeps its own unless you pass a value; see ${guide}`
+    return [`only the ${where} would have ${feature} (${path})\n  hint: ${hint}`]
   })
 }
+
+/** The checks whose warnings an installation prints. */
+const PRINTED_CHECKS: readonly string[] = [SWITCHES_CHECK, CHANGES_CHECK, ADMISSION_CHECK, 'values']
 
 /**
  * Checks one cluster with the values that it would get, and prints what is not a problem.
@@ -72,13 +72,13 @@ export async function preflightCluster(
   clock: Clock,
   readPendingCa?: PendingCaReader,
 ) {
-  const { release, chart, enableNamespaces, generation, present } = plan
+  const { release, chart, upgradeCheck, enableNamespaces, present } = plan
   const { tools, valuesFiles, set } = plan.cluster
   const problems: string[] = []
   let platformValues: HelmValues = {}
   /** The platform's needs depend on the rendered chart, and the other checks must see the chart with its values. */
   const renderForPlatform = async () => {
-    const options = { release, chart, valuesFiles, values, set }
+    const options = { release, chart, valuesFiles, values, set, upgradeCheck, isUpgrade: present !== undefined }
     const rendered = await renderChart(options, tools)
     if ('level' in rendered) return { options, rendered }
     const platform = await planPlatformValues(plan, rendered.settings)
@@ -97,24 +97,19 @@ export async function preflightCluster(
     'level' in rendered ? [rendered] : await runClusterPreflightChecks(options, rendered, tools, clock, readPendingCa)
   for (const finding of found) {
     const { level, what, text } = finding
-    if (level === 'ok' && what === DEFAULTS_CHECK) print(`   ${tools.name}: ${text}`)
+    if (level === 'ok' && what === SWITCHES_CHECK) print(`   ${tools.name}: ${text}`)
     const report = describeFinding(finding, tools)
-    if (level === 'warning' && what === DEFAULTS_CHECK) print(`Warning: ${report}`)
-    if (level === 'warning' && (what === ADMISSION_CHECK || what === 'values')) print(`Warning: ${report}`)
+    if (level === 'warning' && PRINTED_CHECKS.includes(what)) print(`Warning: ${report}`)
     if (level === 'problem') problems.push(report)
   }
   if ('level' in rendered) return { settings: undefined, platformValues, problems }
-  if (rendered.settings.defaults !== generation) {
-    const text = `the chart renders global.defaults as "${rendered.settings.defaults}" instead of "${generation}"`
-    problems.push(`${tools.name}: ${text}\n  hint: pass -defaults, and use a chart that supports that generation`)
-  }
   const { hasFlatNames } = resolveNaming(rendered.settings.injection)
-  const isRejected = found.some(({ level, what }) => level === 'problem' && what === DEFAULTS_CHECK)
-  const skipsMigration = present !== undefined && !hasConsulNamespacesEnabled(present) && !hasFlatNames && !isRejected
+  const isRejected = found.some(({ level, what }) => level === 'problem' && what === SWITCHES_CHECK)
+  const skipsMigration = present !== undefined && !isSwitchedOn(present, NAMESPACES) && !hasFlatNames && !isRejected
   const pods = skipsMigration ? await injectedPodCount(tools) : 0
   if (pods > 0) {
     const text = `${tools.name}: namespaces: ${pods} injected pods have service names without a namespace. Once namespaces are enabled, calls to and from these pods can fail until the pods are restarted`
-    const hint = 'follow the migration in docs/upgrading/flat-names.md#migrate-from-flat-names'
+    const hint = `follow the migration in ${NAMESPACES.guide}`
     // Fail if the `-enable-namespaces` flag would cause this outage. Only warn if the user set the Helm value
     // explicitly, because that is how a user accepts the outage.
     if (enableNamespaces) problems.push(`${text}\n  hint: omit -enable-namespaces, and ${hint}`)
@@ -174,15 +169,7 @@ export async function preflightBothClusters(plan: FederatePlan, print: (line: st
       const hint = "set meshGateway.acceptTunnels to true in the primary's values"
       problems.push(`${plan.primary.tools.name}: the primary would refuse the secondary's tunnels\n  hint: ${hint}`)
     }
-    if (other && (settings.defaults || other.defaults)) {
-      problems.push(...describeMismatches(settings, other).map((text) => `${secondary.tools.name}: ${text}`))
-    } else if (other && names.gossipKey.secretName === '' && secretNames(other).gossipKey.secretName !== '') {
-      const hint =
-        "configure a gossip key in the primary first, or remove global.gossipEncryption from the secondary's values"
-      problems.push(
-        `${secondary.tools.name}: gossip: encryption is enabled here but not in the primary\n  hint: ${hint}`,
-      )
-    }
+    if (other) problems.push(...describeMismatches(settings, other).map((text) => `${secondary.tools.name}: ${text}`))
   }
   if (problems.length > 0) throw kubernetesError('CLUSTERS_UNFIT', { problems })
   return { apiUrl, platformValues }

@@ -1,7 +1,6 @@
 /**
  * The last step of `hanse k8s install` and `federate`, which runs `hanse k8s verify` on all clusters.
  */
-import { resolveDefaults } from '#base'
 import { kubernetesError } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
@@ -30,10 +29,7 @@ export async function verifyInstallation(
 ): Promise<void> {
   const { release } = plan
   // The test's pods use transparent proxy, whose privileges a cluster without it need not grant.
-  const isImplied = installed.every(
-    ({ settings: { defaults, injection } }) =>
-      resolveDefaults(defaults).verifiesFederation && injection.transparentProxy,
-  )
+  const isImplied = installed.every(({ settings }) => settings.injection.transparentProxy)
   if (!(plan.verify ?? isImplied)) return
   print(`${step}. Verifying the mesh with real pods, as "hanse k8s verify" does`)
   try {

@@ -6,23 +6,15 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import {
-  type Clock,
-  errorMessageOf,
-  HANSE_VERSION,
-  ManualClock,
-  NEWEST_DEFAULTS,
-  systemClock,
-  systemRandom,
-} from '#base'
+import { type Clock, errorMessageOf, HANSE_VERSION, ManualClock, systemClock, systemRandom } from '#base'
 import { FEDERATION_STATUS_RESOURCE } from '#client'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { renderFederationSecret } from '#federation'
-import { kubernetesError } from '#kubernetes'
+import { INIT_CONTAINER_NAME, kubernetesError } from '#kubernetes'
 import type { ToolRunOptions } from '../cluster/cluster-tools.ts'
-import { DEFAULTED_VALUES } from '../helm/chart-defaults.ts'
 import { runPreflightChecks } from '../preflight/preflight.ts'
 import { type FakeRequest, FakeTools, SERVER } from '../testing/fake-cluster.ts'
+import { upgradeRelease } from '../upgrade/upgrade.ts'
 import { federateClusters } from './federate.ts'
 import type { Verifier } from './federate-verify.ts'
 import { installClusters } from './install-clusters.ts'
@@ -45,13 +37,9 @@ const NAMESPACED = { ...PROTECTED, injection: { qualifiedNames: true } }
 
 const configMap = (settings: object) => ({ metadata: {}, data: { 'controller.json': JSON.stringify(settings) } })
 
-function manifests(settings: object, { servers, defaulted }: Cluster): string {
+function manifests(settings: object, { servers }: Cluster): string {
   const spec = { replicas: servers, template: { spec: { containers: [] } }, volumeClaimTemplates: [] }
-  const metadata = { annotations: { 'hanse/defaulted-values': defaulted } }
-  const objects = [
-    { ...configMap(settings), metadata },
-    { kind: 'StatefulSet', metadata: {}, spec },
-  ]
+  const objects = [configMap(settings), { kind: 'StatefulSet', metadata: {}, spec }]
   return objects.map((each) => JSON.stringify(each)).join('\n---\n')
 }
 
@@ -62,8 +50,9 @@ class Cluster extends FakeTools {
   notes = ''
   listed = { chart: `hanse-${HANSE_VERSION}`, app_version: HANSE_VERSION }
   servers = 1
-  /** The values that follow the generation, separated by commas. */
-  defaulted = ''
+  /** The version in the release's record. */
+  recorded: string | undefined = HANSE_VERSION
+  hasStatefulSet = true
   /** The settings of the installed release. */
   installed: object = NAMESPACED
   /** The settings in the release's ConfigMap. */
@@ -114,6 +103,8 @@ class Cluster extends FakeTools {
       'get --raw': '{"major":"1","minor":"31"}',
       'get storageclass': JSON.stringify({ items: [{ metadata: standard }] }),
       'get configmaps': JSON.stringify({ items: [configMap(this.running)] }),
+      'get configmap': name === 'consul-release' ? JSON.stringify({ data: { version: this.recorded } }) : '',
+      'get statefulset': this.hasStatefulSet ? '{}' : '',
       'get secret': SECRET,
       'get pods': this.pods,
       'get persistentvolumeclaims': this.claims,
@@ -139,6 +130,7 @@ class Cluster extends FakeTools {
 
 const having = (values: object | null) => new Cluster(JSON.stringify(values))
 
+/** Joins with the federation secret, unless `more` says otherwise. */
 async function federated(
   primary: Cluster,
   secondary = new Cluster(),
@@ -157,6 +149,7 @@ async function federated(
       release: 'consul',
       chart: 'chart',
       enableNamespaces,
+      invite: false,
       ...more,
     },
     {
@@ -179,9 +172,9 @@ test("a release's values are the base for the check and the upgrade, and are pas
   for (const cluster of clusters) {
     for (const word of ['template', '--dry-run=server', '--install']) {
       const values = cluster.given(word)
-      assert.deepEqual(values.connectInject, { ...connectInject, enabled: true })
+      assert.deepEqual(values.connectInject, connectInject)
       assert.deepEqual([values.ingressGateways.enabled, values.server.extraConfig], [true, 'hush'])
-      assert.equal(values.global.acls.manageSystemACLs, true)
+      assert.equal(values.global.federation.enabled, true)
     }
     const words = cluster.calls.map(({ args }) => args.join(' ')).join('\n')
     assert.match(words, /--install .* --values - --values own.yaml --set a=b$/m)
@@ -239,7 +232,7 @@ test('a primary keeps its CA and gossip key, and gets no security feature that i
   const alone = having({ global: { tls: { caCert: key, caKey: key }, gossipEncryption: key } })
   await federated(alone)
   const { tls, gossipEncryption } = alone.given('--install').global
-  assert.deepEqual([tls, gossipEncryption], [{ enabled: true, caCert: key, caKey: key }, key])
+  assert.deepEqual([tls, gossipEncryption], [{ caCert: key, caKey: key }, key])
 
   const open = having({ global: { federation: { enabled: true } } })
   await federated(open)
@@ -285,21 +278,6 @@ test("if a release's values cannot be read, nothing is installed and no value is
   }
 })
 
-test('preflight warns of an unset generation only before an installation', async () => {
-  const record = { kind: 'ConfigMap', metadata: { name: 'consul-release' }, data: { 'unset-defaults': 'not set' } }
-  const warnings = async (tools: Cluster) => {
-    const helm = tools.helm.bind(tools)
-    tools.helm = async (args, options) =>
-      (await helm(args, options)) + (args[0] === 'template' ? `\n---\n${JSON.stringify(record)}` : '')
-    const lines: string[] = []
-    const dependencies = { tools, clock: systemClock, warn: (line: string) => lines.push(line) }
-    await runPreflightChecks({ release: 'consul', chart: 'chart', valuesFiles: [] }, dependencies, false)
-    return lines
-  }
-  assert.deepEqual(await warnings(new Cluster()), ['Warning: not set'])
-  assert.deepEqual(await warnings(having({})), [])
-})
-
 test('preflight warns about features that an upgrade disables, and about ignored values', async () => {
   const tools = having({})
   tools.next = NAMESPACED
@@ -324,7 +302,7 @@ test('preflight warns about features that an upgrade disables, and about ignored
 test('nothing is installed if only the secondary would encrypt gossip', async () => {
   const clusters = [new Cluster(), new Cluster()] as const
   clusters[0].next = { ...PROTECTED, gossip: {} }
-  await assert.rejects(federated(...clusters), /gossip: encryption is enabled here but not in the primary/)
+  await assert.rejects(federated(...clusters), /only the secondary would have gossip encryption/)
   for (const cluster of clusters)
     assert.equal(
       cluster.calls.find(({ args }) => args.includes('--create-namespace')),
@@ -387,9 +365,12 @@ test('an outbound-only secondary is invited by a primary that accepts tunnels, a
     const primary = new Cluster()
     secondary.next = { ...PROTECTED, datacenter: 'dc2', tunnelRole: 'outbound' }
     await assert.rejects(federated(primary, secondary, false, { ...flags, invite: false }), /pass -invite/)
-    await assert.rejects(federated(primary, secondary, false, flags), /would refuse the secondary's tunnels/)
+    await assert.rejects(
+      federated(primary, secondary, false, { ...flags, invite: undefined }),
+      /would refuse the secondary's tunnels/,
+    )
     primary.next = { ...PROTECTED, tunnelRole: 'accept' }
-    await federated(primary, secondary, false, flags)
+    await federated(primary, secondary, false, { ...flags, invite: undefined })
     assert.deepEqual(primary.commands, ['/v1/federation/invitation {"Datacenter":"dc2","OutboundOnly":true}'])
     assert.equal(primary.given('--install').meshGateway.acceptTunnels, true)
     assert.equal(secondary.given('--install').global.federation.outboundOnly, true)
@@ -445,91 +426,119 @@ test('an invited secondary’s own data is merged only with -keep-data, and with
   assert.match(secondary.merges.join(), /recovery\.token -keep -approval-file=- c1 \{"Signer":"[\w-]{43}",.*"acl":/)
 })
 
-const RAISED = { ...NAMESPACED, defaults: '0.3' }
-const BY_GENERATION = { defaults: '0.3', enableNamespaces: undefined }
-const WITHOUT_FLAGS = { enableNamespaces: undefined }
+const WITHOUT_FLAGS = { invite: undefined, enableNamespaces: undefined }
 const ONE_POD = JSON.stringify({
   items: [{ metadata: { namespace: 'shop', name: 'web-1' }, spec: { containers: [] } }],
 })
+const ALL_ON = [true, true, true, true]
 
-/** Federates two clusters whose chart renders the generation 0.3. @returns the installed values of each */
-async function federatedWithGeneration(flags: object, primary = new Cluster(), secondary = new Cluster()) {
-  primary.next = RAISED
-  secondary.next = { ...RAISED, datacenter: 'dc2' }
-  await federated(primary, secondary, false, flags)
+const switchesIn = ({ global }: ReturnType<Cluster['given']>) => [
+  global.tls?.enabled,
+  global.acls?.manageSystemACLs,
+  global.gossipEncryption?.autoGenerate,
+  global.enableConsulNamespaces,
+]
+
+/** Federates two clusters whose chart renders these settings. @returns the installed values of each */
+async function federatedValues(
+  flags: object,
+  primary = new Cluster(),
+  secondary = new Cluster(),
+  settings: object = NAMESPACED,
+) {
+  Object.assign(primary, { next: settings, running: settings, installed: settings })
+  secondary.next = { ...settings, datacenter: 'dc2' }
+  await federated(primary, secondary, false, { ...WITHOUT_FLAGS, ...flags })
   return [primary.given('--install'), secondary.given('--install')]
 }
 
-test('the generation invites, leaves its features to the chart, and survives a rerun without the flag', async () => {
-  const values = await federatedWithGeneration(BY_GENERATION)
-  for (const { global } of values) {
-    assert.deepEqual([global.defaults, global.tls, global.acls.manageSystemACLs], ['0.3', {}, undefined])
-  }
+test('a new federation gets the four switches and an invitation, and a rerun changes nothing', async () => {
+  const values = await federatedValues({})
+  assert.deepEqual(values.map(switchesIn), [ALL_ON, ALL_ON])
+  assert.doesNotMatch(JSON.stringify(values), /defaults/)
   assert.equal(values[1].global.federation.invitation.secretName, 'consul-invitation')
-  assert.deepEqual(await federatedWithGeneration(WITHOUT_FLAGS, having(values[0]), having(values[1])), values)
+  assert.deepEqual(await federatedValues({}, having(values[0]), having(values[1])), values)
 })
 
-test('a new secondary inherits the generation from the release, a values file or -set of the primary', async (t) => {
+test("a new secondary gets its primary's switches, and the primary keeps its own", async () => {
+  const federation = { enabled: true }
+  for (const [global, settings, expected] of [
+    [{ federation, defaults: '0.6' }, NAMESPACED, ALL_ON],
+    [{ federation, tls: { enabled: true } }, { ...OPEN, tls: { enabled: true } }, [true, false, false, false]],
+    [
+      { tls: { enabled: true }, acls: { manageSystemACLs: true } },
+      { ...PROTECTED, gossip: {} },
+      [true, true, false, false],
+    ],
+  ] as const) {
+    const values = await federatedValues({}, having({ global }), new Cluster(), settings)
+    assert.deepEqual(values.map(switchesIn), [switchesIn({ global }), expected])
+  }
+})
+
+test('an installed secondary gets no switch, and is rendered as an upgrade', async () => {
+  const [primary, secondary] = [new Cluster(), having({ global: { tls: { enabled: true } } })]
+  const [, values] = await federatedValues({}, primary, secondary)
+  assert.deepEqual(switchesIn(values), [true, undefined, undefined, undefined])
+  const isUpgrade = ({ calls }: Cluster) =>
+    calls.find(({ args }) => args[0] === 'template')?.args.includes('--is-upgrade')
+  assert.deepEqual([primary, secondary].map(isUpgrade), [false, true])
+})
+
+test('no gossip key is generated for a cluster that is given its own', async () => {
+  for (const own of ['global.gossipEncryption.secretName=own', 'server.extraConfig={"encrypt": "a2V5"}']) {
+    const [primary, secondary] = ['dc1', 'dc2'].map((datacenter) => ({
+      tools: new Cluster(),
+      datacenter,
+      valuesFiles: [],
+      set: [own],
+    }))
+    for (const values of await federatedValues({ primary, secondary }, primary?.tools, secondary?.tools))
+      assert.deepEqual(switchesIn(values), [true, true, undefined, true])
+    const alone = named('dc1')
+    await installed([alone], {}, { set: [own] })
+    assert.deepEqual(switchesIn(alone.given('--install')), [true, true, undefined, true])
+  }
+})
+
+test('flags win over the defaults, and a secondary that joined with the secret stays so', async () => {
+  const flags = { invite: false, enableNamespaces: false }
+  const values = await federatedValues(flags, new Cluster(), new Cluster(), PROTECTED)
+  assert.deepEqual(values.map(switchesIn), [
+    [true, true, true, false],
+    [true, true, false, false],
+  ])
+  assert.equal(values[1].global.gossipEncryption.secretName, 'consul-federation')
+  assert.deepEqual(await federatedValues({}, having(values[0]), having(values[1]), PROTECTED), values)
+})
+
+test('a new secondary whose values load the federation secret gets that secret', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-values-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const file = join(folder, 'values.yaml')
-  writeFileSync(file, 'global:\n  defaults: 0.3\n')
-  for (const [tools, valuesFiles, set] of [
-    [having({ global: { defaults: 0.3 } }), [], []],
-    [new Cluster(), [file], []],
-    [new Cluster(), [], ['a=b,global.defaults=0.3']],
-  ] as const) {
-    const primary = { tools, datacenter: 'dc1', valuesFiles, set }
-    const [, { global }] = await federatedWithGeneration({ ...WITHOUT_FLAGS, primary }, tools)
-    assert.deepEqual([global.defaults, global.federation.invitation.secretKey], ['0.3', 'invitation'])
-    // The installed primary of this fixture has flat names.
-    assert.equal(global.enableConsulNamespaces, false)
-  }
-})
-
-test('a new installation without a generation gets a warning, before anything is installed', async () => {
-  assert.match(
-    await federated(new Cluster()),
-    /^stderr: Warning: without -defaults, .*"dc1".*"hanse k8s install".* pass -defaults[\s\S]*^1\. /m,
+  writeFileSync(
+    file,
+    'server: { extraVolumes: [{ name: consul-federation, load: true, items: [{ key: serverConfigJSON }] }] }',
   )
-  assert.match(await federated(having({})), /^stderr: Warning: without -defaults, .*"dc2".*To move the federation/m)
-  assert.doesNotMatch(await federated(having({}), having({})), /stderr/)
-  const primary = Object.assign(new Cluster(), { next: RAISED })
-  const secondary = Object.assign(new Cluster(), { next: { ...RAISED, datacenter: 'dc2' } })
-  assert.doesNotMatch(await federated(primary, secondary, false, BY_GENERATION), /stderr/)
+  const tools = new Cluster()
+  const secondary = { tools, datacenter: 'dc2', valuesFiles: [file], set: [] }
+  const [, { global }] = await federatedValues({ secondary }, new Cluster(), tools)
+  assert.deepEqual([global.federation.invitation, global.tls.caKey.secretName], [undefined, 'consul-federation'])
 })
 
-test('explicit flags and values win over the generation, which converts no secondary', async () => {
-  const flags = { defaults: '0.3', invite: false, enableNamespaces: false }
-  const values = await federatedWithGeneration(flags, having({ connectInject: { enabled: false } }))
-  assert.deepEqual([values[0].global.enableConsulNamespaces, values[0].connectInject.enabled], [false, false])
-  assert.equal(values[1].global.gossipEncryption.secretName, 'consul-federation')
-  assert.deepEqual(await federatedWithGeneration(BY_GENERATION, having(values[0]), having(values[1])), values)
+test('nothing is installed if the datacenters would differ in a switch', async () => {
+  const primary = new Cluster()
+  const open = Object.assign(having({}), { next: { ...PROTECTED, datacenter: 'dc2', acls: {} } })
+  await assert.rejects(federated(primary, open, false, WITHOUT_FLAGS), /only the primary would have ACLs/)
+  assert.equal(primary.given('--install'), undefined)
 })
 
-test('nothing is installed with an unknown generation, a missing migration, or datacenters that would differ', async () => {
-  await assert.rejects(federatedWithGeneration({ defaults: '9.9' }), /Unknown generation of defaults "9\.9"/)
-  await assert.rejects(federatedWithGeneration(WITHOUT_FLAGS), /renders global\.defaults as "0\.3" instead of ""/)
-  const flat = Object.assign(having({}), {
-    installed: PROTECTED,
-    pods: ONE_POD,
-    defaulted: 'global.enableConsulNamespaces',
-  })
-  await assert.rejects(federatedWithGeneration(BY_GENERATION, flat), /enables namespaces .*\n.*flat-names\.md/)
-  assert.equal(flat.given('--install'), undefined)
-  const primary = Object.assign(new Cluster(), { next: RAISED })
-  const open = Object.assign(new Cluster(), { next: { ...RAISED, datacenter: 'dc2', acls: {} } })
-  await assert.rejects(federated(primary, open, false, BY_GENERATION), /only the primary would have ACLs/)
-})
-
-test('preflight lists what a generation enables, and rejects what would break pods, servers or a federation', async () => {
-  const enabled = async (wanted: string, state: Partial<Cluster>) => {
-    const defaulted = DEFAULTED_VALUES.map(({ path }) => path).join()
-    const tools = Object.assign(having({ own: 1 }), { installed: OPEN, next: RAISED, defaulted }, state)
-    const options = { release: 'consul', chart: 'chart', valuesFiles: [], defaults: '0.3' }
+test('preflight lists what the shorthand enables, and rejects what would break pods, servers or a federation', async () => {
+  const enabled = async (wanted: string, state: Partial<Cluster>, values: object = { own: 1 }) => {
+    const tools = Object.assign(having(values), { installed: OPEN, next: NAMESPACED }, state)
+    const options = { release: 'consul', chart: 'chart', valuesFiles: [], defaults: '0.6' }
     const findings = await runPreflightChecks(options, { tools, clock: systemClock }, false)
-    assert.deepEqual(tools.given('global.defaults=0.3'), { own: 1 })
-    assert.ok(findings.some(({ text }) => text.includes('requires mesh:write')) || state.installed)
+    assert.deepEqual(tools.given('global.defaults=0.6'), values)
     return findings.flatMap(({ level, text }) => (level === wanted && /^enables (\w+)/.exec(text)?.[1]) || []).join(' ')
   }
   assert.equal(await enabled('ok', {}), 'TLS ACLs gossip namespaces')
@@ -537,40 +546,104 @@ test('preflight lists what a generation enables, and rejects what would break po
   assert.equal(await enabled('problem', { servers: 3 }), 'TLS gossip')
   const federation = { ...OPEN, tls: { enabled: true }, meshGateway: { enabled: true } }
   assert.equal(await enabled('problem', { installed: federation }), 'ACLs gossip namespaces')
-  assert.equal(await enabled('problem', { pods: ONE_POD, defaulted: '' }), '')
-  const prepared = { ...RAISED, injection: { qualifiedNames: true, nameMigration: 'prepare' } }
+  const global = { tls: { enabled: true }, acls: { manageSystemACLs: true }, enableConsulNamespaces: true }
+  assert.equal(await enabled('problem', { pods: ONE_POD }, { global }), '')
+  const prepared = { ...PROTECTED, injection: { qualifiedNames: true, nameMigration: 'prepare' } }
   assert.equal(await enabled('problem', { pods: ONE_POD, installed: PROTECTED, next: prepared }), '')
   assert.equal(await enabled('problem', { pods: ONE_POD, installed: prepared }), 'namespaces')
 })
 
+const podsInjectedBy = (...images: readonly string[]) =>
+  JSON.stringify({
+    items: images.map((image, index) => ({
+      metadata: { namespace: 'shop', name: `web-${index}` },
+      spec: { containers: [], initContainers: [{ name: INIT_CONTAINER_NAME, image }] },
+    })),
+  })
+
+/** A release whose record has no version. */
+function ofVersion(version: string, image = `hanse:${version}`): Cluster {
+  const running = { ...PROTECTED, injection: { image } }
+  const listed = { chart: `hanse-${version}`, app_version: version }
+  return Object.assign(having({}), { recorded: undefined, running, installed: running, listed })
+}
+
+/** @returns the output, or else the findings and the error */
+async function upgraded(tools: Cluster, isDryRun = false): Promise<string> {
+  const lines: string[] = []
+  const print = (line: string) => void lines.push(line)
+  const upgradeCheck = async () => [{ level: 'warning', text: 'can deny calls' } as const]
+  await upgradeRelease(
+    { tools, release: 'consul', chart: 'chart', valuesFiles: [], set: [], isDryRun, timeoutMs: 0, upgradeCheck },
+    {
+      ...{ clock: systemClock, random: systemRandom, signal: tools.signal, print },
+      report: (findings) => {
+        for (const { level, text, hint } of findings) if (level !== 'ok') print(`${level}: ${text} (${hint})`)
+      },
+    },
+  ).catch((error: unknown) => print(errorMessageOf(error)))
+  return lines.join('\n')
+}
+
+test('a release before 0.6.0 is refused with both remedies until its servers are deleted, and its pods are listed', async () => {
+  for (const tools of [ofVersion('0.5.0'), ofVersion('0.5.0', 'hanse:own')]) {
+    tools.pods = podsInjectedBy('hanse:0.4.0', 'hanse:0.6.0', 'hanse:own', 'hashicorp/consul-k8s-control-plane:0.49.0')
+    const output = await upgraded(tools)
+    assert.match(
+      output,
+      /^problem: cannot upgrade from Hanse 0\.5\.0.*to 0\.6\.0 first.*delete statefulset consul-server/m,
+    )
+    assert.match(output, /^warning: 1 pod has a sidecar of a release before 0\.6\.0.*: shop\/web-0 \(/m)
+    await assert.rejects(installed([tools]), /cannot upgrade from Hanse 0\.5\.0/)
+    assert.equal(tools.given('--install'), undefined)
+    tools.hasStatefulSet = false
+    assert.match(await upgraded(tools), /shop\/web-0.*Applied release/s)
+  }
+})
+
+test('an upgrade from the previous release warns before it changes anything, and keeps the values', async () => {
+  const tools = ofVersion('0.6.0')
+  assert.match(await upgraded(tools, true), /can deny calls.*Nothing was changed/s)
+  assert.equal(tools.given('--install'), undefined)
+  assert.match(await upgraded(tools), /can deny calls.*Applying the chart/s)
+  assert.deepEqual(tools.given('--install'), {})
+  assert.ok(tools.calls.every(({ args }) => args[0] !== 'template' || args.includes('--is-upgrade')))
+  assert.doesNotMatch(await upgraded(having({})), /can deny calls/)
+})
+
+test('preflight warns of the changes to a release that Helm does not manage', async () => {
+  const tools = Object.assign(new Cluster(), {
+    recorded: undefined,
+    running: { ...PROTECTED, injection: { image: 'hanse:0.6.0' } },
+  })
+  const upgradeCheck = async () => [{ level: 'warning', text: 'can deny calls' } as const]
+  const options = { release: 'consul', chart: 'chart', valuesFiles: [], upgradeCheck }
+  assert.match(
+    JSON.stringify(await runPreflightChecks(options, { tools, clock: systemClock }, false)),
+    /can deny calls/,
+  )
+})
+
 test('a secondary whose values cannot be read at first is not taken for a new one', async (t) => {
-  const [primary, secondary] = [having({ global: { defaults: '0.3' } }), having({})]
+  const [primary, secondary] = [having({}), having({})]
   t.mock.method(secondary, 'helm', () => Promise.reject(new Error('timed out')), { times: 1 })
-  await assert.rejects(federatedWithGeneration(WITHOUT_FLAGS, primary, secondary), /values of release .*timed out/)
+  await assert.rejects(federatedValues({}, primary, secondary), /values of release .*timed out/)
   assert.equal(primary.given('--install'), undefined)
 })
 
-test('the generation does not convert a secondary that names its primary in server.extraConfig', async () => {
+test('a secondary that names its primary in server.extraConfig is not converted', async () => {
   const global = { datacenter: 'dc2', federation: { enabled: true } }
   for (const [extraConfig, isInvited] of [
     ['{"primary_datacenter": "dc1"}', false],
     [{ primary_datacenter: 'dc1' }, false],
     [{ primary_datacenter: 'DC2' }, true],
   ] as const) {
-    const secondary = having({ global, server: { extraConfig } })
-    const [, values] = await federatedWithGeneration(BY_GENERATION, new Cluster(), secondary)
+    const [, values] = await federatedValues({}, new Cluster(), having({ global, server: { extraConfig } }))
     assert.equal('invitation' in values.global.federation, isInvited)
   }
 })
 
-test('preflight announces default deny for ACLs that the chart does not manage', async () => {
-  const tools = Object.assign(having({}), { installed: OPEN, next: { ...OPEN, defaults: '0.3' } })
-  const options = { release: 'consul', chart: 'chart', valuesFiles: [], defaults: '0.3' }
-  const findings = await runPreflightChecks(options, { tools, clock: systemClock }, false)
-  assert.match(JSON.stringify(findings), /unless it sets acl\.default_policy/)
-})
-
-test('preflight asks for cluster-wide permission to create a PriorityClass, and announces preemption', async () => {
+test('preflight asks for cluster-wide permission to create a PriorityClass', async () => {
   class NamespaceAdministrator extends Cluster {
     override async helm(args: readonly string[], options?: ToolRunOptions): Promise<string> {
       const more = ['PriorityClass', 'MutatingWebhookConfiguration'].map(
@@ -583,40 +656,26 @@ test('preflight asks for cluster-wide permission to create a PriorityClass, and 
       return args[1] === 'can-i' && args.includes('--all-namespaces') ? 'no' : await super.kubectl(args, options)
     }
   }
-  const tools = Object.assign(new NamespaceAdministrator('{}'), { installed: OPEN, next: { ...OPEN, defaults: '0.3' } })
-  const options = { release: 'consul', chart: 'chart', valuesFiles: [], defaults: '0.3' }
+  const tools = Object.assign(new NamespaceAdministrator('{}'), { installed: OPEN, next: OPEN })
+  const options = { release: 'consul', chart: 'chart', valuesFiles: [] }
   const findings = JSON.stringify(await runPreflightChecks(options, { tools, clock: systemClock }, false))
   assert.match(findings, /not allowed to create PriorityClass, MutatingWebhookConfiguration"/)
-  assert.match(findings, /can preempt applications/)
 })
 
-test('raising the generation under pods with flat names warns about applications on loopback', async () => {
-  const installed = { ...PROTECTED, injection: { enabled: true } }
-  const next = { ...installed, defaults: '0.3' }
-  const output = (state: Partial<Cluster>) => {
-    const primary = Object.assign(having({}), { installed, next }, state)
-    const secondary = Object.assign(new Cluster(), { next: { ...next, datacenter: 'dc2' } })
-    return federated(primary, secondary, false, { defaults: '0.3' })
-  }
-  assert.match(await output({ pods: ONE_POD }), /Warning: .*1 pod has .*listens only on.*\n.*connect-service-port/)
-  assert.doesNotMatch(await output({}), /listens only on/)
-  assert.doesNotMatch(await output({ pods: ONE_POD, installed: next }), /listens only on/)
-})
-
-test('with defaults 0.4, the clusters count as federated only if no check of verify fails', async () => {
-  const run = (defaults: string, verifier: Verifier, verify?: boolean) => {
-    const next = { ...PROTECTED, defaults, injection: { transparentProxy: true } }
+test('with transparent proxy, the clusters count as federated only if no check of verify fails', async () => {
+  const run = (transparentProxy: boolean, verifier: Verifier, verify?: boolean) => {
+    const next = { ...PROTECTED, injection: { transparentProxy } }
     const primary = Object.assign(having({}), { installed: next, next, running: next })
     const secondary = Object.assign(new Cluster(), { running: next, next: { ...next, datacenter: 'dc2' } })
-    return federated(primary, secondary, false, { defaults, verify }, verifier)
+    return federated(primary, secondary, false, { verify }, verifier)
   }
   const fails: Verifier = async () => [{ level: 'problem', what: 'split', text: '' }]
   const cannotRun = () => Promise.reject(kubernetesError('VERIFY_UNSUPPORTED', { reason: 'no injection' }))
-  await assert.rejects(run('0.4', fails), { code: 'VERIFY_FAILED' })
-  await assert.rejects(run('0.3', fails, true), { code: 'VERIFY_FAILED' })
-  assert.doesNotMatch((await run('0.3', fails)) + (await run('0.4', fails, false)), /^8\./m)
-  assert.match(await run('0.4', cannotRun), /^stderr: Warning: Cannot verify .*\nFederated/m)
-  await assert.rejects(run('0.4', cannotRun, true), { code: 'VERIFY_UNSUPPORTED' })
+  await assert.rejects(run(true, fails), { code: 'VERIFY_FAILED' })
+  await assert.rejects(run(false, fails, true), { code: 'VERIFY_FAILED' })
+  assert.doesNotMatch((await run(false, fails)) + (await run(true, fails, false)), /^8\./m)
+  assert.match(await run(true, cannotRun), /^stderr: Warning: Cannot verify .*\nFederated/m)
+  await assert.rejects(run(true, cannotRun, true), { code: 'VERIFY_UNSUPPORTED' })
 })
 
 test('a release with external servers is refused before anything changes', async () => {
@@ -629,11 +688,11 @@ test('a release with external servers is refused before anything changes', async
   )
 })
 
-const NEWEST = { ...NAMESPACED, defaults: NEWEST_DEFAULTS, customResources: true }
+const RECOMMENDED = { ...NAMESPACED, customResources: true }
 const ADOPTION = { allowAuditMode: true, allowPortExceptions: true }
 
 /** A cluster with the context's name, whose chart renders that datacenter. */
-const named = (context: string, values?: object, settings: object = NEWEST) =>
+const named = (context: string, values?: object, settings: object = RECOMMENDED) =>
   Object.assign(values ? having(values) : new Cluster(), {
     context,
     next: { ...settings, datacenter: context },
@@ -656,13 +715,16 @@ async function installed([first, ...further]: readonly [Cluster, ...Cluster[]], 
   return lines.join('\n')
 }
 
-test('install gives one cluster the newest generation and no gateways, and federates it later', async () => {
+test('install gives one cluster the four switches and no gateways, and federates it later', async () => {
   const alone = named('east')
   const output = await installed([alone])
-  assert.match(output, /^east: the new datacenter "east" gets defaults .* allows audit mode .* and port exceptions/)
+  assert.match(
+    output,
+    /^east: the new datacenter "east" gets TLS, ACLs, gossip encryption and namespaces, and allows audit mode .* and port exceptions/,
+  )
   assert.match(output, /ProxyDefaults.*Configuring DNS.*verified east\nInstalled: east$/s)
   const values = alone.given('--install')
-  assert.deepEqual([values.global.defaults, values.global.datacenter], [NEWEST_DEFAULTS, 'east'])
+  assert.deepEqual([switchesIn(values), values.global.defaults, values.global.datacenter], [ALL_ON, undefined, 'east'])
   assert.deepEqual(
     [values.connectInject, values.meshGateway, values.global.federation],
     [ADOPTION, undefined, undefined],
@@ -680,18 +742,22 @@ test('install gives one cluster the newest generation and no gateways, and feder
   )
 })
 
-test('install keeps the generation and values of a release, and a new member follows the primary', async () => {
-  const values = { global: { datacenter: 'dc1', defaults: '0.3' }, connectInject: { allowAuditMode: true } }
-  const alone = named('dc1', values, RAISED)
-  assert.match(await installed([alone], { defaults: '0.5' }), /^Warning: -defaults 0\.5 does not apply to dc1/m)
+test('install keeps the values of a release, and a new member follows the primary', async () => {
+  const values = { global: { datacenter: 'dc1', defaults: '0.6' }, connectInject: { allowAuditMode: true } }
+  const alone = named('dc1', values)
+  await installed([alone])
   assert.deepEqual(alone.given('--install'), values)
-  const member = named('dc2', undefined, RAISED)
-  await installed([named('dc1', values, RAISED), member], { defaults: '0.5' })
-  const { global, connectInject } = member.given('--install')
-  assert.deepEqual([global.defaults, connectInject], ['0.3', { allowAuditMode: true }])
-  const oldest = named('dc1', undefined, { ...PROTECTED, defaults: '0.2' })
-  await installed([oldest], { defaults: '0.2' })
-  assert.deepEqual(oldest.given('--install').connectInject, { enabled: true })
+  const member = named('dc2')
+  assert.match(await installed([named('dc1', values), member]), /^dc2: .* follows the primary, and allows audit mode/m)
+  const joined = member.given('--install')
+  assert.deepEqual([switchesIn(joined), joined.connectInject], [ALL_ON, { allowAuditMode: true }])
+})
+
+test('install allows no audit mode if the values turn namespaces off', async () => {
+  const flat = named('dc1', undefined, PROTECTED)
+  const output = await installed([flat], {}, { set: ['global.enableConsulNamespaces=false'] })
+  assert.match(output, /^dc1: the new datacenter "dc1" gets TLS, ACLs and gossip encryption$/m)
+  assert.equal(flat.given('--install').connectInject, undefined)
 })
 
 test("install replaces neither Consul's chart nor a later version, and takes no values from a pipe", async () => {
@@ -724,24 +790,24 @@ test('federate downgrades no release, and takes no values from a pipe', async ()
 })
 
 test("install says that it upgrades an earlier version, and moves its pinned image's tag", async () => {
-  const image = 'registry.example.com/hanse:0.5.0'
-  const settings = { ...RAISED, injection: { ...RAISED.injection, image } }
-  const earlier = named('dc1', { global: { defaults: '0.3', image } }, settings)
-  earlier.listed = { chart: 'hanse-0.5.0', app_version: '0.5.0' }
-  assert.match(await installed([earlier]), /^dc1: .* is upgraded from Hanse 0\.5\.0 to /)
+  const image = 'registry.example.com/hanse:0.6.0'
+  const settings = { ...NAMESPACED, injection: { ...NAMESPACED.injection, image } }
+  const earlier = named('dc1', { global: { image } }, settings)
+  earlier.listed = { chart: 'hanse-0.6.0', app_version: '0.6.0' }
+  assert.match(await installed([earlier]), /^dc1: .* is upgraded from Hanse 0\.6\.0 to /)
   const applied = earlier.calls.find(({ args }) => args.includes('--install'))
   assert.ok(applied?.args.includes(`global.image=registry.example.com/hanse:${HANSE_VERSION}`))
 })
 
 test("a later member takes the primary's images and pull secrets, and an installed one keeps its own", async () => {
-  const [image, imagePullSecrets] = ['registry.example.com/hanse:0.5.0', [{ name: 'registry' }]]
-  const global = { datacenter: 'dc1', defaults: '0.3', image, imagePullSecrets }
-  const settings = { ...RAISED, injection: { ...RAISED.injection, image } }
+  const [image, imagePullSecrets] = ['registry.example.com/hanse:0.6.0', [{ name: 'registry' }]]
+  const global = { datacenter: 'dc1', image, imagePullSecrets }
+  const settings = { ...NAMESPACED, injection: { ...NAMESPACED.injection, image } }
   const primary = named('dc1', { global, connectInject: { imagePullSecrets } }, settings)
-  primary.listed = { chart: 'hanse-0.5.0', app_version: '0.5.0' }
+  primary.listed = { chart: 'hanse-0.6.0', app_version: '0.6.0' }
   const [fresh, old] = [
-    named('dc2', undefined, RAISED),
-    named('dc3', { global: { datacenter: 'dc3', defaults: '0.3' } }, RAISED),
+    named('dc2', undefined, NAMESPACED),
+    named('dc3', { global: { datacenter: 'dc3' } }, NAMESPACED),
   ]
   const output = await installed([primary, fresh])
   assert.match(output, /^dc2: it takes global\.image, .* from the primary\. Create the pull secrets/m)
@@ -765,7 +831,7 @@ test('install checks all clusters before it changes one, and verifies them toget
 })
 
 test("install refuses a name or an order of contexts that would take a datacenter's place", async () => {
-  const primary = { global: { datacenter: 'dc1', defaults: NEWEST_DEFAULTS, federation: { enabled: true } } }
+  const primary = { global: { datacenter: 'dc1', federation: { enabled: true } } }
   const member = { global: { datacenter: 'dc2', federation: { invitation: { secretName: 'own' } } } }
   const arn = 'arn:aws:eks:eu-west-1:1:cluster/shop'
   await assert.rejects(installed([named(arn)]), /cannot name a datacenter.*\n.*pass -datacenter/)

@@ -32,7 +32,7 @@ import {
   plannedPrimaryValues,
   plannedSecondaryValues,
 } from './federate-options.ts'
-import { missingDefaultsWarning, planFederation } from './federate-plan.ts'
+import { planFederation } from './federate-plan.ts'
 import { preflightBothClusters } from './federate-preflight.ts'
 import { warnOfRejectedPodsDuring } from './federate-rejections.ts'
 import { type VerifyingDependencies, verifyInstallation } from './federate-verify.ts'
@@ -101,11 +101,9 @@ export async function federatePairs(
 
 const nameClusters = (count: number): string => (count === 2 ? 'both clusters' : `all ${count} clusters`)
 
-async function checkPair(options: FederateOptions, { print, warn, clock }: FederateDependencies) {
+async function checkPair(options: FederateOptions, { print, clock }: FederateDependencies) {
   const draft = await planFederation(options)
   if (!draft.invite && draft.configWrite?.length) throw kubernetesError('CLUSTERS_UNFIT', { problems: [NEEDS_INVITE] })
-  const warning = missingDefaultsWarning(draft)
-  if (warning) warn(warning)
   const { apiUrl, platformValues } = await preflightBothClusters(draft, print, clock)
   return { plan: { ...draft, platformValues }, apiUrl }
 }

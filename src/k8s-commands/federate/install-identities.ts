@@ -7,10 +7,11 @@ import { type HelmValues, type KubeObject, kubernetesError } from '#kubernetes'
 import { withClusterConnection } from '../cluster/cluster-connection.ts'
 import { findRelease } from '../cluster/releases.ts'
 import { readUserValues } from '../helm/user-values.ts'
+import { at } from '../helm/values.ts'
 import { findUpgradeObstacle } from '../upgrade/installed-chart.ts'
 import type { ClusterToFederate } from './federate-options.ts'
 import { assertRepeatableValues, readReleases } from './federate-plan.ts'
-import { at, isFederated, isMember } from './federation-values.ts'
+import { isFederated, isMember } from './federation-values.ts'
 
 /** As many as one run of `hanse k8s verify` takes. */
 const MAX_CLUSTERS = 8

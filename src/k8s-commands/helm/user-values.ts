@@ -5,7 +5,7 @@
 import { readFile, stat } from 'node:fs/promises'
 import { isMap, parse, parseAllDocuments } from 'yaml'
 import { type HelmValues, isHelmValues } from '#kubernetes'
-import { merged, withValue } from '../federate/federation-values.ts'
+import { merged, withValue } from './values.ts'
 
 /** Helm stores a release in a Secret, so usable values are far smaller. */
 const MAX_VALUES_FILE_BYTES = 8 * 1024 * 1024
@@ -51,7 +51,7 @@ async function readValuesFile(path: string): Promise<HelmValues> {
     const values: unknown = parse(await readValuesText(path), { uniqueKeys: false, logLevel: 'error' })
     return isHelmValues(values) ? values : {}
   } catch {
-    // Helm reports an invalid file. If only Helm can read it, such as a URL, preflight notices a generation in it.
+    // Helm reports an invalid file. It can also read a URL, whose values then count as unset here.
     return {}
   }
 }

@@ -121,7 +121,7 @@ async function planUpgrade(
     throw refused(`${tools.name} runs Hanse ${listed.app_version}, not ${HANSE_VERSION}`, 'run "hanse k8s upgrade"')
   if (settings.meshGateway.enabled) return {}
   const present = await readHelmValues(release, tools)
-  const plan = { cluster: side, role, present, generation: settings.defaults, allowPublicLoadBalancer }
+  const plan = { cluster: side, role, present, allowPublicLoadBalancer }
   const withGateways = { ...settings, meshGateway: { ...settings.meshGateway, enabled: true } }
   const { values, findings } = await planPlatformValues(plan, withGateways)
   report(findings.map((each) => ({ ...each, what: `${tools.name}: ${each.what}` })))

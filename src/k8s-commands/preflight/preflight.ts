@@ -6,12 +6,13 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { parseAllDocuments } from 'yaml'
-import { type Clock, errorMessageOf, HanseError, resolveDefaults } from '#base'
+import { type Clock, errorMessageOf, HanseError, lazy } from '#base'
 import {
   type ControllerSettings,
   expectedFederationSettings,
   findReceivedSecretProblems,
   type HelmReleaseRef,
+  type HelmValues,
   hasCaKey,
   hasExternalServers,
   hasFederationManagedServerCA,
@@ -23,9 +24,9 @@ import {
   parseConfigMapSettings,
   parseFederationKubeSecret,
   probePrimaryTls,
+  recordsIdentity,
   releaseRecordName,
   type Secret,
-  unsetDefaultsWarningIn,
 } from '#kubernetes'
 import { checkAdmission } from '../admission/admission-preflight.ts'
 import { withClusterConnection } from '../cluster/cluster-connection.ts'
@@ -33,24 +34,34 @@ import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { injectedPodsSummary, RECREATE_PODS_HINT } from '../cluster/dependents.ts'
 import { checkExternalServers } from '../cluster/external-servers.ts'
 import { type Finding, ignoredValueFinding, lowMemoryFinding } from '../cluster/finding.ts'
+import { listInjectedPods, noneIfForbidden } from '../cluster/mesh-pods.ts'
 import {
   isReleaseInstalled,
   isSameRelease,
+  listReleaseSettings,
   owningHelmRelease,
   readHelmValues,
   readReleaseSettings,
 } from '../cluster/releases.ts'
 import { listFederationMembers } from '../federate/federate-invitation.ts'
-import { merged } from '../federate/federation-values.ts'
 import { checkFieldConflicts, FORCE_CONFLICTS } from '../helm/field-conflicts.ts'
+import { shorthandAssignment } from '../helm/switches.ts'
 import { readUserValues } from '../helm/user-values.ts'
+import { merged } from '../helm/values.ts'
 import { checkPlatform } from '../platforms/helm-advice.ts'
+import {
+  CHANGES_CHECK,
+  checkInstalledVersion,
+  type ReleaseUpgrade,
+  type UpgradeCheck,
+} from '../upgrade/installed-version.ts'
 import { checkApiUrl } from './api-url-check.ts'
-import { checkDefaults } from './defaults-check.ts'
 import { checkGatewayApi } from './gateway-api-check.ts'
 import { checkInvitation } from './invitation-check.ts'
+import { findRenamedWorkloads } from './renamed-workloads.ts'
 import { checkRepetitions } from './repetition-check.ts'
 import { checkServerCert, type PendingCaReader } from './server-cert-check.ts'
+import { checkSwitches } from './switch-check.ts'
 import { describeUpgradeEffects, securityFeaturesLostByUpgrade } from './upgrade-effects.ts'
 
 /** The release, chart and values to check. */
@@ -64,8 +75,9 @@ export interface PreflightOptions {
   readonly values?: object
   /** Individual values in Helm's --set syntax. */
   readonly set?: readonly string[]
-  /** A generation of defaults to check, on top of the values files or else the installed release's values. */
-  readonly defaults?: string | undefined
+  /** Whether the release is installed. The chart refuses some values only for a new one. */
+  readonly isUpgrade?: boolean
+  readonly upgradeCheck?: UpgradeCheck | undefined
 }
 
 /** The result of rendering the chart. */
@@ -77,6 +89,7 @@ export interface RenderedChart {
 
 const MIN_KUBERNETES_MINOR = 25
 const KUBE_VERSION_FLAG = `--kube-version=1.${MIN_KUBERNETES_MINOR}`
+const IS_UPGRADE_FLAG = '--is-upgrade'
 
 const ok = (what: string, text: string): Finding => ({ level: 'ok', what, text })
 const problem = (what: string, text: string, hint?: string): Finding => ({
@@ -90,27 +103,26 @@ const warning = (what: string, text: string, hint: string): Finding => ({ level:
 /**
  * Runs all preflight checks.
  *
+ * Without values files, an installed release is checked with its own values, as `helm upgrade` would reuse them.
+ *
  * @param offline - skip the checks that need a cluster
+ * @throws DEFAULTS_UNKNOWN, TOOL_FAILED, TOOL_MISSING
  */
 export async function runPreflightChecks(
-  given: PreflightOptions,
-  {
-    tools,
-    clock,
-    warn,
-  }: { readonly tools: ClusterTools; readonly clock: Clock; readonly warn?: (line: string) => void },
+  { defaults, ...given }: PreflightOptions & { readonly defaults?: string | undefined },
+  { tools, clock }: { readonly tools: ClusterTools; readonly clock: Clock },
   offline: boolean,
 ): Promise<readonly Finding[]> {
-  const options = await applyDefaultsFlag(given, tools, offline)
+  const set = [...(given.set ?? []), ...shorthandAssignment(defaults)]
   // The check of the upgrade reports a failure of this query.
-  const isInstalled = !offline && (await isReleaseInstalled(options.release, tools).catch(() => false))
+  const isInstalled = !offline && (await isReleaseInstalled(given.release, tools).catch(() => false))
+  const kept = isInstalled && given.valuesFiles.length === 0 ? await readHelmValues(given.release, tools) : undefined
+  const options = { ...(kept && { values: kept }), ...given, set, isUpgrade: isInstalled }
   const rendered = await (isInstalled ? renderUpgrade : renderChart)(options, tools)
   if ('level' in rendered) return [rendered]
   const record = rendered.objects.find(
     ({ kind, metadata }) => kind === 'ConfigMap' && metadata.name === releaseRecordName(rendered.settings),
   )
-  const unset = !isInstalled && unsetDefaultsWarningIn(record)
-  if (unset) warn?.(`Warning: ${unset}`)
   const findings: Finding[] = [
     ok('values', 'accepted by the chart'),
     ...lowMemoryLimitsIn(record).map(lowMemoryFinding),
@@ -118,8 +130,7 @@ export async function runPreflightChecks(
   if (offline) return [...findings, ...(await checkRepetitions(options, rendered))]
   const { settings } = rendered
   findings.push(...(await runClusterPreflightChecks(options, rendered, tools, clock)))
-  const values = merged({ ...options.values }, await readUserValues(options.valuesFiles, options.set))
-  findings.push(...(await checkPlatform({ settings, values, isInstalled }, tools)))
+  findings.push(...(await checkPlatform({ settings, values: await userValuesOf(options), isInstalled }, tools)))
   // Only for the user's own "helm upgrade": install() forces conflicts.
   const upgrade = findings.find(({ level, what }) => level === 'ok' && what === 'upgrade')
   if (upgrade) {
@@ -137,19 +148,8 @@ export async function runPreflightChecks(
   return findings
 }
 
-/** @throws DEFAULTS_UNKNOWN, TOOL_FAILED, TOOL_MISSING */
-async function applyDefaultsFlag(
-  options: PreflightOptions,
-  tools: ClusterTools,
-  offline: boolean,
-): Promise<PreflightOptions> {
-  const { defaults, release, valuesFiles, set = [] } = options
-  if (defaults === undefined) return options
-  // Validates the text before it becomes part of Helm's --set syntax.
-  resolveDefaults(defaults)
-  const values = offline || valuesFiles.length > 0 ? undefined : await readHelmValues(release, tools)
-  return { ...options, ...(values && { values }), set: [...set, `global.defaults=${defaults}`] }
-}
+const userValuesOf = async ({ values, valuesFiles, set }: PreflightOptions): Promise<HelmValues> =>
+  merged({ ...values }, await readUserValues(valuesFiles, set))
 
 /** Runs the checks that query the cluster, for an installation or an upgrade. */
 export async function runClusterPreflightChecks(
@@ -189,11 +189,15 @@ export async function renderChart(
   tools: ClusterTools,
   apiVersions: readonly string[] = [],
 ): Promise<Finding | RenderedChart> {
-  const { release, chart } = options
+  const { release, chart, isUpgrade } = options
   const { args, input } = toHelmArgsAndStdin(options)
-  const capabilities = [KUBE_VERSION_FLAG, ...apiVersions.map((each) => `--api-versions=${each}`)]
+  const flags = [
+    KUBE_VERSION_FLAG,
+    ...(isUpgrade ? [IS_UPGRADE_FLAG] : []),
+    ...apiVersions.map((each) => `--api-versions=${each}`),
+  ]
   try {
-    const text = await tools.helm(['template', release, chart, ...capabilities, ...args], { input })
+    const text = await tools.helm(['template', release, chart, ...flags, ...args], { input })
     return (
       renderedIn(text) ??
       problem('values', `chart "${chart}" is not a Hanse chart`, 'specify the Hanse chart with -chart')
@@ -208,7 +212,8 @@ export async function renderChart(
  * Like `renderChart()`, but with the image that the chart chooses for the installed release. The image decides whether
  * the servers restart, and whether a policy admits the pods.
  */
-export async function renderUpgrade(options: PreflightOptions, tools: ClusterTools): Promise<Finding | RenderedChart> {
+export async function renderUpgrade(given: PreflightOptions, tools: ClusterTools): Promise<Finding | RenderedChart> {
+  const options = { ...given, isUpgrade: true }
   const rendered = await renderChart(options, tools)
   if ('level' in rendered) return rendered
   const { image } = rendered.settings.injection
@@ -216,7 +221,15 @@ export async function renderUpgrade(options: PreflightOptions, tools: ClusterToo
   if (installed?.injection.image === image) return rendered
   const { args, input } = toHelmArgsAndStdin(options)
   // Unlike a dry run of "helm upgrade", this also works while the release is pending. checkUpgrade() reports a failure.
-  const lookUp = ['template', options.release, options.chart, '--dry-run=server', KUBE_VERSION_FLAG, ...args]
+  const lookUp = [
+    'template',
+    options.release,
+    options.chart,
+    '--dry-run=server',
+    KUBE_VERSION_FLAG,
+    IS_UPGRADE_FLAG,
+    ...args,
+  ]
   const chosen = renderedIn(await tools.helm(lookUp, { input }).catch(() => ''))?.settings.injection.image ?? image
   if (chosen === image) return rendered
   return renderChart({ ...options, set: [...(options.set ?? []), `global.image=${chosen}`] }, tools)
@@ -363,8 +376,40 @@ async function checkUpgrade(
   options: PreflightOptions,
   tools: ClusterTools,
 ): Promise<readonly Finding[]> {
+  const { release } = options
+  const isManagedByHelm = await isReleaseInstalled(release, tools)
+  // Compare with the previous manifest, because Helm applies the difference between that manifest and the new one.
+  const previous = isManagedByHelm ? renderedIn(await tools.helm(['get', 'manifest', release])) : undefined
+  // What runs can differ from a failed revision, and a GitOps tool leaves no revision.
+  const running = await readRunningSettings(release, tools)
+  const before = running ?? previous?.settings
+  const values = await userValuesOf(options)
+  const listPods = lazy(async () => (before ? await listInjectedPods(before, tools) : []))
+  const upgradeFrom = (settings: ControllerSettings): ReleaseUpgrade => ({
+    before: settings,
+    after: next.settings,
+    values,
+    tools,
+    listPods,
+  })
+  const ofVersion = before ? await checkInstalledVersion(upgradeFrom(before), options.upgradeCheck) : []
+  if (!isManagedByHelm || ofVersion.some(({ level }) => level === 'problem')) return ofVersion
+  return [...ofVersion, ...(await checkHelmUpgrade(previous, next, options, tools, upgradeFrom))]
+}
+
+/** Whoever installs into a new namespace may be unable to read it yet. */
+async function readRunningSettings(release: string, tools: ClusterTools): Promise<ControllerSettings | undefined> {
+  return (await listReleaseSettings(tools, 'here').catch(noneIfForbidden)).find((each) => each.release === release)
+}
+
+async function checkHelmUpgrade(
+  before: RenderedChart | undefined,
+  next: RenderedChart,
+  options: PreflightOptions,
+  tools: ClusterTools,
+  upgradeFrom: (before: ControllerSettings) => ReleaseUpgrade,
+): Promise<readonly Finding[]> {
   const { release, chart } = options
-  if (!(await isReleaseInstalled(release, tools))) return []
   const { args, input } = toHelmArgsAndStdin(options)
   let notes = ''
   try {
@@ -374,8 +419,6 @@ async function checkUpgrade(
     const refused = CHART_ERROR_PATTERN.exec(errorMessageOf(error))?.[1]
     if (refused !== undefined) return [problem('upgrade', refused)]
   }
-  // Compare with the previous manifest, because Helm applies the difference between that manifest and the new one.
-  const before = renderedIn(await tools.helm(['get', 'manifest', release]))
   const [there, changed] = [before?.objects.find(isStatefulSet), next.objects.find(isStatefulSet)]
   if (before === undefined || (!hasExternalServers(next.settings) && !(there && changed))) return []
   const installed = { settings: before.settings, servers: there?.spec.replicas ?? 0 }
@@ -393,15 +436,24 @@ async function checkUpgrade(
     const value = isOutboundOnly(before.settings) ? 'global.federation.outboundOnly' : 'meshGateway.acceptTunnels'
     losses.push(warning('upgrade', `closes this datacenter's tunnels (${value})`, hint))
   }
+  const upgrade = upgradeFrom(before.settings)
   if (before.settings.injection.enabled && !next.settings.injection.enabled) {
-    const pods = await injectedPodsSummary(before.settings, tools).catch(() => undefined)
+    const pods = await injectedPodsSummary(before.settings, tools, upgrade.listPods).catch(() => undefined)
     const loss = `disables sidecar injection (connectInject.enabled)${pods ? `, but ${pods.count}: ${pods.names.join(', ')}` : ''}`
     losses.push(
       warning('upgrade', loss, pods ? `keep the current Helm value, or after the upgrade ${RECREATE_PODS_HINT}` : hint),
     )
   }
-  const defaults = await checkDefaults(installed, next, tools)
-  return [ok('upgrade', text), ...defaults, ...losses, ...ignoredValues(notes)]
+  const [old, injection] = [before.settings.injection, next.settings.injection]
+  const fixesIdentities = old.enabled && injection.enabled && recordsIdentity(injection) && !recordsIdentity(old)
+  const renamed = fixesIdentities ? await findRenamedWorkloads(upgrade) : []
+  return [
+    ok('upgrade', text),
+    ...(await checkSwitches(upgrade, installed.servers)),
+    ...renamed.map((each) => ({ ...each, what: CHANGES_CHECK })),
+    ...losses,
+    ...ignoredValues(notes),
+  ]
 }
 
 /**

@@ -1,9 +1,9 @@
 /**
- * The preflight check for repeated keys: Helm drops them from values files, and servers may not start with one in
+ * The preflight check for repeated keys: Helm drops them from values files, and servers use only one of the values in
  * `server.extraConfig`.
  */
-import { errorMessageOf, resolveDefaults } from '#base'
-import type { ControllerSettings, KubeObject } from '#kubernetes'
+import { errorMessageOf } from '#base'
+import type { KubeObject } from '#kubernetes'
 import type { Finding } from '../cluster/finding.ts'
 import { findRepetitionInValues } from '../helm/user-values.ts'
 
@@ -13,11 +13,10 @@ const EXTRA_CONFIG_FILE = 'extra-from-values.json'
 /** Reads `server.extraConfig` from the rendered chart, because it may come from the installed release. */
 export async function checkRepetitions(
   { valuesFiles }: { readonly valuesFiles: readonly string[] },
-  { settings, objects }: { readonly settings: ControllerSettings; readonly objects: readonly KubeObject[] },
+  { objects }: { readonly objects: readonly KubeObject[] },
 ): Promise<readonly Finding[]> {
-  const level = resolveDefaults(settings.defaults).rejectsRepeatedKeys ? 'problem' : 'warning'
   const repeated = (text: string): Finding => ({
-    level,
+    level: 'problem',
     what: 'values',
     text,
     hint: 'write each key once, in one document',
@@ -31,7 +30,7 @@ export async function checkRepetitions(
     try {
       findings.push(...findRepetitionsInConfig('server.extraConfig', text).map(repeated))
     } catch (error) {
-      findings.push({ level, what: 'values', text: errorMessageOf(error) })
+      findings.push({ level: 'problem', what: 'values', text: errorMessageOf(error) })
     }
   }
   return findings

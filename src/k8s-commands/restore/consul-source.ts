@@ -50,6 +50,7 @@ export function consulSource(snapshot: ConsulSnapshotFacts, release: string, clo
     datacenter: snapshot.datacenter,
     replacesRelease: true,
     values: undefined,
+    knowsSwitches: true,
     missingValues: `pass the values of Consul's release with -values; "helm get values ${release} --output yaml" prints them`,
     nextSteps: () => 'and then restart the pods that Consul has injected',
     async plan(rendered, tools, installs) {

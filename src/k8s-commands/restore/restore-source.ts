@@ -26,6 +26,8 @@ export interface RestoreSource {
   /** Whether the installation may upgrade a release of another chart. */
   readonly replacesRelease?: boolean
   readonly values: HelmValues | undefined
+  /** Whether its own values are known, or the user passes them as Consul had them. */
+  readonly knowsSwitches: boolean
   /** The problem if there are neither `values` nor values files. */
   readonly missingValues: string
   /** Ends the sentence that tells the operator what remains to do. */
@@ -42,6 +44,7 @@ export function backupSource(saved: ReleaseBackup): RestoreSource {
     datacenter,
     name,
     values,
+    knowsSwitches: values !== undefined,
     missingValues: 'the backup has no Helm values, because another tool installed the chart: pass them with -values',
     nextSteps: finishRestoreHint,
     async plan({ settings }, tools) {

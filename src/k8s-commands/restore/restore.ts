@@ -6,14 +6,25 @@
  */
 
 import { hash } from 'node:crypto'
-import { errorMessageOf } from '#base'
-import { type ControllerSettings, hasExternalServers, type KubeObject, kubernetesError } from '#kubernetes'
+import { errorMessageOf, HANSE_VERSION } from '#base'
+import { compareVersions } from '#codec'
+import {
+  type ControllerSettings,
+  type HelmValues,
+  hasExternalServers,
+  type KubeObject,
+  kubernetesError,
+} from '#kubernetes'
 import { LATER_BLOCKS_WARNING } from '#snapshot'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { listReleaseSettings } from '../cluster/releases.ts'
 import { configureClusterDns } from '../dns/cluster-dns.ts'
 import { type InstallDependencies, install, makeNamespace, waitFor } from '../helm/install.ts'
+import { hasShorthand, isOmitted, TLS } from '../helm/switches.ts'
+import { readUserValues } from '../helm/user-values.ts'
+import { at, withValue } from '../helm/values.ts'
 import { type RenderedChart, renderChart } from '../preflight/preflight.ts'
+import { imageForVersion, versionOfImage } from '../upgrade/pinned-image.ts'
 import type { RestoreSource, SourcePlan } from './restore-source.ts'
 import { planVolumes, type ServerSet, type VolumePlan, writeVolumes } from './server-volumes.ts'
 
@@ -33,6 +44,8 @@ export interface RestoreOptions {
   readonly configuresDns: boolean
 }
 
+const IMAGE = 'global.image'
+
 const unfit = (problem: string) => kubernetesError('CLUSTERS_UNFIT', { problems: [problem] })
 const isServerSet = (object: KubeObject): object is ServerSet => object.kind === 'StatefulSet'
 
@@ -45,9 +58,10 @@ export async function restoreCluster(options: RestoreOptions, dependencies: Inst
     (await listReleaseSettings(tools, 'here')).find((each) => each.release === release),
     tools,
   )
-  const { rendered, servers } = await render(options)
+  const { rendered, servers, values, notes } = await render(options)
   const { settings } = rendered
   print(`Restoring "${datacenter}" in ${tools.name}, as release "${release}" in namespace "${tools.namespace}"`)
+  for (const note of notes) print(`   ${note}`)
   const checksum = hash('sha256', archive)
   const volumes = await planVolumes(servers, checksum, tools)
   const plan = await check(options, rendered, servers, volumes)
@@ -75,15 +89,15 @@ export async function restoreCluster(options: RestoreOptions, dependencies: Inst
     print('   The release is already installed. To change its values, use "hanse k8s upgrade"')
   else {
     await plan?.beforeInstall()
-    await install(options, { release, chart }, source.values ?? {}, dependencies)
+    await install(options, { release, chart }, values, dependencies)
   }
   print('4. Waiting for the servers, the controller and the gateways')
   const status = ['rollout', 'status', 'statefulsets,deployments', '--selector', `app=consul,release=${release}`]
   await waitFor('the pods', () => tools.kubectl([...status, '--timeout=60s']), dependencies)
   if (options.configuresDns && settings.injection.enabled) {
     print('5. Configuring cluster DNS to resolve mesh names')
-    const { notes } = await configureClusterDns(release, tools).catch((error) => ({ notes: [errorMessageOf(error)] }))
-    for (const note of notes) print(`   ${note}`)
+    const dns = await configureClusterDns(release, tools).catch((error) => ({ notes: [errorMessageOf(error)] }))
+    for (const note of dns.notes) print(`   ${note}`)
   }
   print(`Restored "${datacenter}". Check it with "hanse k8s status", ${nextSteps}`)
 }
@@ -101,12 +115,35 @@ async function isDeployed({ release, replacesRelease }: RestoreSource, tools: Cl
   return !replacesRelease || (await listReleaseSettings(tools, 'here')).some((each) => each.release === release)
 }
 
-async function render({ source, tools, chart, valuesFiles, set }: RestoreOptions) {
-  const { release, values, datacenter, name } = source
-  if (values === undefined && valuesFiles.length === 0) throw unfit(source.missingValues)
+/** This version's chart cannot run the image of an earlier version, which a backup's values may have pinned. */
+async function imageOfThisVersion({ source, valuesFiles, set }: RestoreOptions): Promise<string | undefined> {
+  const pinned = String(at(source.values, IMAGE) ?? '')
+  const isEarlier = compareVersions(versionOfImage(pinned) ?? HANSE_VERSION, HANSE_VERSION) < 0
+  if (!isEarlier || at(await readUserValues(valuesFiles, set), IMAGE) !== undefined) return undefined
+  return imageForVersion(pinned, HANSE_VERSION)
+}
+
+async function render(options: RestoreOptions) {
+  const { source, tools, chart, valuesFiles, set } = options
+  const { release, datacenter, name } = source
+  if (source.values === undefined && valuesFiles.length === 0) throw unfit(source.missingValues)
+  let values: HelmValues = source.values ?? {}
+  const notes: string[] = []
+  const image = await imageOfThisVersion(options)
+  if (image !== undefined) {
+    values = withValue(values, IMAGE, image)
+    notes.push(`The release needs the image of this version: ${IMAGE}=${image}`)
+  }
   // On OpenShift, the servers run as another user.
   const apiVersions = (await tools.kubectl(['api-versions'])).split('\n').filter(Boolean)
-  const rendered = await renderChart({ release, chart, values, valuesFiles, set }, tools, apiVersions)
+  const renderValues = () => renderChart({ release, chart, values, valuesFiles, set }, tools, apiVersions)
+  let rendered = await renderValues()
+  // The chart refuses a new release whose values mention no protection, but the source already ran without any.
+  if ('level' in rendered && source.knowsSwitches && isOmitted(values, TLS) && !hasShorthand(values)) {
+    values = withValue(values, TLS.path, false)
+    notes.push(`The values mention none of TLS, ACLs and gossip encryption, so the release needs ${TLS.path}=false`)
+    rendered = await renderValues()
+  }
   if ('level' in rendered) throw unfit(rendered.text)
   const { settings, objects } = rendered
   assertOwnServers(settings, tools)
@@ -114,7 +151,7 @@ async function render({ source, tools, chart, valuesFiles, set }: RestoreOptions
   if (servers === undefined) throw kubernetesError('CHART_UNKNOWN', { release, chart })
   if (settings.datacenter !== datacenter) throw unfit(`the data needs global.datacenter "${datacenter}"`)
   if (name !== undefined && settings.name !== name) throw unfit(`the backup needs global.name "${name}"`)
-  return { rendered, servers }
+  return { rendered, servers, values, notes }
 }
 
 /** @returns undefined if an earlier run has got as far as the installation */

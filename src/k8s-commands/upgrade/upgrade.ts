@@ -2,16 +2,18 @@
  * Implements `hanse k8s upgrade`. Helm records the values before it changes anything, so an interrupted run can be repeated.
  */
 import { parseAllDocuments } from 'yaml'
-import { HANSE_VERSION, resolveDefaults } from '#base'
+import { HANSE_VERSION } from '#base'
 import { type HelmValues, type KubeObject, kubernetesError } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
 import { findRelease, readHelmValues } from '../cluster/releases.ts'
-import { at, merged } from '../federate/federation-values.ts'
 import { type InstallDependencies, install, waitFor } from '../helm/install.ts'
+import { shorthandAssignment } from '../helm/switches.ts'
 import { findUnrepeatableValues, readUserValues } from '../helm/user-values.ts'
+import { at, merged } from '../helm/values.ts'
 import { type PreflightOptions, renderChart, renderUpgrade, runClusterPreflightChecks } from '../preflight/preflight.ts'
 import { findUpgradeObstacle } from './installed-chart.ts'
+import type { UpgradeCheck } from './installed-version.ts'
 import { imageForVersion, versionOfImage } from './pinned-image.ts'
 
 /** The release to upgrade, and the changes to its values. */
@@ -25,8 +27,9 @@ export interface UpgradeOptions {
   readonly set: readonly string[]
   /** Merged into the release's values, before the files. */
   readonly values?: HelmValues
-  /** The generation of defaults. Without it, the release keeps its own. */
+  /** The shorthand `global.defaults`. Without it, the release keeps its own. */
   readonly defaults?: string | undefined
+  readonly upgradeCheck?: UpgradeCheck | undefined
   readonly isDryRun: boolean
   /** How long to wait for the pods; 0 does not wait. */
   readonly timeoutMs: number
@@ -46,11 +49,9 @@ export async function upgradeRelease(
   options: UpgradeOptions,
   dependencies: InstallDependencies & { readonly report: (findings: readonly Finding[]) => void },
 ): Promise<void> {
-  const { tools, release, chart, valuesFiles, defaults, timeoutMs } = options
+  const { tools, release, chart, valuesFiles, defaults, upgradeCheck, timeoutMs } = options
   const { print, report, clock } = dependencies
-  // Validates the text before it becomes part of Helm's --set syntax.
-  if (defaults !== undefined) resolveDefaults(defaults)
-  const set = [...options.set, ...(defaults === undefined ? [] : [`global.defaults=${defaults}`])]
+  const set = [...options.set, ...shorthandAssignment(defaults)]
   const unrepeatable = await findUnrepeatableValues(valuesFiles)
   if (unrepeatable) throw kubernetesError('UPGRADE_REFUSED', unrepeatable)
 
@@ -60,7 +61,7 @@ export async function upgradeRelease(
   if (installed.status !== 'deployed')
     print(`   Its last revision has the status "${installed.status}". The upgrade keeps that revision's values`)
   const values = options.values ? merged(installed.values, options.values) : installed.values
-  const checked = { release, chart, valuesFiles, set, values }
+  const checked = { release, chart, valuesFiles, set, values, upgradeCheck }
   if (installed.version !== HANSE_VERSION) set.push(...(await setImageOfThisVersion(checked, tools)))
   const rendered = await renderUpgrade(checked, tools)
   const findings = 'level' in rendered ? [rendered] : await runClusterPreflightChecks(checked, rendered, tools, clock)
@@ -104,7 +105,7 @@ export async function setImageOfThisVersion(
   const pinned = at(options.values, IMAGE)
   if (!pinned || at(await readUserValues(options.valuesFiles, options.set), IMAGE) !== undefined) return []
   // The chart ignores some images, such as Consul's.
-  const rendered = await renderChart(options, tools)
+  const rendered = await renderChart({ ...options, isUpgrade: true }, tools)
   if (!('level' in rendered) && rendered.settings.injection.image !== pinned) return []
   return [`${IMAGE}=${imageForVersion(String(pinned), HANSE_VERSION)}`]
 }

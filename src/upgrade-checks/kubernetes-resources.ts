@@ -1,9 +1,16 @@
 /**
- * Lists what changes in a cluster when its resources begin to govern it, as they do with defaults 0.5.
+ * Lists what changes in a cluster when its resources begin to govern it.
  */
-import { errorMessageOf, foldCase, intentionPatternCovers, intentionWildcardRank, resolveDefaults } from '#base'
+import { errorMessageOf, foldCase, intentionPatternCovers, intentionWildcardRank } from '#base'
 import { nonNullList } from '#client'
 import { ServiceIntentions, type SourceIntention } from '#codec'
+import {
+  type ClusterTools,
+  listObjects,
+  type ReleaseUpgrade,
+  type UpgradeWarning,
+  withClusterConnection,
+} from '#k8s-commands'
 import {
   buildDesiredConfigEntries,
   CONSUL_API_GROUP,
@@ -13,15 +20,9 @@ import {
   serviceNamingFromSettings,
 } from '#kubernetes'
 import { intentionSourcesOf, LOCAL_KINDS } from '#mesh'
-import { withClusterConnection } from '../cluster/cluster-connection.ts'
-import type { ClusterTools } from '../cluster/cluster-tools.ts'
-import type { Finding } from '../cluster/finding.ts'
-import { ALL_NAMESPACES_ARGS, listObjects } from '../cluster/mesh-pods.ts'
 
 const MAX_LISTED = { findings: 50, callers: 10 } as const
 const INTENTIONS = { path: '/v1/config/service-intentions', kind: nonNullList(ServiceIntentions) }
-
-type Warning = Omit<Finding, 'what'>
 
 const covers = (own: SourceIntention, other: SourceIntention): boolean =>
   own.Peer === other.Peer &&
@@ -43,13 +44,13 @@ function omittedAllows(own: ServiceIntentions, federation: ServiceIntentions | u
     .map(({ Name, Datacenter }) => `"${Name}"${Datacenter && ` of ${Datacenter}`}`)
 }
 
-async function findChanges(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Warning[]> {
+async function findChanges(settings: ControllerSettings, tools: ClusterTools): Promise<readonly UpgradeWarning[]> {
   const naming = serviceNamingFromSettings(settings)
   const lists = CUSTOM_RESOURCE_KINDS.filter(({ entryKind }) => LOCAL_KINDS.includes(entryKind)).map(async (kind) => {
     const objects = await listObjects<CustomResourceObject>(
       tools,
       `${kind.plural}.${CONSUL_API_GROUP}`,
-      ...ALL_NAMESPACES_ARGS,
+      '--all-namespaces',
     )
     return objects.map((object) => ({
       label: `${kind.kind} ${object.metadata.namespace}/${object.metadata.name}`,
@@ -60,7 +61,7 @@ async function findChanges(settings: ControllerSettings, tools: ClusterTools): P
     }))
   })
   const resources = (await Promise.all(lists)).flat()
-  const starting = resources.flatMap(({ label, synced, entries }): readonly Warning[] => {
+  const starting = resources.flatMap(({ label, synced, entries }): readonly UpgradeWarning[] => {
     if (synced?.status !== 'False') return []
     const effect =
       entries.length > 0
@@ -76,7 +77,7 @@ async function findChanges(settings: ControllerSettings, tools: ClusterTools): P
   try {
     const all = await withClusterConnection(tools, { release: settings }, ({ client }) => client.get(INTENTIONS))
     const stored = new Map(all.map((each) => [foldCase(each.Name), each]))
-    const ending = intentions.flatMap(({ label, entry }): readonly Warning[] => {
+    const ending = intentions.flatMap(({ label, entry }): readonly UpgradeWarning[] => {
       const callers = omittedAllows(entry, stored.get(foldCase(entry.Name)))
       if (callers.length === 0) return []
       const more = callers.length > MAX_LISTED.callers ? ` and ${callers.length - MAX_LISTED.callers} more` : ''
@@ -89,19 +90,14 @@ async function findChanges(settings: ControllerSettings, tools: ClusterTools): P
   }
 }
 
-function notChecked(question: string, error: unknown, { signal }: ClusterTools): Warning {
+function notChecked(question: string, error: unknown, { signal }: ClusterTools): UpgradeWarning {
   signal.throwIfAborted()
   return { level: 'warning', text: `could not determine ${question} in this cluster: ${errorMessageOf(error)}` }
 }
 
 /** Warns of the resources that will begin to apply, and of the allows that will end. */
-export async function localEntryWarnings(
-  before: ControllerSettings,
-  after: ControllerSettings,
-  tools: ClusterTools,
-): Promise<readonly Warning[]> {
-  const begins = resolveDefaults(after.defaults).localEntries && !resolveDefaults(before.defaults).localEntries
-  if (!begins || !before.customResources || !after.customResources) return []
+export async function localEntryWarnings({ before, after, tools }: ReleaseUpgrade): Promise<readonly UpgradeWarning[]> {
+  if (!before.customResources || !after.customResources) return []
   const all = await findChanges(before, tools).catch((error: unknown) => [
     notChecked('which resources will begin to apply', error, tools),
   ])
