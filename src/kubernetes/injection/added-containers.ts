@@ -74,6 +74,6 @@ function unreachableHandlers(
     hookKey,
     usedListenerPorts: used,
     drainSeconds: appShutdownDelaySeconds(pod, settings),
-    exposesPreStop: annotations.bool('transparent-proxy-expose-prestop', options.exposesPreStop),
+    exposesPreStop: annotations.bool('transparent-proxy-expose-prestop', true),
   })
 }

@@ -103,13 +103,9 @@ test('a pod stays namespaced or flat as it was injected, whatever its manifest c
   assert.equal(resolvePodMeshOptions(flat, {}, NAMESPACED).hasQualifiedNames, false)
 })
 
-test('a pod keeps the generation of defaults that it was injected with, whatever its manifest claims', () => {
-  const raised = { ...CONTEXT.settings, defaults: '0.3' }
-  const pod = injectedWith(podWith({ containers: [{ name: 'main', ports: [{ containerPort: 80 }] }] }), raised)
-  const { hasSharedListener, hasQualifiedNames, services } = resolvePodMeshOptions(pod, {}, CONTEXT.settings)
-  assert.deepEqual([hasSharedListener, hasQualifiedNames, services[0]?.port], [true, false, 80])
-  const copied = injected(podWith({}, { 'consul.hashicorp.com/defaults-status': '0.3' }))
-  assert.equal(resolvePodMeshOptions(copied, {}, raised).hasSharedListener, false)
+test('a new pod has no frozen ports, whatever its manifest claims', () => {
+  const copied = injected(podWith({}, { 'consul.hashicorp.com/defaults-status': '' }))
+  assert.equal(resolvePodMeshOptions(copied, {}, CONTEXT.settings).hasFrozenPorts, false)
 })
 
 test("Envoy starts before a pod's init containers if the pod is namespaced or asks for it", () => {
@@ -172,15 +168,15 @@ test("the patch adds the pull secrets for the injected images to the pod's own",
 
 test("metrics that nobody asked for replace a pod's Prometheus annotations only if its endpoint is merged", () => {
   const metrics = { enabled: true, isImplied: true, merged: false, scrapePort: 20_200, scrapePath: '/metrics' }
-  const portAfter = (own: object, defaults: string) => {
-    const settings = { ...CONTEXT.settings, metrics, defaults }
+  const portAfter = (own: object) => {
+    const settings = { ...CONTEXT.settings, metrics }
     const pod = podWith({}, own)
     const after = injectSidecar(pod, resolvePodMeshOptions(pod, {}, settings), settings, CONTEXT.servers())
     return after.metadata.annotations?.['prometheus.io/port']
   }
   const scraped = { 'prometheus.io/scrape': 'true', 'prometheus.io/port': '9100' }
-  assert.deepEqual([portAfter({}, ''), portAfter(scraped, '0.3')], ['20200', '20200'])
-  assert.equal(portAfter(scraped, ''), '9100')
-  assert.equal(portAfter({ ...scraped, 'prometheus.io/scheme': 'https' }, '0.3'), '9100')
-  assert.equal(portAfter({ 'prometheus.io/scrape': 'false' }, '0.3'), undefined)
+  assert.deepEqual([portAfter({}), portAfter(scraped)], ['20200', '20200'])
+  assert.equal(portAfter({ ...scraped, 'consul.hashicorp.com/transparent-proxy-expose-metrics': 'false' }), '9100')
+  assert.equal(portAfter({ ...scraped, 'prometheus.io/scheme': 'https' }), '9100')
+  assert.equal(portAfter({ 'prometheus.io/scrape': 'false' }), undefined)
 })

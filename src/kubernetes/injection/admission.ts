@@ -78,10 +78,10 @@ export function inject(written: InjectablePod, context: InjectionContext) {
     : DEFAULT_SIDECAR_UIDS
   const injected = injectSidecar(pod, options, settings, servers(), users)
   assertNoContainerUsesProxyUid(injected)
-  const fitting = { written: pod, policies: options.fitsQuotas ? policies : { ...policies, quotas: [] } }
-  const fitted = fitInjectedResources(injected, fitting, options.keepsGuaranteedPods)
+  const fitting = { written: pod, policies }
+  const fitted = fitInjectedResources(injected, fitting)
   const warnings = [...injectedPodWarnings(withoutJobOwner(pod), options, context), ...fitted.warnings]
-  return { injected: options.passesMemoryLimit ? withMemoryLimitVariable(fitted.pod, fitting) : fitted.pod, warnings }
+  return { injected: withMemoryLimitVariable(fitted.pod, fitting), warnings }
 }
 
 /** The part of a workload from which its pods are created. */

@@ -24,7 +24,7 @@ export const INJECTED_METADATA_KEYS = {
   listeners: `${PREFIX}pod-listeners`,
   /** `enabled` if the pod was injected with `global.enableConsulNamespaces`, and so logs in with a pod-bound token. */
   namespacesStatus: `${PREFIX}namespaces-status`,
-  /** The generation of defaults that the pod was injected with, if one was set. */
+  /** Always `0.6` on new pods. After a rollback, the controller of 0.6.0 registers a pod according to it. */
   defaultsStatus: `${PREFIX}defaults-status`,
 } as const
 

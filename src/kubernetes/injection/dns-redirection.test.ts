@@ -12,19 +12,14 @@ import { InjectionSettings } from './injection-settings.ts'
 
 const FLAGS = ['-redirect-dns=consul,clusterset.local', '-dns-server=fd00::53']
 
-async function redirected(
-  defaults: string,
-  byDefault: boolean,
-  annotation = '',
-  domains = ['consul', 'clusterset.local'],
-) {
+async function redirected(byDefault: boolean, annotation = '', domains = ['consul', 'clusterset.local']) {
   const dnsRedirection = { byDefault, domains }
   const metadata = { name: 'web', uid: 'u', annotations: { [`${ANNOTATION_PREFIX}consul-dns`]: annotation } }
   const spec = { nodeName: 'n1', containers: [{ name: 'web' }] }
   const { injected, warnings } = inject(
     { metadata, spec },
     {
-      settings: InjectionSettings.of({ defaults, transparentProxy: true, dnsRedirection }),
+      settings: InjectionSettings.of({ transparentProxy: true, dnsRedirection }),
       servers: () => ({ httpAddress: '', grpcAddress: '', caPem: '', authMethod: '', dnsAddress: 'fd00::53' }),
       labelsOf: () => ({}),
     },
@@ -44,26 +39,22 @@ async function redirected(
 }
 
 test('the annotation overrides dns.enableRedirection', async () => {
-  assert.deepEqual(await redirected('0.4', false), [])
-  assert.deepEqual(await redirected('0.4', true), FLAGS)
-  assert.deepEqual(await redirected('0.4', false, 'true'), FLAGS)
-  assert.deepEqual(await redirected('0.4', true, 'false'), [])
-  await assert.rejects(redirected('0.4', true, 'yes'), { code: 'ANNOTATION_INVALID' })
+  assert.deepEqual(await redirected(false), [])
+  assert.deepEqual(await redirected(true), FLAGS)
+  assert.deepEqual(await redirected(false, 'true'), FLAGS)
+  assert.deepEqual(await redirected(true, 'false'), [])
+  await assert.rejects(redirected(true, 'yes'), { code: 'ANNOTATION_INVALID' })
 })
 
-test('without the opt-in, earlier defaults only warn, even about an invalid annotation', async () => {
-  assert.deepEqual(await redirected('', true), FLAGS)
+test('a release without a DNS Service only warns, even about an invalid annotation', async () => {
   for (const value of ['true', 'yes'])
-    assert.match(
-      (await redirected('0.3', false, value, [])).join(),
-      /^annotation .* requires global.optIn.dnsRedirection/,
-    )
+    assert.match((await redirected(false, value, [])).join(), /^annotation .* requires dns.enabled/)
 })
 
 test('one warning names the pods without the rules or with an earlier DNS Service IP', () => {
-  const settingsOf = (defaults: string, byDefault: boolean, transparentProxy = true) =>
-    InjectionSettings.of({ defaults, transparentProxy, dnsRedirection: { byDefault, domains: ['consul'] } })
-  const now = settingsOf('0.4', true)
+  const settingsOf = (byDefault: boolean, transparentProxy = true) =>
+    InjectionSettings.of({ transparentProxy, dnsRedirection: { byDefault, domains: ['consul'] } })
+  const now = settingsOf(true)
   const pod = (name: string, settings = now, dnsAddress = '10.0.0.1', annotations = {}) =>
     inject(
       { metadata: { name, namespace: 'n', annotations }, spec: { containers: [{ name }] } },
@@ -72,13 +63,12 @@ test('one warning names the pods without the rules or with an earlier DNS Servic
   const pods = [
     pod('current'),
     pod('opted-out', now, '', { [`${ANNOTATION_PREFIX}consul-dns`]: 'false' }),
-    pod('explicit', settingsOf('0.4', true, false)),
-    pod('released', settingsOf('0.3', false)),
-    pod('earlier', settingsOf('0.4', false)),
+    pod('explicit', settingsOf(true, false)),
+    pod('earlier', settingsOf(false)),
     pod('moved', now, '10.0.0.10'),
   ]
   const named = (address?: string) =>
     checkTransparency(pods, () => [], now, address).flatMap(({ text }) => /^mesh names.*\((.*)\)/.exec(text)?.[1] ?? [])
-  assert.deepEqual(named('10.0.0.1'), ['n/released, n/earlier, n/moved'])
+  assert.deepEqual(named('10.0.0.1'), ['n/earlier, n/moved'])
   assert.deepEqual(named(), [])
 })

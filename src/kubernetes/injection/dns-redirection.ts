@@ -14,12 +14,8 @@ export const asksForDnsRedirection = (annotations: AnnotationReader): boolean =>
 
 /** Returns why neither the annotation nor `dns.enableRedirection` has an effect on a pod. */
 export function whyDnsRedirectionIsIgnored(options: PodMeshOptions, settings: InjectionSettings): string | undefined {
-  // The chart lists domains only if the generation or global.optIn allows redirection.
-  const isOffered = Boolean(settings.dnsRedirection.domains?.length)
-  if (!isOffered && !options.honorsDnsRedirection)
-    return 'it requires global.optIn.dnsRedirection, and dns.enabled with a cluster IP'
   if (!options.transparentProxy) return 'transparent proxy is off'
-  return isOffered ? undefined : 'it requires dns.enabled, with a cluster IP'
+  return settings.dnsRedirection.domains?.length ? undefined : 'it requires dns.enabled, with a cluster IP'
 }
 
 /**

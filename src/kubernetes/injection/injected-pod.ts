@@ -5,7 +5,7 @@
  * does not prevent a Job from completing. The volume with the pod's ACL token is not mounted in application containers.
  */
 
-import { SIDECAR_PORTS } from '#base'
+import { SHORTHAND, SIDECAR_PORTS } from '#base'
 import { POD_HOOK_KEY } from '#mesh'
 import { AnnotationReader, INJECTED_METADATA_KEYS, INJECTED_STATUS, MANAGED_BY_LABEL_VALUE } from './annotations.ts'
 import { dnsRedirectionFlags } from './dns-redirection.ts'
@@ -80,7 +80,7 @@ export function injectSidecar(
     ...pod,
     metadata: {
       ...metadata,
-      annotations: { ...withoutStatus(metadata.annotations), ...injectedAnnotations(pod, options, settings) },
+      annotations: { ...withoutStatus(metadata.annotations), ...injectedAnnotations(pod, options) },
       labels: {
         ...metadata.labels,
         [INJECTED_METADATA_KEYS.status]: INJECTED_STATUS,
@@ -120,13 +120,12 @@ const startsSidecarFirst = (
 ): boolean =>
   new AnnotationReader(metadata.annotations).bool(
     'sidecar-proxy-before-init-containers',
-    options.startsSidecarFirst || sidecarFirst,
+    options.hasQualifiedNames || sidecarFirst,
   ) && nativeSidecars
 
 const STATUS_KEYS: readonly string[] = [
   ...[INJECTED_METADATA_KEYS.transparentProxyStatus, INJECTED_METADATA_KEYS.ipv6Status],
   ...[INJECTED_METADATA_KEYS.exposedPaths, INJECTED_METADATA_KEYS.listeners, INJECTED_METADATA_KEYS.namespacesStatus],
-  INJECTED_METADATA_KEYS.defaultsStatus,
 ]
 
 /** Removes the status annotations of an earlier injection, in case the manifest was copied from a running pod. */
@@ -163,25 +162,17 @@ function volumesFor(
   ]
 }
 
-function injectedAnnotations(
-  { metadata, spec }: InjectablePod,
-  options: PodMeshOptions,
-  { defaults }: InjectionSettings,
-) {
-  const { transparentProxy, listeners, metrics, services, hasQualifiedNames, recordsDefaultPort } = options
+function injectedAnnotations({ metadata }: InjectablePod, options: PodMeshOptions) {
+  const { transparentProxy, listeners, metrics, hasQualifiedNames } = options
   const scraped = listeners.find(({ kind }) => kind === 'scrape')
-  const first = spec.containers.flatMap(({ ports }) => ports ?? [])[0]
-  const port = first?.name ?? (first ? String(first.containerPort) : undefined)
-  const isExplicit = metadata.annotations?.[INJECTED_METADATA_KEYS.servicePort] !== undefined || services.length > 1
   return {
     [INJECTED_METADATA_KEYS.status]: INJECTED_STATUS,
-    ...(defaults ? { [INJECTED_METADATA_KEYS.defaultsStatus]: defaults } : {}),
+    [INJECTED_METADATA_KEYS.defaultsStatus]: SHORTHAND,
     ...(hasQualifiedNames ? { [INJECTED_METADATA_KEYS.namespacesStatus]: 'enabled' } : {}),
     ...(transparentProxy ? { [INJECTED_METADATA_KEYS.transparentProxyStatus]: 'enabled' } : {}),
     ...(options.redirectsIPv6 ? { [INJECTED_METADATA_KEYS.ipv6Status]: 'enabled' } : {}),
     ...plaintextAccessAnnotations(options),
     ...(scraped ? { 'prometheus.io/port': String(scraped.listenerPort) } : {}),
-    ...(isExplicit || !recordsDefaultPort || port === undefined ? {} : { [INJECTED_METADATA_KEYS.servicePort]: port }),
     ...(metrics.enabled
       ? {
           'prometheus.io/scrape': 'true',
@@ -277,7 +268,7 @@ function initContainer(
             ...(isRedirected ? [`-redirector=$(HOST_IP)`, `-redirector-port=${redirectorPort}`] : []),
             `-proxy-uid=${users.proxy}`,
             ...(options.redirectsIPv6 ? ['-ipv6=true'] : []),
-            ...(options.hasFixedIdentity ? ['-syn-filter=true'] : []),
+            ...(options.hasQualifiedNames ? ['-syn-filter=true'] : []),
             ...(options.preservesCallerIP ? [CALLER_IP_FLAG] : []),
             ...(options.refusesUnavailableServices ? ['-refuse-unavailable=true'] : []),
             ...dnsRedirectionFlags(pod, options, settings, dnsAddress),

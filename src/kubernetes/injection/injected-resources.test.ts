@@ -6,14 +6,13 @@ import { test } from 'node:test'
 import { inject, NO_SERVERS } from './admission.ts'
 import { InjectionSettings } from './injection-settings.ts'
 import type { Resources } from './quantities.ts'
-import { NO_RESOURCE_POLICIES } from './resource-bounds.ts'
 
 const requests = { cpu: '100m', memory: '32Mi' }
 const metadata = { name: 'db' }
 
-test("with defaults 0.6, the init container learns the sidecar's memory limit, if it has one", () => {
-  const limitOf = (defaults: string, limits: Record<string, string>) => {
-    const settings = InjectionSettings.of({ defaults, nativeSidecars: true, sidecarResources: { requests, limits } })
+test("the init container learns the sidecar's memory limit, if it has one", () => {
+  const limitOf = (limits: Record<string, string>) => {
+    const settings = InjectionSettings.of({ nativeSidecars: true, sidecarResources: { requests, limits } })
     const pod = { metadata, spec: { containers: [{ name: 'db' }] } }
     const { injected } = inject(pod, { settings, servers: () => NO_SERVERS, labelsOf: () => ({}) })
     const { initContainers = [] } = injected.spec
@@ -22,40 +21,33 @@ test("with defaults 0.6, the init container learns the sidecar's memory limit, i
     return source && (initContainers.find(({ name }) => name === source)?.resources?.limits?.memory ?? 'of the node')
   }
   const limits = { memory: '256Mi' }
-  assert.deepEqual(
-    [limitOf('0.6', limits), limitOf('0.6', {}), limitOf('0.5', limits)],
-    ['256Mi', undefined, undefined],
-  )
+  assert.deepEqual([limitOf(limits), limitOf({})], ['256Mi', undefined])
 })
 
-function injectGuaranteedPod(defaults: string, resourcePolicies = NO_RESOURCE_POLICIES) {
-  const settings = InjectionSettings.of({ defaults, nativeSidecars: true, sidecarResources: { requests } })
+function injectGuaranteedPod() {
+  const settings = InjectionSettings.of({ nativeSidecars: true, sidecarResources: { requests } })
   const resources = { requests: { cpu: '1.1', memory: '0.5Gi' }, limits: { cpu: '1100m', memory: '512Mi' } }
   const pod = { metadata, spec: { containers: [{ name: 'db', resources }] } }
   const { injected, warnings } = inject(pod, {
     settings,
-    resourcePolicies,
     servers: () => NO_SERVERS,
     labelsOf: () => ({}),
   })
   return { sidecar: injected.spec.initContainers?.[1]?.resources, warnings }
 }
 
-test('a Guaranteed pod keeps its class with defaults 0.4, and gets a warning before', () => {
+test('a Guaranteed pod keeps its class', () => {
   const size = { cpu: '500m', memory: '256Mi' }
-  assert.deepEqual(injectGuaranteedPod('0.4'), { sidecar: { requests: size, limits: size }, warnings: [] })
-  const { sidecar, warnings } = injectGuaranteedPod('0.3')
-  assert.deepEqual(sidecar, { requests, limits: {} })
-  assert.match(warnings.join(), /Guaranteed to Burstable/)
+  assert.deepEqual(injectGuaranteedPod(), { sidecar: { requests: size, limits: size }, warnings: [] })
 })
 
 test('the sidecar gets only the limits that a quota requires and no LimitRange supplies', () => {
-  const quotas = [{ metadata, spec: { hard: { 'limits.cpu': '10', 'limits.memory': '10Gi' } } }]
-  const limitRanges = [{ metadata, spec: { limits: [{ type: 'Container', default: { cpu: '1' } }] } }]
-  const { sidecar } = injectUnder(quotas[0]!.spec.hard, { limits: { memory: '1Gi' } }, { default: { cpu: '1' } })
+  const { sidecar } = injectUnder(
+    { 'limits.cpu': '10', 'limits.memory': '10Gi' },
+    { limits: { memory: '1Gi' } },
+    { default: { cpu: '1' } },
+  )
   assert.deepEqual(sidecar, { requests, limits: { memory: '256Mi' } })
-  // With older defaults, a later webhook may supply them.
-  assert.deepEqual(injectGuaranteedPod('0.3', { quotas, limitRanges }).sidecar, { requests, limits: {} })
 })
 
 const SMALL = { cpu: '200m', memory: '64Mi' }
@@ -68,7 +60,6 @@ function injectUnder(hard: Record<string, string>, resources: Resources, range =
     { metadata: { ...metadata, annotations }, spec: { containers: [{ name: 'db', resources }] } },
     {
       settings: InjectionSettings.of({
-        defaults: '0.4',
         nativeSidecars: true,
         sidecarResources: { requests },
         initResources,

@@ -50,7 +50,7 @@ export const containersOf = ({ spec }: InjectablePod): readonly Container[] => [
 ]
 
 /** Returns the injected pod with fitting resources, and warnings about what its author may not expect. */
-export function fitInjectedResources(injected: InjectablePod, fitting: Fitting, keepsGuaranteedPods: boolean) {
+export function fitInjectedResources(injected: InjectablePod, fitting: Fitting) {
   const { written, policies } = fitting
   const fit = (isReserved: boolean) =>
     RESOURCE_NAMES.reduce((pod, resource) => fitPod(pod, resource, fitting, isReserved), injected)
@@ -63,13 +63,15 @@ export function fitInjectedResources(injected: InjectablePod, fitting: Fitting, 
   const isChosen =
     isGuaranteed(written, NO_RESOURCE_POLICIES) &&
     !DEFAULTED_AMOUNT.test(written.metadata.annotations?.[LIMIT_RANGER_KEY] ?? '')
-  const reserved = keepsGuaranteedPods && wasGuaranteed && isChosen && mayReserve ? fit(true) : undefined
+  const reserved = wasGuaranteed && isChosen && mayReserve ? fit(true) : undefined
   const pod = reserved && isGuaranteed(reserved, policies) && fitsNamespace(reserved, policies) ? reserved : fit(false)
   const warnings = [...lowLimitWarnings(injected, pod)]
   if (wasGuaranteed && !isGuaranteed(pod, policies)) {
     const remedy = reserved
       ? 'raise the ResourceQuota or widen the LimitRange'
-      : `use defaults 0.4 or later ("hanse k8s preflight -defaults 0.4" lists what else changes), and ${isChosen ? 'give each annotated sidecar-proxy request an equal limit' : "set the pod's requests and limits without a LimitRange's defaults"}`
+      : isChosen
+        ? 'give each annotated sidecar-proxy request an equal limit'
+        : "set the pod's requests and limits without a LimitRange's defaults"
     warnings.push(`${BURSTABLE_WARNING}: to keep it, ${remedy}`)
   }
   if (pod.spec.resources !== injected.spec.resources)

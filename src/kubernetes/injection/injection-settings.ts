@@ -6,9 +6,7 @@ import { any, bool, type Infer, int, list, string, struct } from '#codec'
 /** The `connectInject` Helm values, plus the release's images and addresses. */
 export const InjectionSettings = struct('InjectionSettings', {
   enabled: bool,
-  /** The release's generation of defaults, copied from the controller's settings. */
-  defaults: string,
-  /** The cluster's name within its datacenter, copied likewise. */
+  /** The cluster's name within its datacenter, copied from the controller's settings. */
   cluster: string,
   /** Whether pods without the `connect-inject` annotation are injected. */
   byDefault: bool,

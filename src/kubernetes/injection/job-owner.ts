@@ -2,9 +2,8 @@
  * Decides whether a Job's owner gives a pod its identity, and records that owner on the pod. The controller and the CLI
  * can then name the pod's workload without reading the Job. No I/O.
  */
-import { resolveWorkloadOptions } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
-import { AnnotationReader, isFalseString, isTrueString } from './annotations.ts'
+import { AnnotationReader, isFalseString } from './annotations.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import {
   derivePodIdentity,
@@ -15,7 +14,7 @@ import {
   recordsIdentity,
 } from './pod-identity.ts'
 
-/** The pod annotation that overrides the generation of defaults. */
+/** The pod annotation with which a Job's pod takes its identity from the Job itself, if it is false. */
 export const IDENTITY_FROM_OWNER = 'identity-from-owner'
 
 /** The fields of a Job that bear on its pods' identity. */
@@ -23,11 +22,10 @@ export interface Job extends KubeObject {
   readonly metadata: KubeObject['metadata'] & Pick<OwnedPod['metadata'], 'generateName' | 'ownerReferences'>
 }
 
-/** Whether a pod asks for the identity of its Job's owner. Injection rejects an invalid annotation. */
+/** Whether a pod takes the identity of its Job's owner. Injection rejects an invalid annotation. */
 export function usesJobOwner({ metadata }: OwnedPod, settings: InjectionSettings): boolean {
   const value = new AnnotationReader(metadata.annotations).text('identity-from-owner')
-  const isOn = isTrueString(value) || (!isFalseString(value) && resolveWorkloadOptions(settings).identityFromOwner)
-  return isOn && recordsIdentity(settings)
+  return !isFalseString(value) && recordsIdentity(settings)
 }
 
 /** The name of a pod's Job. Other API groups, such as Volcano's, also have a kind `Job`. */

@@ -25,9 +25,7 @@ export interface RewrittenProbeOrHook {
   readonly handler: ProbeOrHookHandler
   /** The sidecar's plaintext listener for this probe or hook. Unset for a gRPC probe, which uses only `exposedPath`. */
   readonly listener?: PodListener
-  /**
-   * The probe's `Expose.Paths` entry; unset for hooks. Older servers that do not support `listener` use this instead.
-   */
+  /** The probe's `Expose.Paths` entry, as Consul registers it; unset for hooks. `listener` overrides it. */
   readonly exposedPath?: { path: string; port: number; listenerPort: number; protocol: string }
 }
 

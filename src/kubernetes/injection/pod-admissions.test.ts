@@ -66,26 +66,22 @@ test("a Job's pod has the identity of the Job's owner, and no pod is admitted wh
     testJob('migrate'),
   ])
     kube.put(`/apis/batch/v1/namespaces/shop/jobs/${job.metadata.name}`, job)
-  const withDefaults = (defaults: string) => {
-    const { admit } = startAdmission(context, kube, { defaults, qualifiedNames: true, byDefault: true })
-    return async (name: string, annotations = {}, apiVersion = 'batch/v1') => {
-      const metadata = { name: '', annotations, ownerReferences: [{ apiVersion, kind: 'Job', name, controller: true }] }
-      const { patch = '', status } = await admit({ metadata, spec: { containers: [] } }, 'shop')
-      return /"HANSE_IDENTITY","value":"(.*?)"/.exec(atob(patch))?.[1] ?? status?.message ?? ''
-    }
+  const { admit } = startAdmission(context, kube, { qualifiedNames: true, byDefault: true })
+  const identityOf = async (name: string, annotations = {}, apiVersion = 'batch/v1') => {
+    const metadata = { name: '', annotations, ownerReferences: [{ apiVersion, kind: 'Job', name, controller: true }] }
+    const { patch = '', status } = await admit({ metadata, spec: { containers: [] } }, 'shop')
+    return /"HANSE_IDENTITY","value":"(.*?)"/.exec(atob(patch))?.[1] ?? status?.message ?? ''
   }
-  const [earlier, identityOf] = [withDefaults('0.3'), withDefaults('0.4')]
-  const withAcls = startAdmission(context, kube, { defaults: '0.3', qualifiedNames: true, byDefault: true }, '')
+  const withAcls = startAdmission(context, kube, { qualifiedNames: true, byDefault: true }, '')
   const admitWithAcls = () => withAcls.admit({ metadata: { name: 'web' }, spec: { containers: [] } }, 'shop')
   const fromOwner = (value: string) => ({ 'consul.hashicorp.com/identity-from-owner': value })
-  assert.equal(await earlier('manual'), 'manual')
   assert.equal(await identityOf('manual', fromOwner('false')), 'manual')
   assert.equal(await identityOf('manual', { 'consul.hashicorp.com/connect-service': 'own' }), 'own')
   assert.equal(await identityOf('manual', {}, 'batch.volcano.sh/v1alpha1'), 'manual')
   assert.doesNotMatch(kube.requests.join(), /jobs/)
 
   assert.equal(await identityOf('manual'), 'report')
-  assert.equal(await earlier('manual', fromOwner('true')), 'report')
+  assert.equal(await identityOf('manual', fromOwner('true')), 'report')
   assert.equal(await identityOf('mail-x7k2p'), 'mail')
   assert.equal(await identityOf('migrate', { [JOB_OWNER_KEY]: 'CronJob/copied' }), 'migrate')
   assert.equal(await identityOf('deleted'), 'deleted')

@@ -4,7 +4,7 @@
  *
  * Reasons: docs/decisions/0025-fixed-pod-identity.md.
  */
-import { foldCase, qualifiedName, resolveNaming, resolveWorkloadOptions } from '#base'
+import { foldCase, qualifiedName, resolveNaming } from '#base'
 import { ANNOTATION_PREFIX, AnnotationReader } from './annotations.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import { INIT_CONTAINER_NAME, type InjectablePod } from './pods.ts'
@@ -110,9 +110,8 @@ export function workloadIdentityOf(pod: OwnedPod): string {
   return sanitizeServiceName(versions.reduce(withoutSuffix, workload.replace(VARIANT_SUFFIX, '')))
 }
 
-/** Whether the injector records identities. During a name migration, a pod's two names must correspond instead. */
-export const recordsIdentity = (settings: InjectionSettings): boolean =>
-  resolveWorkloadOptions(settings).hasFixedIdentity && !resolveNaming(settings).isMigrating
+/** Whether the injector records identities. Services decide a flat name, and a qualified one during a migration. */
+export const recordsIdentity = (settings: InjectionSettings): boolean => !resolveNaming(settings).hasFlatNames
 
 /** The init container's environment variables that record an identity. */
 export const identityVariables = (value: string | undefined): readonly object[] =>

@@ -1,7 +1,7 @@
 /**
  * Decides what Prometheus scrapes in an injected pod: the sidecar's metrics, the application's, or both. No I/O.
  */
-import { APPLICATION_METRICS_PORT, resolveWorkloadOptions } from '#base'
+import { APPLICATION_METRICS_PORT } from '#base'
 import { PodListener } from '#mesh'
 import { AnnotationReader, invalidAnnotationError } from './annotations.ts'
 import type { InjectionSettings } from './injection-settings.ts'
@@ -32,11 +32,8 @@ export function parsePrometheusAnnotations({
  *
  * @throws ANNOTATION_INVALID
  */
-export const exposesMetricsWithoutMtls = ({ metadata }: InjectablePod, settings: InjectionSettings): boolean =>
-  new AnnotationReader(metadata.annotations).bool(
-    'transparent-proxy-expose-metrics',
-    resolveWorkloadOptions(settings).exposesMetrics,
-  )
+export const exposesMetricsWithoutMtls = ({ metadata }: InjectablePod): boolean =>
+  new AnnotationReader(metadata.annotations).bool('transparent-proxy-expose-metrics', true)
 
 /**
  * Whether the sidecar serves metrics unless an annotation decides. That replaces the pod's `prometheus.io` annotations,
@@ -52,7 +49,7 @@ export function servesMetricsByDefault(pod: InjectablePod, settings: InjectionSe
   if (own === undefined) return pod.metadata.annotations?.['prometheus.io/scrape']?.trim() !== 'false'
   if (own.port === port) return true
   const annotations = new AnnotationReader(pod.metadata.annotations)
-  return !own.isTls && exposesMetricsWithoutMtls(pod, settings) && annotations.bool('enable-metrics-merging', true)
+  return !own.isTls && exposesMetricsWithoutMtls(pod) && annotations.bool('enable-metrics-merging', true)
 }
 
 /**
@@ -70,7 +67,7 @@ export function appMetricsEndpointToMerge(
 ): MetricsEndpoint | undefined {
   const annotations = new AnnotationReader(pod.metadata.annotations)
   const { metrics } = settings
-  const found = exposesMetricsWithoutMtls(pod, settings) ? parsePrometheusAnnotations(pod) : undefined
+  const found = exposesMetricsWithoutMtls(pod) ? parsePrometheusAnnotations(pod) : undefined
   // Never merge from the sidecar's metrics port, because Envoy would scrape itself in an infinite loop.
   const own = found?.isTls === false && found.port !== sidecar.metricsPort ? found : undefined
   const isShown = annotations.bool('enable-metrics', servesMetricsByDefault(pod, settings, sidecar.metricsPort))

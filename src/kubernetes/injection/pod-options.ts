@@ -2,7 +2,7 @@
  * Resolves a pod's mesh options from its annotations, its namespace's labels and the Helm values. No I/O.
  */
 import { isIP } from 'node:net'
-import { resolveNaming, resolveWorkloadOptions, SIDECAR_PORTS, type WorkloadOptions } from '#base'
+import { resolveNaming, SIDECAR_PORTS } from '#base'
 import { type Infer, int, string, struct } from '#codec'
 import { NAMESPACE_SEPARATOR, POD_LISTENERS_CONFIG_KEY, type PodListener, parsePodListeners } from '#mesh'
 import { AnnotationReader, INJECTED_METADATA_KEYS, invalidAnnotationError } from './annotations.ts'
@@ -26,6 +26,8 @@ import { isWindowsPod } from './windows-pods.ts'
 const SYSTEM_NAMESPACES = new Set(['kube-system', 'kube-public'])
 const PORTS = { min: 1, max: 65_535 }
 const USER_IDS = { max: 2 ** 32 - 2 }
+/** Nothing else in such a pod distinguishes it from a new one, if it has flat names or no transparent proxy. */
+const FROZEN_PORTS_MARKS = ['', '0.2']
 
 /** A service that a pod offers. */
 export interface PodService {
@@ -53,16 +55,23 @@ export interface PodMetricsSettings {
   readonly program: MetricsEndpoint | undefined
 }
 
-/** A pod's resolved mesh options. Its `WorkloadOptions` are decided at injection, for the life of the pod. */
-export interface PodMeshOptions extends WorkloadOptions {
+/** A pod's resolved mesh options. Those that its injection has decided stay for the life of the pod. */
+export interface PodMeshOptions extends ReturnType<typeof resolveTransparency> {
+  /** Whether the pod's services have qualified names, and the pod logs in with a pod-bound token. */
+  readonly hasQualifiedNames: boolean
+  /** Whether one Envoy serves all of the pod's services. With flat names, each service has its own token and Envoy. */
+  readonly sharesSidecar: boolean
+  /**
+   * Whether this is a running pod that 0.6.0 injected without its recommended defaults. Until it is recreated, no port
+   * changes its protocol because of its name, and no further port or address reaches its application.
+   */
+  readonly hasFrozenPorts: boolean
   /** The pod's fixed identity, without the namespace; undefined if its Services decide. */
   readonly identity: string | undefined
   readonly services: readonly PodService[]
   readonly upstreams: readonly PodUpstream[]
   readonly transparentProxy: boolean
   readonly redirectsIPv6: boolean
-  /** Whether the pod's annotations make Envoy dial the pod IP, or loopback first; undefined if its naming decides. */
-  readonly forwardsTo: 'podIP' | 'loopback' | undefined
   readonly exposedPaths: readonly ExposedPath[]
   /** The plaintext listeners for probes, hooks and the application's metrics. */
   readonly listeners: readonly PodListener[]
@@ -89,11 +98,9 @@ export function isNamespaceAllowed(namespace: string, { allowNamespaces, denyNam
   return allowNamespaces?.includes('*') === true || allowNamespaces?.includes(namespace) === true
 }
 
-/**
- * Whether a namespace's `connect-inject` label has an effect. Opt-in, because earlier Hanse versions ignored the label.
- */
+/** Whether a namespace's `connect-inject` label has an effect. */
 export const honorsNamespaceInjectLabel = (settings: InjectionSettings): boolean =>
-  settings.namespaceLabel || resolveWorkloadOptions(settings).honorsNamespaceLabel
+  settings.namespaceLabel || resolveNaming(settings).hasQualifiedNames
 
 /**
  * Whether a pod should be injected. The pod's annotation overrides the namespace's label, which overrides
@@ -140,8 +147,10 @@ export function resolvePodMeshOptions(
   // An injected pod retains its options, even if the Helm values or namespace labels change later.
   const isStored = annotations.text('connect-inject-status') !== ''
   const identity = recordedIdentityOf(pod)
-  const workload = resolveWorkloadOptions(isStored ? settingsAtInjection(annotations, identity) : settings)
-  const { isMigrating, callsUseFlatNames } = resolveNaming(settings)
+  const { isMigrating, callsUseFlatNames, hasQualifiedNames: qualifiesNewPods } = resolveNaming(settings)
+  const hasQualifiedNames = isStored
+    ? identity !== undefined || annotations.text('namespaces-status') === 'enabled'
+    : qualifiesNewPods
   const naming = { namespace: pod.metadata.namespace ?? '', usesFlatNames: isMigrating && callsUseFlatNames }
   const ofNamespace = new AnnotationReader(namespaceLabels).bool('transparent-proxy', settings.transparentProxy)
   const transparentProxy = isStored
@@ -151,7 +160,7 @@ export function resolvePodMeshOptions(
     ? annotations.text('transparent-proxy-ipv6-status') === 'enabled'
     : annotations.bool('transparent-proxy-redirect-ipv6', settings.redirectIPv6)
   const services = servicesOf(pod, annotations)
-  if (services.length > 1 && transparentProxy && !workload.sharesSidecar) {
+  if (services.length > 1 && transparentProxy && !hasQualifiedNames) {
     throw invalidAnnotationError(
       'connect-service',
       annotations.text('connect-service'),
@@ -165,7 +174,7 @@ export function resolvePodMeshOptions(
     path: (annotations.text('prometheus-scrape-path') || settings.metrics.scrapePath).replace(/^(?!\/)/, '/'),
   }
   const excluded = exclusionsOf(annotations, !isStored && transparentProxy)
-  if (!isStored) assertValidNames(services, workload.hasQualifiedNames)
+  if (!isStored) assertValidNames(services, hasQualifiedNames)
   const access = isStored
     ? storedAccess(annotations)
     : plaintextAccess(pod, settings, { transparentProxy, metrics, excluded, hookKey })
@@ -174,11 +183,13 @@ export function resolvePodMeshOptions(
   const tags = [...annotations.escapedWords('service-tags'), ...annotations.escapedWords('connect-service-tags')]
   const meta = Object.entries(annotations.group('service-meta-'))
   return {
-    ...workload,
-    ...resolveTransparency(annotations, workload, { transparentProxy, isStored }),
+    hasQualifiedNames,
+    sharesSidecar: hasQualifiedNames,
+    hasFrozenPorts: isStored && FROZEN_PORTS_MARKS.includes(annotations.text('defaults-status')),
+    ...resolveTransparency(annotations, { transparentProxy, isStored }),
     identity,
     ...{ services, transparentProxy, excluded, ...access },
-    upstreams: parseUpstreamsAnnotation(annotations, workload.hasQualifiedNames ? naming : undefined),
+    upstreams: parseUpstreamsAnnotation(annotations, hasQualifiedNames ? naming : undefined),
     redirectsIPv6: transparentProxy && redirectsIPv6,
     proxyConfig: access.listeners.length > 0 ? { [POD_LISTENERS_CONFIG_KEY]: access.listeners } : {},
     // The metrics merging annotations are only needed at injection. They are not parsed for a pod that is already
@@ -188,11 +199,6 @@ export function resolvePodMeshOptions(
     meta: Object.fromEntries(meta.map(([key, value]) => [key, withPodName(value)])),
   }
 }
-
-const settingsAtInjection = (annotations: AnnotationReader, identity: string | undefined) => ({
-  defaults: annotations.text('defaults-status'),
-  qualifiedNames: identity !== undefined || annotations.text('namespaces-status') === 'enabled',
-})
 
 /** Returns the services that each get a separate Envoy. */
 export const servicesWithDedicatedSidecar = ({ services, sharesSidecar }: PodMeshOptions): readonly PodService[] =>
@@ -261,15 +267,12 @@ function plaintextAccess(
   const sidecarPorts = [SIDECAR_PORTS.public, SIDECAR_PORTS.ready, ...(metrics.enabled ? [metrics.port] : [])]
   const directPorts = [...excluded.inboundPorts, ...sidecarPorts]
   const drainSeconds = appShutdownDelaySeconds(pod, settings)
-  const exposesPreStop = annotations.bool(
-    'transparent-proxy-expose-prestop',
-    resolveWorkloadOptions(settings).exposesPreStop,
-  )
+  const exposesPreStop = annotations.bool('transparent-proxy-expose-prestop', true)
   // Kubelets send a hook's headers since 1.26, the oldest version that a cluster with native sidecars (1.29) admits.
   const hookKey = settings.nativeSidecars ? options.hookKey : undefined
   const rewrite = { directPorts, drainSeconds, exposesPreStop, hookKey }
   const rewrittenHandlers = transparentProxy && overwrites ? findProbesAndHooksToRewrite(pod, rewrite) : []
-  const isScraped = transparentProxy && !metrics.enabled && exposesMetricsWithoutMtls(pod, settings)
+  const isScraped = transparentProxy && !metrics.enabled && exposesMetricsWithoutMtls(pod)
   const scraped = isScraped ? buildPrometheusListeners(pod, directPorts) : []
   return {
     rewrittenHandlers,
@@ -301,5 +304,5 @@ function servicesOf({ spec }: InjectablePod, annotations: AnnotationReader): rea
 }
 
 /** Whether Envoy reaches the application at the pod IP, instead of trying loopback first. */
-export const forwardsToPodIP = ({ forwardsTo, flatNames }: PodMeshOptions, hasQualifiedNames: boolean): boolean =>
-  forwardsTo ? forwardsTo === 'podIP' : hasQualifiedNames || flatNames.forwardToPodIP
+export const forwardsToPodIP = ({ forwardsTo }: PodMeshOptions, hasQualifiedNames: boolean): boolean =>
+  forwardsTo ? forwardsTo === 'podIP' : hasQualifiedNames

@@ -39,7 +39,7 @@ export const injectedPodWarnings = (
   ...annotationWarnings(pod.metadata.annotations),
   ...inactiveAnnotationWarnings(pod, options, context.settings),
   ...handlerWarnings(pod, options, context.settings),
-  ...metricsWarnings(pod, options, context.settings),
+  ...metricsWarnings(pod, options),
 ]
 
 function* startupWarnings(
@@ -116,7 +116,7 @@ function* inactiveAnnotationWarnings(pod: InjectablePod, options: PodMeshOptions
     ['transparent-proxy-expose-metrics', transparentProxy || metrics.enabled, 'transparent proxy is off'],
     ['transparent-proxy-', transparentProxy, 'transparent proxy is off'],
     [CONSUL_DNS, dnsReason === '', dnsReason],
-    [IDENTITY_FROM_OWNER, options.identity !== undefined, 'it requires mesh namespaces and defaults 0.3 or later'],
+    [IDENTITY_FROM_OWNER, options.identity !== undefined, 'it requires mesh namespaces, outside a migration'],
     ['prometheus-scrape-', metrics.enabled, 'it requires enable-metrics'],
     ['enable-metrics-merging', metrics.enabled, 'it requires enable-metrics'],
     ['service-metrics-', metrics.program !== undefined, 'it requires enable-metrics and enable-metrics-merging'],
@@ -154,14 +154,14 @@ function* handlerWarnings(pod: InjectablePod, options: PodMeshOptions, settings:
 const needsMtls = ({ transparentProxy, excluded }: PodMeshOptions, port: number): boolean =>
   transparentProxy && !excluded.inboundPorts.includes(port)
 
-function* metricsWarnings(pod: InjectablePod, options: PodMeshOptions, settings: InjectionSettings) {
+function* metricsWarnings(pod: InjectablePod, options: PodMeshOptions) {
   const own = parsePrometheusAnnotations(pod)
   if (own?.isTls && options.metrics.enabled)
     yield 'the application\'s HTTPS metrics cannot be merged with the sidecar\'s: set enable-metrics to "false" to scrape the application directly'
   else if (own?.isTls && needsMtls(options, own.port))
     yield `Prometheus cannot reach the HTTPS metrics from outside the mesh: add ${own.port} to transparent-proxy-exclude-inbound-ports`
   const { enabled, port, program } = options.metrics
-  if (own?.isTls !== false || exposesMetricsWithoutMtls(pod, settings)) return
+  if (own?.isTls !== false || exposesMetricsWithoutMtls(pod)) return
   const isHidden = enabled ? program === undefined && own.port !== port : needsMtls(options, own.port)
   if (isHidden && new AnnotationReader(pod.metadata.annotations).text('transparent-proxy-expose-metrics') === '')
     yield 'Prometheus cannot scrape the application\'s metrics from outside the mesh: to serve them without mTLS, set transparent-proxy-expose-metrics to "true"'

@@ -14,7 +14,7 @@ import { inject, NO_SERVERS } from './admission.ts'
 import { InjectionSettings } from './injection-settings.ts'
 import { buildSidecarPostStartHook } from './startup.ts'
 
-const SETTINGS = { defaults: '0.6', nativeSidecars: true, envoyImage: 'envoyproxy/envoy:v1.40.2' }
+const SETTINGS = { nativeSidecars: true, envoyImage: 'envoyproxy/envoy:v1.40.2' }
 const podWith = (spec: object = {}) => ({ metadata: { name: 'db' }, spec: { containers: [{ name: 'db' }], ...spec } })
 
 test('the hook ends once Envoy is ready, and at once after a restart of Envoy', async (t) => {
@@ -41,7 +41,6 @@ test('a sidecar has either the hook or a startup probe', () => {
   assert.equal(gatesOf({ envoyImage: 'mirror.example.com/envoyproxy/envoy:v1.40.2' }), 'hook')
   for (const envoyImage of ['envoyproxy/envoy:distroless-v1.40.2', 'example.com/own:1'])
     assert.equal(gatesOf({ envoyImage }), 'probe')
-  assert.equal(gatesOf({ defaults: '0.5' }), 'probe')
   assert.equal(gatesOf({ nativeSidecars: false }), 'probe')
   assert.equal(gatesOf({}, { hostIPC: true }), 'probe')
 })

@@ -4,7 +4,7 @@
  * The kubelet polls containers once a second. It acts on a startup probe one poll after it has seen the container
  * running, but on a postStart hook in the same poll. See docs/decisions/0053-sidecar-startup.md.
  */
-import { resolveForeignDefaults, SIDECAR_PORTS } from '#base'
+import { SIDECAR_PORTS } from '#base'
 import type { InjectionSettings } from './injection-settings.ts'
 import type { InjectablePod, ProbeOrHookHandler } from './pods.ts'
 
@@ -21,10 +21,10 @@ const IMAGE_WITH_BASH = /(^|\/)envoyproxy\/envoy:(?!.*distroless)/
 export function buildSidecarPostStartHook(
   { spec }: InjectablePod,
   index: number,
-  { defaults, nativeSidecars, envoyImage }: InjectionSettings,
+  { nativeSidecars, envoyImage }: InjectionSettings,
 ): ProbeOrHookHandler | undefined {
   const isPossible = nativeSidecars && IMAGE_WITH_BASH.test(envoyImage) && !spec.hostIPC
-  if (!isPossible || !resolveForeignDefaults(defaults).awaitsEnvoyInHook) return undefined
+  if (!isPossible) return undefined
   // A restarted Envoy holds nothing back, and must not fail its hook while the servers are down. /dev/shm is writable,
   // and lasts as long as the pod's sandbox.
   const marker = `/dev/shm/.hanse-envoy-${index}`

@@ -1,7 +1,6 @@
 /**
  * Resolves the options that decide how a pod's connections look to its application. No I/O.
  */
-import type { WorkloadOptions } from '#base'
 import { type AnnotationReader, isFalseString, isTrueString } from './annotations.ts'
 
 export const LOOPBACK_SOURCE = 'sidecar-proxy-loopback-source'
@@ -19,7 +18,6 @@ export const choosesLoopbackSource = (annotations: AnnotationReader): boolean =>
 /** @throws ANNOTATION_INVALID, unless the pod is already injected: that would deregister it */
 export function resolveTransparency(
   reader: AnnotationReader,
-  defaults: WorkloadOptions,
   { transparentProxy, isStored }: { readonly transparentProxy: boolean; readonly isStored: boolean },
 ) {
   const annotations = isStored ? ignoringInvalidValues(reader) : reader
@@ -27,10 +25,10 @@ export function resolveTransparency(
   const ofPort = annotations.text('connect-service-port') === '' ? undefined : 'loopback'
   const ofAnnotations = annotations.bool(PRESERVE_CALLER_IP, false) ? 'podIP' : ofPort
   return {
+    /** Whether the annotations make Envoy dial the pod IP, or loopback first; undefined if the pod's naming decides. */
     forwardsTo: transparentProxy ? ofAnnotations : 'loopback',
-    avoidsLoopbackSource: !annotations.bool(LOOPBACK_SOURCE, !defaults.avoidsLoopbackSource),
-    preservesCallerIP: annotations.bool(PRESERVE_CALLER_IP, defaults.preservesCallerIP) && transparentProxy,
-    refusesUnavailableServices:
-      annotations.bool('transparent-proxy-refuse-unavailable', defaults.refusesUnavailableServices) && transparentProxy,
+    avoidsLoopbackSource: !annotations.bool(LOOPBACK_SOURCE, false),
+    preservesCallerIP: annotations.bool(PRESERVE_CALLER_IP, true) && transparentProxy,
+    refusesUnavailableServices: annotations.bool('transparent-proxy-refuse-unavailable', true) && transparentProxy,
   } as const
 }

@@ -12,7 +12,7 @@ import { testServers } from '../../../test/support/servers.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { deregisterObsoleteGateways, reconcileGatewayInstances } from '../controller/gateways/gateway-catalog.ts'
 import { InjectionSettings } from '../injection/injection-settings.ts'
-import { RECORD_APIS } from '../record-client.ts'
+import { RECORD_APIS } from '../record-apis.ts'
 import { CATALOG_RESYNC_MS, PodRegistrationReconciler } from './pod-registrations.ts'
 import { testPod, testService } from './testing/cluster-fixture.ts'
 
@@ -67,7 +67,7 @@ async function startCluster(context: TestContext, { address }: HttpClient, clust
   })
   const clock = new ManualClock(0, systemClock.wallMs())
   const pods = new PodRegistrationReconciler(
-    InjectionSettings.of({ enabled: true, allowNamespaces: ['*'], defaults: '0.4', cluster }),
+    InjectionSettings.of({ enabled: true, allowNamespaces: ['*'], cluster }),
     { api, clock, random: systemRandom, log: silentLogger, signal: ending.signal },
     () => {},
   )

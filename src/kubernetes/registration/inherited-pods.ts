@@ -47,7 +47,7 @@ export class InheritedPods {
         .map((pod) => [namespacedNameOf(pod), pod]),
     )
     const found = new Map<string, { readonly index: number; readonly checks: readonly HealthCheck[] }[]>()
-    // Older charts record no UID. The address then distinguishes the pods of a StatefulSet, whose names are reused.
+    // Consul's older charts record no UID. The address then distinguishes the pods of a StatefulSet, whose names are reused.
     const uidOf = ({ Address, Meta }: UnknownInstance): string | undefined => {
       const pod = pods.get(`${Meta?.['k8s-namespace']}/${Meta?.['pod-name']}`)
       const uid = pod?.metadata.uid

@@ -53,10 +53,9 @@ test('pods in the catalog of a real server', { timeout: 120_000 }, async (contex
     assert.equal(await count('a_pay'), 1)
   })
 
-  for (const [worker, prefix, defaults] of [
-    ['qualified', 'c_', '0.2'],
-    ['flat', '', '0.2'],
-    ['raised', '', '0.3'],
+  for (const [worker, prefix] of [
+    ['qualified', 'c_'],
+    ['flat', ''],
   ] as const) {
     await context.test(
       `a deny of a pod's earlier name applies, also after the controller has restarted (${worker})`,
@@ -70,7 +69,7 @@ test('pods in the catalog of a real server', { timeout: 120_000 }, async (contex
                 .body,
             ),
           )
-        const settings = InjectionSettings.of({ qualifiedNames: prefix !== '', defaults })
+        const settings = InjectionSettings.of({ qualifiedNames: prefix !== '' })
         const pod = testPod(`c/${worker}`)
         for (const name of ['', '-metrics', '-v1', '-v1'].map((suffix) => worker + suffix)) {
           const restarted = new PodCatalogCache('consul')

@@ -19,7 +19,6 @@ const SETTINGS = InjectionSettings.of({
   allowNamespaces: ['*'],
   byDefault: true,
   qualifiedNames: true,
-  defaults: '0.3',
 })
 const fixedPod = (key: string, identity: string, fields: PodFields = {}) =>
   testPod(key, {
@@ -114,7 +113,7 @@ test('admission records identities, and warns if a Service changes one that is n
     return identity
   }
   assert.equal(await recorded({}), 'jobs')
-  for (const changes of [{ defaults: '0.2' }, { qualifiedNames: false }, { nameMigration: 'switch' }])
+  for (const changes of [{ qualifiedNames: false }, { nameMigration: 'switch' }])
     assert.equal(await recorded(changes), undefined)
 
   kube.put('/api/v1/namespaces/a/pods/worker-1', testPod('a/worker-1', { spec }))
@@ -128,13 +127,11 @@ test('admission records identities, and warns if a Service changes one that is n
   assert.match(String(await review({ before: metrics, after: undefined }, 'a')), /from "a_worker-metrics" to "a_jobs"/)
   assert.deepEqual(await review({ before: undefined, after: testService('a/other') }, 'a'), [])
 
-  for (const defaults of ['0.2', '0.3']) {
-    const flat = { ...SETTINGS, defaults, qualifiedNames: false }
-    const warning = async (hasAcls: boolean) =>
-      String(await createServiceReviewer(flat, hasAcls, api)({ before: undefined, after: metrics }, 'a'))
-    assert.match(await warning(false), /to "worker-metrics". Denies of the old name's calls will apply/)
-    assert.match(await warning(true), /to "worker-metrics". A pod is deregistered/)
-  }
+  const flat = { ...SETTINGS, qualifiedNames: false }
+  const warning = async (hasAcls: boolean) =>
+    String(await createServiceReviewer(flat, hasAcls, api)({ before: undefined, after: metrics }, 'a'))
+  assert.match(await warning(false), /to "worker-metrics". Denies of the old name's calls will apply/)
+  assert.match(await warning(true), /to "worker-metrics". A pod is deregistered/)
 })
 
 test('a Service inherits only partly from one that lacks one of its target ports', () => {

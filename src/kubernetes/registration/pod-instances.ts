@@ -173,7 +173,8 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
   if (instance.isAdditional) return { ...inbound, Config }
   // Set the list of additional proxies even if it is empty. Envoy then matches filter chains by SNI from the start, so
   // adding a Service later does not drain the listener.
-  const additionalProxyIds = options.hasSharedListener ? additional.map((each) => each.id + SIDECAR_SUFFIX) : undefined
+  const hasSharedListener = options.hasQualifiedNames || !options.hasFrozenPorts
+  const additionalProxyIds = hasSharedListener ? additional.map((each) => each.id + SIDECAR_SUFFIX) : undefined
   return {
     ...inbound,
     Config: {
@@ -203,7 +204,7 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
 /** Returns the container ports that no Service targets. The pod's identity serves them, for callers of the pod IP. */
 function unlistedPortsOf(instance: Instance, additional: readonly Instance[]): readonly object[] {
   const { pod, options, isAdditional, hasQualifiedNames } = instance
-  if (isAdditional || !hasQualifiedNames || !options.publishesAllAddresses) return []
+  if (isAdditional || !hasQualifiedNames || options.hasFrozenPorts) return []
   const served = [instance, ...additional].flatMap((each) => [each.port, ...routesOf(each).map(({ target }) => target)])
   return [...new Set(declaredContainerPorts(pod).map(({ containerPort }) => containerPort))]
     .filter((port) => !served.includes(port) && !options.excluded.inboundPorts.includes(port))
@@ -253,7 +254,7 @@ function taggedAddressesOf(instance: Instance, context: RegistrationContext): ob
     ...tagged('virtual', clusterIP, servicePort),
     ...tagged('dual_stack_virtual', clusterIPs?.[1], servicePort),
     ...(options.redirectsIPv6 ? tagged('dual_stack', pod.status?.podIPs?.[1]?.ip, port) : {}),
-    ...(options.publishesAllAddresses ? hostPortTagsOf(pod) : {}),
+    ...(options.hasFrozenPorts ? {} : hostPortTagsOf(pod)),
   }
 }
 

@@ -184,7 +184,7 @@ function flatInstances({ pod, options, selecting, services }: Planning): Planned
   const hasHeadless = selecting.some(({ service }) => isHeadless(service))
   // The Services of a flat name share one health check, so they must all accept a pod that is not ready.
   const ignoresReadiness =
-    options.flatNames.publishNotReadyPods && selecting.every(({ service }) => service.spec?.publishNotReadyAddresses)
+    !options.hasFrozenPorts && selecting.every(({ service }) => service.spec?.publishNotReadyAddresses)
   const skipped: PodServiceMatch[] = []
   const instances = options.services.map(({ name: annotated, port: declared }, index): PlannedServiceInstance => {
     const name = annotated || defaultFlatServiceName(pod, naming)

@@ -2,7 +2,7 @@
  * Registers injected pods in the catalog and publishes the cluster's Services. Runs on the leader.
  */
 
-import { errorMessageOf, raceWithAbort, resolveWorkloadOptions, sleep } from '#base'
+import { errorMessageOf, raceWithAbort, resolveNaming, sleep } from '#base'
 import type { HttpClient } from '#client'
 import type { InformerDependencies } from '../api/informer.ts'
 import { isRefusal } from '../api/rejections.ts'
@@ -142,7 +142,7 @@ export class PodRegistrationReconciler {
     await raceWithAbort(Promise.all([this.#informers.ready, this.#nodes?.ready]), this.#dependencies.signal)
     await this.#read(client)
     // The stored records say which port of each Service is its main port.
-    const needsRecords = !this.#isPlanned && resolveWorkloadOptions(this.#settings).readsPortNames
+    const needsRecords = !this.#isPlanned && resolveNaming(this.#settings).hasQualifiedNames
     if (needsRecords && this.#recordsError !== undefined) throw this.#recordsError
     this.#plan()
     try {
@@ -238,9 +238,8 @@ export class PodRegistrationReconciler {
     try {
       const wasKnown = this.#records.isKnown
       this.#model.touchServices(await this.#records.read(client))
-      // Recheck every Service when the records become readable. Until now, an older server without record support may
-      // have been responding, so the cached state is unreliable.
-      if (!wasKnown && this.#records.isKnown) this.#model.touchServices(this.#model.services.keys())
+      // Services that were planned without their records are planned again.
+      if (!wasKnown) this.#model.touchServices(this.#model.services.keys())
       this.#recordsError = undefined
     } catch (error) {
       this.#recordsError = error

@@ -56,7 +56,7 @@ interface PodExtras {
 /** Creates a fake cluster and a controller that syncs its pods to a server's catalog. */
 async function cluster(
   context: TestContext,
-  { hasAcl = false, qualifiedNames = false, acls = RELEASE.acls, zoneAwareRouting = false, defaults = '' } = {},
+  { hasAcl = false, qualifiedNames = false, acls = RELEASE.acls, zoneAwareRouting = false } = {},
 ) {
   const kube = await KubeServer.start(context)
   const server = await (await testServers(context, { bootstrap_expect: 1, ...(hasAcl ? ACL : {}) })).start('s1')
@@ -78,7 +78,6 @@ async function cluster(
         denyNamespaces: ['outside'],
         qualifiedNames,
         zoneAwareRouting,
-        defaults,
       }),
       dependencies,
       () => {},
@@ -436,28 +435,26 @@ test('a new leader makes before it breaks, however far a selector switch has com
   }
 })
 
-for (const [defaults, registered] of Object.entries({ '0.2': 1, '0.3': 0 })) {
-  test(
-    `a new leader that cannot read the records registers ${registered} of 1 pods under defaults ${defaults}`,
-    limit,
-    async (context) => {
-      const { put, restart, keep, client } = await cluster(context, { qualifiedNames: true, defaults })
-      const count = async () => (await client.get(serviceHealthResource('a_api'))).length
-      put('services', testService('a/api'))
-      put('pods', testPod('a/api-1'))
-      const get = client.getAllowingNotFound.bind(client)
-      const fault = context.mock.method(client, 'getAllowingNotFound', (...request: Parameters<typeof get>) =>
-        request[0] === RECORDS.path ? Promise.reject(new Error('unreadable records')) : get(...request),
-      )
-      restart()
-      await assert.rejects(keep(), /unreadable records/)
-      assert.equal(await count(), registered)
-      fault.mock.restore()
-      await keep()
-      assert.equal(await count(), 1)
-    },
-  )
-}
+test(
+  'a new leader that cannot read the records registers no pod, because they name the main ports',
+  limit,
+  async (context) => {
+    const { put, restart, keep, client } = await cluster(context, { qualifiedNames: true })
+    const count = async () => (await client.get(serviceHealthResource('a_api'))).length
+    put('services', testService('a/api'))
+    put('pods', testPod('a/api-1'))
+    const get = client.get.bind(client)
+    const fault = context.mock.method(client, 'get', (...request: Parameters<typeof get>) =>
+      request[0].path === RECORDS.path ? Promise.reject(new Error('unreadable records')) : get(...request),
+    )
+    restart()
+    await assert.rejects(keep(), /unreadable records/)
+    assert.equal(await count(), 0)
+    fault.mock.restore()
+    await keep()
+    assert.equal(await count(), 1)
+  },
+)
 
 for (const hasUid of [true, false]) {
   const title = `a pod that Consul registered ${hasUid ? 'with' : 'without'} its UID keeps that registration until it ends`

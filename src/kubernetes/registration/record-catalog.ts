@@ -5,7 +5,7 @@ import { errorMessageOf } from '#base'
 import { clientError, type HttpClient } from '#client'
 import { KubernetesService } from '#codec'
 import { KUBERNETES_SERVICE_LIMITS } from '#mesh'
-import { RECORD_APIS, readRecords, writeRecords } from '../record-client.ts'
+import { RECORD_APIS } from '../record-apis.ts'
 import type { RejectedWrite } from './concurrent-writes.ts'
 
 /** Maximum JSON size of one write batch, well below the servers' limit on a request body. */
@@ -52,7 +52,7 @@ export class ServiceRecordSync {
   /** For each Service whose last write may or may not have succeeded, the record IDs that may exist on the servers. */
   readonly #uncertain = new Map<string, readonly string[]>()
 
-  /** False until the records have been read, and while the servers are too old to support records. */
+  /** False until the records have been read. */
   get isKnown(): boolean {
     return this.#stored !== undefined
   }
@@ -65,12 +65,11 @@ export class ServiceRecordSync {
    * @throws the servers' errors
    */
   async read(client: HttpClient): Promise<readonly string[]> {
-    const records = await readRecords(client, RECORD_APIS.services)
+    const records = await client.get(RECORD_APIS.services)
     const before = this.#stored ?? new Map<string, readonly KubernetesService[]>()
-    const now = records && Map.groupBy(records, ({ Namespace, Name }) => `${Namespace}/${Name}`)
+    const now = Map.groupBy(records, ({ Namespace, Name }) => `${Namespace}/${Name}`)
     this.#stored = now
     this.#uncertain.clear()
-    if (now === undefined) return []
     return [...new Set([...before.keys(), ...now.keys()])].filter(
       (key) => textOf(before.get(key) ?? []) !== textOf(now.get(key) ?? []),
     )
@@ -131,7 +130,8 @@ export class ServiceRecordSync {
     for (const { key, records, deleted } of batch)
       this.#uncertain.set(key, [...deleted, ...records.map(({ ID }) => ID)])
     const Put = batch.flatMap(({ records }) => records.map((record) => KubernetesService.toJson(record)))
-    await writeRecords(client, RECORD_APIS.services, { Put, Delete: batch.flatMap(({ deleted }) => deleted) })
+    const body = { Put, Delete: batch.flatMap(({ deleted }) => deleted) }
+    await client.expect('PUT', RECORD_APIS.services.path, { body })
     for (const { key, records } of batch) {
       this.#uncertain.delete(key)
       if (records.length === 0) this.#stored?.delete(key)

@@ -2,7 +2,7 @@
  * Decides which addresses of a Service, besides its ClusterIPs, sidecars route through the mesh. No I/O.
  */
 import { isIP } from 'node:net'
-import { canonicalHost, createCidrMatcher, isCidr, isLoopback, isUnspecifiedIp, resolveWorkloadOptions } from '#base'
+import { canonicalHost, createCidrMatcher, isCidr, isLoopback, isUnspecifiedIp } from '#base'
 import type { KubernetesService } from '#codec'
 import { KUBERNETES_SERVICE_LIMITS } from '#mesh'
 import { kubernetesError } from '../errors.ts'
@@ -48,8 +48,6 @@ export function addressFields(
   settings: InjectionSettings,
 ): Partial<KubernetesService> {
   const NodeLocal = service.spec?.internalTrafficPolicy === 'Local'
-  // With older defaults, calls from nodes without a pod must keep working, and older servers reject these fields.
-  if (!resolveWorkloadOptions(settings).publishesAllAddresses) return {}
   const NodePorts = tcpPortsOf(service)
     .flatMap(({ port, nodePort }) => (nodePort ? { Port: port, NodePort: nodePort } : []))
     .slice(0, KUBERNETES_SERVICE_LIMITS.ports)
@@ -63,8 +61,6 @@ export function addressFields(
 
 /** Returns the error for a Service with an external IP or a traffic policy that sidecars ignore. */
 export function findAddressProblem({ spec }: TrimmedKubeService, settings: InjectionSettings): Error | undefined {
-  if (!resolveWorkloadOptions(settings).publishesAllAddresses)
-    return spec?.internalTrafficPolicy === 'Local' ? kubernetesError('SERVICE_POLICY_IGNORED', {}) : undefined
   if (!spec?.externalIPs?.length) return undefined
   const isAllowed = externalIpFilter(settings)
   const address = spec.externalIPs.find((each) => !isAllowed(each))

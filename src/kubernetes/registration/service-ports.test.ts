@@ -9,15 +9,15 @@ import { TestCluster, testPod, testService } from './testing/cluster-fixture.ts'
 const HTTP = { name: 'http', port: 80, targetPort: 8080 }
 const GRPC = { name: 'grpc-api', port: 90, targetPort: 9090 }
 
-function clusterWith(defaults: string): TestCluster {
+function newCluster(): TestCluster {
   const recordsOf = (key: string) => cluster.published.get(key) ?? []
-  const cluster: TestCluster = new TestCluster({ qualifiedNames: true, defaults }, { recordsOf })
+  const cluster: TestCluster = new TestCluster({ qualifiedNames: true }, { recordsOf })
   return cluster
 }
 
 test('resolvePortProtocol() prefers any appProtocol to the name, and reads only whole prefixes', () => {
   const of = (name: string, appProtocol = '') =>
-    resolvePortProtocol({ name, appProtocol }, { hasQualifiedNames: true, readsPortNames: true }).protocol
+    resolvePortProtocol({ name, appProtocol }, { hasQualifiedNames: true }).protocol
   const names = ['http', 'http-admin', 'http2', 'grpc-api', 'grpc-web', 'https', 'httpd', 'my-http']
   assert.deepEqual(
     names.map((name) => of(name)),
@@ -26,40 +26,37 @@ test('resolvePortProtocol() prefers any appProtocol to the name, and reads only 
   assert.deepEqual([of('http', 'https'), of('http', 'tcp'), of('tcp', 'grpc')], ['', 'tcp', 'grpc'])
 })
 
-test('raising the defaults changes no protocol until a pod is recreated', () => {
-  const cluster = clusterWith('0.3').put(testService('a/api', [HTTP, GRPC]), testPod('a/api-1'))
+test('a pod with frozen ports keeps its protocols, and callers follow its replacement', () => {
+  const cluster = newCluster().put(
+    testService('a/api', [HTTP, GRPC]),
+    testPod('a/api-1', { annotations: { 'defaults-status': '' } }),
+  )
   assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>* 90>grpc-api'])
-  cluster.put(testPod('a/api-2', { annotations: { 'defaults-status': '0.3' } }))
+  cluster.put(testPod('a/api-2'))
   assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>*/http 90>grpc-api/grpc'])
   assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api:8080 http*=8080 grpc-api=9090'])
   assert.deepEqual(cluster.sidecarTexts('a/api-2'), ['a_api:8080 http*/http=8080 grpc-api/grpc=9090'])
 })
 
-test('with defaults 0.2, the first port is the main port', () => {
-  const cluster = clusterWith('0.2')
-  cluster.put(testService('a/api', [HTTP]), testPod('a/api-1')).sync()
-  assert.deepEqual(cluster.put(testService('a/api', [GRPC, HTTP])).records('a/api'), ['a_api 10.2.0.1 90>* 80>http'])
-})
-
-test('with defaults 0.3, a new first port does not become the main port', () => {
-  const cluster = clusterWith('0.3')
+test('a new first port does not become the main port', () => {
+  const cluster = newCluster()
   cluster.put(testService('a/api', [{ port: 80, targetPort: 8080 }]), testPod('a/api-1')).sync()
   cluster.put(testService('a/api', [GRPC, HTTP]))
-  assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>* 90>grpc-api'])
-  assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api:8080 http*=8080 grpc-api=9090'])
+  assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>*/http 90>grpc-api/grpc'])
+  assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api:8080 http*/http=8080 grpc-api/grpc=9090'])
   cluster.put(testService('a/api', [GRPC, HTTP], { selector: { app: 'other' } }))
   assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api-1:0'])
 })
 
-test('with defaults 0.3, sidecars keep their name for a renamed port until another port takes it', () => {
-  const cluster = clusterWith('0.3')
+test('sidecars keep their name for a renamed port until another port takes it', () => {
+  const cluster = newCluster()
   cluster.put(testService('a/api', [HTTP, GRPC]), testPod('a/api-1')).sync()
   for (const name of ['rpc', 'calls']) {
     cluster.put(testService('a/api', [HTTP, { ...GRPC, name }]))
-    assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>* 90>grpc-api'])
+    assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>*/http 90>grpc-api/grpc'])
     assert.equal(cluster.published.get('a/api')?.[0]?.Ports?.[1]?.PortName, name)
-    assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api:8080 http*=8080 grpc-api=9090'])
+    assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api:8080 http*/http=8080 grpc-api/grpc=9090'])
   }
   cluster.put(testService('a/api', [HTTP, { ...GRPC, name: 'calls' }, { name: 'grpc-api', port: 91 }]))
-  assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>* 90>calls 91>grpc-api'])
+  assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>*/http 90>calls 91>grpc-api/grpc'])
 })

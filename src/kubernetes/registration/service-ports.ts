@@ -26,6 +26,8 @@ export interface PortMapping {
   readonly isMain: boolean
 }
 
+const UNREAD_NAME = { protocol: '', source: 'older-defaults' } as const
+
 const isTcp = ({ protocol = 'TCP' }: { readonly protocol?: string }): boolean => protocol === 'TCP'
 
 /** A port's name in its Service, or else its number. */
@@ -63,13 +65,14 @@ function targetOf(
 export function mapServicePorts(
   selection: PodServiceMatch,
   pod?: MeshPod,
-  { readsPortNames } = { readsPortNames: false },
+  { hasFrozenPorts } = { hasFrozenPorts: false },
 ): readonly PortMapping[] {
   return tcpPortsOf(selection.service)
     .slice(0, MAX_SERVICE_PORTS)
     .map((spec, index) => {
       const target = targetOf(spec, selection, pod)
-      const { protocol, source } = resolvePortProtocol(spec, { hasQualifiedNames: true, readsPortNames })
+      const declared = resolvePortProtocol(spec, { hasQualifiedNames: true })
+      const { protocol, source } = hasFrozenPorts && declared.source === 'name' ? UNREAD_NAME : declared
       return {
         // Use the target port for a headless Service, because its clients dial the pod directly, without port
         // translation.

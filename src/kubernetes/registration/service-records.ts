@@ -1,7 +1,7 @@
 /**
  * Builds the KubernetesService records of one Service from the plans of its pods. No I/O.
  */
-import { foldCase, resolveNaming, resolveWorkloadOptions } from '#base'
+import { foldCase, resolveNaming } from '#base'
 import { KubernetesService, KubernetesServicePort } from '#codec'
 import { findKubernetesServiceProblem, KUBERNETES_SERVICE_LIMITS, qualifiedName } from '#mesh'
 import { kubernetesError } from '../errors.ts'
@@ -92,10 +92,7 @@ export function planServiceRecords(service: TrimmedKubeService, context: Service
     context.before.some(({ IsVacant }) => IsVacant) &&
     !hasReady(members) &&
     endpoints.every(({ addresses, conditions }) => conditions?.ready === false && inMesh.has(addresses[0] ?? ''))
-  const isVacant =
-    resolveWorkloadOptions(context.settings).refusesUnavailableServices &&
-    hasSelector(service) &&
-    (members.length + endpoints.length === 0 || isStarting())
+  const isVacant = hasSelector(service) && (members.length + endpoints.length === 0 || isStarting())
   const isServedOutside = hasOutside && !hasReady(members)
   const qualified = members.filter(({ isFlat }) => !isFlat)
   const allFlat = members.filter(({ isFlat }) => isFlat)
@@ -120,7 +117,7 @@ export function planServiceRecords(service: TrimmedKubeService, context: Service
       SessionAffinity: sessionAffinity === 'ClientIP',
       TrafficDistribution: context.settings.zoneAwareRouting ? trafficDistribution : '',
       ...(isFlat === isFlatOwner && addresses.length > 0 && addressFields(service, own, context.settings)),
-      ...(isFlat ? flatFields(service, own, flatBefore, context.settings) : qualifiedFields(service, own, context)),
+      ...(isFlat ? flatFields(service, own, flatBefore) : qualifiedFields(service, own)),
     })
   const candidates = [
     ...(hasQualifiedNames ? [recordOf(false, qualifiedName(namespace, name), qualified)] : []),
@@ -183,7 +180,7 @@ function mergedRoutes(members: readonly Member[]): readonly PortMapping[] {
     const entry = counted.get(key) ?? { route, count: 0 }
     counted.set(key, entry)
     entry.count++
-    // Callers follow the first pod that reads port names. An older pod's sidecar passes their requests on as TCP.
+    // Callers follow the first pod that reads port names. A pod with frozen ports passes their requests on as TCP.
     if (entry.route.protocolSource === 'older-defaults') entry.route = route
   }
   const byPort = new Map<number, PortMapping>()
@@ -197,14 +194,8 @@ function mergedRoutes(members: readonly Member[]): readonly PortMapping[] {
 const distinct = (routes: readonly PortMapping[]): readonly PortMapping[] =>
   routes.filter(({ port }, at) => routes.findIndex((other) => other.port === port) === at)
 
-function qualifiedFields(
-  service: TrimmedKubeService,
-  members: readonly Member[],
-  { settings }: ServiceRecordPlanInputs,
-): Partial<KubernetesService> {
-  const options = resolveWorkloadOptions(settings)
-  const routes =
-    members.length === 0 ? distinct(mapServicePorts({ service }, undefined, options)) : mergedRoutes(members)
+function qualifiedFields(service: TrimmedKubeService, members: readonly Member[]): Partial<KubernetesService> {
+  const routes = members.length === 0 ? distinct(mapServicePorts({ service })) : mergedRoutes(members)
   const Ports = routes.slice(0, KUBERNETES_SERVICE_LIMITS.ports).map((route, at) => {
     const { port, name, protocol, protocolSource: ProtocolSource = 'none', isMain } = route
     const Default = isMain && at === 0
@@ -215,13 +206,9 @@ function qualifiedFields(
         member.routes.length === 1 ||
         member.routes.some((each) => each.isMain && each.name === name && each.target > 0),
     )
-    // Earlier servers reject these fields.
-    const details = (options.readsPortNames || ProtocolSource === 'name') && {
-      PortName: route.renamedTo ?? name,
-      ProtocolSource,
-    }
+    const PortName = route.renamedTo ?? name
     const Name = isMain && isDefaultOfAll ? '' : name
-    return KubernetesServicePort.of({ Port: port, Name, Protocol: protocol, Default, ...details })
+    return KubernetesServicePort.of({ Port: port, Name, Protocol: protocol, Default, PortName, ProtocolSource })
   })
   return { Ports, AppliesToVirtualIPs: true, Hosts: hostsOf(members).slice(0, KUBERNETES_SERVICE_LIMITS.hosts) }
 }
@@ -230,7 +217,6 @@ function flatFields(
   service: TrimmedKubeService,
   members: readonly Member[],
   before: KubernetesService | undefined,
-  settings: InjectionSettings,
 ): Partial<KubernetesService> {
   const routes = members.length === 0 ? routesWithoutPods(service, before) : mergedRoutes(members)
   const main = routes.find(({ isMain }) => isMain)
@@ -241,8 +227,7 @@ function flatFields(
     .map(({ port, name, isMain }) => KubernetesServicePort.of({ Port: port, Name: name, Default: isMain }))
   // A headless Service's record lists pod ports, so a route that names the Service's port relies on `AnyPort`.
   const listsServicePorts = !isHeadless(service) && Ports.length === tcpPortsOf(service).length
-  const isClosed = resolveWorkloadOptions(settings).flatNames.rejectUnknownPorts && listsServicePorts
-  return { Ports, AnyPort: (main !== undefined && !isClosed) || routes.length === 0 }
+  return { Ports, AnyPort: (main !== undefined && !listsServicePorts) || routes.length === 0 }
 }
 
 /**

@@ -26,7 +26,7 @@ function currentPortOf(service: TrimmedKubeService, known: KubernetesServicePort
  * the same object if nothing changes.
  */
 export function withStablePorts(service: TrimmedKubeService, stored: readonly KubernetesService[]): TrimmedKubeService {
-  // Only a record with defaults 0.3 has port names. Before, users chose the main port by its position.
+  // A stored record may lack port names. The Service's first port is then its main port.
   const known = stored.find(({ AppliesToVirtualIPs }) => AppliesToVirtualIPs)?.Ports?.filter(({ PortName }) => PortName)
   if (!known?.length) return service
   const ports = service.spec?.ports ?? []

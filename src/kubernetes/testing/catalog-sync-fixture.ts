@@ -53,7 +53,7 @@ export function startCatalogSync(options: CatalogSyncOptions, signal: AbortSigna
   const api = new KubeApi({ ...options.kube, token: () => options.kube.token }).until(signal)
   for (const each of [client, api]) signal.addEventListener('abort', () => each.close())
   const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal }
-  const release = { name: 'consul', namespace: 'mesh', domain: 'consul', defaults: '0.4' }
+  const release = { name: 'consul', namespace: 'mesh', domain: 'consul' }
   const catalogSync = { ...CHART_DEFAULTS, ...options.settings?.catalogSync }
   const settings = ControllerSettings.fromJson({ ...release, ...options.settings, catalogSync }, '', {
     unknownKeys: 'skip',
@@ -71,7 +71,7 @@ export function startCatalogSync(options: CatalogSyncOptions, signal: AbortSigna
     const everyMs = usualMs < CATALOG_RESYNC_MS ? (options.pollMs ?? usualMs) : usualMs
     return new Reconciler({ name, everyMs, run }, dependencies)
   }
-  const injection = { ...settings.injection, defaults: settings.defaults, cluster: settings.cluster }
+  const injection = { ...settings.injection, cluster: settings.cluster }
   const informers = injection.enabled
     ? new RegistrationInformers(injection, false, dependencies, settings.catalogSync)
     : undefined

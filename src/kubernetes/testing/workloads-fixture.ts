@@ -35,8 +35,7 @@ export class Workloads {
   readonly #writtenPods = new Map<string, unknown>()
   readonly #writtenServices = new Map<string, unknown>()
 
-  /** @param defaults - the generation of defaults; empty for none */
-  constructor(defaults: string) {
+  constructor() {
     this.#settings = InjectionSettings.of({
       enabled: true,
       allowNamespaces: ['*'],
@@ -46,7 +45,6 @@ export class Workloads {
       qualifiedNames: true,
       image: 'hanse',
       envoyImage: 'envoy',
-      defaults,
     })
     this.#cluster = new TestCluster(this.#settings, { recordsOf: this.#records.recordsOf })
   }

@@ -48,6 +48,7 @@ export function testPod(key: string, fields: PodFields = {}): MeshPod {
   const status = { 'connect-inject-status': 'injected' }
   const marks = {
     ...status,
+    'defaults-status': '0.6',
     'transparent-proxy-status': 'enabled',
     ...(isFlat ? {} : { 'namespaces-status': 'enabled' }),
   }
