@@ -225,7 +225,7 @@ test("an IngressGateway's trusted proxies become Meta, and admission rejects inv
   assert.match(validateCustomResource('IngressGateway', trusting('two'), 'dc1') ?? '', /annotation .* is "two"/)
 })
 
-test('admission validates the scope, and rejects a new one that the defaults would ignore', () => {
+test('admission validates the scope', () => {
   const scoped = (name: string, scope: string) => ({
     metadata: { name, annotations: { 'hanse/scope': scope } },
     spec: {},
@@ -234,11 +234,6 @@ test('admission validates the scope, and rejects a new one that the defaults wou
   assert.equal(validateCustomResource('ServiceDefaults', web, 'dc1'), undefined)
   assert.match(validateCustomResource('ServiceDefaults', scoped('web', 'local'), 'dc1') ?? '', /must be "cluster" or/)
   assert.match(validateCustomResource('Mesh', scoped('mesh', 'cluster'), 'dc1') ?? '', /whole federation/)
-  const withOlderDefaults = (before?: typeof web) =>
-    admitCustomResource('ServiceDefaults', web, before, 'dc1', FLAT_SERVICE_NAMING, false)
-  assert.match(withOlderDefaults().rejection ?? '', /needs global.defaults 0.5/)
-  assert.equal(withOlderDefaults(web).rejection, undefined)
-  assert.match(withOlderDefaults(web).warnings.join(), /needs global.defaults 0.5/)
 })
 
 test('admission accepts the kinds that have no config entry', () => {

@@ -55,9 +55,9 @@ export const CUSTOM_RESOURCE_KINDS: readonly CustomResourceKind[] = Object.keys(
   })
 
 /**
- * A status condition. With defaults 0.5, `Synced` reports whether the resource is wholly in effect in its cluster, and
- * `Published` whether the primary has it. With older defaults, `Synced` reports the latter. A ServiceIntentions
- * also has `Enforceable`, which reports whether its destination's pods have sidecars.
+ * A status condition. `Synced` reports whether the resource is wholly in effect in its cluster, and `Published` whether
+ * the primary has it. A ServiceIntentions also has `Enforceable`, which reports whether its destination's pods have
+ * sidecars.
  */
 export interface Condition {
   readonly type: string

@@ -200,10 +200,9 @@ test('findRequiredMigrationEdits() lists what changes its meaning with qualified
 })
 
 test("a tenant's Destination is confined to its namespace under its qualified name", () => {
-  const confining = (mode?: NamingMode) => ({ ...naming(mode), confinesDestinations: true })
   const external = (key: string, address = 'db.example.com') =>
     resource('ServiceDefaults', key, { destination: { addresses: [address], port: 5432 } })
-  const scopes = (of: CustomResource, rules: ServiceNaming = confining()) =>
+  const scopes = (of: CustomResource, rules: ServiceNaming = naming()) =>
     buildDesiredConfigEntries(of, 'dc1', rules).entries.map(
       ({ name, entry }) => `${name}:${destinationNamespaceOf(entry)}`,
     )
@@ -211,14 +210,13 @@ test("a tenant's Destination is confined to its namespace under its qualified na
   assert.deepEqual(scopes(external('default/db')), ['db:default'])
   assert.deepEqual(scopes(external('mesh/db')), ['mesh_db:'])
   assert.deepEqual(scopes(resource('ServiceDefaults', 'shop/api', { protocol: 'http' })), ['shop_api:'])
-  assert.deepEqual(scopes(external('shop/db'), naming()), ['shop_db:'])
-  assert.deepEqual(scopes(external('shop/db'), confining('flat')), ['db:'])
-  assert.deepEqual(scopes(external('shop/db'), confining('prepare')), ['db:', 'shop_db:shop'])
+  assert.deepEqual(scopes(external('shop/db'), naming('flat')), ['db:'])
+  assert.deepEqual(scopes(external('shop/db'), naming('prepare')), ['db:', 'shop_db:shop'])
 
-  const [edit] = findRequiredMigrationEdits({ resources: [external('shop/db')], podNamespaces: new Map() }, confining())
+  const [edit] = findRequiredMigrationEdits({ resources: [external('shop/db')], podNamespaces: new Map() }, naming())
   assert.match(edit?.text ?? '', /only to the pods of namespace "shop"/)
   const { kind, object } = external('shop/db', '127.0.0.1')
-  assert.match(admitCustomResource(kind.kind, object, undefined, 'dc1', confining()).rejection ?? '', /loopback/)
+  assert.match(admitCustomResource(kind.kind, object, undefined, 'dc1', naming()).rejection ?? '', /loopback/)
 })
 
 test('a rate limit names a caller in any namespace', () => {

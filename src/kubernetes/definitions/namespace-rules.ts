@@ -32,7 +32,7 @@ export const namespaceOf = ({ metadata }: Pick<CustomResourceObject, 'metadata'>
 
 /** Returns the only namespace whose pods use a resource's Destination under its qualified name; empty if there is none. */
 export function confinementOf({ kind, object }: CustomResource, naming: ServiceNaming): string {
-  const isTenant = naming.confinesDestinations && namespaceOf(object) !== naming.releaseNamespace
+  const isTenant = namespaceOf(object) !== naming.releaseNamespace
   return isTenant && kind.entryKind === 'service-defaults' ? namespaceOf(object) : ''
 }
 

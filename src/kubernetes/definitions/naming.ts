@@ -2,7 +2,7 @@
  * How the controller names the services that Kubernetes objects refer to: flat, qualified with their namespace, or both
  * during a migration. No I/O.
  */
-import { foldCase, NAMING_MODES, type NamingOptions, resolveForeignDefaults, resolveNaming } from '#base'
+import { foldCase, NAMING_MODES, type NamingOptions, resolveNaming } from '#base'
 import type { ConfigEntryKind } from '#codec'
 import { qualifiedName } from '#mesh'
 import type { ControllerSettings } from '../controller/settings.ts'
@@ -13,8 +13,6 @@ export interface ServiceNaming extends NamingOptions {
   readonly releaseNamespace: string
   /** The case-folded names of the servers and of the chart's gateways, which are never qualified. */
   readonly reservedNames: readonly string[]
-  /** Whether the Destinations of other namespaces than the release's apply only there. It needs qualified names. */
-  readonly confinesDestinations?: boolean
   /** Whether ExportedServices is confined to the release's namespace also with flat names. */
   readonly hasPeering?: boolean
   /** The kinds whose resources have the scope `cluster`, unless they are annotated otherwise. */
@@ -29,17 +27,14 @@ export function serviceNamingFromSettings({
   namespace,
   meshGateway,
   gateways,
-  defaults,
   routingScope,
   peering,
 }: ControllerSettings): ServiceNaming {
   const names = [...SYSTEM_SERVICE_NAMES, meshGateway.service, ...gateways.map(({ name }) => name)]
-  const { confinesDestinations } = resolveForeignDefaults(defaults)
   return {
     ...resolveNaming(injection),
     releaseNamespace: namespace,
     reservedNames: names.map(foldCase),
-    confinesDestinations,
     ...(peering && { hasPeering: true }),
     ...(routingScope === 'cluster' && { clusterScopedKinds: ['service-router', 'service-splitter'] }),
   }

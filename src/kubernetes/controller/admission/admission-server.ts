@@ -3,7 +3,7 @@
  * `caBundle`, and the liveness and readiness probes.
  */
 
-import { HOUR_MS, resolveDefaults } from '#base'
+import { HOUR_MS } from '#base'
 import { Informer, type InformerDependencies } from '../../api/informer.ts'
 import { secretNames } from '../../api/object-names.ts'
 import { MUTATING_WEBHOOKS, PODS, type Pod, SERVICES, type Service, VALIDATING_WEBHOOKS } from '../../api/resources.ts'
@@ -69,8 +69,6 @@ export class AdmissionServer {
       port,
       datacenter,
       cluster: settings.cluster,
-      hasLocalEntries: resolveDefaults(settings.defaults).localEntries,
-      defaults: resolveDefaults(settings.defaults),
       isSecondary: isInstalledAsSecondary(settings),
       needsGrants: settings.acls.manage,
       readApplied: (...query) => readAppliedEntries((credentials) => this.#servers.as(credentials), ...query),

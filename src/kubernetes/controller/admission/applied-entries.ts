@@ -7,10 +7,10 @@
  */
 import { isWildcardName, raceWithAbort, SECOND_MS } from '#base'
 import {
+  clientError,
   effectiveEntriesResource,
   encodePathSegment,
   type HttpClient,
-  lacksLocalEntries,
   nonNullList,
   readControllers,
   readServiceLocations,
@@ -18,7 +18,7 @@ import {
 } from '#client'
 import { anyConfigEntry, type ConfigEntry, string } from '#codec'
 import { findNoEffectOnService, normalizeEntry } from '#mesh'
-import { RECORD_APIS } from '../../record-client.ts'
+import { RECORD_APIS } from '../../record-apis.ts'
 import { type FederationMembersReply, readFederationMembers } from '../federation/trust-api.ts'
 
 const TIMEOUT_MS = SECOND_MS
@@ -50,7 +50,7 @@ export interface AppliedEntries {
 
 async function readEntry(client: HttpClient, kind: string, name: string, signal: AbortSignal): Promise<AppliedEntry> {
   const absent = (error: unknown) => {
-    if (!lacksLocalEntries(error)) throw error
+    if (!clientError.is(error, 'API_STATUS') || error.facts['statusCode'] !== 404) throw error
     return undefined
   }
   const isDestination = kind === 'service-intentions' && !isWildcardName(name)
@@ -59,16 +59,16 @@ async function readEntry(client: HttpClient, kind: string, name: string, signal:
     client
       .get({ path: `/v1/config/${kind}/${encodePathSegment(name)}`, kind: anyConfigEntry }, { signal })
       .catch(absent),
-    client.get(effectiveEntriesResource(kind, name), { signal }).catch(absent),
+    client.get(effectiveEntriesResource(kind, name), { signal }),
     isDestination
       ? readServiceLocations(client, { query: { service: name }, signal }).catch(() => undefined)
       : undefined,
   ])
-  const effective = listed ? listed[0]?.Entry : stored
+  const effective = listed[0]?.Entry
   return {
     effective: effective && normalizeEntry(effective),
     federation: stored && normalizeEntry(stored),
-    isHidden: listed?.[0]?.Origin === 'api',
+    isHidden: listed[0]?.Origin === 'api',
     datacenters: locations?.flatMap(({ Datacenters }) => Datacenters ?? []),
   }
 }

@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { request } from 'node:https'
 import { text } from 'node:stream/consumers'
 import { after as afterAll, test } from 'node:test'
-import { resolveDefaults, silentLogger } from '#base'
+import { silentLogger } from '#base'
 import { createCertificate } from '#codec'
 import type { Datacenter } from '../../../../test/support/datacenter.ts'
 import { eventually } from '../../../../test/support/eventually.ts'
@@ -52,7 +52,7 @@ test('the warnings about a change compare it with what the servers apply', { tim
     const applied =
       entryKind &&
       (await readAppliedEntries(() => client, entryKind, ['api'], 'terminating-gateway', changes[0]?.after))
-    const place = { datacenter: 'dc1', hasLocalEntries: true, isSecondary: true }
+    const place = { datacenter: 'dc1', isSecondary: true }
     return changeWarnings(changes, { ...place, applied, ...more }).join('\n')
   }
   const [http, grpc] = [{ protocol: 'http' }, { protocol: 'grpc' }]
@@ -76,18 +76,11 @@ test('the warnings about a change compare it with what the servers apply', { tim
   const lua = { name: 'builtin/lua', required: true, arguments: { Listener: 'inbound', Script: 'return' } }
   const guarded = { ...http, envoyExtensions: [lua] }
   await put('dc1', { Kind: 'service-defaults', ...guarded })
-  assert.match(
-    await warn('ServiceDefaults', guarded, undefined, { hasLocalEntries: false }),
-    /required Envoy ext.*no grant/,
-  )
   assert.doesNotMatch(await warn('ServiceDefaults', guarded, undefined), /no grant|applies in this cluster/)
 
   await put('dc1', { Kind: 'terminating-gateway', Name: 'out', Services: [{ Name: 'api', CAFile: 'system' }] })
   const external = { destination: { addresses: ['api.example.com'], port: 80 } }
-  assert.match(
-    await warn('ServiceDefaults', undefined, external, { defaults: resolveDefaults('0.4') }),
-    /needs defaults 0\.5 for protocols other than TLS\n.*sends TLS to port 80 of "api"/,
-  )
+  assert.match(await warn('ServiceDefaults', undefined, external), /sends TLS to port 80 of "api"/)
 
   const subsets = { v1: { filter: 'Service.Meta.v == "1"' } }
   await put('dc1', { Kind: 'service-resolver', subsets })
@@ -114,7 +107,7 @@ test('a new resource warns of the other clusters that it will govern', { timeout
     const changes = findEntryChanges(kind, { before, after }, datacenter, FLAT_SERVICE_NAMING)
     const read = await readAppliedEntries(connect[datacenter], changes[0]?.after?.Kind ?? 'mesh', ['api'])
     const applied = { ...(read ?? assert.fail('the servers did not respond in time')), ...known }
-    return changeWarnings(changes, { datacenter, hasLocalEntries: true, applied }).join('\n')
+    return changeWarnings(changes, { datacenter, applied }).join('\n')
   }
   const spec = { connectTimeout: '3s' }
   const [resolver, scoped] = [resource(spec), resource(spec, { 'hanse/scope': 'cluster' })]
@@ -168,7 +161,6 @@ test('a forged review shows only what a pod without a token can read', { timeout
   const webhook = new AdmissionWebhook({
     port,
     datacenter: 'dc2',
-    hasLocalEntries: true,
     isSecondary: true,
     readApplied: (...query) => readAppliedEntries(connect, ...query),
     log: silentLogger,

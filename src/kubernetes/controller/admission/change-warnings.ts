@@ -4,14 +4,7 @@
  */
 import { foldCase, isWildcardName } from '#base'
 import type { ConfigEntry } from '#codec'
-import {
-  copiesOf,
-  type EgressDefaults,
-  findDrainWarnings,
-  findEgressWarnings,
-  LOCAL_KINDS,
-  mergeLocalIntentions,
-} from '#mesh'
+import { copiesOf, findDrainWarnings, findEgressWarnings, LOCAL_KINDS, mergeLocalIntentions } from '#mesh'
 import { SCOPE_ANNOTATION } from '../../definitions/custom-resources.ts'
 import { ownerNameOf } from '../../definitions/entry-owners.ts'
 import {
@@ -27,11 +20,9 @@ import type { AppliedEntries } from './applied-entries.ts'
 
 /** Where a resource is changed. */
 export interface ReviewContext extends LocalPlace {
-  readonly hasLocalEntries?: boolean
   readonly isSecondary?: boolean
   /** False without ACLs, when an invited datacenter needs no grant. */
   readonly needsGrants?: boolean
-  readonly defaults?: EgressDefaults
   /** Undefined if the servers did not respond or denied the read. The warnings then rest on the manifests alone. */
   readonly applied?: AppliedEntries | undefined
 }
@@ -86,7 +77,7 @@ export function findChangeWarnings(change: EntryChange, context: ReviewContext):
   const known = context.applied?.byName.get(name)
   const { proxyDefaults, datacenters = [] } = context.applied ?? {}
   const kind = (after ?? before)?.Kind
-  const isLocal = context.hasLocalEntries === true && kind !== undefined && LOCAL_KINDS.includes(kind)
+  const isLocal = kind !== undefined && LOCAL_KINDS.includes(kind)
   const federation = known?.federation
   const keeper = otherKeeperOf(federation, context)
   const old = known ? known.effective : before
@@ -95,14 +86,13 @@ export function findChangeWarnings(change: EntryChange, context: ReviewContext):
     isBound && after?.Kind === federation.Kind ? mergeLocalIntentions(after, [federation], false) : undefined
   const next = merged?.entry ?? after ?? (keeper ? federation : undefined)
   const warnings = known?.isHidden ? [] : findDrainWarnings(old, next, proxyDefaults)
-  if (after) warnings.push(...(context.applied?.noEffect ?? []))
-  if (after && context.defaults)
-    warnings.push(...findEgressWarnings(after, context.applied?.related ?? [], context.defaults))
+  if (after)
+    warnings.push(...(context.applied?.noEffect ?? []), ...findEgressWarnings(after, context.applied?.related ?? []))
   if (isLocal && keeper && !after && !known?.isHidden)
     warnings.push(
       `The federation's ${kind} "${name}", ${keeper}, applies in this cluster once the resource is deleted. To override it, keep a resource here with the content that you want, and annotate it with ${SCOPE_ANNOTATION}: cluster`,
     )
-  if (context.hasLocalEntries) warnings.push(...findReachWarnings(change, context))
+  warnings.push(...findReachWarnings(change, context))
   if (datacenters.length < 2 && !context.isSecondary) return warnings
   if (isLocal) return [...warnings, ...findRolloutWarnings(change, old, federation, context)]
   const losesGuards = !after && federation && !keeper && guardsOf(federation) !== undefined

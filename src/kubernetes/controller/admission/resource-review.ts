@@ -7,7 +7,6 @@ import {
   CUSTOM_RESOURCE_KINDS,
   type CustomResourceObject,
   isClusterScoped,
-  SCOPE_ANNOTATION,
 } from '../../definitions/custom-resources.ts'
 import { buildDesiredConfigEntries, type DesiredConfigEntries } from '../../definitions/desired-entries.ts'
 import type { ServiceNaming } from '../../definitions/naming.ts'
@@ -37,7 +36,6 @@ export function admitCustomResource(
   before: CustomResourceObject | null | undefined,
   datacenter: string,
   naming: ServiceNaming,
-  hasLocalEntries = true,
 ): Omit<DesiredConfigEntries, 'entries'> {
   const rejected = (rejection: string) => ({ rejection, warnings: [] })
   const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === kindName)
@@ -75,14 +73,7 @@ export function admitCustomResource(
     )
   }
   const doubts = next?.entry ? [...findNoEffectWarnings(next.entry), ...findProxyTypeWarnings(next.entry)] : []
-  const scope = `annotation ${SCOPE_ANNOTATION}: "cluster" needs global.defaults 0.5`
-  const lacksScope = isClusterScoped(object, kind, naming) && !hasLocalEntries
-  // The defaults may have been lowered since, and the controller must still be able to change the finalizers.
-  if (lacksScope && !(before && isClusterScoped(before, kind, naming))) return rejected(scope)
-  return {
-    rejection: undefined,
-    warnings: [...(lacksScope ? [scope] : []), ...doubts, ...warnings].slice(0, MAX_WARNINGS),
-  }
+  return { rejection: undefined, warnings: [...doubts, ...warnings].slice(0, MAX_WARNINGS) }
 }
 
 /** Returns the entries that a resource's creation, update or deletion changes. */

@@ -178,14 +178,14 @@ export class AdmissionWebhook {
     const { apiVersion = 'admission.k8s.io/v1', request }: Review = JSON.parse(text)
     if (request === undefined) throw new Error('the admission review has no request')
     const { uid, kind, namespace, object, oldObject } = request
-    const { datacenter, naming = FLAT_SERVICE_NAMING, hasLocalEntries, readApplied } = this.#options
+    const { datacenter, naming = FLAT_SERVICE_NAMING, readApplied } = this.#options
     const response = (result: object) => ({ apiVersion, kind: 'AdmissionReview', response: { uid, ...result } })
     const allowed = (warnings: readonly string[]) =>
       response({ allowed: true, ...(warnings.length > 0 && { warnings }) })
     if (object?.metadata.deletionTimestamp !== undefined) return allowed([])
     const after = object && namespace ? { ...object, metadata: { ...object.metadata, namespace } } : object
     const { rejection, warnings = [] } = after
-      ? admitCustomResource(kind.kind, after, oldObject, datacenter, naming, hasLocalEntries)
+      ? admitCustomResource(kind.kind, after, oldObject, datacenter, naming)
       : {}
     if (rejection !== undefined) return response({ allowed: false, status: { code: 422, message: rejection } })
     const changes = findEntryChanges(kind.kind, { before: oldObject, after }, datacenter, naming)

@@ -17,7 +17,7 @@ import {
 } from '#mesh'
 import { CUSTOM_RESOURCE_KINDS } from '../../definitions/custom-resources.ts'
 import { isVacantOwner, ownerNameOf } from '../../definitions/entry-owners.ts'
-import { RECORD_APIS } from '../../record-client.ts'
+import { RECORD_APIS } from '../../record-apis.ts'
 import { readFederationMembers } from '../federation/trust-api.ts'
 import {
   type FederationView,

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { NAMING_MODES, type NamingMode, resolveDefaults, silentLogger, systemClock } from '#base'
+import { NAMING_MODES, type NamingMode, silentLogger, systemClock } from '#base'
 import { readEffectiveEntries } from '#client'
 import { configEntryName } from '#codec'
 import { eventually } from '../../../../test/support/eventually.ts'
@@ -16,8 +16,7 @@ import { MessageDeduplicator } from '../repeat-filter.ts'
 import { ConfigEntrySync, reconcileConfigEntries } from './config-entries.ts'
 import { FINALIZER } from './entry-claims.ts'
 
-for (const generation of ['0.4', '0.5'])
-  test(`config entries with namespaces and defaults ${generation}`, { timeout: 60_000 }, (t) => migrate(t, generation))
+test('config entries with namespaces', { timeout: 60_000 }, migrate)
 
 test('an entry that returns after its deletion is deleted again, unless the controller is new', async (context) => {
   const kube = await KubeServer.start(context)
@@ -26,7 +25,7 @@ test('an entry that returns after its deletion is deleted again, unless the cont
   context.after(() => api.close())
   const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === 'ServiceIntentions') ?? assert.fail()
   const place = { datacenter: 'dc1', primaryDatacenter: 'dc1' }
-  const options = { defaults: resolveDefaults('0.5'), isInvited: false, needsGrants: true }
+  const options = { isInvited: false, needsGrants: true }
   const dependencies = {
     api,
     clock: systemClock,
@@ -57,8 +56,8 @@ test('an entry that returns after its deletion is deleted again, unless the cont
   assert.equal((await reconcile(controller)).length, 1, 'an entry from another tool stays')
 })
 
-async function migrate(context: TestContext, generation: string): Promise<void> {
-  const options = { defaults: resolveDefaults(generation), isInvited: false, needsGrants: true }
+async function migrate(context: TestContext): Promise<void> {
+  const options = { isInvited: false, needsGrants: true }
   const kube = await KubeServer.start(context)
   const { client } = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
   const api = new KubeApi(kube.optionsOf('controller'))

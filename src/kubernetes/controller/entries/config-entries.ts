@@ -3,7 +3,7 @@
  * cluster's own servers, and publish-round.ts writes them to the primary. This file passes the results between the two.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { BoundedMap, type Defaults, resolveDefaults } from '#base'
+import { BoundedMap } from '#base'
 import type { HttpClient } from '#client'
 import { throwMostUrgent } from '../../api/rejections.ts'
 import type { CustomResourceKind, CustomResourceObject } from '../../definitions/custom-resources.ts'
@@ -12,7 +12,7 @@ import { FLAT_SERVICE_NAMING, type ServiceNaming } from '../../definitions/namin
 import { ConfigEntryOwnership, hasFinalizer, isMarkedForDeletion } from './entry-claims.ts'
 import type { FederationView, LocalAndPrimaryDatacenters } from './entry-copies.ts'
 import type { LocalPlace } from './local-stores.ts'
-import { type LocalRound, type PublishFeedback, syncLocalRecords, wantsLocalEntries } from './local-sync.ts'
+import { hasLocalEntries, type LocalRound, type PublishFeedback, syncLocalRecords } from './local-sync.ts'
 import { localVerdictOf } from './local-verdicts.ts'
 import { OverwriteReporter } from './overwrite-events.ts'
 import { type EntryWriter, type PublishInputs, readPrimary, reportOutage } from './publish-inputs.ts'
@@ -27,7 +27,6 @@ import {
 
 /** The release's settings that affect how entries are written. */
 export interface ConfigEntriesOptions extends Pick<FederationView, 'needsGrants'> {
-  readonly defaults: Defaults
   readonly isInvited: boolean
 }
 
@@ -52,7 +51,7 @@ interface SyncListener {
 }
 
 const MAX_REMEMBERED_WITHDRAWALS = 10_000
-const NO_FEEDBACK: PublishFeedback = { released: new Map(), flatNames: new Map(), superseded: new Map() }
+const NO_FEEDBACK: PublishFeedback = { released: new Map(), flatNames: new Map() }
 
 export class ConfigEntrySync {
   readonly #scope: ConfigEntriesOptions & { readonly kind: CustomResourceKind; readonly place: LocalPlace }
@@ -76,7 +75,7 @@ export class ConfigEntrySync {
     this.#scope = { ...options, kind, place }
     this.#naming = naming
     this.#dependencies = dependencies
-    this.#status = new ResourceStatusWriter(kind, options.defaults.localEntries, dependencies)
+    this.#status = new ResourceStatusWriter(kind, dependencies)
     this.#overwrites = new OverwriteReporter(kind, dependencies)
   }
 
@@ -92,11 +91,6 @@ export class ConfigEntrySync {
   /** Whether the federation's entries may still depend on deleted resources. */
   get hasTombstones(): boolean {
     return (this.#latest?.round.tombstones.size ?? 0) > 0
-  }
-
-  /** Whether the last local run could not store an entry. A rejected overlay does not fail the run. */
-  get hasFailedWrites(): boolean {
-    return (this.#latest?.round.errors.size ?? 0) > 0
   }
 
   /** Runs the local step. @throws a transient error, or else the rejection of an entry */
@@ -117,17 +111,17 @@ export class ConfigEntrySync {
         throw error
       },
     )
-    const reported = (round.mode === 'entries' ? claims.all : []).filter((claim) => {
+    const reported = (round.isLocal ? claims.all : []).filter((claim) => {
       const failure = round.failures.get(claim)
       if (isOutdatedObject(failure) || (failure === undefined && isMarkedForDeletion(claim.object))) return false
       status.note(claim.object, { Synced: failure ? failed(failure) : localVerdictOf(claim, round, feedback) })
       return true
     })
     this.#latest = { ...inputs, round }
-    for (const key of round.mode === 'entries' ? round.withdrawn : []) this.#withdrawnHere.set(key, true)
+    for (const key of round.withdrawn) this.#withdrawnHere.set(key, true)
     for (const key of this.#withdrawnHere.keys()) if (claims.ownerOf(key)) this.#withdrawnHere.delete(key)
     this.#dependencies.onStored?.()
-    const failures = [...round.failures.values(), ...(round.mode === 'entries' ? round.errors.values() : [])]
+    const failures = [...round.failures.values(), ...round.errors.values()]
     for (const { object } of reported) await status.write(object).catch((error: unknown) => failures.push(error))
     if (round.isWaiting) this.#dependencies.onWaiting?.('local')
     throwMostUrgent(failures)
@@ -182,7 +176,7 @@ export class ConfigEntrySync {
 
   /** A local entry stays in effect while the servers are unreachable, so its condition stays too. */
   async #reportUnknownRecords(objects: readonly CustomResourceObject[], error: unknown): Promise<void> {
-    const keepsConditions = wantsLocalEntries(this.#scope.kind, this.#scope.defaults)
+    const keepsConditions = hasLocalEntries(this.#scope.kind)
     for (const object of objects) {
       const isKnown = isMarkedForDeletion(object)
         ? !hasFinalizer(object)
@@ -207,7 +201,6 @@ export async function reconcileConfigEntries(
   dependencies: StatusDependencies & { readonly client: HttpClient },
   naming: ServiceNaming = FLAT_SERVICE_NAMING,
   options: ConfigEntriesOptions & { readonly keepsOrphans?: boolean } = {
-    defaults: resolveDefaults(),
     isInvited: false,
     needsGrants: true,
   },

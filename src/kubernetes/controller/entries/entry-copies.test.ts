@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { test } from 'node:test'
-import { NAMING_MODES, resolveDefaults, silentLogger, systemClock } from '#base'
+import { NAMING_MODES, silentLogger, systemClock } from '#base'
 import { eventually } from '../../../../test/support/eventually.ts'
 import { TestBed } from '../../../../test/support/federation.ts'
 import { memberOf, startInvited } from '../../../../test/support/invited.ts'
@@ -41,7 +41,7 @@ test('the same resources in two clusters', { timeout: 120_000 }, async (context)
   async function apply(
     datacenter: Cluster,
     spec: Spec | undefined,
-    { kindName = 'ServiceIntentions', generation = '0.3', meta = {}, keepsOrphans = false } = {},
+    { kindName = 'ServiceIntentions', meta = {}, keepsOrphans = false } = {},
   ) {
     const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === kindName) ?? assert.fail()
     const name = kind.onlyName ?? `stock-${datacenter}`
@@ -49,7 +49,6 @@ test('the same resources in two clusters', { timeout: 120_000 }, async (context)
     const repeatFilter = new MessageDeduplicator(systemClock)
     const dependencies = { api, client: clients[datacenter], clock: systemClock, log: silentLogger, repeatFilter }
     const options = {
-      defaults: resolveDefaults(generation),
       isInvited: datacenter === 'dc2',
       needsGrants: true,
       keepsOrphans,
@@ -83,10 +82,9 @@ test('the same resources in two clusters', { timeout: 120_000 }, async (context)
   }
   await grant()
 
-  await context.test("without a grant, intentions govern the cluster's own pods, from defaults 0.3", async () => {
-    assert.match(await apply('dc2', allowing('shop'), { generation: '0.2' }), /NotGrantedError.*hanse federation grant/)
+  await context.test("without a grant, intentions govern the cluster's own pods", async () => {
     await expectAllowedIn('shop', [])
-    assert.match(await apply('dc2', allowing('shop')), /"True".*only to calls into the pods of/)
+    assert.match(await apply('dc2', allowing('shop')), /"Synced","status":"True".*NotGrantedError/)
     await expectAllowedIn('shop', ['dc2'])
   })
 

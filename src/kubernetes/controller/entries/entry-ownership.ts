@@ -4,10 +4,10 @@
  * Clusters with identical resources share the entry (entry-copies.ts). Different content, or an entry from another tool,
  * is a conflict that the status reports. The annotation `consul.hashicorp.com/migrate-entry: "true"` adopts such an entry.
  */
-import { type Defaults, HanseError } from '#base'
-import type { HttpClient } from '#client'
+import { errorMessageOf, HanseError } from '#base'
+import { clientError, type HttpClient } from '#client'
 import type { ConfigEntry } from '#codec'
-import { copiesOf, isPerDatacenterKind, rankOf, replacesForeignEntry } from '#mesh'
+import { copiesOf, isPerDatacenterKind, LOCAL_KINDS, rankOf, replacesForeignEntry } from '#mesh'
 import type { CustomResourceObject } from '../../definitions/custom-resources.ts'
 import { datacenterOfOwner, isNamedOwner, isVacantOwner, ownerNameOf } from '../../definitions/entry-owners.ts'
 import { MIGRATE_ANNOTATION, takesOver } from './entry-claims.ts'
@@ -28,7 +28,6 @@ import {
 } from './entry-copies.ts'
 import { deleteConfigEntry, writeConfigEntry } from './federation-entries.ts'
 import type { LocalPlace } from './local-stores.ts'
-import { writeOrKeepLastGood } from './rejected-edits.ts'
 import { NotSyncedError } from './resource-status.ts'
 
 /**
@@ -42,9 +41,6 @@ export interface PrimaryAccess {
   /** Client of a local server, with a token that can write config entries in the primary. */
   readonly client: HttpClient
   readonly place: FederationView
-  readonly defaults: Defaults
-  /** Whether the restrictions of an edit that the primary rejects are written anyway. */
-  readonly narrows: boolean
 }
 
 /** The resource that an entry comes from. */
@@ -62,7 +58,7 @@ export const classified = (error: unknown): unknown =>
     ? new NotSyncedError('NotGrantedError', error.message)
     : error
 
-export function conflict(owner: string | undefined, place: LocalPlace, canOverride: boolean): NotSyncedError {
+function conflict(owner: string | undefined, place: LocalPlace, canOverride: boolean): NotSyncedError {
   const scope = datacenterOfOwner(owner ?? '') === place.datacenter ? 'cluster' : 'datacenter'
   const override = canOverride ? `. To enforce this one, annotate it with ${MIGRATE_ANNOTATION}: "true"` : ''
   const message =
@@ -88,7 +84,7 @@ export async function publishEntry(
   entry: ConfigEntry,
   there: ConfigEntry | undefined,
   { object, wasSynced, onPublished }: Source,
-  { client, place, defaults, narrows }: PrimaryAccess,
+  { client, place }: PrimaryAccess,
 ): Promise<string | undefined> {
   if (isReservedForPrimary(place.datacenter, entry, place)) return compareProvider(entry, there, place)
   const write = async (next: ConfigEntry) => {
@@ -96,7 +92,7 @@ export async function publishEntry(
     await onPublished?.(next)
   }
   const owner = there && ownerOfEntry(there, place)
-  // An earlier release has replicated this entry, which the servers ignore.
+  // A stored replica of another datacenter's entry, which the servers ignore.
   if (isPerDatacenterKind(entry.Kind) && owner && datacenterOfOwner(owner) !== place.datacenter) {
     await write(entry)
     return undefined
@@ -116,7 +112,7 @@ export async function publishEntry(
     const outranks = rankOf(self, place) > rankOf(owner ?? '', place)
     const mayReplace =
       replacesForeignEntry({ outranks, adopts, isListed }) ||
-      (outranks && owner !== undefined && defaults.localIntentions && isBarred(owner, there, place))
+      (outranks && owner !== undefined && isBarred(owner, there, place))
     if (!mayReplace && !isSilent(owner, place))
       throw conflict(owner, place, outranks || (!isListed && place.datacenter === place.primaryDatacenter))
     // Listing the previous owner keeps it from adopting the entry back. Consul's controller would never leave the list.
@@ -126,9 +122,12 @@ export async function publishEntry(
   const next = there === undefined ? entry : replacementFor(there, entry, place, alsoListed)
   if (there !== undefined && isSameEntry(there, next)) return undefined
   if (missingGrant !== undefined) throw new NotSyncedError('NotGrantedError', `Permission denied: ${missingGrant}`)
-  // With a local entry, the primary's last accepted version is not what stays in effect here.
-  if (defaults.localEntries && !narrows) await write(next)
-  else await writeOrKeepLastGood(next, there, narrows && (owner === self || isListed), write)
+  await write(next).catch((error: unknown) => {
+    const isRejected = clientError.is(error, 'API_STATUS') && error.facts['statusCode'] !== 403
+    // With a local entry, the primary's last accepted version is not what stays in effect here.
+    if (there === undefined || !isRejected || LOCAL_KINDS.includes(entry.Kind)) throw error
+    throw new Error(`${errorMessageOf(error)}; the last accepted version stays in effect`, { cause: error })
+  })
   return undefined
 }
 

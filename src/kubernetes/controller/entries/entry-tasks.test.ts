@@ -17,7 +17,7 @@ import { ControllerSettings } from '../settings.ts'
 import { FINALIZER } from './entry-claims.ts'
 import { startConfigEntryTasks } from './entry-tasks.ts'
 
-async function start(context: TestContext, defaults: string, clock: Clock = systemClock) {
+async function start(context: TestContext, clock: Clock = systemClock) {
   const ending = new AbortController()
   context.after(() => ending.abort(new Error('the test has ended')))
   const kube = await KubeServer.start(context)
@@ -36,7 +36,6 @@ async function start(context: TestContext, defaults: string, clock: Clock = syst
     name: 'consul',
     namespace: 'consul',
     datacenter: 'dc1',
-    defaults,
     tls: { enabled: true },
     meshGateway: { enabled: true },
   }
@@ -58,7 +57,7 @@ async function start(context: TestContext, defaults: string, clock: Clock = syst
 }
 
 test('a conflict ends as soon as the other cluster has the same content', { timeout: 28_000 }, async (context) => {
-  const { tasks, write, status } = await start(context, '0.4')
+  const { tasks, write, status } = await start(context)
   tasks.globalAclReady.resolve()
   for (const [expected, next] of [
     [/differs/, 'http'],
@@ -71,7 +70,7 @@ test('a conflict ends as soon as the other cluster has the same content', { time
 })
 
 test('the local task and the barrier do not wait for a login at the primary', { timeout: 28_000 }, async (context) => {
-  const { tasks, client, write, status } = await start(context, '0.5')
+  const { tasks, client, write, status } = await start(context)
   const expect = (expected: RegExp) => eventually(`${expected} matches`, () => assert.match(status(), expected))
   await new CatchUp(tasks.publishers, tasks.dependencies).done
   assert.match(status(), /"Synced","status":"True".*"Published","status":"Unknown"/)
@@ -84,7 +83,7 @@ test('the local task and the barrier do not wait for a login at the primary', { 
 })
 
 test("ExportedServices needs no primary, and replaces the copy of another datacenter's", async (context) => {
-  const { tasks, client, kube, group } = await start(context, '0.6')
+  const { tasks, client, kube, group } = await start(context)
   const Meta = { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc2' }
   const Services = [{ Name: 'old', Consumers: [{ Peer: 'partner' }] }]
   await client.expect('PUT', '/v1/config', { body: { Kind: 'exported-services', Name: 'default', Services, Meta } })
@@ -103,60 +102,58 @@ test("ExportedServices needs no primary, and replaces the copy of another datace
   await eventually('the export ends', async () => assert.equal(await stored(), '[]'), { timeoutMs: 10_000 })
 })
 
-for (const defaults of ['0.2', '0.6']) {
-  test(`with defaults ${defaults}, a rejected resource backs off until it or its protocol changes`, async (context) => {
-    const clock = new ManualClock()
-    const { tasks, client, kube, group } = await start(context, defaults, clock)
-    tasks.globalAclReady.resolve()
-    const permissions = [{ action: 'allow', http: { pathPrefix: '/' } }]
-    const put = (name: string, source: object) => {
-      const metadata = { name, namespace: 'shop', finalizers: [FINALIZER] }
-      const object = { metadata, spec: { destination: { name }, sources: [{ name: 'ui', ...source }] } }
-      kube.put(`${group}/serviceintentions/${name}`, object)
+test('a rejected resource backs off until it or its protocol changes', async (context) => {
+  const clock = new ManualClock()
+  const { tasks, client, kube, group } = await start(context, clock)
+  tasks.globalAclReady.resolve()
+  const permissions = [{ action: 'allow', http: { pathPrefix: '/' } }]
+  const put = (name: string, source: object) => {
+    const metadata = { name, namespace: 'shop', finalizers: [FINALIZER] }
+    const object = { metadata, spec: { destination: { name }, sources: [{ name: 'ui', ...source }] } }
+    kube.put(`${group}/serviceintentions/${name}`, object)
+  }
+  const status = (name: string) =>
+    JSON.stringify(kube.objects.get(`${group}/namespaces/shop/serviceintentions/${name}/status`))
+  const requests = context.mock.method(client, 'request')
+  const writes = () => requests.mock.calls.filter(({ arguments: [method] }) => method === 'PUT').length
+  const advanceUntil = (stepMs: number, limitMs: number, check: () => unknown) => {
+    const endMs = clock.nowMs() + limitMs
+    const step = () => {
+      if (clock.nowMs() < endMs) clock.advance(stepMs)
+      return check()
     }
-    const status = (name: string) =>
-      JSON.stringify(kube.objects.get(`${group}/namespaces/shop/serviceintentions/${name}/status`))
-    const requests = context.mock.method(client, 'request')
-    const writes = () => requests.mock.calls.filter(({ arguments: [method] }) => method === 'PUT').length
-    const advanceUntil = (stepMs: number, limitMs: number, check: () => unknown) => {
-      const endMs = clock.nowMs() + limitMs
-      const step = () => {
-        if (clock.nowMs() < endMs) clock.advance(stepMs)
-        return check()
-      }
-      return eventually('the tasks have run', step, { pollMs: 5, timeoutMs: 15_000 })
-    }
-    /** The limit is far below the backoff. */
-    const syncsSoon = (name: string) =>
-      advanceUntil(10, 5 * SECOND_MS, () => assert.doesNotMatch(status(name) ?? 'False', /False|Unknown/))
-    const nextRetry = async () => {
-      const before = writes()
-      await advanceUntil(SECOND_MS / 2, MINUTE_MS, () => writes() > before)
-    }
-
-    for (const name of ['web', 'cart']) put(name, { permissions })
-    const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === 'ServiceIntentions') ?? assert.fail()
-    startConfigEntryTasks(tasks, kind, FLAT_SERVICE_NAMING)
-    await advanceUntil(100, MINUTE_MS, () => assert.match(status('cart'), /protocol/))
-    const pass = (ms: number, endMs = clock.nowMs() + ms) => advanceUntil(SECOND_MS, ms, () => clock.nowMs() >= endMs)
-    await pass(MINUTE_MS)
+    return eventually('the tasks have run', step, { pollMs: 5, timeoutMs: 15_000 })
+  }
+  /** The limit is far below the backoff. */
+  const syncsSoon = (name: string) =>
+    advanceUntil(10, 5 * SECOND_MS, () => assert.doesNotMatch(status(name) ?? 'False', /False|Unknown/))
+  const nextRetry = async () => {
     const before = writes()
-    await pass(2 * MINUTE_MS)
-    assert.ok(writes() - before <= 30, `${writes() - before} writes`)
+    await advanceUntil(SECOND_MS / 2, MINUTE_MS, () => writes() > before)
+  }
 
-    await nextRetry()
-    await client.expect('PUT', '/v1/config', { body: { Kind: 'service-defaults', Name: 'web', Protocol: 'http' } })
-    await syncsSoon('web')
-    put('db', { action: 'allow' })
-    await syncsSoon('db')
-    put('cart', { action: 'allow' })
-    await syncsSoon('cart')
-  })
-}
+  for (const name of ['web', 'cart']) put(name, { permissions })
+  const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === 'ServiceIntentions') ?? assert.fail()
+  startConfigEntryTasks(tasks, kind, FLAT_SERVICE_NAMING)
+  await advanceUntil(100, MINUTE_MS, () => assert.match(status('cart'), /protocol/))
+  const pass = (ms: number, endMs = clock.nowMs() + ms) => advanceUntil(SECOND_MS, ms, () => clock.nowMs() >= endMs)
+  await pass(MINUTE_MS)
+  const before = writes()
+  await pass(2 * MINUTE_MS)
+  assert.ok(writes() - before <= 30, `${writes() - before} writes`)
+
+  await nextRetry()
+  await client.expect('PUT', '/v1/config', { body: { Kind: 'service-defaults', Name: 'web', Protocol: 'http' } })
+  await syncsSoon('web')
+  put('db', { action: 'allow' })
+  await syncsSoon('db')
+  put('cart', { action: 'allow' })
+  await syncsSoon('cart')
+})
 
 for (const name of ['..', 'web\n', 'web/']) {
   test(`intentions for ${JSON.stringify(name)} leave neither an entry nor a tombstone`, async (context) => {
-    const { tasks, client, kube, group } = await start(context, '0.6')
+    const { tasks, client, kube, group } = await start(context)
     tasks.globalAclReady.resolve()
     const metadata = { name: 'dots', namespace: 'shop', finalizers: [FINALIZER] }
     const spec = { destination: { name }, sources: [{ name: 'ui', action: 'deny' }] }
@@ -176,14 +173,7 @@ for (const name of ['..', 'web\n', 'web/']) {
     const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === 'ServiceIntentions') ?? assert.fail()
     startConfigEntryTasks(tasks, kind, FLAT_SERVICE_NAMING)
     await expectCounts(1)
-    const requests = context.mock.method(client, 'request')
     put({ deletionTimestamp: '2026-01-01T00:00:00Z' })
     await expectCounts(0)
-    const deletions = requests.mock.calls.filter(({ arguments: [method] }) => method === 'DELETE')
-    // Older servers read the name only from the path.
-    assert.deepEqual(
-      new Set(deletions.map(({ arguments: [, path] }) => !path.endsWith('/'))),
-      new Set([name === 'web/']),
-    )
   })
 }

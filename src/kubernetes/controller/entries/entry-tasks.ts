@@ -2,7 +2,7 @@
  * Starts the leader's two tasks for each kind of custom resource, and triggers them when the servers' entries change. The
  * local task needs only the cluster's own servers, so that an unreachable primary delays only the publish task.
  */
-import { errorMessageOf, HOUR_MS, raceWithAbort, resolveDefaults, SECOND_MS, sleep } from '#base'
+import { errorMessageOf, HOUR_MS, raceWithAbort, SECOND_MS, sleep } from '#base'
 import { isPerDatacenterKind, LOCAL_KINDS } from '#mesh'
 import { Informer } from '../../api/informer.ts'
 import type { CustomResourceKind, CustomResourceObject } from '../../definitions/custom-resources.ts'
@@ -17,7 +17,7 @@ import { ConfigEntrySync } from './config-entries.ts'
 import { CoverageReporter } from './coverage-task.ts'
 import { watchEntries } from './entry-watches.ts'
 import { localEntriesQuery, localEntryStore } from './local-stores.ts'
-import { wantsLocalEntries } from './local-sync.ts'
+import { hasLocalEntries } from './local-sync.ts'
 import type { EntryWriter } from './publish-inputs.ts'
 
 const RESYNC_MS = 30 * SECOND_MS
@@ -40,9 +40,8 @@ export function startConfigEntryTasks(
 ): void {
   const { settings, dependencies } = tasks
   const { clock, log } = dependencies
-  const defaults = resolveDefaults(settings.defaults)
   const place = { datacenter: settings.datacenter, cluster: settings.cluster }
-  const options = { defaults, isInvited: joinsByInvitation(settings), needsGrants: settings.acls.manage }
+  const options = { isInvited: joinsByInvitation(settings), needsGrants: settings.acls.manage }
   /** Since when the publish task has been waiting for a response. */
   let silentSinceMs: number | undefined
   let hasResponded = false
@@ -66,7 +65,7 @@ export function startConfigEntryTasks(
     ...(meetsFederationPrerequisites(settings) || hasExternalServers(settings)
       ? [{ path: `/v1/config/${kind.entryKind}` }]
       : []),
-    ...(wantsLocalEntries(kind, defaults) ? [localEntriesQuery(kind, place)] : []),
+    ...(hasLocalEntries(kind) ? [localEntriesQuery(kind, place)] : []),
   ]
   for (const query of queries)
     void firstResource.promise.then(() => watchEntries(tasks, query, WATCH_PAUSE_MS, onChange))
@@ -85,9 +84,7 @@ export function startConfigEntryTasks(
     if (objects.all.length > 0) firstResource.resolve()
     const keepsOrphans = tasks.secrets.has(tasks.names.restoreMarker)
     const inputs = { objects: objects.all, client: tasks.servers.as('local'), keepsOrphans }
-    await tasks.rejectedEntries
-      .track(local, sync.syncLocally(inputs), () => sync.hasFailedWrites)
-      .catch(unlessEmpty('local'))
+    await tasks.rejectedEntries.track(local, sync.syncLocally(inputs)).catch(unlessEmpty('local'))
   }
   const publish = async (): Promise<void> => {
     if (!sync.knowsRecords) return
@@ -102,7 +99,7 @@ export function startConfigEntryTasks(
     }
   }
   // A resource keeps its finalizer, or lacks a current condition, until its change is stored and published.
-  const isReported = () => sync.knowsRecords || !wantsLocalEntries(kind, defaults)
+  const isReported = () => sync.knowsRecords || !hasLocalEntries(kind)
   const local = tasks.startPublisher(`resources of kind ${kind.kind}`, RESYNC_MS, syncLocally, isReported)
   const publisher = tasks.startSync(`config entries of kind ${kind.entryKind}`, RESYNC_MS, publish)
   const isStalled = () => silentSinceMs !== undefined && clock.nowMs() - silentSinceMs >= PRIMARY_PATIENCE_MS
@@ -124,7 +121,7 @@ export function startLocalEntryCleanup(tasks: LeaderTasks): void {
     await tasks.localAclReady.promise
     for (const entryKind of LOCAL_KINDS) {
       const store = localEntryStore({ entryKind }, tasks.settings, tasks.servers.as('local'))
-      for (const { entry } of (await store.list())?.values() ?? []) await store.delete(entry)
+      for (const { entry } of (await store.list()).values()) await store.delete(entry)
     }
   })
 }

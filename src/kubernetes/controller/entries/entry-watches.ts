@@ -55,11 +55,11 @@ export class RejectedEntryWatch {
     this.#context = context
   }
 
-  /** Returns the result of a task's run, and notes it. @param hasRejection - for a run that succeeds despite one */
-  async track<T>(task: Reconciler, run: Promise<T>, hasRejection = () => false): Promise<T> {
+  /** Returns the result of a task's run, and notes it. */
+  async track<T>(task: Reconciler, run: Promise<T>): Promise<T> {
     try {
       const result = await run
-      this.#set(task, hasRejection())
+      this.#set(task, false)
       return result
     } catch (error) {
       this.#set(task, isEntryRejection(error))

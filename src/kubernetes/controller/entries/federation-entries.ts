@@ -2,7 +2,7 @@
  * Reads and writes the federation's config entries, which the primary stores and the other datacenters replicate.
  */
 import { foldCase, HanseError } from '#base'
-import { encodePathSegment, type HttpClient, nonNullList, type QueryParams } from '#client'
+import { type HttpClient, nonNullList, type QueryParams } from '#client'
 import { any, bool, type ConfigEntry, configEntryName, configEntryToJson } from '#codec'
 import { decodeEntryValue, normalizeEntry } from '#mesh'
 import type { CustomResourceKind } from '../../definitions/custom-resources.ts'
@@ -65,18 +65,12 @@ export async function deleteConfigEntry(
   if (!deleted) throw new Error('the config entry was modified concurrently')
 }
 
-/** What the servers remove from a path, such as `..`, or reject in it. */
-const UNFIT_FOR_PATH = /\/\/|\/\.{1,2}(?:\/|$)|[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u
-
-/** Deletes an entry below its kind's path. The name goes in the query only if it must, because servers before 0.6.0 ignore it. */
+/** Deletes an entry below its kind's path. The name goes in the query, because not every name is valid in a path. */
 export function sendDeletion(
   client: HttpClient,
   base: string,
   entry: ConfigEntry,
   query: QueryParams,
 ): Promise<boolean> {
-  const name = configEntryName(entry)
-  const fitsPath = !UNFIT_FOR_PATH.test(`/${name}`)
-  const path = `${base}/${fitsPath ? encodePathSegment(name) : ''}`
-  return client.send('DELETE', { path, kind: bool }, { query: fitsPath ? query : { ...query, name } })
+  return client.send('DELETE', { path: `${base}/`, kind: bool }, { query: { ...query, name: configEntryName(entry) } })
 }

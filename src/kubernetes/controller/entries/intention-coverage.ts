@@ -98,14 +98,14 @@ export class IntentionCoverage {
   readonly #inNamespace = new SetMap<UncoveredService>()
   /** By the destinations that apply in any namespace: `*`, and flat names. */
   readonly #anywhere = new SetMap<UncoveredService>()
-  /** The destinations that match a service in the federation; undefined if the servers do not report their services. */
-  readonly #existing: ReadonlySet<string> | undefined
+  /** The destinations that match a service in the federation. */
+  readonly #existing: ReadonlySet<string>
 
-  constructor(survey: SidecarSurvey, locations: readonly ServiceLocation[] | undefined, naming: ServiceNaming) {
+  constructor(survey: SidecarSurvey, locations: readonly ServiceLocation[], naming: ServiceNaming) {
     this.#naming = naming
     this.#meshNamespaces = survey.meshNamespaces
-    this.#existing = locations && new Set(locations.flatMap(({ Service }) => matchingIntentionPatterns(Service)))
-    const external = new Set(locations?.flatMap(({ Service, IsExternal }) => (IsExternal ? Service : [])))
+    this.#existing = new Set(locations.flatMap(({ Service }) => matchingIntentionPatterns(Service)))
+    const external = new Set(locations.flatMap(({ Service, IsExternal }) => (IsExternal ? Service : [])))
     for (const service of survey.uncovered) {
       const names = [service.name, ...service.identities]
       const flat = naming.hasFlatNames ? names : []
@@ -145,9 +145,7 @@ export class IntentionCoverage {
     const namespace = this.#naming.hasQualifiedNames && name !== '*' ? splitQualifiedName(name).namespace : own
     if (!isSurveyed(namespace))
       return { reason: 'NotObserved', message: `the pods of namespace "${namespace}" are excluded from injection` }
-    if (this.#existing === undefined)
-      return { reason: 'NotObserved', message: 'the servers predate 0.6.0, and do not report where services run' }
-    if (names.some((each) => this.#existing?.has(each))) return undefined
+    if (names.some((each) => this.#existing.has(each))) return undefined
     return { reason: 'DestinationNotFound', message: `the destination ${JSON.stringify(name)} does not exist yet` }
   }
 
@@ -157,11 +155,6 @@ export class IntentionCoverage {
     const more = keys.length > MAX_NAMED ? ` and ${keys.length - MAX_NAMED} more` : ''
     const subject = `${keys.length === 1 ? 'Service' : 'Services'} ${keys.slice(0, MAX_NAMED).join(', ')}${more}`
     const message = `pods of the ${subject} have no sidecar, so they accept any caller`
-    return this.#existing === undefined
-      ? {
-          reason: 'NotObserved',
-          message: `${message}; servers before 0.6.0 do not report whether a gateway guards them`,
-        }
-      : { reason: 'PodsWithoutSidecar', message, isByWildcard }
+    return { reason: 'PodsWithoutSidecar', message, isByWildcard }
   }
 }

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NAMING_MODES, type NamingMode, resolveDefaults, silentLogger, systemClock } from '#base'
+import { NAMING_MODES, type NamingMode, silentLogger, systemClock } from '#base'
 import { eventually } from '../../../../test/support/eventually.ts'
 import { KubeServer } from '../../../../test/support/kube-api.ts'
 import { testServers } from '../../../../test/support/servers.ts'
@@ -31,7 +31,7 @@ test('unchecked resources', { timeout: 60_000 }, async (context) => {
   context.after(() => api.close())
   const repeatFilter = new MessageDeduplicator(systemClock)
   const dependencies = { api, client, clock: systemClock, log: silentLogger, repeatFilter }
-  const options = { defaults: resolveDefaults('0.5'), isInvited: false, needsGrants: false }
+  const options = { isInvited: false, needsGrants: false }
   const place = { datacenter: 'dc1', primaryDatacenter: 'dc1' }
   const apply = (kindName: string, objects: readonly CustomResourceObject[], mode: NamingMode = 'flat') => {
     const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === kindName) ?? assert.fail()

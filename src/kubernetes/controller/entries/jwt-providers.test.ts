@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { test } from 'node:test'
-import { NAMING_MODES, NEWEST_DEFAULTS, resolveDefaults, silentLogger, systemClock } from '#base'
+import { NAMING_MODES, silentLogger, systemClock } from '#base'
 import { decodeEntryJson } from '#mesh'
 import { TestBed } from '../../../../test/support/federation.ts'
 import { KubeServer } from '../../../../test/support/kube-api.ts'
@@ -38,7 +38,7 @@ test('JWTProviders', { timeout: 120_000 }, async (context) => {
   context.after(() => bed.stop())
   const token: string = randomUUID()
   const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: token } }
-  const dc1 = await bed.make({ name: 'dc1', token, settings: { acl, defaults: NEWEST_DEFAULTS } })
+  const dc1 = await bed.make({ name: 'dc1', token, settings: { acl } })
   dc1.startServer()
   await dc1.ready()
   const kube = await KubeServer.start(context)
@@ -50,7 +50,7 @@ test('JWTProviders', { timeout: 120_000 }, async (context) => {
     const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === name) ?? assert.fail()
     const repeatFilter = new MessageDeduplicator(systemClock)
     const dependencies = { api, client: dc1.client, clock: systemClock, log: silentLogger, repeatFilter }
-    const options = { defaults: resolveDefaults(NEWEST_DEFAULTS), isInvited: false, needsGrants: true }
+    const options = { isInvited: false, needsGrants: true }
     const place = { datacenter, primaryDatacenter: 'dc1' }
     await reconcileConfigEntries(kind, objects, place, dependencies, { ...NAMING_MODES.flat, ...RELEASE }, options)
     const { metadata } = objects[0] ?? assert.fail()

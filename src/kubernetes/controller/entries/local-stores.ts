@@ -1,17 +1,16 @@
 /**
- * The two places in which a cluster's own servers keep its resources: local entries, and the overlays of defaults 0.3
- * and 0.4. No request leaves the datacenter.
+ * A cluster's records in its own servers: local entries, and the stored overlays that those replace. No request leaves
+ * the datacenter.
  */
 import { errorMessageOf } from '#base'
-import { clientError, type HttpClient, lacksLocalEntries, nonNullList } from '#client'
+import { clientError, type HttpClient, nonNullList } from '#client'
 import { type ConfigEntry, configEntryName, configEntryToJson, LocalEntryStatus } from '#codec'
 import { API_WRITER, decodeEntryValue, normalizeEntry, SOURCE_DATACENTER_META_KEY } from '#mesh'
 import type { CustomResourceKind } from '../../definitions/custom-resources.ts'
 import { ownerNameOf } from '../../definitions/entry-owners.ts'
-import { RECORD_APIS, readRecords, writeRecords } from '../../record-client.ts'
+import { RECORD_APIS } from '../../record-apis.ts'
 import { isSameEntry, type LocalAndPrimaryDatacenters } from './entry-copies.ts'
 import { entryKeyOf, sendDeletion } from './federation-entries.ts'
-import { writeOrKeepLastGood } from './rejected-edits.ts'
 
 const PATH = '/v1/internal/local-entries'
 
@@ -35,7 +34,7 @@ export interface LocalRecord extends LocalWrite {
   readonly problems: readonly string[]
   /** Unlike problems, these leave the resource synced. */
   readonly warnings?: readonly string[]
-  /** The digests of the cluster's earlier versions, if the servers report them. */
+  /** The digests of the cluster's earlier versions. */
   readonly earlierVersions?: readonly string[] | null
 }
 
@@ -43,8 +42,7 @@ export interface LocalRecord extends LocalWrite {
 export type LocalRecords = ReadonlyMap<string, LocalRecord>
 
 export interface LocalStore {
-  /** @returns undefined if the server predates the store */
-  list(): Promise<LocalRecords | undefined>
+  list(): Promise<LocalRecords>
   isCurrent(stored: LocalRecord, write: LocalWrite): boolean
   /** @throws the servers' errors, which say what remains in effect */
   put(write: LocalWrite, stored: LocalRecord | undefined): Promise<void>
@@ -55,9 +53,6 @@ export interface LocalStore {
 }
 
 const statusCodeOf = (error: unknown) => (clientError.is(error, 'API_STATUS') ? error.facts['statusCode'] : undefined)
-
-/** Whether a write failed because some server of the datacenter predates local entries. */
-export const areServersTooOld = (error: unknown): boolean => lacksLocalEntries(error) || statusCodeOf(error) === 409
 
 /** The request that lists a cluster's local entries of a kind. It can block. */
 export const localEntriesQuery = ({ entryKind }: Pick<CustomResourceKind, 'entryKind'>, { cluster }: LocalPlace) => ({
@@ -88,13 +83,8 @@ export function localEntryStore(
   }
   return {
     async list() {
-      try {
-        const records = (await client.get({ path, kind: nonNullList(LocalEntryStatus) }, { query })).map(recordOf)
-        return new Map(records.map((each) => [entryKeyOf(each.entry), each]))
-      } catch (error) {
-        if (lacksLocalEntries(error)) return undefined
-        throw error
-      }
+      const records = (await client.get({ path, kind: nonNullList(LocalEntryStatus) }, { query })).map(recordOf)
+      return new Map(records.map((each) => [entryKeyOf(each.entry), each]))
     },
     isCurrent: (stored, { entry, isPublished, takesOver }) =>
       !stored.isWithdrawn &&
@@ -106,7 +96,7 @@ export function localEntryStore(
       try {
         await client.expect('PUT', PATH, { query: { ...query, ...flags }, body: configEntryToJson(entry) })
       } catch (error) {
-        const isRejected = statusCodeOf(error) !== undefined && statusCodeOf(error) !== 403 && !areServersTooOld(error)
+        const isRejected = statusCodeOf(error) !== undefined && statusCodeOf(error) !== 403
         if (!isRejected || stored === undefined || stored.isWithdrawn) throw error
         const exception =
           entry.Kind === 'service-intentions'
@@ -126,32 +116,18 @@ export function localEntryStore(
   }
 }
 
-/** @param client - adds the cluster's name to each request that has none */
-export function overlayStore(client: HttpClient): LocalStore {
+/**
+ * The ServiceIntentions of an invited cluster that were stored without local entries. They stay in effect until deleted.
+ *
+ * @param client - adds the cluster's name to each request that has none
+ */
+export function overlayStore(client: HttpClient) {
   const api = RECORD_APIS.localIntentions
-  const decode = (json: unknown) => normalizeEntry(decodeEntryValue(json))
-  const ownerOf = ({ Meta }: ConfigEntry) => Meta?.[SOURCE_DATACENTER_META_KEY] ?? API_WRITER
-  const remove = async (entry: ConfigEntry) => {
-    await client.expect('DELETE', api.path, { query: { name: configEntryName(entry) } })
-  }
   return {
-    async list() {
-      const own = (await readRecords(client, api))?.map(decode)
-      if (!own?.length) return own && new Map()
-      const all = (await client.get(api, { query: { cluster: '*' } })).map(decode)
-      const enforcedByName = new Map(all.map((each) => [entryKeyOf(each), each]))
-      const recordOf = (entry: ConfigEntry): LocalRecord => {
-        const enforced = enforcedByName.get(entryKeyOf(entry)) ?? entry
-        const isHidden = ownerOf(enforced) !== ownerOf(entry) && !isSameEntry({ ...enforced, Meta: entry.Meta }, entry)
-        const hiddenBy = isHidden ? ownerOf(enforced) : undefined
-        return { entry, isPublished: true, takesOver: false, index: 0, isWithdrawn: false, hiddenBy, problems: [] }
-      }
-      return new Map(own.map((entry) => [entryKeyOf(entry), recordOf(entry)]))
+    list: async (): Promise<readonly ConfigEntry[]> =>
+      (await client.get(api)).map((json) => normalizeEntry(decodeEntryValue(json))),
+    async withdraw(entry: ConfigEntry): Promise<void> {
+      await client.expect('DELETE', api.path, { query: { name: configEntryName(entry) } })
     },
-    isCurrent: (stored, { entry }) => isSameEntry(stored.entry, entry),
-    put: ({ entry }, stored) =>
-      writeOrKeepLastGood(entry, stored?.entry, true, (each) => writeRecords(client, api, configEntryToJson(each))),
-    withdraw: remove,
-    delete: (entry) => remove(entry).then(() => true),
   }
 }

@@ -2,10 +2,11 @@
  * Tests the local task and the publish task together, against a primary and an invited datacenter with real servers.
  */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
-import { resolveDefaults, silentLogger, systemClock } from '#base'
+import { type TestContext, test } from 'node:test'
+import { silentLogger, systemClock } from '#base'
 import { HttpClient } from '#client'
 import { ResolvedHost } from '#codec'
+import { SOURCE_DATACENTER_META_KEY } from '#mesh'
 import { eventually } from '../../../../test/support/eventually.ts'
 import { TestBed } from '../../../../test/support/federation.ts'
 import {
@@ -59,13 +60,12 @@ test('a resource governs its own cluster', { timeout: 120_000 }, async (context)
 
   /** Reconciles a cluster that has one resource, or none, and returns that resource's conditions. */
   async function apply(owner: string, object?: CustomResourceObject, more: Record<string, string | boolean> = {}) {
-    const { kindName = 'ServiceIntentions', generation = '0.5', keepsOrphans = false, routingScope = '' } = more
+    const { kindName = 'ServiceIntentions', keepsOrphans = false, routingScope = '' } = more
     const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === kindName) ?? assert.fail()
     const { client, place } = connect(owner)
     const repeatFilter = new MessageDeduplicator(systemClock)
     const dependencies = { api, client, clock: systemClock, log: silentLogger, repeatFilter }
     const options = {
-      defaults: resolveDefaults(String(generation)),
       isInvited: place.datacenter === 'dc2',
       needsGrants: true,
       keepsOrphans: keepsOrphans === true,
@@ -180,11 +180,6 @@ test('a resource governs its own cluster', { timeout: 120_000 }, async (context)
     assert.match(await apply('dc1', intentions('api', ['web'], SCOPED)), /^Synced=True.*\nPublished=False ClusterScope/)
     assert.match(await published('api'), /not found/)
     assert.equal(await allows('dc1', 'web', 'api'), true)
-    assert.match(
-      await apply('dc1', intentions('api', ['web'], SCOPED), { generation: '0.4' }),
-      /^Synced=False.*0\.5[^\n]*$/,
-    )
-    assert.match(await published('api'), /not found/)
   })
 
   await context.test("the release's routing scope applies to routers and splitters without an annotation", async () => {
@@ -204,33 +199,64 @@ test('a resource governs its own cluster', { timeout: 120_000 }, async (context)
     assert.match(await apply('dc1', intentions('shop', ['web']), { routingScope: 'cluster' }), /Published=True/)
   })
 
-  await context.test('the defaults move intentions between overlays and local entries', async () => {
-    const overlays = () => read('dc2', '/v1/internal/local-intentions')
-    for (const generation of ['0.4', '0.5', '0.4']) {
-      await apply('dc2', intentions('api', ['web']), { generation })
-      assert.equal(await allows('dc2', 'web', 'api'), true)
-      assert.deepEqual(
-        [(await overlays()) === '[]', (await records('dc2')).length],
-        generation === '0.5' ? [true, 1] : [false, 0],
-      )
+  /** Records the decisions for `web` and `cart` after each of a cluster's writes. @param fails - whether local entries fail */
+  function watchDecisions(t: TestContext, owner: string, destination: string, fails = () => false) {
+    const { client } = connect(owner)
+    const send = client.request.bind(client)
+    const seen = new Set<string>()
+    const watched: typeof send = async (method, path, options) => {
+      if (method === 'PUT' && path.endsWith('local-entries') && fails()) throw new Error('no leader')
+      const response = await send(method, path, options)
+      if (method !== 'GET')
+        seen.add(`${await allows(owner, 'web', destination)} ${await allows(owner, 'cart', destination)}`)
+      return response
     }
-    await clear('dc2')
-    assert.equal(await overlays(), '[]')
-    await apply('dc1', intentions('old', ['web']), { generation: '0.4' })
-    await apply('dc1', intentions('old', ['web'], DELETED))
-    assert.match(await published('old'), /not found/)
+    t.mock.method(client, 'request', watched)
+    return seen
+  }
+  const storedIntentions = (Name: string, owner: string) => ({
+    Kind: 'service-intentions',
+    Name,
+    Sources: [
+      { Name: '*', Action: 'allow' },
+      { Name: 'cart', Action: 'deny' },
+    ],
+    Meta: { 'external-source': 'kubernetes', [SOURCE_DATACENTER_META_KEY]: owner },
   })
 
-  await context.test('with older servers, it applies as with defaults 0.4', async (t) => {
-    const { client } = connect('dc2')
-    const send = client.request.bind(client)
-    const older: typeof send = (method, path, options) =>
-      send(method, path.replace('local-entries', 'unknown'), options)
-    t.mock.method(client, 'request', older)
-    assert.match(await apply('dc2', intentions('api', ['web'])), /^Synced=True.*as with defaults 0\.4/)
-    assert.equal(await allows('dc2', 'web', 'api'), true)
-    await apply('dc2')
+  await context.test('a stored overlay holds until a local entry replaces it, or its resource is gone', async (t) => {
+    const path = '/v1/internal/local-intentions'
+    const store = () => dc2.client.expect('PUT', path, { body: storedIntentions('api', 'dc2') })
+    await store()
+    let isFailing = true
+    const seen = watchDecisions(t, 'dc2', 'api', () => isFailing)
+    await apply('dc2', undefined, { keepsOrphans: true })
+    assert.match(await apply('dc2', intentions('api', ['*', '!cart'])), /^Synced=False.*no leader/)
+    assert.match(await read('dc2', path), /cart/)
+    isFailing = false
+    assert.match(await apply('dc2', intentions('api', ['*', '!cart'])), /^Synced=True/)
+    assert.deepEqual([await read('dc2', path), (await records('dc2')).length, [...seen]], ['[]', 1, ['true false']])
+    await clear('dc2')
+    await store()
+    await apply('dc2', intentions('api', ['*', '!cart'], DELETED))
+    assert.equal(await read('dc2', path), '[]')
   })
+
+  await context.test(
+    'a resource that is only published gets its local entry without a change of decisions',
+    async (t) => {
+      const publish = (name: string) =>
+        dc1.client.expect('PUT', '/v1/config', { query: { publish: true }, body: storedIntentions(name, 'dc1') })
+      await publish('moved')
+      const seen = watchDecisions(t, 'dc1', 'moved')
+      assert.match(await apply('dc1', intentions('moved', ['*', '!cart'])), /^Synced=True.*\nPublished=True/)
+      assert.deepEqual([...seen], ['true false'])
+      await publish('old')
+      await apply('dc1', intentions('old', ['web'], DELETED))
+      assert.match(await published('old'), /not found/)
+      await clear('dc1')
+    },
+  )
 
   await context.test("a cluster whose lease has expired loses the federation's entry", async (t) => {
     const { client } = connect('dc1/west')
@@ -276,9 +302,6 @@ test('a resource governs its own cluster', { timeout: 120_000 }, async (context)
       assert.match(await read('dc2', '/v1/config/mesh/mesh'), /Permissive/)
     })
     await dc1.server?.stop()
-    const old = await apply('dc2', intentions('own', ['cart']), { generation: '0.4' })
-    assert.match(old, /^Synced=False ConsulAgentError.*only in part.*"web" stays allowed/)
-    await apply('dc2', intentions('own', ['web', 'cart']))
     assert.match(await apply('dc2', intentions('own', ['cart'])), /^Synced=True.*\nPublished=False PrimaryUnreachable/)
     assert.deepEqual([await allows('dc2', 'web', 'own'), await allows('dc2', 'cart', 'own')], [false, true])
     assert.match(await apply('dc2', ...mesh), /^Synced=True.*\nPublished=False PrimaryUnreachable/)
@@ -308,7 +331,7 @@ test('a Destination whose host name does not resolve stays synced, and its condi
     { datacenter: 'dc1', primaryDatacenter: 'dc1' },
     { api, client, clock: systemClock, log: silentLogger, repeatFilter: new MessageDeduplicator(systemClock) },
     FLAT_SERVICE_NAMING,
-    { defaults: resolveDefaults('0.5'), isInvited: false, needsGrants: true },
+    { isInvited: false, needsGrants: true },
   )
   const path = '/apis/consul.hashicorp.com/v1alpha1/namespaces/team/servicedefaults/db/status'
   const { status }: Partial<CustomResourceObject> = kube.objects.get(path) ?? {}

@@ -4,11 +4,10 @@
  *
  * All resources are stored, with or without a grant, so that they still apply when a grant or the primary comes or goes.
  */
-import { type Defaults, foldCase } from '#base'
+import { foldCase } from '#base'
 import type { HttpClient } from '#client'
 import { type ConfigEntry, configEntryName } from '#codec'
-import { API_WRITER, contentDigest, failClosedVersion, LOCAL_KINDS } from '#mesh'
-import { isEntryRejection } from '../../api/rejections.ts'
+import { API_WRITER, failClosedVersion, LOCAL_KINDS } from '#mesh'
 import type { CustomResourceKind } from '../../definitions/custom-resources.ts'
 import {
   type ConfigEntryClaim,
@@ -20,7 +19,6 @@ import {
 import { hasPartIn } from './entry-copies.ts'
 import { type EntriesByName, entryKeyOf, readEntriesIn } from './federation-entries.ts'
 import {
-  areServersTooOld,
   type LocalPlace,
   type LocalRecord,
   type LocalRecords,
@@ -37,15 +35,12 @@ export interface PublishFeedback {
   readonly released: ReadonlyMap<string, number>
   /** Why each replaced entry with a flat name must stay; empty if it may go. */
   readonly flatNames: ReadonlyMap<string, string>
-  /** The digests of the entries that the primary has accepted, although their overlay was rejected. */
-  readonly superseded: ReadonlyMap<string, string>
 }
 
 export interface LocalSyncInputs {
   readonly kind: CustomResourceKind
   readonly claims: ConfigEntryOwnership
   readonly place: LocalPlace
-  readonly defaults: Defaults
   readonly isInvited: boolean
   readonly client: HttpClient
   readonly status: ResourceStatusWriter
@@ -55,9 +50,9 @@ export interface LocalSyncInputs {
 /** The result of one run. The publish task works from it, and so never gets ahead of the local records. */
 export interface LocalRound {
   readonly claims: ConfigEntryOwnership
-  /** Where the resources are stored. With `entries`, the local task also owns the finalizers and `Synced`. */
-  readonly mode: 'entries' | 'overlays' | 'none'
-  /** The records of that mode, without tombstones. */
+  /** Whether the kind has local entries. The local task then also owns the finalizers and `Synced`. */
+  readonly isLocal: boolean
+  /** The records, without tombstones. */
   readonly records: LocalRecords
   readonly tombstones: LocalRecords
   /** The failed writes, by case-folded name. */
@@ -72,9 +67,8 @@ export interface LocalRound {
   readonly isWaiting: boolean
 }
 
-/** Whether a release's resources of a kind are meant to be local entries. */
-export const wantsLocalEntries = ({ entryKind }: CustomResourceKind, defaults: Defaults): boolean =>
-  defaults.localEntries && LOCAL_KINDS.includes(entryKind)
+/** Whether the resources of a kind become local entries. */
+export const hasLocalEntries = ({ entryKind }: CustomResourceKind): boolean => LOCAL_KINDS.includes(entryKind)
 
 const NONE: LocalRecords = new Map()
 
@@ -84,41 +78,19 @@ const filtered = (records: LocalRecords, test: (record: LocalRecord) => boolean)
 /** Each write displaces the record of a cluster whose lease has expired, so it is repeated while another one applies. */
 const isContested = ({ hiddenBy }: LocalRecord): boolean => hiddenBy !== undefined && hiddenBy !== API_WRITER
 
-/** Makes the records match the resources. @throws if the records cannot be read, or those of another mode cannot be deleted */
+/** Makes the records match the resources. @throws if the records cannot be read, or a replaced overlay cannot be deleted */
 export async function syncLocalRecords(inputs: LocalSyncInputs): Promise<LocalRound> {
-  const { kind, place, client, defaults, isInvited } = inputs
+  const { kind, place, client, isInvited } = inputs
   const entries = localEntryStore(kind, place, client)
-  const overlays = overlayStore(client)
-  const stored = LOCAL_KINDS.includes(kind.entryKind) ? await entries.list() : undefined
-  const overlaid = isInvited && kind.entryKind === 'service-intentions' ? await overlays.list() : undefined
-  if (stored && wantsLocalEntries(kind, defaults)) {
-    try {
-      const run = new LocalRun(inputs, 'entries')
-      const records = await run.store(entries, stored, overlaid ?? NONE)
-      return await run.finish(entries, records)
-    } catch (error) {
-      // Stored records show that the servers have supported them, and would hide whatever else is written.
-      if (!areServersTooOld(error) || stored.size > 0) throw error
-    }
-  }
-  const mode = overlaid && defaults.localIntentions ? 'overlays' : 'none'
-  const run = new LocalRun(inputs, mode)
-  let records = mode === 'overlays' ? await run.store(overlays, overlaid ?? NONE, NONE) : NONE
-  if (mode === 'none') for (const { entry } of overlaid?.values() ?? []) await overlays.delete(entry)
-  // After the defaults were lowered. The overlays come first, so that no deny lapses.
-  const obsolete = filtered(
-    stored ?? NONE,
-    (each) => !each.isWithdrawn || !!inputs.claims.ownerOf(entryKeyOf(each.entry)),
-  )
-  for (const { entry } of obsolete.values()) await entries.delete(entry)
-  if (mode === 'overlays' && obsolete.size > 0) records = (await overlays.list()) ?? NONE
-  const tombstones = filtered(stored ?? NONE, ({ entry }) => !obsolete.has(entryKeyOf(entry)))
-  return await run.finish(entries, records, tombstones)
+  const run = new LocalRun(inputs)
+  if (!hasLocalEntries(kind)) return await run.finish(entries, NONE)
+  const stored = await entries.list()
+  const overlaid = isInvited && kind.entryKind === 'service-intentions' ? await overlayStore(client).list() : []
+  return await run.finish(entries, await run.store(entries, stored, overlaid))
 }
 
 class LocalRun {
   readonly #inputs: LocalSyncInputs
-  readonly #mode: LocalRound['mode']
   readonly #errors = new Map<string, unknown>()
   readonly #failures = new Map<ConfigEntryClaim, unknown>()
   readonly #flatNames = new Map<string, ConfigEntryClaim>()
@@ -127,18 +99,17 @@ class LocalRun {
   #hasWritten = false
   #isWaiting = false
 
-  constructor(inputs: LocalSyncInputs, mode: LocalRound['mode']) {
+  constructor(inputs: LocalSyncInputs) {
     this.#inputs = inputs
-    this.#mode = mode
   }
 
   /**
    * Writes the resources to a store, and withdraws what they no longer define.
    *
-   * @param overlaid - the overlays that remain from lower defaults
+   * @param overlaid - the stored overlays. Each stays until a record replaces it or its resource is gone, so no deny lapses
    * @returns the store's records afterwards
    */
-  async store(store: LocalStore, stored: LocalRecords, overlaid: LocalRecords): Promise<LocalRecords> {
+  async store(store: LocalStore, stored: LocalRecords, overlaid: readonly ConfigEntry[]): Promise<LocalRecords> {
     const { claims, client, status } = this.#inputs
     for (const claim of claims.all) await this.#attempt(claim, () => this.#put(claim, store, stored))
     const live = [...stored.values()].flatMap(({ entry, isWithdrawn }) => (isWithdrawn ? [] : entry))
@@ -148,14 +119,19 @@ class LocalRun {
       this.#isWaiting = true
       await store.withdraw(entry)
     }
-    const records = this.#hasWritten ? ((await store.list()) ?? stored) : stored
+    const records = this.#hasWritten ? await store.list() : stored
     const overlays = overlayStore(client)
-    const [replaced, others] = [true, false].map((isReplaced) =>
-      [...overlaid].flatMap(([key, { entry }]) => (records.has(key) === isReplaced ? entry : [])),
+    const isReplaced = (entry: ConfigEntry) => {
+      const record = records.get(entryKeyOf(entry))
+      // The tombstone of an earlier resource does not have the denies of the present one.
+      return record !== undefined && !(record.isWithdrawn && claims.ownerOf(entryKeyOf(entry)))
+    }
+    for (const entry of overlaid.filter(isReplaced)) await overlays.withdraw(entry)
+    await this.#withdrawAbandoned(
+      overlays,
+      overlaid.filter((entry) => !isReplaced(entry)),
     )
-    for (const entry of replaced ?? []) await overlays.delete(entry)
-    await this.#withdrawAbandoned(overlays, others ?? [])
-    for (const claim of this.#mode === 'entries' ? claims.all : []) {
+    for (const claim of claims.all) {
       if (isMarkedForDeletion(claim.object) && !this.#failures.has(claim))
         await this.#attempt(claim, () => status.removeFinalizer(claim.object))
     }
@@ -163,12 +139,9 @@ class LocalRun {
   }
 
   /** Deletes the released tombstones, and returns the result. */
-  async finish(
-    entries: LocalStore,
-    all: LocalRecords,
-    tombstones = filtered(all, ({ isWithdrawn }) => isWithdrawn),
-  ): Promise<LocalRound> {
-    const { claims, feedback } = this.#inputs
+  async finish(entries: LocalStore, all: LocalRecords): Promise<LocalRound> {
+    const { kind, claims, feedback } = this.#inputs
+    const tombstones = filtered(all, ({ isWithdrawn }) => isWithdrawn)
     const remaining = new Map(tombstones)
     for (const [key, { entry, index }] of tombstones) {
       if (feedback.released.get(key) !== index) continue
@@ -177,10 +150,10 @@ class LocalRun {
       else this.#isWaiting = true
     }
     const records = filtered(all, ({ isWithdrawn }) => !isWithdrawn)
-    const isDisplacing = this.#mode === 'entries' && [...records.values(), ...remaining.values()].some(isContested)
+    const isDisplacing = [...records.values(), ...remaining.values()].some(isContested)
     return {
       claims,
-      mode: this.#mode,
+      isLocal: hasLocalEntries(kind),
       records,
       tombstones: remaining,
       errors: this.#errors,
@@ -196,7 +169,6 @@ class LocalRun {
     try {
       await step()
     } catch (error) {
-      if (areServersTooOld(error)) throw error
       if (claim) this.#failures.set(claim, error)
       // Other entries may still depend on an entry whose resource has vanished.
       else this.#isWaiting = true
@@ -204,11 +176,11 @@ class LocalRun {
   }
 
   async #put(claim: ConfigEntryClaim, store: LocalStore, stored: LocalRecords): Promise<void> {
-    const { claims, status, feedback } = this.#inputs
+    const { claims, status } = this.#inputs
     const { object } = claim
     const owned = claims.entriesOf(claim)
-    const strict = this.#mode === 'entries' ? await this.#failClosedEntries(claim, stored) : []
-    if (this.#mode === 'entries' && owned.length + strict.length > 0) await status.addFinalizer(object)
+    const strict = await this.#failClosedEntries(claim, stored)
+    if (owned.length + strict.length > 0) await status.addFinalizer(object)
     // An invalid resource owns its entries only once it is seen with the finalizer.
     for (const entry of [...owned, ...(hasFinalizer(object) ? strict : [])]) {
       const key = entryKeyOf(entry)
@@ -216,18 +188,9 @@ class LocalRun {
       const keepsScope = there && !owned.includes(entry)
       const isPublished = keepsScope ? there.isPublished : !claims.isClusterScoped(claim)
       const write = { entry, isPublished, takesOver: takesOver(object) }
-      if (there && store.isCurrent(there, write) && !(this.#mode === 'entries' && isContested(there))) continue
+      if (there && store.isCurrent(there, write) && !isContested(there)) continue
       this.#hasWritten = true
-      try {
-        await store.put(write, there)
-      } catch (error) {
-        if (this.#mode === 'entries' && areServersTooOld(error)) throw error
-        this.#errors.set(key, error)
-        if (this.#mode === 'entries') continue
-        // The primary has the current version, which an outdated overlay must not widen.
-        if (feedback.superseded.get(key) === contentDigest(entry)) await store.delete(entry)
-        else if (!isEntryRejection(error)) this.#isWaiting = true
-      }
+      await store.put(write, there).catch((error: unknown) => this.#errors.set(key, error))
     }
   }
 
@@ -256,7 +219,7 @@ class LocalRun {
   async #publishedWithoutRecord(stored: LocalRecords): Promise<readonly ConfigEntry[]> {
     const { claims, place } = this.#inputs
     const deleted = claims.all.filter(({ object }) => isMarkedForDeletion(object) && hasFinalizer(object))
-    if (this.#mode !== 'entries' || deleted.length === 0) return []
+    if (deleted.length === 0) return []
     const replicas = [...(await this.#readReplicas()).values()]
     const abandoned = claims.abandoned(
       replicas.filter((each) => hasPartIn(each, place) && !stored.has(entryKeyOf(each))),
@@ -264,7 +227,7 @@ class LocalRun {
     return deleted.flatMap((claim) => abandoned.get(claim) ?? [])
   }
 
-  async #withdrawAbandoned(store: LocalStore, entries: readonly ConfigEntry[]): Promise<void> {
+  async #withdrawAbandoned(store: Pick<LocalStore, 'withdraw'>, entries: readonly ConfigEntry[]): Promise<void> {
     for (const [claim, abandoned] of this.#inputs.claims.abandoned(entries)) {
       for (const entry of abandoned) {
         if (claim && this.#isStillNeeded(entry, claim)) continue

@@ -1,18 +1,17 @@
 /**
  * Says how much of a resource is in effect in its own cluster, from what the local task has stored. No I/O.
  */
-import { foldCase, matchingIntentionPatterns } from '#base'
-import { type ConfigEntry, configEntryName } from '#codec'
-import { API_WRITER, mergeLocalIntentions } from '#mesh'
+import { foldCase } from '#base'
+import { configEntryName } from '#codec'
+import { API_WRITER } from '#mesh'
 import { type ConfigEntryClaim, MIGRATE_ANNOTATION, takesOver } from './entry-claims.ts'
-import type { EntriesByName } from './federation-entries.ts'
 import type { LocalRecord } from './local-stores.ts'
 import type { LocalRound, PublishFeedback } from './local-sync.ts'
 import { keptEntryNote } from './replaced-entries.ts'
 import { failed, NotSyncedError, succeeded, type Verdict } from './resource-status.ts'
 
 /** Returns the error of a resource that another writer's entry hides. */
-export function hiddenError({ entry, hiddenBy }: LocalRecord, { object }: ConfigEntryClaim): NotSyncedError {
+function hiddenError({ entry, hiddenBy }: LocalRecord, { object }: ConfigEntryClaim): NotSyncedError {
   const removal = `hanse config delete -local -kind ${entry.Kind} -name '${configEntryName(entry)}'`
   const remedy = takesOver(object)
     ? `remove ${MIGRATE_ANNOTATION} from the other`
@@ -43,16 +42,4 @@ export function localVerdictOf(claim: ConfigEntryClaim, round: LocalRound, feedb
   )
   const warnings = new Set(records.flatMap(({ warnings = [] }) => warnings))
   return succeeded([...warnings, ...claim.warnings, ...kept])
-}
-
-/**
- * Describes the parts of an overlay that the federation's intentions keep from taking effect; empty if there are none.
- * It merges them as the servers do, because those of earlier releases do not report the result.
- */
-export function overlayProblemsOf(entry: ConfigEntry, federation: EntriesByName): string {
-  if (entry.Kind !== 'service-intentions') return ''
-  const shared = matchingIntentionPatterns(entry.Name)
-    .map((name) => federation.get(foldCase(name)))
-    .map((each) => (each?.Kind === entry.Kind ? each : undefined))
-  return mergeLocalIntentions(entry, shared, true).problems.join('; ')
 }

@@ -1,7 +1,6 @@
 /**
  * Reads what the publish task needs from the primary, and reports the task's verdicts, also while the primary is unreachable.
  */
-import { type Defaults, errorMessageOf } from '#base'
 import { clientError, type HttpClient, readControllers } from '#client'
 import type { ConfigEntry } from '#codec'
 import { copiesOf } from '#mesh'
@@ -13,8 +12,7 @@ import { hasPartIn, hasSameContent, type LocalAndPrimaryDatacenters, ownerOfEntr
 import type { PrimaryAccess } from './entry-ownership.ts'
 import { type EntriesByName, entryKeyOf, readEntriesIn } from './federation-entries.ts'
 import type { LocalPlace } from './local-stores.ts'
-import { type LocalRound, wantsLocalEntries } from './local-sync.ts'
-import { overlayProblemsOf } from './local-verdicts.ts'
+import type { LocalRound } from './local-sync.ts'
 import type { OverwriteReporter } from './overwrite-events.ts'
 import {
   failed,
@@ -28,7 +26,6 @@ import {
 export interface PublishInputs {
   readonly kind: CustomResourceKind
   readonly place: LocalPlace
-  readonly defaults: Defaults
   readonly needsGrants: boolean
   readonly keepsOrphans: boolean
   readonly local: LocalRound
@@ -60,7 +57,7 @@ export interface Primary extends PrimaryAccess {
 
 /** Reads the primary's entries, and what decides who may own them. @throws the servers' errors */
 export async function readPrimary(inputs: PublishInputs, { client, place: given }: EntryWriter): Promise<Primary> {
-  const { kind, local, defaults, needsGrants } = inputs
+  const { kind, local, needsGrants } = inputs
   const place = { ...inputs.place, primaryDatacenter: given.primaryDatacenter }
   const isPrimary = place.datacenter === place.primaryDatacenter
   const isIdle = local.claims.all.length + local.tombstones.size + inputs.withdrawnHere.size === 0 && !isPrimary
@@ -68,7 +65,7 @@ export async function readPrimary(inputs: PublishInputs, { client, place: given 
   const clustersOf = (entry: ConfigEntry) => [ownerOfEntry(entry, place) ?? [], copiesOf(entry)].flat()
   const others = [...held.values()].flatMap(clustersOf).filter((each) => each !== ownerNameOf(place))
   const reply = !isIdle && (!isPrimary || others.length > 0) ? await readFederationMembers(client) : undefined
-  const hasSiblings = defaults.localEntries && others.some((each) => datacenterOfOwner(each) === place.datacenter)
+  const hasSiblings = others.some((each) => datacenterOfOwner(each) === place.datacenter)
   // A token without `operator:read` sees no lease, and so no cluster expires.
   const controllers = hasSiblings ? await readControllers(inputs.localClient).catch(unlessDenied) : []
   const inState = (...states: string[]) =>
@@ -78,9 +75,6 @@ export async function readPrimary(inputs: PublishInputs, { client, place: given 
   return {
     client,
     place: { ...place, members: reply?.Members ?? [], needsGrants, expired: inState('expired') },
-    defaults,
-    // The local servers would take a narrowed version for another cluster's, and be bound by its denies.
-    narrows: defaults.narrowsOnRejectedEdit && local.mode !== 'entries',
     held,
     undecided: inState('unknown', 'stopped'),
   }
@@ -99,23 +93,21 @@ function unlessDenied(error: unknown): undefined {
 export async function reportVerdict(
   { object }: ConfigEntryClaim,
   verdict: Verdict,
-  { kind, defaults, local, status }: PublishInputs,
+  { local, status }: PublishInputs,
   here = verdict,
 ): Promise<void> {
-  const fallback = "this resource applies as with defaults 0.4, because a server's release predates local entries"
-  const message = [here.message, wantsLocalEntries(kind, defaults) && fallback].filter(Boolean).join('; ')
-  status.note(object, { Published: verdict, ...(local.mode !== 'entries' && { Synced: { ...here, message } }) })
+  status.note(object, { Published: verdict, ...(!local.isLocal && { Synced: here }) })
   await status.write(object)
 }
 
 /** Reports that the primary's entries could not be read. @param isPrimary - whether this datacenter is the primary */
 export async function reportOutage(error: unknown, isPrimary: boolean, inputs: PublishInputs): Promise<void> {
-  const { kind, place, defaults, local, localClient } = inputs
-  const reason = defaults.localEntries && !isPrimary && !isDenied(error) ? 'PrimaryUnreachable' : 'ConsulAgentError'
-  const needsReplicas = local.claims.all.length > 0 && (defaults.localEntries || local.mode === 'overlays')
-  const replicas = needsReplicas
-    ? await readEntriesIn(place.datacenter, kind, localClient).catch(() => undefined)
-    : undefined
+  const { kind, place, local, localClient } = inputs
+  const reason = !isPrimary && !isDenied(error) ? 'PrimaryUnreachable' : 'ConsulAgentError'
+  const replicas =
+    local.claims.all.length > 0
+      ? await readEntriesIn(place.datacenter, kind, localClient).catch(() => undefined)
+      : undefined
   const verdictsOf = (claim: ConfigEntryClaim): readonly [Verdict, Verdict?] => {
     const { object, rejection, warnings } = claim
     if (isMarkedForDeletion(object)) return [failed(error, reason)]
@@ -123,40 +115,22 @@ export async function reportOutage(error: unknown, isPrimary: boolean, inputs: P
     if (replicas === undefined) return [failed(error, reason)]
     const entries = local.claims.entriesOf(claim)
     const pairs = entries.map((entry) => ({ entry, replica: replicas.get(entryKeyOf(entry)) }))
-    if (local.mode === 'entries') {
-      const isLocal =
+    if (local.isLocal) {
+      const isKeptHere =
         local.claims.isClusterScoped(claim) && !pairs.some(({ replica }) => replica && hasPartIn(replica, place))
       const scope = `${clusterScopeSettingOf(object)} keeps the resource in this cluster`
-      return [failed(isLocal ? new NotSyncedError('ClusterScope', scope) : error, reason)]
+      return [failed(isKeptHere ? new NotSyncedError('ClusterScope', scope) : error, reason)]
     }
-    const verdict = failed(`${errorMessageOf(error)}${describeOverlays(entries, replicas, inputs)}`, reason)
+    const verdict = failed(error, reason)
     const isReplicated =
-      defaults.localEntries &&
       pairs.length > 0 &&
       local.claims.findDuplicate(claim) === undefined &&
-      pairs.every(
-        ({ entry, replica }) => replica && hasSameContent(replica, entry) && !isOverlaidOtherwise(entry, local),
-      )
+      pairs.every(({ entry, replica }) => replica && hasSameContent(replica, entry))
     return [verdict, isReplicated ? succeeded(warnings) : verdict]
   }
   for (const claim of local.claims.all) {
-    if (isMarkedForDeletion(claim.object) && (local.mode === 'entries' || !hasFinalizer(claim.object))) continue
+    if (isMarkedForDeletion(claim.object) && (local.isLocal || !hasFinalizer(claim.object))) continue
     const [verdict, here] = verdictsOf(claim)
     await reportVerdict(claim, verdict, inputs, here)
   }
-}
-
-const isOverlaidOtherwise = (entry: ConfigEntry, { errors, records }: LocalRound): boolean =>
-  errors.has(entryKeyOf(entry)) || records.get(entryKeyOf(entry))?.hiddenBy !== undefined
-
-/** Returns a clause that says how far a resource's overlays apply; empty if it has none that apply. */
-function describeOverlays(entries: readonly ConfigEntry[], replicas: EntriesByName, inputs: PublishInputs): string {
-  const { local, place } = inputs
-  if (local.mode !== 'overlays' || entries.length === 0 || entries.some((each) => isOverlaidOtherwise(each, local)))
-    return ''
-  const problems = [...new Set(entries.map((entry) => overlayProblemsOf(entry, replicas)))].filter(Boolean)
-  const pods = `the pods of "${place.datacenter}"`
-  return problems.length > 0
-    ? `; this version applies only in part to ${pods}: ${problems.join('; ')}`
-    : `; this version already applies to ${pods}`
 }

@@ -4,17 +4,15 @@
  */
 import { errorMessageOf, foldCase, HanseError } from '#base'
 import { type ConfigEntry, configEntryName as nameOf } from '#codec'
-import { API_WRITER, contentDigest, copiesOf } from '#mesh'
+import { contentDigest, copiesOf } from '#mesh'
 import { throwMostUrgent } from '../../api/rejections.ts'
 import { clusterScopeSettingOf } from '../../definitions/custom-resources.ts'
 import { ownerNameOf } from '../../definitions/entry-owners.ts'
 import { type ConfigEntryClaim, hasFinalizer, isMarkedForDeletion } from './entry-claims.ts'
 import { hasPartIn, isBarred, isForfeited, isSilent, ownerOfEntry } from './entry-copies.ts'
-import { classified, conflict, publishEntry, releaseEntry } from './entry-ownership.ts'
+import { classified, publishEntry, releaseEntry } from './entry-ownership.ts'
 import { type EntriesByName, entryKeyOf, readEntriesIn } from './federation-entries.ts'
-import type { LocalRecord } from './local-stores.ts'
 import type { PublishFeedback } from './local-sync.ts'
-import { hiddenError, overlayProblemsOf } from './local-verdicts.ts'
 import { type Primary, type PublishInputs, reportVerdict } from './publish-inputs.ts'
 import { isUnqualifiedEntryOf, keptEntryNote, reasonToRetainUnqualifiedEntry } from './replaced-entries.ts'
 import { failed, isOutdatedObject, NotSyncedError, succeeded, wasPublished } from './resource-status.ts'
@@ -24,7 +22,6 @@ export class PublishRound {
   readonly #primary: Primary
   readonly #released = new Map<string, number>()
   readonly #flatNames = new Map<string, string>()
-  readonly #superseded = new Map<string, string>()
   /** The errors to retry, each of which is also in its resource's status. */
   readonly failures: unknown[] = []
   /** Whether the run must be repeated soon, because no event signals what it waits for. */
@@ -36,7 +33,7 @@ export class PublishRound {
   }
 
   get feedback(): PublishFeedback {
-    return { released: this.#released, flatNames: this.#flatNames, superseded: this.#superseded }
+    return { released: this.#released, flatNames: this.#flatNames }
   }
 
   async run(): Promise<void> {
@@ -44,7 +41,7 @@ export class PublishRound {
     const { held, place } = this.#primary
     const { claims } = local
     // An entry with a local record is released through its tombstone.
-    const hasRecord = (key: string) => local.tombstones.has(key) || (local.mode === 'entries' && local.records.has(key))
+    const hasRecord = (key: string) => local.tombstones.has(key) || (local.isLocal && local.records.has(key))
     const stored = [...held].flatMap(([key, entry]) => (hasRecord(key) ? [] : entry))
     const abandoned = claims.abandoned(stored.filter((entry) => hasPartIn(entry, place)))
     for (const claim of claims.all) {
@@ -68,7 +65,7 @@ export class PublishRound {
     const { local, status, isCurrent } = this.#inputs
     const { object } = claim
     const isDeleted = isMarkedForDeletion(object)
-    if (isDeleted && (local.mode === 'entries' || !hasFinalizer(object))) return
+    if (isDeleted && (local.isLocal || !hasFinalizer(object))) return
     if (!claim.entries.every(({ name }) => isCurrent(foldCase(name))) || isOutdatedObject(local.failures.get(claim)))
       return
     try {
@@ -89,7 +86,7 @@ export class PublishRound {
     // A rejected resource keeps the entries that it wrote earlier, because traffic may depend on them.
     if (rejection !== undefined) throw new NotSyncedError('InvalidSpecError', rejection)
     const entries = local.claims.entriesOf(claim)
-    if (local.mode !== 'entries' && entries.length > 0) await status.addFinalizer(object)
+    if (!local.isLocal && entries.length > 0) await status.addFinalizer(object)
     if (local.claims.isClusterScoped(claim))
       throw await this.#unpublish(entries, abandoned, clusterScopeSettingOf(object))
     const wasSynced = wasPublished(object) && abandoned.length === 0
@@ -106,7 +103,7 @@ export class PublishRound {
     // Delete the old entries only after their replacements have been stored.
     const kept: string[] = []
     for (const entry of abandoned) kept.push(...(await this.#removeReplacedEntry(entry, claim)))
-    return [...notes, ...(local.mode === 'entries' ? [] : claim.warnings), ...kept]
+    return [...notes, ...(local.isLocal ? [] : claim.warnings), ...kept]
   }
 
   /** Releases the entries of a resource with cluster scope. @returns the error for its status */
@@ -116,54 +113,23 @@ export class PublishRound {
     setting: string,
   ): Promise<NotSyncedError> {
     const { held, place } = this.#primary
-    // Without a local entry, the federation's may be all that protects this cluster.
-    if (this.#inputs.local.mode !== 'entries')
-      return new NotSyncedError('InvalidSpecError', `${setting} needs defaults 0.5, and servers that support them`)
     const published = entries.flatMap((entry) => held.get(entryKeyOf(entry)) ?? [])
     for (const entry of [...published, ...abandoned].filter((each) => hasPartIn(each, place)))
       await releaseEntry(entry, this.#primary)
     return new NotSyncedError('ClusterScope', `${setting} keeps the resource in this cluster`)
   }
 
-  /** Publishes one entry, and combines the result with that of its overlay. @returns a note for the status */
+  /** Publishes one entry. @returns a note for the status */
   async #syncEntry(entry: ConfigEntry, claim: ConfigEntryClaim, wasSynced: boolean): Promise<string | undefined> {
-    const { mode, records, errors, failures } = this.#inputs.local
+    const { isLocal, records, errors, failures } = this.#inputs.local
     const key = entryKeyOf(entry)
-    const { held, place } = this.#primary
+    const { held } = this.#primary
     const [{ object }, found, record] = [claim, held.get(key), records.get(key)]
     const onPublished = (version: ConfigEntry) => this.#inputs.overwrites.published(version, { object, found, record })
-    const publish = () => publishEntry(entry, found, { object, wasSynced, onPublished }, this.#primary)
     // The local servers would take a version that they have never stored for another cluster's.
-    if (mode === 'entries' && (!record || errors.has(key) || failures.has(claim)))
+    if (isLocal && (!record || errors.has(key) || failures.has(claim)))
       throw new NotSyncedError('NotSynced', "this version is published once the cluster's own servers have stored it")
-    if (mode !== 'overlays') return await publish()
-    const hidden = record?.hiddenBy === undefined ? undefined : this.#hiddenOverlayError(record, claim)
-    const result = await publish().then(
-      (note) => ({ note }),
-      (error: unknown) => ({ error: classified(error) }),
-    )
-    if ('note' in result) {
-      if (errors.has(key)) this.#superseded.set(key, contentDigest(entry))
-      else if (hidden) throw hidden
-      return result.note
-    }
-    const { error } = result
-    if (!(error instanceof NotSyncedError)) throw error
-    if (errors.has(key) || hidden) throw errors.get(key) ?? hidden
-    const pods = `the pods of "${place.datacenter}"`
-    const problems = overlayProblemsOf(entry, held)
-    const scope = problems
-      ? `applies only in part to calls into ${pods}: ${problems}`
-      : `applies only to calls into ${pods}, and the primary's denies take precedence`
-    if (held.has(key)) throw new NotSyncedError(error.reason, `${error.message}; this version ${scope}`)
-    const note = `without \`hanse federation grant\`, this resource ${scope}`
-    if (!problems) return note
-    throw new NotSyncedError(error.reason, `${note}. Apply the resource in the primary's cluster too`)
-  }
-
-  #hiddenOverlayError(record: LocalRecord, claim: ConfigEntryClaim): NotSyncedError {
-    const { hiddenBy } = record
-    return hiddenBy === API_WRITER ? hiddenError(record, claim) : conflict(hiddenBy, this.#primary.place, false)
+    return await publishEntry(entry, found, { object, wasSynced, onPublished }, this.#primary)
   }
 
   /**

@@ -28,7 +28,7 @@ async function startWriter(context: TestContext, name: string, { status = {}, ha
   }
   const clock = Object.create(systemClock, { wallMs: { value: () => wallMs } })
   const repeatFilter = new MessageDeduplicator(systemClock)
-  const writer = new ResourceStatusWriter(kind, true, { api, clock, log: silentLogger, repeatFilter })
+  const writer = new ResourceStatusWriter(kind, { api, clock, log: silentLogger, repeatFilter })
   return async (generation: number, verdicts: Verdicts) => {
     wallMs += 10_000
     object = { ...object, metadata: { ...object.metadata, generation } }
@@ -78,11 +78,10 @@ test("an earlier controller's status is corrected without an edit, and still sho
   assert.ok(wasPublished(await report(3, { Synced: TRUE, Published: failed('down', 'PrimaryUnreachable') })))
 })
 
-test('neither an older CRD nor a rollback lets unpublished intentions adopt an entry', async (context) => {
+test('unpublished intentions may adopt no entry, even if the CRD lacks the mark', async (context) => {
   const older = await startWriter(context, 'ServiceIntentions', { hasOlderCrd: true })
   assert.ok(!wasPublished(await older(1, { Synced: TRUE })))
   const report = await startWriter(context, 'ServiceIntentions')
   await report(1, { Synced: TRUE })
-  const { status } = await report(1, { Published: failed('differs', 'ExternallyManagedConfigError') })
-  assert.equal(status?.lastSyncedTime, undefined)
+  assert.ok(!wasPublished(await report(1, { Published: failed('differs', 'ExternallyManagedConfigError') })))
 })

@@ -42,7 +42,8 @@ export class NotSyncedError extends Error {
 /** What a task has found out about a resource. */
 export type Verdict = Pick<Condition, 'status' | 'reason' | 'message'>
 
-type ConditionType = 'Synced' | 'Published' | 'Enforceable'
+const CONDITION_TYPES = ['Synced', 'Published', 'Enforceable'] as const
+type ConditionType = (typeof CONDITION_TYPES)[number]
 export type Verdicts = Partial<Record<ConditionType, Verdict>>
 
 const PENDING: Verdict = { status: 'Unknown', reason: 'Pending', message: 'the primary has not responded yet' }
@@ -97,16 +98,13 @@ type NewerField = 'observedGeneration' | 'neverPublished'
 
 export class ResourceStatusWriter {
   readonly #kind: CustomResourceKind
-  readonly #hasPublished: boolean
   readonly #dependencies: StatusDependencies
   #tracked = new Map<string, Tracked>()
-  /** The fields that the CRD lacks, because it is Consul's or that of an earlier release. */
+  /** The fields that the CRD lacks, because it is Consul's, or has not been updated. */
   readonly #missingFields = new Set<NewerField>()
 
-  /** @param hasPublished - whether publication has a condition of its own */
-  constructor(kind: CustomResourceKind, hasPublished: boolean, dependencies: StatusDependencies) {
+  constructor(kind: CustomResourceKind, dependencies: StatusDependencies) {
     this.#kind = kind
-    this.#hasPublished = hasPublished
     this.#dependencies = dependencies
   }
 
@@ -165,15 +163,13 @@ export class ResourceStatusWriter {
     if (this.#find(object) !== tracked) return
     const { clock, log } = this.#dependencies
     const now = formatKubeTimestamp(clock.wallMs())
-    const types = this.#hasPublished ? (['Synced', 'Published'] as const) : (['Synced'] as const)
     const before = object.status?.conditions ?? []
-    const conditions = [...types, 'Enforceable' as const].flatMap((type) => this.#conditionOf(tracked, type, now) ?? [])
+    const conditions = CONDITION_TYPES.flatMap((type) => this.#conditionOf(tracked, type, now) ?? [])
     const changed = conditions.filter((each) => !before.includes(each))
     const sync = this.#lastSyncOf(object, conditions)
     const isSameSync =
       sync.lastSyncedTime === object.status?.lastSyncedTime && sync.neverPublished === object.status?.neverPublished
-    const hasSameTypes = before.some(({ type }) => type === 'Published') === this.#hasPublished
-    if (changed.length === 0 && isSameSync && hasSameTypes) return
+    if (changed.length === 0 && isSameSync) return
     for (const { type, status, message: reason } of changed) {
       if (type === 'Synced' && status === 'False')
         log.warn('failed to sync a custom resource', { kind: this.#kind.kind, name: object.metadata.name, reason })
@@ -184,17 +180,11 @@ export class ResourceStatusWriter {
 
   /** Argo Rollouts' Consul plugin stops unless `lastSyncedTime` is the `lastTransitionTime` of a true `Synced`. */
   #lastSyncOf(object: CustomResourceObject, conditions: readonly Condition[]): Omit<Status, 'conditions'> {
-    const [synced, published] = ['Synced', this.#hasPublished ? 'Published' : 'Synced'].map((wanted) =>
-      conditions.find(({ type }) => type === wanted),
-    )
+    const [synced, published] = ['Synced', 'Published'].map((wanted) => conditions.find(({ type }) => type === wanted))
     const lastSyncedTime = (synced?.status === 'True' && synced.lastTransitionTime) || object.status?.lastSyncedTime
     if (lastSyncedTime === undefined) return {}
     if (wasPublished(object) || published?.status === 'True') return { lastSyncedTime }
-    // After a rollback, the controller would take the time as permission to adopt the entry. That is tolerable only for
-    // the kinds that the plugin reads, which protect nothing.
-    const isRouting = ['service-resolver', 'service-splitter'].includes(this.#kind.entryKind)
-    const mayAdopt = published?.reason === 'ExternallyManagedConfigError' && !isRouting
-    return mayAdopt || this.#missingFields.has('neverPublished') ? {} : { lastSyncedTime, neverPublished: true }
+    return this.#missingFields.has('neverPublished') ? {} : { lastSyncedTime, neverPublished: true }
   }
 
   /** Returns the stored condition itself if it needs no change. */
@@ -255,7 +245,7 @@ export class ResourceStatusWriter {
   }
 }
 
-/** Returns the fields of a status that Consul's CRDs, and those of earlier releases, may lack. */
+/** Returns the fields of a status that Consul's CRDs may lack. */
 const newerFieldsOf = ({ conditions = [], neverPublished }: Status = {}): readonly NewerField[] => [
   ...(conditions.some((each) => each.observedGeneration !== undefined) ? (['observedGeneration'] as const) : []),
   ...(neverPublished ? (['neverPublished'] as const) : []),

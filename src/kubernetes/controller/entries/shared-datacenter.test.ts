@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { test } from 'node:test'
-import { resolveDefaults, silentLogger, systemClock } from '#base'
+import { silentLogger, systemClock } from '#base'
 import { HttpClient } from '#client'
 import { decodeEntryJson, SOURCE_DATACENTER_META_KEY } from '#mesh'
 import { eventually } from '../../../../test/support/eventually.ts'
@@ -34,7 +34,7 @@ test('clusters that share a datacenter', { timeout: 120_000 }, async (context) =
   context.after(() => bed.stop())
   const token: string = randomUUID()
   const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: token } }
-  const dc1 = await bed.make({ name: 'dc1', token, settings: { acl, defaults: '0.4' } })
+  const dc1 = await bed.make({ name: 'dc1', token, settings: { acl } })
   dc1.startServer()
   await dc1.ready()
   const kube = await KubeServer.start(context)
@@ -53,7 +53,7 @@ test('clusters that share a datacenter', { timeout: 120_000 }, async (context) =
     const { client, place } = connect(owner)
     const repeatFilter = new MessageDeduplicator(systemClock)
     const dependencies = { api, client, clock: systemClock, log: silentLogger, repeatFilter }
-    const options = { defaults: resolveDefaults('0.4'), isInvited: place.datacenter === 'dc2', needsGrants: true }
+    const options = { isInvited: place.datacenter === 'dc2', needsGrants: true }
     await reconcileConfigEntries(KIND, objects, place, dependencies, FLAT_SERVICE_NAMING, options)
     const path = `/apis/consul.hashicorp.com/v1alpha1/namespaces/team/${KIND.plural}/${objects[0]?.metadata.name}/status`
     return JSON.stringify(kube.objects.get(path))
