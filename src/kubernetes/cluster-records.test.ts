@@ -9,7 +9,7 @@ import { testServers } from '../../test/support/servers.ts'
 import { GatewayApiController } from './controller/gateway-api/api-gateways.ts'
 import { startGatewayApiCluster } from './controller/gateway-api/testing/gateway-api-cluster.ts'
 import { diffServiceExports, withdrawServiceExports, writeServiceExports } from './multi-cluster/export-writes.ts'
-import { RECORD_APIS, writeRecords } from './record-client.ts'
+import { RECORD_APIS, writeRecords } from './record-apis.ts'
 
 function clientOf(context: TestContext, { address }: HttpClient, cluster: string): HttpClient {
   const client = new HttpClient({ address, queryFor: () => ({ cluster }) })

@@ -5,8 +5,7 @@ import { errorTable } from '#base'
 import { COPY_HINT } from '#mesh'
 
 /** How pods get mesh names if cluster DNS cannot forward them. */
-export const DNS_REDIRECTION_HINT =
-  'set the Helm value dns.enableRedirection=true, with defaults before 0.4 also global.optIn.dnsRedirection=true, and recreate the injected pods'
+export const DNS_REDIRECTION_HINT = 'set the Helm value dns.enableRedirection=true, and recreate the injected pods'
 
 /** How to replace a release's CA. */
 export const LOCAL_CA_HINT =
@@ -53,12 +52,6 @@ export const kubernetesError = errorTable({
     // The fix is part of the message, because kubectl and a resource's status show only the message.
     message: ({ problem, fix }: { problem: string; fix: string }) => `${problem}: ${fix}`,
     hint: () => 'see docs/reference/identities.md',
-  },
-  EGRESS_LABEL_UNSUPPORTED: {
-    status: 501,
-    message: ({ namespace, label }: { namespace: string; label: string }) =>
-      `The label ${label} of namespace "${namespace}" has no effect, because a server runs a release before 0.5.0`,
-    hint: () => 'upgrade the servers, or remove the label',
   },
   CLUSTER_REFUSED: {
     status: 409,
@@ -168,8 +161,7 @@ export const kubernetesError = errorTable({
   MANAGEMENT_TOKEN_NOT_STORED: {
     status: 500,
     message: (lost: LostToken) => `${describeLostToken(lost)}, so the controller logs in instead`,
-    hint: (lost: LostToken) =>
-      `for emergencies, and before a rollback to 0.5.0, store a new token: ${storeTokenCommand(lost)}`,
+    hint: (lost: LostToken) => `for emergencies, store a new token: ${storeTokenCommand(lost)}`,
   },
   GOSSIP_KEY_DIFFERS: {
     status: 500,
@@ -416,11 +408,6 @@ export const kubernetesError = errorTable({
     message: ({ address }: { address: string }) => `Calls from the mesh to the external IP ${address} do not use mTLS`,
     hint: () =>
       'call the ClusterIP, or add the address to the Helm value connectInject.transparentProxy.externalIPRanges',
-  },
-  SERVICE_POLICY_IGNORED: {
-    status: 422,
-    message: () => 'Callers in the mesh ignore internalTrafficPolicy, and reach pods on all nodes',
-    hint: () => 'this needs defaults 0.3 or later; see docs/upgrading/raise-the-generation.md',
   },
   SERVICE_LIMIT: {
     status: 422,

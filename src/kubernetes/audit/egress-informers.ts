@@ -2,7 +2,6 @@
  * Watches the inputs of egress control: the namespaces with the egress label, and the addresses of cluster DNS.
  */
 import { getServers } from 'node:dns'
-import { resolveForeignDefaults } from '#base'
 import { EGRESS_LABEL, NAME_SERVERS_NAMESPACE } from '#mesh'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeObject } from '../api/kube-api.ts'
@@ -48,11 +47,10 @@ export class EgressInformers {
     return Promise.all([this.#namespaces.ready, this.#dns.ready])
   }
 
-  /** @param hasPolicies - false if the servers lack policies or deny access to them, which only a label makes an error */
+  /** @param hasPolicies - false if the servers deny access to the policies, which only a label makes an error */
   inputs(hasPolicies: boolean): EgressInputs {
     const namespaces = this.#namespaces.all.filter((each) => egressModeOf(each, this.#settings) !== '')
-    const { passesClusterDns } = resolveForeignDefaults(this.#settings.defaults)
-    if (namespaces.length === 0 && !(hasPolicies && passesClusterDns)) return { namespaces, nameServers: [] }
+    if (namespaces.length === 0 && !hasPolicies) return { namespaces, nameServers: [] }
     // The kubelet gives this pod the same name servers as the applications, such as a node-local cache.
     return { namespaces, nameServers: [...getServers(), ...(this.#dns.get(DNS_SERVICE)?.spec?.clusterIPs ?? [])] }
   }

@@ -2,13 +2,8 @@
  * Tests how namespace labels and PortExceptions reach a real server.
  */
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
-import { text } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
-import { NEWEST_DEFAULTS, silentLogger, systemClock, systemRandom } from '#base'
-import { HttpClient } from '#client'
+import { silentLogger, systemClock, systemRandom } from '#base'
 import type { NamespacePolicy } from '#codec'
 import { EGRESS_LABEL } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
@@ -134,11 +129,11 @@ test('an exception that gets around a JWT requirement or an L7 deny says so', { 
   )
 })
 
-async function egressCluster(context: TestContext, defaults: string) {
+async function egressCluster(context: TestContext) {
   const kube = await KubeServer.start(context)
   const api = new KubeApi(kube.optionsOf('controller'))
   context.after(() => api.close())
-  const injection = InjectionSettings.of({ allowNamespaces: ['*'], allowAuditMode: true, defaults })
+  const injection = InjectionSettings.of({ allowNamespaces: ['*'], allowAuditMode: true })
   const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal: context.signal }
   const dns = { metadata: { name: 'kube-dns', namespace: 'kube-system' }, spec: { clusterIPs: ['10.96.0.10', 'None'] } }
   kube.put('/api/v1/namespaces/kube-system/services/kube-dns', dns)
@@ -158,7 +153,7 @@ test('egress labels and the name servers reach the servers', { timeout: 60_000 }
     const all: NamespacePolicy[] = JSON.parse(String((await client.expect('GET', path)).body))
     return all.map(({ Namespace, Egress, NameServers }) => `${Namespace} ${Egress ?? NameServers?.at(-1)}`).sort()
   }
-  const { label, start } = await egressCluster(context, '')
+  const { label, start } = await egressCluster(context)
   label('shop', { [EGRESS_LABEL]: 'enforce' })
   label('typo', { [EGRESS_LABEL]: 'enforced' })
   const controller = start()
@@ -166,12 +161,10 @@ test('egress labels and the name servers reach the servers', { timeout: 60_000 }
   assert.deepEqual(await stored(), ['kube-system 10.96.0.10', 'shop enforce', 'typo audit'])
 
   for (const name of ['shop', 'typo']) label(name, {})
-  await eventually('older defaults need no record without a label', async () => {
+  await eventually('only the name servers remain', async () => {
     await controller.reconcile(client)
-    assert.deepEqual(await stored(), [])
+    assert.deepEqual(await stored(), ['kube-system 10.96.0.10'])
   })
-  await (await egressCluster(context, NEWEST_DEFAULTS)).start().reconcile(client)
-  assert.deepEqual(await stored(), ['kube-system 10.96.0.10'])
 
   for (const [body, problem] of [
     [{ Namespace: 'shop', Egress: 'on' }, /Egress is neither/],
@@ -180,26 +173,4 @@ test('egress labels and the name servers reach the servers', { timeout: 60_000 }
     [{ Namespace: 'kube-system', NameServers: Array(9).fill('10.0.0.1') }, /more than 8/],
   ] as const)
     await assert.rejects(client.expect('PUT', path, { body }), problem)
-})
-
-test('servers without egress control still get audit mode, and a label is an error', async (context) => {
-  const accepted: NamespacePolicy[] = []
-  const server = createServer(async (request, response) => {
-    const body = await text(request)
-    const field = /"(Egress|NameServers)"/.exec(body)?.[0]
-    if (body !== '' && !field) accepted.push(JSON.parse(body))
-    response.writeHead(field ? 400 : 200).end(field ? `json: unknown field ${field}` : '[]')
-  })
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  const client = new HttpClient({ address: `127.0.0.1:${(server.address() as AddressInfo).port}` })
-  context.after(() => {
-    client.close()
-    server.close()
-  })
-  const { label, start } = await egressCluster(context, NEWEST_DEFAULTS)
-  await start().reconcile(client)
-
-  label('shop', { [EGRESS_LABEL]: 'enforce', [AUDIT_LABEL]: 'true' })
-  await assert.rejects(start().reconcile(client), /hanse\/egress of namespace "shop" has no effect.* before 0\.5\.0/)
-  assert.ok(accepted.some(({ Namespace, Audit }) => Namespace === 'shop' && Audit))
 })

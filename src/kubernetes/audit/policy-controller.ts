@@ -5,7 +5,6 @@ import { isDeepStrictEqual } from 'node:util'
 import { errorMessageOf, HanseError } from '#base'
 import type { HttpClient } from '#client'
 import { NamespacePolicy } from '#codec'
-import { EGRESS_LABEL } from '#mesh'
 import { OptionalCrdInformer } from '../api/discovered-informer.ts'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeObject } from '../api/kube-api.ts'
@@ -14,10 +13,9 @@ import { throwMostUrgent } from '../api/rejections.ts'
 import { formatKubeTimestamp, NAMESPACES, PODS } from '../api/resources.ts'
 import { namespaceOf } from '../definitions/namespace-rules.ts'
 import { AUDIT_LABEL, PORT_EXCEPTIONS, type PortException } from '../definitions/port-exceptions.ts'
-import { kubernetesError } from '../errors.ts'
 import { INJECTED_METADATA_KEYS } from '../injection/annotations.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
-import { RECORD_APIS, readRecords, writeRecords } from '../record-client.ts'
+import { RECORD_APIS } from '../record-apis.ts'
 import { type MeshPod, trimPod } from '../registration/trimmed-objects.ts'
 import { EgressInformers } from './egress-informers.ts'
 import { type ExceptionCondition, exceptionConditions } from './exception-status.ts'
@@ -34,11 +32,7 @@ function trimException(object: PortException): PortException {
 }
 
 /** Returns what the cluster's exceptions get around, or why that is unknown. */
-async function readBypasses(client: HttpClient) {
-  const api = RECORD_APIS.exceptionBypasses
-  const found = await readRecords(client, api).catch(errorMessageOf)
-  return found ?? `the check needs servers of Hanse ${api.since} or later`
-}
+const readBypasses = (client: HttpClient) => client.get(RECORD_APIS.exceptionBypasses).catch(errorMessageOf)
 
 /** Runs on the leader. */
 export class NamespacePolicyController {
@@ -82,17 +76,12 @@ export class NamespacePolicyController {
     const egress = this.#egress.inputs(stored !== undefined)
     const { policies, problems } = planNamespacePolicies(audited, exceptions, egress, this.#settings)
     const failures = new Map<string, unknown>()
-    let unsupported: HanseError | undefined
     for (const Namespace of new Set([...(stored?.keys() ?? []), ...policies.keys()])) {
       const body = NamespacePolicy.toJson(policies.get(Namespace) ?? NamespacePolicy.of({ Namespace }))
       if (isDeepStrictEqual(body, stored?.get(Namespace))) continue
-      const onOmitted = (field: string) => {
-        if (field === 'Egress')
-          unsupported ??= kubernetesError('EGRESS_LABEL_UNSUPPORTED', { namespace: Namespace, label: EGRESS_LABEL })
-      }
-      await writeRecords(client, RECORD_APIS.namespacePolicies, body, onOmitted).catch((error: unknown) =>
-        failures.set(Namespace, error),
-      )
+      await client
+        .expect('PUT', RECORD_APIS.namespacePolicies.path, { body })
+        .catch((error: unknown) => failures.set(Namespace, error))
     }
     const bypasses = exceptions.length > problems.size ? await readBypasses(client) : []
     await this.#writeStatuses(exceptions, (object) => {
@@ -101,13 +90,12 @@ export class NamespacePolicyController {
       return exceptionConditions(object, problem, bypasses)
     })
     throwMostUrgent([...failures.values()])
-    if (unsupported) throw unsupported
   }
 
-  /** Returns the stored policies as JSON, by namespace; undefined if the servers do not offer them. */
+  /** Returns the stored policies as JSON, by namespace; undefined if the controller may not read them. */
   async #read(client: HttpClient): Promise<ReadonlyMap<string, unknown> | undefined> {
     const { allowAuditMode, allowPortExceptions } = this.#settings
-    const stored = await readRecords(client, RECORD_APIS.namespacePolicies).catch((error: unknown) => {
+    const stored = await client.get(RECORD_APIS.namespacePolicies).catch((error: unknown) => {
       // A release that manages its own ACLs and uses neither feature need not grant `mesh:read`.
       if (allowAuditMode || allowPortExceptions || statusOf(error) !== 403) throw error
       return undefined

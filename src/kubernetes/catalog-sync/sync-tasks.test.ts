@@ -396,7 +396,7 @@ test('ExternalName Services follow the catalog, and an incomplete list deletes n
 })
 
 test('a release without sync reports no failure, and repeats only a request that can succeed later', async () => {
-  const requestsInTwoRuns = async (defaults: string, manage: boolean, statusCode: number) => {
+  const requestsInTwoRuns = async (manage: boolean, statusCode: number) => {
     let requests = 0
     const get = async () => {
       requests++
@@ -404,7 +404,7 @@ test('a release without sync reports no failure, and repeats only a request that
     }
     const runs: (() => Promise<void>)[] = []
     const tasks = {
-      settings: ControllerSettings.fromJson({ defaults, acls: { manage } }, '', { unknownKeys: 'skip' }),
+      settings: ControllerSettings.fromJson({ acls: { manage } }, '', { unknownKeys: 'skip' }),
       dependencies: { log: silentLogger },
       localAclReady: { promise: Promise.resolve() },
       servers: { as: () => ({ get }) },
@@ -414,8 +414,7 @@ test('a release without sync reports no failure, and repeats only a request that
     for (const run of runs) await run()
     return requests
   }
-  assert.equal(await requestsInTwoRuns('0.3', true, 404), 0)
-  assert.equal(await requestsInTwoRuns('0.4', false, 404), 2, 'the servers have not been upgraded yet')
-  assert.equal(await requestsInTwoRuns('0.4', true, 403), 2)
-  assert.equal(await requestsInTwoRuns('0.4', false, 403), 1)
+  assert.equal(await requestsInTwoRuns(false, 500), 2)
+  assert.equal(await requestsInTwoRuns(true, 403), 2)
+  assert.equal(await requestsInTwoRuns(false, 403), 1)
 })

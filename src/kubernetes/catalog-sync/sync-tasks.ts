@@ -1,7 +1,7 @@
 /**
  * Starts the leader's tasks for catalog sync. See docs/guides/catalog-sync.md.
  */
-import { errorMessageOf, resolveReleaseDefaults, SECOND_MS } from '#base'
+import { errorMessageOf, SECOND_MS } from '#base'
 import { clientError } from '#client'
 import type { LeaderTasks } from '../controller/leader-tasks.ts'
 import { forEachConcurrently } from '../registration/concurrent-writes.ts'
@@ -26,7 +26,6 @@ type Tasks = Pick<LeaderTasks, 'settings' | 'dependencies' | 'start' | 'startPub
 export function startCatalogSyncTasks(tasks: Tasks, registration: RegistrationInformers | undefined): void {
   const { settings, dependencies } = tasks
   const { toConsul, toK8S } = settings.catalogSync
-  if (!resolveReleaseDefaults(settings).syncsCatalog) return
   if (!toConsul) startCleanup(tasks)
   if (!toConsul && !toK8S) return
   const names = new ServiceNameCache(settings.cluster)

@@ -8,7 +8,7 @@ import type { IncomingMessage } from 'node:http'
 import { get } from 'node:https'
 import { type AddressInfo, createServer } from 'node:net'
 import { type TestContext, test } from 'node:test'
-import { ManualClock, NEWEST_DEFAULTS, silentLogger, systemClock, systemRandom } from '#base'
+import { ManualClock, silentLogger, systemClock, systemRandom } from '#base'
 import { HttpClient } from '#client'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
@@ -140,11 +140,9 @@ test('a leader with every feature opens one watch for each kind and scope', asyn
   const dnsRedirection = { byDefault: true, domains: ['consul'] }
   await start(context, kube, undefined, {
     ...SETTINGS,
-    defaults: NEWEST_DEFAULTS,
     peering: true,
     injection: {
       ...injection,
-      defaults: NEWEST_DEFAULTS,
       allowAuditMode: true,
       zoneAwareRouting: true,
       dnsRedirection,

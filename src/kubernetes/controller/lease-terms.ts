@@ -15,7 +15,7 @@ export const termsOf = (lease: Lease | undefined): readonly ControllerTerm[] =>
     return ID === undefined ? [] : { ID, RenewedMs: Number(renewedMs) }
   })
 
-/** Returns the term of the Lease's last renewal; undefined if a release before 0.5.0 made that. */
+/** Returns the term of the Lease's last renewal; undefined if that renewal recorded none. */
 export function currentTermOf(lease: Lease): ControllerTerm | undefined {
   const term = termsOf(lease).at(-1)
   return term?.RenewedMs === Date.parse(lease.spec?.renewTime ?? '') ? term : undefined

@@ -232,29 +232,6 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
     await client.expect('DELETE', '/v1/config/api-gateway/shop')
   })
 
-  await context.test(
-    'servers of an earlier release get the entries, and other routes wait for the upgrade',
-    async () => {
-      gateways = new GatewayApiController(settings, dependencies, () => {})
-      // An older server has no HTTP endpoint for Gateway API records.
-      const get = client.getAllowingNotFound.bind(client)
-      const old = context.mock.method(client, 'getAllowingNotFound', () => get('/v1/internal/unknown'))
-      assert.deepEqual(await acceptance(), ['Accepted', 'UnsupportedValue'], 'the servers have not been asked yet')
-      await untilWorkloads(3)
-      await reconcile()
-      assert.deepEqual(
-        [await acceptance(), await entries('api-gateway')],
-        [
-          ['Accepted', 'Pending'],
-          ['machines', 'shop'],
-        ],
-      )
-      old.mock.restore()
-      await reconcile()
-      assert.deepEqual(await acceptance(), ['Accepted', 'Accepted'])
-    },
-  )
-
   await context.test('a custom resource that has become invalid keeps its entry until it is deleted', async () => {
     const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === 'ServiceIntentions') ?? assert.fail()
     const intentions = (namespace: string, day: number, destination: object = {}, more: object = {}) => ({

@@ -38,7 +38,7 @@ export type GuardRule = Infer<typeof GuardRule>
 /** The name of the ConfigMap that holds the record. */
 export const releaseRecordName = ({ name }: Release): string => `${name}-release`
 
-/** The record's lines about values without effect. Empty for an earlier chart, which has no record. */
+/** The record's lines about values without effect. */
 export function ignoredValuesIn(record: ConfigMap | undefined): readonly string[] {
   const lines = (record?.data?.['ignored-values'] ?? '').split('\n').filter((line) => line !== '')
   const excess = lines.length - MAX_IGNORED_VALUES

@@ -3,8 +3,8 @@
  * watches, and fetches the requests of `-wait`. With external servers, the controller writes only while it holds the lease.
  */
 import { setMaxListeners } from 'node:events'
-import { errorMessageOf, MINUTE_MS, resolveDefaults, SECOND_MS } from '#base'
-import { CONTROLLER_RENEWAL_RESOURCE, clientError, type HttpClient, lacksControllerLeases } from '#client'
+import { errorMessageOf, MINUTE_MS, SECOND_MS } from '#base'
+import { CONTROLLER_RENEWAL_RESOURCE, clientError, type HttpClient } from '#client'
 import { ControllerGrant, ControllerRenewal, type ControllerTerm, type KubernetesCluster } from '#codec'
 import { CONTROLLER_LEASE } from '#mesh'
 import { kubernetesError } from '../errors.ts'
@@ -108,11 +108,6 @@ export class ServerLease {
       if (grant.IsGranted) this.#client = client
       return grant
     } catch (error) {
-      if (lacksControllerLeases(error)) {
-        // In a rolling upgrade, an older server must not overrule a newer one.
-        if (this.#refusal) throw this.#refusal
-        return ControllerGrant.of({ IsGranted: true })
-      }
       // Logins need the ACL setup, which needs the lease. Afterwards, the loss of one credential must not stop all writes.
       if (hasExternalServers(settings)) this.#usesLogin = this.#canLogIn && !this.#usesLogin
       else if (!settings.acls.manage && clientError.is(error, 'API_STATUS') && error.facts['statusCode'] === 403) {
@@ -127,9 +122,9 @@ export class ServerLease {
   #renewal(): ControllerRenewal {
     const { claim, pod, terms } = this.#holder
     const { ageMs = 0, failures = [] } = this.#tasks.dependencies.watches ?? {}
-    const { defaults, customResources } = this.#tasks.settings
     return ControllerRenewal.of({
-      StoresResources: !customResources || resolveDefaults(defaults).localEntries,
+      // A controller of 0.6.0 may store none, so the servers still ask.
+      StoresResources: true,
       Cluster: claim,
       Pod: pod,
       Terms: terms(),

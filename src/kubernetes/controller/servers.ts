@@ -17,7 +17,7 @@ import type { SecretNames } from '../api/object-names.ts'
 import { awaitWithWatchdogPaused } from '../api/progress.ts'
 import { serverClientOptions } from '../external/server-hosts.ts'
 import type { PodServerConnection } from '../injection/injected-pod.ts'
-import { RECORD_APIS } from '../record-client.ts'
+import { RECORD_APIS } from '../record-apis.ts'
 import {
   APPLICATION_AUTH_METHOD,
   componentAuthMethod,

@@ -49,10 +49,9 @@ export const ControllerSettings = struct('ControllerSettings', {
   /** Name prefix of all the release's objects. */
   name: string,
   release: string,
-  /** `global.defaults`: the generation of defaults; empty if none is set. */
+  /** `global.defaults` has no effect here. The upgrade checks read it from a release of 0.6.0. */
   defaults: string,
-  /** `global.optIn`: the features that are on although the generation lacks them. */
-  optIn: struct('OptIn', { acceptClusters: bool, catalogSync: bool, dnsRedirection: bool }),
+  optIn: struct('OptIn', { acceptClusters: bool, catalogSync: bool, dnsRedirection: bool }), // Likewise no effect.
   /** `global.disruptionBudgets`: whether gateways have PodDisruptionBudgets. */
   disruptionBudgets: bool,
   /** Whether the controller maintains the ACL token with which the chart's ServiceMonitor scrapes the servers. */
@@ -169,10 +168,7 @@ export type ControllerSettings = Infer<typeof ControllerSettings> & {
   readonly hasInvitedServers?: boolean
 }
 
-/**
- * A second settings file, for the settings added after the first Hanse version. They cannot go in the main file,
- * because the first version's controller rejects unknown keys at startup.
- */
+/** A second settings file, whose keys override those of the first. */
 const EXTRA_SETTINGS_FILE = 'further.json'
 
 /**
@@ -182,8 +178,7 @@ const EXTRA_SETTINGS_FILE = 'further.json'
 function settingsOf(text: string, further = '{}'): ControllerSettings {
   const json = { ...JSON.parse(text), ...JSON.parse(further) }
   const settings = ControllerSettings.fromJson(json, '', { unknownKeys: 'skip' })
-  const { defaults, cluster } = settings
-  return { ...settings, injection: { ...settings.injection, defaults, cluster } }
+  return { ...settings, injection: { ...settings.injection, cluster: settings.cluster } }
 }
 
 /**

@@ -28,7 +28,7 @@ import { LeaderTasks } from '../controller/leader-tasks.ts'
 import type { ReconcileTask } from '../controller/reconciler.ts'
 import { KubeSecretStore } from '../controller/secrets/secrets.ts'
 import { ControllerSettings } from '../controller/settings.ts'
-import { RECORD_APIS } from '../record-client.ts'
+import { RECORD_APIS } from '../record-apis.ts'
 import { startAttachTask } from './attach-task.ts'
 import { claimOf } from './cluster-claim.ts'
 import { detachAfterUninstall } from './detach-hook.ts'
@@ -72,7 +72,6 @@ const BASE_SETTINGS = {
   namespace: 'consul',
   datacenter: 'dc1',
   domain: 'consul',
-  defaults: '0.4',
   injection: { enabled: true },
   servers: { port: https },
   externalServers,
@@ -309,7 +308,7 @@ test('preflight names each mismatch, and says what it could not check', async ()
   }
 })
 
-test('Consul, earlier servers and earlier defaults are refused', async (context) => {
+test('Consul, unsupported releases and unsafe servers are refused', async (context) => {
   const answers = new Map<string, object>()
   const old = createServer(({ url = '' }, response) => {
     const answer = answers.get(url.replace(/\?.*/, ''))
@@ -319,16 +318,24 @@ test('Consul, earlier servers and earlier defaults are refused', async (context)
   await listenOn(old, { host: '127.0.0.1', port, setting: 'test' })
   context.after(() => old.close())
   const candidate = { settings: settingsOf('e'), claim: claimOf(settingsOf('e')), network: undefined }
-  const reasons = async () =>
-    (await findRefusals(new HttpClient({ address: `127.0.0.1:${port}` }), candidate)).map(({ text }) => text).join()
-  assert.match(await reasons(), /run Consul, or Hanse before 0.4.0/)
+  const reasons = async (settings = candidate.settings) =>
+    (await findRefusals(new HttpClient({ address: `127.0.0.1:${port}` }), { ...candidate, settings }))
+      .map(({ text, hint }) => `${text}: ${hint}`)
+      .join()
+  assert.match(await reasons(), /run Consul, or Hanse before 0.6.0/)
   answers.set(KUBERNETES_CLUSTERS_RESOURCE.path, {})
   answers.set('/v1/agent/self', { DebugConfig: { ServerMode: true } })
-  answers.set('/v1/agent/members', [{ Name: 's2', Status: 1, Tags: { role: 'consul' } }])
+  answers.set('/v1/agent/members', [{ Name: 's2', Status: 1, Tags: { role: 'consul', ft_tn: '1' } }])
   assert.match(
     await reasons(),
-    /"s2" runs a release before 0.4.0.*do not accept Kubernetes clusters.*ACLs disabled.*mesh disabled/,
+    /"s2" runs a release before 0.6.0: upgrade the servers to 0.6.0.* or stop all servers.*do not accept Kubernetes clusters.*ACLs disabled.*mesh disabled/,
   )
+  answers.set('/v1/agent/members', [{ Name: 's2', Status: 1, Tags: { role: 'consul', ft_bl: '1' } }])
+  assert.doesNotMatch(await reasons(), /before 0.6.0|would admit/)
+  for (const feature of ['allowAuditMode', 'allowPortExceptions']) {
+    const injection = { ...candidate.settings.injection, [feature]: true }
+    assert.match(await reasons({ ...candidate.settings, injection }), /would admit denied callers/)
+  }
 })
 
 test("uninstall detaches and keeps the servers' Secrets, and finishes without the servers", async () => {

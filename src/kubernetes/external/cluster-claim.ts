@@ -23,7 +23,7 @@ export const isAttached = (claim: KubernetesCluster, { Clusters }: AttachedClust
 
 /**
  * Lists the attached clusters.
- * @returns undefined if the server runs Consul or an earlier release
+ * @returns undefined if the server runs Consul
  * @throws the client's errors
  */
 export async function readAttachedClusters(

@@ -6,7 +6,7 @@ import { connect } from 'node:net'
 import { foldCase, SECOND_MS, withoutBrackets } from '#base'
 import { AGENT_MEMBERS_RESOURCE, AGENT_SELF_RESOURCE, clientError, type HttpClient } from '#client'
 import { type AttachedClusters, bool, type Infer, int, type KubernetesCluster, string, struct } from '#codec'
-import { isSameInstallation, TUNNELS_TAG } from '#mesh'
+import { isSameInstallation } from '#mesh'
 import { secretNames } from '../api/object-names.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { readAttachedClusters } from './cluster-claim.ts'
@@ -43,7 +43,10 @@ const SERVER_CONFIG = { path: AGENT_SELF_RESOURCE.path, kind: struct('Self', { D
 
 const ALIVE = 1
 const CONNECT_TIMEOUT_MS = 5 * SECOND_MS
-const UPGRADE_HINT = 'upgrade all servers to Hanse 0.4.0 or later; "hanse takeover" replaces Consul servers'
+/** Every server since 0.6.0 has this gossip tag. */
+const SUPPORTED_TAG = 'ft_bl'
+const UPGRADE_HINT =
+  'upgrade the servers to 0.6.0 and restart the proxies, or stop all servers, start the new ones on the same data and restart all proxies; see docs/upgrading/README.md#releases-before-060'
 
 /**
  * Compares a release with the servers and the other clusters. Changes nothing.
@@ -54,7 +57,10 @@ export async function findRefusals(client: HttpClient, candidate: Candidate): Pr
   const { settings, network } = candidate
   try {
     const attached = await readAttachedClusters(client, { pods: network !== undefined })
-    if (attached === undefined) return [{ text: 'the servers run Consul, or Hanse before 0.4.0', hint: UPGRADE_HINT }]
+    if (attached === undefined) {
+      const hint = `"hanse takeover" replaces Consul servers. With Hanse, ${UPGRADE_HINT}`
+      return [{ text: 'the servers run Consul, or Hanse before 0.6.0', hint }]
+    }
     const config = (await client.get(SERVER_CONFIG)).DebugConfig
     if (!config.ServerMode)
       return [{ text: 'a host is a client agent', hint: 'list only servers in externalServers.hosts' }]
@@ -79,13 +85,11 @@ export async function findRefusals(client: HttpClient, candidate: Candidate): Pr
 export const isAccessDenied = (error: unknown): boolean =>
   clientError.is(error, 'API_STATUS') && error.facts['statusCode'] === 403
 
-/** An earlier server would ignore `?cluster=`, and so let this cluster delete the records of others. */
 async function checkVersions(client: HttpClient): Promise<readonly Refusal[]> {
-  // Every server since 0.4.0 has this tag, and the 512 bytes for all tags leave little room for another.
   const outdated = (await client.get(AGENT_MEMBERS_RESOURCE)).find(
-    ({ Status, Tags }) => Status === ALIVE && Tags['role'] === 'consul' && Tags[TUNNELS_TAG] !== '1',
+    ({ Status, Tags }) => Status === ALIVE && Tags['role'] === 'consul' && Tags[SUPPORTED_TAG] !== '1',
   )
-  return outdated ? [{ text: `server "${outdated.Name}" runs a release before 0.4.0`, hint: UPGRADE_HINT }] : []
+  return outdated ? [{ text: `server "${outdated.Name}" runs a release before 0.6.0`, hint: UPGRADE_HINT }] : []
 }
 
 const hasProxies = ({ injection, meshGateway, gateways }: ControllerSettings): boolean =>
@@ -95,15 +99,15 @@ function* checkConfig(settings: ControllerSettings, config: ServerConfig): Gener
   if (!config.Defaults.acceptsClusters) {
     yield {
       text: 'the servers do not accept Kubernetes clusters',
-      hint: 'set accept_kubernetes_clusters = true on all servers, or global.optIn.acceptClusters in their release; both need Hanse 0.5.0, and change nothing else',
+      hint: 'set accept_kubernetes_clusters = true on all servers, or upgrade them to 0.7.0, where that is the default',
     }
   }
-  // Under such servers, a denied caller's sidecar falls back to plaintext, which these features would admit.
+  // Servers of 0.6.0 may lack mesh addresses. A denied caller then falls back to plaintext, which these features admit.
   const { allowAuditMode, allowPortExceptions } = settings.injection
   if ((allowAuditMode || allowPortExceptions) && !config.Defaults.meshAddresses) {
     yield {
-      text: 'audit mode and port exceptions would admit denied callers, because the servers use defaults before 0.3',
-      hint: 'set connectInject.allowAuditMode and allowPortExceptions to false, or first follow docs/upgrading/raise-the-generation.md for the servers',
+      text: 'audit mode and port exceptions would admit denied callers, because the servers lack mesh addresses',
+      hint: 'set connectInject.allowAuditMode and allowPortExceptions to false, or first upgrade the servers to 0.7.0',
     }
   }
   const normalized = (name: string) => foldCase(name).replace(/\.$/, '')

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { DEFAULTS_GENERATIONS, NAMING_MODES, type NamingMode } from '#base'
+import { NAMING_MODES, type NamingMode } from '#base'
 import { KubernetesRoute, NodeService, ServiceConfigResponse } from '#codec'
 import { ConfigEntrySet, createRouteTargetResolver } from '#mesh'
 import type { ServiceNaming } from '../definitions/naming.ts'
@@ -79,9 +79,9 @@ test("a tenant's Gateway cannot take the identity of a service in the default na
 })
 
 /** Returns the pod port that a route to port 80 of the Service reaches, with flat names. */
-function podPortBehind(service: TrimmedKubeService, defaults = ''): number | undefined {
+function podPortBehind(service: TrimmedKubeService): number | undefined {
   const pod = testPod('shop/web-1', { isFlat: true, ports: { admin: 9000, public: 8080 } })
-  const cluster = new TestCluster({ defaults }).put(service, pod)
+  const cluster = new TestCluster({}).put(service, pod)
   const [sidecar] = cluster.sidecars('shop/web-1')
   const route = { metadata: { name: 'route', namespace: 'shop' }, spec: {} }
   const { target } = createBackendResolver({ grants: [], services: [service] })('HTTPRoute', route, {
@@ -105,7 +105,7 @@ test("with flat names, a backend's port leads to its targetPort and not to the p
   assert.equal(podPortBehind(service), 8080)
 })
 
-test('with flat names, a route reaches a headless Service in every generation of defaults', () => {
+test('with flat names, a route reaches a headless Service', () => {
   const service = testService('shop/web', [{ port: 80, targetPort: 'public' }], { clusterIP: 'None' })
-  for (const defaults of DEFAULTS_GENERATIONS) assert.equal(podPortBehind(service, defaults), 8080, defaults)
+  assert.equal(podPortBehind(service), 8080)
 })

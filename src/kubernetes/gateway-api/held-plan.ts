@@ -111,8 +111,8 @@ export function applyHolds(
 }
 
 /**
- * A gateway that an earlier release configured serves its routes from config entries, and ignores them as soon as it
- * has a record. So it gets none while some route may lack its own.
+ * A gateway of which only config entries are stored serves its routes from those, and ignores them as soon as it has
+ * a record. So it gets none while some route may lack its own.
  */
 function holdFirstRecord(plan: GatewayPlan, causes: readonly string[], objects: HeldPlanInputs): GatewayPlan {
   if (causes.length === 0 || plan.heldBy || !plan.record || objects.unknown.storedGateway(plan.name)) return plan

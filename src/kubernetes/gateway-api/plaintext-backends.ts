@@ -54,7 +54,6 @@ function addressProblem(
   { Address: address, Port }: { Address: string; Port: number },
   { metadata, spec }: BackendService,
   owners: readonly AddressOwner[],
-  allowsExternal: boolean,
 ) {
   if (!isCanonical(address) || isReserved?.(address)) return 'is not a routable IP address'
   if (owners.some(({ kind }) => kind === 'meshed pod')) return 'has a sidecar, but is not registered for this Service'
@@ -66,8 +65,7 @@ function addressProblem(
   }
   if (owners.length > 0 && owners.every(isOwn)) return undefined
   if (owners.length > 0) return 'belongs to another namespace, a node or a Service'
-  if (spec?.selector && spec.type !== 'ExternalName') return 'is not the address of a known pod'
-  return allowsExternal ? undefined : 'is not a pod, which requires defaults 0.3'
+  return spec?.selector && spec.type !== 'ExternalName' ? 'is not the address of a known pod' : undefined
 }
 
 /** Returns the ready endpoints of a Service port that a proxy may dial in plaintext. */
@@ -76,7 +74,6 @@ export function findPlaintextEndpoints(
   { name = '' }: BackendPort,
   slices: readonly EndpointSlice[],
   ownersOf: (address: string) => readonly AddressOwner[],
-  allowsExternal: boolean,
 ): PlaintextEndpoints {
   const ready = slices.flatMap(({ ports, endpoints }) => {
     const Port = ports?.find((each) => (each.name ?? '') === name)?.port ?? 0
@@ -88,7 +85,7 @@ export function findPlaintextEndpoints(
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([, endpoint]) => ({
       endpoint,
-      problem: addressProblem(endpoint, service, ownersOf(endpoint.Address), allowsExternal),
+      problem: addressProblem(endpoint, service, ownersOf(endpoint.Address)),
     }))
   const usable = sorted.flatMap(({ endpoint, problem }) => (problem ? [] : endpoint))
   // A dual-stack Service lists each pod twice.

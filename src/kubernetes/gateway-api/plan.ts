@@ -93,7 +93,7 @@ export interface GatewayPlan extends Holdable {
   readonly unresolved: Condition | undefined
   /** Undefined if the Gateway is rejected. */
   readonly record: KubernetesGateway | undefined
-  /** The `api-gateway` config entry, for older servers and other datacenters, which cannot use `record`. */
+  /** The `api-gateway` config entry, for other datacenters, which cannot use `record`. */
   readonly entry: ConfigEntry | undefined
   /** Names of the Secrets that the gateway's pods mount. */
   readonly secrets: readonly string[]

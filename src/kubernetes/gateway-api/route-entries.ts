@@ -1,9 +1,8 @@
 /**
  * Translates routes to `http-route` and `tcp-route` config entries. No I/O.
  *
- * The entries are a fallback for readers that cannot use KubernetesRoute records: servers of earlier Hanse versions,
- * and same-named gateways in other datacenters. A route gets an entry only if the whole route can be expressed, because
- * a partial translation could misroute requests.
+ * The entries serve same-named gateways in other datacenters, which cannot use KubernetesRoute records. A route gets an
+ * entry only if the whole route can be expressed, because a partial translation could misroute requests.
  */
 import type { ConfigEntry } from '#codec'
 import { PERMITTED_SERVICES_META_KEY, ROUTE_KIND_TRAITS, type RouteKind } from '#mesh'

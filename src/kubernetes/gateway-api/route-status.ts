@@ -36,18 +36,12 @@ type Entry<K extends string> = { readonly controllerName: string; readonly condi
 /** Marks a route as not accepted if the servers rejected its record. Does nothing if `reason` is undefined. */
 export function applyServerRejection(plan: RoutePlan, reason: string | undefined): RoutePlan {
   if (reason === undefined) return plan
-  const areServersOld = reason.includes(`Kind "${plan.kind}" is not `)
-  const mark = (parent: RouteParentPlan) =>
-    areServersOld
-      ? markParentNotAccepted(parent, 'Pending', `the servers must be upgraded to serve a ${plan.kind}`)
-      : markParentNotAccepted(parent, 'UnsupportedValue', reason)
+  const mark = (parent: RouteParentPlan) => markParentNotAccepted(parent, 'UnsupportedValue', reason)
   return { ...plan, parents: plan.parents.map(mark) }
 }
 
 /** The facts that decide whether a gateway ignores KubernetesRoute records and must fall back to config entries. */
 export interface RouteRecordSupport {
-  /** Whether the servers are too old to support KubernetesRoute records. */
-  readonly areServersOld: boolean
   /** The config entries that an operator or another cluster wrote, by `configEntryKey()`. */
   readonly foreignEntries: ReadonlySet<string>
   /** Whether the controller writes the planned config entries. */
@@ -63,9 +57,7 @@ export function rejectUnservableParents(plan: RoutePlan, gaps: RouteRecordSuppor
       const message = `an operator or another cluster wrote the api-gateway config entry "${gateway}", so the gateway serves only routes that are stored as config entries. This route has no config entry of its own`
       return markParentNotAccepted(parent, 'UnsupportedValue', message)
     }
-    return gaps.areServersOld
-      ? markParentNotAccepted(parent, 'Pending', 'the servers must be upgraded to serve this route')
-      : parent
+    return parent
   })
   return { ...plan, parents }
 }

@@ -26,7 +26,6 @@ import { pendingCondition } from './unknown-kinds.ts'
 
 export interface ServiceRouteAttacherInputs
   extends Pick<RoutePlanInputs, 'routes' | 'services' | 'imports' | 'unknown'> {
-  readonly readsPortNames?: boolean
   /** Returns the records that the controller publishes for the Service `<namespace>/<name>`. */
   recordsOf(key: string): readonly KubernetesService[]
   /**
@@ -103,7 +102,7 @@ function isValid(route: Route): boolean {
 }
 
 function parentResolver(objects: ServiceRouteAttacherInputs) {
-  const { services = [], imports, recordsOf, readsPortNames = false, unknown } = objects
+  const { services = [], imports, recordsOf, unknown } = objects
   const byKey = (all: readonly BackendService[]) => new Map(all.map((each) => [keyOf(each), each]))
   const known = { Service: byKey(services), ServiceImport: byKey(imports ?? []) }
   return (routeKind: RouteKind, { metadata }: Route, parent: ParentReference): ServiceRouteAttachment | undefined => {
@@ -129,7 +128,7 @@ function parentResolver(objects: ServiceRouteAttacherInputs) {
       return refused('UnsupportedValue', `${what} ${has}, so it has no virtual IP for the route to apply to`)
     }
     const record = ClusterSet ? undefined : recordsOf(key).find(({ ClusterIPs }) => ClusterIPs?.length)
-    const ports = httpPortsOf(object, parent, what, readsPortNames)
+    const ports = httpPortsOf(object, parent, what)
     if (!ClusterSet && record === undefined) {
       const reason = 'it has the label service-ignore, or none of its ready pods is injected with a transparent proxy'
       const idlePorts = Array.isArray(ports) ? ports.map(({ port }) => ({ key, port })) : []
@@ -152,7 +151,6 @@ function httpPortsOf(
   { spec }: BackendService,
   { port, sectionName }: ParentReference,
   what: string,
-  readsPortNames: boolean,
 ): BackendPort[] | ServiceRouteAttachment {
   const selected = (spec?.ports ?? []).filter(
     ({ protocol = 'TCP', ...each }) =>
@@ -165,7 +163,7 @@ function httpPortsOf(
   }
   const ports = selected.filter(
     (each) =>
-      isL7Protocol(resolvePortProtocol(each, { hasQualifiedNames: true, readsPortNames }).protocol) ||
+      isL7Protocol(resolvePortProtocol(each, { hasQualifiedNames: true }).protocol) ||
       (!each.appProtocol && selected.length === 1),
   )
   if (ports.length > 0) return ports

@@ -8,7 +8,6 @@ import type { Gateway, GatewayListener } from './objects.ts'
 import { planGateways } from './plan.ts'
 import type { Route } from './route-objects.ts'
 import { planRoutes, type RoutePlanInputs } from './route-plan.ts'
-import { applyServerRejection } from './route-status.ts'
 import { secretsWith } from './testing/certificates.ts'
 
 const listener = (name: string, protocol: string, tls?: object, hostname?: string): GatewayListener => ({
@@ -153,14 +152,4 @@ test("a namespace with too many hostnames loses its own routes, and not another'
     reasons.map((each) => each?.split(' ')[0]),
     ['Accepted', 'Accepted', 'Accepted', 'LimitExceeded', 'LimitExceeded', 'Accepted'],
   )
-})
-
-test('a TLSRoute that older servers reject asks for their upgrade', () => {
-  const [plan = assert.fail()] = planned([passthrough()], { routes: { TLSRoute: [route([])] } }).routes
-  const { parents } = applyServerRejection(plan, 'Kind "TLSRoute" is not HTTPRoute, GRPCRoute or TCPRoute')
-  assert.partialDeepStrictEqual(parents[0]?.conditions[0], {
-    status: 'False',
-    reason: 'Pending',
-    message: 'the servers must be upgraded to serve a TLSRoute',
-  })
 })

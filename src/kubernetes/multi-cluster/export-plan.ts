@@ -175,7 +175,7 @@ export function isEqualIgnoringEndpoints(a: ServiceExport, b: ServiceExport | un
 }
 
 const NOT_SHARED =
-  'Only this cluster imports the Service so far. If this persists, the possible causes are: this datacenter has left the federation; the primary datacenter is unreachable; the primary runs Consul or an earlier Hanse release; or the exports exceed a size limit of the federation, which the servers log.'
+  'Only this cluster imports the Service so far. If this persists, the possible causes are: this datacenter has left the federation; the primary datacenter is unreachable; the primary runs Consul; or the exports exceed a size limit of the federation, which the servers log.'
 const NOT_GRANTED =
   'Only this cluster imports the Service. This datacenter joined the federation by invitation, so other datacenters ignore the export until it is granted. To allow the export, run `hanse federation grant -dc DATACENTER -add NAMESPACE_` in the primary datacenter.'
 

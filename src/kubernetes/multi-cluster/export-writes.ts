@@ -5,7 +5,7 @@ import { HanseError } from '#base'
 import type { HttpClient } from '#client'
 import { type MultiClusterServices, ServiceExport } from '#codec'
 import { SERVICE_EXPORT_LIMITS, serviceExportId } from '#mesh'
-import { RECORD_APIS, readRecords, writeRecords } from '../record-client.ts'
+import { RECORD_APIS } from '../record-apis.ts'
 import { isEqualIgnoringEndpoints, serializeExport } from './export-plan.ts'
 
 export interface ServiceExportChanges {
@@ -46,7 +46,7 @@ export async function writeServiceExports(
   { puts, deletes, enabled }: ServiceExportChanges,
 ): Promise<void> {
   const { operations, requestBytes } = SERVICE_EXPORT_LIMITS
-  const send = (body: object) => writeRecords(client, RECORD_APIS.multiClusterServices, body)
+  const send = (body: object) => client.expect('PUT', RECORD_APIS.multiClusterServices.path, { body })
   for (let at = 0; at < deletes.length; at += operations) await send({ Delete: deletes.slice(at, at + operations) })
   let [batch, bytes]: [unknown[], number] = [[], 0]
   for (const record of puts) {
@@ -71,7 +71,7 @@ export async function writeServiceExports(
  * @throws the servers' errors
  */
 export async function withdrawServiceExports(client: HttpClient, hasToken: boolean): Promise<void> {
-  const stored = await readRecords(client, RECORD_APIS.multiClusterServices).catch((error: unknown) => {
+  const stored = await client.get(RECORD_APIS.multiClusterServices).catch((error: unknown) => {
     if (hasToken || !(error instanceof HanseError) || error.facts['statusCode'] !== 403) throw error
   })
   if (stored) await writeServiceExports(client, diffServiceExports(stored, undefined))

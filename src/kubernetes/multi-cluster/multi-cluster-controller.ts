@@ -10,7 +10,7 @@ import { OptionalCrdInformer } from '../api/discovered-informer.ts'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
 import { formatKubeTimestamp, NAMESPACES, SERVICES } from '../api/resources.ts'
-import { RECORD_APIS } from '../record-client.ts'
+import { RECORD_APIS } from '../record-apis.ts'
 import { ENDPOINT_SLICES, namespacedNameOf, SERVICE_NAME_LABEL } from '../registration/trimmed-objects.ts'
 import {
   createExportConditionBuilder,

@@ -79,12 +79,11 @@ export class SecretRotationReconciler {
     const status = await readSecretRotationStatus(component())
     if (status === undefined) return false
     const { Step, Rotation, Check } = status
-    // Servers of earlier releases know neither this target nor the field.
     const KeepsLocalCA = Rotation?.Targets?.includes('local-ca') === true && !canRotateLocalCa(this.#settings, secrets)
     const isReported = Check?.KeepsLocalCA === KeepsLocalCA
     const report = (check: Omit<StaleSecretsReport, 'KeepsLocalCA'>) =>
       component().expect('PUT', SECRETS_STATUS_ENDPOINT.path, {
-        body: { ...check, ...(KeepsLocalCA && { KeepsLocalCA }) },
+        body: { ...check, KeepsLocalCA },
       })
     if (Step === '' || Rotation === null) {
       // Send an initial report even without a rotation. Once the servers have a report, future rotations wait for this

@@ -141,7 +141,6 @@ export class GatewayApiController {
     // overwrites those conditions.
     if (this.#plan === undefined || !this.#hasAskedServers) return
     const gaps = {
-      areServersOld: !this.#records.areSupported,
       foreignEntries: this.#plan.foreignEntries,
       writesEntries: !joinsByInvitation(this.#settings) && !hasExternalServers(this.#settings),
     }
@@ -161,7 +160,7 @@ export class GatewayApiController {
 
   /** Writes the planned config entries to the primary datacenter, and deletes obsolete ones. */
   async write(client: HttpClient, place: LocalAndPrimaryDatacenters): Promise<void> {
-    // The entries only serve servers of earlier releases. Unlike records, they would be shared with other clusters.
+    // Unlike records, the entries would be shared with the other clusters of the datacenter.
     if (hasExternalServers(this.#settings)) return
     if (this.#plan !== undefined) await this.#entries.write(client, place)
   }
@@ -178,7 +177,7 @@ export class GatewayApiController {
     const plan = this.#plan
     if (plan === undefined) return
     const outcome = () => [
-      [this.#hasAskedServers, this.#records.areSupported, this.#records.revision, this.#published()],
+      [this.#hasAskedServers, this.#records.revision, this.#published()],
       plan.routes.map((route) => this.#rejectionOf(route)),
     ]
     const before = outcome()

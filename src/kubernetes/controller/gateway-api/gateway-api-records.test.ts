@@ -112,30 +112,6 @@ test('the servers', { timeout: 60_000 }, async (context) => {
     },
   )
 
-  await context.test('get a route without its grants while they run Hanse 0.2.0, and the grants later', async (t) => {
-    const route = KubernetesRoute.of({
-      ID: 'HTTPRoute/a/b',
-      Kind: 'HTTPRoute',
-      Namespace: 'a',
-      Name: 'b',
-      Grants: ['c_*'],
-    })
-    const expect = client.expect.bind(client)
-    const sync = new GatewayApiRecordSync()
-    const storedGrants = async () => {
-      await sync.read(client)
-      await sync.write(client, { gateways: [], routes: [route] })
-      return JSON.parse(String((await expect('GET', '/v1/internal/gateway-api')).body)).Routes[0].Grants
-    }
-    // Provoke the same error as an old server's, by putting the field where this server does not know it either.
-    const asOldServer: typeof expect = (method, path, options) =>
-      expect(method, path, JSON.stringify(options).includes('Grants') ? { body: { Grants: [] } } : options)
-    const old = t.mock.method(client, 'expect', asOldServer)
-    assert.equal(await storedGrants(), undefined)
-    old.mock.restore()
-    assert.deepEqual(await storedGrants(), ['c_*'])
-  })
-
   await context.test('know the services on machines and the names of resolvers', async () => {
     const Redirect = { Service: 'api', Datacenter: 'dc2' }
     await client.expect('PUT', '/v1/config', { body: { Kind: 'service-resolver', Name: 'remote', Redirect } })

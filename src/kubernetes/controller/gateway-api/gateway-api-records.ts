@@ -8,7 +8,7 @@ import { KubernetesGateway, KubernetesRoute } from '#codec'
 import { GATEWAY_API_LIMITS } from '#mesh'
 import { sourceGeneration } from '../../gateway-api/last-good.ts'
 import type { StoredRecords } from '../../gateway-api/unknown-kinds.ts'
-import { RECORD_APIS, readRecords, writeRecords } from '../../record-client.ts'
+import { RECORD_APIS } from '../../record-apis.ts'
 
 /** Maximum JSON size of one write batch, well below the servers' limit on a request body. */
 const MAX_BATCH_CHARACTERS = 256 * 1024
@@ -64,9 +64,7 @@ const putsOf = ({ gateways, routes }: DesiredGatewayApiRecords): readonly Change
 ]
 
 export class GatewayApiRecordSync {
-  /**
-   * The stored records, serialized. Undefined before the first read(), and if the servers are too old to support them.
-   */
+  /** The stored records, serialized. Undefined before the first read(). */
   #stored: Record<Table, Map<string, string>> | undefined
   #isStale = true
   #mayRetry = false
@@ -108,11 +106,6 @@ export class GatewayApiRecordSync {
     return this.#isStale
   }
 
-  /** Whether the server that answered the last read() supports Gateway API records. */
-  get areSupported(): boolean {
-    return this.#stored !== undefined
-  }
-
   hasGateway(service: string): boolean {
     return this.#stored?.Gateways.has(foldCase(service)) === true
   }
@@ -133,18 +126,18 @@ export class GatewayApiRecordSync {
    * @throws the servers' errors
    */
   async read(client: HttpClient): Promise<void> {
-    const found = await readRecords(client, RECORD_APIS.gatewayApi)
+    const found = await client.get(RECORD_APIS.gatewayApi)
     const stored = { Gateways: new Map<string, string>(), Routes: new Map<string, string>() }
     this.#records.gateways.clear()
     this.#records.routes.clear()
     this.#rejectedEdits.clear()
-    const records = { gateways: found?.Gateways ?? [], routes: found?.Routes ?? [] }
+    const records = { gateways: found.Gateways ?? [], routes: found.Routes ?? [] }
     for (const put of putsOf(records)) {
       stored[put.table].set(put.key, put.text)
       this.#remember(put)
     }
-    this.#stored = found && stored
-    this.#isStale = found === undefined
+    this.#stored = stored
+    this.#isStale = false
     this.#mayRetry = true
   }
 
@@ -206,7 +199,7 @@ export class GatewayApiRecordSync {
   }
 
   async #apply(client: HttpClient, batch: readonly Change[]): Promise<void> {
-    await writeRecords(client, RECORD_APIS.gatewayApi, bodyOf(batch))
+    await client.expect('PUT', RECORD_APIS.gatewayApi.path, { body: bodyOf(batch) })
     this.#revision++
     for (const change of batch) {
       const { table, key, json, text } = change

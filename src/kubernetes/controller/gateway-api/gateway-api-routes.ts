@@ -2,7 +2,6 @@
  * Watches routes and the objects that they refer to, plans the routes, and updates the status of routes and policies.
  */
 
-import { resolveDefaults, resolveWorkloadOptions } from '#base'
 import type { HttpClient } from '#client'
 import { ROUTE_KINDS, type RouteKind, resolvePortProtocol } from '#mesh'
 import type { Informer, InformerDependencies } from '../../api/informer.ts'
@@ -70,7 +69,7 @@ export class GatewayApiRouteReconciler {
     this.#settings = settings
     this.#dependencies = dependencies
     this.#onChange = onChange
-    this.#plaintext = new PlaintextBackendTracker(resolveDefaults(settings.defaults), dependencies, onChange)
+    this.#plaintext = new PlaintextBackendTracker(dependencies, onChange)
     const routes = (kind: RouteKind) =>
       informers.discover<Route>(routeResource(kind), { versions: ROUTE_API_VERSIONS[kind] })
     this.#routes = {
@@ -111,7 +110,6 @@ export class GatewayApiRouteReconciler {
     stored: StoredRoutes,
     complete: (plan: RoutePlanningResult, referencesOf: RouteReferenceResolver) => T,
   ): Promise<T> {
-    const { readsPortNames } = resolveWorkloadOptions(this.#settings.injection)
     for (;;) {
       const unlisted = new Set<string>()
       const isMeshService = (name: string) => {
@@ -119,9 +117,7 @@ export class GatewayApiRouteReconciler {
         return this.#meshNames.has(name)
       }
       const objects = this.#objects(shared.unknown)
-      const attachToService = this.#settings.apiGateways.meshRoutes
-        ? this.#serviceParents.attacher({ ...objects, readsPortNames })
-        : undefined
+      const attachToService = this.#settings.apiGateways.meshRoutes ? this.#serviceParents.attacher(objects) : undefined
       const inputs = { ...shared, ...objects, podNamespaces, isMeshService, attachToService }
       const plan = complete(planRoutesWithFallback(parents, inputs, stored), createRouteReferenceResolver(inputs))
       this.#unlisted = [...unlisted]
@@ -142,8 +138,7 @@ export class GatewayApiRouteReconciler {
       services: this.#services.all.filter(isAllowed),
       imports: this.#imports?.all.filter(isAllowed),
       plaintextOf: this.#plaintext.lookup(this.#services.all),
-      protocolOf: (port) =>
-        resolvePortProtocol(port, { ...resolveWorkloadOptions(injection), hasQualifiedNames: true }).protocol,
+      protocolOf: (port) => resolvePortProtocol(port, { hasQualifiedNames: true }).protocol,
       policies: this.#policies.all,
       reroutingEntries: this.#rerouting.get,
       configMapOf: this.#configMaps.get,

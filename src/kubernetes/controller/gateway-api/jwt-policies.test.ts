@@ -7,7 +7,7 @@ import { KubernetesRoute } from '#codec'
 import { compileRoutes, UNMEETABLE_JWT, unsealRule } from '#mesh'
 import { eventually } from '../../../../test/support/eventually.ts'
 import type { Condition } from '../../gateway-api/objects.ts'
-import { RECORD_APIS, readRecords } from '../../record-client.ts'
+import { RECORD_APIS, readRecords } from '../../record-apis.ts'
 import { startGatewayApiCluster } from './testing/gateway-api-cluster.ts'
 
 const ROUTE = '/apis/gateway.networking.k8s.io/v1/httproutes/simple'

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { test } from 'node:test'
-import { resolveDefaults, silentLogger, systemClock, systemRandom } from '#base'
+import { silentLogger, systemClock, systemRandom } from '#base'
 import { eventually } from '../../../../test/support/eventually.ts'
 import { KubeServer } from '../../../../test/support/kube-api.ts'
 import { KubeApi } from '../../api/kube-api.ts'
@@ -59,7 +59,7 @@ test('a backend without sidecars', async (context) => {
   putPod('foreign', 'bank', FOREIGN)
   const onChange = context.mock.fn()
   const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal: ending.signal }
-  let tracker = new PlaintextBackendTracker(resolveDefaults('0.3'), dependencies, onChange)
+  let tracker = new PlaintextBackendTracker(dependencies, onChange)
   const { parents } = planGateways({ ...shared, gateways: [gateway] })
   const unready = new Set<string>()
   /** Returns the route's endpoints, or else its `ResolvedRefs` condition. */
@@ -142,7 +142,7 @@ test('a backend without sidecars', async (context) => {
     const clock = { ...systemClock, every: (_: number, task: () => void) => systemClock.every(5, task) }
     const servers = [`127.0.0.1:${dns.address().port}`]
     const names = new ExternalNameResolver({ ...dependencies, clock, signal: stopped.signal }, onChange, servers)
-    tracker = new PlaintextBackendTracker(resolveDefaults('0.3'), dependencies, onChange, names)
+    tracker = new PlaintextBackendTracker(dependencies, onChange, names)
     assert.equal(await plan([], EXTERNAL), `${MACHINE}:80`)
     answer = SERVFAIL
     for (let queries = 0; queries < 5; queries++) await once(dns, 'message')
@@ -152,11 +152,5 @@ test('a backend without sidecars', async (context) => {
       const refusal = answer === NXDOMAIN ? /ENOTFOUND/ : new RegExp(`^False .*its endpoint ${answer} `)
       await eventually('the answer is refused', async () => assert.match(await plan([], EXTERNAL), refusal))
     }
-  })
-
-  await context.test('must be a pod under defaults 0.2', async () => {
-    tracker = new PlaintextBackendTracker(resolveDefaults('0.2'), dependencies, onChange)
-    assert.match(await plan([MACHINE]), /^False .*requires defaults 0.3/)
-    assert.match(await plan([], EXTERNAL), /^False .*requires defaults 0.3/)
   })
 })

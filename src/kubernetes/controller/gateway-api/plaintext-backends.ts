@@ -5,7 +5,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util'
-import { type Defaults, SECOND_MS, sleep } from '#base'
+import { SECOND_MS, sleep } from '#base'
 import { Informer, type InformerDependencies } from '../../api/informer.ts'
 import { type Pod as KubePod, PODS } from '../../api/resources.ts'
 import type { BackendPort, BackendService } from '../../gateway-api/backends.ts'
@@ -78,7 +78,6 @@ const addressesOf = ({ spec, status }: BackendService) => [
 
 export class PlaintextBackendTracker {
   readonly #dependencies: InformerDependencies
-  readonly #defaults: Defaults
   readonly #onChange: () => void
   readonly #names: ExternalNameResolver
   readonly #podsByAddress = new SetMap<Pod>()
@@ -95,7 +94,6 @@ export class PlaintextBackendTracker {
   readonly #checked = new Set<string>()
 
   constructor(
-    defaults: Defaults,
     dependencies: InformerDependencies,
     onChange: () => void,
     names = new ExternalNameResolver(dependencies, onChange),
@@ -103,7 +101,6 @@ export class PlaintextBackendTracker {
     this.#names = names
     this.#dependencies = dependencies
     this.#onChange = onChange
-    this.#defaults = defaults
   }
 
   /** Call this whenever the endpoints of Services may have changed. */
@@ -151,8 +148,7 @@ export class PlaintextBackendTracker {
     const { isOutside = false, slices = [] } = this.#endpointsOf?.(namespacedNameOf(service)) ?? {}
     // A Service that joins the mesh retains its old pods here. The servers switch over once a meshed pod is healthy.
     if (!isOutside && !before?.endpoints.length) return undefined
-    const find = (listed: readonly EndpointSlice[]) =>
-      findPlaintextEndpoints(service, port, listed, this.#ownersOf, this.#defaults.externalRouteBackends)
+    const find = (listed: readonly EndpointSlice[]) => findPlaintextEndpoints(service, port, listed, this.#ownersOf)
     const found = find([...slices])
     if (this.#pods && !this.#arePodsListed) return PODS_NOT_LISTED
     if (isOutside || found.endpoints.length > 0) return found
@@ -172,8 +168,6 @@ export class PlaintextBackendTracker {
 
   /** Checks the addresses of an ExternalName as if an EndpointSlice listed them. Kubernetes ignores its `targetPort`. */
   #findExternal({ service, port, found: before }: Backend): PlaintextEndpoints {
-    if (!this.#defaults.externalRouteBackends)
-      return { endpoints: [], problem: 'the type ExternalName requires defaults 0.3' }
     const { metadata, spec } = service
     // After an edit of the name, the earlier addresses serve until the new name has resolved.
     const earlier = before?.endpoints.length
@@ -182,7 +176,7 @@ export class PlaintextBackendTracker {
     const resolution = this.#names.use(metadata.namespace ?? '', spec?.externalName ?? '') ?? earlier
     if (typeof resolution === 'string') return { endpoints: [], problem: resolution }
     const slice = { metadata, ports: [port], endpoints: resolution.map((address) => ({ addresses: [address] })) }
-    const found = findPlaintextEndpoints(service, port, [slice], this.#ownersOf, true)
+    const found = findPlaintextEndpoints(service, port, [slice], this.#ownersOf)
     return this.#arePodsListed ? found : PODS_NOT_LISTED
   }
 

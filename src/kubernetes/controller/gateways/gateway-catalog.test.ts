@@ -24,7 +24,6 @@ const service = (type: string, more: object = {}): Service => ({
   ...more,
 })
 const settings = (source = 'Service', more: object = {}) => ({
-  defaults: '0.4',
   tunnelRole: '',
   meshGateway: {
     enabled: true,
@@ -82,16 +81,15 @@ test('buildMeshGatewayInstances() returns the other addresses of a Service, in b
   assert.equal(furtherOf('NodePort', '10.96.0.9'), undefined)
 })
 
-test('further addresses need defaults 0.4, and are private only if the first is', () => {
-  const furtherOf = (defaults: string, ...ips: string[]) => {
+test('further addresses are private only if the first is', () => {
+  const furtherOf = (...ips: string[]) => {
     const own = service('LoadBalancer', { status: { loadBalancer: { ingress: ips.map((ip) => ({ ip })) } } })
-    const [instance] = buildMeshGatewayInstances({ ...settings(), defaults }, [pod('a', true)], own)
+    const [instance] = buildMeshGatewayInstances(settings(), [pod('a', true)], own)
     return instance?.further?.wan.map(({ host }) => host)
   }
   const others = ['10.0.0.2', '100.64.0.1', 'fd00::1', '2001:db8::1']
-  assert.deepEqual(furtherOf('0.4', '192.0.2.1', ...others), ['2001:db8::1'])
-  assert.deepEqual(furtherOf('0.4', '10.0.0.1', ...others), others)
-  for (const defaults of ['', '0.3']) assert.equal(furtherOf(defaults, '10.0.0.1', ...others), undefined)
+  assert.deepEqual(furtherOf('192.0.2.1', ...others), ['2001:db8::1'])
+  assert.deepEqual(furtherOf('10.0.0.1', ...others), others)
 })
 
 test('buildMeshGatewayInstances() reports a missing Service or load balancer address', () => {
@@ -182,13 +180,13 @@ test("a gateway outside the release's namespace is registered for its pod, under
   assert.deepEqual(await new PodCatalogCache('consul').read(client), [])
 })
 
-test('a gateway is registered with the setting for fast statistics tags only if it has them', async (context) => {
+test('only a mesh gateway is registered with the setting for fast statistics tags', async (context) => {
   const { client } = await (await testServers(context)).start('s1')
   const instances = buildMeshGatewayInstances(settings(), [pod('a', true)], service('ClusterIP'))
-  for (const hasFastStatsTags of [true, false]) {
-    const name = `gateway-${hasFastStatsTags}`
-    await reconcileGatewayInstances(client, { kind: 'mesh-gateway', name, hasFastStatsTags }, instances, '')
+  for (const kind of ['mesh-gateway', 'terminating-gateway']) {
+    const name = `own-${kind}`
+    await reconcileGatewayInstances(client, { kind, name }, instances, '')
     const [found] = await client.get(serviceInstancesResource(name))
-    assert.deepEqual({ ...found!.ServiceProxy?.Config }, hasFastStatsTags ? { envoy_fast_stats_tags: true } : {})
+    assert.deepEqual({ ...found!.ServiceProxy?.Config }, kind === 'mesh-gateway' ? { envoy_fast_stats_tags: true } : {})
   }
 })

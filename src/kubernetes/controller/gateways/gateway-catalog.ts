@@ -6,7 +6,7 @@
  * clusters of the datacenter may have instances of the same gateway.
  */
 import { hash } from 'node:crypto'
-import { formatHostPort, type HostPort, resolveDefaults } from '#base'
+import { formatHostPort, type HostPort } from '#base'
 import { type HttpClient, nonNullList, serviceInstancesResource } from '#client'
 import { HealthCheck, type ServiceNode } from '#codec'
 import {
@@ -40,11 +40,6 @@ export interface GatewayService {
   /** The service kind in the catalog, e.g. `mesh-gateway`. */
   readonly kind: string
   readonly name: string
-  /**
-   * Whether the gateway's Envoy extracts stats tags with the optimized tag extraction rules (see
-   * `FAST_STATS_TAGS_CONFIG_KEY`). Envoy reads the setting when its pod starts.
-   */
-  readonly hasFastStatsTags?: boolean
 }
 
 /** One gateway pod as a catalog instance. */
@@ -73,7 +68,7 @@ export interface GatewayInstance {
 const READY_CHECK = 'Kubernetes Readiness Check'
 /** ID prefix of the health check that mirrors a gateway pod's readiness. */
 const READY_CHECK_ID_PREFIX = 'kubernetes-readiness/'
-/** The chart sets this label on the mesh gateway pods that support instance routing. Pods of earlier charts lack it. */
+/** Marks the mesh gateway pods that support instance routing. The chart of 0.6.0 omits it with Envoy before 1.38. */
 const INSTANCE_ROUTING_LABEL = 'hanse-instance-routing'
 
 /** The chart labels the pods that have a tunnel agent with the key and value of their service meta. */
@@ -85,13 +80,12 @@ const tunnelRoleOfPod = ({ metadata }: Pod) => tunnelRoleOf({ Meta: metadata.lab
  * @throws GATEWAY_NO_ADDRESS while the gateways have no WAN address
  */
 export function buildMeshGatewayInstances(
-  settings: Pick<ControllerSettings, 'meshGateway' | 'defaults' | 'tunnelRole'>,
+  settings: Pick<ControllerSettings, 'meshGateway' | 'tunnelRole'>,
   pods: readonly Pod[],
   service: Service | undefined,
 ): readonly GatewayInstance[] {
-  const { meshGateway, defaults } = settings
+  const { meshGateway } = settings
   const { port, wanAddress } = meshGateway
-  const { publishesAllGatewayAddresses } = resolveDefaults(defaults)
   // When a datacenter becomes outbound-only, its old pods lose their Service. They must not block their replacements.
   const wanOf = (pod: Pod, lan: HostPort) =>
     isOutboundOnly(settings) || tunnelRoleOfPod(pod) === 'outbound'
@@ -99,7 +93,7 @@ export function buildMeshGatewayInstances(
       : resolveGatewayWanAddress(meshGateway, service, pod)
   return instancesIn(pods, port, wanOf).map((instance) => {
     const pod = pods.find(({ metadata }) => metadata.name === instance.id)
-    if (!publishesAllGatewayAddresses || !service || !pod || instance.tunnelRole === 'outbound') return instance
+    if (!service || !pod || instance.tunnelRole === 'outbound') return instance
     const lan = furtherPodIPs(service, pod).map((host) => ({ host, port }))
     const wan = wanAddress.source === 'Service' ? furtherServiceAddresses(service, pod, instance.wan) : []
     return lan.length + wan.length === 0 ? instance : { ...instance, further: { lan, wan } }
@@ -258,11 +252,7 @@ const versionOf = ({ lan, wan, further, ready, pod, locality, routesInstances, t
     ...(further ? [hash('sha256', JSON.stringify(further)).slice(0, 16)] : []),
   ].join(' ')
 
-function registration(
-  { kind, name, hasFastStatsTags }: GatewayService,
-  instance: GatewayInstance,
-  cluster: string,
-): object {
+function registration({ kind, name }: GatewayService, instance: GatewayInstance, cluster: string): object {
   const node = virtualNodeName(instance.node, cluster)
   const { nodeAddress, id, lan, further, ready, pod, locality } = instance
   const addressOf = ({ host, port }: HostPort) => ({ Address: host, Port: port })
@@ -280,7 +270,7 @@ function registration(
       ...addressOf(lan),
       TaggedAddresses: Object.fromEntries(tagged),
       ...(locality && { Locality: locality }),
-      ...(hasFastStatsTags ? { Proxy: { Config: { [FAST_STATS_TAGS_CONFIG_KEY]: true } } } : {}),
+      ...(kind === 'mesh-gateway' ? { Proxy: { Config: { [FAST_STATS_TAGS_CONFIG_KEY]: true } } } : {}),
       Meta: {
         ...(kind === 'mesh-gateway' ? { 'consul-wan-federation': '1' } : {}),
         ...(instance.routesInstances && INSTANCE_ROUTING_META),

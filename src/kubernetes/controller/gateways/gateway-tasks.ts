@@ -2,7 +2,7 @@
  * The controller's reconcile tasks for gateways: Gateway API workloads, ACL objects, catalog registration and cleanup.
  */
 
-import { HOUR_MS, MINUTE_MS, resolveWorkloadOptions, SECOND_MS } from '#base'
+import { HOUR_MS, MINUTE_MS, SECOND_MS } from '#base'
 import { fetchActiveGossipKey } from '#federation'
 import { Informer } from '../../api/informer.ts'
 import { isRefusal, throwMostUrgent } from '../../api/rejections.ts'
@@ -127,11 +127,7 @@ export class GatewayReconcileTasks {
     const catalog = this.#tasks.start('mesh gateways in the catalog', 30 * SECOND_MS, async () => {
       const found = await instances()
       await this.#tasks.localAclReady.promise
-      const gateway = {
-        kind: MESH_GATEWAY,
-        name: meshGateway.service,
-        hasFastStatsTags: resolveWorkloadOptions(settings.injection).hasFastGatewayStatsTags,
-      }
+      const gateway = { kind: MESH_GATEWAY, name: meshGateway.service }
       await reconcileGatewayInstances(this.#tasks.servers.as('local'), gateway, found, settings.cluster)
     })
     const secret = federation.createSecret

@@ -64,8 +64,8 @@ export async function reconcileGossipKey(
  * Returns the key with which a new server must start. If the datacenter joined by invitation, this is the LAN pool's
  * key, because the servers read the WAN pool's keys from the store.
  *
- * @returns undefined if the servers do not encrypt gossip yet, or if a primary running an earlier Hanse version denies
- *   the secondary's request
+ * @returns undefined if the servers do not encrypt gossip yet, or if the replication token may not read the keyring,
+ *   as one from Consul's chart may not
  */
 export async function readGossipKeyForNewServers(
   settings: ControllerSettings,

@@ -1,5 +1,5 @@
 /**
- * A cluster attaches to a real server without a generation of defaults, and syncs its Services.
+ * A cluster attaches to a real server that allows by default, and syncs its Services.
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
@@ -10,7 +10,6 @@ import { eventually } from '../../../test/support/eventually.ts'
 import { findFreePorts } from '../../../test/support/external-servers.ts'
 import { TestBed } from '../../../test/support/federation.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
-import { NO_DEFAULTS } from '../../../test/support/server-defaults.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { allSecretNames } from '../api/object-names.ts'
 import { encodeSecretData } from '../api/resources.ts'
@@ -22,13 +21,13 @@ import { startAttachTask } from './attach-task.ts'
 import { claimOf } from './cluster-claim.ts'
 import { findRefusals } from './refusals.ts'
 
-test('the switches attach a cluster and sync it, and change no decision', { timeout: 60_000 }, async (context) => {
+test('attaching and syncing a cluster changes no decision', { timeout: 60_000 }, async (context) => {
   const token = randomUUID()
   const [http = 0, grpc = 0, server = 0, serf_lan = 0, serf_wan = 0] = await findFreePorts(5)
-  const bed = new TestBed({ defaults: NO_DEFAULTS })
+  const bed = new TestBed()
   const dc1 = await bed.make({
     ...{ name: 'dc1', token, ports: { http, grpc, server, serf_lan, serf_wan, dns: -1 } },
-    settings: { acl: { enabled: true, tokens: { initial_management: token } } },
+    settings: { accept_kubernetes_clusters: false, acl: { enabled: true, tokens: { initial_management: token } } },
   })
   const address = `127.0.0.1:${http}`
   const { client } = dc1
@@ -75,7 +74,7 @@ test('the switches attach a cluster and sync it, and change no decision', { time
   await dc1.ready()
   await eventually('the servers accept the cluster', async () => assert.equal(await refusals(), '[]'))
   for (const feature of ['allowAuditMode', 'allowPortExceptions'])
-    assert.match(await refusals(settingsOf({ [feature]: true })), /would admit denied callers/)
+    assert.equal(await refusals(settingsOf({ [feature]: true })), '[]')
 
   const kube = await KubeServer.start(context)
   const objects = {
@@ -106,7 +105,7 @@ test('the switches attach a cluster and sync it, and change no decision', { time
     {
       kube: { ...kube.optionsOf(''), token: 'controller' },
       servers: { address, token },
-      settings: { defaults: '', optIn: { catalogSync: true }, cluster: 'east' },
+      settings: { cluster: 'east' },
       pollMs: 50,
     },
     term.signal,
