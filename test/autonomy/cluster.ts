@@ -2,7 +2,7 @@
  * One Kubernetes cluster: a fake API server with its custom resources, the real controller code, and a datacenter.
  */
 import assert from 'node:assert/strict'
-import { errorMessageOf, NAMING_MODES, NEWEST_DEFAULTS, resolveDefaults, silentLogger, systemClock } from '#base'
+import { errorMessageOf, NAMING_MODES, silentLogger, systemClock } from '#base'
 import type { HttpClient } from '#client'
 import {
   CUSTOM_RESOURCE_KINDS,
@@ -155,7 +155,7 @@ export class TestCluster {
   /** Runs one round of the controller's tasks for these kinds. They run concurrently, as in the controller. */
   async reconcile(kinds: readonly string[], primaryDatacenter: string): Promise<void> {
     const place = { datacenter: this.name, primaryDatacenter }
-    const options = { defaults: resolveDefaults(NEWEST_DEFAULTS), isInvited: this.name !== 'dc1', needsGrants: true }
+    const options = { isInvited: this.name !== 'dc1', needsGrants: true }
     const rounds = kinds.map(kindOf).map((kind) => {
       const objects = [...this.#kube.objects].flatMap(([path, object]) =>
         path.includes(`/${kind.plural}/`) ? object : [],

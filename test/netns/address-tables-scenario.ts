@@ -1,12 +1,12 @@
 /**
- * Takes two dual-stack Envoys with open connections from a server of 0.4.0 to address tables and back.
+ * Takes two dual-stack Envoys with open connections from a server of 0.6.0 without address tables to this one, and back.
  * address-tables.test.ts runs this file.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
-import { formatHostPort, NEWEST_DEFAULTS } from '#base'
+import { formatHostPort } from '#base'
 import { TrafficSummary } from '#codec'
 import { startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -29,14 +29,17 @@ import {
 const WEB = { web: { '': 8080 } }
 const Ports = [{ Port: 80, Default: true }]
 const OUTSIDE = { '10.7.0.1:8080': 'plain', '[fd00:7::1]:8080': 'plain' }
+const PREVIOUS = process.env['HANSE_EARLIER_PROGRAM'] ?? assert.fail('HANSE_EARLIER_PROGRAM is not set')
+/** With these, 0.6.0 has pod IPs in the outbound listener. */
+const WITHOUT_TABLES = { defaults: '0.4', encrypt: '', acl: { enabled: false } }
 const held: { readonly socket: Socket; readonly body: string }[] = []
 
 before(async () => {
   redirectClients()
   redirectIpv6()
   const ports = { http: 8500, dns: 8600, server: 8300, serf_lan: 8301, serf_wan: 8302, grpc: 8502 }
-  world.dc1 = await bed.make({ name: 'dc1', ports, defaults: '0.4' })
-  world.dc1.startServer(process.env['HANSE_EARLIER_PROGRAM'] ?? assert.fail('HANSE_EARLIER_PROGRAM is not set'))
+  world.dc1 = await bed.make({ name: 'dc1', ports, settings: WITHOUT_TABLES })
+  world.dc1.startServer(PREVIOUS)
   await world.dc1.ready()
   await startPod({ name: 'first', address: '10.1.0.1', services: WEB, taggedAddresses: hostPortAt('10.5.0.1') })
   await publish('web', { ClusterIPs: ['10.96.0.1'], Ports })
@@ -114,10 +117,9 @@ async function holdMore(): Promise<void> {
   await assertHeldOpen()
 }
 
-async function restartWith(defaults: string): Promise<void> {
+async function restart(program?: string): Promise<void> {
   await world.dc1.server?.stop()
-  world.dc1.reconfigure({ defaults })
-  world.dc1.startServer()
+  world.dc1.startServer(program)
   await world.dc1.ready()
 }
 
@@ -132,14 +134,13 @@ async function startPods(service: string, addresses: readonly string[]): Promise
   return Object.fromEntries(addresses.map((each) => [formatHostPort(each, 8080), `${nameOf(each)} ${service}`]))
 }
 
-test('an upgrade from 0.4.0 drains no connection, nor does raising the defaults', async () => {
+test('an upgrade drains no connection', async () => {
   await expectCalls({ '10.1.0.1:8080': 'first web', ...OUTSIDE })
   await holdMore()
-  await restartWith('0.4')
   await expectCalls(await startPods('web', ['10.1.0.2']))
   await eventually('the server detects the calls', () => /dials pod IPs.*client/.test(world.dc1.server?.output ?? ''))
   await holdMore()
-  await restartWith(NEWEST_DEFAULTS)
+  await restart()
   await selects(/addresses~/)
   await holdMore()
 })
@@ -193,12 +194,12 @@ test('pods keep a port that a destination shares, and each connection is logged 
   await expectCalls({ '10.50.0.1:8080': 'plain' })
 })
 
-test('lowering the defaults drains no connection', async () => {
-  await restartWith('0.4')
+test('a rollback drains no connection', async () => {
+  await restart(PREVIOUS)
   await selects(/pods_/)
   const pods = await startPods('web', ['10.1.2.1'])
   await holdMore()
-  await restartWith(NEWEST_DEFAULTS)
+  await restart()
   await selects(/addresses~/)
   await expectCalls(pods)
   await holdMore()

@@ -1,6 +1,6 @@
 /**
- * A caller's sidecar passes plaintext to the addresses that it does not know. Whatever the pod's mode, a real Envoy with
- * defaults 0.3 must keep a denied pod's bytes from the application.
+ * A caller's sidecar passes plaintext to the addresses that it does not know. Whatever the pod's mode, a real Envoy
+ * must keep a denied pod's bytes from the application.
  */
 
 import assert from 'node:assert/strict'
@@ -9,7 +9,6 @@ import { POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { Programs } from '../support/programs.ts'
-import { DEV_AGENT } from '../support/server-defaults.ts'
 import { Machine, makeNetwork } from './machine.ts'
 import { removeLeftBehind, removeNamespaces } from './namespaces.ts'
 
@@ -64,7 +63,7 @@ before(async () => {
   makeNetwork()
   client = await Machine.start('client', [`${OUTSIDE}/24`, `${DENIED}/24`], programs)
   pod = await Machine.start('pod', [`${POD}/24`], programs)
-  await pod.start(DEV_AGENT)
+  await pod.start('hanse agent -dev')
   await pod.start(`${process.execPath} -e "${APPLICATION}"`)
   await eventually('the CA is ready', async () =>
     assert.match(await pod.run(`curl -sS ${API}/v1/agent/connect/ca/roots`), /BEGIN CERTIFICATE/),

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
 import { EVENTS } from '../../bench/failures/events.ts'
 import { KINDS } from '../../bench/failures/kinds.ts'
 import { play } from '../../bench/failures/play.ts'
@@ -13,7 +12,7 @@ import { World } from '../../bench/failures/world.ts'
 import { isReached } from '../../bench/support/result.ts'
 import { HANSE } from '../support/programs.ts'
 
-const world = new World({ program: HANSE, defaults: NEWEST_DEFAULTS })
+const world = new World({ program: HANSE })
 before(() => world.start(['local', 'remote', 'failover']))
 after(() => world.stop())
 

@@ -8,7 +8,6 @@ import { after, before, describe, test } from 'node:test'
 import { runningPod } from '../../src/kubernetes/injection/testing/running-pod-fixture.ts'
 import { eventually } from '../support/eventually.ts'
 import { Programs } from '../support/programs.ts'
-import { DEV_AGENT } from '../support/server-defaults.ts'
 import { Machine, makeNetwork } from './machine.ts'
 import { removeLeftBehind, removeNamespaces } from './namespaces.ts'
 
@@ -62,7 +61,7 @@ before(async () => {
   removeLeftBehind()
   makeNetwork()
   node = await machineAt('node', [NODE.ipv4, NODE.ipv6])
-  await node.start(`${DEV_AGENT} -client ${NODE.ipv6} -hcl 'dns_config { ipv6_virtual_ips = true }'`)
+  await node.start(`hanse agent -dev -client ${NODE.ipv6} -hcl 'dns_config { ipv6_virtual_ips = true }'`)
   await until(node, get(`${API}/v1/agent/connect/ca/roots`), /BEGIN CERTIFICATE/)
 })
 after(async () => {

@@ -8,7 +8,6 @@ import { after, before, test } from 'node:test'
 import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { Programs } from '../support/programs.ts'
-import { DEV_AGENT } from '../support/server-defaults.ts'
 import { Machine, makeNetwork } from './machine.ts'
 import { removeLeftBehind, removeNamespaces } from './namespaces.ts'
 
@@ -52,7 +51,7 @@ before(async () => {
   makeNetwork()
   client = await Machine.start('client', [`${CLIENT}/24`], programs)
   pod = await Machine.start('pod', [`${POD}/24`], programs)
-  await pod.start(DEV_AGENT)
+  await pod.start('hanse agent -dev')
   await pod.start(`${process.execPath} -e "${APPLICATION}"`)
   await eventually('the CA is ready', async () =>
     assert.match(await pod.run(`curl -sS ${API}/v1/agent/connect/ca/roots`), /BEGIN CERTIFICATE/),

@@ -8,7 +8,6 @@ import { clusterMeta, POD_MANAGED_BY_META_VALUE, virtualNodeName } from '#mesh'
 import { ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { Programs } from '../support/programs.ts'
-import { DEV_AGENT } from '../support/server-defaults.ts'
 import { Machine, makeNetwork } from './machine.ts'
 import { removeLeftBehind, removeNamespaces } from './namespaces.ts'
 
@@ -61,7 +60,7 @@ export class PodNetwork {
     removeLeftBehind()
     makeNetwork()
     this.outside = await Machine.start('outside', [`${OUTSIDE}/24`, `${OUTSIDE_IPV6}/64 nodad`], this.#programs)
-    await this.outside.start(`${DEV_AGENT} -client '${OUTSIDE} ${OUTSIDE_IPV6}' -bind ${OUTSIDE}`)
+    await this.outside.start(`hanse agent -dev -client '${OUTSIDE} ${OUTSIDE_IPV6}' -bind ${OUTSIDE}`)
     await eventually('the CA is ready', async () =>
       assert.match(await this.outside.run(`curl -sS ${API}/v1/agent/connect/ca/roots`), /BEGIN CERTIFICATE/),
     )

@@ -14,7 +14,6 @@ import { startEnvoy } from '../support/envoy.ts'
 import { EtcdDatacenter, GOSSIP_KEY } from '../support/etcd-datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { HANSE } from '../support/programs.ts'
-import { withDefaults } from '../support/server-defaults.ts'
 
 const LOOPBACK = '127.0.0.1'
 
@@ -66,11 +65,11 @@ async function startMesh(context: TestContext, count: number) {
     reach(...servers: number[]) {
       reachable = servers
     },
-    startEnvoy: (id: string, { port = balancer, earlierBootstrap = false } = {}) =>
+    startEnvoy: (id: string, { port = balancer, startedByConsul = false } = {}) =>
       startEnvoy(datacenter.programs, {
         folder: datacenter.root,
         datacenter: { name: 'dc1', ports: { grpc: port }, client: http },
-        ...{ id, node: 'worker', earlierBootstrap, flags: ['--drain-time-s', '1'] },
+        ...{ id, node: 'worker', startedByConsul, flags: ['--drain-time-s', '1'] },
       }),
     async holdConnections() {
       for (const port of upstreams) await eventually('the upstream responds', async () => held.push(await call(port)))
@@ -96,7 +95,7 @@ async function startAgent({ root, programs, servers }: EtcdDatacenter): Promise<
     ...{ tls, retry_join, gossip_lan, ports: { http: 0, dns: -1, grpc, serf_lan } },
   }
   const file = join(root, 'machine.json')
-  writeFileSync(file, JSON.stringify(withDefaults(settings)))
+  writeFileSync(file, JSON.stringify(settings))
   await programs.start('machine', [HANSE, 'agent', '-config-file', file]).says(/(adding a server.*){3}/s)
   return grpc
 }
@@ -107,7 +106,7 @@ test('Envoys that all use one server move to the others, and keep their connecti
   const count = 9
   const mesh = await startMesh(context, count)
   // With an earlier bootstrap, Envoy would open its next stream on the same connection.
-  for (let at = 0; at < count; at++) await mesh.startEnvoy(sidecar(at), { earlierBootstrap: at === 0 })
+  for (let at = 0; at < count; at++) await mesh.startEnvoy(sidecar(at), { startedByConsul: at === 0 })
   await mesh.holdConnections()
 
   mesh.reach(0, 1, 2)
@@ -133,7 +132,7 @@ test('a stopping server hands over sidecars, a gateway and a relayed stream', { 
   mesh.reach(servers.indexOf(stopping))
   await mesh.register({ Kind: 'mesh-gateway', Service: 'gateway', Port: (await findFreePorts(1))[0] })
   await mesh.startEnvoy('gateway')
-  for (let at = 1; at < count; at++) await mesh.startEnvoy(sidecar(at), { earlierBootstrap: at === 1 })
+  for (let at = 1; at < count; at++) await mesh.startEnvoy(sidecar(at), { startedByConsul: at === 1 })
   await mesh.holdConnections()
 
   mesh.reach(0, 1, 2)

@@ -6,7 +6,6 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
 import type { HttpClient } from '#client'
 import { AgentMesh } from '../support/agent-mesh.ts'
 import { ConsulDatacenter, type DatacenterNode } from '../support/consul.ts'
@@ -51,7 +50,7 @@ test('a server that loses its store hands over its clients', { timeout: 300_000 
   t.after(() => etcd.stop())
   const toEtcd = () => tcpProxy(t, () => ({ host: LOOPBACK, port: Number(new URL(etcd.endpoints[0] ?? '').port) }))
   const [firstLink, secondLink] = [await toEtcd(), await toEtcd()]
-  const dc = await ConsulDatacenter.make(t, { settings: { defaults: NEWEST_DEFAULTS } })
+  const dc = await ConsulDatacenter.make(t)
   const [first, second = assert.fail()] = dc.addServers('hanse', 2, { bootstrap_expect: undefined })
   const start = async (server: DatacenterNode, { address }: { address: string }) => {
     server.settings = { ...server.settings, store: { engine: 'etcd', etcd: { endpoints: [`http://${address}`] } } }

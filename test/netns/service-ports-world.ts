@@ -99,7 +99,7 @@ export async function startWorld(): Promise<void> {
     return startEnvoy(bed.programs, {
       ...options,
       // One client has the current bootstrap, whose listeners differ from those of older pods.
-      earlierBootstrap: index > 0,
+      startedByConsul: index > 0,
       extraStats: ['*.update_success'],
       flags: ['--drain-time-s', '1', '--config-yaml', JSON.stringify(DEFERRED_CLUSTER_CREATION)],
     })

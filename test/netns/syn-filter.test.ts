@@ -10,7 +10,6 @@ import { POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { Programs } from '../support/programs.ts'
-import { DEV_AGENT } from '../support/server-defaults.ts'
 import { Machine, makeNetwork } from './machine.ts'
 import { removeLeftBehind, removeNamespaces } from './namespaces.ts'
 
@@ -87,7 +86,7 @@ before(async () => {
   web = await Machine.start('web', [`${WEB}/24`, `${WEB_IPV6}/64 nodad`], programs)
   await web.write('network.nft', NETWORK_RULES)
   await web.run(`nft -f network.nft && ip route add ${CLUSTER_IP} dev eth0`)
-  await outside.start(`${DEV_AGENT} -client ${OUTSIDE}`)
+  await outside.start(`hanse agent -dev -client ${OUTSIDE}`)
   await db.start(`${process.execPath} -e "${APPLICATION}"`)
   await eventually('the CA is ready', async () =>
     assert.match(await outside.run(`curl -sS ${API}/v1/agent/connect/ca/roots`), /BEGIN CERTIFICATE/),

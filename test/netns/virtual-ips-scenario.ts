@@ -56,7 +56,7 @@ test('sidecars without address tables close virtual IPs, with and without a matc
     const proxy = { DestinationServiceName: id, Mode: 'transparent', TransparentProxy: { OutboundListenerPort: port } }
     const Service = { Kind: 'connect-proxy', ID: id, Service: `${id}-proxy`, Port: 21_000 + index, Meta, Proxy: proxy }
     await put('/v1/catalog/register', { Node: 'pods', Address: '127.0.0.1', Service })
-    const options = { folder: bed.root, datacenter: world.dc1, binary: OLD_ENVOY, earlierBootstrap: true }
+    const options = { folder: bed.root, datacenter: world.dc1, binary: OLD_ENVOY, startedByConsul: true }
     const { admin } = await startEnvoy(bed.programs, { ...options, id, node: 'pods' })
     const greeting = (host: string) => {
       const socket = connect({ host, port: PORT, localAddress })

@@ -8,7 +8,6 @@ import { after, before, test } from 'node:test'
 import { ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { Programs } from '../support/programs.ts'
-import { DEV_AGENT } from '../support/server-defaults.ts'
 import { Machine, makeNetwork } from './machine.ts'
 import { removeLeftBehind, removeNamespaces } from './namespaces.ts'
 
@@ -45,7 +44,7 @@ test('a mesh gateway listens on its WAN address once the link has a carrier, or 
   await host.run(
     `ip link add name wan type veth peer name far && ip addr add ${NO_CARRIER}/24 dev wan && ip link set wan up`,
   )
-  await host.start(DEV_AGENT)
+  await host.start('hanse agent -dev')
   await eventually('the server has a CA', async () => {
     assert.match(await host.run('curl -sS http://127.0.0.1:8500/v1/connect/ca/roots'), /RootCert/)
   })

@@ -1,5 +1,5 @@
 /**
- * The federation of the fault test: the newest defaults, ACLs, Envoy and default timings. It needs network and mount
+ * The federation of the fault test: ACLs, Envoy and default timings. It needs network and mount
  * namespaces of its own, where each machine is an address on the loopback interface.
  *
  *     dc1: servers s1, s2, s3 on etcd                           dc2, invited: the server s4 on SQLite
@@ -11,7 +11,6 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
-import { NEWEST_DEFAULTS } from '#base'
 import { ACLToken, IssuedCert, ProxiesReply } from '#codec'
 import type { Datacenter } from '../../support/datacenter.ts'
 import { ENVOY } from '../../support/envoy.ts'
@@ -24,6 +23,7 @@ import { Application, callAsGuest, callUpstream, type Identity } from './calls.t
 
 const MANAGEMENT = 'c0000000-0000-4000-8000-00000000000a'
 const HOSTS = { s1: '10.1.0.1', s2: '10.1.0.2', s3: '10.1.0.3', app: '10.1.0.10', edge: '10.1.0.11', s4: '10.2.0.1' }
+const ACL = { enabled: true, default_policy: 'deny' }
 const SERVERS = ['s1', 's2', 's3'] as const
 const PORTS = { http: 8500, dns: 8600, server: 8300, serf_lan: 8301, serf_wan: 8302, grpc: 8502 }
 const SKIP_UNKNOWN = { unknownKeys: 'skip' } as const
@@ -98,7 +98,7 @@ export class World {
   }
 
   #makeAgent(node: keyof typeof HOSTS, settings: object): Promise<Datacenter> {
-    const shared = { defaults: NEWEST_DEFAULTS, bootstrap_expect: undefined, retry_join: SERVERS.map((s) => HOSTS[s]) }
+    const shared = { bootstrap_expect: undefined, retry_join: SERVERS.map((s) => HOSTS[s]) }
     const place = { name: 'dc1', node, label: node, host: HOSTS[node], ports: PORTS }
     return this.bed.make({ ...place, token: MANAGEMENT, settings: { ...shared, ...settings } })
   }
@@ -108,7 +108,7 @@ export class World {
       SERVERS.map((node, at) =>
         this.#makeAgent(node, {
           store: { etcd: { endpoints: [`http://127.0.1.${at + 1}:2379`] } },
-          acl: { tokens: { initial_management: MANAGEMENT } },
+          acl: { ...ACL, tokens: { initial_management: MANAGEMENT } },
           auto_encrypt: { allow_tls: true },
         }),
       ),
@@ -131,7 +131,7 @@ export class World {
       ...{ server: false, connect: undefined, primary_datacenter: undefined, ports: { grpc: PORTS.grpc } },
       tls: { defaults: { ca_file: join(this.bed.root, node, 'ca.pem') } },
       auto_encrypt: { tls: true },
-      acl: { tokens: { agent: SecretID } },
+      acl: { ...ACL, tokens: { agent: SecretID } },
     })
     await this.startAgents([agent])
     return agent

@@ -27,7 +27,7 @@ interface GatewayOptions {
 /** How a datacenter is connected and configured. */
 export interface SiteOptions {
   readonly link?: LinkOptions
-  /** The generation of defaults, if not the newest. */
+  /** The `defaults` setting for a program of an earlier release. */
   readonly defaults?: string
   readonly outboundOnly?: boolean
   readonly acceptTunnels?: boolean

@@ -1,5 +1,5 @@
 /**
- * A federation in which each datacenter is behind a WAN link of its own, with the newest defaults, ACLs, invitations,
+ * A federation in which each datacenter is behind a WAN link of its own, with ACLs, invitations,
  * Envoy and default timings. It needs network and mount namespaces of its own (`runScenario()`).
  */
 import assert from 'node:assert/strict'
@@ -16,6 +16,8 @@ import { Site, type SiteOptions } from './site.ts'
 export const MANAGEMENT = GLOBAL_MANAGEMENT
 const PORTS = { http: 8500, dns: 8600, server: 8300, serf_lan: 8301, serf_wan: 8302, grpc: 8502 }
 
+const settingsOf = ({ defaults, settings }: SiteOptions) => ({ ...(defaults && { defaults }), ...settings })
+
 /** Start the primary first. Secondaries may start concurrently. */
 export class WanWorld {
   readonly bed = new TestBed()
@@ -24,8 +26,8 @@ export class WanWorld {
   /** Starts dc1 with one gateway. Sidecars use their local gateways. */
   async startPrimary(options: SiteOptions = {}): Promise<Site> {
     const { link, place } = await this.#startLink('dc1', options)
-    const acl = { tokens: { initial_management: MANAGEMENT } }
-    const datacenter = await this.bed.make({ ...place, token: MANAGEMENT, settings: { acl, ...options.settings } })
+    const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } }
+    const datacenter = await this.bed.make({ ...place, token: MANAGEMENT, settings: { acl, ...settingsOf(options) } })
     this.#primary = await this.#startServer(datacenter, link, options)
     await this.config({ Kind: 'proxy-defaults', Name: 'global', MeshGateway: { Mode: 'local' } })
     await this.#primary.startGateway(options.gateway)
@@ -36,7 +38,7 @@ export class WanWorld {
   async startSecondary(name: string, options: SiteOptions = {}): Promise<Site> {
     const { link, place } = await this.#startLink(name, options)
     const { token, generated } = await this.#join(name, await this.#invite(name, options))
-    const settings = { primary_datacenter: undefined, ...generated, ...options.settings }
+    const settings = { primary_datacenter: undefined, ...generated, ...settingsOf(options) }
     const datacenter = await this.bed.make({ ...place, token, settings })
     const site = await this.#startServer(datacenter, link, options)
     await joined(datacenter, this.#primary.datacenter)
@@ -74,11 +76,11 @@ export class WanWorld {
     await this.bed.stop()
   }
 
-  async #startLink(name: string, { link: shape, env = {}, prepare, defaults }: SiteOptions) {
+  async #startLink(name: string, { link: shape, env = {}, prepare }: SiteOptions) {
     const link = await Link.start(this.bed.programs, shape)
     prepare?.(link)
     const serverPrefix = [...link.prefix, 'env', ...Object.entries(env).map((entry) => entry.join('='))]
-    return { link, place: { name, host: link.host, ports: PORTS, serverPrefix, ...(defaults && { defaults }) } }
+    return { link, place: { name, host: link.host, ports: PORTS, serverPrefix } }
   }
 
   async #startServer(datacenter: Datacenter, link: Link, options: SiteOptions): Promise<Site> {
