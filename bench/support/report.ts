@@ -55,7 +55,7 @@ export function asText(results: readonly BenchResult[]): string {
   return rows.map((row) => `  ${line(row).trimEnd()}\n`).join('')
 }
 
-const LEGEND = `*Release* is the version of the measured build, which may predate that version's publication. Up to 0.6.0, it includes the `defaults` setting of its servers.
+const LEGEND = `*Release* is the version of the measured build, which may predate that version's publication. Up to 0.6.0, it includes the defaults of its servers.
 `
 
 export function asMarkdown(all: Results): string {
