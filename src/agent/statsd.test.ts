@@ -67,11 +67,11 @@ test('a large number of timings is sampled, and sent with its sample rate', asyn
   assert.equal(lines[0], 'consul.kvs.apply:2|ms|@0.100000')
 })
 
-test('a metric with two names has the same value under both, unless a filter blocks one', async (t) => {
+test('the prefix renames a metric, and a filter blocks it', async (t) => {
   const { metrics, interval } = await sending(t, { hostname: 'h' })
-  metrics.naming = { prefix: 'foo', hostname: '', filters: ['-foo.c'], allowsByDefault: true, keepsOriginal: true }
+  metrics.naming = { prefix: 'foo', hostname: '', filters: ['-foo.c'], allowsByDefault: true }
   metrics.gauge('consul.a', 1)
   metrics.count('consul.b', 2)
   metrics.sample('consul.c', 3)
-  assert.deepEqual(await interval(), ['consul.h.a:1|g', 'foo.h.a:1|g', 'consul.b:2|c', 'foo.b:2|c', 'consul.c:3|ms'])
+  assert.deepEqual(await interval(), ['foo.h.a:1|g', 'foo.b:2|c'])
 })

@@ -241,7 +241,7 @@ test('on an agent without source datacenter support, the intention for all datac
   assert.match(files.stderr, /with -file: set SourceDatacenter in the files/)
 })
 
-test("with Consul or an earlier release, an entry's Meta causes a warning", async () => {
+test("with Consul, an entry's Meta causes a warning", async () => {
   const Meta = { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc2' }
   const entry = { Kind: 'service-intentions', Name: 'db', Meta, Sources: [{ Name: 'web', Action: 'allow' }] }
   const answers: CannedResponses = {

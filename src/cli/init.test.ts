@@ -18,7 +18,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { loadConfig } from '#agent'
-import { NEWEST_DEFAULTS } from '#base'
+import { SHORTHAND } from '#base'
 import { runCommand } from './testing/run-command.ts'
 
 function setUp(t: TestContext) {
@@ -33,11 +33,12 @@ function setUp(t: TestContext) {
   }
 }
 
-test('the files have the newest generation, and validate without a warning', async (t) => {
+test('the files need no shorthand, and validate without a warning', async (t) => {
   const { directory, read, init } = setUp(t)
   const { status, both } = await init()
   assert.equal(status, 0, both)
-  assert.equal(JSON.parse(read('server.json')).defaults, NEWEST_DEFAULTS)
+  const { defaults, telemetry } = JSON.parse(read('server.json'))
+  assert.deepEqual([defaults, telemetry], [undefined, { disable_hostname: true }])
   assert.equal((await runCommand(['validate', directory])).both, 'Configuration is valid!\n')
   assert.ok(both.includes(`hanse agent -config-dir '${directory}'\n`), both)
 })
@@ -52,10 +53,10 @@ test('secrets are only in files that their owner alone can read', async (t) => {
   for (const text of [both, ...readable.map(read)]) for (const secret of secrets) assert.ok(!text.includes(secret))
 })
 
-test('a pinned generation is recorded, and keeps the protections', async (t) => {
+test('the switches are on, and -defaults has no effect', async (t) => {
   const { directory, read, init } = setUp(t)
-  await init('-defaults', '0.2', '-dc', 'East', '-bind', '127.0.0.2')
-  assert.equal(JSON.parse(read('server.json')).defaults, '0.2')
+  await init('-defaults', SHORTHAND, '-dc', 'East', '-bind', '127.0.0.2')
+  assert.equal(JSON.parse(read('server.json')).defaults, undefined)
   const { acl, encrypt = '', tls } = loadConfig({ paths: [directory] }).config
   assert.deepEqual([acl.enabled, acl.defaultPolicy, tls.internalRpc.verifyIncoming], [true, 'deny', true])
   assert.equal(Buffer.from(encrypt, 'base64').length, 32)

@@ -36,8 +36,8 @@ const COMMANDS = [
   ['acl policy create -name r -rules @', 'operator="deny" operator="write"', 'Rules.operator'],
 ] as const
 
-async function serve(t: TestContext, rejectsRepeatedKeys: boolean) {
-  const federation = await twoDatacenters({ acl: { enabled: true, defaultPolicy: 'deny', rejectsRepeatedKeys } })
+async function serve(t: TestContext) {
+  const federation = await twoDatacenters({ acl: { enabled: true, defaultPolicy: 'deny' } })
   const { state, endpoints } = federation.dc1
   await seedAcls(state, { clock: systemClock, random: systemRandom }, { primary: true, initialManagement: ROOT })
   const api = await serveApi(endpoints)
@@ -56,8 +56,8 @@ async function serve(t: TestContext, rejectsRepeatedKeys: boolean) {
   return { state, put, run }
 }
 
-test('with defaults 0.5, a write with a repeated key changes nothing', async (t) => {
-  const { state, put, run } = await serve(t, true)
+test('a write with a repeated key changes nothing', async (t) => {
+  const { state, put, run } = await serve(t)
   const { index } = state
   for (const [path, text, key] of [
     ...REQUESTS,
@@ -95,20 +95,8 @@ test('with defaults 0.5, a write with a repeated key changes nothing', async (t)
   assert.equal(state.index, index)
 })
 
-test('with older defaults, it succeeds with one warning', async (t) => {
-  const { put, run } = await serve(t, false)
-  for (const [path, text, key] of REQUESTS) {
-    const { status, headers, body } = await put(path, text)
-    assert.deepEqual([status, headers['x-hanse-repeated-keys']], [200, key], `${path}: ${body}`)
-  }
-  for (const [line, text, key] of COMMANDS) {
-    const { status, stderr } = await run(line, text)
-    assert.deepEqual([status, stderr.match(/(?<=repeated keys .*: ).*/g)], [0, [key]], `${line}: ${stderr}`)
-  }
-})
-
 test('an intention file for another peer, namespace or partition does not allow the local service', async (t) => {
-  const { run } = await serve(t, false)
+  const { run } = await serve(t)
   const { stdout } = await run(
     'intention create -file ',
     'SourceName="a" SourcePeer="p" DestinationName="b" Action="allow"',

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { generateKeyPairSync, verify } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer, type IncomingHttpHeaders, type RequestListener } from 'node:http'
 import { createServer as createTlsServer, type ServerOptions } from 'node:https'
 import type { AddressInfo } from 'node:net'
@@ -287,16 +287,9 @@ test('only a secondary dials the gateways that an entry in primary_gateways find
   assert.equal(needless, 0)
 })
 
-test('validate rejects an unsupported provider, unless the agent has run before and has older defaults', async () => {
-  const validate = async (...more: string[]) => {
-    const flags = [`-data-dir=${folder}/data`, '-node=web', '-bind=127.0.0.1', '-retry-join=provider=os']
-    const { code, stderr } = await runProgram(['validate', ...flags, ...more])
-    assert.match(stderr, /"os" is not one of .*cannot find its datacenter/s)
-    return code
-  }
-  assert.equal(await validate(), 1)
-  mkdirSync(join(folder, 'data/serf'), { recursive: true })
-  file('data/serf/local.snapshot', 'alive: web 127.0.0.1:1\n')
-  assert.equal(await validate(), 0)
-  assert.equal(await validate('-defaults=0.4', '-hcl=encrypt="" verify_incoming=false verify_outgoing=false'), 1)
+test('validate rejects an unsupported provider', async () => {
+  const flags = [`-data-dir=${folder}/data`, '-node=web', '-bind=127.0.0.1', '-retry-join=provider=os']
+  const { code, stderr } = await runProgram(['validate', ...flags])
+  assert.match(stderr, /"os" is not one of .*cannot find its datacenter/s)
+  assert.equal(code, 1)
 })

@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { after, before, test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
 import { eventually } from '../support/eventually.ts'
 import { freePort, ServerProcess } from './server-process.ts'
 
@@ -38,10 +37,6 @@ async function readConnectTimeout(from: ServerProcess, token = ''): Promise<unkn
 before(async () => {
   gossipPort = await freePort()
   server = await ServerProcess.start({
-    defaults: NEWEST_DEFAULTS,
-    acl: { enabled: false },
-    encrypt: '',
-    tls: { internal_rpc: { verify_incoming: false, verify_outgoing: false, verify_server_hostname: false } },
     connect: { enabled: false },
     ports: { ...PORTS, serf_lan: gossipPort },
   })
@@ -78,7 +73,7 @@ test("an ingress gateway's defaults have all limits", async () => {
   assert.deepEqual(Defaults, { MaxConnections: 7, MaxPendingRequests: 0, MaxConcurrentRequests: 0 })
 })
 
-test("with the servers' newest defaults, a JWKS timeout is a number, and there are no roots without Connect", async () => {
+test('a JWKS timeout is a number, and there are no roots without Connect', async () => {
   for (const each of [server, agent]) {
     assert.equal(await readConnectTimeout(each), 5e9)
     for (const path of ['/v1/connect/ca/roots', '/v1/agent/connect/ca/roots']) {
@@ -141,14 +136,14 @@ test('when a leave returns, the server lists the agent as left', async () => {
   assert.equal(await agent.ended(), 0)
 })
 
-test('an unknown token is told of the missing bootstrap, and older defaults keep their responses', async (t) => {
+test('an unknown token is told of the missing bootstrap', async (t) => {
   const serf_lan = await freePort()
-  const old = await ServerProcess.start({
+  const guarded = await ServerProcess.start({
     ports: { ...PORTS, serf_lan },
     acl: { enabled: true, default_policy: 'deny' },
     connect: { enabled: false },
   })
-  t.after(() => old.stop())
+  t.after(() => guarded.stop())
   const client = await ServerProcess.start({
     server: false,
     node_name: 'c2',
@@ -156,17 +151,12 @@ test('an unknown token is told of the missing bootstrap, and older defaults keep
     ports: { http: 0, dns: 0, serf_lan: 0 },
   })
   t.after(() => client.stop())
-  const refusal = async (from = old) => {
+  const refusal = async (from = guarded) => {
     const { status, text } = await from.ask('GET', '/v1/agent/self', { headers: { 'X-Consul-Token': randomUUID() } })
     return `${status} ${text.split('\n')[0]}`
   }
   assert.match(await refusal(), /^403 ACL system must be bootstrapped .*: ACL not found$/)
   await eventually('the client agent says the same', async () => assert.equal(await refusal(client), await refusal()))
-  let token = ''
-  await eventually('the ACLs are bootstrapped', async () => {
-    token = (await json(old, 'PUT', 'acl/bootstrap')).SecretID
-  })
+  await eventually('the ACLs are bootstrapped', () => json(guarded, 'PUT', 'acl/bootstrap'))
   assert.equal(await refusal(), '403 ACL not found')
-  assert.equal(await readConnectTimeout(old, token), '5s')
-  assert.deepEqual((await json(old, 'GET', 'connect/ca/roots')).Roots, [])
 })

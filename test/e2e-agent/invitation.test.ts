@@ -6,7 +6,6 @@ import assert from 'node:assert/strict'
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
 import { HttpClient } from '#client'
 import { parseFederationSecret, parseInvitation, renderInvitation } from '#federation'
 import { findFreePorts } from '#local'
@@ -89,7 +88,7 @@ test('datacenters join by invitation', async (t) => {
     catalog.assertPrinted(await run(catalog.command, dc1.ports.http))
     assert.equal((await memberOf(dc1, 'dc3')).JoinedBy, 'invitation')
     const written = readFileSync(join(configDir, 'federation.json'), 'utf8')
-    assert.equal(JSON.parse(written).defaults, NEWEST_DEFAULTS)
+    assert.equal(JSON.parse(written).acl.default_policy, 'deny')
     for (const secret of [bed.gossipKey, replication, MANAGEMENT]) assert.ok(!written.includes(secret))
     for (const name of ['federation.json', 'invitation', 'management.token', 'consul-agent-ca-key.pem']) {
       assert.equal(statSync(join(configDir, name)).mode & 0o777, 0o600, name)

@@ -22,10 +22,10 @@ test('client agents follow rotations of the local CA, and the command names thos
     const settings = {
       ...{ server: false, bootstrap_expect: undefined, primary_datacenter: undefined, connect: undefined },
       retry_join: [`127.0.0.1:${server.ports.serf_lan}`],
-      acl: { tokens: { agent: token } },
+      acl: { ...acl, tokens: { agent: token } },
       leave_on_terminate: hasOwnCertificate,
       ...(!hasOwnCertificate && {
-        tls: { internal_rpc: { ca_file: join(bed.root, node, 'ca.pem') } },
+        tls: { internal_rpc: { ca_file: join(bed.root, node, 'ca.pem'), verify_server_hostname: true } },
         auto_encrypt: { tls: true },
       }),
     }

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { NEWEST_DEFAULTS, shellQuote } from '#base'
+import { shellQuote } from '#base'
 import { HttpClient, TRAFFIC_SUMMARY_RESOURCE } from '#client'
 import { eventually } from '../support/eventually.ts'
 import { Page, type Shell } from '../support/pages.ts'
@@ -47,12 +47,6 @@ after(async () => {
 
 const report = (proxy: string, body: object | string) =>
   hello.request('PUT', `/v1/internal/proxy-traffic/${proxy}`, { body }).then(({ status }) => status)
-
-test('every datacenter has the newest generation', () => {
-  const [, directory = ''] = /Files and logs: (\S+)/.exec(up.output) ?? []
-  for (const name of ['dc1', 'dc2'])
-    assert.equal(readFileSync(join(directory, name, 'data/defaults-generation'), 'utf8').trim(), NEWEST_DEFAULTS)
-})
 
 test('the demo has HTTP, TCP and denied calls between datacenters', async () => {
   await eventually(

@@ -92,8 +92,7 @@ before(async () => {
       ...shared,
       acl: { ...acl, enable_token_replication: true, tokens: { replication: REPLICATION[name] } },
     }
-    // With later defaults, a secondary refuses a primary that has forgotten an eviction, and reports another code.
-    return bed.make({ name, token: MANAGEMENT, primaryGateways: [gateway], settings, defaults: '0.2' })
+    return bed.make({ name, token: MANAGEMENT, primaryGateways: [gateway], settings })
   }
   dc2 = await secondary('dc2')
   dc3 = await secondary('dc3')

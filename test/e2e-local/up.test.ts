@@ -62,7 +62,7 @@ test('hanse up -check brings two datacenters up, verifies them with the real com
   const tookMs = performance.now() - startedMs
   t.diagnostic(`from start to verified and stopped: ${seconds(tookMs)}`)
   const { output } = program
-  assert.match(output, /^Warning: without -defaults/m)
+  assert.doesNotMatch(output, /^Warning/m)
   assert.match(
     output,
     /dc1\$ hanse members -wan\nNode +Address +Status +Type +Build +Protocol +DC +Partition +Segment\n/,
@@ -107,7 +107,7 @@ test('hanse up with three datacenters: the secondaries find and read each other'
   }
 })
 
-test('servers and gateways of a healthy federation log no warning or error, except about the unset generation', () => {
+test('servers and gateways of a healthy federation log no warning or error', () => {
   const logs = readdirSync(dataDir, { recursive: true, encoding: 'utf8' }).filter((path) =>
     /(server|gateway).*\.log$/.test(path),
   )
@@ -115,7 +115,7 @@ test('servers and gateways of a healthy federation log no warning or error, exce
   const complaints = logs.flatMap((path) =>
     readFileSync(join(dataDir, path), 'utf8')
       .split('\n')
-      .filter((line) => /\[(?:WARN|ERROR)\]/.test(line) && !line.includes('defaults is not set'))
+      .filter((line) => /\[(?:WARN|ERROR)\]/.test(line))
       .map((line) => `${path}: ${line}`),
   )
   assert.deepEqual(complaints, [])

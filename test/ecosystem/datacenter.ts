@@ -1,5 +1,5 @@
 /**
- * Three servers and their client agents, with ACLs, TLS, the newest defaults and default timings, and their faults.
+ * Three servers and their client agents, with ACLs, TLS and default timings, and their faults.
  *
  * The programs under test get only an agent's HTTPS address. The test itself uses the HTTP port.
  */
@@ -8,7 +8,6 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
 import { AgentMesh } from '../support/agent-mesh.ts'
 import { ConsulDatacenter, type DatacenterNode } from '../support/consul.ts'
 import { askDns } from '../support/dns.ts'
@@ -63,7 +62,7 @@ export class Datacenter {
   }
 
   static async start(context: TestContext): Promise<Datacenter> {
-    const dc = await ConsulDatacenter.make(context, { settings: { defaults: NEWEST_DEFAULTS } })
+    const dc = await ConsulDatacenter.make(context)
     const [first] = await dc.startHanseServers(3)
     return new Datacenter(context, await AgentMesh.of(context, dc, first))
   }

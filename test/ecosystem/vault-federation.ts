@@ -1,5 +1,5 @@
 /**
- * Invited datacenters with ACLs, Envoy, the newest defaults and default timings, whose services keep calling each other.
+ * Invited datacenters with ACLs, Envoy and default timings, whose services keep calling each other.
  */
 import assert from 'node:assert/strict'
 import { createPublicKey, X509Certificate } from 'node:crypto'
@@ -75,7 +75,11 @@ export class VaultFederation {
   async startPrimary(name: string): Promise<Site> {
     await once(this.#application.listen(0, '127.0.0.1'), 'listening')
     const token = GLOBAL_MANAGEMENT
-    const site = await this.#start({ name, token, settings: { acl: { tokens: { initial_management: token } } } })
+    const site = await this.#start({
+      name,
+      token,
+      settings: { acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: token } } },
+    })
     for (const body of [
       { Kind: 'proxy-defaults', Name: 'global', MeshGateway: { Mode: 'local' } },
       { Kind: 'service-intentions', Name: '*', Sources: [{ Name: '*', Action: 'allow' }] },
@@ -88,7 +92,7 @@ export class VaultFederation {
     const invitation_file = join(this.bed.root, `${name}.invitation`)
     writeFileSync(invitation_file, await invite(primary.server, name), { mode: 0o600 })
     const token = localManagementToken(name)
-    const acl = { tokens: { local_management: token } }
+    const acl = { enabled: true, default_policy: 'deny', tokens: { local_management: token } }
     const settings = { primary_datacenter: undefined, federation: { invitation_file }, acl, ...more }
     return this.#start({ name, token, settings })
   }

@@ -6,7 +6,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { errorMessageOf, NEWEST_DEFAULTS } from '#base'
+import { errorMessageOf } from '#base'
 import { trackErrorHandlers } from '../../src/cli/testing/program-fixture.ts'
 import { startExternalEtcd } from './external-etcd.ts'
 import { withFastTime } from './fast-time.ts'
@@ -53,24 +53,20 @@ async function failureOf(world: World, scenario: Scenario): Promise<string | und
 
 /** Plays one history at a time. It keeps the files of a failure, or always with `keep`. */
 export function play(words: readonly string[], keep = false): Promise<Outcome> {
-  const defaults = words.includes('defaults:0.2') ? '0.2' : NEWEST_DEFAULTS
-  const steps = words.filter((word) => !/^(etcd$|defaults:)/.test(word))
+  const steps = words.filter((word) => word !== 'etcd')
   const scenario = async (world: World) => {
     for (const step of ['backup:dc1', ...steps, 'repair']) await runStep(world, step)
   }
-  return playScenario(scenario, { defaults, hasEtcd: words.includes('etcd'), keep })
+  return playScenario(scenario, { hasEtcd: words.includes('etcd'), keep })
 }
 
 /** Runs one scenario at a time, in a world that has only its first primary. */
-export async function playScenario(
-  scenario: Scenario,
-  { defaults = NEWEST_DEFAULTS as string, hasEtcd = false, keep = false } = {},
-): Promise<Outcome> {
+export async function playScenario(scenario: Scenario, { hasEtcd = false, keep = false } = {}): Promise<Outcome> {
   const directory = mkdtempSync(join(tmpdir(), 'hanse-history-'))
   const etcd = hasEtcd ? await startExternalEtcd() : undefined
   const removeErrorHandlers = trackErrorHandlers()
   const run = async () => {
-    const world = new World({ directory, defaults, etcd })
+    const world = new World({ directory, etcd })
     const failure = await failureOf(world, scenario)
     const logFile = world.path('log')
     if (failure || keep) writeFileSync(logFile, `${world.lines.join('\n')}\n`)

@@ -2,7 +2,7 @@
  * Draws the history of a federation from a seed. A history is a list of words, such as `restore:dc1:0`, so that it can
  * be shortened and replayed. README.md lists the words.
  */
-import { NEWEST_DEFAULTS, type Random, seededRandom } from '#base'
+import { type Random, seededRandom } from '#base'
 
 export const DATACENTERS = ['dc1', 'dc2', 'dc3'] as const
 const TARGETS = ['all', 'all', 'all:compromised', 'server-ca', 'mesh-root', 'gossip', 'replication']
@@ -84,10 +84,7 @@ class Model {
 export function drawHistory(seed: number): readonly string[] {
   const random = seededRandom(seed)
   const model = new Model(random)
-  const words = [
-    ...(seed % ETCD_EVERY === 0 ? ['etcd'] : []),
-    `defaults:${random.int(2) === 0 ? '0.2' : NEWEST_DEFAULTS}`,
-  ]
+  const words = seed % ETCD_EVERY === 0 ? ['etcd'] : []
   const pick = <T>(items: readonly T[]): T => items[random.int(items.length)]!
   const take = ([step, apply]: Choice) => {
     words.push(step)

@@ -15,7 +15,6 @@ export const BACKUP_INTERVAL_MS = 7 * HOUR_MS
 
 export interface WorldOptions {
   readonly directory: string
-  readonly defaults: string
   readonly etcd: ExternalEtcd | undefined
 }
 
@@ -115,10 +114,9 @@ export class World {
   }
 
   configureServer(machine: Machine): void {
-    const { defaults, etcd } = this.options
+    const { etcd } = this.options
     const directory = this.path(`backups-${machine.name}`)
     machine.configureServer({
-      defaults,
       backup: { recipients: [this.backupRecipient], interval: `${BACKUP_INTERVAL_MS}ms`, directory },
       ...(etcd && { store: { etcd: { endpoints: etcd.endpoints } } }),
     })

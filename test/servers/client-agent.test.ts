@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { connect } from 'node:tls'
 import { loadConfig, type RunningAgent, startAgent } from '#agent'
-import { LogSink, NEWEST_DEFAULTS, systemClock, systemRandom } from '#base'
+import { LogSink, systemClock, systemRandom } from '#base'
 import { authorityKeyIdOf } from '#ca'
 import { createCertificateAuthority } from '#codec'
 import { findFreePorts } from '#local'
@@ -50,12 +50,12 @@ async function secureDatacenter(t: TestContext) {
   const ca_file = join(root, 'ca.pem')
   writeFileSync(ca_file, ca.certPem)
   const { cert: cert_file, key: key_file } = makeCertificate(root, ca, 'server.dc1.consul', ['127.0.0.1'])
-  const shared = { defaults: NEWEST_DEFAULTS, encrypt: GOSSIP_KEY, gossip_lan: GOSSIP }
+  const shared = { encrypt: GOSSIP_KEY, gossip_lan: GOSSIP }
   const servers = await testServers(t, {
     ...shared,
-    tls: { internal_rpc: { ca_file, cert_file, key_file } },
+    tls: { internal_rpc: { ca_file, cert_file, key_file, verify_incoming: true, verify_server_hostname: true } },
     auto_encrypt: { allow_tls: true },
-    acl: { tokens: { initial_management: ROOT_TOKEN } },
+    acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: ROOT_TOKEN } },
   })
   t.after(() => rmSync(root, { recursive: true, force: true }))
   const first = (await servers.start('s1')).agent
@@ -69,10 +69,15 @@ async function secureDatacenter(t: TestContext) {
       ...{ ...shared, node_name: 'web-1', data_dir: dataDir, bind_addr: '127.0.0.1' },
       ...{ retry_join: [`localhost:${first.lan.port}`], retry_interval: '1s' },
       ports: { http: 0, dns: 0, serf_lan },
+      verify_server_hostname: true,
       tls: { defaults: { ca_file } },
       auto_encrypt: { tls: true },
-      acl: { tokens: { agent: AGENT_TOKEN, dns: AGENT_TOKEN } },
       ...settings,
+      acl: {
+        enabled: true,
+        default_policy: 'deny',
+        ...(settings['acl'] ?? { tokens: { agent: AGENT_TOKEN, dns: AGENT_TOKEN } }),
+      },
     }
     writeFileSync(file, JSON.stringify(config))
   }
@@ -302,7 +307,7 @@ test('a client agent says why it cannot connect, and refuses the data directory 
   const denied = await startClient({ acl: {} })
   await fails(denied, /auto_encrypt has no certificate yet: .*Permission denied/)
   await denied.shutdown()
-  const plain = await startClient({ defaults: '0.2', tls: {}, auto_encrypt: {} })
+  const plain = await startClient({ verify_server_hostname: false, verify_outgoing: false, tls: {}, auto_encrypt: {} })
   await fails(plain, /perhaps because it requires TLS/)
   await plain.shutdown()
 
@@ -352,11 +357,11 @@ longTest(
   },
 )
 
-test("a client agent logs denials and failing checks, and rejects unknown ACL fields as its servers' defaults say", async (t) => {
+test('a client agent logs denials and failing checks, and rejects unknown ACL fields as its servers do', async (t) => {
   const { startClient, clientLog } = await secureDatacenter(t)
   const [closed] = await findFreePorts(1)
   const check = { id: 'down', name: 'down', tcp: `127.0.0.1:${closed}`, interval: '1h', failures_before_critical: 3 }
-  const client = await startClient({ defaults: '0.3', check })
+  const client = await startClient({ acl: { reject_unknown_fields: false, tokens: { agent: AGENT_TOKEN } }, check })
   await serves(client)
   const unknown = await request(client, 'PUT', 'acl/token', { Comment: 'x' })
   assert.deepEqual(unknown, { status: 400, text: 'Token decoding failed: json: unknown field "Comment"' })

@@ -84,7 +84,7 @@ test('Envoys beside client agents', { timeout: 600_000 }, async (t) => {
     datacenter,
     id: 'web-sidecar-proxy',
     token,
-    earlierBootstrap: true,
+    startedByConsul: true,
   })
   t.after(() => caller.admin.close())
   admins.push(caller.admin)

@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
 import { ConsulDatacenter, type DatacenterNode } from '../support/consul.ts'
 import { compareWithRecording, expectedOf, recordedSnapshot, send } from '../support/consul-snapshots.ts'
 import { eventually } from '../support/eventually.ts'
@@ -72,16 +71,10 @@ test("after the import of an RSA CA, Consul's agent gets leaves and enforces a n
   assert.ok(new X509Certificate(leaf.CertPEM).verify(publicKey))
 })
 
-test("with defaults 0.3, an empty store starts above Consul's index, so the agent enforces a new deny", async (t) => {
+test("an empty store starts above Consul's index, so the agent enforces a new deny", async (t) => {
   const datacenter = await ConsulDatacenter.make(t, { secure: false })
   const { consul, agent } = await runningConsul(datacenter)
   await consul.stop()
-  const tls = { internal_rpc: { verify_incoming: false, verify_outgoing: false, verify_server_hostname: false } }
-  const [hanse] = await datacenter.startHanseServers(1, {
-    defaults: NEWEST_DEFAULTS,
-    tls,
-    encrypt: '',
-    acl: { enabled: false },
-  })
+  const [hanse] = await datacenter.startHanseServers()
   await expectNewDeny(hanse, agent)
 })

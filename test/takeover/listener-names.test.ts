@@ -30,7 +30,7 @@ async function startWithListener(t: TestContext, dc: ConsulDatacenter, id: strin
   await once(server.listen(dc.ports.grpc, LOOPBACK), 'listening')
   try {
     const datacenter = { name: dc.name, ports: dc.ports, client: undefined }
-    const { admin } = await startEnvoy(dc.programs, { folder: dc.root, datacenter, id, earlierBootstrap: true })
+    const { admin } = await startEnvoy(dc.programs, { folder: dc.root, datacenter, id, startedByConsul: true })
     t.after(() => admin.close())
     return { name, get: async (path: string) => String((await admin.request('GET', path)).body) }
   } finally {

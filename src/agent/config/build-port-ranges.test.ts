@@ -18,8 +18,9 @@ test('a client agent uses the configured ranges, and rejects one that ends befor
   assert.throws(() => load('ports { sidecar_min_port = 30000 }'), /30000 to 21255 is not a range of ports/)
 })
 
-test('a server with defaults 0.2 keeps the default ranges, and says so', () => {
-  const { config, warnings } = load(RANGES, '-server', '-bootstrap')
+test('a server uses them too, but starts with a warning if one is invalid', () => {
+  assert.deepEqual(load(RANGES, '-server').config.portRanges, load(RANGES).config.portRanges)
+  const { config, warnings } = load('ports { sidecar_min_port = 30000 }', '-server')
   assert.deepEqual(config.portRanges, DEFAULT_PORT_RANGES)
-  assert.match(warnings.join('\n'), /"ports.sidecar_min_port" .* is ignored/)
+  assert.match(warnings.join('\n'), /"ports.sidecar_min_port" .* is ignored: 30000 to 21255 is not a range/)
 })

@@ -694,65 +694,42 @@ test("loadConfig() accepts a value size limit above the store's maximum, and rep
   assert.match(load('limits { kv_max_value_size = 2000000 }').warnings.join(), /is capped at 983040 bytes/)
 })
 
-const RAISED = 'defaults = "0.3"\n'
-const MATERIAL = `tls { defaults { ca_file = "/ca" cert_file = "/c" key_file = "/k" } }\nencrypt = "${'A'.repeat(32)}"\n`
-
-test('the defaults of 0.3 verify servers and deny by default, and those of 0.2 change nothing', () => {
-  const { tls, acl } = load(MATERIAL, '-defaults=0.3').config
-  const { verifyIncoming, verifyOutgoing, verifyServerHostname } = tls.internalRpc
-  assert.ok(verifyIncoming && verifyOutgoing && verifyServerHostname)
-  assert.ok(!tls.https.verifyIncoming && !tls.grpc.verifyIncoming)
-  assert.deepEqual([acl.enabled, acl.defaultPolicy], [true, 'deny'])
-  const unset = load('').config
-  // build-defaults.test.ts covers these differences.
-  const { defaults, enableHttp2, telemetry } = unset
-  assert.deepEqual({ ...load('defaults = "0.2"').config, defaults, enableHttp2, telemetry, generation: '' }, unset)
-  assert.match(faultOf('defaults = "9.9"').message, /"defaults" at .*"9.9" is not one of 0.2, 0.3, 0.4, 0.5, 0.6/)
-})
-
-test('an explicit setting overrides the generation in every spelling, even from an earlier source', () => {
-  const configWith = (text: string) => load(MATERIAL, '-hcl', text, '-defaults=0.3').config
-  const spellings = (text: string) => [text, `tls { defaults { ${text} } }`, `tls { internal_rpc { ${text} } }`]
-  for (const text of [...spellings('verify_incoming = false'), 'verify_incoming_rpc = false'])
-    assert.equal(configWith(text).tls.internalRpc.verifyIncoming, false, text)
-  for (const text of spellings('verify_outgoing = false'))
-    assert.equal(configWith(text).tls.internalRpc.verifyOutgoing, false, text)
-  for (const text of spellings('verify_server_hostname = false'))
-    assert.equal(configWith(text).tls.internalRpc.verifyServerHostname, false, text)
-  for (const text of ['acl { default_policy = "allow" }', 'acl_default_policy = "allow"', 'acl { enabled = false }'])
-    assert.equal(configWith(text).acl.defaultPolicy, 'allow', text)
-})
-
-test('one error lists the certificates and keys that the generation lacks, and how to opt out', () => {
-  const { code, message } = faultOf(RAISED)
-  assert.equal(code, 'CONFIG_CONFLICT')
-  assert.match(message, /"ca_file", "cert_file", "key_file".*verify_outgoing = false.*encrypt = ""/)
-  const { warnings } = load(`${RAISED}encrypt = ""\nverify_incoming = false\nverify_outgoing = false`)
-  assert.match(warnings.join(), /gossip is not encrypted/)
-  assert.equal(loadConfig({ args: ['-dev', '-defaults=0.3'], machine }).config.acl.enabled, true)
-})
-
-test('virtual IPs have the families of the pod with defaults 0.3, or as configured', () => {
-  const plain = 'encrypt = ""\ntls { internal_rpc { verify_incoming = false verify_outgoing = false } }\n'
+test('virtual IPs have the families of the pod, or as configured', () => {
   const ipv6 = 'advertise_addr = "fd00::1"\n'
   const pod = (ips: string) => `pod_ips = "${ips}"\n`
   const set = (value: boolean) => `dns_config { ipv6_virtual_ips = ${value} }`
   const cases = [
-    [RAISED, 'IPv4 | IPv4'],
-    [RAISED + pod('10.0.0.1'), 'IPv4 | IPv4'],
-    [RAISED + pod('fd00::1'), 'IPv6 | IPv6'],
-    [RAISED + pod('fd00::1,10.0.0.1'), 'IPv6,IPv4 | IPv6,IPv4'],
-    [RAISED + pod('10.0.0.1,fd00::1'), 'IPv4 | IPv4,IPv6'],
-    [RAISED + pod('10.0.0.1,fd00::1') + set(true), 'IPv4,IPv6 | IPv4,IPv6'],
-    [RAISED + pod('10.0.0.1,fd00::1') + set(false), 'IPv4 | IPv4'],
-    [RAISED + ipv6, 'IPv6,IPv4 | IPv6,IPv4'],
-    [RAISED + ipv6 + set(false), 'IPv4 | IPv4'],
-    [ipv6 + pod('fd00::1,10.0.0.1'), 'IPv4 | IPv4'],
+    ['', 'IPv4 | IPv4'],
+    [pod('10.0.0.1'), 'IPv4 | IPv4'],
+    [pod('fd00::1'), 'IPv6 | IPv6'],
+    [pod('fd00::1,10.0.0.1'), 'IPv6,IPv4 | IPv6,IPv4'],
+    [pod('10.0.0.1,fd00::1'), 'IPv4 | IPv4,IPv6'],
+    [pod('10.0.0.1,fd00::1') + set(true), 'IPv4,IPv6 | IPv4,IPv6'],
+    [pod('10.0.0.1,fd00::1') + set(false), 'IPv4 | IPv4'],
+    [ipv6, 'IPv6,IPv4 | IPv6,IPv4'],
+    [ipv6 + set(false), 'IPv4 | IPv4'],
     [set(true), 'IPv4,IPv6 | IPv4,IPv6'],
   ]
   for (const [text, expected] of cases) {
-    const { Default, WithIPv6Export } = load(plain + text).config.virtualIpFamilies
+    const { Default, WithIPv6Export } = load(text).config.virtualIpFamilies
     assert.equal(`${Default} | ${WithIPv6Export}`, expected, text)
   }
-  assert.throws(() => load(plain + pod('10.0.0.1 fd00::1')), /pod_ips.*is not an IP address/)
+  assert.throws(() => load(pod('10.0.0.1 fd00::1')), /pod_ips.*is not an IP address/)
+})
+
+test('settings that remove the names of metrics cause a warning about alerts', () => {
+  assert.doesNotMatch(load('').warnings.join(), /alerts/)
+  for (const setting of ['metrics_prefix="a"', 'filter_default=false', 'prefix_filter=["-consul"]'])
+    assert.match(load(`telemetry { ${setting} }`).warnings.join(), /alerts/)
+})
+
+test('HTTP/2, attached clusters and the strict ACL writes are on unless a setting turns them off', () => {
+  const optionsOf = (text: string) => {
+    const { enableHttp2, acceptsClusters, acl } = load(text).config
+    return [enableHttp2, acceptsClusters, acl.rejectUnknownFields, acl.restrictAddressClaims]
+  }
+  assert.deepEqual(optionsOf(''), [true, true, true, true])
+  const off = `http_config { enable_http2 = false } accept_kubernetes_clusters = false
+    acl { reject_unknown_fields = false restrict_address_claims = false }`
+  assert.deepEqual(optionsOf(off), [false, false, false, false])
 })

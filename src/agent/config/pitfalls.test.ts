@@ -111,15 +111,11 @@ test('newlyDisabledTlsVerifySettings() lists only the verifications that a reloa
   assert.deepEqual(newlyDisabledTlsVerifySettings(open, strict), [])
 })
 
-test('a key that loses a value in one file is an error with defaults 0.5, and a warning before', () => {
+test('a key that loses a value in one file is a warning', () => {
   const entry = (sources: string) =>
     `bootstrap { kind = "service-intentions" name = "db" sources { name = "a" ${sources} } }`
-  const loadWith = (defaults: string, ...texts: string[]) =>
-    load(
-      `-defaults=${defaults}`,
-      '-hcl=encrypt="" verify_incoming=false verify_outgoing=false',
-      ...texts.map((text) => `-hcl=${text}`),
-    )
+  const warningsOf = (...texts: string[]) =>
+    load('-hcl=acl { enabled = true }', ...texts.map((text) => `-hcl=${text}`)).warnings.join()
   for (const text of [
     'acl { default_policy = "deny" default_policy = "allow" }',
     'acl { default_policy = "deny" } ACL { Default_Policy = "allow" }',
@@ -131,14 +127,18 @@ test('a key that loses a value in one file is an error with defaults 0.5, and a 
     `config_entries { ${entry('action = "deny" Action = "allow"')} }`,
     `config_entries { ${entry('action = "allow"')} ${entry('action = "deny"')} }`,
   ]) {
-    assert.throws(() => loadWith('0.5', text), /is set more than once/, text)
-    assert.match(loadWith('0.4', text).warnings.join(), /is set more than once/, text)
+    assert.match(warningsOf(text), /is set more than once/, text)
   }
   for (const earlier of ['"default_polcy":"deny"', '"enabled":"yes"']) {
     const text = `{"acl":{${earlier}},"acl":{}}`
-    assert.throws(() => loadWith('0.5', text), /"acl\.(default_polcy|enabled)"/)
-    assert.match(loadWith('0.4', text).warnings.join(), /"acl\.(default_polcy|enabled)"/)
+    assert.match(warningsOf(text), /"acl\.(default_polcy|enabled)"/)
   }
-  loadWith('0.5', 'node_name = "a" node_name = "a"', 'node_name = "b" services { name = "a" } services { name = "b" }')
-  loadWith('0.5', '{"acl":{"enabled":true},"acl":{"enabled":true,"default_policy":"deny"}}')
+  assert.doesNotMatch(
+    warningsOf('node_name = "a" node_name = "a"', 'node_name = "b" services { name = "a" } services { name = "b" }'),
+    /loses a value/,
+  )
+  assert.doesNotMatch(
+    warningsOf('{"acl":{"enabled":true},"acl":{"enabled":true,"default_policy":"deny"}}'),
+    /loses a value/,
+  )
 })

@@ -52,7 +52,6 @@ test('a sidecar that has lost its server refuses peers until it is seen to admit
     holdsRoutes: () => false,
     runsConsul: () => false,
     missingSinceMs: () => undefined,
-    expectsAllProxies: true,
   }
   const servers = { now: () => [] } as unknown as ServerCluster
   const monitor = new ProxyStateMonitor({ state, servers, proxies, forget: () => {}, clock, metrics })

@@ -2,7 +2,6 @@
  * Tests the etcd bootstrap protocol step by step, and in a seeded simulation where servers see stale state.
  */
 import assert from 'node:assert/strict'
-import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { type Random, seededRandom, shuffled } from '#base'
 import { EtcdBootstrap, type EtcdBootstrapDecision } from './bootstrap.ts'
@@ -249,12 +248,4 @@ test('wiped servers with the same names bootstrap a new etcd cluster, but comple
   const emptied = [...lost.slice(0, 1), ...begin('third').slice(1)]
   settle(emptied)
   assert.deepEqual(emptied.map(tokenOf), lost.map(tokenOf))
-})
-
-test("with a server of an earlier release, the cluster token uses that release's algorithm", () => {
-  const [server, earlier] = [new Server('s1', 2), { ...new Server('s2', 2).said, nonce: '0a1b' }]
-  server.look([earlier])
-  server.look([{ ...earlier, proposal: server.said.proposal }])
-  const members = `s1 ${peerUrl('s1')}\ns2 ${peerUrl('s2')}`
-  assert.equal(tokenOf(server), createHash('sha256').update(members).digest('hex').slice(0, 16))
 })

@@ -20,8 +20,7 @@ const SERVER = {
 const VERSIONS = { protocolMin: 1, protocolMax: 5, protocolCur: 2, delegateMin: 2, delegateMax: 5, delegateCur: 4 }
 const url = (server: number) => `https://10.0.0.${server}:2379`
 
-/** @param schema - undefined for a server of an earlier release, which does not advertise a schema */
-function server(number: number, schema: number | undefined, phase: EtcdStartupPhase = 'member'): Member {
+function server(number: number, phase: EtcdStartupPhase = 'member'): Member {
   const etcd = encodeEtcdTag({
     phase,
     clientUrl: url(number),
@@ -29,18 +28,13 @@ function server(number: number, schema: number | undefined, phase: EtcdStartupPh
     nonce: '',
     proposal: '',
   })
-  const tags = { ...buildServerGossipTags({ ...SERVER, ...(schema === undefined ? {} : { schema }) }), etcd }
+  const tags = { ...buildServerGossipTags(SERVER), etcd }
   return { name: `s${number}`, address: `10.0.0.${number}`, port: 8301, status: 'alive', tags, ...VERSIONS }
 }
 
 test('shouldReconcileEtcdMembers() picks the live server with the lowest address', () => {
-  assert.equal(shouldReconcileEtcdMembers(url(1), [server(2, 2), server(3, 2)], 'dc1'), true)
-  assert.equal(shouldReconcileEtcdMembers(url(2), [server(1, 2), server(3, 2)], 'dc1'), false)
-  assert.equal(shouldReconcileEtcdMembers(url(2), [{ ...server(1, 2), status: 'failed' }, server(3, 2)], 'dc1'), true)
-  assert.equal(shouldReconcileEtcdMembers(url(2), [server(1, 2, 'waiting'), server(3, 2)], 'dc1'), true)
-})
-
-test('shouldReconcileEtcdMembers() ignores servers of an earlier release, which do not repair a full etcd', () => {
-  assert.equal(shouldReconcileEtcdMembers(url(3), [server(1, undefined), server(2, undefined)], 'dc1'), true)
-  assert.equal(shouldReconcileEtcdMembers(url(3), [server(1, undefined), server(2, 2)], 'dc1'), false)
+  assert.equal(shouldReconcileEtcdMembers(url(1), [server(2), server(3)], 'dc1'), true)
+  assert.equal(shouldReconcileEtcdMembers(url(2), [server(1), server(3)], 'dc1'), false)
+  assert.equal(shouldReconcileEtcdMembers(url(2), [{ ...server(1), status: 'failed' }, server(3)], 'dc1'), true)
+  assert.equal(shouldReconcileEtcdMembers(url(2), [server(1, 'waiting'), server(3)], 'dc1'), true)
 })

@@ -15,10 +15,10 @@ const agent = (name: string, tags: object, status = 'alive') => ({
 })
 const pool = (...members: readonly object[]) => ({ members: () => members }) as unknown as GossipPool
 
-test("Consul's agents and those of earlier releases prevent the rotation until they have left", () => {
+test("Consul's agents and those that have not reported a CA prevent the rotation until they have left", () => {
   const against = (...members: object[]) => agentsAgainstLocalCaRotation(pool(...members))
   assert.equal(against(agent('a', { build: '1.7.3:abc' })), 'client agent "a" (runs Consul)')
-  assert.equal(against(agent('a', {}, 'failed')), 'client agent "a" (runs a release before 0.6.0, and is down)')
+  assert.equal(against(agent('a', {}, 'failed')), 'client agent "a" (has not reported its CA, and is down)')
   assert.equal(against(agent('a', {}, 'left'), agent('b', { lca: '-' }), agent('c', { lca: 'none' })), '')
   const many = against(...[...'dcba'].map((letter) => agent(`${letter}\n`.repeat(99), { lca: 'cert' }, 'failed')))
   assert.match(many, /^client agent "a.*"c.* and others$/)

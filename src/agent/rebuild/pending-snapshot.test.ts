@@ -48,7 +48,7 @@ const SMALL = () => 0
 for (const [indexes, before, after, limit] of [
   ['small indexes', SMALL, SMALL, () => 2 ** 31],
   ['indexes that follow the clock', clockBasedIndex, clockBasedIndex, clockBasedIndex],
-  ['a return to older defaults', clockBasedIndex, SMALL, clockBasedIndex],
+  ['a store with small indexes after a backup with large ones', clockBasedIndex, SMALL, clockBasedIndex],
 ] as const) {
   test(`each rebuild from the same backup continues beyond the last one: ${indexes}`, async (t) => {
     const lost = await newStore(t, before(SAVED_MS))

@@ -1,5 +1,5 @@
 /**
- * A real server with the newest defaults: validation, default deny, and claims on addresses.
+ * A real server with the shorthand: validation, default deny, and claims on addresses.
  */
 
 import assert from 'node:assert/strict'
@@ -7,7 +7,7 @@ import { randomBytes, randomUUID } from 'node:crypto'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
+import { SHORTHAND } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { eventually } from '../support/eventually.ts'
 import { runProgram, ServerProcess, serverSettings, temporaryDirectory } from './server-process.ts'
@@ -28,7 +28,7 @@ before(async () => {
   const ca = createCertificateAuthority({})
   const { certPem, keyPem } = createCertificate({ ca, commonName: 'server', dnsNames: ['server.dc1.consul'], days: 90 })
   server = await ServerProcess.start({
-    defaults: NEWEST_DEFAULTS,
+    defaults: SHORTHAND,
     encrypt: randomBytes(32).toString('base64'),
     tls: {
       defaults: { ca_file: file('ca', ca.certPem), cert_file: file('cert', certPem), key_file: file('key', keyPem) },
@@ -49,45 +49,9 @@ after(async () => {
 
 test('hanse validate names the missing certificates and key', async () => {
   const path = file('bare.json', JSON.stringify(serverSettings(directory)))
-  const { code, stderr } = await runProgram(['validate', '-defaults', NEWEST_DEFAULTS, path])
+  const { code, stderr } = await runProgram(['validate', '-defaults', SHORTHAND, path])
   assert.equal(code, 1)
-  assert.match(stderr, /\[needs a migration] gossip/)
   assert.match(stderr, /"defaults" = "[\d.]+".*"cert_file".*"encrypt"/)
-})
-
-test('hanse validate warns of an unset generation and lists a higher one, on standard error only', async () => {
-  const own = { encrypt: '', verify_incoming: false, verify_outgoing: false, acl: { enabled: true } }
-  const path = file('unset.json', JSON.stringify(serverSettings(join(directory, 'unused'), own)))
-  const [unset, raised, quiet] = await Promise.all([
-    runProgram(['validate', path]),
-    runProgram(['validate', '-defaults', NEWEST_DEFAULTS, path]),
-    runProgram(['validate', '-quiet', path]),
-  ])
-  for (const { code, stdout } of [unset, raised]) assert.deepEqual([code, stdout], [0, 'Configuration is valid!\n'])
-  assert.match(unset.stderr, /^Warning: defaults is not set/)
-  assert.match(
-    raised.stderr,
-    /^From defaults unset \(0.2\) to .*\n {2}- \[can deny calls].*default_policy becomes deny/,
-  )
-  assert.doesNotMatch(raised.stderr, /is not set|needs a migration/)
-  assert.deepEqual(quiet, { code: 0, stdout: '', stderr: '' })
-})
-
-test('a server warns at its first start without a generation, and logs a rise', async () => {
-  const own = { data_dir: join(directory, 'raised'), encrypt: '', verify_incoming: false, verify_outgoing: false }
-  const logOf = async (more: object) => {
-    const started = await ServerProcess.start({ ...own, ...more })
-    await started.stop()
-    return started.output
-  }
-  const validate = async (more: object) => {
-    const path = file('raised.json', JSON.stringify(serverSettings(directory, { ...own, ...more })))
-    return (await runProgram(['validate', path])).stderr
-  }
-  assert.match(await logOf({}), /WARN.*defaults is not set/)
-  assert.equal(await validate({}), '')
-  assert.match(await validate({ defaults: '0.4' }), /\nFrom defaults unset \(0.2\) to 0.4.*\n.*\[can deny calls] ACLs/)
-  assert.match(await logOf({ defaults: NEWEST_DEFAULTS }), /has risen.*\n.*WARN.*\[can deny calls] ACLs/)
 })
 
 test('a request without a token is denied', async () => {
