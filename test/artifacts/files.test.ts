@@ -57,7 +57,9 @@ test('each archive has the Node of its architecture, and every user can read it'
 
 test('every copy of the chart installs the pushed image, unless global.image names another', () => {
   const imagesOf = (args: string) => [
-    ...new Set(sh(`${helm} template consul ${args}`).match(/[\w./]*hanse:\d+\.\d+\.\d+/g)),
+    ...new Set(
+      sh(`${helm} template consul ${args} --set global.tls.enabled=true`).match(/[\w./]*hanse:\d+\.\d+\.\d+/g),
+    ),
   ]
   for (const copy of [chart, 'package/charts/hanse', `x64/${NAME}/charts/hanse`, `arm64/${NAME}/charts/hanse`]) {
     assert.deepEqual(imagesOf(`${copy} --set connectInject.enabled=true`), [IMAGE], copy)

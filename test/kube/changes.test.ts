@@ -32,7 +32,7 @@ after(() => clusters?.end())
 
 test('one upgrade turns a datacenter without TLS, ACLs or federation into a primary, and keeps its data', async () => {
   const said = dc1.apply({
-    global: { name: 'consul', metrics: { enableHostMetrics: true } },
+    global: { name: 'consul', tls: { enabled: false }, metrics: { enableHostMetrics: true } },
     server: { replicas: 1 },
   })
   assert.match(

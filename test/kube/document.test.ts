@@ -33,7 +33,11 @@ async function timed(t: TestContext, what: string, run: () => unknown): Promise<
 
 test('the image has the tag that the chart installs', () => {
   // The suite has already built the image with this tag.
-  assert.ok(clusters.sh('helm template consul "$(hanse k8s chart)"').includes(`image: "${RELEASE_IMAGE}"`))
+  assert.ok(
+    clusters
+      .sh('helm template consul "$(hanse k8s chart)" --set global.tls.enabled=true')
+      .includes(`image: "${RELEASE_IMAGE}"`),
+  )
 })
 
 test('two clusters are federated by one command, which resumes after an interruption', async (t) => {

@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test'
 import { Clusters } from './clusters.ts'
 import { Installation } from './installation.ts'
 
-const GLOBAL = { name: 'consul' }
+const GLOBAL = { name: 'consul', tls: { enabled: false } }
 
 let clusters: Clusters
 let dc1: Installation

@@ -129,7 +129,10 @@ test('the secondary has joined as requested, and an upgrade cannot drop its prot
   const switches = [global.tls.enabled, global.acls.manageSystemACLs, global.enableConsulNamespaces]
   assert.deepEqual([...switches, 'invitation' in global.federation], [true, true, true, !LONG])
   clusters.write('dropped.json', { global: { name: 'consul', datacenter: 'dc2' } })
-  assert.match(clusters.sh('! hanse k8s preflight -context dc2 -f dropped.json'), /cannot unset global\.defaults/)
+  assert.match(
+    clusters.sh('! hanse k8s preflight -context dc2 -f dropped.json'),
+    /cannot turn off TLS by omitting global\.tls\.enabled/,
+  )
 })
 
 test("a meshed call to an undeclared port never reaches the pod's Envoy, and shows in the traffic", async () => {

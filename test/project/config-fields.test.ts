@@ -19,7 +19,7 @@ const SOURCES = readTree('src', ['.ts'])
 /** Files that use the configuration, or receive a part of it unchanged. */
 const READERS = /^src\/(?:agent\/(?!config\/|reload)|cli\/(?:agent|log-file)\.ts|gossip\/|api\/dns\/)(?!.*\.test\.ts$)/
 /** The controller's files, except those that declare its settings or read the chart's values directly. */
-const CONTROLLER = /^src\/(?:kubernetes\/|k8s-commands\/|cli\/k8s\/controller|base\/defaults)(?!.*\.test\.ts$)/
+const CONTROLLER = /^src\/(?:kubernetes\/|k8s-commands\/|cli\/k8s\/controller|base\/naming)(?!.*\.test\.ts$)/
 
 test('every configuration field is read outside the code that builds and validates the configuration', () => {
   const fields = fieldsOf(SOURCES.get('src/agent/config/runtime.ts') ?? '')
