@@ -8,7 +8,6 @@ import { GATEWAY_BUFFERS, STREAMS_PER_CONNECTION } from '../../src/xds/resources
 import {
   HOPS,
   type HopSettings,
-  HTTP2_WINDOWS,
   type PeerSettings,
   REPLACEABLE,
   type ServerSettings,
@@ -26,12 +25,8 @@ const yes = (value?: boolean) => (value ? 'yes' : 'no')
 const PEER_COLUMNS = ['TCP keepalive', 'Header size and count']
 const probes = (probe: PeerSettings['keepalive']) =>
   probe ? `${probe.keepalive_time} s + ${probe.keepalive_probes} × ${probe.keepalive_interval} s` : 'none'
-const peerCells = ({
-  keepalive,
-  lossTolerantKeepalive: newer,
-  headers,
-}: PeerSettings & Pick<ServerSettings, 'lossTolerantKeepalive'>) => [
-  newer ? `${probes(newer)}; before defaults \`0.4\`, ${probes(keepalive)}` : probes(keepalive),
+const peerCells = ({ keepalive, headers }: PeerSettings) => [
+  probes(keepalive),
   `${count(headers.kilobytes)} KiB; ${count(headers.count)}`,
 ]
 
@@ -69,13 +64,13 @@ const serverTable = () =>
   groupedTable(
     [...PEER_COLUMNS, 'Limits retransmission', 'Idle in the pool: HTTP/1.1; HTTP/2', 'HTTP/2 PING; timeout'],
     ({ server }) => {
-      const { ping, quickPing, idleTimeoutMs, http1IdleTimeoutMs = idleTimeoutMs } = server
+      const { ping, idleTimeoutMs, http1IdleTimeoutMs = idleTimeoutMs } = server
       const when = ping?.isPeriodic ? 'every' : 'with a request, if silent for'
       return [
         ...peerCells(server),
         yes(server.limitsRetransmission),
         `${time(http1IdleTimeoutMs)}; ${time(idleTimeoutMs)}`,
-        ping ? `${when} ${quickPing ? `${times(quickPing)}. Before defaults \`0.6\`, ` : ''}${times(ping)}` : 'none',
+        ping ? `${when} ${times(ping)}` : 'none',
       ]
     },
   )
@@ -109,8 +104,7 @@ on a connection, and then opens another. A stream carries at most one window in 
 - An **extension** that needs a whole body may get only the listener's window, or 1 MiB with HTTP/1.1. Beyond that, Envoy responds with 413, or with 500 for a response.
 - An upstream with \`MaxConnections\` keeps 1,024 streams on a connection, of which ${STREAMS_PER_CONNECTION} may stall.
 - Callers share the connections to an application, whose own connection window still applies. If it leaves uploads unread, give it a window that holds them all.
-- With defaults \`0.5\`, and in the listeners of a proxy that an earlier release started, the windows are ${size(HTTP2_WINDOWS.initial_stream_window_size)} for a stream and ${size(HTTP2_WINDOWS.initial_connection_window_size)} for a connection. Eight stalled streams can block that,
-  or three uploads to a gateway. With older defaults, and on exposed paths, the windows are 16 and 24 MiB, and one stream can.
+- On exposed paths, and in the listeners of an Envoy that Consul started, the windows are 16 MiB for a stream and 24 MiB for a connection. One stalled stream can block that.
 
 ### Memory limits
 
@@ -172,7 +166,7 @@ On other operating systems, Envoy uses only keepalive towards servers, and PINGs
 | Key | Effect |
 |---|---|
 | \`envoy_tcp_user_timeout_ms\` | Sets \`TCP_USER_TIMEOUT\` for all protocols, on any Linux. **It also closes a live connection whose receiver does not read for that long** |
-| \`envoy_gateway_remote_tcp_keepalive_time\`, \`…_interval\`, \`…_probes\` | Keepalive of \`gatewayToRemote\` and \`externalService\`. Times are in seconds |
+| \`envoy_gateway_remote_tcp_keepalive_time\`, \`…_interval\`, \`…_probes\` | Keepalive of \`gatewayToRemote\` and \`externalService\`. Times are in seconds. Once you set one key, the others default to ${probes(HOPS.gatewayToRemote.server.keepaliveKeyDefaults)} for \`gatewayToRemote\` |
 | \`envoy_gateway_remote_tcp_enable_keepalive\` | \`false\` turns that keepalive off |
 
 ## TCP resets
@@ -183,9 +177,9 @@ set \`envoy_forwards_tcp_resets = true\` in the \`Config\` of every proxy on the
 **Those proxies then discard the bytes that arrive just before a reset**, on all their ports. An application's last error message is usually lost,
 and an HTTP response that precedes a reset can become status 503.
 
-## Older proxies
+## Envoys that Consul started
 
-An Envoy that Consul or Consul Dataplane started keeps Envoy's defaults towards clients, because changing a listener closes its connections.
+An Envoy that Consul or Consul Dataplane started keeps Envoy's defaults towards clients, such as a request timeout of 15 s, because changing a listener closes its connections.
 It also gets no retries of safe requests, and no limit on retransmission. Its TCP connections to the application, or from a terminating gateway, stay
 limited to 1,024, so that [a deny can still close them](../decisions/0015-revocation.md). Restart the proxy with Hanse to get all settings.`
 

@@ -376,7 +376,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'index',
     ],
     'GET /v1/internal/peering/:name': [
-      'The same, but its 404 has no body, unlike that of an earlier release.',
+      'The same, but its 404 has no body, unlike that of an agent without this route.',
       'peering:read',
       'index',
     ],
