@@ -33,9 +33,9 @@ const COMMANDS: Readonly<Record<PodState, readonly (readonly [string, number, Re
     ['k8s troubleshoot shop/app0-6d4cf56db6-0 app1', PODS, /app1/],
     ['k8s uninstall', PODS, /These clusters use/],
     [
-      'k8s federate -defaults 0.6 -primary-context bench -secondary-context empty',
+      'k8s federate -primary-set global.defaults=0.6,global.tls.enabled=true -primary-context bench -secondary-context empty',
       PODS,
-      /bench: changes global.defaults/,
+      /bench: switches: enables ACLs/,
     ],
     ['connect status -format json -context bench', 0, /app1999/],
   ],

@@ -52,7 +52,7 @@ async function start(context: TestContext) {
     })
   for (const name of ['busy', 'idle', 'last']) await register(name, '10.1.0.1')
 
-  const forwarded = { domain: 'consul', address: `127.0.0.1:${dns}`, fastStaleDns: true }
+  const forwarded = { domain: 'consul', address: `127.0.0.1:${dns}` }
   const rule = serverForwardingRule(forwarded, resolveCoreDnsFeatures([{ containers: [{ image: IMAGE }] }]), fallback)
   runCoreDns(context, addServerBlock(`.:${port} {\n    bind 127.0.0.1\n}\n`, forwarded, { rule }))
   const cluster = `127.0.0.1:${port}`

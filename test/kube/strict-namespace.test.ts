@@ -134,13 +134,12 @@ test('troubleshoot makes a live call from a restricted pod, and names TLS on an 
   assert.match(live, /✓ live: .* mTLS connection \[observed\]\n.*✓ live: GET \/\$\(HOME\) returned 200/)
 })
 
-test('preflight rejects the generation 0.3 while pods have flat names, unless the values keep those names', () => {
-  const preflight = 'hanse k8s preflight -context dc1 -defaults 0.3'
+test('preflight rejects the shorthand while pods have flat names, unless the values keep those names', () => {
+  const preflight = 'hanse k8s preflight -context dc1 -defaults 0.6'
   const report = clusters.sh(`! ${preflight}`)
-  assert.match(report, /^ok +defaults: changes global\.defaults from unset to 0\.3$/m)
-  assert.match(report, /^PROBLEM +defaults: enables namespaces .* pods have a sidecar.*\n.*flat-names\.md/m)
+  assert.match(report, /^PROBLEM +switches: enables namespaces .* pods have a sidecar.*\n.*flat-names\.md/m)
   clusters.write('flat.json', primaryValues({ global: { enableConsulNamespaces: false } }))
-  assert.match(clusters.sh(`${preflight} -f flat.json`), /^ok +defaults: your values keep namespaces off/m)
+  assert.doesNotMatch(clusters.sh(`${preflight} -f flat.json`), /enables namespaces/)
 })
 
 /** Creates a pod with a server-side dry run. @returns the names of its init containers, or the rejection message */

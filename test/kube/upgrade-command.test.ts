@@ -7,11 +7,11 @@ import { appendFileSync, cpSync, mkdtempSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { HANSE_VERSION, NEWEST_DEFAULTS } from '#base'
+import { HANSE_VERSION } from '#base'
 import { ClusterTools } from '#k8s-commands'
 import { BareApiServers } from './bare-api-servers.ts'
 
-const RELEASE_0_5_0 = 'e0f0cb121'
+const RELEASE_0_6_0 = '2a6b7676f'
 const OURS = 'registry.example.com:5000/mesh/hanse'
 const OTHER = 'other.example.com/hanse'
 const DIGEST = `@sha256:${'0'.repeat(64)}`
@@ -50,7 +50,7 @@ function assertExits(expected: number, { status, text }: ReturnType<typeof hanse
 }
 
 before(async () => {
-  execFileSync('tar', ['-x', '-C', folder], { input: execFileSync('git', ['archive', RELEASE_0_5_0, 'charts/hanse']) })
+  execFileSync('tar', ['-x', '-C', folder], { input: execFileSync('git', ['archive', RELEASE_0_6_0, 'charts/hanse']) })
   await servers.start('dc1', 'privileged')
 })
 after(async () => {
@@ -58,13 +58,14 @@ after(async () => {
   rmSync(folder, { recursive: true })
 })
 
-test('the chart accepts the printed values, which have the newest generation unless one is pinned', async () => {
-  for (const generation of ['', '0.2']) {
-    const input = hanse(`values -defaults=${generation}`).text
-    assert.ok(input.includes(`defaults: "${generation || NEWEST_DEFAULTS}"`))
-    const manifest = await tools.helm(['template', 'consul', CHART, '--values=-'], { input })
-    assert.equal(/"allowAuditMode": ?true/.test(manifest.replaceAll('\\', '')), generation === '')
-  }
+test('the chart accepts the printed values, which turn the four switches on', async () => {
+  const input = hanse('values').text
+  assert.doesNotMatch(input, /defaults/)
+  assert.equal(hanse('values -defaults 0.6').text, input)
+  const manifest = await tools.helm(['template', 'consul', CHART, '--values=-'], { input })
+  assert.match(manifest.replaceAll('\\', ''), /"allowAuditMode": ?true/)
+  for (const name of ['tls', 'acls', 'gossip', 'namespaces'])
+    assert.ok(manifest.includes(`guard.hanse/${name}: "on"`), name)
   assertExits(1, hanse('values -defaults 9'), /"9"/)
 })
 
@@ -73,19 +74,19 @@ test('upgrade installs nothing, and takes no values from a pipe', () => {
   assertExits(1, upgrade('-values -'), /not in a regular file/)
 })
 
-test('no copy of the chart moves a release of 0.5.0 to another registry', async () => {
-  const consulValues = '--set=global.name=consul,global.defaults=0.5,global.image=hashicorp/consul:1.21.0'
-  await helm(pushed(EARLIER, OURS, '0.5.0'), consulValues)
+test('no copy of the chart moves a release of 0.6.0 to another registry', async () => {
+  const consulValues = '--set=global.name=consul,global.defaults=0.6,global.image=hashicorp/consul:1.21.0'
+  await helm(pushed(EARLIER, OURS, '0.6.0'), consulValues)
   const other = pushed(CHART, OTHER, HANSE_VERSION)
-  await assert.rejects(helm(other, '--reuse-values'), /release runs ".*mesh\/hanse:0\.5\.0".*Set global\.image/)
+  await assert.rejects(helm(other, '--reuse-values'), /release runs ".*mesh\/hanse:0\.6\.0".*Set global\.image/)
   await helm(CHART, '--reuse-values')
   assert.deepEqual(await running(), [`${OURS}:${HANSE_VERSION}`])
   await kubectl('delete configmap consul-controller-config')
-  await helm(other, '--reset-values', '--set=global.name=consul,global.defaults=0.5')
+  await helm(other, '--reset-values', '--set=global.name=consul,global.defaults=0.6')
   assert.deepEqual(await running(), [`${OURS}:${HANSE_VERSION}`])
-  assert.match(hanse('preflight -context dc1 -defaults 0.5').text, /^ok +upgrade: .*not restart/m)
+  assert.match(hanse('preflight -context dc1 -defaults 0.6').text, /^ok +upgrade: .*not restart/m)
   await tools.helm(['rollback', 'consul', '1'])
-  assert.deepEqual(await running(), [`${OURS}:0.5.0`])
+  assert.deepEqual(await running(), [`${OURS}:0.6.0`])
   assertExits(0, upgrade('-dry-run'), new RegExp(`The image is ${OURS}:${HANSE_VERSION}\nNothing was changed`))
 })
 
@@ -95,12 +96,12 @@ test('a digest is never replaced by a guess', async () => {
   assertExits(1, upgrade('-timeout 0s'), /-set global\.image=/)
 })
 
-test("upgrade keeps the values and the generation, and moves a pinned image's tag", async () => {
-  await helm(EARLIER, '--reuse-values', `--set=global.image=${OTHER}:0.5.0`)
+test("upgrade keeps the values, and moves a pinned image's tag", async () => {
+  await helm(EARLIER, '--reuse-values', `--set=global.image=${OTHER}:0.6.0`)
   assertExits(1, upgrade('-set global.datacenter=dc9'), /PROBLEM .*cannot change global\.datacenter/)
   // No pod starts without nodes.
   assertExits(1, upgrade('-set terminatingGateways.enabled=true -timeout 1s'), /Timed out .* the rollout of/)
-  const global = { name: 'consul', defaults: '0.5', image: `${OTHER}:${HANSE_VERSION}` }
+  const global = { name: 'consul', defaults: '0.6', image: `${OTHER}:${HANSE_VERSION}` }
   assert.deepEqual(await values(), { global, terminatingGateways: { enabled: true } })
   assert.deepEqual(await running(), [global.image])
 })
@@ -120,9 +121,9 @@ test('upgrade resumes after Helm was killed, and ends when the pods are ready', 
     stringData: { release: gzip('-c', JSON.stringify(record)).toString('base64') },
   }
   await tools.kubectl(['create', '--filename=-'], { input: JSON.stringify(pending) })
-  assertExits(0, upgrade(`-defaults ${NEWEST_DEFAULTS} -timeout 0s`), /pending-upgrade[\s\S]*Applied release/)
+  assertExits(0, upgrade('-timeout 0s'), /pending-upgrade[\s\S]*Applied release/)
   const { logLevel, defaults } = (await values()).global
-  assert.deepEqual([logLevel, defaults], ['debug', NEWEST_DEFAULTS])
+  assert.deepEqual([logLevel, defaults], ['debug', '0.6'])
 
   for (const { kind, metadata, spec } of JSON.parse(await kubectl('get statefulsets,deployments -o json')).items) {
     const counts = ['replicas', 'updatedReplicas', 'readyReplicas', 'availableReplicas']
@@ -135,6 +136,38 @@ test('upgrade resumes after Helm was killed, and ends when the pods are ready', 
 test('a value that is set to null returns to its default', async () => {
   assertExits(0, upgrade('-set terminatingGateways.enabled=null -timeout 0s'), /Applied release/)
   assert.doesNotMatch(await kubectl('get deployments --output=name'), /terminating/)
+})
+
+test('upgrade refuses to turn a switch off by omission', async () => {
+  assertExits(1, upgrade('-set global.defaults=null -timeout 0s'), /^PROBLEM +upgrade: /m)
+  assert.equal((await values()).global.defaults, '0.6')
+})
+
+/** Installs the previous chart without any protection, and without the cluster-wide objects that "consul" owns. */
+async function installUnprotected(namespace: string, chart: string) {
+  const here = new ClusterTools({ context: 'dc1', namespace, signal: tools.signal })
+  const set = `--set=global.name=${namespace},controller.enabled=false,connectInject.enabled=false`
+  await here.helm(['install', '--create-namespace', 'consul', chart, set])
+  return here
+}
+
+test('an unprotected release of 0.6.0 is warned of what can deny calls, and stays unprotected', async () => {
+  const north = await installUnprotected('north', EARLIER)
+  assertExits(0, hanse('preflight -context dc1 -namespace north'), /^WARNING +changes: \[can deny calls\]/m)
+  assertExits(0, upgrade('-namespace north -timeout 0s'), /can deny calls[\s\S]*Applying the chart/)
+  assert.doesNotMatch(
+    await north.helm(['get', 'manifest', 'consul']),
+    /guard\.hanse\/(?:tls|acls|gossip|namespaces): "on"/,
+  )
+  assert.doesNotMatch(upgrade('-namespace north -dry-run').text, /can deny calls/)
+})
+
+test('a release before 0.6.0 cannot upgrade until its servers are deleted', async () => {
+  const south = await installUnprotected('south', pushed(EARLIER, OURS, '0.5.0'))
+  const remedies = /cannot upgrade from Hanse 0\.5\.0.*\n.*to 0\.6\.0 first.*delete statefulset south-server/
+  assertExits(1, upgrade('-namespace south -timeout 0s'), remedies)
+  await south.kubectl(['delete', 'statefulset', 'south-server'])
+  assertExits(0, upgrade('-namespace south -timeout 0s'), /Applied release/)
 })
 
 test("upgrade and install leave a release of Consul's chart alone", async () => {
@@ -156,10 +189,10 @@ test('a release with external servers keeps its registry, and a bare image stays
   const east = new ClusterTools({ context: 'dc1', namespace: 'east', signal: tools.signal })
   const external =
     'externalServers.enabled=true,externalServers.hosts={servers.example.com},externalServers.clusterName=east'
-  const set = `--set=${external},server.enabled=false,controller.enabled=false,connectInject.enabled=false,global.defaults=0.5`
+  const set = `--set=${external},server.enabled=false,controller.enabled=false,connectInject.enabled=false,global.defaults=0.6`
   const apply = (...args: string[]) => east.helm(['upgrade', '--install', '--create-namespace', 'east', set, ...args])
   const next = async (chart: string) => imagesIn(await apply(chart, '--dry-run=server'))
-  await apply(pushed(EARLIER, OURS, '0.5.0'))
+  await apply(pushed(EARLIER, OURS, '0.6.0'))
   assert.deepEqual(await next(CHART), [`${OURS}:${HANSE_VERSION}`])
   await apply(EARLIER)
   assert.deepEqual(await next(CHART), [`hanse:${HANSE_VERSION}`])

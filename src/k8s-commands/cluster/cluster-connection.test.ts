@@ -273,6 +273,6 @@ test("with a real server, the viewer checks and troubleshoots, and only the oper
   const wait = (user: User) =>
     withClusterConnection(user, {}, (each) => waitForController(each, { sinceMs: systemClock.nowMs(), timeoutMs: 0 }))
   await assert.rejects(wait(viewer), /Permission denied.*operator:write/)
-  assert.match(String((await wait(operator)).warning), /predate 0.5.0/)
+  assert.match((await wait(operator)).obstacles.join(), /^no controller of this cluster has a lease/)
   assert.deepEqual(await logins(), [])
 })

@@ -12,7 +12,7 @@ import { checkQuotaRoom } from './quota-findings.ts'
 const metadata = { name: 'web', namespace: 'shop' }
 const POD = { metadata, spec: { containers: [{ name: 'web', resources: { limits: { cpu: '200m' } } }] }, status: {} }
 const CONTEXT = {
-  settings: InjectionSettings.of({ allowNamespaces: ['*'], byDefault: true, defaults: '0.4' }),
+  settings: InjectionSettings.of({ allowNamespaces: ['*'], byDefault: true }),
   servers: () => NO_SERVERS,
   labelsOf: () => ({}),
 }

@@ -25,8 +25,6 @@ test("a policy that admits only the release's namespace is a problem for each bl
   ])
     assert.match(lines, new RegExp(`^problem NetworkPolicy consul/deny: blocks connections ${blocked.source}`, 'm'))
   assert.equal(lines.split('\n').length, 5, lines)
-  Object.assign(cluster.settings, { defaults: '0.5' })
-  assert.equal(await linesOf(cluster), lines.replaceAll('problem', 'warning'))
 })
 
 test('in every namespace and direction, the printed policies remove the problems', async () => {

@@ -12,7 +12,7 @@ const POLICIES = 'networkpolicies.networking.k8s.io'
 const object = (name: string, fields: object, namespace = 'shop') => ({ metadata: { name, namespace }, ...fields })
 
 /** Two replicas of the Deployment `web-v1`, behind the Service `web`. */
-function shop({ annotations = {}, type = 'ClusterIP', defaults = '0.3', qualifiedNames = true } = {}): FakeCluster {
+function shop({ annotations = {}, type = 'ClusterIP', qualifiedNames = true } = {}): FakeCluster {
   const cluster = new FakeCluster({
     qualifiedNames,
     transparentProxy: true,
@@ -20,7 +20,6 @@ function shop({ annotations = {}, type = 'ClusterIP', defaults = '0.3', qualifie
     allowPortExceptions: true,
     metrics: { enabled: false, scrapePort: 20_200, scrapePath: '/metrics', merged: false },
   })
-  Object.assign(cluster.settings, { defaults })
   cluster.pods = ['a', 'b'].map((suffix) => {
     const pod = podIn('Running', `shop/web-${suffix}`, {
       ports: { http: 8080, metrics: 9100 },
@@ -63,7 +62,8 @@ test('each workload has one identity, even without pods, and each port a protoco
     /^Service shop\/web port 80: http, because the port's name[^;]*$/,
     /^Service shop\/web port 443: tcp, because .*; .*set its appProtocol/,
   ])
-  await expect(shop({ defaults: '0.2' }), 'ok', [/shop\/web, which can change/, /80: tcp, .*0\.3/, /443: tcp/])
+  const flat = shop({ qualifiedNames: false, annotations: { 'consul.hashicorp.com/connect-inject': 'true' } })
+  await expect(flat, 'ok', [/identity web, which can change/, /80: tcp/, /443: tcp/])
   cluster.objects['namespaces'] = []
   await expect(cluster, 'warning', [/^namespace shop: .* => add the label hanse\/audit=true/])
 })
@@ -194,13 +194,12 @@ test('defaults in another namespace set the protocol only with flat names', asyn
   ] as const) {
     for (const qualifiedNames of [false, true]) {
       const cluster = shop({
-        defaults: '0.2',
         qualifiedNames,
         annotations: { 'consul.hashicorp.com/connect-inject': 'true' },
       })
       cluster.objects[`${plural}.consul.hashicorp.com`] = [object(name, { spec, status }, 'default')]
       const port = (await previewNamespace('shop', undefined, cluster)).find(({ what }) => what.endsWith('port 80'))
-      assert.match(port?.text ?? '', qualifiedNames ? /^tcp/ : /^grpc/, plural)
+      assert.match(port?.text ?? '', qualifiedNames ? /^http, because the port's name/ : /^grpc/, plural)
     }
   }
 })
@@ -217,24 +216,25 @@ function batchPod(phase: string, name: string, metadata: object) {
 const ownedBy = (kind: string, name: string) => ({ ownerReferences: [{ kind, name, controller: true }] })
 
 test('a CronJob that is started by hand keeps its identity, or gets a warning', async () => {
-  const startedByHand = (defaults: string) => {
-    const cluster = shop({ defaults })
-    const job = testJob('manual-1', { owner: 'CronJob/report' })
-    cluster.pods = [batchPod('Running', 'manual-1-x7k2p', ownedBy('Job', 'manual-1'))]
+  const startedByHand = (annotations = {}) => {
+    const cluster = shop()
+    const job = testJob('manual-1', { owner: 'CronJob/report', annotations })
+    cluster.pods = [batchPod('Running', 'manual-1-x7k2p', { ...ownedBy('Job', 'manual-1'), annotations })]
     cluster.objects['jobs.batch'] = [job]
     cluster.objects['deployments,statefulsets,daemonsets,cronjobs'] = [
       object('report', { kind: 'CronJob', spec: { jobTemplate: job } }),
     ]
     return cluster
   }
-  await expect(startedByHand('0.4'), 'ok', [/^CronJob shop\/report: identity shop\/report$/])
-  await expect(startedByHand('0.4'), 'warning', [])
-  await expect(startedByHand('0.3'), 'ok', [/identity shop\/manual-1$/, /identity shop\/report$/])
-  await expect(startedByHand('0.3'), 'warning', [/^CronJob shop\/report: .* by hand .*identity-from-owner/])
+  await expect(startedByHand(), 'ok', [/^CronJob shop\/report: identity shop\/report$/])
+  await expect(startedByHand(), 'warning', [])
+  const optedOut = { 'consul.hashicorp.com/identity-from-owner': 'false' }
+  await expect(startedByHand(optedOut), 'ok', [/identity shop\/manual-1$/, /identity shop\/report$/])
+  await expect(startedByHand(optedOut), 'warning', [/^CronJob shop\/report: .* by hand .*identity-from-owner/])
 })
 
 test('an identity from a generated name gets one warning for all runs, also after they have finished', async () => {
-  const cluster = shop({ defaults: '0.4' })
+  const cluster = shop()
   cluster.objects['jobs.batch'] = [
     ...['migrate-41', 'migrate-42', 'seed-3fa9c1d', 'schema-v1.2.3', 'sync-s3', 'test-e2e', 'init-oauth2'].map((name) =>
       testJob(name),
@@ -259,15 +259,14 @@ test('an identity from a generated name gets one warning for all runs, also afte
 })
 
 test('HTTP is not advised for a port of another protocol, and is a warning if ProxyDefaults impose it', async () => {
-  const withPort = (fields: object, defaults = '0.4') => {
-    const cluster = shop({ defaults })
+  const withPort = (fields: object) => {
+    const cluster = shop()
     cluster.objects['services'] = [testService('shop/web', [{ port: 80, targetPort: 8080, ...fields }])]
     return cluster
   }
   const named = ['mysql', 'tcp-metrics', 'postgresql', 'amqp', 'https'].map((name) => ({ name }))
   for (const fields of [...named, { name: 'http', appProtocol: 'tcp' }, { appProtocol: 'kubernetes.io/wss' }]) {
-    for (const defaults of ['0.2', '0.4'])
-      await expect(withPort(fields, defaults), 'ok', [/identity/, /80: tcp, [^;]*$/])
+    await expect(withPort(fields), 'ok', [/identity/, /80: tcp, [^;]*$/])
   }
   await expect(withPort({ name: 'kafka-metrics' }), 'ok', [/identity/, /set its appProtocol/])
   const cluster = withPort({ name: 'postgresql' })

@@ -3,7 +3,6 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { DAY_MS } from '#base'
 import { CONSUL_API_GROUP, CUSTOM_RESOURCE_KINDS } from '#kubernetes'
 import { FakeCluster, SERVER } from '../testing/fake-cluster.ts'
 import { checkClusterStatus } from './cluster-status.ts'
@@ -27,28 +26,6 @@ test('the status shows how long calls would continue without servers, if the ser
   assert.equal(await text(true), 'without servers, calls would continue for 30.5 hours')
   assert.equal(await text(false), 'without servers, calls would continue for at most 30.5 hours')
   assert.equal(await findingFor('certificates', {}), undefined)
-})
-
-test('only a release on its first day gets the warning about an unset generation', async () => {
-  const cluster = new (class extends FakeCluster {
-    override async kubectl(args: readonly string[]): Promise<string> {
-      const record = { metadata: {}, data: { 'unset-defaults': 'not set' } }
-      return args[2] === 'consul-release' ? JSON.stringify(record) : await super.kubectl(args)
-    }
-  })({ enabled: false })
-  cluster.api = async () => ({})
-  const warnings = async (...ages: readonly number[]) => {
-    cluster.objects['deployments,statefulsets,daemonsets'] = ages.map((age) => ({
-      ...{ kind: 'Deployment', spec: { replicas: 0, selector: { matchLabels: {} } } },
-      metadata: { name: 'consul-controller', creationTimestamp: new Date(-age).toISOString() },
-    }))
-    const lines: string[] = []
-    const findings = await checkClusterStatus(cluster, undefined, 0, { pods: false, warn: (line) => lines.push(line) })
-    assert.doesNotMatch(JSON.stringify(findings), /not set/)
-    return lines
-  }
-  assert.deepEqual(await warnings(0, DAY_MS - 1), ['Warning: not set'])
-  assert.deepEqual(await warnings(0, DAY_MS), [])
 })
 
 test('hints name Helm values and Secrets instead of settings and files', async () => {

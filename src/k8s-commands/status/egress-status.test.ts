@@ -11,16 +11,14 @@ import { checkEgressLabels } from './egress-status.ts'
 const LABELS = { shop: 'enforce', bank: 'on', legacy: 'enforce' }
 
 /** @param answer - the policies that the server returns */
-async function statusWith(answer: object, isEarlier = false, labels: object = LABELS): Promise<string> {
+async function statusWith(answer: object, labels: object = LABELS): Promise<string> {
   const cluster = new FakeCluster({ denyNamespaces: ['legacy'] })
   cluster.objects['namespaces'] = Object.entries(labels).map(([name, value]) => ({
     metadata: { name, labels: { [EGRESS_LABEL]: value } },
   }))
-  cluster.api = ({ path }) => {
+  cluster.api = () => {
     if (answer instanceof Error) throw answer
-    if (path.endsWith('/namespace-policies')) return answer
-    if (isEarlier) throw httpError(404, 'Invalid URL path')
-    return {}
+    return answer
   }
   const findings = await checkEgressLabels(new ClusterConnection(cluster))
   return findings.map(({ level, what, text }) => `${level} ${what}: ${text}`).join('\n')
@@ -46,11 +44,10 @@ test('a mode that differs on the servers is a problem', async () => {
 })
 
 test('the modes are unknown if the servers do not report them', async () => {
-  for (const answer of [[], httpError(403, 'Permission denied')])
-    assert.match(await statusWith(answer, true), /^warning egress label: unknown .* shop, bank: /)
+  assert.match(await statusWith(httpError(403, 'Permission denied')), /^warning egress label: unknown .* shop, bank: /)
 })
 
 test('a mode that stays on the servers after the last label is removed is a problem', async () => {
-  assert.match(await statusWith([SHOP], false, {}), /^problem namespace shop: .* off by the label, but enforce on /)
-  for (const answer of [[], httpError(403, 'Permission denied')]) assert.equal(await statusWith(answer, true, {}), '')
+  assert.match(await statusWith([SHOP], {}), /^problem namespace shop: .* off by the label, but enforce on /)
+  for (const answer of [[], httpError(403, 'Permission denied')]) assert.equal(await statusWith(answer, {}), '')
 })

@@ -19,20 +19,14 @@ const intentions = (namespace: string, name: string) => ({
   spec: { destination: { name }, sources: [{ name: 'web', action: 'allow' }] },
 })
 
-function clusterWith(defaults: string): FakeCluster {
-  const cluster = new FakeCluster({ qualifiedNames: true, defaults })
-  Object.assign(cluster.settings, { defaults })
-  return cluster
-}
-
 test('the check finds intentions that protect nothing, and allows without a resource', async (context) => {
   const { client } = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
   const Service = { Service: 'shop_vm' }
   await eventually('it is registered', () =>
     client.expect('PUT', '/v1/catalog/register', { body: { Node: 'n1', Address: '127.0.0.1', Service } }),
   )
-  async function check(defaults: string, ...resources: readonly ReturnType<typeof intentions>[]) {
-    const cluster = clusterWith(defaults)
+  async function check(...resources: readonly ReturnType<typeof intentions>[]) {
+    const cluster = new FakeCluster({ qualifiedNames: true })
     cluster.address = client.address
     cluster.objects[RESOURCES] = [...resources]
     for (const [name, more] of Object.entries({ db: {}, old: { deletionTimestamp: '2027-01-01T00:00:00Z' } })) {
@@ -48,13 +42,13 @@ test('the check finds intentions that protect nothing, and allows without a reso
     return findings.map(({ level, what, text, hint = '' }) => `${level} ${what}: ${text} => ${hint}`).join('\n')
   }
 
-  assert.match(await check('0.6', intentions('shop', 'db')), /^problem ServiceIntentions shop\/db: .*shop\/db have no/)
-  assert.match(await check('0.5', intentions('shop', 'db')), /^warning .*=> label the namespace/)
-  assert.match(await check('0.6', intentions('shop', 'db-account')), /^problem .* Service shop\/db have/)
-  assert.match(await check('0.6', intentions('shop', '*')), /^warning .* Service shop\/db have/)
-  assert.match(await check('0.6', intentions('consul', '*')), /^problem .*covers only the namespace "consul"/)
-  assert.match(await check('0.6', intentions('shop', 'old')), /^ok .*does not exist yet/)
-  assert.equal(await check('0.6', intentions('shop', 'vm')), '')
+  assert.match(await check(intentions('shop', 'db')), /^problem ServiceIntentions shop\/db: .*shop\/db have no/)
+  assert.match(await check(intentions('shop', 'db')), /=> label the namespace/)
+  assert.match(await check(intentions('shop', 'db-account')), /^problem .* Service shop\/db have/)
+  assert.match(await check(intentions('shop', '*')), /^warning .* Service shop\/db have/)
+  assert.match(await check(intentions('consul', '*')), /^problem .*covers only the namespace "consul"/)
+  assert.match(await check(intentions('shop', 'old')), /^ok .*does not exist yet/)
+  assert.equal(await check(intentions('shop', 'vm')), '')
 
   const checkEntry = async (
     owner: string,
@@ -65,7 +59,7 @@ test('the check finds intentions that protect nothing, and allows without a reso
     const Meta = owner && { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': owner, ...more }
     const body = { Kind: 'service-intentions', Name: 'shop_vm', Meta: Meta || {}, Sources: [{ Name: 'web', Action }] }
     await client.expect('PUT', '/v1/config', { body })
-    return await check('0.6', ...resources)
+    return await check(...resources)
   }
   for (const owner of ['dc1', 'dc2/(none)'])
     assert.match(
@@ -80,7 +74,7 @@ test('the check finds intentions that protect nothing, and allows without a reso
 
 test('the condition Enforceable neither blocks -wait nor hides an unpublished resource from it', async () => {
   const obstacles = async (published: string) => {
-    const cluster = clusterWith('0.6')
+    const cluster = new FakeCluster({ qualifiedNames: true })
     const conditions = Object.entries({ Synced: 'True', Published: published, Enforceable: 'False' }).map(
       ([type, status]) => ({ type, status, observedGeneration: 1 }),
     )

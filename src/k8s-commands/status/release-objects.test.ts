@@ -52,26 +52,23 @@ test('a missing object is named beside an unreadable one, unless the operator ex
   const cluster = new FakeCluster()
   cluster.failures['Secret.v1./a'] = 'Forbidden'
   const settings = await readReleaseSettings(undefined, cluster)
-  const check = async (defaults: string, unchecked = '', kinds = ['Secret', 'Service']) => {
+  const check = async (unchecked = '', kinds = ['Secret', 'Service']) => {
     const objects = kinds.map((kind) => JSON.stringify({ apiVersion: 'v1', kind, metadata: { name: 'a' } })).join('\n')
     const record = {
       metadata: { name: 'record', annotations: { 'hanse/unchecked-objects': unchecked } },
       data: { objects },
     }
-    const findings = await checkReleaseObjects({ ...settings, defaults }, record, cluster)
+    const findings = await checkReleaseObjects(settings, record, cluster)
     return findings.map(({ level, what, text }) => `${level} ${what}: ${text}`).join('\n')
   }
-  assert.match(await check('0.5'), /^warning Secret objects: not checked.*\nproblem Service a: .*missing$/)
-  assert.match(await check('0.4'), /^warning Service a: /m)
-  assert.match(await check('0.5', 'Service/a'), /^warning Secret objects: not checked[^\n]*$/)
-  assert.match(await check('9.9'), /^problem Service a: /m)
-  assert.match(await check('0.5', 'Secret/a, Service/a'), /^ok /)
-  assert.match(await check('0.5', '', ['--flag']), /^warning .*unknown: no list/)
+  assert.match(await check(), /^warning Secret objects: not checked.*\nproblem Service a: .*missing$/)
+  assert.match(await check('Service/a'), /^warning Secret objects: not checked[^\n]*$/)
+  assert.match(await check('Secret/a, Service/a'), /^ok /)
+  assert.match(await check('', ['--flag']), /^warning .*unknown: no list/)
   cluster.failures['Secret.v1./a'] = `error: the server doesn't have a resource type "Secret"`
-  assert.match(await check('0.5'), /^problem Secret a: .*missing$/m)
+  assert.match(await check(), /^problem Secret a: .*missing$/m)
   cluster.failures['Secret.v1./a'] = 'metrics.k8s.io: forbidden\nrequest timed out'
-  assert.match(await check('0.5'), /^problem Secret objects: unknown: request timed out/)
-  assert.match(await check('0.4'), /^warning Secret objects: unknown/)
+  assert.match(await check(), /^problem Secret objects: unknown: request timed out/)
 })
 
 test('each object is looked up in its own namespace', async () => {
@@ -90,14 +87,19 @@ test('each object is looked up in its own namespace', async () => {
   assert.match(await check('--flag'), /unknown: no list/)
 })
 
-test('an injector without webhooks is a problem with any defaults', async () => {
+test('an injector without webhooks is a problem, and so is a missing record', async () => {
   const cluster = new FakeCluster()
   cluster.webhooks = cluster.webhooks.map((each) => ({ ...each, webhooks: [] }))
-  const [finding] = await checkReleaseObjects(await readReleaseSettings(undefined, cluster), undefined, cluster)
+  const [finding, ofRecord] = await checkReleaseObjects(
+    await readReleaseSettings(undefined, cluster),
+    undefined,
+    cluster,
+  )
   assert.match(`${finding?.level} ${finding?.text}`, /^problem .*has no webhooks: new pods get no sidecar/)
+  assert.deepEqual([ofRecord?.level, ofRecord?.what], ['problem', 'ConfigMap consul-release'])
 })
 
-test("an earlier chart's missing injector is a problem, and must be restored before pods are recreated", async () => {
+test('without a list, a missing injector is a problem, and must be restored before pods are recreated', async () => {
   const cluster = new FakeCluster()
   cluster.api = async ({ path }) => (/service-locations|effective/.test(path) ? [] : {})
   cluster.webhooks = []

@@ -120,18 +120,22 @@ async function compareObjects(objects: readonly ReleaseObject[], tools: ClusterT
   }
 }
 
-/** Without a list, the settings still imply the injector's webhook, and the Role that reads the record implies the record. */
-async function checkWithoutList(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
-  const role = await tools.get<KubeObject>(['role', `${settings.name}-guard`]).catch(() => undefined)
+/** Without a list, the settings still imply the record, and the injector's webhook. */
+async function checkWithoutList(
+  settings: ControllerSettings,
+  record: ConfigMap | undefined,
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
+  const name = releaseRecordName(settings)
   const implied: ReleaseObject[] = []
-  if (role) implied.push({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: releaseRecordName(settings) } })
   if (settings.injection.enabled) {
     const metadata = { name: `${settings.name}-connect-injector` }
     implied.push({ apiVersion: 'admissionregistration.k8s.io/v1', kind: INJECTOR_KIND, metadata })
   }
   return [
     ...(await compareObjects(implied, tools)),
-    unknown(`no list of them is in the ConfigMap ${releaseRecordName(settings)}`, RESTORE_HINT),
+    ...(record ? [] : compareObject({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } }, undefined)),
+    unknown(`no list of them is in the ConfigMap ${name}`, RESTORE_HINT),
   ]
 }
 
@@ -142,7 +146,7 @@ export async function checkReleaseObjects(
   tools: ClusterTools,
 ): Promise<readonly Finding[]> {
   const objects = objectsIn(record)
-  if (objects === undefined) return checkWithoutList(settings, tools)
+  if (objects === undefined) return checkWithoutList(settings, record, tools)
   const findings = await compareObjects(objects, tools)
   const read = objects.filter(({ kind }) => !findings.some(({ what }) => what === `${kind} objects`))
   if (findings.some(({ text }) => text !== NOT_READABLE) || (read.length === 0 && findings.length > 0)) return findings

@@ -148,7 +148,6 @@ export class FakeCluster extends FakeTools {
     const selector = flag('--selector') ?? ''
     if (kind === 'configmaps')
       return list([{ metadata: {}, data: { 'controller.json': JSON.stringify(this.settings) } }])
-    if (kind === 'role') return ''
     if (kind.startsWith('MutatingWebhookConfiguration.')) return list(this.webhooks)
     if (kind === 'pod') return JSON.stringify(pods.find(({ metadata }) => metadata.name === name)) ?? ''
     if (kind in this.failures) throw new Error(this.failures[kind])

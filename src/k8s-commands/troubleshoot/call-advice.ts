@@ -2,7 +2,7 @@
  * Adapts the hints in a call diagnosis to Kubernetes. The servers write their hints for services that run on VMs.
  */
 import { foldCase, resolveNaming, splitQualifiedName } from '#base'
-import { type CallDiagnosis, type HopCode, withHopCode } from '#client'
+import type { CallDiagnosis, HopCode } from '#client'
 import { ANNOTATION_PREFIX, CONSUL_API_GROUP, type ControllerSettings, type KubeObject } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { ALL_NAMESPACES_ARGS, listObjectsIfAllowed } from '../cluster/mesh-pods.ts'
@@ -35,8 +35,7 @@ interface ServiceIntentions extends KubeObject {
 const RESOURCE = `serviceintentions.${CONSUL_API_GROUP}`
 
 /** Replaces a hop's hint and suggested command with their Kubernetes equivalents. @throws TOOL_FAILED, TOOL_MISSING */
-export async function withKubernetesHints(received: CallHop, context: CallHintContext): Promise<CallHop> {
-  const hop = withHopCode(received, context.destination.service)
+export async function withKubernetesHints(hop: CallHop, context: CallHintContext): Promise<CallHop> {
   if (hop.State === 'works') return hop
   const { tools, settings, datacenter } = context
   const is = (code: HopCode) => hop.Code === code

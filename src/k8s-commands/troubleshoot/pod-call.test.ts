@@ -91,14 +91,6 @@ test('a call is followed through the pod, the Service and the mesh, with advice 
   )
 
   const denied = await trace('shop/api')
-  const unregistered = await trace('api')
-  // The advice is the same from codes alone, and from the texts alone, as an earlier server sends them.
-  for (const blanked of [/"(Command)":"hanse (?:intention|services) [^"]*"/g, /"(Code)":"\w*"/g]) {
-    cluster.api = async (request) => JSON.parse(JSON.stringify(await api(request)).replace(blanked, '"$1":""'))
-    assert.equal(/echo .*/.exec(await trace('shop/api'))?.[0], /echo .*/.exec(denied)?.[0])
-    assert.equal(/a_api is not.*/.exec(await trace('api'))?.[0], /a_api is not.*/.exec(unregistered)?.[0])
-  }
-  cluster.api = api
   assert.doesNotMatch(denied, /hanse (?:intention|connect|services)/)
   const resource = JSON.parse(/echo '(.*)' \| kubectl --context dc1 create/.exec(denied)?.[1] ?? '')
   assert.deepEqual(resource.metadata, { name: 'api', namespace: 'shop' })
