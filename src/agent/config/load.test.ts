@@ -710,7 +710,7 @@ test('virtual IPs have the families of the pod, or as configured', () => {
     [ipv6 + set(false), 'IPv4 | IPv4'],
     [set(true), 'IPv4,IPv6 | IPv4,IPv6'],
   ]
-  for (const [text, expected] of cases) {
+  for (const [text = '', expected] of cases) {
     const { Default, WithIPv6Export } = load(text).config.virtualIpFamilies
     assert.equal(`${Default} | ${WithIPv6Export}`, expected, text)
   }

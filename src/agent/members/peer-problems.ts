@@ -4,7 +4,7 @@
 
 import { type Clock, errorMessageOf, SECOND_MS, type Timer } from '#base'
 import type { CertificateKind } from '#ca'
-import { failureReasonOf, problemDataOf, resolveProblemData } from '#client'
+import { failureReasonOf, problemDataOf } from '#client'
 import { decode, EmptyReadRequest, encode, RaftStats, ServerProblem } from '#codec'
 import { type DatacenterServer, reportsLostStore, type ServerCluster, status } from '#endpoints'
 import { type FederationProblem, findCertificateExpiryProblems } from '#federation'
@@ -100,7 +100,7 @@ export class PeerProblems {
     )
     const reported = [...Map.groupBy(reports, ({ problem }) => problem.Message).values()].flatMap((same) => {
       const problem = same[0]?.problem
-      if (problem === undefined || resolveProblemData(problem).Server !== '') return problem ?? []
+      if (problem === undefined || problem.Server !== '') return problem ?? []
       const names = same.map(({ name }) => `"${name}"`).sort()
       return { ...problem, Message: `Server${names.length > 1 ? 's' : ''} ${names.join(', ')}: ${problem.Message}` }
     })

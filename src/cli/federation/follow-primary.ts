@@ -6,10 +6,11 @@
 import { HOUR_MS, systemClock } from '#base'
 import { MergeApproval, MergePlan } from '#codec'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
-import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
+import { HTTP_CLIENT_FLAGS, readTextFile } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { confirm } from '../confirm.ts'
 import { cliError } from '../errors.ts'
+import { readArgumentText } from '../input.ts'
 
 /**
  * The timeout is long because -keep copies each of the secondary's objects to the primary in a separate write, possibly
@@ -93,7 +94,21 @@ entries and signs them with the primary's token, which it does not send. The dat
 }
 
 async function printPlan({ flags, print }: CommandContext, agent: AgentApi): Promise<number> {
-  const _isJson = flags.choice('format', ['pretty', 'json']) === 'json'
+  const isJson = flags.choice('format', ['pretty', 'json']) === 'json'
+  const plan = await agent.get(DOING, PLAN)
+  const { describeMergePlan } = await import('#acl')
+  print(isJson ? JSON.stringify(MergePlan.toJson(plan)) : describeMergePlan(plan))
+  return 0
+}
+
+/** Returns the request body with which the datacenter can write to the primary; undefined if the operator declines. */
+async function authorization(context: CommandContext, agent: AgentApi, ClusterID: string): Promise<object | undefined> {
+  const { flags, print } = context
+  const [tokenFile, signed] = [flags.string('primary-token-file'), flags.string('approval-file')]
+  if (signed) return { Approval: JSON.parse(await readArgumentText(signed === '-' ? signed : `@${signed}`, context)) }
+  if (tokenFile === undefined) return {}
+  const signsOnly = flags.bool('invited') || flags.has('plan')
+  const token = readTextFile(tokenFile).trim()
   const plan = await agent.get(DOING, PLAN)
   if (!plan.Invited && !signsOnly) return { PrimaryToken: token }
   if (!flags.bool('keep') || plan.ClusterID !== ClusterID) return {}
