@@ -37,7 +37,7 @@ test('long datacenter names give distinct common names of at most 64 characters'
   )
 })
 
-test('an earlier release gets a named intermediate only once the binding is enforced', () => {
+test('Consul gets a named intermediate only once the binding is enforced', () => {
   for (const binding of ['', 'preparing'])
     assert.equal(new BoundAuthorities(binding, ['dc3']).request('dc3', false), '')
   const all = new BoundAuthorities('enforced', ['dc3'])

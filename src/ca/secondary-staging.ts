@@ -59,7 +59,7 @@ export function evaluateStagedIssuer(
   const hasLostRoot = !state.primaryRoots.some(({ ID }) => ID === current.rootId)
   if ((isRejected && entry) || hasLostRoot || isExpiring) return 'activate'
   if (entry || isAwaitingIssuerReplication(state, nowMs)) return 'wait'
-  // If renewal is due and binding is not enforced, activate even an unlisted intermediate. A primary that was
-  // downgraded to an older release never lists intermediates, which must not block renewals.
+  // If renewal is due and binding is not enforced, activate even an unlisted intermediate. A primary that
+  // runs Consul never lists intermediates, which must not block renewals.
   return facts.isDue && !isEnforced ? 'activate' : 'unlisted'
 }

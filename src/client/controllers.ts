@@ -19,17 +19,12 @@ export const CONTROLLER_RENEWAL_RESOURCE: ApiResource<ControllerGrant> = { path,
 export const lacksControllerLeases = (error: unknown): boolean =>
   clientError.is(error, 'API_STATUS') && (error.facts['statusCode'] === 404 || isUnknownRpcMethod(error.facts['body']))
 
-/** Lists the controllers. @returns undefined if the servers predate 0.5.0 */
+/** Lists the controllers. */
 export async function readControllers(
   client: HttpClient,
   options: RequestOptions = {},
-): Promise<readonly ControllerStatus[] | undefined> {
-  try {
-    return (await client.get({ path, kind: ControllersReply }, options)).Controllers ?? []
-  } catch (error) {
-    if (lacksControllerLeases(error)) return undefined
-    throw error
-  }
+): Promise<readonly ControllerStatus[]> {
+  return (await client.get({ path, kind: ControllersReply }, options)).Controllers ?? []
 }
 
 function obstacleOf({ Pod, State, Obstacle }: ControllerStatus): string {
@@ -48,7 +43,6 @@ async function ask(
   const maxAgeMs = Math.floor(systemClock.nowMs() - sinceMs)
   const query = { cluster, 'catch-up': String(maxAgeMs) }
   const all = await readControllers(client, { query, signal, timeoutMs: REQUEST_TIMEOUT_MS })
-  if (!all) return ControllerWaitResult.of({ IsUnsupported: true, Obstacle: 'the agent or the servers predate 0.5.0' })
   const own = all.find(({ Cluster }) => Cluster === cluster)
   if (!own) return ControllerWaitResult.of({ Obstacle: 'no controller of this cluster has a lease at the servers' })
   const isCaughtUp = own.CaughtUpAgeMs >= 0 && own.CaughtUpAgeMs <= maxAgeMs
@@ -72,7 +66,7 @@ export async function waitForCatchUp(
 ): Promise<ControllerWaitResult> {
   for (;;) {
     const result = await ask(client, cluster, sinceMs, signal).catch(onError)
-    if (result.Obstacle === '' || result.IsUnsupported || systemClock.nowMs() >= deadlineMs) return result
+    if (result.Obstacle === '' || systemClock.nowMs() >= deadlineMs) return result
     await sleep(systemClock, result.Term === '' ? POLL_AFTER_FAILURE_MS : POLL_MS, signal)
   }
 }

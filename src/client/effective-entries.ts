@@ -11,7 +11,7 @@ import { nonNullList } from './response-schemas.ts'
 const EffectiveEntries = nonNullList(EffectiveEntry)
 const FederationEntries = nonNullList(anyConfigEntry)
 
-/** The entries that a datacenter applies, optionally of one kind, or with one name. Servers support it since 0.5.0. */
+/** The entries that a datacenter applies, optionally of one kind, or with one name. */
 export const effectiveEntriesResource = (kind = '', name = ''): ApiResource<readonly EffectiveEntry[]> => ({
   path: `/v1/effective-config/${[kind, name].filter(Boolean).map(encodePathSegment).join('/')}`,
   kind: EffectiveEntries,
@@ -20,12 +20,12 @@ export const effectiveEntriesResource = (kind = '', name = ''): ApiResource<read
 /** Whether a datacenter's own entry decides, so that a change of the federation's may not apply there. */
 export const isOwnEntry = ({ Origin }: EffectiveEntry): boolean => Origin !== 'federation'
 
-/** Whether a request failed because the agent or the servers run Consul, or a release before 0.5.0. */
+/** Whether a request failed because the agent or the servers run Consul. */
 export const lacksLocalEntries = (error: unknown): boolean =>
   clientError.is(error, 'API_STATUS') && (error.facts['statusCode'] === 404 || isUnknownRpcMethod(error.facts['body']))
 
 /**
- * Lists the entries of a kind that a datacenter applies. For an older server, these are the federation's entries, whose
+ * Lists the entries of a kind that a datacenter applies. For Consul, these are the federation's entries, whose
  * `Digest` is then empty.
  */
 export async function readEffectiveEntries(

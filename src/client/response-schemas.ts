@@ -246,7 +246,7 @@ export const AutopilotState = struct('AutopilotState', {
 })
 export type AutopilotState = ReturnType<typeof AutopilotState.of>
 
-/** One step of a call: the wire form of `HopDiagnosis` in troubleshoot/. Servers before 0.4.0 set no `Evidence`. */
+/** One step of a call: the wire form of `HopDiagnosis` in troubleshoot/. */
 export const CallDiagnosisHop = struct('Hop', {
   Name: string,
   /** "works", "warning", "broken" or "unknown". */
@@ -257,7 +257,7 @@ export const CallDiagnosisHop = struct('Hop', {
   /** "observed" or "inferred". */
   Evidence: string,
   Doubt: string,
-  /** A `HopCode`, or empty. Servers up to 0.4.0 set neither this nor `Service`. */
+  /** A `HopCode`, or empty. */
   Code: string,
   /** The destination for which an intention must allow the call. */
   Service: string,

@@ -5,7 +5,6 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { errorMessageOf } from '#base'
 import { decode, EmptyReadRequest, encode, string } from '#codec'
-import { netError } from '#net'
 import { ANY_DATACENTER, defineCallOperation } from './operation.ts'
 import type { ServerCluster } from './operation-dependencies.ts'
 import { createLeaderForwarder } from './routing.ts'
@@ -45,14 +44,6 @@ async function throughFollower(callLeader: ServerCluster['callLeader']): Promise
 test('the leader learns which datacenter has called its follower', async (context) => {
   const { endpoints } = (await datacenters(context)).of('dc1')
   assert.equal(await throughFollower((method, body) => endpoints.handle(method, body, serverOf('dc1'))), 'dc3')
-})
-
-test('a leader of an earlier release gets the plain call', async () => {
-  const reply = await throughFollower(async (method) => {
-    if (method === whoCalls.name) return encode(string, 'served')
-    throw netError('RPC_REMOTE', { text: `rpc: can't find method ${method}`, method, target: 'leader' })
-  })
-  assert.equal(reply, 'served')
 })
 
 test('a datacenter can neither name another caller nor have another datacenter call for it', async (context) => {

@@ -4,7 +4,7 @@
  * Source: docs/protocol/rpc.md §7.
  */
 
-import { errorMessageOf, foldCase, isUnknownRpcMethod } from '#base'
+import { errorMessageOf, foldCase } from '#base'
 import { netError } from '#net'
 import { classifyRemoteError, type DatacenterRoutingFields, datacenterFromArgs, scopeOf } from './addressing.ts'
 import { appendCallerDatacenter } from './caller-datacenter.ts'
@@ -119,16 +119,10 @@ export function createLeaderForwarder(
   if (!onLeader || !servers || servers.leading) return undefined
   return async (body) => {
     const { signal, callerDatacenter } = caller
-    const call = (method: string) =>
-      servers.callLeader(method, body, { timeoutMs: LEADER_TIMEOUT_MS, ...(signal && { signal }) })
     try {
-      if (!isOtherDatacenter(callerDatacenter, datacenter)) return await call(name)
-      return await call(appendCallerDatacenter(name, callerDatacenter)).catch((error: unknown) => {
-        // Retry without the `@<datacenter>` suffix. A leader that runs an earlier release neither recognizes nor needs
-        // it.
-        if (netError.is(error, 'RPC_REMOTE') && isUnknownRpcMethod(error)) return call(name)
-        throw error
-      })
+      const isForeign = isOtherDatacenter(callerDatacenter, datacenter)
+      const method = isForeign ? appendCallerDatacenter(name, callerDatacenter) : name
+      return await servers.callLeader(method, body, { timeoutMs: LEADER_TIMEOUT_MS, ...(signal && { signal }) })
     } catch (error) {
       if (!netError.is(error, 'RPC_REMOTE')) throw error
       const text = errorMessageOf(error)

@@ -100,7 +100,7 @@ export class TroubleshootClient {
       ({ Entries }) => Entries?.[0],
     )
     if ('value' in found) return found.value
-    // Consul and earlier releases have only the federation's entries.
+    // Consul has only the federation's entries.
     if (!isUnknownRpcMethod(found.error)) return undefined
     const Entry = fetchedValueOr(
       await this.read(configEntry.get, ConfigEntryQuery.of(query), ({ Entry }) => Entry),

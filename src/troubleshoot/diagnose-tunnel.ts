@@ -1,7 +1,7 @@
 /**
  * Diagnoses the steps of a call that enter or leave an outbound-only datacenter, from what the tunnel agents report.
  */
-import { listTunnels, resolveProblemData } from '#client'
+import { listTunnels } from '#client'
 import { diagnoseFailedQuery } from './diagnose-service.ts'
 import type { CallFacts } from './facts.ts'
 import {
@@ -28,11 +28,9 @@ export function diagnoseTunnel({ question, topology, hubStatus, gateways }: Call
   const what = `the tunnel between hub ${hub} and outbound-only ${member}`
   if (!('value' in hubStatus)) return diagnoseFailedQuery('gateway', what, hubStatus)
   const { Problems, Datacenters } = hubStatus.value
-  const old = Problems.find(
-    (each) => each.Code === 'TUNNELS_UNSUPPORTED' && resolveProblemData(each).Datacenter === from,
-  )
+  const old = Problems.find((each) => each.Code === 'TUNNELS_UNSUPPORTED' && each.Datacenter === from)
   if (old) {
-    const text = `${from} runs Consul or a release before 0.4.0, so it cannot use ${what}`
+    const text = `${from} runs Consul, so it cannot use ${what}`
     return brokenHop('gateway', text, { Hint: old.Hint })
   }
   const tunnel = listTunnels(hubStatus.value).find((each) => each.member === member && each.hub === hub)

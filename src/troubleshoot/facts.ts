@@ -106,7 +106,7 @@ export interface TargetFacts {
   readonly intentions: FetchResult<readonly Intention[]>
   /** The result of the intention check for the source service, in the target's datacenter. */
   readonly isAllowed: FetchResult<boolean>
-  /** Like `isAllowed`, but L7 permissions count as an allow. Consul and earlier versions repeat `isAllowed`. */
+  /** Like `isAllowed`, but L7 permissions count as an allow. Consul repeats `isAllowed`. */
   readonly allowsSomeRequests?: FetchResult<boolean>
   /** The block that denies the call. */
   readonly block?: IntentionBlock | undefined

@@ -40,7 +40,7 @@ function overrideOf(kind: ConfigEntryKind, datacenter: string, sharesServers: bo
   if (!LOCAL_KINDS.includes(kind)) return 'change it there, because this kind is the same in the whole federation'
   const how = sharesServers
     ? `apply your own ${resource} with the annotation consul.hashicorp.com/migrate-entry, which replaces it in all clusters of ${datacenter}`
-    : `apply your own ${resource} in ${datacenter} (with defaults 0.5 or later), or use "hanse config write -local" there`
+    : `apply your own ${resource} in ${datacenter}, or use "hanse config write -local" there`
   return kind === 'service-intentions' && !sharesServers ? `${how}; its denies and JWT requirements still hold` : how
 }
 

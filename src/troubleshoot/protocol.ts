@@ -75,7 +75,7 @@ export async function fetchProtocolFacts(
 const isAmbiguous = (ports: readonly PortProtocol[]): boolean =>
   ports.filter(({ IsMain }) => IsMain).length > 1 || new Set(ports.map(({ Port }) => Port)).size < ports.length
 
-/** Returns the Service's port with this number, or its main port for 0. Servers before 0.4.0 do not mark that one. */
+/** Returns the Service's port with this number or, for 0, its main or only port. */
 export function findServicePort({ ports }: ProtocolFacts, number: number): PortProtocol | undefined {
   if (number !== 0) return ports.find(({ Port }) => Port === number)
   return ports.find(({ IsMain }) => IsMain) ?? (ports.length === 1 ? ports[0] : undefined)

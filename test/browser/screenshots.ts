@@ -1,5 +1,5 @@
 /**
- * `npm run screenshots`: renews the pictures in docs/ui/ from the demo of `npm start`, with the newest defaults.
+ * `npm run screenshots`: renews the pictures in docs/ui/ from the demo of `npm start`.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -7,7 +7,6 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Page } from 'playwright-core'
-import { NEWEST_DEFAULTS } from '#base'
 import { HttpClient } from '#client'
 import { root } from '../project/checkout.ts'
 import { Programs } from '../support/programs.ts'
@@ -31,14 +30,7 @@ async function save(page: Page, name: string, selector: string): Promise<void> {
 // Fails now, and not after the wait, if pngquant is missing.
 execFileSync('pngquant', ['--version'])
 const programs = new Programs()
-const up = programs.start('npm start', [
-  process.execPath,
-  join(root, 'scripts/run.mjs'),
-  'up',
-  '-defaults',
-  NEWEST_DEFAULTS,
-  '-demo-traffic',
-])
+const up = programs.start('npm start', [process.execPath, join(root, 'scripts/run.mjs'), 'up', '-demo-traffic'])
 const printed = (pattern: RegExp) => pattern.exec(up.output)?.[1] ?? assert.fail(up.output)
 const browsers: TestBrowser[] = []
 try {

@@ -291,10 +291,3 @@ test('200 services with cycles are grouped by namespace, and a quiet failure amo
   assert.ok(Math.max(...lefts) > 600, lefts.join())
   assert.deepEqual(browser.errors, [])
 })
-
-test('a server of an earlier release is named as the cause of missing figures', async () => {
-  const body = 'Invalid URL path: not a recognized HTTP API endpoint\n'
-  await page.route(/\/v1\/internal\/traffic/, (route) => route.fulfill({ status: 404, body }))
-  await follow(page, '/ui/dc1/traffic?window=15m')
-  await shows(page, 'runs an earlier release of Hanse, which does not collect traffic')
-})

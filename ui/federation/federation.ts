@@ -59,6 +59,6 @@ export function healthOfDatacenter(status: Pick<DatacenterStatus, 'State'> | und
   return status.State === 'unreachable' ? 'critical' : 'warning'
 }
 
-/** Whether the server has not observed a field. During an upgrade, an earlier server may respond without the list. */
-export const isUnknown = ({ Unknown }: { readonly Unknown?: readonly string[] }, field: string): boolean =>
-  Unknown?.includes(field) === true
+/** Whether the server has not observed a field. */
+export const isUnknown = ({ Unknown }: { readonly Unknown: readonly string[] }, field: string): boolean =>
+  Unknown.includes(field)

@@ -22,8 +22,7 @@ export function FederationTimeline({ views }: { readonly views: readonly Datacen
   const changes = reported
     .flatMap(({ from, value }) => value.Changes.map((change) => ({ from, ...change })))
     .sort((left, right) => (left.At < right.At ? 1 : -1))
-  // Find the time from which all datacenters have history. Earlier Hanse versions do not report `ChangesSince`, so it
-  // may be missing.
+  // Find the time from which all datacenters have history.
   const since = reported
     .map(({ value }) => value.ChangesSince)
     .sort()

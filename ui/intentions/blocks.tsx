@@ -18,7 +18,7 @@ function unblockCommand({ SourceName, SourceDatacenter, DestinationName, Local }
   return `hanse intention unblock ${words.map(shellWord).join(' ')}`
 }
 
-/** Shows nothing without blocks, as for Consul and earlier releases. It polls, because the page's main query needs the connection. */
+/** Shows nothing without blocks, as for Consul. It polls, because the page's main query needs the connection. */
 export function Blocks({ datacenter }: { readonly datacenter: string }) {
   const path = apiPath(datacenter, '/v1/connect/intentions/blocks')
   const blocks = useLiveQuery<readonly IntentionBlock[]>(path, { polls: true }).value ?? []

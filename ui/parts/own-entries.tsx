@@ -12,14 +12,14 @@ const EFFECTIVE_PATH = '/v1/effective-config'
 
 export const isOwnEntry = ({ Origin }: EffectiveEntry): boolean => Origin !== 'federation'
 
-/** Watches all entries that a datacenter applies. Consul and earlier releases have only the federation's. */
+/** Watches all entries that a datacenter applies. Consul has only the federation's. */
 export function useEffectiveEntries(datacenter: string): LiveQueryState<readonly EffectiveEntry[]> {
   const live = useLiveQuery<readonly EffectiveEntry[]>(apiPath(datacenter, `${EFFECTIVE_PATH}/`))
-  const isOlder = live.error?.status === 404 || !!live.error?.message.includes("rpc: can't find")
+  const isConsul = live.error?.status === 404 || !!live.error?.message.includes("rpc: can't find")
   const { value, ...rest } = useLiveQuery<readonly ConfigEntry[]>(
-    isOlder ? apiPath(datacenter, '/v1/config/') : undefined,
+    isConsul ? apiPath(datacenter, '/v1/config/') : undefined,
   )
-  if (!isOlder) return live
+  if (!isConsul) return live
   return { ...rest, ...(value && { value: value.map((Entry) => ({ Entry, Origin: 'federation' as const })) }) }
 }
 

@@ -48,8 +48,7 @@ export function NonReportingServicesNotice({ datacenters }: CoverageProps) {
     <p class="soft said">
       Calls from {pluralize(silent.length, 'service')} may be missing, because a proxy is not reporting traffic.
       Affected: <bdi>{silent.slice(0, MAX_NAMED_SERVICES).join(', ')}</bdi>
-      {more > 0 && ` and ${more} more`}. If a proxy was started by an earlier Hanse release, restart it to enable
-      reporting.
+      {more > 0 && ` and ${more} more`}. If Consul started a proxy, restart it with Hanse to enable reporting.
     </p>
   )
 }

@@ -125,7 +125,7 @@ export interface ServiceInstance {
   readonly Checks: readonly HealthCheck[]
 }
 
-/** A proxy and the state of its configuration. Servers before 0.4.0 omit the optional fields. */
+/** A proxy and the state of its configuration. */
 export interface ProxyStatus {
   readonly ID: string
   readonly Node: string
@@ -140,12 +140,12 @@ export interface ProxyStatus {
   readonly Refusals:
     | readonly { readonly Kind: string; readonly Names: readonly string[] | null; readonly Reason: string }[]
     | null
-  readonly State?: string
-  readonly StateSince?: string
-  readonly Reason?: string
+  readonly State: string
+  readonly StateSince: string
+  readonly Reason: string
   /** Set for a proxy that is not expected to be connected, such as one that is starting. */
-  readonly Phase?: string
-  readonly NeedsAttention?: boolean
+  readonly Phase: string
+  readonly NeedsAttention: boolean
 }
 
 /** A datacenter's proxies, plus the servers that failed to list theirs. */

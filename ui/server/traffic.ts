@@ -3,7 +3,7 @@
  * hooks that poll those endpoints.
  */
 import { type LiveQueryState, useLiveQuery } from './live.ts'
-import { RequestError, withQueryParams } from './request.ts'
+import { withQueryParams } from './request.ts'
 
 /**
  * Traffic metrics for an edge (a caller and callee pair), a service, or one interval of a time series. `Requests` is 0
@@ -148,18 +148,8 @@ export type TrafficQuery = {
   readonly pods?: 'true'
 }
 
-const TRAFFIC_UNSUPPORTED_ERROR = new RequestError(
-  404,
-  'The server that responded runs an earlier release of Hanse, which does not collect traffic data.',
-)
-
-/**
- * Polls a traffic endpoint, and reports a 404 as an outdated server. During a rolling upgrade, a load balancer can send
- * the request to an older server that lacks the endpoint.
- */
 function usePolled<T>(path: string, query: TrafficQuery): LiveQueryState<T> {
-  const live = useLiveQuery<T>(withQueryParams(path, query), { polls: true })
-  return live.error?.status === 404 ? { ...live, error: TRAFFIC_UNSUPPORTED_ERROR } : live
+  return useLiveQuery<T>(withQueryParams(path, query), { polls: true })
 }
 
 /** Watches the services and edges that match a query. */

@@ -14,15 +14,7 @@ export function proxiesPath(datacenter: string, service?: string): string {
 
 /** Lists the connected and the disconnected proxies. */
 export function allProxies({ Proxies, Disconnected }: ProxyList): ProxyStatus[] {
-  return [...(Proxies ?? []), ...(Disconnected ?? [])].map(withState)
-}
-
-/** A server before 0.4.0 reports rejections, but not whether a proxy has acknowledged its updates. */
-function withState(proxy: ProxyStatus): ProxyStatus {
-  if (proxy.State) return proxy
-  const [refusal] = proxy.Refusals ?? []
-  if (refusal === undefined) return { ...proxy, State: 'unknown', Reason: 'its server runs an earlier release' }
-  return { ...proxy, State: 'rejecting', Reason: refusal.Reason, NeedsAttention: true }
+  return [...(Proxies ?? []), ...(Disconnected ?? [])]
 }
 
 function healthOf({ State, NeedsAttention, Phase }: ProxyStatus): Health {

@@ -120,7 +120,7 @@ function Pods({ summary, datacenter }: { readonly summary: TrafficSummary; reado
       <h2 id="instances-heading">Calls to each instance</h2>
       <FiguresTable heading="Instance" rows={rows} without="Denied" />
       {summary.Datacenters?.some((each) => each.Datacenter === datacenter && each.LacksInstances) && (
-        <p class="soft">Some instances are missing, because a server runs an earlier release or reached a limit.</p>
+        <p class="soft">Some instances are missing, because a server reached a limit.</p>
       )}
     </section>
   )

@@ -12,7 +12,7 @@ import {
   type RequestOptions,
   readEffectiveEntries,
 } from '#client'
-import { configEntryName, type EffectiveEntry, encodeGoJson, isConfigEntryKind, string, struct } from '#codec'
+import { configEntryName, type EffectiveEntry, encodeGoJson, isConfigEntryKind, string } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import { HTTP_CLIENT_FLAGS, httpClientOptionsFromFlags } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
@@ -33,8 +33,7 @@ const STATUS = { equal: 0, different: 1, unknown: 2 } as const
 const REQUEST_TIMEOUT_MS = 10 * SECOND_MS
 const MAX_ENTRIES_PER_KIND = 100_000
 const DATACENTERS = { path: '/v1/catalog/datacenters', kind: nonNullList(string) }
-const OVERLAYS = { path: '/v1/internal/local-intentions', kind: nonNullList(struct('Overlay', { Name: string })) }
-const OLDER_AGENT = "the agent runs Consul or a release before 0.5.0, and shows only the federation's entries"
+const CONSUL_AGENT = "the agent runs Consul, and shows only the federation's entries"
 
 interface Selection {
   readonly kinds: readonly string[]
@@ -57,14 +56,13 @@ async function readDatacenter(agent: AgentApi, datacenter: string, selection: Se
   const { kinds, name } = selection
   const isSelected = (each: string) => name === '' || foldCase(each) === foldCase(name)
   let gap: string | undefined
-  let older: 'agent' | 'servers' | undefined
+  let isConsulAgent = false
   const noting = (client: HttpClient) => ({
     async get<T>(resource: ApiResource<T>, options: RequestOptions = {}): Promise<T> {
       const response = await client
         .expect('GET', resource.path, { ...options, timeoutMs: REQUEST_TIMEOUT_MS })
         .catch((error: unknown) => {
-          if (clientError.is(error, 'API_STATUS') && error.facts['statusCode'] === 404) older = 'agent'
-          else if (lacksLocalEntries(error)) older ??= 'servers'
+          if (clientError.is(error, 'API_STATUS') && error.facts['statusCode'] === 404) isConsulAgent = true
           throw error
         })
       gap ??= gapIn(response.headers, selection)
@@ -87,24 +85,9 @@ async function readDatacenter(agent: AgentApi, datacenter: string, selection: Se
       .filter(({ Entry }) => isSelected(configEntryName(Entry)))
       .map((each) => ({ ...each, Entry: withoutOrigin(each.Entry) }))
   }
-  const findOverlay = async () => {
-    const query = { dc: datacenter, cluster: '*' }
-    const readAll = (client: HttpClient, options: RequestOptions) =>
-      noting(client)
-        .get(OVERLAYS, options)
-        .catch((error: unknown) => (lacksLocalEntries(error) ? [] : Promise.reject(error)))
-    return (await agent.read('failed to list its own intentions', readAll, query)).find(({ Name }) => isSelected(Name))
-  }
   try {
     const entries = (await Promise.all(kinds.map(read))).flat()
-    if (older === 'agent') return { datacenter, entries, gap: OLDER_AGENT }
-    const overlay = older && kinds.includes('service-intentions') ? await findOverlay() : undefined
-    if (overlay)
-      return {
-        datacenter,
-        entries,
-        gap: clip(`its release does not report how its own intentions for ${overlay.Name} apply`),
-      }
+    if (isConsulAgent) return { datacenter, entries, gap: CONSUL_AGENT }
     return { datacenter, entries, gap: name !== '' && entries.length === kinds.length ? undefined : gap }
   } catch (error) {
     return { datacenter, entries: [], gap: clip(errorMessageOf(error)) }

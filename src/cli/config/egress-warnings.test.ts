@@ -9,8 +9,8 @@ import { type TestContext, test } from 'node:test'
 import { testServers } from '../../../test/support/servers.ts'
 import { terminalOf } from '../troubleshoot/testing/mesh-fixture.ts'
 
-async function serverWith(context: TestContext, settings: Record<string, unknown> = {}) {
-  const server = await (await testServers(context, { bootstrap_expect: 1, ...settings })).start('s1')
+async function serverWith(context: TestContext) {
+  const server = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
   const folder = mkdtempSync(join(tmpdir(), 'hanse-warnings-'))
   context.after(() => rmSync(folder, { recursive: true }))
   const write = async (entry: object, flags = '') => {
@@ -23,7 +23,6 @@ async function serverWith(context: TestContext, settings: Record<string, unknown
       .join('\n')
   }
   return {
-    log: server.log,
     external: (Protocol: string, addresses: string, Port: number, TargetPort = 0, flags = '') =>
       write(
         {
@@ -49,14 +48,4 @@ test('a write warns of what a Destination needs, and not of ordinary settings', 
   assert.equal(await external('http', 'a.test', 80, 443), '')
   assert.equal(await link({ CAFile: 'system' }), '')
   assert.match(await external('http', 'a.test', 80, 0, '-local'), /set Destination.TargetPort/)
-})
-
-test('with older defaults, a write warns of unverified hosts, plaintext, and TCP host names', async (context) => {
-  const { external, link, log } = await serverWith(context, { defaults: '0.2' })
-  assert.match(await external('tcp', 'db.example.com', 5432), /needs defaults 0\.5 for protocols other than TLS/)
-  assert.equal(await external('tcp', 'api.example.com', 443), '')
-  assert.match(await link({ CAFile: '/ca.pem' }), /accepts a certificate for any host/)
-  assert.match(await link({ SNI: 'api.example.com' }), /sends plaintext/)
-  assert.equal(await link({ CAFile: '/ca.pem', SNI: 'api.example.com' }), '')
-  assert.match(log.join('\n'), /may not work as intended/)
 })

@@ -49,7 +49,7 @@ export const isMissingEntry = (error: unknown): boolean =>
   !!bodyOfFailure(error, 404)?.startsWith('Config entry not found')
 
 /**
- * Runs a command's requests for entries of a kind. With `-local`, it explains the failure of an older server. Without, it
+ * Runs a command's requests for entries of a kind. With `-local`, it explains Consul's failure. Without, it
  * suggests that flag if the primary is unreachable.
  */
 export async function withLocalHints<T>(flags: Flags, kind: string, requests: () => Promise<T>): Promise<T> {
@@ -60,8 +60,8 @@ export async function withLocalHints<T>(flags: Flags, kind: string, requests: ()
     const [doing, reason] = [String(error.facts['doing']), String(error.facts['reason'])]
     if (flags.bool('local')) {
       if (!lacksLocalEntries(error.cause) || isMissingEntry(error)) throw error
-      const reason = '-local needs Hanse 0.5.0 or later on the agent and the servers'
-      throw cliError('REQUEST_FAILED', { doing, reason, hint: 'upgrade them; nothing has changed' }, error.cause)
+      const reason = '-local needs Hanse, but the agent or the servers run Consul'
+      throw cliError('REQUEST_FAILED', { doing, reason, hint: 'omit -local; nothing has changed' }, error.cause)
     }
     if (!isPrimaryUnreachable(reason) || flags.has('datacenter')) throw error
     const { LOCAL_KINDS } = await import('#mesh')

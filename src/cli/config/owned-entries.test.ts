@@ -206,19 +206,3 @@ test('commands do not make an edit that a controller would undo', { timeout: 120
     assert.match(await intentionsOf('mail'), /shop_web.*shop_job/)
   })
 })
-
-test('with older defaults, commands only warn of a resource that cannot be checked', async (context) => {
-  const bed = new TestBed()
-  context.after(() => bed.stop())
-  const dc1 = await bed.make({ name: 'dc1', settings: { defaults: '0.5', acl: { enabled: false } } })
-  dc1.startServer()
-  await dc1.ready()
-  const body = { Name: 'blue', UID: 'blue', Release: 'shop/consul' }
-  await dc1.client.expect('PUT', '/v1/internal/kubernetes-clusters', { body })
-  const Meta = { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc1/blue' }
-  await dc1.client.expect('PUT', '/v1/config', { body: { Kind: 'mesh', Meta } })
-  const env = { CONSUL_HTTP_ADDR: `${dc1.host}:${dc1.ports.http}` }
-  const { status, both } = await runCommand(['config', 'delete', '-kind', 'mesh', '-name', 'mesh'], { env })
-  assert.match(both, /lasts only if the entry's Kubernetes resource is gone.*Config entry deleted/s)
-  assert.equal(status, 0)
-})

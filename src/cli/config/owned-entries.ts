@@ -23,7 +23,7 @@ interface Edit extends ConfigEntryKindAndName {
   readonly ifGone?: string
 }
 
-/** Consul and earlier releases lack the route, and leave only the entry's Meta to go by. */
+/** Consul lacks the route, and leaves only the entry's Meta to go by. */
 async function readOwnership(agent: AgentApi, { doing, kind, name, owner }: Edit): Promise<EntryOwnership> {
   const path = `/v1/internal/entry-ownership/${encodePathSegment(kind)}/${encodePathSegment(name)}`
   try {

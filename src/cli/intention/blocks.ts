@@ -25,13 +25,13 @@ export function formatBlock({ SourceName, SourceDatacenter, DestinationName, Loc
   return escapeControlCharacters(`${source} => ${DestinationName}${Local ? ' (local)' : ''}`)
 }
 
-/** Whether a request has failed because an agent or server predates blocks. Such an agent reads the path as an intention's ID. */
+/** Whether a request has failed because an agent or server runs Consul, whose agent reads the path as an intention's ID. */
 function lacksBlocks(error: unknown): boolean {
   const body = [400, 404, 500].map((status) => bodyOfFailure(error, status)).find((each) => each !== undefined)
   return body !== undefined && (isUnknownRpcMethod(body) || /UUID|[Ii]ntention|Request decode failed/.test(body))
 }
 
-/** Lists the blocks that the queried datacenter enforces. Consul and earlier releases have none. @throws REQUEST_FAILED */
+/** Lists the blocks that the queried datacenter enforces. Consul has none. @throws REQUEST_FAILED */
 export const listBlocks = (agent: AgentApi, doing: string): Promise<readonly IntentionBlock[]> =>
   agent.get(doing, INTENTION_BLOCKS_RESOURCE).catch((error: unknown) => {
     if (lacksBlocks(error)) return []
@@ -64,7 +64,10 @@ function explainFailure(error: unknown, doing: string, { Local }: IntentionBlock
     return failure(reason, `the primary datacenter is unreachable; ${locally}`)
   if (!lacksBlocks(error)) return error
   const where = Local ? 'the servers' : "the servers of this datacenter and the primary's"
-  return failure(`blocks need Hanse 0.6.0 or later on the agent and ${where}`, 'upgrade them; nothing has changed')
+  return failure(
+    `Consul has no blocks: they need Hanse on the agent and ${where}`,
+    'deny the caller with an intention; nothing has changed',
+  )
 }
 
 /** Sets or lifts a block, and prints the server's warnings. @returns whether that changed anything @throws REQUEST_FAILED */

@@ -30,7 +30,7 @@ export const SOURCE_DATACENTER_FLAG = {
 } as const
 
 /**
- * Verifies that the agent supports an intention's SourceDatacenter field. Consul and earlier Hanse versions may ignore
+ * Verifies that the agent supports an intention's SourceDatacenter field. Consul may ignore
  * the field, so the intention would apply to source services in all datacenters.
  */
 export async function requireSourceDatacenterSupport(
@@ -97,8 +97,8 @@ export async function findIntention(
     throw cliError('REQUEST_FAILED', { doing: errorPrefix, reason: 'the response is not an intention', hint: '' })
   const asked = query['source-datacenter']
   if (asked === undefined || found.SourceDatacenter === asked) return found
-  // Fail, because the agent ignored the source datacenter parameter. Consul and earlier Hanse releases ignore it and
-  // return the intention that applies to all source datacenters.
+  // Fail, because the agent ignored the source datacenter parameter. Consul ignores it, and returns
+  // the intention that applies to all source datacenters.
   const reason = 'the agent does not support intentions with a source datacenter'
   throw cliError('REQUEST_FAILED', { doing: errorPrefix, reason, hint: 'upgrade the agent' })
 }

@@ -32,7 +32,7 @@ import { fetchTrafficSummary } from '../traffic/source.ts'
 export const IntentionSuggestCommandInputs = struct('SuggestInputs', {
   Traffic: TrafficSummary,
   Intentions: nonNullList(ServiceIntentions),
-  /** The local datacenter's own entries of defaults 0.5 or of `-local`, as they apply and as they were written. */
+  /** The local datacenter's own entries, as they apply and as they were written. */
   OwnIntentions: nonNullList(struct('OwnIntentions', { Applied: ServiceIntentions, Written: ServiceIntentions })),
   Routers: nonNullList(ServiceRouter),
   Splitters: nonNullList(ServiceSplitter),
@@ -94,7 +94,7 @@ async function fetchRoutes(agent: AgentApi, Datacenter: string) {
   return [{ Datacenter, Routes }]
 }
 
-/** Lists the entries that a datacenter applies instead of the federation's, without overlays. An older server has none. */
+/** Lists the entries that a datacenter applies instead of the federation's, without overlays. Consul has none. */
 async function fetchOwnEntries<K extends ConfigEntryKind>(agent: AgentApi, kind: K, dc?: string) {
   const all = await agent
     .get(`Error listing ${kind} entries`, effectiveEntriesResource(kind), dc === undefined ? {} : { dc })

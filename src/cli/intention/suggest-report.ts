@@ -263,7 +263,7 @@ export function formatSuggestionReport(
     ...section('Denied calls, which get no intention:', ends, denied.map(callCells)),
     ...section('Calls that only audit mode allows:', [...ends, 'Datacenter'], audited.map(withDatacenter)),
     ...section(
-      "Calls that succeeded without an intention. Their datacenter's audit mode and local intentions are unknown, because of the token or an earlier release. Run this command there, with a token that has mesh:read:",
+      "Calls that succeeded without an intention. Their datacenter's audit mode and local intentions are unknown, because of the token or Consul. Run this command there, with a token that has mesh:read:",
       [...ends, 'Datacenter'],
       unknown.map(withDatacenter),
     ),

@@ -57,10 +57,10 @@ export const command: Command = {
       const chosen = ['dry-run', 'rollback-trust', 'drop-peerings'].filter((flag) => context.flags.bool(flag))
       const query = Object.fromEntries(chosen.map((flag) => [flag, true]))
       const upload = { query, body: createReadStream(path), timeoutMs: TIMEOUT_MS }
-      // Consul and earlier releases would ignore the parameters on their route, and carry out a dry run for real.
+      // Consul would ignore the parameters on its route, and carry out a dry run for real.
       const response = await (chosen.length === 0
         ? agent.send(ERROR_PREFIX, 'PUT', '/v1/snapshot', upload)
-        : agent.send(`${ERROR_PREFIX} with -${chosen[0]} (Hanse 0.3 or later)`, 'PUT', '/v1/snapshot/restore', upload))
+        : agent.send(`${ERROR_PREFIX} with -${chosen[0]}, which Consul lacks`, 'PUT', '/v1/snapshot/restore', upload))
       const header = String(response.headers[RESTORE_REPORT_HEADER.toLowerCase()] ?? '')
       const json = String(chosen.length === 0 ? Buffer.from(header, 'base64') : response.body)
       const report = RestoreReport.of(JSON.parse(json || '{}'))

@@ -41,10 +41,10 @@ export function fetchTrafficSummary(agent: AgentApi, query: QueryParams): Promis
   return agent.get(doing, TRAFFIC_SUMMARY_RESOURCE, query).catch((error: unknown) => {
     const cause = error instanceof HanseError ? error.cause : undefined
     if (!(cause instanceof HanseError) || cause.facts['statusCode'] !== 404) throw error
-    const reason = 'the agent does not collect traffic data, because it runs Consul or an earlier release of Hanse'
+    const reason = 'the agent does not collect traffic data, because it runs Consul'
     throw cliError(
       'REQUEST_FAILED',
-      { doing, reason, hint: 'select an upgraded server with -http-addr or -server-pod' },
+      { doing, reason, hint: 'select a server of Hanse with -http-addr or -server-pod' },
       error,
     )
   })

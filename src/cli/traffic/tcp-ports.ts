@@ -38,7 +38,7 @@ export async function fetchTcpPorts(
   const asked = (Datacenters ?? []).map(async ({ Datacenter, Status }) => {
     const rows = (Services ?? []).filter((row) => row.Datacenter === Datacenter && (service || hasOnlyConnections(row)))
     if (Status !== 'ok' || rows.length === 0) return []
-    // The figures are still of use without the notes, which a server before 0.3 cannot give.
+    // The figures are still of use without the notes, which the token may not be allowed to read.
     const ports = await agent
       .get('Error querying protocols', PORT_PROTOCOLS, { dc: Datacenter, service })
       .catch(() => null)

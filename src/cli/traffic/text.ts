@@ -266,10 +266,7 @@ function omissions({ Edges, OutsideCallers, Datacenters }: TrafficSummary, tcpPo
     ...[...byResult].map(([result, rows]) => `${portsText(rows)}: ${result}; use -outside to see the callers`),
     ...(Datacenters ?? [])
       .filter(({ LacksInstances }) => LacksInstances)
-      .map(
-        ({ Datacenter }) =>
-          `${Datacenter}: some pods are missing, because a server runs an earlier release or reached a limit`,
-      ),
+      .map(({ Datacenter }) => `${Datacenter}: some pods are missing, because a server reached a limit`),
   ]
 }
 

@@ -141,7 +141,7 @@ test('bad flags fail before any request', async () => {
 test('a server without the route is named as the cause', async () => {
   const { status, stderr } = await runCommand(['traffic'], { answers: { [ROUTE]: { status: 404 } } })
   assert.equal(status, 1)
-  assert.match(stderr, /Consul or an earlier release/)
+  assert.match(stderr, /it runs Consul/)
 })
 
 test('-watch prints a line of JSON for each refresh, and continues after an error', async () => {

@@ -12,7 +12,7 @@ export const ServiceNameUsage = struct('ServiceNameUsage', {
   IsExternal: jsonOmitEmpty(bool),
   /** Whether a proxy, a gateway or a native service has the name, or a terminating gateway calls unsynced instances. */
   IsInMesh: jsonOmitEmpty(bool),
-  /** Set with `IsInMesh` by the servers whose terminating gateways skip instances outside the mesh: 0.5.0 and later. */
+  /** Equals `IsInMesh`. Controllers of 0.6.0 read it. */
   CanBeShared: jsonOmitEmpty(bool),
   /** The addresses of the requesting cluster's pods with this name, while it has synced instances with the name too. */
   PodAddresses: jsonOmitEmpty(list(string)),

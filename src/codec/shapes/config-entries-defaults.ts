@@ -129,7 +129,7 @@ type Destination = ReturnType<typeof DestinationConfig.of>
 
 const isAddressRange = (address: string): boolean => /[*/]/.test(address)
 
-/** Lists the parts of a Destination that Consul and releases before 0.5.0 lack: wildcards, CIDRs and `TargetPort`. */
+/** Lists the parts of a Destination that Consul lacks: wildcards, CIDRs and `TargetPort`. */
 export const destinationExtensionsOf = (destination: Destination | null | undefined): readonly string[] => [
   ...(destination?.Addresses ?? []).filter(isAddressRange).map((each) => `the address ${JSON.stringify(each)}`),
   ...(destination?.TargetPort ? ['TargetPort'] : []),

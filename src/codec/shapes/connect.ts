@@ -85,8 +85,7 @@ export const CASignRequest = struct('CASignRequest', {
   CSR: string,
   /**
    * Hanse extension: true if the requesting secondary datacenter supports an intermediate CA with a non-empty subject.
-   * Earlier releases do not set this flag, because their `auto_encrypt` code identifies mesh certificates by an empty
-   * issuer name.
+   * Consul does not set it.
    */
   AcceptsName: wireOnly(wireOmitEmpty(bool)),
   Token: string,

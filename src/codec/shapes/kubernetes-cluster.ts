@@ -20,7 +20,7 @@ export type KubernetesCluster = ReturnType<typeof KubernetesCluster.of>
 export const KubernetesClusterRequest = struct('KubernetesClusterRequest', {
   Datacenter: string,
   Cluster: KubernetesCluster,
-  /** False for controllers before 0.5.0. */
+  /** Without it, a server of 0.6.0 deletes the cluster's lease. */
   UsesLease: bool,
   ...queryOptions,
 })

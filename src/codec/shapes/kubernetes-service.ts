@@ -24,9 +24,9 @@ export const KubernetesServicePort = struct('KubernetesServicePort', {
    * port.
    */
   Default: bool,
-  /** The port's name in the Service, or else its number. Empty before defaults 0.3. */
+  /** The port's name in the Service, or else its number. Stored records may lack it. */
   PortName: jsonOmitEmpty(wireOmitEmpty(string)),
-  /** What decided `Protocol`, or why it is empty; see mesh/port-protocols.ts. Empty before defaults 0.3. */
+  /** What decided `Protocol`, or why it is empty; see mesh/port-protocols.ts. Stored records may lack it. */
   ProtocolSource: jsonOmitEmpty(wireOmitEmpty(string)),
 })
 export type KubernetesServicePort = ReturnType<typeof KubernetesServicePort.of>
@@ -118,7 +118,7 @@ export const PortProtocol = struct('PortProtocol', {
   Port: int,
   Name: string,
   Protocol: string,
-  /** Whether this is the Service's main port. Servers before 0.4.0 leave it unset. */
+  /** Whether this is the Service's main port. */
   IsMain: jsonOmitEmpty(wireOmitEmpty(bool)),
   /** Whether the port applies only to calls to the ClusterIP, and not to explicit upstreams or virtual IPs. */
   IsClusterIPOnly: jsonOmitEmpty(wireOmitEmpty(bool)),

@@ -62,7 +62,7 @@ export const LocalEntry = struct('LocalEntry', {
   ...writtenFields,
   /** When the resource was deleted, in Unix time; else 0. The record stays until its publication is withdrawn too. */
   WithdrawnMs: int,
-  /** Set for the intentions of defaults 0.3 and 0.4, which keep the federation's allows for the callers they omit. */
+  /** Set for a stored overlay, which keeps the federation's allows for the callers that it omits. */
   IsOverlay: bool,
   /** Digests of the writer's earlier versions, which the federation's entry may still have. */
   EarlierVersions: list(string),
@@ -123,7 +123,7 @@ export const EffectiveEntry = struct('EffectiveEntry', {
   Origin: string,
   /** The resource's cluster, if its servers are external. */
   Cluster: string,
-  /** Whether the resource is one of defaults 0.3 or 0.4, which keeps the federation's allows for the callers it omits. */
+  /** Whether the resource is stored as an overlay, which keeps the federation's allows for the callers that it omits. */
   IsOverlay: bool,
   /** Equal for entries with the same content, in every datacenter. */
   Digest: string,
@@ -187,7 +187,7 @@ export const EntryOwnership = struct('EntryOwnership', {
   Resources: list(EntryResource),
   /** What becomes of an edit that keeps the entry's Meta; null if it lasts. */
   Edit: pointer(UndoneEdit),
-  /** Whether commands also refuse an edit because of a resource that may be gone. */
+  /** Whether commands also refuse an edit because of a resource that may be gone. With Consul's agent, they only warn. */
   RefusesUnchecked: bool,
 })
 export type EntryOwnership = ReturnType<typeof EntryOwnership.of>

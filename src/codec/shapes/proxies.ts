@@ -75,7 +75,7 @@ export const ProxyStatus = struct('ProxyStatus', {
   AcknowledgedPorts: jsonOmitEmpty(wireOmitEmpty(list(int))),
   /** Why an API gateway's JWT requirements or authorization services refuse requests. Only in a query by service. */
   FailingChecks: jsonOmitEmpty(wireOmitEmpty(list(string))),
-  /** A ProxyState. Servers before 0.4.0 leave it empty. */
+  /** A ProxyState. */
   State: string,
   /** Since when the proxy has had this state, in RFC 3339. Empty if unknown. */
   StateSince: string,
@@ -225,7 +225,7 @@ export const AcknowledgementsReply = struct('AcknowledgementsReply', {
   HiddenBy: list(HidingEntry),
   /** Describes where a caller in `Denied` can still call. Waiting does not change that. */
   OpenCalls: list(string),
-  /** False if the server predates `Denied` and blocks. */
+  /** Always true. The CLI of 0.6.0 reads it. */
   ChecksCalls: bool,
   /** How many of the affected proxies do not serve `Name`, such as those of its callers. */
   NotServing: int,

@@ -90,11 +90,11 @@ export const ProxyLoad = struct('ProxyLoad', {
   /** The number of xDS streams that the server admits; 0 once it is stopping. */
   Capacity: int,
   IsRefusing: bool,
-  /** Identifies the server's release and defaults. */
+  /** Identifies the server's release. */
   Build: string,
   /** Hashes of the services whose sidecars have reported calls to pod IPs to this server. */
   PodDialers: list(string),
-  /** The number of xDS streams that the server has admitted since it started. Servers before 0.6 omit it. */
+  /** The number of xDS streams that the server has admitted since it started. */
   Started: int,
 })
 export type ProxyLoad = ReturnType<typeof ProxyLoad.of>

@@ -15,7 +15,7 @@ const filter = { Service: string, Namespace: string, InDatacenter: string }
 const instances = {
   /** `Source` names the instance, and `Destination` its service. */
   Instances: list(TrafficEdgeCounters),
-  /** False at a limit, and in the result of a server before 0.3. */
+  /** False at a limit. */
   HasAllInstances: bool,
 }
 
@@ -47,11 +47,9 @@ export const TrafficSubqueryRequest = struct('TrafficPartRequest', {
   WantsInstances: bool,
   /** Requests a server's reached limits instead of its traffic. */
   WantsReachedLimits: bool,
-  /** Unset by servers of earlier releases, whose limit on a reply has no room for these records. */
+  /** Only a summary query wants these three kinds of records. */
   WantsOutsideCallers: bool,
-  /** Unset by servers of earlier releases, for the same reason. */
   WantsEgress: bool,
-  /** Unset by servers of earlier releases, for the same reason. */
   WantsRateLimited: bool,
 })
 export type TrafficSubqueryRequest = ReturnType<typeof TrafficSubqueryRequest.of>

@@ -134,7 +134,7 @@ export const TrafficStats = struct('TrafficFigures', {
   P99Ms: pointer(float),
   /**
    * The number of responses for each HTTP status ("503") and each gRPC failure ("UNAVAILABLE"). A gRPC failure also has
-   * an HTTP status. Built-in sidecars and servers before 0.3 count no statuses.
+   * an HTTP status. Built-in sidecars count no statuses.
    */
   Statuses: jsonOmitEmpty(map(uint)),
 })
@@ -211,8 +211,8 @@ export type RateLimitRecord = ReturnType<typeof RateLimitRecord.of>
 export const TrafficCoverage = struct('TrafficCoverage', {
   Datacenter: string,
   /**
-   * `ok`; `partial` if some of the datacenter's servers did not respond; `unreachable`; `unsupported` for Consul and
-   * earlier releases; `disabled`; or `forbidden` if the datacenter rejects the token.
+   * `ok`; `partial` if some of the datacenter's servers did not respond; `unreachable`; `unsupported` for Consul;
+   * `disabled`; or `forbidden` if the datacenter rejects the token.
    */
   Status: string,
   /** The reason for a status other than `ok`. */
@@ -240,7 +240,7 @@ export const TrafficCoverage = struct('TrafficCoverage', {
   IsLocal: bool,
   /** The action for calls that match no intention: `allow` or `deny`. Empty if the datacenter did not respond. */
   DefaultIntentionPolicy: string,
-  /** Whether requested instances are missing, because a server runs an earlier release or reached a limit. */
+  /** Whether requested instances are missing, because a server reached a limit. */
   LacksInstances: jsonOmitEmpty(bool),
   /** Whether records of egress were dropped at a limit. */
   IsEgressTruncated: jsonOmitEmpty(bool),

@@ -45,7 +45,7 @@ export const FederationInviteReply = struct('InviteReply', {
   Invitation: string,
   Datacenter: string,
   ExpiresAt: time,
-  /** Confirms the request's field, which servers before 0.4.0 ignore. */
+  /** Confirms the request's field. The CLI of 0.6.0 requires that. */
   OutboundOnly: jsonOmitEmpty(bool),
 })
 export type FederationInviteReply = ReturnType<typeof FederationInviteReply.of>

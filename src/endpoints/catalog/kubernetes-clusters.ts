@@ -69,7 +69,7 @@ export const attachKubernetesCluster = defineWriteOperation({
   reply: bool,
   scope: 'datacenter',
   authorize: (_, permissions) => permissions.need(permissions.allows.operatorWrite(), 'operator:write'),
-  async run({ state, metrics }, { Cluster, UsesLease }) {
+  async run({ state, metrics }, { Cluster }) {
     validate(Cluster)
     await state.write((tx) => {
       if (!holdsName(tx, Cluster) && tx.kubernetesClusters.all().length >= CLUSTER_LIMITS.clusters) {
@@ -77,8 +77,6 @@ export const attachKubernetesCluster = defineWriteOperation({
         throw invalidCluster(`the datacenter has reached the limit of ${CLUSTER_LIMITS.clusters} clusters`)
       }
       tx.putKubernetesCluster(Cluster)
-      // After a rollback of the controller, the lease would expire although the controller works.
-      if (!UsesLease) tx.deleteControllerLease(Cluster.Name)
     })
     return true
   },

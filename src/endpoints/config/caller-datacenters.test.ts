@@ -84,7 +84,7 @@ test('an intention with a source datacenter is written, read, checked and delete
 test('a new intention with a source datacenter is rejected while a server cannot enforce it, and the error names that server', async () => {
   all.unaware.push(CONSUL, EARLIER)
   const refused =
-    /source "web" in datacenter "dc2", .* "c1" in "dc3" \(Consul 1\.21\.4\), "s1" in "dc1" \(an earlier release\)/
+    /source "web" in datacenter "dc2", .* "c1" in "dc3" \(Consul 1\.21\.4\), "s1" in "dc1" \(an unsupported release\)/
   await assert.rejects(write(dc1, source('web', 'dc2', 'allow')), refused)
   await assert.rejects(change(dc1, 'upsert', { SourceDatacenter: 'dc2' }), refused)
   await assert.rejects(change(dc1, 'create', { SourceDatacenter: 'dc2' }), refused)

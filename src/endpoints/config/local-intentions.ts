@@ -1,5 +1,5 @@
 /**
- * RPC operations with which the controllers of defaults 0.3 and 0.4 store their local intentions, as overlays.
+ * RPC operations for stored overlays: the local intentions of a controller of 0.6.0 that has no local entries.
  */
 import {
   bool,

@@ -1,5 +1,5 @@
 /**
- * Writes of slow start and of rate limits for each caller, in a federation with servers of an earlier release.
+ * Writes of slow start and of rate limits for each caller, in a federation with servers that lack them.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

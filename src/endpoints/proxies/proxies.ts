@@ -75,7 +75,6 @@ export const listDatacenterProxies = defineCallOperation({
         const judged = verdict?.server === Node && verdict.state === proxy.State ? verdict : undefined
         return {
           ...proxy,
-          ...(proxy.State === '' && withoutState(proxy)),
           ...(judged && { Phase: judged.phase, NeedsAttention: judged.needsAttention }),
           Server: Node,
         }
@@ -102,12 +101,6 @@ const byServiceAndId = (one: ProxyStatus, other: ProxyStatus) =>
 
 const isWanted = (service: string, { Service }: ProxiesRequest) =>
   Service === '' || foldCase(service) === foldCase(Service)
-
-/** A server of an earlier release reports only NACKs. */
-const withoutState = ({ Refusals }: ProxyStatus): Pick<ProxyStatus, 'State' | 'Reason'> =>
-  Refusals?.length
-    ? { State: 'rejecting', Reason: 'Envoy rejected an update' }
-    : { State: 'unknown', Reason: "its server's release does not report its state" }
 
 async function fetchAllProxies(
   context: CallContext,

@@ -49,7 +49,6 @@ async function catalog(context: TestContext) {
     const found = {
       surveys: surveys.map((each, at) => ({ server: `s${at + 1}`, survey: ProxySurvey.of(each) })),
       silent: [],
-      older: [],
       ...more,
     }
     return state.read((tx) => oncePerProcess(resolveProxyStates(tx, found, facts, NOW_MS))).value
@@ -107,7 +106,6 @@ test('a proxy without a server needs attention, unless it is starting, stopping 
   assert.deepEqual(summary(surveys), expected)
   assert.equal(summary(surveys, {}, { ...CONTEXT, missingSinceMs: () => NOW_MS })['ready'], 'disconnected')
   assert.equal(summary(surveys, {}, { ...CONTEXT, runsConsul: () => true })['machine'], 'unknown external')
-  assert.equal(summary(surveys, { older: ['s2'] })['ready'], 'unknown')
   assert.equal(summary(surveys, { silent: [{ Node: 's2', Reason: 'timeout' }] })['ready'], 'unknown !')
 
   await register('crashed', { Meta: { [POD_UID_META_KEY]: 'the next pod' } })
@@ -188,7 +186,7 @@ test('a terminating pod is a gap even if its connection was closed, and a delete
       IsPod: true,
     })),
   })
-  const found = { surveys: [{ server: 's1', survey }], silent: [], older: [] }
+  const found = { surveys: [{ server: 's1', survey }], silent: [] }
   const affected = resolve([survey])
   const gaps = state.read((tx) => findEnforcementGaps(tx, found, { Kind: '', Name: '', Callers: [] }, affected)).value
   assert.deepEqual(
@@ -203,7 +201,7 @@ test('a silent server is a gap while it is alive', async (context) => {
     { Node: 'slow', Reason: 'timeout', isAlive: true },
     { Node: 'failed', Reason: 'server is not alive' },
   ]
-  const found = { surveys: [], silent, older: [] }
+  const found = { surveys: [], silent }
   const gaps = state.read((tx) => findEnforcementGaps(tx, found, { Kind: '', Name: '', Callers: [] }, [])).value
   assert.deepEqual(
     gaps.map(({ node }) => node),

@@ -191,7 +191,7 @@ export function registrationsOfProcess(tx: ReadTx, instance: ServiceInstance): r
 function missing(
   tx: ReadTx,
   instance: ServiceInstance,
-  { silent, older, disconnections, hasUnmatchedGateway }: MissingFacts,
+  { silent, disconnections, hasUnmatchedGateway }: MissingFacts,
   context: Context | undefined,
   nowMs: number,
 ): Verdict {
@@ -231,8 +231,6 @@ function missing(
     return quiet('disconnected', 'starting', last?.Reason ?? 'it has not connected, and is not ready', sinceMs)
   if (!hasRun && hasUnmatchedGateway && service.Kind === 'mesh-gateway')
     return quiet('unknown', '', 'it may be a built-in gateway that does not name its registered address')
-  if (older.length > 0)
-    return quiet('unknown', '', `it may be connected to ${older.join(' or ')}, whose release does not report its state`)
   // Without a passing check, nothing shows that a proxy runs at all.
   const isExpected = hasRun || checksOf(instance).length > 0
   const needsAttention = isExpected && sinceMs > 0 && nowMs - sinceMs >= ATTENTION_AFTER_MS

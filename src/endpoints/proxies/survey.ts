@@ -2,7 +2,7 @@
  * Hanse.ProxySurvey: collects the states of the proxies from all servers of the datacenter. proxy-states.ts compares
  * the result with the catalog.
  */
-import { errorMessageOf, foldCase, isUnknownRpcMethod } from '#base'
+import { errorMessageOf, foldCase } from '#base'
 import { decode, encode, ProxySurvey, ProxySurveyRequest, type UnresponsiveServer } from '#codec'
 import { defineCallOperation } from '../operation.ts'
 import type { DatacenterServer, OperationDependencies, ServerCluster } from '../operation-dependencies.ts'
@@ -12,7 +12,7 @@ type Ports = Pick<OperationDependencies, 'servers' | 'proxies'>
 /** Identifies a proxy's registration. */
 export const proxyKey = (node: string, id: string): string => `${foldCase(node)}\0${id}`
 
-/** Starts the key of a built-in mesh gateway that matches no registration, such as one of a release before 0.4.0. */
+/** Starts the key of a built-in mesh gateway that matches no registration. */
 export const UNMATCHED_GATEWAY_PREFIX = proxyKey('', '')
 
 type SilentServer = UnresponsiveServer & { readonly isAlive?: boolean }
@@ -21,8 +21,6 @@ type SilentServer = UnresponsiveServer & { readonly isAlive?: boolean }
 export interface DatacenterSurvey {
   readonly surveys: readonly { readonly server: string; readonly survey: ProxySurvey }[]
   readonly silent: readonly SilentServer[]
-  /** The servers of releases that have no survey. */
-  readonly older: readonly string[]
 }
 
 export const ownProxySurvey = defineCallOperation({
@@ -79,7 +77,6 @@ export async function surveyDatacenter(ports: Ports, args = ProxySurveyRequest.o
   return {
     surveys: [own, ...results.flatMap((each) => ('survey' in each ? each : []))],
     silent: results.flatMap((each) => ('Reason' in each ? each : [])),
-    older: results.flatMap((each) => ('older' in each ? each.older : [])),
   }
 }
 
@@ -87,14 +84,12 @@ async function fetchSurvey(
   servers: ServerCluster,
   server: DatacenterServer,
   args: ProxySurveyRequest,
-): Promise<DatacenterSurvey['surveys'][number] | SilentServer | { readonly older: string }> {
+): Promise<DatacenterSurvey['surveys'][number] | SilentServer> {
   if (server.status !== 'alive') return { Node: server.name, Reason: 'server is not alive' }
   try {
     const reply = await servers.call(server, ownProxySurvey.name, encode(ProxySurveyRequest, args))
     return { server: server.name, survey: decode(ProxySurvey, reply) }
   } catch (error) {
-    return isUnknownRpcMethod(error)
-      ? { older: server.name }
-      : { Node: server.name, Reason: errorMessageOf(error), isAlive: true }
+    return { Node: server.name, Reason: errorMessageOf(error), isAlive: true }
   }
 }

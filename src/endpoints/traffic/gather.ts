@@ -171,8 +171,7 @@ async function queryDatacenter(
     if ((part.Tallies?.length ?? 0) > args.MaxTallies) throw new Error('the response has more edges than requested')
     return validatedContribution(context, datacenter, args, part)
   } catch (error) {
-    if (isUnknownRpcMethod(error))
-      return failedContribution(datacenter, 'unsupported', 'it runs an earlier release of Hanse')
+    if (isUnknownRpcMethod(error)) return failedContribution(datacenter, 'unsupported', 'its servers run Consul')
     return failedContribution(
       datacenter,
       endpointError.is(error, 'REMOTE_REFUSED') ? 'forbidden' : 'unreachable',

@@ -6,7 +6,7 @@
  * because a secondary datacenter may be compromised, and because any client can pose as a server if `verify_incoming`
  * is off.
  */
-import { errorMessageOf, isUnknownRpcMethod } from '#base'
+import { errorMessageOf } from '#base'
 import { blockingQueryClientKey } from '#cache'
 import {
   DatacenterTrafficResult,
@@ -134,7 +134,7 @@ async function outcomeOf(
     const part = await runWithTimeout(context.clock, SERVER_QUERY_TIMEOUT_MS, ask)
     return part.IsDisabled ? { server, problem: DISABLED } : { server, part }
   } catch (error) {
-    return { server, problem: isUnknownRpcMethod(error) ? 'runs an earlier release' : errorMessageOf(error) }
+    return { server, problem: errorMessageOf(error) }
   }
 }
 
@@ -223,7 +223,6 @@ export function collectDatacenterTraffic(
 
 /** Returns the limits that this datacenter's proxies have recently reached, from the servers that respond. */
 export async function collectReachedLimits(context: CallContext, Token: string): Promise<readonly ReachedLimit[]> {
-  // A server of 0.2 ignores the flag, and requires a valid time range.
   const args = TrafficSubqueryRequest.of({ Token, WantsReachedLimits: true, BoundsMs: [0, 1] })
   const outcomes = await queryAllServers(context, args)
   return mergeReachedLimits(outcomes.flatMap((each) => ('part' in each ? (each.part.ReachedLimits ?? []) : [])))

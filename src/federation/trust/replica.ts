@@ -53,7 +53,8 @@ export function mergeLocalEvictions(
     ({ ID, Status, Datacenter }) =>
       lasting.includes(Status) && !isEnded(ID) && Datacenter !== own && Datacenter !== received.Primary,
   )
-  // Without gateways, an eviction holds only while gossip requires TLS. A leader of 0.2.0 omits that field.
+  // Without gateways, an eviction holds only while gossip requires TLS, so a primary whose stored record lacks
+  // that field must not undo it.
   const hasEviction = stored?.Members?.some(({ ID, Status }) => Status === 'evicted' && isEnded(ID)) === true
   const requiresTls = (hasLostEviction: boolean) =>
     received.RequiresTlsGossip || (stored?.RequiresTlsGossip === true && (hasEviction || hasLostEviction))

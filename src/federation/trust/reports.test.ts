@@ -78,6 +78,6 @@ test('a report does not count for a server that it leaves out', () => {
   assert.equal(reason(undefined, server('a')), 'it has not reported its status to the primary yet')
   assert.equal(reason(report, server('a'), server('b')), 'server "b" has not reported')
   assert.equal(reason({ ...report, Unreported: ['c'] }, server('a')), 'server "c" has not reported')
-  assert.equal(reason(report, server('a', { tags: {} })), 'server "a" runs an earlier release of Hanse')
+  assert.equal(reason(report, server('a', { tags: {} })), 'server "a" runs an unsupported release of Hanse')
   assert.equal(reason(report, server('a', { tags: {}, isHanse: false })), 'server "a" runs Consul')
 })

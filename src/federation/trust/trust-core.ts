@@ -88,7 +88,7 @@ export interface TrustCore {
     version: Pick<FederationTrust, 'Epoch' | 'Version'>,
     options?: MemberWaitOptions,
   ): readonly BlockingDatacenter[]
-  /** Returns the members that run Consul or an earlier release, and so do not support federation trust. */
+  /** Returns the members that run Consul, and so do not support federation trust. */
   unsupportedMembers(): readonly BlockingDatacenter[]
   /** Adds fields to this server's report. Call reportChanged() whenever the result of `source` changes. */
   contribute(source: TrustReportSource): void

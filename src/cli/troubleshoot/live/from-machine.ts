@@ -28,8 +28,7 @@ function headerOf(text: string): readonly [string, string] {
   return [name.toLowerCase(), value]
 }
 
-function whyNotHere({ Source, Destination, Protocol, Dialed }: CallDiagnosis): readonly [text: string, hint: string] {
-  if (Protocol === '') return ['the server runs an earlier release', 'upgrade the servers']
+function whyNotHere({ Source, Destination, Dialed }: CallDiagnosis): readonly [text: string, hint: string] {
   const [first] = Dialed
   if (first)
     return [`no sidecar of ${Source} runs on this machine`, `run the command on its node, such as ${first.Node}`]

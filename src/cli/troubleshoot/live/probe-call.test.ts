@@ -13,7 +13,12 @@ const RESPONSES = [
   ['an application that is unavailable', 503, { server: 'nginx' }, 'works'],
   ['an application without a name', 200, {}, 'works'],
   ["the destination's Envoy", 503, { server: 'envoy-destination' }, 'works'],
-  ['an application, with defaults 0.5', 200, { server: 'envoy', 'x-envoy-upstream-service-time': '1' }, 'works'],
+  [
+    'an application behind an Envoy that replaces its server header',
+    200,
+    { server: 'envoy', 'x-envoy-upstream-service-time': '1' },
+    'works',
+  ],
   ["the caller's Envoy", 404, { server: 'envoy' }, 'unknown'],
   ['either built-in sidecar', 503, {}, 'unknown'],
 ] as const

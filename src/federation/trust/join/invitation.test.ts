@@ -47,7 +47,7 @@ test('each field of an invitation is validated, and unknown fields are dropped',
   for (const [field, value] of [
     ['datacenter', '../etc'],
     ['domain', '../etc'],
-    ['defaults', '0.5\n'],
+    ['defaults', '0.6\n'],
     ['primary', 'dc1.evil'],
     ['gateways', []],
     ['gateways', ['no-port']],
@@ -63,10 +63,9 @@ test('each field of an invitation is validated, and unknown fields are dropped',
   assert.throws(() => parseInvitation('\n', 'file'), /it is empty/)
 })
 
-test('only an outbound-only invitation has the format version that releases before 0.4.0 refuse', () => {
+test('an outbound-only invitation is also read in the format version that 0.6.0 writes', () => {
   const plain = someInvitation(seededRandom(1))
   const text = renderInvitation({ ...plain, outboundOnly: true })
-  assert.match(renderInvitation(plain), /^hanse-invite-1\./)
-  assert.match(text, /^hanse-invite-2\./)
-  assert.equal(parseInvitation(text, 'file').outboundOnly, true)
+  for (const each of [text, text.replace('hanse-invite-1.', 'hanse-invite-2.')])
+    assert.equal(parseInvitation(each, 'file').outboundOnly, true)
 })

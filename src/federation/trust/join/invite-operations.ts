@@ -81,7 +81,7 @@ function prefixesRefusal(prefixes: readonly string[] | null): string | undefined
 const distinct = (prefixes: readonly string[]) => [...new Set(prefixes)].sort()
 
 /**
- * Whether a member that runs Consul or an older Hanse release would fail to verify the invited datacenter's servers.
+ * Whether a member that runs Consul would fail to verify the invited datacenter's servers.
  */
 export function wouldLegacyMembersRejectInvitee(
   trust: FederationTrust | undefined,

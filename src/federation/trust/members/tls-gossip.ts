@@ -20,7 +20,7 @@ export const requiresTlsGossip = (trust: FederationTrust | undefined): boolean =
   trust !== undefined &&
   (trust.RequiresTlsGossip || (trust.Members ?? []).some(({ JoinedBy }) => JoinedBy === 'invitation'))
 
-/** A copy of `RequiresTlsGossip`. A leader of 0.2.0 drops the field from the record, but keeps trust secrets. */
+/** A copy of `RequiresTlsGossip`. A record that 0.2.0 has stored lacks the field, but trust secrets survived that. */
 const MARKER = TRUST_OBSERVATIONS.tlsGossip
 
 const isMarked = (tx: ReadTx) => tx.trustSecrets.get(MARKER) !== undefined
@@ -78,7 +78,7 @@ export async function datacentersWithoutTlsGossip(core: TrustCore): Promise<read
     const without = reports.find(({ AuthenticatesDatacenters }) => !AuthenticatesDatacenters)
     if (reports.length > 0 && !without) return []
     const Reason = without
-      ? `server "${without.Name}" runs an earlier release of Hanse, or lacks one of ${AUTHENTICATING_SETTINGS}`
+      ? `server "${without.Name}" lacks one of ${AUTHENTICATING_SETTINGS}`
       : (trustUnsupportedReason(router.servers(Datacenter)) ?? 'it has not reported its status to the primary yet')
     return [{ Datacenter, Reason }]
   })

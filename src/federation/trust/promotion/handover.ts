@@ -174,7 +174,7 @@ export class PrimaryHandover {
 }
 
 /**
- * Rejects a promotion if any member runs Consul or an older release, and so could not switch to the new primary.
+ * Rejects a promotion if any member runs Consul, and so could not switch to the new primary.
  *
  * @param isExcused - whether a member may be ignored
  * @throws PROMOTION_UNSUPPORTED

@@ -1,6 +1,6 @@
 /**
  * Finds the members that a rotation must wait for because they have not applied the latest trust record. Consul and
- * older Hanse releases send no reports and are ignored here: each rotation target handles them separately.
+ * unsupported releases send no reports and are ignored here: each rotation target handles them separately.
  */
 import type { BlockingDatacenter } from '#codec'
 import { membersToWaitFor } from '../blocking-datacenters.ts'

@@ -53,7 +53,7 @@ export function localCaRotation(core: TrustCore): StagedRotation {
         ...core.unsupportedMembers(),
         ...members
           .filter((name) => has(name, ''))
-          .map((Datacenter) => ({ Datacenter, Reason: 'a server runs an earlier release, or is starting' })),
+          .map((Datacenter) => ({ Datacenter, Reason: 'a server is starting' })),
         ...skipped
           .filter((name) => able.length === 0 || has(name, 'unsafe'))
           .map((Datacenter) => ({ Datacenter, Reason: whyNot(Datacenter) })),
