@@ -255,7 +255,7 @@ test('namespaces that fill the address table take nothing from a small one', asy
 /** Starts an allow-all mesh in which sidecars have just got a pod IP, and wait for the next one. */
 async function busyMesh(context: TestContext, ...changes: readonly Change[]) {
   const many: Change = (tx) => {
-    for (let at = 0; at < 400; at++) pod(`api-${at}`, `10.2.${at >> 8}.${at & 255}`)(tx)
+    for (let at = 0; at < 700; at++) pod(`api-${at}`, `10.2.${at >> 8}.${at & 255}`)(tx)
   }
   const allowAll = entry('service-intentions', '*', { Sources: [{ Name: '*', Action: 'allow', Precedence: 5 }] })
   const { state, dc1 } = await mesh(
@@ -279,10 +279,10 @@ async function busyMesh(context: TestContext, ...changes: readonly Change[]) {
           ?.Service
       }),
     )
-  /** Registers a pod. Returns the service to which `web` and `job` each route its IP a second later. */
+  /** Registers a pod. Returns the service to which `web` and `job` each route its IP 400 ms later. */
   async function start(id: string, address: string) {
     await state.write((tx) => void pod(id, address)(tx))
-    for (let ms = 0; ms < 1_000; ms += 10) {
+    for (let ms = 0; ms < 400; ms += 10) {
       clock.advance(10)
       await setImmediate()
     }

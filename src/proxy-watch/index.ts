@@ -9,7 +9,6 @@ export { readTunnelTopology } from './datacenter-gateways.ts'
 export type { InputIndexes } from './input-indexes.ts'
 export { readIssuerPolicy } from './issuer-policy.ts'
 export { isCallerRegistered } from './known-callers.ts'
-export { detectsPodDialers, type PodDialers, podDialersOf } from './pod-dialers.ts'
 export {
   gatewaySubscriberId,
   type ProxyConfigOptions,

@@ -249,10 +249,11 @@ test('a pod reaches its own IP without the mesh, unless only mesh destinations a
   await world({}, async ({ write, told }) => {
     await putPeers(write, { DialedDirectly: true })
     const first = await told()
-    assert.deepEqual(podsOf(first.proxyConfig), [PEER])
+    assert.equal(first.proxyConfig.Transparent.PassesOwnIP, true)
     const mesh = { Kind: 'mesh', TransparentProxy: { MeshDestinationsOnly: true } }
     await write((tx) => tx.putConfigEntry(decodeEntryValue(mesh)))
-    assert.deepEqual(podsOf((await told(first.hash)).proxyConfig), ['10.1.0.1', PEER])
+    const { proxyConfig } = await told(first.hash)
+    assert.deepEqual([proxyConfig.Transparent.PassesOwnIP, podsOf(proxyConfig)], [undefined, ['10.1.0.1', PEER]])
   })
 })
 

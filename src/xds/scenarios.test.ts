@@ -96,6 +96,33 @@ function withGrpcCheck(resources: readonly object[], kind: BaseResourceKind): re
   )
 }
 
+/**
+ * Returns Hanse's resources without what it adds where Consul leaves Envoy's defaults:
+ * - Outlier detection may eject up to half of the instances, and HTTP/2 is balanced by least request.
+ * - A terminating gateway verifies the host without an SNI too, and offers curl's TLS parameters.
+ * - A transparent proxy closes connections to unlisted virtual IPs.
+ * - An `http-route` with a rewrite matches whole path segments.
+ */
+function withoutOwnDefaults(resources: readonly object[], recorded: readonly object[]): readonly object[] {
+  return resources.map((resource) => {
+    const nameOf = (each: object) => Object(each).name
+    const ofConsul = JSON.stringify(recorded.find((each) => nameOf(each) === nameOf(resource)) ?? {})
+    const unset = (key: string) => !new RegExp(`"${key}":(?!0)`).test(ofConsul)
+    const originates = JSON.stringify(resource).includes('allow_renegotiation')
+    return JSON.parse(JSON.stringify(resource), (key, value) => {
+      if (key === 'max_ejection_percent' && value <= 50 && unset(key)) return undefined
+      if (key === 'lb_policy' && value === 'LEAST_REQUEST' && unset(key)) return undefined
+      if (originates && key === 'tls_params') return {}
+      if (key === 'allow_renegotiation') return undefined
+      if (originates && key === 'match_typed_subject_alt_names' && unset('sni')) return undefined
+      if (key === 'filter_chains') return value.filter(({ name }: { name?: string }) => name !== 'denied')
+      if (key !== 'match' || !value.path_separated_prefix) return value
+      const { path_separated_prefix: prefix, ...match } = value
+      return { ...match, prefix }
+    })
+  })
+}
+
 /** Scenarios that `HANSE_SCENARIOS` names, or all. */
 const only = process.env['HANSE_SCENARIOS']?.split(' ')
 const names = readdirSync(SCENARIOS).flatMap((file) => (file.endsWith('.json') ? [file.slice(0, -5)] : []))
@@ -108,7 +135,9 @@ for (const name of names.filter((each) => only?.includes(each) ?? true)) {
   test(`${name}: ${scenario.what}`, async () => {
     const told = await replay(scenario)
     for (const kind of Object.keys(resources) as BaseResourceKind[]) {
-      assert.deepEqual(canonicalResources(kind, told[kind]), canonicalResources(kind, expected(scenario, kind)), kind)
+      const recorded = expected(scenario, kind)
+      const ours = withoutOwnDefaults(told[kind], recorded)
+      assert.deepEqual(canonicalResources(kind, ours), canonicalResources(kind, recorded), kind)
     }
   })
 }

@@ -21,7 +21,6 @@ export function bootstrapOptions(c: Choices): BootstrapOptions {
     envoy_stats_config_json: '{}',
     envoy_fast_stats_tags: true,
     envoy_short_stats: true,
-    envoy_shared_server_connection: false,
     envoy_traffic_reports: false,
     envoy_tracing_json: '{}',
     envoy_telemetry_collector_bind_socket_dir: '/sockets',
@@ -40,7 +39,8 @@ export function bootstrapOptions(c: Choices): BootstrapOptions {
     admin: c.pick(address(19_000), '/sockets/admin'),
     prometheus: { path: '/metrics', ...c.fields({ backendPort: 20_100, service }) },
     omitDeprecatedTags: c.oneIn(2),
-    config: c.fields(config, 3),
+    // Servers add these keys to every proxy's config.
+    config: { ...c.fields(config, 3), envoy_reads_server_names: true, envoy_shared_server_connection: !c.oneIn(3) },
     accessLogs: AccessLogsConfig.of(c.maybe(accessLogs(c))),
     environment: { SINK: 'udp://127.0.0.1:8126' },
     ...c.fields({

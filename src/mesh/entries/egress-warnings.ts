@@ -55,8 +55,6 @@ export function findOriginationWarnings({ Destination }: ServiceDefaults, link: 
   return warnings
 }
 
-export const findVerificationWarnings = (_: Link): string[] => []
-
 /** Returns the warnings for a written entry. @param others - the entries of the kind that egressCounterpartOf() names */
 export function findEgressWarnings(entry: ConfigEntry, others: readonly ConfigEntry[]): string[] {
   if (entry.Kind === 'service-defaults') {

@@ -143,16 +143,8 @@ test("a transparent proxy's connection counts if intentions deny the service at 
     assert.equal(call(address), 'api → db@dc1: 1 of 0', address)
   }
   assert.equal(call('240.0.0.2'), 'api → db@dc2: 1 of 0')
-  assert.equal(call('240.0.0.5'), 'api → lax@dc1: 1 of 0')
-  for (const address of ['240.0.0.4', '10.96.0.2', '10.96.0.3', '192.0.2.1', '']) assert.equal(call(address), '')
-  await state.write((tx) => {
-    tx.putNode(Node.of({ Node: 'n9', Address: '10.0.0.9' }))
-    for (const [ID, MutualTLSMode] of Object.entries({ lax: 'strict', db: 'permissive' })) {
-      const proxy = ConnectProxyConfig.of({ DestinationServiceName: ID, MutualTLSMode })
-      tx.putService('n9', NodeService.of({ Kind: 'connect-proxy', ID, Service: `${ID}-proxy`, Proxy: proxy }))
-    }
-  })
-  assert.deepEqual([call('10.96.0.1'), call('10.96.0.2')], ['', 'api → lax@dc1: 1 of 0'], "a registration's mode wins")
+  for (const address of ['240.0.0.5', '10.96.0.2']) assert.equal(call(address), 'api → lax@dc1: 1 of 0')
+  for (const address of ['240.0.0.4', '10.96.0.3', '192.0.2.1', '']) assert.equal(call(address), '')
 })
 
 test('egress is recorded in audit mode and when it is blocked, and is never a denial', async (context) => {

@@ -139,8 +139,8 @@ test('the HTTP inspector runs only on a port with an HTTP destination', async ()
   const inspectorsOf = (config: ProxyConfig) => {
     envoy.update(config)
     const listener = (wanted: unknown) => envoy.resources?.listeners.find(({ name }) => name === wanted)
-    const byPort = listener('outbound_listener:127.0.0.1:15001')?.filter_chain_matcher?.on_no_match?.matcher
-    const next = byPort?.matcher_tree?.exact_match_map?.map?.['443']?.action?.typed_config?.['value']
+    const matcher = JSON.stringify(listener('outbound_listener:127.0.0.1:15001')?.filter_chain_matcher)
+    const [, next] = /"443":\{"action":.*?"value":"(.+?)"/.exec(matcher) ?? []
     return listener(next)?.listener_filters?.flatMap(({ name = '' }) => /(\w+)_inspector/.exec(name)?.[1] ?? [])
   }
   assert.deepEqual([before, after].map(inspectorsOf), [['tls'], ['tls', 'http']])
@@ -192,7 +192,7 @@ test('retained chains are limited, and a restriction drains all of them', async 
   const chains = () =>
     envoy.resources?.listeners.find(({ name }) => name?.startsWith('public_listener'))?.filter_chains?.length
   assert.equal(chains(), 1 + maxRetainedChains(1))
-  envoy.update(await configOf('inbound-jwt'))
+  envoy.update(await configOf('extension-ext-authz-grpc'))
   assert.equal(chains(), 1)
 })
 

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { requestChoiceFilter } from './terminating-gateway-exits.ts'
 
+const HOST = String.raw`re.extract(request.host, r'^([^:]+)', r'\1')`
 const filterOf = (Address: string) => requestChoiceFilter({ Address, Port: 80, IsGuarded: true }, true)
 
 test('a domain whose pattern Envoy would reject as too long is matched in lower case', () => {

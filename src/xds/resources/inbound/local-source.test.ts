@@ -6,6 +6,8 @@ import { test } from 'node:test'
 import { resolveEnvoyFeatures } from '#mesh'
 import { readScenario, replay } from '../../testing/scenario-fixture.ts'
 
+const SIDECAR = '10.1.0.10'
+
 async function sourceOf(stableListeners: boolean, local_source_address?: string) {
   const scenario = readScenario('inbound-l7-permissions')
   const body = { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http', local_source_address } }
@@ -18,12 +20,12 @@ async function sourceOf(stableListeners: boolean, local_source_address?: string)
 }
 
 test("with Hanse's bootstrap, callers do not arrive from 127.0.0.1, unless that is configured", async () => {
-  assert.deepEqual([await sourceOf(true), await sourceOf(true, 'none')], ['127.0.0.6', undefined])
+  assert.deepEqual([await sourceOf(true), await sourceOf(true, 'none')], [SIDECAR, undefined])
 })
 
 test('an Envoy that Consul started keeps its source address, unless another is configured', async () => {
   assert.deepEqual(
     [await sourceOf(false), await sourceOf(false, 'auto'), await sourceOf(false, '127.0.0.9')],
-    [undefined, '127.0.0.6', '127.0.0.9'],
+    [undefined, SIDECAR, '127.0.0.9'],
   )
 })

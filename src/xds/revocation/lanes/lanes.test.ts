@@ -11,7 +11,13 @@ import { QUEUE_DELAY_MS, withHeldCheck } from './held-checks.ts'
 import { ROUNDS_MS } from './lane.ts'
 
 const messages = await EnvoyMessageCodec.load()
-const envoy = resolveEnvoyFeatures({ version: '1.40.0', tls: 'BoringSSL', stableListeners: true })
+/** It cannot hold health checks, so its lanes poll at their intervals. */
+const envoy = resolveEnvoyFeatures({
+  version: '1.40.0',
+  tls: 'BoringSSL',
+  stableListeners: true,
+  lacksHoldFilters: true,
+})
 
 async function lanesOf(change: Partial<SidecarConfig>) {
   const config = await proxyConfigOf(readScenario('inbound-http'))
