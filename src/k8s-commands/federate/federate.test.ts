@@ -48,7 +48,7 @@ class Cluster extends FakeTools {
   /** The settings that the chart would render. */
   next: object = PROTECTED
   notes = ''
-  listed = { chart: `hanse-${HANSE_VERSION}`, app_version: HANSE_VERSION }
+  listed = { chart: `hanse-${HANSE_VERSION}`, app_version: HANSE_VERSION, status: 'deployed' }
   servers = 1
   /** The version in the release's record. */
   recorded: string | undefined = HANSE_VERSION
@@ -115,7 +115,7 @@ class Cluster extends FakeTools {
   protected override respond({ method, path, body, token }: FakeRequest): unknown {
     if (path === '/v1/catalog/services') return { consul: [], 'mesh-gateway': [] }
     if (method === 'GET') return { Members: this.members }
-    assert.equal(token, 'token')
+    assert.equal(token, 'acls' in this.running ? 'token' : '')
     this.commands.push(`${path} ${body}`)
     this.members = [{ ...INVITED, Datacenter: JSON.parse(body).Datacenter }]
     return { ...JSON.parse(body), Invitation: INVITATION }
@@ -327,7 +327,8 @@ test('namespaces are enabled on request, are never disabled, and are not enabled
     flat.calls.some(({ args }) => args.includes('--create-namespace')),
     false,
   )
-  assert.match(await federated(flat), /^Warning: stand-in: namespaces: 2 injected pods/m)
+  const member = Object.assign(new Cluster(), { next: NAMESPACED })
+  assert.match(await federated(flat, member), /^Warning: stand-in: namespaces: 2 injected pods/m)
 })
 
 test('with an invitation, the secondary gets nothing else from the primary', async () => {
@@ -564,7 +565,7 @@ const podsInjectedBy = (...images: readonly string[]) =>
 /** A release whose record has no version. */
 function ofVersion(version: string, image = `hanse:${version}`): Cluster {
   const running = { ...PROTECTED, injection: { image } }
-  const listed = { chart: `hanse-${version}`, app_version: version }
+  const listed = { chart: `hanse-${version}`, app_version: version, status: 'deployed' }
   return Object.assign(having({}), { recorded: undefined, running, installed: running, listed })
 }
 
@@ -793,7 +794,7 @@ test("install says that it upgrades an earlier version, and moves its pinned ima
   const image = 'registry.example.com/hanse:0.6.0'
   const settings = { ...NAMESPACED, injection: { ...NAMESPACED.injection, image } }
   const earlier = named('dc1', { global: { image } }, settings)
-  earlier.listed = { chart: 'hanse-0.6.0', app_version: '0.6.0' }
+  earlier.listed = { chart: 'hanse-0.6.0', app_version: '0.6.0', status: 'deployed' }
   assert.match(await installed([earlier]), /^dc1: .* is upgraded from Hanse 0\.6\.0 to /)
   const applied = earlier.calls.find(({ args }) => args.includes('--install'))
   assert.ok(applied?.args.includes(`global.image=registry.example.com/hanse:${HANSE_VERSION}`))
@@ -804,7 +805,7 @@ test("a later member takes the primary's images and pull secrets, and an install
   const global = { datacenter: 'dc1', image, imagePullSecrets }
   const settings = { ...NAMESPACED, injection: { ...NAMESPACED.injection, image } }
   const primary = named('dc1', { global, connectInject: { imagePullSecrets } }, settings)
-  primary.listed = { chart: 'hanse-0.6.0', app_version: '0.6.0' }
+  primary.listed = { chart: 'hanse-0.6.0', app_version: '0.6.0', status: 'deployed' }
   const [fresh, old] = [
     named('dc2', undefined, NAMESPACED),
     named('dc3', { global: { datacenter: 'dc3' } }, NAMESPACED),

@@ -138,16 +138,19 @@ test("a NetworkPolicy is reported until it allows the sidecar's ports", async ()
   Object.assign(cluster.settings, { servers: { port: 8501 } })
   cluster.objects[POLICIES] = [own]
   const toServers = /from Deployment shop\/web-v1 to the servers \(TCP 8501, TCP 8502\)/
-  await expect(cluster, 'warning', [ingress, /from port 9100 to 20299/, egress, toServers])
+  await expect(cluster, 'warning', [ingress, /from port 9100 to 20299/])
+  await expect(cluster, 'problem', [egress, toServers])
   const servers = policy([], { namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': 'consul' } } })
   cluster.objects[POLICIES] = [own, servers]
-  await expect(cluster, 'warning', [ingress, egress])
+  await expect(cluster, 'warning', [ingress])
+  await expect(cluster, 'problem', [egress])
   cluster.objects[POLICIES] = [own, servers, policy([20_000], { podSelector: {} })]
   await expect(cluster, 'warning', [])
+  await expect(cluster, 'problem', [])
 
   Object.assign(cluster.settings, { cluster: 'a', servers: { port: 443 }, externalServers: { grpcPort: 8503 } })
   cluster.selected['app=consul,release=consul'] = []
-  await expect(cluster, 'warning', [/to the servers \(TCP 443, TCP 8503\)/])
+  await expect(cluster, 'problem', [/to the servers \(TCP 443, TCP 8503\)/])
   cluster.objects[POLICIES].push(policy([443, 8503], { ipBlock: { cidr: '192.0.2.0/24' } }))
   await expect(cluster, 'warning', [])
 })

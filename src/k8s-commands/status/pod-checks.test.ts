@@ -36,10 +36,7 @@ test('pods with one name in two namespaces each need their own Envoy, and finish
 
   cluster.pods.push(podIn('Running', 'a/old-1', { isFlat: true }))
   cluster.proxies.push({ ID: 'old-1-main-sidecar-proxy', Service: 'main' })
-  assert.match(
-    await check(cluster),
-    /^problem pod a\/old-1: has a flat name.* => recreate the pod.*\nwarning .*127\.0\.0\.1.*$/,
-  )
+  assert.match(await check(cluster), /^problem pod a\/old-1: has a flat name.* => recreate the pod.*$/)
 })
 
 test("a stuck pod is explained by the controller's Event, the controller's rules or its log", async () => {
@@ -82,10 +79,7 @@ test('a flat name that namespaces share is one warning', async () => {
   cluster.pods = ['staging/orders-1', 'prod/orders-2'].map((key) => podIn('Running', key, { isFlat: true }))
   cluster.objects['services'] = [testService('staging/orders'), testService('prod/orders')]
   cluster.proxies = [1, 2].map((at) => ({ ID: `orders-${at}-orders-sidecar-proxy`, Service: 'orders' }))
-  assert.match(
-    await check(cluster),
-    /^ok .*\nwarning service orders: .* namespaces prod, staging; .*\nwarning applications: .*$/,
-  )
+  assert.match(await check(cluster), /^ok .*\nwarning service orders: .* namespaces prod, staging; .*$/)
 })
 
 test('a restart is advised only for the pods that the webhook would inject', async () => {
