@@ -3,13 +3,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
 import { merged } from './installation.ts'
 import type { AccessObject } from './permissions.ts'
 import { render } from './rendering.ts'
 
-const NEWEST = { global: { name: 'consul', defaults: NEWEST_DEFAULTS } }
-const withGlobal = (global: object) => merged(NEWEST, { global })
+const PROTECTED = { global: { name: 'consul', defaults: '0.6' } }
+const withGlobal = (global: object) => merged(PROTECTED, { global })
 const ROLES = ['consul-administrator', 'consul-operator', 'consul-viewer']
 
 async function accessOf(values: object) {
@@ -20,11 +19,10 @@ async function accessOf(values: object) {
   return { objects, roles }
 }
 
-test('the newest defaults have the roles if ACLs and TLS are on, and earlier defaults have a switch', async () => {
+test('a release has the roles if ACLs and TLS are on, unless it declines them', async () => {
   const count = async (global: object) => (await accessOf(withGlobal(global))).roles.length
   assert.equal(await count({}), 3)
-  assert.equal(await count({ defaults: '0.4' }), 0)
-  assert.equal(await count({ defaults: '0.4', acls: { accessRoles: true } }), 3)
+  assert.equal(await count({ defaults: null, tls: { enabled: true }, acls: { manageSystemACLs: true } }), 3)
   assert.equal(await count({ acls: { accessRoles: false } }), 0)
   assert.equal(await count({ acls: { manageSystemACLs: false } }), 0)
 })
@@ -36,7 +34,7 @@ test('there are no roles where a port forward would reach etcd without a certifi
 })
 
 test('the roles are bound to nobody, read no Secret, and write nothing but what they are for', async () => {
-  const { objects, roles } = await accessOf(NEWEST)
+  const { objects, roles } = await accessOf(PROTECTED)
   assert.ok(!objects.some(({ roleRef }) => ROLES.includes(roleRef?.name ?? '')))
   const writes = roles.map(({ metadata, rules = [] }) => {
     for (const { apiGroups, resources = [], resourceNames } of rules.filter(({ apiGroups }) =>
@@ -57,5 +55,5 @@ test('the roles are bound to nobody, read no Secret, and write nothing but what 
 
 test('a gateway cannot take the ServiceAccount of a role', async () => {
   const ingressGateways = { enabled: true, gateways: [{ name: 'access-administrator' }] }
-  await assert.rejects(render(merged(NEWEST, { ingressGateways })), /already used by global\.acls\.accessRoles/)
+  await assert.rejects(render(merged(PROTECTED, { ingressGateways })), /already used by global\.acls\.accessRoles/)
 })

@@ -65,10 +65,10 @@ async function createNamespace(name: string, labels = {}, ...policies: readonly 
     await toolsIn(name).kubectl(['wait', 'quota/team', '--for=jsonpath={.status.used}'])
 }
 
-/** Installs what the injector needs of the chart. Namespaces named `next-*` get defaults 0.4. */
+/** Installs what the injector needs of the chart. */
 async function startInjector() {
   const port = await freePort()
-  const objects = await render({ global: { name: 'consul', defaults: '0.3' } }, ['--kube-version=1.34'])
+  const objects = await render({ global: { name: 'consul', defaults: '0.6' } }, ['--kube-version=1.34'])
   const needed = objects.filter(({ kind }) => /^(?:ConfigMap|ServiceAccount|ClusterRole|Mutating)/.test(kind))
   const clientConfig = { url: `https://127.0.0.1:${port}/mutate`, caBundle: btoa(caPem) }
   await createNamespace('mesh')
@@ -81,18 +81,13 @@ async function startInjector() {
   const api = new KubeApi({ server, caPem, token: () => token })
   const ending = new AbortController()
   const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal: ending.signal }
-  const injector = (defaults: string) =>
-    new PodAdmissionController(
-      { settings: { ...settings.injection, defaults }, servers: () => NO_SERVERS },
-      dependencies,
-    )
-  const [released, next] = [injector('0.3'), injector('0.4')]
+  const injector = new PodAdmissionController({ settings: settings.injection, servers: () => NO_SERVERS }, dependencies)
   const webhook = new AdmissionWebhook({
     port,
     datacenter: 'dc1',
     log: silentLogger,
     probes: { isReady: () => true, stuck: () => [] },
-    admitPod: (pod, namespace) => (namespace.startsWith('next-') ? next : released).admit(pod, namespace),
+    admitPod: (pod, namespace) => injector.admit(pod, namespace),
   })
   await webhook.useCertificate(certificate)
   after(() => {
@@ -123,36 +118,35 @@ const CASES: Record<
   string,
   [{ kind: string }[], string | RegExp, { annotations?: Record<string, string>; spec?: object }?]
 > = {
-  none: [[], UNCHANGED],
-  quota: [[quota()], /failed quota/],
-  'next-quota': [[quota()], '100m/200m 32Mi/128Mi', BURSTABLE],
-  'next-other-scope': [[quota({ scopes: ['Terminating'] })], UNCHANGED, BURSTABLE],
-  'next-defaults': [[quota(), range({ default: { cpu: '300m', memory: '100Mi' } })], '100m/300m 32Mi/100Mi', BURSTABLE],
-  'low-default': [[range({ default: { cpu: '20m' } })], '100m/200m 32Mi/-'],
-  min: [[range({ min: { cpu: '150m', memory: '64Mi' } })], '150m/- 64Mi/-'],
-  max: [[range({ max: { memory: '128Mi' } })], '100m/- 32Mi/128Mi'],
+  none: [[], UNCHANGED, BURSTABLE],
+  quota: [[quota()], '100m/200m 32Mi/128Mi', BURSTABLE],
+  'other-scope': [[quota({ scopes: ['Terminating'] })], UNCHANGED, BURSTABLE],
+  defaults: [[quota(), range({ default: { cpu: '300m', memory: '100Mi' } })], '100m/300m 32Mi/100Mi', BURSTABLE],
+  'low-default': [[range({ default: { cpu: '20m' } })], '100m/200m 32Mi/-', BURSTABLE],
+  min: [[range({ min: { cpu: '150m', memory: '64Mi' } })], '150m/- 64Mi/-', BURSTABLE],
+  max: [[range({ max: { memory: '128Mi' } })], '100m/- 32Mi/128Mi', BURSTABLE],
   'too-low': [
     [range({ max: { memory: '40Mi' } })],
     /maximum memory usage/,
     { spec: { containers: [{ name: 'db', image: 'db' }] } },
   ],
-  ratio: [[range({ max: { memory: '8Gi' }, maxLimitRequestRatio: { cpu: '3', memory: '2' } })], '100m/200m 64Mi/128Mi'],
-  'next-pod-max': [
-    [quota(), range({ max: { cpu: '350m', memory: '220Mi' } }, 'Pod')],
-    '100m/150m 32Mi/92Mi',
+  ratio: [
+    [range({ max: { memory: '8Gi' }, maxLimitRequestRatio: { cpu: '3', memory: '2' } })],
+    '100m/200m 64Mi/128Mi',
     BURSTABLE,
   ],
-  'next-pod-ratio': [
+  'pod-max': [[quota(), range({ max: { cpu: '350m', memory: '220Mi' } }, 'Pod')], '100m/150m 32Mi/92Mi', BURSTABLE],
+  'pod-ratio': [
     [quota(), range({ maxLimitRequestRatio: { memory: '1.28' } }, 'Pod')],
     '100m/200m 100Mi/128Mi',
     BURSTABLE,
   ],
-  'next-limited': [[quota()], '100m/200m 32Mi/1Gi', { ...BURSTABLE, ...annotated('memory-limit', '1Gi') }],
+  'memory-limit': [[quota()], '100m/200m 32Mi/1Gi', { ...BURSTABLE, ...annotated('memory-limit', '1Gi') }],
   contradicted: [[range({ min: { memory: '64Mi' } })], /minimum memory usage/, annotated('memory-request', '40Mi')],
   'pod-level': [[quota()], UNCHANGED, { spec: { resources: APP.resources } }],
   'pod-limits': [[], UNCHANGED, { spec: { resources: { limits: { cpu: '1', memory: '170Mi' } } } }],
-  'next-guaranteed': [[range({ max: { cpu: '8' } })], '200m/200m 128Mi/128Mi'],
-  'next-annotated': [[], '10m/- 32Mi/-', annotated('cpu-request', '10m')],
+  guaranteed: [[range({ max: { cpu: '8' } })], '200m/200m 128Mi/128Mi'],
+  annotated: [[], '10m/- 32Mi/-', annotated('cpu-request', '10m')],
 }
 
 for (const [namespace, [policies, expected, { annotations = {}, spec = {} } = {}]] of Object.entries(CASES)) {
@@ -164,7 +158,7 @@ for (const [namespace, [policies, expected, { annotations = {}, spec = {} } = {}
     if (typeof expected !== 'string') return assert.match(outcome, expected)
     assert.equal(outcome, expected)
     assert.ok(result.is === 'admitted')
-    if (['next-guaranteed', 'pod-level'].includes(namespace))
+    if (['guaranteed', 'pod-level'].includes(namespace))
       return assert.match(JSON.stringify(result.pod.status), /Guaranteed/)
     // A pod that is admitted without any fitting must not change.
     const context = { settings: settings.injection, servers: () => NO_SERVERS, labelsOf: () => ({}) }
@@ -248,7 +242,7 @@ test("FailedCreate is reported for the mesh's and the release's workloads, until
   await eventually('none is reported', async () => assert.equal(await check(), ''), PATIENCE)
 
   await create('mesh', quota())
-  const objects = await render({ global: { name: 'consul', defaults: '0.3' } })
+  const objects = await render({ global: { name: 'consul', defaults: '0.6' } })
   await create('mesh', ...objects.filter(({ kind }) => kind === 'PriorityClass' || kind === 'Deployment'))
   const own = /^problem Deployment mesh\/consul-controller: .* => set controller.resources.limits.cpu=1000m$/m
   await eventually('the controller is reported', async () => assert.match(await check(false), own), PATIENCE)
@@ -256,7 +250,7 @@ test("FailedCreate is reported for the mesh's and the release's workloads, until
 
 async function preflight(namespace: string, ...values: readonly string[]) {
   const gateways = ['meshGateway', 'ingressGateways', 'terminatingGateways'].map((name) => `${name}.enabled=true`)
-  const set = ['global.name=fresh', 'global.defaults=0.4', ...gateways, ...values]
+  const set = ['global.name=fresh', 'global.defaults=0.6', ...gateways, ...values]
   const rendered = await renderChart(
     { release: 'fresh', chart: fileURLToPath(CHART), valuesFiles: [], set },
     toolsIn(namespace),

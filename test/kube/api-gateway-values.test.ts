@@ -21,16 +21,16 @@ const older = { apiGateway: { enabled: true, managedGatewayClass: { serviceType:
 test("values that configure an API gateway in Consul's chart turn it on, unless it is switched off", async () => {
   const cases: readonly (readonly [object, string])[] = [
     [{ connectInject: { enabled: true } }, 'off'],
-    [section({ manageExternalCRDs: false }), 'consul LoadBalancer 1'],
-    [section({ managedGatewayClass: { serviceType: 'LoadBalancer' } }), 'consul LoadBalancer 1'],
+    [section({ manageExternalCRDs: false }), 'consul LoadBalancer 2'],
+    [section({ managedGatewayClass: { serviceType: 'LoadBalancer' } }), 'consul LoadBalancer 2'],
     [
       section({ managedGatewayClass: { deployment: { defaultInstances: 0, maxInstances: 3 } } }),
       'consul LoadBalancer 0',
     ],
-    [section({ managedGatewayClass: { resources: { limits: { cpu: 1 } } } }), 'consul LoadBalancer 1'],
-    [section({ className: 'hanse' }), 'hanse LoadBalancer 1'],
-    [older, 'consul-api-gateway NodePort 1'],
-    [{ ...older, ...section({ enabled: true }) }, 'consul LoadBalancer 1'],
+    [section({ managedGatewayClass: { resources: { limits: { cpu: 1 } } } }), 'consul LoadBalancer 2'],
+    [section({ className: 'hanse' }), 'hanse LoadBalancer 2'],
+    [older, 'consul-api-gateway NodePort 2'],
+    [{ ...older, ...section({ enabled: true }) }, 'consul LoadBalancer 2'],
     [{ ...older, ...section({ enabled: false, manageExternalCRDs: true }) }, 'off'],
   ]
   for (const [values, expected] of cases) assert.equal(await gatewayOf(values), expected, JSON.stringify(values))

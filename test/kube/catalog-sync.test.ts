@@ -14,12 +14,11 @@ import { BareApiServers } from './bare-api-servers.ts'
 import { type Rendered, render, withoutEffect } from './rendering.ts'
 
 const page = new Page('docs/guides/catalog-sync.md')
-const VALUES = { ...parse(page.text('sync.yaml')), global: { optIn: { catalogSync: true } } }
+const VALUES = parse(page.text('sync.yaml'))
 const SERVICE = parse(page.text('web.yaml'))
 const PATIENCE = { timeoutMs: 90_000, pollMs: 500 }
 
-const withSync = (values: object, defaults = '0.4') => ({
-  global: { defaults },
+const withSync = (values: object) => ({
   syncCatalog: { enabled: true, ...values },
 })
 const settingsOf = (objects: readonly Rendered[]) =>
@@ -32,15 +31,14 @@ const kubectl = (words: string, ...items: readonly object[]) =>
     timeout: 60_000,
   }).trim()
 
-test('the values are checked, and start no sync with older defaults', async () => {
+test('the values are checked only if sync runs', async () => {
   const invalid = {
     nodePortSyncType: 'Any',
     toK8s: false,
     k8sPrefix: 'A_',
-    ingress: { enabled: true },
     allowedNames: ['billing'],
   }
-  assert.equal(settingsOf(await render(withSync(invalid, '0.2'))).catalogSync, undefined)
+  assert.equal(settingsOf(await render(withSync({ ...invalid, enabled: false }))).catalogSync, undefined)
   await assert.rejects(render(withSync(invalid)), ({ message }: Error) =>
     Object.keys(invalid).every((key) => message.includes(`syncCatalog.${key}`)),
   )

@@ -8,7 +8,7 @@ import { render } from './rendering.ts'
 import { findOf, furtherSettings, type Manifest, podOf } from './workloads.ts'
 
 const ON = { enabled: true }
-const VALUES = { global: { name: 'consul', defaults: '0.5' }, client: ON }
+const VALUES = { global: { name: 'consul', defaults: '0.6' }, client: ON }
 
 const renderWith = (values: Record<string, unknown>, version = '1.34.0') =>
   render(merged(VALUES, values), [`--kube-version=${version}`]) as Promise<readonly Manifest[]>
@@ -24,18 +24,15 @@ const gossipSources = (objects: readonly Manifest[], component: string) =>
     .filter(({ ports = [] }) => JSON.stringify(ports).includes('8301'))
     .map(({ from }) => (from ? JSON.stringify(from).match(/(?<="component":")\w+/g) : 'any'))
 
-test('agents run only for "true", with defaults 0.5 or the opt-in', async () => {
-  const [inherited, ignored, optedIn] = await Promise.all([
-    renderWith({ client: { enabled: '-' } }),
-    renderWith({ global: { defaults: '0.2' }, client: { grpc: 'invalid' } }),
-    renderWith({ global: { defaults: '0.2', optIn: { clientAgents: true } } }),
-    assert.rejects(renderWith({ global: { defaults: '0.4' } }), /client.enabled: requires global.optIn.clientAgents/),
+test('agents run only for "true"', async () => {
+  const [inherited, plain] = await Promise.all([
+    renderWith({ client: { enabled: '-', grpc: 'invalid' } }),
+    renderWith({ global: { defaults: null } }),
   ])
-  for (const objects of [inherited, ignored]) assert.equal(findOf(objects, 'client', /./), undefined)
-  assert.match(dataOf(ignored, 'ignored-values'), /^client.enabled: requires/)
-  assert.deepEqual([hostPorts(optedIn), secretsOf(optedIn)], [['8502', '8500'], null])
-  assert.equal(furtherSettings(optedIn).clientAgents, true)
-  assert.match(dataOf(optedIn, 'objects'), /"DaemonSet","metadata":\{"name":"consul-client"/)
+  assert.equal(findOf(inherited, 'client', /./), undefined)
+  assert.deepEqual([hostPorts(plain), secretsOf(plain)], [['8502', '8500'], null])
+  assert.equal(furtherSettings(plain).clientAgents, true)
+  assert.match(dataOf(plain, 'objects'), /"DaemonSet","metadata":\{"name":"consul-client"/)
 })
 
 test("Consul's values reach the pods, and the others are reported", async () => {
@@ -82,27 +79,33 @@ test("Consul's values reach the pods, and the others are reported", async () => 
   ])
 })
 
-test('invalid values and conflicts of host ports are refused', async () => {
-  const client = { hostNetwork: true, dataDirectoryHostPath: '/', extraConfig: 'a = 1', extraVolumes: ['a'] }
+test('invalid values are refused', async () => {
+  const client = { dataDirectoryHostPath: '/', extraConfig: 'a = 1', extraVolumes: ['a'] }
   const refused = (values: Record<string, unknown>, texts: readonly string[]) =>
     assert.rejects(renderWith(values), ({ message }: Error) => {
       for (const text of texts) assert.ok(message.includes(text), `${text} in ${message}`)
       return true
     })
   await Promise.all([
-    refused({ client: { ...client, extraContainers: [{ name: 'a' }] }, server: { exposeGossipAndRPCPorts: true } }, [
-      'host port 8301',
-      ...['dataDirectoryHostPath', 'extraConfig', 'extraVolumes[0]', 'extraContainers'].map((key) => `client.${key}`),
-    ]),
+    refused({ client }, ['client.dataDirectoryHostPath', 'client.extraConfig', 'client.extraVolumes[0]']),
     refused({ client: { hostNetwrk: true, grpc: 'some' } }, ['"client.hostNetwork"?', 'client.grpc is "some"']),
     refused({ client: { dataDirectoryHostPath: '/var/lib/' } }, ['a directory that only the agent uses']),
   ])
 })
 
-test('a gossip key that only the servers get is refused', async () => {
-  const extraConfig = '{"encrypt": "key"}'
-  await assert.rejects(renderWith({ server: { extraConfig } }), /gossip key, which the client agents need too/)
-  await renderWith({ server: { extraConfig }, client: { extraConfig, dataDirectoryHostPath: '/var/lib/hanse' } })
+test("the agents leave the host's gossip port to the servers", async () => {
+  const client = { hostNetwork: true, exposeGossipPorts: true }
+  const objects = await renderWith({ client, server: { exposeGossipAndRPCPorts: true } })
+  assert.deepEqual([hostPorts(objects), podOf(objects, 'client').spec['hostNetwork']], [['8502', '8501'], undefined])
+  assert.match(dataOf(objects, 'ignored-values'), /^client.hostNetwork: .*8301.*\nclient.exposeGossipPorts: /)
+})
+
+test('the agents get the gossip key of server.extraConfig, unless they have their own', async () => {
+  const keyWith = async (client: object) => {
+    const objects = await renderWith({ server: { extraConfig: '{"encrypt": "a/b="}' }, client })
+    return JSON.parse(findOf(objects, 'client', /ConfigMap/)?.data?.['extra-from-values.json'] ?? '').encrypt
+  }
+  assert.deepEqual([await keyWith({}), await keyWith({ extraConfig: { encrypt: 'own' } })], ['a/b=', 'own'])
 })
 
 test("in a secondary, the agents get certificates from the servers and none of the federation secret's other keys", async () => {

@@ -13,7 +13,7 @@ interface Manifest extends Rendered {
 }
 
 const ON = { enabled: true }
-const OWN = { global: { name: 'consul', defaults: '0.4', networkPolicy: ON } }
+const OWN = { global: { name: 'consul', defaults: '0.6', networkPolicy: ON } }
 const VALUES = merged(OWN, {
   global: {
     tls: { caCert: { secretName: 'ca' } },
@@ -92,7 +92,7 @@ test('an exposed Service and its NetworkPolicy admit the proxies of other cluste
 
 test('hosts alone join servers without TLS and ACLs, and the hook may then read no Secret', async () => {
   const objects = await render({
-    global: { defaults: '0.4', name: 'consul', enabled: false },
+    global: { defaults: '0.6', name: 'consul', enabled: false },
     controller: { enabled: false },
     externalServers: { hosts: ['exec=echo 192.0.2.1 2001:db8::1'] },
   })
@@ -106,7 +106,7 @@ test('hosts alone join servers without TLS and ACLs, and the hook may then read 
   assert.doesNotMatch(jsonOf(objects, 'Role', 'cleanup'), /secrets|null/)
 })
 
-test('the values of client agents and disabled servers are reported, and change no pod', async () => {
+test('the values of disabled servers are reported, and change no pod', async () => {
   const objects = await renderWith({
     global: {
       enabled: false,
@@ -114,16 +114,12 @@ test('the values of client agents and disabled servers are reported, and change 
       tls: { enableAutoEncrypt: true },
       federation: { ...ON, primaryDatacenter: 'dc0' },
     },
-    client: { ...ON, join: ['servers.example'] },
     server: { replicas: 2, bootstrapExpect: 1, snapshotAgent: ON, exposeService: ON },
     ui: ON,
     dns: { proxy: ON },
   })
   for (const kind of ['Deployment', 'Service']) assert.deepEqual(ofKind(objects, kind), ofKind(installed, kind))
-  assert.match(
-    dataOf(objects, 'ignored-values'),
-    /^client\.enabled: .*gossipEncryption.*server\.replicas: .*ui\.enabled: /s,
-  )
+  assert.match(dataOf(objects, 'ignored-values'), /gossipEncryption.*server\.replicas: .*ui\.enabled: /s)
 })
 
 test('with system roots, pods verify the first host and need no CA', async () => {
@@ -132,9 +128,28 @@ test('with system roots, pods verify the first host and need no CA', async () =>
   assert.match(jsonOf(objects, 'Deployment', 'mesh-gateway'), /CONSUL_TLS_SERVER_NAME","value":"servers\.example"/)
 })
 
+test('client agents without the CA of the RPC port are a warning', async () => {
+  const global = { tls: { caCert: { secretName: null } } }
+  const objects = await renderWith({ global, externalServers: { useSystemRoots: true }, client: ON })
+  assert.doesNotMatch(dataOf(objects, 'objects'), /consul-client/)
+  assert.match(dataOf(objects, 'ignored-values'), /^client\.enabled: .*requires global\.tls\.caCert/)
+})
+
+test('external servers never get a token in plaintext by default', async () => {
+  const externalServers = { ...ON, hosts: ['servers.example'], k8sAuthMethodHost: 'https://kubernetes.example' }
+  const external = (global: object) => render({ global, server: { enabled: false }, externalServers })
+  const acls = { bootstrapToken: { secretName: 'token' } }
+  const plain = settingsOf(await external({}))
+  assert.deepEqual([plain.tls.enabled, plain.acls.manage], [false, false])
+  const secured = settingsOf(await external({ acls, tls: { caCert: { secretName: 'ca' } } }))
+  assert.deepEqual([secured.tls.enabled, secured.acls.manage], [true, true])
+  await assert.rejects(external({ acls }), /require global.tls.caCert.secretName/)
+  assert.equal(settingsOf(await external({ acls, tls: { enabled: false } })).tls.enabled, false)
+})
+
 test('values that cannot work are rejected together, without quoting a host', async () => {
   await assert.rejects(
-    render({ global: { defaults: '0.3', acls: { manageSystemACLs: true } }, externalServers: ON }),
+    render({ global: { defaults: '0.6', acls: { manageSystemACLs: true } }, externalServers: ON }),
     /mutually exclusive.*\n.*hosts is empty.*\n.*caCert.*\n.*bootstrapToken.*\n.*k8sAuthMethodHost/,
   )
   const wrong = {
@@ -174,13 +189,13 @@ test('Helm and the webhook reject another cluster name, and a switch of servers 
   assert.equal(await verdict(installed, moved), '')
 })
 
-test('sections that earlier charts ignored may hold anything, and only defaults 0.4 start catalog sync', async () => {
-  const older = await render({
+test('unused sections may hold anything', async () => {
+  const unused = await render({
     externalServers: { hosts: 'a', httpPort: 1 },
     dns: { proxy: { replicas: 'many', serviceAccount: 'dns' } },
-    syncCatalog: { ...ON, toK8S: 'maybe' },
+    syncCatalog: { toK8S: 'maybe' },
   })
-  assert.doesNotMatch(dataOf(older, 'further.json'), /catalogSync|externalServers/)
+  assert.doesNotMatch(dataOf(unused, 'further.json'), /catalogSync|externalServers/)
   const { catalogSync } = settingsOf(await render({ ...OWN, syncCatalog: { ...ON, toK8S: false } }))
   assert.deepEqual([catalogSync.toConsul, catalogSync.toK8S], [true, false])
 })

@@ -6,7 +6,6 @@
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
 import { createReleaseReviewer, GUARDED_REQUESTS } from '#kubernetes'
 import { merged } from './installation.ts'
 import { CHART, type Rendered, render, renderUpgrade } from './rendering.ts'
@@ -22,7 +21,7 @@ interface Manifest extends Rendered {
 }
 
 const VALUES = {
-  global: { name: 'consul', defaults: NEWEST_DEFAULTS },
+  global: { name: 'consul', defaults: '0.6' },
   server: { replicas: 5 },
   meshGateway: { enabled: true },
   connectInject: { apiGateway: { enabled: true } },
@@ -32,15 +31,19 @@ const ofKind = (objects: readonly Manifest[], wanted: string) => objects.filter(
 const pods = (objects: readonly Manifest[]) => objects.flatMap(({ spec }) => spec?.template ?? [])
 const installed = await rendered()
 
-test('with defaults 0.3, a missing feature is an error; with older defaults, it is recorded', async () => {
-  const wanted = { syncCatalog: { enabled: true }, server: { snapshotAgent: { enabled: true } } }
-  await assert.rejects(
-    rendered({ ...wanted, global: { defaults: '0.3' } }),
-    /syncCatalog\.enabled: requires global\.optIn\.catalogSync.*\nserver\.snapshotAgent: /,
-  )
-  await assert.rejects(rendered({ server: { limits: { requestLimits: { mode: 'enforcing' } } } }), /server\.limits: /)
-  const record = (await render(wanted)).find(({ data }) => data?.['ignored-values'])
-  assert.match(record?.data?.['ignored-values'] ?? '', /^syncCatalog\.enabled: .*\nserver\.snapshotAgent: /)
+test('a missing protection is an error, and any other missing feature is recorded', async () => {
+  const protections = {
+    global: { enablePodSecurityPolicies: true },
+    server: { snapshotAgent: { enabled: true }, limits: { requestLimits: { mode: 'enforcing' } } },
+  }
+  await assert.rejects(rendered(protections), /PodSecurityPolicies: .*\nserver\.limits: .*\n.*use server\.backup/)
+  const objects = await rendered({
+    global: { trustedCAs: ['pem'], metrics: { datadog: { enabled: true } } },
+    server: { extraContainers: [{ name: 'a' }], limits: { requestLimits: { mode: 'permissive' } } },
+    telemetryCollector: { enabled: true },
+  })
+  assert.equal(objects.find(({ data }) => data?.['ignored-values'])?.data?.['ignored-values']?.split('\n').length, 5)
+  assert.deepEqual(pods(objects), pods(installed))
 })
 
 test('harmless values are recorded by name, and change no pod', async () => {
@@ -82,11 +85,11 @@ test('Helm and the webhook reject the same changes with the same message', async
   for (const change of [
     { global: { datacenter: 'dc9' } },
     { global: { name: 'shore' } },
-    { global: { defaults: '0.2' } },
+    { global: { defaults: null, tls: { enabled: true } } },
     { server: { replicas: 1 } },
     { server: { storage: '1Ti' } },
   ]) {
-    const [message = ''] = (await verdict(change))?.split(/\. To make the change/) ?? []
+    const [message = ''] = (await verdict(change))?.split(/\. (?:To make the change|cannot )/) ?? []
     assert.match(message, /^cannot /)
     await assert.rejects(upgrade(change), (error: Error) => error.message.includes(message))
   }
@@ -97,18 +100,22 @@ test('Helm and the webhook reject the same changes with the same message', async
   await upgrade(allowed)
 })
 
-test('a release without custom resources and injection has no hook and no cluster-wide object', async () => {
-  const objects: readonly Manifest[] = await render({ controller: { enabled: false } })
+test('a release without custom resources, injection and priority has no hook and no cluster-wide object', async () => {
+  const objects: readonly Manifest[] = await render({
+    global: { createPriorityClass: false },
+    controller: { enabled: false },
+    connectInject: { enabled: false },
+  })
   const found = objects.filter(
-    ({ kind, metadata }) => /Cluster|Webhook/.test(kind) || metadata.annotations?.['helm.sh/hook'],
+    ({ kind, metadata }) => /Cluster|Webhook|Priority/.test(kind) || metadata.annotations?.['helm.sh/hook'],
   )
   assert.deepEqual(found, [])
 })
 
-test('Helm gets the uninstall hook if any revision synced custom resources; plain manifests need defaults 0.3', async () => {
+test('a release has the uninstall hook if any revision synced custom resources', async () => {
   const jobs = (objects: readonly Manifest[]) => ofKind(objects, 'Job').length
   const plain = await render({})
-  assert.deepEqual([jobs(plain), jobs(installed)], [0, 1])
+  assert.deepEqual([jobs(plain), jobs(installed)], [1, 1])
   const off = { controller: { enabled: false } }
   const disabled = await renderUpgrade(off, [], ofKind(plain, 'ConfigMap'))
   assert.equal(jobs(disabled), 1)

@@ -5,15 +5,16 @@
 
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
 import { Clusters } from './clusters.ts'
 import { Installation, merged } from './installation.ts'
 
 const VALUES = {
-  global: { name: 'consul', defaults: NEWEST_DEFAULTS, imageK8S: 'consul-k8s:1' },
+  global: { name: 'consul', defaults: '0.6', imageK8S: 'consul-k8s:1' },
   server: { replicas: 1 },
   controller: { replicas: 1 },
 }
+/** Drops the shorthand, and with it three of the four switches. */
+const OMITTING = { global: { defaults: '', tls: { enabled: true } } }
 const GUARD = 'validatingwebhookconfiguration consul-guard-consul'
 
 let clusters: Clusters
@@ -89,14 +90,14 @@ test('no object of a destructive change is applied, and the hook for Argo CD is 
   const earlier = installed()
   const injector = () => kubectl('get mutatingwebhookconfigurations --output yaml')
   const webhooks = injector()
-  const dryRun = `${manifests({ global: { defaults: '' } })} | ${dc1.kubectl('apply --dry-run=server --filename -')}`
-  assert.throws(() => clusters.sh(dryRun), /cannot unset global\.defaults/)
+  const dryRun = `${manifests(OMITTING)} | ${dc1.kubectl('apply --dry-run=server --filename -')}`
+  assert.throws(() => clusters.sh(dryRun), /cannot turn off ACLs by omitting/)
   assert.equal(injector(), webhooks)
   const moved = `${manifests()} --namespace default | kubectl --context dc1 apply --dry-run=server --filename -`
   assert.throws(() => clusters.sh(moved), /cannot move the release from namespace "consul" to "default"/)
   const changes: readonly (readonly [object, RegExp, string?])[] = [
     [{ global: { datacenter: 'dc9' } }, /cannot change global\.datacenter from "dc1" to "dc9"/],
-    [{ global: { defaults: '' } }, /cannot unset global\.defaults/],
+    [OMITTING, /cannot turn off ACLs by omitting/],
     [{ server: { storage: '20Gi' } }, /cannot change server\.storage from 10Gi to 20Gi/],
     [{}, /cannot change the release name from "consul" to "other"/, 'other'],
     [{ global: { name: 'shore' } }, /cannot change global\.name .* Set global\.name to "consul"/],
@@ -122,7 +123,7 @@ test('while the controller is down, only guarded changes wait, until the guard i
   kubectl('scale deployment consul-controller --replicas=0')
   kubectl('wait --for=delete pod --selector component=controller --timeout=90s')
   assert.doesNotMatch(apply(merged(down, { controller: { logLevel: 'debug' } })), /^Error/im)
-  const lowered = merged(down, { global: { defaults: '0.2' } })
+  const lowered = merged(down, OMITTING)
   const earlier = installed()
   assert.match(apply(lowered), /failed calling webhook "manifests\.guard/)
   assert.equal(installed(), earlier)
@@ -136,7 +137,7 @@ test('while the controller is down, only guarded changes wait, until the guard i
 })
 
 test('helm uninstall frees the namespaces and keeps the config entries, and a rollback keeps the quorum', async (t) => {
-  const values = merged(VALUES, { global: { defaults: '0.2' } })
+  const values = merged(VALUES, { global: { defaults: '', tls: { enabled: false } } })
   const helm = (command: string) => clusters.sh(`helm ${command} --kube-context dc1 --namespace consul`)
   const entry = dc1.consul('config read -kind service-defaults -name api')
   dc1.apply(values)
@@ -152,7 +153,7 @@ test('helm uninstall frees the namespaces and keeps the config entries, and a ro
   assert.equal(kubectl(`get ${kinds} --selector app=consul --output name`), '')
 
   // A controller that syncs no custom resources leaves the stored entries alone.
-  const idle = merged(values, { controller: { enabled: false }, connectInject: { enabled: true } })
+  const idle = merged(values, { controller: { enabled: false } })
   dc1.apply(idle)
   assert.match(await clusters.until('the entry is still there', entry), /"Protocol": "http"/)
   await guardIsActive()

@@ -7,13 +7,13 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { NEWEST_DEFAULTS, systemClock, systemRandom } from '#base'
+import { systemClock, systemRandom } from '#base'
 import { ClusterTools, checkClusterStatus, install, runPreflightChecks, uninstallRelease } from '#k8s-commands'
+import { PREVIOUS_RELEASE } from '../releases/released.ts'
 import { BareApiServers } from './bare-api-servers.ts'
 
 const [release, chart] = ['consul', 'charts/hanse']
-const RELEASE_0_3_0 = '65b1d807'
-const VALUES = ['global.name=consul', `global.defaults=${NEWEST_DEFAULTS}`, 'meshGateway.enabled=true']
+const VALUES = ['global.name=consul', `global.defaults=0.6`, 'meshGateway.enabled=true']
 const AKS_TERMS = [
   { key: 'control-plane', operator: 'NotIn', values: ['true'] },
   { key: 'kubernetes.azure.com/managedby', operator: 'NotIn', values: ['aks'] },
@@ -124,12 +124,12 @@ for (const major of [3, 4]) {
   })
 }
 
-test('Helm 4 upgrades a release of 0.3.0 whose webhooks AKS has edited', async (context) => {
+test('Helm 4 upgrades the previous release, whose webhooks AKS has edited', async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-chart-'))
   context.after(() => rmSync(folder, { recursive: true }))
-  execFileSync('tar', ['-x', '-C', folder], { input: execFileSync('git', ['archive', RELEASE_0_3_0, chart]) })
+  execFileSync('tar', ['-x', '-C', folder], { input: execFileSync('git', ['archive', PREVIOUS_RELEASE, chart]) })
   await useHelm(4)
-  await installAsFederate(join(folder, chart), 'global.defaults=0.3')
+  await installAsFederate(join(folder, chart))
   await editWebhooks()
   await upgrade()
   await assertMatchesRelease()

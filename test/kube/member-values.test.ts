@@ -8,7 +8,7 @@ import { render } from './rendering.ts'
 
 const renderWith = (federation: object, meshGateway: object = {}) =>
   render({
-    global: { name: 'consul', defaults: '0.5', federation: { enabled: true, ...federation } },
+    global: { name: 'consul', defaults: '0.6', federation: { enabled: true, ...federation } },
     meshGateway: { enabled: true, ...meshGateway },
   })
 

@@ -7,7 +7,7 @@ import { lowMemoryLimitsIn } from '#kubernetes'
 import { render } from './rendering.ts'
 
 const limit = (memory: unknown) => ({ resources: { limits: { memory } } })
-const global = { defaults: '0.5' }
+const global = { defaults: '0.6' }
 
 /** The sections that the notes and the release's record both warn of. */
 async function warned(values: object): Promise<readonly string[]> {
@@ -55,15 +55,11 @@ test('neither a default nor the limit of a container that does not run causes a 
   assert.deepEqual(await warned({ ...values, meshGateway: { enabled: true, proxy: 'BuiltIn' } }), [])
 })
 
-test('with defaults 0.6, the init container of a gateway that proxies HTTP gets the memory limit of its Envoy', async () => {
-  const sourcesOf = async (defaults: string) => {
-    const gateways = { ingressGateways: { enabled: true }, terminatingGateways: { enabled: true } }
-    const objects = await render({ global: { defaults }, meshGateway: { enabled: true }, ...gateways })
-    const deployments = JSON.stringify(objects.filter(({ kind }) => kind === 'Deployment'))
-    return deployments.match(
-      /(?<="HANSE_ENVOY_MEMORY_LIMIT","valueFrom":\{"resourceFieldRef":\{"containerName":")[^"]+/g,
-    )
-  }
-  assert.deepEqual((await sourcesOf('0.6'))?.sort(), ['ingress-gateway', 'terminating-gateway'])
-  assert.equal(await sourcesOf('0.5'), null)
+test('the init container of a gateway that proxies HTTP gets the memory limit of its Envoy', async () => {
+  const gateways = { ingressGateways: { enabled: true }, terminatingGateways: { enabled: true } }
+  const objects = await render({ meshGateway: { enabled: true }, ...gateways })
+  const sources = JSON.stringify(objects.filter(({ kind }) => kind === 'Deployment')).match(
+    /(?<="HANSE_ENVOY_MEMORY_LIMIT","valueFrom":\{"resourceFieldRef":\{"containerName":")[^"]+/g,
+  )
+  assert.deepEqual(sources?.sort(), ['ingress-gateway', 'terminating-gateway'])
 })

@@ -4,10 +4,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
 import { furtherSettings, GATEWAYS, isSelected, type Manifest, podOf, renderAll } from './workloads.ts'
 
-const RAISED = { global: { defaults: NEWEST_DEFAULTS } }
+const PROTECTED = { global: { defaults: '0.6' } }
 const MONITORED = { global: { metrics: { serviceMonitor: { enabled: true, labels: { release: 'prometheus' } } } } }
 
 const monitorsOf = (objects: readonly Manifest[]) => objects.filter(({ kind }) => kind.endsWith('Monitor'))
@@ -17,7 +16,7 @@ const servesMetrics = (objects: readonly Manifest[], gateway: string) =>
   )?.length === 2
 
 test("the servers' monitor has the CA and the controller's token", async () => {
-  const objects = await renderAll(RAISED, MONITORED)
+  const objects = await renderAll(PROTECTED, MONITORED)
   const monitor = objects.find(({ kind }) => kind === 'ServiceMonitor')
   assert.partialDeepStrictEqual(monitor, {
     metadata: { labels: { release: 'prometheus' } },
@@ -38,9 +37,9 @@ test("the servers' monitor has the CA and the controller's token", async () => {
   assert.equal(furtherSettings(objects).metricsToken, true)
 })
 
-test('monitors turn on the metrics that are unset, and no others', async () => {
+test('monitors scrape the metrics that are not turned off', async () => {
   const declined = { global: { metrics: { enableAgentMetrics: false, enableGatewayMetrics: false } } }
-  const [all, few] = await Promise.all([renderAll(MONITORED), renderAll(RAISED, MONITORED, declined)])
+  const [all, few] = await Promise.all([renderAll(MONITORED), renderAll(PROTECTED, MONITORED, declined)])
   assert.equal(monitorsOf(all).length, 3)
   assert.match(JSON.stringify(all), /prometheus_retention_time/)
   assert.doesNotMatch(JSON.stringify(monitorsOf(all)), /tlsConfig|authorization/)
@@ -56,7 +55,7 @@ test('monitors turn on the metrics that are unset, and no others', async () => {
 })
 
 test("default metrics take neither a listener's port, nor a node's port, nor a server setting", async () => {
-  const objects = await renderAll(RAISED, {
+  const objects = await renderAll(PROTECTED, {
     meshGateway: { hostNetwork: true },
     ingressGateways: { defaults: { service: { ports: [{ port: 20_200 }] } } },
     server: { extraConfig: { telemetry: { prometheus_retention_time: '9m' } } },

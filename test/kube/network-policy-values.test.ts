@@ -5,7 +5,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
 import { type MeshPod, parseConfigMapSettings } from '#kubernetes'
 import { PolicyCluster } from '../../src/k8s-commands/testing/policy-cluster.ts'
 import { GATEWAYS, isSelected, type Manifest, podOf, renderAll } from './workloads.ts'
@@ -18,7 +17,7 @@ interface Policy {
   }[]
 }
 
-const VALUES = { global: { defaults: NEWEST_DEFAULTS, networkPolicy: { enabled: true } } }
+const VALUES = { global: { defaults: '0.6', networkPolicy: { enabled: true } } }
 const COMPONENTS = ['server', 'controller', ...GATEWAYS]
 /** `outside` is any address that is no pod, and `application` is a pod in another namespace. */
 const SOURCES = ['outside', 'application', 'mesh-gateway', 'server']

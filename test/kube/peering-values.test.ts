@@ -6,14 +6,14 @@ import { test } from 'node:test'
 import { parseConfigMapSettings } from '#kubernetes'
 import { render, withoutEffect } from './rendering.ts'
 
-const values = (enabled: boolean, hasGateways: boolean, defaults?: string) => ({
-  global: { name: 'consul', defaults, peering: { enabled } },
+const values = (enabled: boolean, hasGateways: boolean) => ({
+  global: { name: 'consul', peering: { enabled } },
   meshGateway: { enabled: hasGateways },
 })
 
 test('peering adds its CRDs and tells the controller', async () => {
   for (const enabled of [true, false]) {
-    const objects = await render(values(enabled, true, '0.6'))
+    const objects = await render(values(enabled, true))
     const config = objects.find(({ metadata }) => metadata.name === 'consul-controller-config')
     assert.equal(config && parseConfigMapSettings(config)?.peering, enabled)
     assert.equal(
@@ -23,8 +23,7 @@ test('peering adds its CRDs and tells the controller', async () => {
   }
 })
 
-test('peering without mesh gateways is an error, or a note with the defaults that ignored the value', async () => {
+test('peering without mesh gateways is a warning', async () => {
   const text = /global.peering.enabled: requires meshGateway.enabled/
-  await assert.rejects(render(values(true, false, '0.6')), text)
   assert.match((await withoutEffect(values(true, false))).join(), text)
 })

@@ -16,7 +16,7 @@ const HANSE = fileURLToPath(new URL('../../bin/hanse', import.meta.url))
 const connectCA = { address: 'https://vault.example:8200', rootPKIPath: 'root' }
 const EXTERNAL = { server: { enabled: false }, externalServers: { hosts: ['192.0.2.1'] } }
 const OWN = {
-  global: { name: 'consul', defaults: '0.5', tls: { caCert: { secretName: 'own', secretKey: 'ca.crt' } } },
+  global: { name: 'consul', defaults: '0.6', tls: { caCert: { secretName: 'own', secretKey: 'ca.crt' } } },
   server: { serverCert: { secretName: 'own' } },
 }
 
@@ -106,7 +106,7 @@ test('paths in Vault, credentials and incomplete settings are rejected by name',
 })
 
 test("with external servers, a path in Vault is rejected as the agents' gossip key", async () => {
-  const global = { defaults: '0.5', gossipEncryption: { secretName: 'secret/data/gossip', secretKey: 'key' } }
+  const global = { defaults: '0.6', gossipEncryption: { secretName: 'secret/data/gossip', secretKey: 'key' } }
   const values = withVault({}, merged(EXTERNAL, { global, client: { enabled: true } }))
   await assert.rejects(render(values), /gossipEncryption\.secretName is a path in Vault/)
 })
@@ -114,15 +114,15 @@ test("with external servers, a path in Vault is rejected as the agents' gossip k
 test('values that do not apply change nothing, whatever their type, and the notes list them', async () => {
   const off = withVault({ enabled: false, ca: 'text' }, { server: { serverCert: 'text' } })
   assert.equal(serversOf(await render(off)), serversOf(await render({ global: { name: 'consul' } })))
-  assert.match(String(await withoutEffect(off)), /connectCA: requires .*serverCert: requires global\.optIn\.serverCert/)
+  assert.match(String(await withoutEffect(off)), /connectCA: requires .*serverCert: unknown or invalid/)
   const external = withVault({}, merged(OWN, EXTERNAL))
   assert.match(String(await withoutEffect(external)), /vault: the chart does not.*serverCert: the chart does not/)
 })
 
 test('the servers mount their own certificate, and the controller gets the names that it needs', async () => {
   const federation = { enabled: true, primaryDatacenter: 'dc0' }
-  const older = { defaults: null, optIn: { serverCert: true }, tls: { enabled: true }, federation }
-  const objects = await render(merged(OWN, { global: older, meshGateway: { enabled: true } }))
+  const global = { defaults: null, tls: { enabled: true }, federation }
+  const objects = await render(merged(OWN, { global, meshGateway: { enabled: true } }))
   assert.match(serversOf(objects), /"server-cert","secret":\{"secretName":"own"/)
   const pods = (parent: string) => [0, 1, 2].map((at) => `consul-server-${at}.${parent}`)
   const [server, service] = ['server.dc1.consul', 'consul-server.mesh.svc']
@@ -132,11 +132,12 @@ test('the servers mount their own certificate, and the controller gets the names
   })
 })
 
-test("server.serverCert needs its CA, the newest defaults, and the CA's key for a federation secret", async () => {
-  await assert.rejects(render(merged(OWN, { global: { defaults: '0.4' } })), /requires global\.optIn\.serverCert/)
-  const global = { tls: { caCert: { secretName: null } }, federation: { enabled: true, createFederationSecret: true } }
-  await assert.rejects(
-    render(merged(OWN, { global })),
-    /requires .*caCert\.secretName.*\n.*requires global\.tls\.caKey/,
-  )
+test("server.serverCert needs TLS and its CA, and the CA's key for a federation secret", async () => {
+  for (const tls of [{ enabled: false }, { caCert: { secretName: null } }]) {
+    const values = merged(OWN, { global: { tls } })
+    assert.match(String(await withoutEffect(values)), /serverCert: requires global\.tls\.enabled, and .*caCert/)
+    assert.match(serversOf(await render(values)), /"server-cert","secret":\{"secretName":"consul-server-cert"/)
+  }
+  const global = { federation: { enabled: true, createFederationSecret: true } }
+  await assert.rejects(render(merged(OWN, { global })), /requires global\.tls\.caKey/)
 })

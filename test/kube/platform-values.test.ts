@@ -130,7 +130,7 @@ async function federate(options: object, primarySet: string[] = [], secondarySet
   const primary = { tools: dc1, datacenter: 'dc1', valuesFiles: [], set: primarySet }
   const secondary = { tools: dc2, datacenter: 'dc2', valuesFiles: [], set: secondarySet }
   await federateClusters(
-    { ...RELEASE, defaults: '0.4', primary, secondary, ...options },
+    { ...RELEASE, primary, secondary, ...options },
     { clock, random: systemRandom, signal: dc1.signal, print, warn, verify: async () => [] },
   ).catch((error: unknown) => print(errorMessageOf(error)))
   return lines.join('\n')
@@ -184,7 +184,7 @@ test("every row's flags pass through a shell and Helm, and give a valid Service"
     const words = execFileSync('sh', ['-c', `printf '%s\\n' ${flags} ${dualStack}`], { encoding: 'utf8' })
       .trim()
       .split('\n')
-    const values = { global: { name: 'consul', defaults: '0.4' }, meshGateway: { enabled: true } }
+    const values = { global: { name: 'consul', defaults: '0.6' }, meshGateway: { enabled: true } }
     const objects = await render(values, [...words, '--namespace=default', '--api-versions=security.openshift.io/v1'])
     assert.doesNotMatch(JSON.stringify(objects.find(({ kind }) => kind === 'Notes')), /no effect/, flags)
     const service = objects.filter(({ kind, metadata }) => `${kind.toLowerCase()}/${metadata.name}` === GATEWAY)
@@ -254,7 +254,7 @@ test('an unknown cloud gets no load balancer if the user has asked for an intern
   assert.match(await federate({ allowPublicLoadBalancer: false }), /Nothing was installed:\ndc1: .*not recognized/)
 })
 
-test('older defaults only print the values, and a pending load balancer gets a hint', async (t) => {
+test('a pending load balancer gets a hint', async (t) => {
   await dc1.model(t, [], 'v1.33.1+k3s1')
   const output = await federate({ defaults: '0.3' })
   assert.match(

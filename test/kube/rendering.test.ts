@@ -8,7 +8,6 @@ import { test } from 'node:test'
 import { parse } from 'yaml'
 import { loadConfig } from '#agent'
 import { generateBackupKey } from '#backup'
-import { NEWEST_DEFAULTS } from '#base'
 import { merged, primaryValues, secondaryValues } from './installation.ts'
 import { asRows, documentedPermissions, permissionsOf } from './permissions.ts'
 import { CHART, type Rendered, render, renderUpgrade, withoutEffect } from './rendering.ts'
@@ -159,7 +158,7 @@ interface PodWebhook {
 }
 
 async function podWebhooks(values: object, version = '1.28.0'): Promise<readonly PodWebhook[]> {
-  const objects = await render({ connectInject: { enabled: true, ...values } }, [`--kube-version=${version}`])
+  const objects = await render({ connectInject: { namespaceLabel: false, ...values } }, [`--kube-version=${version}`])
   const found = objects.find(({ kind }) => kind === 'MutatingWebhookConfiguration')
   return (found as Rendered & { readonly webhooks: readonly PodWebhook[] }).webhooks
 }
@@ -178,7 +177,7 @@ test('pods of namespaces that cannot join the mesh are not sent to the webhook',
   assert.deepEqual(await selected({ k8sAllowNamespaces: [] }), [[], [], []])
 })
 
-test('the namespace label selects webhooks of its own, and only if a value enables it', async () => {
+test('the namespace label selects webhooks of its own, unless a value disables it', async () => {
   assert.doesNotMatch(JSON.stringify(await podWebhooks({})), /"key":"consul.hashicorp.com\/connect-inject"/)
   const described = (await podWebhooks({ namespaceLabel: true })).map((webhook) => {
     const text = JSON.stringify(webhook)
@@ -229,7 +228,7 @@ test('with all features enabled, the chart grants exactly the documented permiss
     multiClusterServices: enabled,
     zoneAwareRouting: enabled,
   }
-  const global = { defaults: NEWEST_DEFAULTS }
+  const global = { defaults: '0.6' }
   const vault = { ...enabled, consulServerRole: 'hanse', connectCA: { address: 'https://vault', rootPKIPath: 'pki' } }
   const objects = await render(
     primaryValues({
@@ -262,12 +261,15 @@ test('each gateway gets a budget that lets a single replica go, and an image wit
   }
   const budgetsOf = (objects: readonly Rendered[]) =>
     objects.filter(({ kind, metadata }) => kind === 'PodDisruptionBudget' && metadata.name.endsWith('-gateway'))
-  const objects = await render(primaryValues({ ...gateways, global: { disruptionBudgets: true } }))
+  const objects = await render(primaryValues(gateways))
   assert.partialDeepStrictEqual(budgetsOf(objects), Array(3).fill({ spec: { maxUnavailable: 1 } }))
   assert.ok(objects.some(({ data }) => data?.['further.json']?.includes('"kind":"PodDisruptionBudget"')))
   assert.equal(JSON.stringify(objects).match(/drain_listeners\?graceful/g)?.length, 4)
   const plain = await render(
-    primaryValues({ ...gateways, global: { imageEnvoy: 'envoyproxy/envoy:distroless-v1.40.2' } }),
+    primaryValues({
+      ...gateways,
+      global: { disruptionBudgets: false, imageEnvoy: 'envoyproxy/envoy:distroless-v1.40.2' },
+    }),
   )
   assert.deepEqual(budgetsOf(plain), [])
   assert.doesNotMatch(JSON.stringify(plain), /drain_listeners/)
@@ -373,6 +375,7 @@ test("the restrictions in values for Consul's chart are rendered", async () => {
     global: { name: 'consul', podSecurityContext: { seLinuxOptions } },
     ui: { service: { type: 'LoadBalancer', additionalSpec: 'loadBalancerSourceRanges: [10.11.0.0/16]' } },
     dns: { type: 'LoadBalancer', additionalSpec: ranges },
+    connectInject: { enabled: false },
     server: {
       connect: false,
       auditLogs: { enabled: true },
@@ -403,15 +406,13 @@ test("the restrictions in values for Consul's chart are rendered", async () => {
   assert.deepEqual(JSON.parse(further).apiGateways.copiedAnnotations, ['lb.test/internal'])
 })
 
-test('a value that earlier charts ignored is rejected only if its loss widens access', async () => {
+test('a value without effect is rejected only if its loss widens access', async () => {
   const service = { loadBalancerSourceRanges: ['10.11.0.0/16'] }
   const values = (type: string, consulNamespace: string) => ({
     global: { tls: { enabled: true }, enableConsulNamespaces: true },
     connectInject: { enabled: true },
     server: {
-      limits: { requestLimits: { mode: 'enforcing', readRate: 100 } },
       serverCert: { secretName: 'own' },
-      snapshotAgent: { enabled: true },
       connect: { enabled: true },
       securityContext: 'runAsUser: 100',
       containerSecurityContext: { server: null },
@@ -426,59 +427,54 @@ test('a value that earlier charts ignored is rejected only if its loss widens ac
     render(values('LoadBalancer', 'dmz')),
     /"ui\.service\.loadBalancerSourceRanges" is unknown.*"ingressGateways.*Ranges" is unknown.*consulNamespace/s,
   )
-  assert.match(String(await withoutEffect(values('ClusterIP', 'default'))), /serverCert.*limits.*snapshotAgent/)
+  assert.match(String(await withoutEffect(values('ClusterIP', 'default'))), /serverCert.*additionalSpec/)
 })
 
-test('audit mode reaches the controller only with defaults under which a denied caller sends no plaintext', async () => {
-  const connectInject = { enabled: true, allowAuditMode: true }
-  assert.match(
-    JSON.stringify(await render({ global: { defaults: NEWEST_DEFAULTS }, connectInject })),
-    /allowAuditMode\W+true/,
-  )
-  await assert.rejects(render({ global: { enableConsulNamespaces: true }, connectInject }), /require global\.defaults/)
+test('audit mode reaches the controller only with namespaces', async () => {
+  const connectInject = { allowAuditMode: true }
+  const objects = await render({ global: { enableConsulNamespaces: true }, connectInject })
+  assert.match(JSON.stringify(objects), /allowAuditMode\W+true/)
+  await assert.rejects(render({ connectInject }), /require global\.enableConsulNamespaces/)
 })
 
-test('the routing scope reaches the controller only with defaults that have local entries', async () => {
-  const renderScope = (defaults: string, routingScope: string) =>
-    render({ global: { defaults }, controller: { routingScope } })
-  assert.match(JSON.stringify(await renderScope('0.5', 'cluster')), /routingScope\W+cluster/)
-  await assert.rejects(renderScope('0.4', 'cluster'), /requires global\.defaults 0\.5/)
-  await assert.rejects(renderScope('0.5', 'local'), /routingScope must be/)
+test('the routing scope reaches the controller', async () => {
+  const renderScope = (routingScope: string) => render({ controller: { routingScope } })
+  assert.match(JSON.stringify(await renderScope('cluster')), /routingScope\W+cluster/)
+  await assert.rejects(renderScope('local'), /routingScope must be/)
 })
 
-test('with defaults 0.3, virtual IPs have the IP families of the pods, unless IPv6 bypasses the sidecars', async () => {
+test('virtual IPs have the IP families of the pods, unless IPv6 bypasses the sidecars', async () => {
   const familiesOf = async (values: object, podIps: string) => {
     const objects = JSON.parse(JSON.stringify(await render(values)))
     const [{ args, env }] = objects.find(({ kind }: Rendered) => kind === 'StatefulSet').spec.template.spec.containers
     const flags = args.filter((arg: string) => arg.includes('$(POD_IPS)'))
     assert.equal(JSON.stringify(env).includes('status.podIPs'), flags.length > 0)
     const { data } = objects.find(({ metadata }: Rendered) => metadata.name.endsWith('-server-config'))
-    const { defaults, dns_config } = JSON.parse(data['defaults.json'] ?? '{}')
+    const { dns_config } = JSON.parse(data['defaults.json'] ?? '{}')
     const own = [
-      ...(defaults ? [`-hcl=defaults = "${defaults}"`] : []),
       ...(dns_config ? [`-hcl=dns_config { ipv6_virtual_ips = ${dns_config.ipv6_virtual_ips} }`] : []),
       ...flags.map((flag: string) => flag.replace('$(POD_IPS)', podIps)),
     ]
     return loadConfig({ args: ['-dev', ...own] }).config.virtualIpFamilies.WithIPv6Export
   }
-  const global = { defaults: NEWEST_DEFAULTS }
-  const bypassing = { global, connectInject: { transparentProxy: { defaultRedirectIPv6: false } } }
-  assert.deepEqual(await familiesOf({ global }, 'fd00::5'), ['IPv6'])
-  assert.deepEqual(await familiesOf({ global }, '10.0.0.5,fd00::5'), ['IPv4', 'IPv6'])
+  const bypassing = { connectInject: { transparentProxy: { defaultRedirectIPv6: false } } }
+  assert.deepEqual(await familiesOf({}, 'fd00::5'), ['IPv6'])
+  assert.deepEqual(await familiesOf({}, '10.0.0.5,fd00::5'), ['IPv4', 'IPv6'])
   assert.deepEqual(await familiesOf(bypassing, '10.0.0.5,fd00::5'), ['IPv4'])
-  assert.deepEqual(await familiesOf({}, '10.0.0.5,fd00::5'), ['IPv4'])
 })
 
-test('dns.enableRedirection reaches the controller only with defaults 0.4 and a DNS Service', async () => {
-  const textOf = async (defaults: string, dns: object) =>
-    JSON.stringify(await render({ global: { defaults }, dns })).replaceAll('\\"', '')
-  assert.match(await textOf('0.4', { enableRedirection: true }), /dnsRedirection:\{byDefault:true,domains:\[consul]/)
-  assert.match(await textOf('0.4', { enableRedirection: '-' }), /dnsRedirection:\{byDefault:false/)
-  for (const text of [
-    await textOf('0.3', { enableRedirection: 'any' }),
-    await textOf('0.4', { enableRedirection: true, enabled: false }),
-  ]) {
-    assert.match(text, /dns.enableRedirection: requires/)
-    assert.doesNotMatch(text, /dnsRedirection:/)
-  }
+test('dns.enableRedirection reaches the controller only with a DNS Service', async () => {
+  const textOf = async (dns: object) => JSON.stringify(await render({ dns })).replaceAll('\\"', '')
+  assert.match(await textOf({ enableRedirection: true }), /dnsRedirection:\{byDefault:true,domains:\[consul]/)
+  for (const enableRedirection of ['-', 'any'])
+    assert.match(await textOf({ enableRedirection }), /dnsRedirection:\{byDefault:false/)
+  const text = await textOf({ enableRedirection: true, enabled: false })
+  assert.match(text, /dns.enableRedirection: requires/)
+  assert.doesNotMatch(text, /dnsRedirection:/)
+})
+
+test('an Envoy before 1.38 is replaced, with a warning', async () => {
+  const warning = (version: string) => withoutEffect({ global: { imageEnvoy: `envoyproxy/envoy:${version}` } })
+  assert.match(String(await warning('v1.37.1')), /requires Envoy 1\.38 or later, so envoy:v1\.\d+\.\d+ is used/)
+  assert.deepEqual(await warning('v1.38.0'), [])
 })

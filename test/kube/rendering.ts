@@ -2,9 +2,9 @@
  * Renders the chart with Helm, without a cluster.
  */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -12,12 +12,18 @@ import { join } from 'node:path'
 import { after } from 'node:test'
 import { promisify } from 'node:util'
 import { parseAllDocuments } from 'yaml'
+import { PREVIOUS_RELEASE } from '../releases/released.ts'
+import { merged } from './installation.ts'
 
 export const CHART = new URL('../../charts/hanse/', import.meta.url)
 
 export interface Rendered {
   readonly kind: string
-  readonly metadata: { readonly name: string }
+  readonly metadata: {
+    readonly name: string
+    readonly labels?: Readonly<Record<string, string>>
+    readonly annotations?: Readonly<Record<string, string>>
+  }
   readonly data?: Readonly<Record<string, string>>
 }
 
@@ -35,8 +41,42 @@ writeFileSync(
 )
 writeFileSync(join(parent, 'Chart.yaml'), 'apiVersion: v2\nname: parent\nversion: 1.0.0\n')
 
+/** Returns the path of the previous release's chart. */
+export function previousChart(): string {
+  const place = join(folder, PREVIOUS_RELEASE)
+  if (!existsSync(place)) {
+    mkdirSync(place)
+    const input = execFileSync('git', ['archive', PREVIOUS_RELEASE, 'charts/hanse'], { cwd: new URL('../..', CHART) })
+    execFileSync('tar', ['-x', '-C', place], { input })
+  }
+  return join(place, 'charts/hanse')
+}
+
+/** Returns the path of this chart with the defaults that `--reuse-values` takes from the previous release. */
+export function chartWithReusedValues(): string {
+  const place = join(folder, 'reused')
+  if (!existsSync(place)) {
+    cpSync(chart, place, { recursive: true })
+    cpSync(join(previousChart(), 'values.yaml'), join(place, 'values.yaml'))
+  }
+  return place
+}
+
+/** Adds the line that lets an installation without protection pass, unless something else decides about TLS. */
+export function withOptOut(values: {
+  readonly global?: { readonly defaults?: unknown }
+  readonly externalServers?: { readonly enabled?: unknown; readonly hosts?: unknown }
+}): object {
+  const { enabled, hosts } = values.externalServers ?? {}
+  if (values.global?.defaults || enabled || Array.isArray(hosts)) return values
+  return merged({ global: { tls: { enabled: false } } }, values)
+}
+
+/** Like `renderAsGiven()`, but the values need not mention a protection. */
+export const render = (values: object, flags: readonly string[] = []) => renderAsGiven(withOptOut(values), flags)
+
 /** Renders the release "consul" with these values. @throws with the chart's validation errors */
-export async function render(
+export async function renderAsGiven(
   values: object,
   flags: readonly string[] = [],
   path = chart,
@@ -49,7 +89,7 @@ export async function render(
 }
 
 /** Renders the chart as a subchart, with these values of its parent. */
-export const renderAsSubchart = (values: object) => render(values, [], parent)
+export const renderAsSubchart = (values: object) => renderAsGiven(values, [], parent)
 
 /** The lines of the notes that list values without effect. */
 export async function withoutEffect(values: object): Promise<readonly string[]> {
@@ -63,6 +103,7 @@ export async function renderUpgrade(
   values: object,
   sets: readonly Rendered[],
   maps: readonly Rendered[] = [],
+  path = chart,
 ): Promise<readonly Rendered[]> {
   const resource = (...kinds: readonly string[]) => ({
     resources: kinds.map((kind) => ({ name: `${kind.toLowerCase()}s`, kind, namespaced: true })),
@@ -95,7 +136,8 @@ export async function renderUpgrade(
   await once(server.listen(0, '127.0.0.1'), 'listening')
   try {
     const { port } = server.address() as AddressInfo
-    return await render(values, ['--is-upgrade', '--dry-run=server', `--kube-apiserver=http://127.0.0.1:${port}`])
+    const flags = ['--is-upgrade', '--dry-run=server', `--kube-apiserver=http://127.0.0.1:${port}`]
+    return await renderAsGiven(values, flags, path)
   } finally {
     server.close()
   }

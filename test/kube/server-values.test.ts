@@ -4,16 +4,15 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
 import { render, renderUpgrade, withoutEffect } from './rendering.ts'
 
 const EXPOSED = { exposeGossipAndRPCPorts: true, exposeService: { enabled: true } }
-const valuesWith = (ports: unknown, defaults: string | null = NEWEST_DEFAULTS) => ({
-  global: { defaults, networkPolicy: { enabled: true } },
+const valuesWith = (ports: unknown) => ({
+  global: { defaults: '0.6', networkPolicy: { enabled: true } },
   server: { ...EXPOSED, ports },
 })
-const manifestsWith = async (ports: unknown, defaults?: string | null) =>
-  JSON.stringify((await render(valuesWith(ports, defaults))).filter(({ kind }) => kind !== 'Notes'))
+const manifestsWith = async (ports: unknown) =>
+  JSON.stringify((await render(valuesWith(ports))).filter(({ kind }) => kind !== 'Notes'))
 
 test('server.ports.serflan.port replaces 8301 in the settings, host ports, Services and NetworkPolicies', async () => {
   const text = await manifestsWith({ serflan: { port: 9301 } })
@@ -23,18 +22,14 @@ test('server.ports.serflan.port replaces 8301 in the settings, host ports, Servi
   assert.match(text, /"containerPort":9301,"hostPort":9301,"protocol":"UDP"/)
   assert.match(text, /"name":"serflan","port":9301/)
   assert.match(text, /\{"port":9301,"protocol":"UDP"\}/)
-  for (const port of [80, 8300, 70_000])
-    await assert.rejects(manifestsWith({ serflan: { port } }), /server\.ports\.serflan\.port is \d+: it must be/)
 })
 
-test('with older defaults, the port stays ignored, whatever its value', async () => {
-  const lines = await withoutEffect(valuesWith({ serflan: { port: 9301 } }, null))
-  assert.deepEqual(lines, ['server.ports.serflan.port: requires global.defaults 0.3'])
-  for (const ports of [{ serflan: { port: 9301 } }, { serflan: { port: 'any' } }, { serflan: null }, null]) {
-    const text = await manifestsWith(ports, null)
-    assert.match(text, /"hostPort":8301/)
-    assert.doesNotMatch(text, /serf_lan/)
+test('an unusable port is a warning', async () => {
+  for (const port of [80, 8300, 70_000, 'any']) {
+    assert.match(String(await withoutEffect(valuesWith({ serflan: { port } }))), /^server\.ports\.serflan\.port: /)
+    assert.match(await manifestsWith({ serflan: { port } }), /"hostPort":8301/)
   }
+  for (const ports of [{ serflan: null }, null]) assert.doesNotMatch(await manifestsWith(ports), /serf_lan/)
 })
 
 test('server.claimPrefix names the claims, and an upgrade cannot change it', async () => {
@@ -49,12 +44,14 @@ test('server.claimPrefix names the claims, and an upgrade cannot change it', asy
   await assert.rejects(render({ server: { claimPrefix: 'config' } }), /server\.claimPrefix is "config"/)
 })
 
-test('with defaults 0.3, an upgrade does not patch the host ports', async () => {
+test('an upgrade does not patch the host ports', async () => {
   const setsOf = async (values: object) => (await render(values)).filter(({ kind }) => kind === 'StatefulSet')
-  const [closed, exposed] = [{ global: { defaults: NEWEST_DEFAULTS } }, valuesWith({})]
+  const [closed, exposed] = [{ global: { defaults: '0.6' } }, valuesWith({})]
   const sets = await setsOf(exposed)
   await renderUpgrade(exposed, sets)
-  for (const changed of [closed, valuesWith({ serflan: { port: 9301 } })])
-    await assert.rejects(renderUpgrade(changed, sets), /host ports in place.*--cascade=orphan/)
-  await renderUpgrade({}, await setsOf({ server: EXPOSED }))
+  await assert.rejects(renderUpgrade(closed, sets), /host ports in place.*--cascade=orphan/)
+  await assert.rejects(renderUpgrade(exposed, await setsOf(closed)), /host ports in place/)
+  const moved = JSON.stringify(await renderUpgrade(valuesWith({ serflan: { port: 9301 } }), sets))
+  assert.match(moved, /serflan\.port: the servers keep the host port 8301.*--cascade=orphan/)
+  assert.doesNotMatch(moved, /\b9301\b/)
 })

@@ -13,7 +13,7 @@ async function serverJson(traffic: object): Promise<string> {
 
 const configOf = (hcl: string) => loadConfig({ args: ['-hcl', hcl, '-bind', '127.0.0.1'] }).config
 
-test('without the values, the configuration has no section that an earlier server would reject', async () => {
+test('without the values, the configuration has no traffic section', async () => {
   const json = await serverJson({ enabled: null, accessLogs: null, tracing: { otlpEndpoint: null } })
   assert.doesNotMatch(json, /traffic/)
   assert.equal(configOf(json).collectsTraffic, true)

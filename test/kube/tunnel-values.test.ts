@@ -13,7 +13,7 @@ const renderWith = (federation: object, meshGateway: object = {}) =>
   render({
     global: {
       name: 'consul',
-      defaults: '0.4',
+      defaults: '0.6',
       networkPolicy: { enabled: true },
       federation: { enabled: true, ...federation },
     },

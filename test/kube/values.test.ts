@@ -3,14 +3,13 @@
  * changed values take effect.
  */
 import assert from 'node:assert/strict'
-import { copyFileSync, cpSync } from 'node:fs'
-import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { parseAllDocuments } from 'yaml'
 import { parseHostPort } from '#base'
-import { unpackRelease } from '../releases/released.ts'
+import { PREVIOUS_RELEASE, unpackRelease } from '../releases/released.ts'
 import { Clusters, RELEASE_IMAGE } from './clusters.ts'
 import { merged, primaryValues, secondaryValues } from './installation.ts'
+import { previousChart, withOptOut } from './rendering.ts'
 
 const API_URL = 'https://192.0.2.1:6443'
 const secondary = secondaryValues('dc2', API_URL)
@@ -167,7 +166,7 @@ interface Rendered {
 
 /** Renders the chart, and returns the object with this kind and name. */
 function objectOf<T>(kind: string, name: string, values: object): T {
-  clusters.write('values.json', values)
+  clusters.write('values.json', withOptOut(values))
   const text = clusters.sh('helm template consul "$(hanse k8s chart)" --kube-version 1.30 --values values.json')
   const objects: readonly (Rendered & T)[] = parseAllDocuments(text).map((document) => document.toJS())
   const found = objects.find((each) => each?.kind === kind && each.metadata.name === name)
@@ -202,7 +201,7 @@ test("values for Consul's chart have the same meaning here, except that Consul i
   assert.equal(ui.spec.ports.find(({ name }) => name === 'http')?.nodePort, undefined)
 })
 
-test('one value exposes sidecar metrics to Prometheus, and a second exposes server metrics', () => {
+test('sidecars and servers expose metrics to Prometheus, unless a value turns them off', () => {
   interface Server {
     readonly spec: {
       readonly template: { readonly metadata: { readonly annotations: Readonly<Record<string, string>> } }
@@ -218,30 +217,18 @@ test('one value exposes sidecar metrics to Prometheus, and a second exposes serv
     const { telemetry } = JSON.parse(dataOf('consul-server-config')['server.json'] ?? '')
     return [sidecars?.[1], annotations['prometheus.io/port'], telemetry?.prometheus_retention_time]
   }
-  assert.deepEqual(shown({}), ['false', undefined, undefined])
+  assert.deepEqual(shown({}), ['true', '8500', '1m'])
   // Consul's chart writes this default as "-".
-  assert.deepEqual(shown({}, { connectInject: { metrics: { defaultEnabled: '-' } } }), ['false', undefined, undefined])
-  assert.deepEqual(shown({ enabled: true }), ['true', undefined, undefined])
+  assert.deepEqual(shown({ enabled: false }, { connectInject: { metrics: { defaultEnabled: '-' } } }), [
+    'false',
+    undefined,
+    undefined,
+  ])
+  assert.deepEqual(shown({ enableAgentMetrics: false }), ['true', undefined, undefined])
   const all = { enabled: true, enableAgentMetrics: true, agentMetricsRetentionTime: '5m' }
   assert.deepEqual(shown(all, { connectInject: { metrics: { defaultEnabled: false } } }), ['false', '8500', '5m'])
   const own = { server: { annotations: { 'prometheus.io/port': '9' } } }
   assert.deepEqual(shown(all, own), ['true', '9', '5m'])
-})
-
-test("an upgrade with --reuse-values from the earlier release renders the same objects as today's defaults", () => {
-  unpackRelease('dcb3d7b', clusters.folder)
-  // Helm takes all defaults from the chart that was installed before.
-  cpSync(clusters.sh('hanse k8s chart').trim(), join(clusters.folder, 'reused'), { recursive: true, dereference: true })
-  copyFileSync(join(clusters.folder, 'dcb3d7b/charts/hanse/values.yaml'), join(clusters.folder, 'reused/values.yaml'))
-  const exposed = { server: { exposeService: { enabled: true, type: 'NodePort' } } }
-  const gateways = { ingressGateways: { enabled: true }, terminatingGateways: { enabled: true } }
-  for (const values of [gateways, primaryValues(exposed), secondary]) {
-    clusters.write('values.json', values)
-    const [reused, today] = ['./reused', '"$(hanse k8s chart)"'].map((chart) =>
-      clusters.sh(`helm template consul ${chart} --values values.json`),
-    )
-    assert.equal(reused, today)
-  }
 })
 
 /** The immutable fields of an object. */
@@ -251,8 +238,7 @@ interface Fixed {
   readonly spec?: Readonly<Record<string, unknown>>
 }
 
-test('an upgrade from an earlier release keeps its objects, adds no workload, and changes no immutable field', () => {
-  unpackRelease('dcb3d7b', clusters.folder)
+test('an upgrade from the previous release keeps its objects, adds no workload, and changes no immutable field', () => {
   const fixedOf = (chart: string) => {
     const text = clusters.sh(`helm template consul ${chart} --kube-version 1.30 --is-upgrade --values values.json`)
     const objects: readonly (Rendered & Fixed)[] = parseAllDocuments(text).map((document) => document.toJS())
@@ -264,9 +250,9 @@ test('an upgrade from an earlier release keeps its objects, adds no workload, an
   }
   for (const values of [{}, primaryValues({ server: { replicas: 3 } }), secondary]) {
     clusters.write('values.json', values)
-    const before = fixedOf('./dcb3d7b/charts/hanse')
+    const before = fixedOf(previousChart())
     assert.ok(before.some(({ kind }) => kind === 'StatefulSet'))
-    const mayBeNew = /^(ConfigMap|CustomResourceDefinition|(Cluster)?Role(Binding)?|ValidatingWebhookConfiguration)$/
+    const mayBeNew = /^(?!Deployment|StatefulSet|DaemonSet)/
     const after = fixedOf('"$(hanse k8s chart)"').filter(
       ({ kind, name }) => !mayBeNew.test(kind) || before.some((each) => each.kind === kind && each.name === name),
     )
@@ -274,12 +260,13 @@ test('an upgrade from an earlier release keeps its objects, adds no workload, an
   }
 })
 
-test("an earlier release's controller that restarts during an upgrade accepts the current settings", () => {
-  const earlier = unpackRelease('dcb3d7b', clusters.folder)
+test("the previous release's controller that restarts during an upgrade accepts the current settings", () => {
+  const earlier = unpackRelease(PREVIOUS_RELEASE, clusters.folder)
   for (const values of [{}, primaryValues({ connectInject: { enabled: true } }), secondary]) {
     const name = `${'global' in values ? 'consul' : 'consul-consul'}-controller-config`
     const { data } = objectOf<{ data: Record<string, string> }>('ConfigMap', name, values)
     clusters.write('controller.json', JSON.parse(data['controller.json'] ?? ''))
+    clusters.write('further.json', JSON.parse(data['further.json'] ?? ''))
     // The controller parses its settings before it connects to the cluster.
     const said = clusters.sh(`${earlier} k8s controller -config-file=controller.json -identity=pod 2>&1 || true`)
     assert.match(said, /KUBERNETES_SERVICE_HOST is not set/)
@@ -295,7 +282,7 @@ test('the controller uses a primary datacenter that is set only in server.extraC
   assert.match(data['controller.json'] ?? '', /"primaryDatacenter": "vm-west"/)
 })
 
-test('several servers get certificates for etcd even with TLS disabled, which is the default', () => {
+test('several servers get certificates for etcd even with TLS disabled', () => {
   const config = (values: object) =>
     objectOf<{ data: Record<string, string> }>('ConfigMap', 'consul-consul-server-config', values).data[
       'tls-config.json'

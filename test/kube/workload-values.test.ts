@@ -4,11 +4,19 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
 import { render, renderUpgrade, withoutEffect } from './rendering.ts'
-import { findOf, forGateways, GATEWAYS, isSelected, type Manifest, podOf, renderAll } from './workloads.ts'
+import {
+  findOf,
+  forGateways,
+  furtherSettings,
+  GATEWAYS,
+  isSelected,
+  type Manifest,
+  podOf,
+  renderAll,
+} from './workloads.ts'
 
-const RAISED = { global: { defaults: NEWEST_DEFAULTS } }
+const PROTECTED = { global: { defaults: '0.6' } }
 const SPREAD = ['server', 'controller', ...GATEWAYS]
 const BUDGET = /^PodDisruptionBudget$/
 const AUTOSCALER = /^HorizontalPodAutoscaler$/
@@ -67,44 +75,40 @@ test("the injector's values apply to the controller, unless the controller has i
   })
   assert.deepEqual([findOf(single, 'controller')?.spec.replicas, findOf(single, 'controller', BUDGET)], [1, undefined])
   const off = await renderAll({ connectInject: { ...connectInject, enabled: false } })
-  assert.doesNotMatch(JSON.stringify(findOf(off, 'controller')), /"replicas":3|nodeSelector|priorityClassName/)
+  assert.doesNotMatch(JSON.stringify(findOf(off, 'controller')), /"replicas":3|"pool"|"high"/)
 })
 
-test('injection by default without the injector is an error, but does not block an upgrade', async () => {
-  await assert.rejects(render({ connectInject: { default: true } }), /connectInject\.enabled is unset/)
-  await render({ connectInject: { default: true, enabled: false } })
-  const upgraded = await renderUpgrade({ connectInject: { default: true } }, [])
-  assert.ok(upgraded.every(({ kind }) => kind !== 'MutatingWebhookConfiguration'))
+test('injection by default needs no other value', async () => {
+  const { injection } = furtherSettings(await render({ connectInject: { default: true } }))
+  assert.partialDeepStrictEqual(injection, { enabled: true, byDefault: true })
 })
 
-test('defaults 0.3 are highly available on any number of nodes, and defaults 0.2 stay as they were', async () => {
-  const [old, raised] = await Promise.all([renderAll(), renderAll(RAISED)])
+test('the defaults are highly available on any number of nodes', async () => {
+  const installed = await renderAll(PROTECTED)
   const replicas = (objects: readonly Manifest[]) => SPREAD.map((each) => findOf(objects, each)?.spec.replicas)
-  assert.deepEqual(replicas(old), [3, 1, 2, 2, 2, 1])
-  assert.deepEqual(replicas(raised), [3, 2, 2, 2, 2, 2])
+  assert.deepEqual(replicas(installed), [3, 2, 2, 2, 2, 2])
   const soft = (topologyKey: string) => ({ topologyKey, whenUnsatisfiable: 'ScheduleAnyway' })
   for (const component of SPREAD) {
     const constraints = [soft('topology.kubernetes.io/zone'), soft('kubernetes.io/hostname')]
-    assert.partialDeepStrictEqual(podOf(raised, component).spec['topologySpreadConstraints'], constraints)
-    assert.equal(findOf(raised, component, BUDGET)?.spec['maxUnavailable'], 1)
+    assert.partialDeepStrictEqual(podOf(installed, component).spec['topologySpreadConstraints'], constraints)
+    assert.equal(findOf(installed, component, BUDGET)?.spec['maxUnavailable'], 1)
     assert.equal(
-      podOf(raised, component).metadata.annotations?.['prometheus.io/scrape'],
+      podOf(installed, component).metadata.annotations?.['prometheus.io/scrape'],
       GATEWAYS.includes(component) ? 'true' : undefined,
     )
   }
   assert.equal(
-    podOf(raised, 'controller').spec['priorityClassName'],
-    raised.find(({ kind }) => kind === 'PriorityClass')?.metadata.name ?? '',
+    podOf(installed, 'controller').spec['priorityClassName'],
+    installed.find(({ kind }) => kind === 'PriorityClass')?.metadata.name ?? '',
   )
-  assert.doesNotMatch(JSON.stringify(old), /[pP]riorityClass|topologySpreadConstraints|--concurrency|prometheus\.io/)
   for (const gateway of GATEWAYS)
-    assert.deepEqual(podOf(raised, gateway).spec.containers[0].command?.slice(-2), ['--concurrency', '2'])
+    assert.deepEqual(podOf(installed, gateway).spec.containers[0].command?.slice(-2), ['--concurrency', '2'])
 })
 
-test("a gateway's own values win over defaults 0.3, and can only confine its pods further", async () => {
+test("a gateway's own values win over the defaults, and can only confine its pods further", async () => {
   const seLinuxOptions = { level: 's0:c1' }
   const objects = await renderAll(
-    RAISED,
+    PROTECTED,
     forGateways({
       ...{ topologySpreadConstraints: [], concurrency: 0, disruptionBudget: { enabled: false } },
       ...{ livenessProbe: { enabled: false }, securityContext: { runAsUser: 0, seLinuxOptions } },
@@ -120,7 +124,7 @@ test("a gateway's own values win over defaults 0.3, and can only confine its pod
 
 test('an autoscaled gateway has no number of replicas, unless its installed Deployment has had one', async () => {
   const autoscaling = { enabled: true, maxReplicas: 7 }
-  const objects = await renderAll(RAISED, forGateways({ autoscaling }))
+  const objects = await renderAll(PROTECTED, forGateways({ autoscaling }))
   for (const gateway of GATEWAYS) {
     const deployment = findOf(objects, gateway)
     assert.equal(deployment?.spec.replicas, undefined)
@@ -138,11 +142,11 @@ test('an autoscaled gateway has no number of replicas, unless its installed Depl
   await assert.rejects(renderAll({ meshGateway: { replicas: 8, autoscaling } }), /maxReplicas of the mesh-gateway is 7/)
 })
 
-test('with defaults 0.3, mesh gateways with a host port roll one pod at a time, and drain unless they are alone', async () => {
+test('mesh gateways with a host port roll one pod at a time, and drain unless they are alone', async () => {
   const gatewayWith = async (meshGateway: object) =>
-    findOf(await renderAll(RAISED, { meshGateway }), 'mesh-gateway')?.spec
-  const earlier = await renderAll({ meshGateway: { hostPort: 8443 } })
-  assert.deepEqual(findOf(earlier, 'mesh-gateway')?.spec['strategy'], { type: 'Recreate' })
+    findOf(await renderAll(PROTECTED, { meshGateway }), 'mesh-gateway')?.spec
+  const recreated = await gatewayWith({ hostPort: 8443, hostPortStrategy: 'Recreate' })
+  assert.deepEqual(recreated?.['strategy'], { type: 'Recreate' })
   const all = await Promise.all(
     [{ hostPort: 8443 }, { hostNetwork: true }, { hostPort: 8443, replicas: 1 }].map(gatewayWith),
   )
@@ -154,7 +158,7 @@ test('with defaults 0.3, mesh gateways with a host port roll one pod at a time, 
 
 test("meshGateway.drainSeconds extends each of the gateway's waits, and the pod's grace period", async () => {
   const waitsWith = async (meshGateway: object, global: object = {}) => {
-    const spec = JSON.stringify(findOf(await renderAll(RAISED, { meshGateway, global }), 'mesh-gateway')?.spec)
+    const spec = JSON.stringify(findOf(await renderAll(PROTECTED, { meshGateway, global }), 'mesh-gateway')?.spec)
     const waits = /(?:GracePeriodSeconds":|SECONDS < |drain-timeout=|"seconds":)(\d+)/g
     return [...spec.matchAll(waits)].map(([, seconds]) => Number(seconds)).sort((a, b) => a - b)
   }
@@ -177,7 +181,7 @@ test("meshGateway.drainSeconds extends each of the gateway's waits, and the pod'
 test('the Ingress routes to the UI Service with its scheme, and an upgrade adds none without ACLs unasked', async () => {
   const ingress = { enabled: true, hosts: [{ host: 'ui.example.com' }] }
   const backend = { service: { name: 'consul-ui', port: { name: 'https' } } }
-  assert.partialDeepStrictEqual(findOf(await renderAll(RAISED, { ui: { ingress } }), 'ui', /^Ingress$/)?.spec, {
+  assert.partialDeepStrictEqual(findOf(await renderAll(PROTECTED, { ui: { ingress } }), 'ui', /^Ingress$/)?.spec, {
     rules: [{ host: 'ui.example.com', http: { paths: [{ path: '/', pathType: 'Prefix', backend }] } }],
   })
   const hasIngress = async (more: object) =>
@@ -185,7 +189,7 @@ test('the Ingress routes to the UI Service with its scheme, and an upgrade adds 
   assert.deepEqual([await hasIngress({}), await hasIngress({ withoutACLs: true })], [false, true])
 })
 
-test('invalid values that earlier charts ignored are listed with defaults 0.2, and rejected with 0.3', async () => {
+test('an invalid value that only tunes a workload is a warning, unless it asks for a protection', async () => {
   const values = {
     ui: { ingress: { enabled: true, host: 'ui.example.com' } },
     meshGateway: { enabled: true, disruptionBudget: true },
@@ -194,7 +198,9 @@ test('invalid values that earlier charts ignored are listed with defaults 0.2, a
   const paths = (await withoutEffect(values)).map((line) => line.split(':')[0])
   const invalid = ['ingressGateways.gateways[0].concurrency', 'meshGateway.disruptionBudget']
   assert.deepEqual(paths.sort(), [...invalid, 'ui.ingress.enabled', 'ui.ingress.host'])
-  await assert.rejects(render({ ...values, ...RAISED }), /did you mean "ui\.ingress\.hosts"/)
+  await assert.rejects(render({ global: { networkPolicy: { enable: true } } }), /did you mean/)
+  await assert.rejects(render({ ui: { ingress: { tls: { secretName: 'ui' } } } }), /ui\.ingress\.tls is/)
+  assert.match(String(await withoutEffect({ global: { networkPolicy: false } })), /^global\.networkPolicy: /)
 })
 
 test('a controller in the host network reserves its port, and rolls without a spare node', async () => {
@@ -212,7 +218,7 @@ test('a controller in the host network reserves its port, and rolls without a sp
 })
 
 test("every workload selects Linux nodes, besides the user's selector", async () => {
-  const objects = await renderAll(RAISED, { server: { nodeSelector: 'pool: mesh' } })
+  const objects = await renderAll(PROTECTED, { server: { nodeSelector: 'pool: mesh' } })
   for (const component of [...SPREAD, 'redirector']) {
     const nodeSelector = { 'kubernetes.io/os': 'linux', ...(component === 'server' && { pool: 'mesh' }) }
     assert.partialDeepStrictEqual(podOf(objects, component).spec, { nodeSelector }, component)

@@ -91,15 +91,19 @@ the value, and records its path in .Forgiven of the root context.
 */}}
 {{- define "hanse.forgiveTuning" -}}
 {{- $root := .root -}}{{- $refused := list -}}
-{{- $keys := "disruptionBudget|autoscaling|ingress|serviceMonitor|concurrency|readinessProbe|livenessProbe|extraLabels|topologySpreadConstraints|enableGatewayMetrics" -}}
-{{- $isTuning := printf "\\.(%s)(\\.|$)|^server\\.ports(\\.|$)|^server\\.exposeService\\.nodePort\\.grpc$|^dns\\.enableRedirection$|^connectInject\\.(imagePullSecrets|affinity|tolerations|nodeSelector|annotations)$" $keys -}}
+{{- $keys := "disruptionBudget|autoscaling|ingress|networkPolicy|serviceMonitor|concurrency|readinessProbe|livenessProbe|extraLabels|topologySpreadConstraints|enableGatewayMetrics" -}}
+{{- $isTuning := printf "\\.(%s)(\\.|$)|^server\\.ports(\\.|$)|^server\\.exposeService\\.nodePort\\.grpc$|^server\\.serverCert$|^dns\\.enableRedirection$|^connectInject\\.(imagePullSecrets|affinity|tolerations|nodeSelector|annotations)$" $keys -}}
 {{- range $error := .found.refused -}}
 {{- $path := trimPrefix "Value \"" $error | regexFind "^[][\\w.]+" -}}
-{{- if and (regexMatch $isTuning $path) (not (regexMatch "^(server\\.disruptionBudget|ui\\.ingress\\.tls)" $path)) -}}
+{{- $isForgiven := and (regexMatch $isTuning $path) (not (hasPrefix "server.disruptionBudget" $path)) -}}
 {{- $section := $root.Values.AsMap -}}{{- $steps := regexFindAll "\\w+" $path -1 -}}{{- $key := last $steps -}}
+{{- if $isForgiven -}}
 {{- range initial $steps -}}
 {{- if kindIs "slice" $section -}}{{- $section = index $section (atoi .) -}}{{- else -}}{{- $section = get $section . -}}{{- end -}}
 {{- end -}}
+{{- $isForgiven = not (and (regexMatch "^(global\\.networkPolicy|ui\\.ingress\\.tls)" $path) (include "hanse.enablesAnything" (dict "value" (get $section $key)))) -}}
+{{- end -}}
+{{- if $isForgiven -}}
 {{- $_ := unset $section $key -}}
 {{- if contains "\" is empty" $error -}}{{- $_ := set $section $key dict -}}{{- end -}}
 {{- $_ := set $root "Forgiven" (append (default list $root.Forgiven) $path | uniq) -}}

@@ -110,13 +110,6 @@ metadata:
   labels:
     {{- $labels | nindent 4 }}
     component: controller
-  {{- if include "hanse.isShorthandOn" . }}
-  {{- $paths := list }}
-  {{- range include "hanse.switches" . | fromJson }}{{- if has .path $.Defaults.followed }}{{- $paths = append $paths .path }}{{- end }}{{- end }}
-  annotations:
-    # The switches that the values leave to the shorthand, for "hanse k8s preflight".
-    hanse/defaulted-values: {{ join "," $paths | quote }}
-  {{- end }}
 data:
   controller.json: |
     {{- include "hanse.controllerSettings" . | nindent 4 }}
