@@ -221,7 +221,6 @@ export {
 } from './local/effective.ts'
 export {
   failClosedVersion,
-  narrowedStoredIntentions,
   onlyRestrictionsOf,
   remainsOfSilentCluster,
 } from './local/fail-closed.ts'
@@ -253,7 +252,6 @@ export {
   clusterSetVirtualIpKey,
   confirmedCreationTime,
   datacenterToClusterId,
-  encodeExportAsPublished,
   findServiceExportProblem,
   isServiceExportId,
   isValidEndpointAddress,

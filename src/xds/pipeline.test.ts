@@ -221,7 +221,7 @@ testBothForms('gateways get access logs, tracing and header limits from proxy-de
     assert.deepEqual(problems, [], name)
     assert.ok(boundListeners(resources).length > 0, name)
     for (const listener of boundListeners(resources)) {
-      // With the current bootstrap, filter chains do all logging, because a listener's log cannot change without a drain.
+      // With Hanse's bootstrap, filter chains do all logging, because a listener's log cannot change without a drain.
       assert.equal(countLogs(listener.access_log ?? []), envoy.stableListeners ? 0 : 1, name)
       const forwarding = listener.filter_chains?.at(name.startsWith('mesh') ? -1 : 0)
       assert.equal(countLogs(forwarding?.filters?.at(-1)?.typed_config?.['access_log']), 1, name)

@@ -134,7 +134,7 @@ export function withPlaintextPorts(
   const opensPorts = Boolean(config.Plaintext?.Audit || config.Plaintext?.Ports.length)
   if (!own || !matcher || !context.envoy.plaintextPorts || hasCustomListener(config)) {
     const reason =
-      'plaintext is refused: audit mode and port exceptions need a current bootstrap and the generated public listener'
+      "plaintext is refused: audit mode and port exceptions need Hanse's bootstrap and the generated public listener"
     if (opensPorts) context.onProblem({ kind: 'listeners', names: [], reason })
     return resources
   }

@@ -1,7 +1,7 @@
 /**
  * The settings with which an ingress or API gateway determines a client's address.
  *
- * They are `Meta` keys instead of fields, so that Consul servers and earlier releases store and replicate them intact.
+ * They are `Meta` keys instead of fields, so that Consul servers store and replicate them intact.
  * In Kubernetes, they are annotations with the same keys.
  */
 import { isIP } from 'node:net'

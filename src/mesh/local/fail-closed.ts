@@ -4,7 +4,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util'
-import { foldCase, HanseError, intentionPatternCovers } from '#base'
+import { foldCase, HanseError } from '#base'
 import {
   type ConfigEntry,
   configEntryFromJson,
@@ -13,7 +13,7 @@ import {
   type ServiceIntentions,
   type SourceIntention,
 } from '#codec'
-import { normalizeAndHashEntry, normalizeEntry } from '../entries/normalize.ts'
+import { normalizeAndHashEntry } from '../entries/normalize.ts'
 import { MAX_ENTRY_LIST_ITEMS, validateEntry } from '../entries/validate.ts'
 import { appliesToProxyKind, targetsOutboundListeners } from '../extensions/parse-extension.ts'
 import { FORFEITED_DENY_DESCRIPTION } from '../intentions/forfeited.ts'
@@ -31,16 +31,6 @@ const requiredExtensionsOf = (entry: ConfigEntry | undefined) =>
   entry && 'EnvoyExtensions' in entry ? (entry.EnvoyExtensions ?? []).filter(({ Required }) => Required) : []
 
 const isDeny = ({ Action }: SourceIntention): boolean => Action === 'deny'
-
-/** Whether some caller matches both sources. */
-const overlaps = (a: SourceIntention, b: SourceIntention): boolean =>
-  a.Peer === b.Peer &&
-  (a.Datacenter === b.Datacenter || a.Datacenter === '' || b.Datacenter === '') &&
-  (intentionPatternCovers(a.Name, b.Name) || intentionPatternCovers(b.Name, a.Name))
-
-/** Whether every caller that matches `b` also matches `a`. */
-const covers = (a: SourceIntention, b: SourceIntention): boolean =>
-  a.Peer === b.Peer && (a.Datacenter === '' || a.Datacenter === b.Datacenter) && intentionPatternCovers(a.Name, b.Name)
 
 /** Whether a source is anything but a plain allow. Unlike `restrictsCaller()`, it includes L7 permissions that only allow. */
 const isConditional: typeof restrictsCaller = ({ Action }, jwt) => Action !== 'allow' || jwt !== null
@@ -114,43 +104,6 @@ export function failClosedVersion(rejected: ConfigEntry, accepted: ConfigEntry |
   }
   const EnvoyExtensions = [...(base.EnvoyExtensions ?? []), ...missing.map(disabledExtension)]
   return normalizeAndHashEntry({ ...strict, EnvoyExtensions })
-}
-
-/**
- * Returns the stored intentions with a rejected edit's denies and without the allows that it drops; undefined if that is no
- * change. It serves overlays and the federation's entries, and unlike `failClosedVersion()` applies no new allow.
- */
-export function narrowedStoredIntentions(
-  stored: ServiceIntentions,
-  edited: ServiceIntentions,
-): ConfigEntry | undefined {
-  const before = intentionSourcesOf(stored)
-  const denied = new Set(before.filter(isDeny).map(intentionCallerKey))
-  const denies = intentionSourcesOf(edited).filter((each) => isDeny(each) && !denied.has(intentionCallerKey(each)))
-  const allows = intentionSourcesOf(edited).filter((each) => !isDeny(each))
-  const restrictions = intentionSourcesOf(edited).filter(isDeny)
-  // A deny outranks a wider allow.
-  const isKept = (source: SourceIntention) =>
-    allows.some(
-      (allow) => covers(allow, source) && !restrictions.some((deny) => covers(deny, source) && covers(allow, deny)),
-    )
-  const dropped = new Set(before.filter((each) => !isDeny(each) && !isKept(each)))
-  if (denies.length === 0 && dropped.size === 0) return undefined
-  // A caller that the edit names keeps what a dropped wildcard gave it, unless that could outrank a restriction.
-  const named = allows.flatMap((source) => {
-    const old = before.find((each) => covers(each, source))
-    if (old === undefined || !dropped.has(old)) return []
-    const isContested = before.some(
-      (each) => each.Action !== 'allow' && overlaps(each, source) && !covers(each, source),
-    )
-    return isContested ? [] : { ...old, Name: source.Name, Datacenter: source.Datacenter }
-  })
-  const rest = before.flatMap((each) => (dropped.has(each) ? deniesFor([each], stored, isConditional) : each))
-  const all = [...rest, ...named, ...denies]
-  // An entry needs at least one source.
-  const Sources =
-    all.length > 0 ? [...new Map(all.map((each) => [intentionCallerKey(each), each])).values()] : before.map(asDeny)
-  return normalizeEntry({ ...stored, Meta: edited.Meta, Sources })
 }
 
 /**

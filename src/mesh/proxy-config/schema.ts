@@ -208,9 +208,8 @@ const Extension: Struct<ruleset.ProxyExtension> = struct('RulesetExtension', {
   EnvoyVersion: string,
 })
 /**
- * Sidecars from earlier Hanse versions ignore a rule's source datacenter, and apply the rule to sources in all
- * datacenters. They also misread a namespace wildcard as a service name. Such sidecars therefore read a downgraded form
- * of the rules.
+ * `Rules` is the stricter form, without source datacenters and namespace wildcards, and further fields have the full
+ * one. Servers of 0.6.0 send this format, and a reader that lacks those fields fails closed.
  */
 const PublicListener = withFieldDowngrades(
   listener,

@@ -15,6 +15,8 @@ import { commandEnv, portsWithXds, startEnvoyGateway } from '../../support/tunne
 import type { Row } from './table.ts'
 import { until } from './until.ts'
 
+export const DENYING_ACLS = { enabled: true, default_policy: 'deny' }
+
 export type SiteOptions = Pick<
   DatacenterOptions,
   'name' | 'ca' | 'gossipKey' | 'token' | 'primaryGateways' | 'settings'
@@ -130,9 +132,12 @@ export class Site {
     const settings = {
       ...{ server: false, bootstrap_expect: undefined, primary_datacenter: undefined, connect: undefined },
       retry_join: this.servers.map(({ ports }) => formatHostPort(host, ports.serf_lan)),
-      tls: { internal_rpc: { ca_file } },
+      tls: { internal_rpc: { ca_file, verify_outgoing: true, verify_server_hostname: true } },
       auto_encrypt: { tls: true },
-      acl: { tokens: { agent: await this.#localToken({ NodeIdentities: [{ NodeName: node, Datacenter: name }] }) } },
+      acl: {
+        ...DENYING_ACLS,
+        tokens: { agent: await this.#localToken({ NodeIdentities: [{ NodeName: node, Datacenter: name }] }) },
+      },
     }
     const ports = await portsWithXds()
     this.#clientAgent = await this.#bed.make({ name, gossipKey, token, node, label: node, host, ports, settings })

@@ -1,5 +1,5 @@
 /**
- * The federation of a row: the primary dc1 and the member dc2, with ACLs, the newest defaults and default timings.
+ * The federation of a row: the primary dc1 and the member dc2, with ACLs and default timings.
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
@@ -14,7 +14,7 @@ import { GLOBAL_MANAGEMENT, invite, localManagementToken } from '../../support/i
 import { HANSE } from '../../support/programs.ts'
 import { commandEnv } from '../../support/tunnel-gateways.ts'
 import { CompanyCas } from './company-cas.ts'
-import { Site, type SiteOptions } from './site.ts'
+import { DENYING_ACLS, Site, type SiteOptions } from './site.ts'
 import type { Row } from './table.ts'
 import { until } from './until.ts'
 
@@ -37,7 +37,7 @@ export class World {
     const { ca, gossipKey } = this.bed
     const token = GLOBAL_MANAGEMENT
     const settings = {
-      acl: { tokens: { initial_management: token } },
+      acl: { ...DENYING_ACLS, tokens: { initial_management: token } },
       ...(row.ca === 'company' && this.company.settings),
     }
     this.row = row
@@ -84,7 +84,7 @@ export class World {
     const settings = {
       primary_datacenter: undefined,
       federation: { invitation_file, outbound_only: OutboundOnly },
-      acl: { tokens: { local_management: token } },
+      acl: { ...DENYING_ACLS, tokens: { local_management: token } },
     }
     return { name: 'dc2', ca: newCa(), gossipKey: newGossipKey(), token, settings }
   }
@@ -108,7 +108,9 @@ export class World {
       gossipKey: secret.gossipEncryptionKey,
       primaryGateways: secret.serverConfig.primaryGateways,
       token: GLOBAL_MANAGEMENT,
-      settings: { acl: { enable_token_replication: true, tokens: { replication: secret.replicationToken } } },
+      settings: {
+        acl: { ...DENYING_ACLS, enable_token_replication: true, tokens: { replication: secret.replicationToken } },
+      },
     }
   }
 
