@@ -1,9 +1,8 @@
 /**
  * The routes of the leases that Kubernetes controllers hold at their servers.
  */
-import { isUnknownRpcMethod, SECOND_MS, sleep, systemClock } from '#base'
+import { SECOND_MS, sleep, systemClock } from '#base'
 import { ControllerGrant, type ControllerStatus, ControllersReply, ControllerWaitResult } from '#codec'
-import { clientError } from './errors.ts'
 import type { HttpClient, RequestOptions } from './http-client.ts'
 import type { ApiResource } from './resources.ts'
 
@@ -14,10 +13,6 @@ const REQUEST_TIMEOUT_MS = 5 * SECOND_MS
 
 /** Takes a `ControllerRenewal`. */
 export const CONTROLLER_RENEWAL_RESOURCE: ApiResource<ControllerGrant> = { path, kind: ControllerGrant }
-
-/** Whether a request failed because the agent or the servers' leader predates 0.5.0. */
-export const lacksControllerLeases = (error: unknown): boolean =>
-  clientError.is(error, 'API_STATUS') && (error.facts['statusCode'] === 404 || isUnknownRpcMethod(error.facts['body']))
 
 /** Lists the controllers. */
 export async function readControllers(

@@ -4,7 +4,7 @@
 
 export { type BlockingQuery, type SendQuery, watchApiResource, watchBlockingQuery } from './blocking-query.ts'
 export { type RequestHeaders, withContentLength } from './body-length.ts'
-export { CONTROLLER_RENEWAL_RESOURCE, lacksControllerLeases, readControllers, waitForCatchUp } from './controllers.ts'
+export { CONTROLLER_RENEWAL_RESOURCE, readControllers, waitForCatchUp } from './controllers.ts'
 export {
   effectiveEntriesResource,
   isOwnEntry,
@@ -31,7 +31,7 @@ export { findRootCauses } from './root-causes.ts'
 export { deriveRotationId, ROTATION_STATUS_RESOURCE } from './rotation.ts'
 export { readServiceLocations } from './service-locations.ts'
 export { TEST_POD_PORTS, TestCall, TestCallResult, TestCallResults, TestCalls } from './test-calls.ts'
-export { protocolOfL7Hop, resolveProblemData, withHopCode } from './text-adapter.ts'
+export { resolveProblemData, withHopCode } from './text-adapter.ts'
 export { TokenSource } from './token-source.ts'
 export { type ListedTunnel, listTunnels, withoutEmptyTunnels } from './tunnels.ts'
 export { watchWithRetry } from './watch-with-retry.ts'

@@ -1,5 +1,5 @@
 /**
- * Tests which problems count as consequences if they arrive only as the texts of release 0.4.0.
+ * Tests which problems count as consequences if they arrive only as text.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,5 @@
 /**
- * Recovers the data of problems and hops that arrive only as text: from servers up to 0.4.0, and in Kubernetes Events
- * and conditions. Pure.
+ * Recovers the data of problems that arrive only as text, in Kubernetes Events and conditions. Pure.
  *
  * Frozen: these patterns match released texts. A new problem or hop sets its fields where it is created.
  */
@@ -78,10 +77,4 @@ export function withHopCode(hop: CallDiagnosisHop, destination: string): CallDia
   if (hop.Name !== 'intention' || hop.State !== 'broken') return { ...hop, Code: hopCodeOf(hop) }
   const Service = /^hanse intention create .* ([\w.-]+)$/.exec(hop.Command)?.[1] ?? destination
   return { ...hop, Service, Code: hop.Text.includes(` to "${Service}"`) ? 'INTENTION_DENIES' : 'INTENTION_MISSING' }
-}
-
-/** The protocol on which a server before 0.4.0 has evaluated L7 permissions; undefined if the hop has none. */
-export function protocolOfL7Hop({ Name, Text }: CallDiagnosisHop): 'tcp' | 'http' | undefined {
-  if (Name !== 'intention' || !Text.includes('has L7 permissions')) return undefined
-  return Text.endsWith('uses protocol tcp') ? 'tcp' : 'http'
 }

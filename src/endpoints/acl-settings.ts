@@ -25,8 +25,6 @@ export interface AclSettingsAndTokens {
   readonly restrictsAddressClaims: boolean
   /** Whether ACL writes reject all unknown fields, and not only those that look like a restriction. */
   readonly rejectsUnknownFields: boolean
-  /** Whether a write that grants access is rejected if it sets a key to two values. Applies without ACLs too. */
-  readonly rejectsRepeatedKeys: boolean
   /**
    * Whether a secondary datacenter replicates the primary's tokens. Local tokens and logins require token replication.
    */
@@ -64,7 +62,6 @@ export const ACLS_DISABLED_SETTINGS: AclSettingsAndTokens = {
   keyListPolicy: false,
   restrictsAddressClaims: false,
   rejectsUnknownFields: false,
-  rejectsRepeatedKeys: false,
   replicatesTokens: false,
   hasInitialManagement: false,
   replicationToken: () => '',

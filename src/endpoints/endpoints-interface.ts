@@ -4,7 +4,7 @@
  * A server runs the operations itself (endpoints.ts). A client agent sends them to a server (forwarding/).
  */
 import type { BlockingQueryLimiter, CachedResult } from '#cache'
-import type { QueryMeta, ResponseOptions, RestoreReport } from '#codec'
+import type { QueryMeta, RestoreReport } from '#codec'
 import type { AclSettingsAndTokens } from './acl-settings.ts'
 import type { AuditLog } from './audit/audit-log.ts'
 import type { CallOptions } from './endpoints-options.ts'
@@ -39,7 +39,6 @@ export interface Endpoints {
   readonly maxValueBytes: number
   /** Whether reading the CA roots is an error, because the servers have the service mesh disabled. */
   readonly rejectsCaRoots: boolean
-  readonly responses: ResponseOptions
   /** Default `Proxy.Config` values for Envoy bootstrap configs. */
   readonly bootstrapDefaults: Readonly<Record<string, boolean>> | undefined
   readonly acl: AclSettingsAndTokens

@@ -3,7 +3,7 @@
  */
 import type { Clock, Logger, Metrics, Random } from '#base'
 import type { CacheControl, QueryCacheLimits } from '#cache'
-import type { ResponseOptions, UndecodableRecordHandler, VirtualIpFamilies } from '#codec'
+import type { UndecodableRecordHandler, VirtualIpFamilies } from '#codec'
 import type { State } from '#state'
 import type { AclSettingsAndTokens } from './acl-settings.ts'
 import type { AuditLog } from './audit/audit-log.ts'
@@ -37,7 +37,6 @@ export interface RpcEndpointsOptions {
   readonly maxValueBytes?: number
   /** Set if the service mesh is disabled. */
   readonly rejectsCaRoots?: boolean
-  readonly responses?: ResponseOptions
   /** Query timeouts, from `default_query_time`, `max_query_time` and `limits.rpc_client_timeout`. */
   readonly waits?: QueryTimeouts
   /** ACL settings. If unset, everything is allowed. */

@@ -9,15 +9,7 @@
 import { errorMessageOf, HanseError } from '#base'
 import type { CachedResult } from '#cache'
 import { type BlockingQueryLimiter, blockingQueryClientKey } from '#cache'
-import {
-  codecError,
-  decode,
-  encode,
-  MSGPACK_REQUEST_LIMITS,
-  type QueryMeta,
-  QueryOptions,
-  ResponseOptions,
-} from '#codec'
+import { codecError, decode, encode, MSGPACK_REQUEST_LIMITS, type QueryMeta, QueryOptions } from '#codec'
 import { RateLimitedLog, UnknownMethodError } from '#net'
 import { stateError } from '#state'
 import { createCompromiseCutoffGuard } from './acl/compromise-cutoff.ts'
@@ -87,7 +79,6 @@ export class RpcEndpoints implements Endpoints {
   /** Maximum size of a KV value, in bytes. */
   readonly maxValueBytes: number
   readonly rejectsCaRoots: boolean
-  readonly responses: ResponseOptions
   readonly bootstrapDefaults: RpcEndpointsOptions['bootstrapDefaults']
   readonly #options: RpcEndpointsOptions
   readonly acl: AclSettingsAndTokens
@@ -123,8 +114,7 @@ export class RpcEndpoints implements Endpoints {
   constructor(options: RpcEndpointsOptions) {
     this.datacenter = options.datacenter
     this.maxValueBytes = options.maxValueBytes ?? DEFAULT_MAX_KV_VALUE_BYTES
-    this.rejectsCaRoots = options.rejectsCaRoots ?? options.responses?.RejectsCARoots ?? false
-    this.responses = options.responses ?? ResponseOptions.zero()
+    this.rejectsCaRoots = options.rejectsCaRoots ?? false
     this.bootstrapDefaults = options.bootstrapDefaults
     this.#options = options
     this.audit = options.audit

@@ -11,9 +11,10 @@ import { HttpClient } from '#client'
 import { findFreePorts } from '#local'
 import { newGossipKey } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
 import { aclSettings } from '../support/peered-meshes.ts'
 import { HANSE } from '../support/programs.ts'
-import { InstallationBed, installationsOf } from './installations.ts'
+import { installationsOf } from './installations.ts'
 import { releasedProgram, SINCE_0_3 } from './released.ts'
 import { TOKEN } from './server.ts'
 import { missing } from './whole.ts'
@@ -28,7 +29,7 @@ const shown = async (client: HttpClient) =>
 for (const installation of installationsOf(SINCE_0_3)) {
   const { release, defaults, name, isRolling } = installation
   test(`a client agent of ${name} keeps its data through an upgrade${isRolling ? ' and a rollback' : ''}`, async (context) => {
-    const bed = new InstallationBed(installation)
+    const bed = new TestBed({ defaults: installation.defaults })
     context.after(() => bed.stop())
     const [earlier, agentToken] = [releasedProgram(release), randomUUID()]
     const settings = { auto_encrypt: { allow_tls: true }, acl: aclSettings(TOKEN) }

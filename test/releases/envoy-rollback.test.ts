@@ -9,15 +9,15 @@ import { findFreePorts } from '#local'
 import { startEnvoy } from '../support/envoy.ts'
 import { identityOf } from '../support/envoy-service.ts'
 import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
 import { assertEchoes, hasEnded, STREAM_APPLICATIONS, startStream } from '../support/held-stream.ts'
 import { CHECK_STATS, checksAreHeld } from '../support/lane-checks.ts'
-import { InstallationBed } from './installations.ts'
 import { POD_NODE, registerPod } from './mesh-data.ts'
 import { defaultsOf, PREVIOUS_RELEASE, releasedProgram } from './released.ts'
 
 const LOOPBACK = '127.0.0.1'
 
-const bed = new InstallationBed({ defaults: defaultsOf(PREVIOUS_RELEASE) })
+const bed = new TestBed({ defaults: defaultsOf(PREVIOUS_RELEASE) })
 after(() => bed.stop())
 
 test('lanes stay open and revocable through a rollback and the next upgrade', async (context) => {

@@ -13,8 +13,9 @@ import type { HttpClient } from '#client'
 import { findFreePorts } from '#local'
 import type { Envoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
 import { assertEchoes, hasEnded, STREAM_APPLICATIONS, startStream } from '../support/held-stream.ts'
-import { InstallationBed, PREVIOUS_INSTALLATIONS } from './installations.ts'
+import { PREVIOUS_INSTALLATIONS } from './installations.ts'
 import { luaExtension, registerInPod, registerPod } from './mesh-data.ts'
 import { releasedProgram } from './released.ts'
 import { startReleasedEnvoy } from './released-envoy.ts'
@@ -73,7 +74,7 @@ async function assertNoneDrains(envoys: readonly Envoy[]): Promise<void> {
 for (const installation of PREVIOUS_INSTALLATIONS) {
   const { release, defaults, name } = installation
   test(`Envoy sidecars and gateways keep working while their server is upgraded from ${name}`, async (context) => {
-    const bed = new InstallationBed(installation)
+    const bed = new TestBed({ defaults: installation.defaults })
     context.after(() => bed.stop())
     const application = createServer((_, response) => response.end('hello')).listen(0, LOOPBACK)
     context.after(() => application.close())

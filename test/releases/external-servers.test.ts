@@ -8,9 +8,10 @@ import { type HttpClient, KUBERNETES_CLUSTERS_RESOURCE } from '#client'
 import { encodeGoJson, KubernetesCluster } from '#codec'
 import { ControllerSettings, findRefusals } from '#kubernetes'
 import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
+import { aclSettings } from '../support/peered-meshes.ts'
 import { HANSE } from '../support/programs.ts'
 import { commandEnv } from '../support/tunnel-gateways.ts'
-import { InstallationBed } from './installations.ts'
 import { CLUSTER_RECORDS } from './mesh-data.ts'
 import { defaultsOf, PREVIOUS_RELEASE, releasedProgram, SINCE_0_4 } from './released.ts'
 import { TOKEN } from './server.ts'
@@ -52,9 +53,9 @@ async function attach(client: HttpClient): Promise<void> {
 
 for (const release of SINCE_0_4) {
   test(`a cluster's claim on servers of ${release} survives an upgrade and a restore${release === PREVIOUS_RELEASE ? ', and a rollback' : ''}`, async (context) => {
-    const bed = new InstallationBed({ defaults: defaultsOf(release) })
+    const bed = new TestBed({ defaults: defaultsOf(release) })
     context.after(() => bed.stop())
-    const settings = { acl: { tokens: { initial_management: TOKEN, agent: TOKEN } } }
+    const settings = { acl: aclSettings(TOKEN) }
     const dc1 = await bed.make({ name: 'dc1', token: TOKEN, settings })
     const { client } = dc1
     const run = async (program: string) => {

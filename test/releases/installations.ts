@@ -1,9 +1,3 @@
-/**
- * The installations of earlier releases: a release, with the generation of defaults that its users chose. An upgrade keeps
- * their configuration files.
- */
-import type { Datacenter, DatacenterOptions } from '../support/datacenter.ts'
-import { TestBed } from '../support/federation.ts'
 import { defaultsOf, PREVIOUS_RELEASE, type Release } from './released.ts'
 
 export interface Installation {
@@ -28,18 +22,3 @@ export const installationsOf = (releases: readonly Release[]): readonly Installa
 
 /** The installations for tests of mixed versions and rollbacks. */
 export const PREVIOUS_INSTALLATIONS = installationsOf([PREVIOUS_RELEASE])
-
-/** A test bed whose datacenters have an installation's generation. ACLs are off unless their settings turn them on. */
-export class InstallationBed extends TestBed {
-  readonly #settings: object
-
-  constructor({ defaults }: Pick<Installation, 'defaults'>) {
-    super()
-    // Releases before 0.3.0 reject the key.
-    this.#settings = defaults ? { defaults, acl: { enabled: false } } : {}
-  }
-
-  override make(options: Partial<DatacenterOptions> & { readonly name: string }): Promise<Datacenter> {
-    return super.make({ ...options, settings: { ...this.#settings, ...options.settings } })
-  }
-}

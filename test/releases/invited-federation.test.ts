@@ -9,9 +9,10 @@ import { MultiClusterServices } from '#codec'
 import type { Datacenter } from '../support/datacenter.ts'
 import { askDns } from '../support/dns.ts'
 import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
 import { invite, joined, makeInvited, memberOf, startInvited } from '../support/invited.ts'
 import { HANSE } from '../support/programs.ts'
-import { InstallationBed, installationsOf } from './installations.ts'
+import { installationsOf } from './installations.ts'
 import { registerPod } from './mesh-data.ts'
 import { PREVIOUS_RELEASE, releasedProgram } from './released.ts'
 import { TOKEN } from './server.ts'
@@ -75,7 +76,7 @@ async function dataOf(at: Datacenter): Promise<ReadonlyMap<string, unknown>> {
 for (const installation of installationsOf(['298de0fd', PREVIOUS_RELEASE]))
   suite(`a federation of ${installation.name}`, () => {
     const { isRolling } = installation
-    const bed = new InstallationBed(installation)
+    const bed = new TestBed({ defaults: installation.defaults })
     const released = releasedProgram(installation.release)
     const stored = new Map<Datacenter, { readonly data: ReadonlyMap<string, unknown>; readonly snapshot: Buffer }>()
     let dc1: Datacenter

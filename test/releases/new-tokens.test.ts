@@ -7,7 +7,8 @@ import { randomUUID } from 'node:crypto'
 import { test } from 'node:test'
 import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
-import { InstallationBed, PREVIOUS_INSTALLATIONS } from './installations.ts'
+import { TestBed } from '../support/federation.ts'
+import { PREVIOUS_INSTALLATIONS } from './installations.ts'
 import { releasedProgram } from './released.ts'
 
 const MANAGEMENT = randomUUID()
@@ -25,7 +26,7 @@ async function activeRoot({ client }: Datacenter): Promise<string> {
 
 for (const installation of PREVIOUS_INSTALLATIONS) {
   test(`a new token is valid in the secondaries immediately, across an upgrade of the primary from ${installation.name} and a rollback`, async (context) => {
-    const bed = new InstallationBed(installation)
+    const bed = new TestBed({ defaults: installation.defaults })
     context.after(() => bed.stop())
     const serverProgram = releasedProgram(installation.release)
     const gateway = await bed.address()

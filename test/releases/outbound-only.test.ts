@@ -12,12 +12,12 @@ import { type TestContext, test } from 'node:test'
 import { findFreePorts } from '#local'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
-import type { TestBed } from '../support/federation.ts'
+import { TestBed } from '../support/federation.ts'
 import { GLOBAL_MANAGEMENT, invite, joined, localManagementToken, makeInvited, memberOf } from '../support/invited.ts'
 import { aclSettings } from '../support/peered-meshes.ts'
 import { HANSE } from '../support/programs.ts'
 import { commandEnv, connectEnvoy, portsWithXds } from '../support/tunnel-gateways.ts'
-import { InstallationBed, installationsOf } from './installations.ts'
+import { installationsOf } from './installations.ts'
 import { releasedProgram, SINCE_0_4 } from './released.ts'
 
 const PATIENT = { timeoutMs: 120_000, pollMs: 200 }
@@ -78,7 +78,7 @@ for (const installation of installationsOf(SINCE_0_4)) {
   const { release, name, isRolling } = installation
   test(`an outbound-only member of ${name} is reachable after an upgrade${isRolling ? ' and a rollback, and at each step' : ''}`, async (context) => {
     const [earlier, token] = [releasedProgram(release), GLOBAL_MANAGEMENT]
-    const bed = new InstallationBed(installation)
+    const bed = new TestBed({ defaults: installation.defaults })
     context.after(() => bed.stop())
     const settings = { acl: aclSettings(token) }
     const hub = await bed.make({ name: 'dc1', token, ports: await portsWithXds(), proxyProgram: earlier, settings })

@@ -6,9 +6,9 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
 import { generateToken, type Mesh, peer, peeringOf, startMesh } from '../support/peered-meshes.ts'
 import { HANSE } from '../support/programs.ts'
-import { InstallationBed } from './installations.ts'
 import { defaultsOf, releasedProgram, SINCE_0_6 } from './released.ts'
 import { missing } from './whole.ts'
 
@@ -29,7 +29,7 @@ async function shown(mesh: Mesh): Promise<Map<string, unknown>> {
 
 for (const release of SINCE_0_6) {
   test(`the peerings, imports and unused tokens of ${release} survive an upgrade and a restore`, async (context) => {
-    const bed = new InstallationBed({ defaults: defaultsOf(release) })
+    const bed = new TestBed({ defaults: defaultsOf(release) })
     context.after(() => bed.stop())
     const options = { serverProgram: releasedProgram(release) }
     const meshes = await Promise.all([startMesh(bed, 'dc1', 'front', options), startMesh(bed, 'dc2', 'shop', options)])

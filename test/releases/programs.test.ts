@@ -12,8 +12,9 @@ import { errorMessageOf } from '#base'
 import { findFreePorts } from '#local'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
 import { HANSE } from '../support/programs.ts'
-import { InstallationBed, PREVIOUS_INSTALLATIONS } from './installations.ts'
+import { PREVIOUS_INSTALLATIONS } from './installations.ts'
 import { releasedProgram } from './released.ts'
 
 /** Registers a service with a sidecar, and starts the sidecar. */
@@ -27,7 +28,7 @@ async function serve(datacenter: Datacenter, name: string, port: number, upstrea
 
 for (const installation of PREVIOUS_INSTALLATIONS) {
   test(`servers, gateways, sidecars and commands of ${installation.name} and of this release work together`, async (context) => {
-    const bed = new InstallationBed(installation)
+    const bed = new TestBed({ defaults: installation.defaults })
     context.after(() => bed.stop())
     const earlier = releasedProgram(installation.release)
     const primaryGateway = await bed.address()

@@ -6,8 +6,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
 import { HANSE } from '../support/programs.ts'
-import { InstallationBed, installationsOf } from './installations.ts'
+import { installationsOf } from './installations.ts'
 import { RELEASES, releasedProgram } from './released.ts'
 
 const write = (datacenter: Datacenter, Name: string) =>
@@ -27,7 +28,7 @@ async function holds(datacenter: Datacenter, names: readonly string[]): Promise<
 
 for (const installation of installationsOf(RELEASES)) {
   test(`a secondary with data from ${installation.name} keeps replicating in this release, also after a snapshot restore`, async (context) => {
-    const bed = new InstallationBed(installation)
+    const bed = new TestBed({ defaults: installation.defaults })
     context.after(() => bed.stop())
     const serverProgram = releasedProgram(installation.release)
     const primaryGateway = await bed.address()

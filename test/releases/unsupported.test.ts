@@ -7,14 +7,14 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
 import { HANSE } from '../support/programs.ts'
-import { InstallationBed } from './installations.ts'
 import { defaultsOf, releasedProgram } from './released.ts'
 
 const RELEASE = 'e0f0cb121'
 
 test('a server refuses to start beside a live server of 0.5.0 in its datacenter, and writes nothing', async (context) => {
-  const bed = new InstallationBed({ defaults: defaultsOf(RELEASE) })
+  const bed = new TestBed({ defaults: defaultsOf(RELEASE) })
   context.after(() => bed.stop())
   const earlier = await bed.make({ name: 'dc1', node: 'earlier' })
   earlier.startServer(releasedProgram(RELEASE))
@@ -28,7 +28,7 @@ test('a server refuses to start beside a live server of 0.5.0 in its datacenter,
 })
 
 test('a datacenter of 0.5.0 counts as Consul, and is a problem until it is upgraded', async (context) => {
-  const bed = new InstallationBed({ defaults: defaultsOf(RELEASE) })
+  const bed = new TestBed({ defaults: defaultsOf(RELEASE) })
   context.after(() => bed.stop())
   const gateway = await bed.address()
   const dc1 = await bed.make({ name: 'dc1' })

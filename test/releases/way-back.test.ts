@@ -6,7 +6,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
-import { InstallationBed, PREVIOUS_INSTALLATIONS } from './installations.ts'
+import { TestBed } from '../support/federation.ts'
+import { PREVIOUS_INSTALLATIONS } from './installations.ts'
 import { releasedProgram } from './released.ts'
 
 const write = (datacenter: Datacenter, Name: string) =>
@@ -19,7 +20,7 @@ async function names({ client }: Datacenter): Promise<readonly string[]> {
 
 for (const installation of PREVIOUS_INSTALLATIONS) {
   test(`a secondary keeps replicating while its primary is rolled back to ${installation.name} from a snapshot, and upgraded again`, async (context) => {
-    const bed = new InstallationBed(installation)
+    const bed = new TestBed({ defaults: installation.defaults })
     context.after(() => bed.stop())
     const serverProgram = releasedProgram(installation.release)
     const gateway = await bed.address()

@@ -140,7 +140,7 @@ test('-wait does not confirm the deletion of a resource before it is published',
   assert.doesNotMatch((await inDc1('connect status -wait -timeout 0s')).both, pending)
 })
 
-test('an overlay of older defaults fails -wait only if it hides a revocation', async () => {
+test('a stored overlay fails -wait only if it hides a revocation', async () => {
   const Sources = [
     { Name: 'web', Action: 'allow' },
     { Name: 'job', Action: 'deny' },
@@ -262,19 +262,17 @@ test("config diff reads an older datacenter's /v1/config, and escapes another da
   ])
 })
 
-test('config diff calls own entries unknown that an older agent or datacenter cannot report', async () => {
-  const diff = (effective: object, overlays: object) => {
+test("config diff calls own entries unknown that Consul's agent cannot report", async () => {
+  const diff = (effective: object) => {
     const answers = {
       'GET /v1/internal/proxies/acknowledgements?name=&local&at=1': { body: {} },
       'GET /v1/catalog/datacenters': { body: ['old'] },
       'GET /v1/effective-config/service-intentions?dc=old': effective,
       'GET /v1/config/service-intentions?dc=old': { body: [] },
-      'GET /v1/internal/local-intentions?dc=old&cluster=*': overlays,
     }
     return runCommand(['config', 'diff', '-kind=service-intentions'], { answers })
   }
   const unknownMethod = { status: 500, body: "rpc: can't find service Hanse.Any" }
-  await expect(diff(unknownMethod, unknownMethod), 0, /^No differences/)
-  await expect(diff(unknownMethod, { body: [{ Name: 'api' }] }), 2, /^Unknown in old: .* own intentions for api/)
-  await expect(diff({ status: 404, body: '' }, { body: [] }), 2, /^Unknown in old: the agent runs/)
+  await expect(diff(unknownMethod), 0, /^No differences/)
+  await expect(diff({ status: 404, body: '' }), 2, /^Unknown in old: the agent runs/)
 })

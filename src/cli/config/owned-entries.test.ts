@@ -7,7 +7,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
-import { NAMING_MODES, resolveDefaults, silentLogger, systemClock } from '#base'
+import { NAMING_MODES, silentLogger, systemClock } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { TestBed } from '../../../test/support/federation.ts'
 import { GLOBAL_MANAGEMENT, localManagementToken, startInvitedPair } from '../../../test/support/invited.ts'
@@ -40,18 +40,18 @@ const denying = (name: string) => ({
 test('commands do not make an edit that a controller would undo', { timeout: 120_000 }, async (context) => {
   const bed = new TestBed()
   context.after(() => bed.stop())
-  const { dc1, dc2 } = await startInvitedPair(bed, { defaults: '0.6' })
+  const { dc1, dc2 } = await startInvitedPair(bed)
   const kube = await KubeServer.start(context)
   const api = new KubeApi(kube.optionsOf('controller'))
   context.after(() => api.close())
 
   /** Starts a controller's leader for one kind. @returns a function that runs a round with these resources */
-  function controller(owner: string, kindName = 'ServiceIntentions', generation = '0.5') {
+  function controller(owner: string, kindName = 'ServiceIntentions') {
     const [datacenter = '', cluster = ''] = owner.split('/')
     const { client } = datacenter === 'dc1' ? dc1 : dc2
     const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === kindName) ?? assert.fail()
     const place = { datacenter, cluster, primaryDatacenter: 'dc1' }
-    const options = { defaults: resolveDefaults(generation), isInvited: datacenter === 'dc2', needsGrants: true }
+    const options = { isInvited: datacenter === 'dc2', needsGrants: true }
     const repeatFilter = new MessageDeduplicator(systemClock)
     const sync = new ConfigEntrySync(kind, place, NAMING, options, {
       api,
@@ -182,9 +182,7 @@ test('commands do not make an edit that a controller would undo', { timeout: 120
   await context.test('a resource that the servers do not store is presumed to exist', async () => {
     const body = { Name: 'blue', UID: 'blue', Release: 'shop/consul' }
     await dc1.client.expect('PUT', '/v1/internal/kubernetes-clusters', { body })
-    await controller('dc1/blue', 'ServiceIntentions', '0.4')(allowing('pay'))
     await controller('dc1/blue', 'Mesh')(resource('mesh', {}))
-    await expect(1, 'intention create -deny -replace shop_web shop_pay', /shop\/pay in cluster "dc1\/blue"/)
     const mesh = { ...JSON.parse(await stored('mesh/mesh')), AllowEnablingPermissiveMutualTLS: true }
     await expect(1, 'config write -', /kubectl edit mesh --namespace shop mesh/, mesh)
     await expect(1, 'config delete -kind mesh -name mesh', /If it is gone, add -force/)

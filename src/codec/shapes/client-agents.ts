@@ -5,7 +5,7 @@ import { bool, int, list, map, string, struct } from '../schema/schema.ts'
 import { ACLPolicy } from './acl.ts'
 
 /** Where the HTTP API's responses depend on the servers' configuration. */
-export const ResponseOptions = struct('ResponseOptions', {
+const ResponseOptions = struct('ResponseOptions', {
   RejectsCARoots: bool,
   /** Client agents of 0.6.0 read this field and the rest, which are always true. */
   NumericJWKSTimeout: bool,
@@ -14,7 +14,6 @@ export const ResponseOptions = struct('ResponseOptions', {
   VerifiesOriginatedTLS: bool,
   RefusesUncheckedEdits: bool,
 })
-export type ResponseOptions = ReturnType<typeof ResponseOptions.of>
 
 /** The settings of a server that its client agents must share. */
 export const ServerSettings = struct('ServerSettings', {

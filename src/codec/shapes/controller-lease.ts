@@ -91,6 +91,5 @@ export type ControllersReply = ReturnType<typeof ControllersReply.of>
 export const ControllerWaitResult = struct('ControllerWaitResult', {
   Obstacle: string,
   Term: string,
-  IsUnsupported: bool,
 })
 export type ControllerWaitResult = ReturnType<typeof ControllerWaitResult.of>

@@ -92,8 +92,6 @@ export const ProxyLoad = struct('ProxyLoad', {
   IsRefusing: bool,
   /** Identifies the server's release. */
   Build: string,
-  /** Hashes of the services whose sidecars have reported calls to pod IPs to this server. */
-  PodDialers: list(string),
   /** The number of xDS streams that the server has admitted since it started. */
   Started: int,
 })

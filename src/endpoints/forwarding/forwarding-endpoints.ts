@@ -7,7 +7,7 @@
  */
 import { sleep } from '#base'
 import { BlockingQueryLimiter, blockingQueryClientKey, DecodedReplyCache, QUERY_CACHE_LIMITS } from '#cache'
-import { decode, encode, type QueryMeta, ResponseOptions, SNAPSHOT_OP, SnapshotRequest } from '#codec'
+import { decode, encode, type QueryMeta, SNAPSHOT_OP, SnapshotRequest } from '#codec'
 import type { AclSettingsAndTokens } from '../acl-settings.ts'
 import { datacenterFromArgs, describeLocalToken, rpcServiceName, scopeOf, withFallbackToken } from '../addressing.ts'
 import type { ConsistencyMode, Endpoints, ServedResult, Snapshots } from '../endpoints-interface.ts'
@@ -101,11 +101,6 @@ export class ForwardingEndpoints implements Endpoints {
 
   get rejectsCaRoots(): boolean {
     return this.#settings.learned?.Responses.RejectsCARoots ?? false
-  }
-
-  /** The servers' options, or the agent's own if it has never reached a Hanse server. */
-  get responses(): ResponseOptions {
-    return this.#settings.learned?.Responses ?? this.#options.responses ?? ResponseOptions.zero()
   }
 
   get bootstrapDefaults(): Endpoints['bootstrapDefaults'] {

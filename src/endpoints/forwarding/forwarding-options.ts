@@ -4,7 +4,6 @@
 
 import type { Clock, Logger, Metrics, Random } from '#base'
 import type { RemoteReadCacheLimits } from '#cache'
-import type { ResponseOptions } from '#codec'
 import type { AclSettingsAndTokens } from '../acl-settings.ts'
 import type { AuditLog } from '../audit/audit-log.ts'
 import type { QueryTimeouts } from '../timeouts.ts'
@@ -28,7 +27,6 @@ export interface ForwardingEndpointsOptions {
   readonly metrics: Metrics
   /** `limits.kv_max_value_size`: maximum size of a KV value, in bytes. */
   readonly maxValueBytes?: number
-  readonly responses?: ResponseOptions
   readonly bootstrapDefaults?: Readonly<Record<string, boolean>>
   readonly waits?: QueryTimeouts
   /** Unset if the audit log is off. */

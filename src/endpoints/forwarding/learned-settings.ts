@@ -53,9 +53,6 @@ export class LearnedSettings {
       get rejectsUnknownFields() {
         return own.rejectsUnknownFields || learned()?.RejectsUnknownACLFields === true
       },
-      get rejectsRepeatedKeys() {
-        return own.rejectsRepeatedKeys || learned()?.RejectsRepeatedKeys === true
-      },
       get restrictsAddressClaims() {
         return learned()?.RestrictsAddressClaims ?? own.restrictsAddressClaims
       },

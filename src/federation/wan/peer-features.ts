@@ -26,7 +26,7 @@ type Tags = Readonly<Record<string, string>>
 
 /** Whether a server advertises a feature. */
 export const supports = (member: { readonly tags: Tags }, feature: PeerFeature): boolean =>
-  member.tags[FEATURE_TAGS[feature] ?? 'ft_bl'] === '1'
+  member.tags[FEATURE_TAGS[feature]] === '1'
 
 /** Servers of 0.6.0 read a tag for each extension. */
 const SINGLE_EXTENSION_TAGS = ['ft_cd', 'ft_nw', 'ft_tr', 'ft_ir', 'ft_sr', 'ft_tn', 'ft_le', 'ft_ps']
