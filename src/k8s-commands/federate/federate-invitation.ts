@@ -35,10 +35,7 @@ export async function createInvitationInPrimary(
     ...(isOutboundOnly && { OutboundOnly: true }),
     ...(prefixes.length > 0 && { ConfigWritePrefixes: prefixes }),
   }
-  const { Invitation, OutboundOnly } = await client.send('PUT', INVITATION, { body })
-  if (isOutboundOnly && !OutboundOnly)
-    throw new Error("-outbound-only needs Hanse 0.4.0 or later on the primary's servers")
-  return Invitation
+  return (await client.send('PUT', INVITATION, { body })).Invitation
 }
 
 const describePrefixes = (prefixes: readonly string[]): string =>

@@ -79,7 +79,7 @@ export const callerAddressCheck = (here: StartedCluster): CallCheck => ({
       return passed(`the server saw the client's IP, ${Caller}`)
     const [ofKernel] = checkTransparency([server], () => [], settings.injection)
     const isRequested = server.spec.initContainers?.some(({ command }) =>
-      command?.some((word) => word.startsWith('-preserve-caller-ip=')),
+      String(command).includes('-preserve-caller-ip='),
     )
     const advice = !isRequested
       ? {
