@@ -46,7 +46,11 @@ test('the rounds for a primary without blocks do not show that the gateways work
   const world = await federation(['dc1', 'dc2'])
   const { state, endpoints } = world.of('dc2')
   const locator = { replicationSucceeded: t.mock.fn(), replicationFailed() {} }
-  const copies = createReplicators(state, { ...dependencies, locator, primaryLacks: (each) => each === 'blocks' })
+  const copies = createReplicators(state, {
+    ...dependencies,
+    locator,
+    primaryLacks: (each) => each === 'hanseExtensions',
+  })
   t.after(() => {
     copies.stop()
     return world.close()

@@ -175,7 +175,7 @@ export class ReplicationManager {
     replicate(configEntryReplicationSpec(state, listEntries))
     replicate(
       blockReplicationSpec(state, async (minIndex, round) => {
-        if (primaryLacks('blocks')) {
+        if (primaryLacks('hanseExtensions')) {
           if (minIndex > 0) await sleep(clock, FEATURE_POLL_MS, round.signal)
           // A primary that was rolled back has lifted nothing.
           return { index: 1, items: readFederationBlocks(state), isCurrent: true }
@@ -357,7 +357,7 @@ export class ReplicationManager {
       confirmPrimary: (signal) => identity.confirm(endpoints, signal),
       term,
       onRound: (error) => {
-        // With a primary that predates blocks, their rounds succeed without a request.
+        // With a primary that runs Consul, their rounds succeed without a request.
         if (type.name === BLOCK_REPLICATION) return
         if (error === undefined) locator.replicationSucceeded()
         // Only network errors count as gateway failures. An ACL denial by the primary or a missing replication token

@@ -57,7 +57,7 @@ function readLocalService(tx: ReadTx, service: string): LocalService | undefined
       SharesIntentionsWith: record.SharesIntentionsWith,
       Audit: isAuditedService(tx, record),
     })
-  return { names, kubernetes, isClientOnly: isClientOnlyService(tx, service) }
+  return { names, kubernetes, isClientOnly: isClientOnlyService(tx, service) === true }
 }
 
 const listAllServices = (tx: ReadTx): readonly string[] =>

@@ -16,7 +16,7 @@ export async function requireCurrentPrimary(core: TrustCore, summaries: TrustSum
   // Read first, so that a current primary has at least this history.
   const history = core.record()?.History
   // The first entry is the creation of the record, which no backup of this lineage lacks.
-  if (history?.Primary !== primary || history.Count < 2 || !core.primarySupportsTrust) {
+  if (!history || history.Primary !== primary || history.Count < 2 || !core.primarySupportsTrust) {
     if (state.read(isPrimaryOutdated).value) await state.write((tx) => tx.deleteTrustSecret(OUTDATED_PRIMARY_KEY))
     return
   }
