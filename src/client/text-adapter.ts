@@ -3,8 +3,7 @@
  *
  * Frozen: these patterns match released texts. A new problem or hop sets its fields where it is created.
  */
-import { failureReasonOf, type HopCode, type ProblemData, type ProblemReason, problemDataOf } from './problem-data.ts'
-import type { CallDiagnosisHop } from './response-schemas.ts'
+import { failureReasonOf, type ProblemData, type ProblemReason, problemDataOf } from './problem-data.ts'
 
 /** By problem code. Each group has the name of its field. */
 const FIELDS: readonly (readonly [code: RegExp, text: RegExp])[] = [
@@ -50,31 +49,4 @@ export function resolveProblemData(
     Proxy: id === undefined ? '' : `${node}/${id}`,
     Certificate: CERTIFICATES.find(([, text]) => Message.includes(text))?.[0] ?? '',
   })
-}
-
-const COMMANDS: readonly (readonly [HopCode, string])[] = [
-  ['NOT_IN_MESH', 'services register'],
-  ['GATEWAY_DOWN', 'connect proxy -gateway'],
-  ['PROXY_NOT_RUNNING', 'connect proxy'],
-  ['PROXY_NOT_CURRENT', 'connect status'],
-  ['CALLS_FAILING', 'traffic'],
-  ['PROXY_LACKS_ENDPOINTS', 'acl token'],
-  ['FEDERATION_PROBLEM', 'federation status'],
-  ['FEDERATION_PROBLEM', 'catalog datacenters'],
-]
-
-function hopCodeOf({ Name, Text, Hint, Command }: CallDiagnosisHop): HopCode | '' {
-  if (Name === 'upstream') return ''
-  if (Name === 'traffic' && Hint.includes('service-defaults/')) return 'SERVICE_NOT_HTTP'
-  if (Name === 'gateway' && Hint.includes('proxy-defaults')) return 'GATEWAY_BYPASSED'
-  if (Name === 'endpoints' && Text.includes(' reports: Pod "')) return 'POD_NOT_READY'
-  return COMMANDS.find(([, words]) => Command.startsWith(`hanse ${words}`))?.[0] ?? ''
-}
-
-/** Gives a hop without a code the one that its texts reveal. @param destination - the called service */
-export function withHopCode(hop: CallDiagnosisHop, destination: string): CallDiagnosisHop {
-  if (hop.Code !== '' || hop.State === 'works') return hop
-  if (hop.Name !== 'intention' || hop.State !== 'broken') return { ...hop, Code: hopCodeOf(hop) }
-  const Service = /^hanse intention create .* ([\w.-]+)$/.exec(hop.Command)?.[1] ?? destination
-  return { ...hop, Service, Code: hop.Text.includes(` to "${Service}"`) ? 'INTENTION_DENIES' : 'INTENTION_MISSING' }
 }

@@ -23,11 +23,11 @@ const ENTRIES = [
 /** Writes the data. Each block overrides an allow. */
 export async function fillEnforcement(client: HttpClient): Promise<void> {
   for (const body of ENTRIES) await client.expect('PUT', '/v1/config', { body })
-  for (const body of [
-    { SourceName: 'web', DestinationName: 'db', Description: 'stolen' },
-    { SourceName: 'web', SourceDatacenter: 'dc1', DestinationName: 'orders', Local: true },
+  for (const query of [
+    { source: 'web', destination: 'db', description: 'stolen' },
+    { source: 'web', 'source-datacenter': 'dc1', destination: 'orders', local: true },
   ])
-    await client.expect('PUT', BLOCKS, { body })
+    await client.expect('PUT', BLOCKS, { query })
 }
 
 /** The API paths that show the data, beyond the lists of config entries. */

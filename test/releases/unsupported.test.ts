@@ -2,9 +2,10 @@
  * The last release that cannot run beside this one: in the own datacenter, and in another.
  */
 import assert from 'node:assert/strict'
-import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { Metrics } from '#base'
+import { openSqlite } from '#store'
 import { readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -24,7 +25,10 @@ test('a server refuses to start beside a live server of 0.5.0 in its datacenter,
   await eventually('the server exits', () => assert.ok(!current.running, current.output))
   assert.equal((await current.ended).code, 1, current.output)
   assert.match(current.output, /before 0\.6\.0: "earlier".*upgrade all servers to 0\.6\.0 first, or stop all servers/s)
-  assert.equal(existsSync(join(bed.root, 'current', 'data', 'store')), false)
+  const store = await openSqlite({ directory: join(bed.root, 'current', 'data', 'store'), metrics: new Metrics() })
+  const keys: string[] = []
+  await store.load((batch) => keys.push(...batch.map(({ key }) => key))).finally(() => store.close())
+  assert.deepEqual(keys, [])
 })
 
 test('a datacenter of 0.5.0 counts as Consul, and is a problem until it is upgraded', async (context) => {

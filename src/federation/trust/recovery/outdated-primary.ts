@@ -16,11 +16,12 @@ export async function requireCurrentPrimary(core: TrustCore, summaries: TrustSum
   // Read first, so that a current primary has at least this history.
   const history = core.record()?.History
   // The first entry is the creation of the record, which no backup of this lineage lacks.
-  if (!history || history.Primary !== primary || history.Count < 2 || !core.primarySupportsTrust) {
+  if (history?.Primary !== primary || history.Count < 2 || !core.primarySupportsTrust) {
     if (state.read(isPrimaryOutdated).value) await state.write((tx) => tx.deleteTrustSecret(OUTDATED_PRIMARY_KEY))
     return
   }
-  const isOutdated = hasForgottenTrust(primary, (await summaries.request(primary)).History, history)
+  const summary = await summaries.request(primary)
+  const isOutdated = summary !== undefined && hasForgottenTrust(primary, summary.History, history)
   if (isOutdated !== state.read(isPrimaryOutdated).value) {
     await state.write((tx) =>
       isOutdated
