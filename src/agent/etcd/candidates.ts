@@ -1,3 +1,6 @@
+/**
+ * Encodes and parses the LAN gossip tag in which each server advertises the phase of its etcd member. No I/O.
+ */
 import type { Member } from '#gossip'
 
 /** Name of the LAN gossip tag. */

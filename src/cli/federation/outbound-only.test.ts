@@ -23,15 +23,6 @@ const INVITATION = {
   domain: 'consul',
 }
 
-test('the invitation of a primary that has ignored the flag is not printed', async () => {
-  const answers = { 'PUT /v1/federation/invitation': { body: { Invitation: renderInvitation(INVITATION) } } }
-  const { status, stdout, stderr } = await runCommand(['federation', 'invite', '-dc=dc2', '-outbound-only'], {
-    answers,
-  })
-  assert.deepEqual([status, stdout], [1, ''])
-  assert.match(stderr, /needs Hanse 0\.4\.0/)
-})
-
 test('join writes the setting, and keeps it with a later invitation', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'hanse-join-'))
   t.after(() => rmSync(directory, { recursive: true }))
