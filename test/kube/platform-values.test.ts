@@ -225,7 +225,11 @@ test('preflight prints the values that the user has not set', async (t) => {
   await dc1.model(t, [cilium({ 'kube-proxy-replacement': 'true' })], 'v1.33.1+k3s1')
   const preflight = async (...set: string[]) =>
     JSON.stringify(
-      await runPreflightChecks({ ...RELEASE, valuesFiles: [], set }, { tools: dc1, clock: systemClock }, false),
+      await runPreflightChecks(
+        { ...RELEASE, valuesFiles: [], set: ['global.tls.enabled=true', ...set] },
+        { tools: dc1, clock: systemClock },
+        false,
+      ),
     )
   assert.match(await preflight(), /socketLB\.hostNamespaceOnly.*--set meshGateway\.service\.port=8443/)
   assert.doesNotMatch(await preflight('meshGateway.service.port=444'), /Traefik/)
@@ -256,12 +260,9 @@ test('an unknown cloud gets no load balancer if the user has asked for an intern
 
 test('a pending load balancer gets a hint', async (t) => {
   await dc1.model(t, [], 'v1.33.1+k3s1')
-  const output = await federate({ defaults: '0.3' })
-  assert.match(
-    output,
-    /Traefik.*\n.*port=8443[\s\S]*Warning: dc1: .*pending\n.*no Events[\s\S]*Timed out.*\n.*\n.*-primary-set/,
-  )
-  assert.equal(await dc1.gateway('.spec.ports[0].port'), '443')
+  const output = await federate({})
+  assert.match(output, /port=8443[\s\S]*Warning: dc1: .*pending\n.*no Events[\s\S]*Timed out.*\n.*\n.*-primary-set/)
+  assert.equal(await dc1.gateway('.spec.ports[0].port'), '8443')
 })
 
 test('a new flag changes a pending load balancer, whose Events are shown', async (t) => {

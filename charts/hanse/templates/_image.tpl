@@ -36,10 +36,16 @@ chart, and "hanse:0.1.0", a stored default that "helm upgrade --reuse-values" ca
 {{- define "hanse.repositoryOf" -}}{{- regexReplaceAll "(:[^/@]*)?(@.*)?$" . "" -}}{{- end -}}
 
 {{/*
-The installed release's image. Empty if Helm has no cluster access, as with "helm template". It comes from the controller's settings, because
-an admission policy may have rewritten a workload's image.
+The installed release's image. Empty if Helm has no cluster access, as with "helm template". The controller's settings come first, because
+an admission policy may have rewritten a workload's image. The Deployment serves if they were deleted; Consul's chart can have one of the same name.
 */}}
 {{- define "hanse.runningImage" -}}
-{{- $config := lookup "v1" "ConfigMap" .Release.Namespace (print (include "hanse.name" .) "-controller-config") -}}
-{{- dig "data" "further.json" "{}" $config | fromJson | dig "injection" "image" "" -}}
+{{- $name := print (include "hanse.name" .) "-controller" -}}
+{{- $settings := dig "data" "further.json" "{}" (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-config")) | fromJson -}}
+{{- with dig "injection" "image" "" $settings -}}{{- . -}}
+{{- else -}}
+{{- range dig "spec" "template" "spec" "containers" list (lookup "apps/v1" "Deployment" .Release.Namespace $name) -}}
+{{- if contains "k8s controller" (concat (.command | default list) (.args | default list) | join " ") -}}{{- .image -}}{{- end -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
