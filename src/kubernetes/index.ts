@@ -47,7 +47,6 @@ export {
   ignoredValuesIn,
   lowMemoryLimitsIn,
   releaseRecordName,
-  unsetDefaultsWarningIn,
 } from './controller/release-record.ts'
 export { MESSAGE_DEDUP_WINDOW_MS } from './controller/repeat-filter.ts'
 export { checkOwnServerCertificate } from './controller/secrets/own-certificate.ts'

@@ -49,10 +49,6 @@ export function ignoredValuesIn(record: ConfigMap | undefined): readonly string[
 export const lowMemoryLimitsIn = (record: ConfigMap | undefined): readonly string[] =>
   record?.data?.['low-memory']?.slice(0, MAX_WARNING_CHARACTERS).match(/.+/g) ?? []
 
-/** The record's warning that `global.defaults` is unset, if any. */
-export const unsetDefaultsWarningIn = (record: ConfigMap | undefined): string | undefined =>
-  record?.data?.['unset-defaults']?.slice(0, MAX_WARNING_CHARACTERS) || undefined
-
 /**
  * Writes or clears the Warning Event about values without effect. The Event is about the record, not the servers'
  * Service, whose Events count as failures in `hanse k8s status`.
