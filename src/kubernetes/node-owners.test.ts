@@ -88,7 +88,7 @@ test("agents and controllers never remove each other's registrations", { timeout
     })
     const { SecretID } = await call('PUT', 'acl/token', { Policies: [{ ID: policy.ID }] })
     const agent = await servers.startClientAgent(name, {
-      acl: { enabled: true, tokens: { agent: SecretID } },
+      acl: { enabled: true, default_policy: 'deny', tokens: { agent: SecretID } },
       node_meta: { 'synthetic-node': 'true', 'external-source': 'kubernetes' },
       gossip_lan: { gossip_interval: '50ms' },
       performance: { leave_drain_time: '0s' },

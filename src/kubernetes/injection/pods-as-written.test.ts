@@ -196,17 +196,17 @@ test("the application's own Prometheus annotations lead to its metrics, with and
   }
 })
 
-test("a flat pod's metrics and preStop hook stay behind mTLS unless the pod asks", () => {
+test("a pod's metrics and preStop hook need no mTLS unless the pod opts out", () => {
   const own = { 'prometheus.io/scrape': 'true', 'prometheus.io/port': '9102' }
   const hook = { lifecycle: { preStop: { httpGet: { path: '/quit', port: 8080 } } } }
   const namespaced = contextOf({ qualifiedNames: true })
   const both = ['20900 request 8080/quit', '20299 scrape 9102/metrics']
   const exposing = (value: string) =>
     podWith(hook, { ...own, 'transparent-proxy-expose-metrics': value, 'transparent-proxy-expose-prestop': value })
-  const flat = stored(podWith(hook, own))
+  const flat = stored(exposing('false'))
   assert.deepEqual(listenersOf(flat), [])
   assert.partialDeepStrictEqual(flat, { metadata: { annotations: own }, spec: { containers: [hook] } })
-  assert.match(warningsOf(podWith(hook, own)), /expose-prestop.*\n.*expose-metrics/)
+  assert.deepEqual(listenersOf(stored(podWith(hook, own))), both)
   assert.deepEqual(listenersOf(stored(exposing('true'))), both)
   assert.equal(warningsOf(exposing('true')), '')
   assert.deepEqual(listenersOf(stored(podWith(hook, own), namespaced)), both)
@@ -216,8 +216,8 @@ test("a flat pod's metrics and preStop hook stay behind mTLS unless the pod asks
     /metrics-url=.*?:(\d+)/.exec(
       String(commandOf(stored(podWith({}, { ...own, 'enable-metrics': 'true', ...more }), context), 0)),
     )?.[1]
-  assert.equal(mergedPort({}), undefined)
-  assert.equal(mergedPort({ 'enable-metrics-merging': 'true' }), '8080')
+  assert.equal(mergedPort({ 'transparent-proxy-expose-metrics': 'false' }), undefined)
+  assert.equal(mergedPort({ 'enable-metrics-merging': 'true', 'transparent-proxy-expose-metrics': 'false' }), '8080')
   assert.equal(mergedPort({}, namespaced), '9102')
   assert.equal(mergedPort({ 'transparent-proxy-expose-metrics': 'false' }, namespaced), undefined)
   assert.equal(mergedPort({ 'prometheus.io/port': '', 'prometheus-scrape-port': '8080' }, namespaced), undefined)

@@ -14,7 +14,7 @@ test('a pod keeps its default port, and a port of the Service with another targe
     const cluster = new TestCluster().put(testService('a/api', ports), flatPod('a/api-1', fields))
     return [...cluster.sidecarTexts('a/api-1'), ...cluster.records('a/api')]
   }
-  const plain = ['api:8080', 'api 10.2.0.1 80>* AnyPort']
+  const plain = ['api:8080', 'api 10.2.0.1 80>*']
   assert.deepEqual(outcome([{ port: 80, targetPort: 'http', appProtocol: 'http' }], {}), plain)
   assert.deepEqual(outcome([{ port: 80, targetPort: 8080 }], { ports: {} }), plain)
   assert.deepEqual(
@@ -25,7 +25,7 @@ test('a pod keeps its default port, and a port of the Service with another targe
       ],
       {},
     ),
-    plain,
+    ['api:8080', 'api 10.2.0.1 80>* AnyPort'],
   )
   // Consul ignores targetPort, so manifests written for it may have a wrong one.
   assert.deepEqual(outcome([{ port: 80 }, { port: 443 }], {}), plain)
@@ -53,7 +53,7 @@ test('a second Service leads only to the pods that it selects, and keeps its mes
   )
   assert.deepEqual(cluster.sidecarTexts('a/web-1'), ['web:8080 80#*=8080 9090#=9090'])
   const records = () => [...cluster.records('a/web-canary'), ...cluster.records('a/web-metrics')]
-  const expected = ['web 10.2.0.1 80>80#* AnyPort', 'web 10.2.0.1 9090>9090#']
+  const expected = ['web 10.2.0.1 80>80#*', 'web 10.2.0.1 9090>9090#']
   assert.deepEqual(records(), expected)
   cluster.deletePod('a/web-1')
   assert.deepEqual(records(), expected)
@@ -65,7 +65,7 @@ test('a headless Service beside the usual one does not take the ClusterIP away',
     testService('a/cache-main'),
     flatPod('a/cache-0', { annotations: { 'connect-service': 'cache' } }),
   )
-  assert.deepEqual(cluster.records('a/cache-main'), ['cache 10.2.0.1 80>80#* AnyPort DialedDirectly'])
+  assert.deepEqual(cluster.records('a/cache-main'), ['cache 10.2.0.1 80>80#* DialedDirectly'])
   assert.deepEqual(cluster.records('a/cache-headless'), ['cache - 8080>* AnyPort DialedDirectly'])
 })
 
@@ -75,17 +75,14 @@ test('a name that several namespaces use is reported, and each ClusterIP stays w
     testService('test/orders'),
     flatPod('prod/orders-1'),
   )
-  assert.deepEqual(cluster.records('test/orders'), ['orders 10.2.0.1 80>ns-test* AnyPort'])
+  assert.deepEqual(cluster.records('test/orders'), ['orders 10.2.0.1 80>ns-test*'])
   cluster.put(flatPod('test/orders-1'))
   assert.deepEqual(cluster.sidecarTexts('prod/orders-1'), ['orders:8080 ns-prod*=8080'])
-  assert.deepEqual(cluster.records('prod/orders'), ['orders 10.2.0.1 80>ns-prod* AnyPort'])
+  assert.deepEqual(cluster.records('prod/orders'), ['orders 10.2.0.1 80>ns-prod*'])
   assert.match(cluster.problem('prod/orders'), /"orders" is also used in namespace test\./)
   cluster.deletePod('test/orders-1')
   assert.deepEqual(cluster.sidecarTexts('prod/orders-1'), ['orders:8080'])
-  assert.deepEqual(
-    [cluster.records('prod/orders'), cluster.problem('prod/orders')],
-    [['orders 10.2.0.1 80>* AnyPort'], ''],
-  )
+  assert.deepEqual([cluster.records('prod/orders'), cluster.problem('prod/orders')], [['orders 10.2.0.1 80>*'], ''])
 })
 
 test('a ClusterIP that callers reach through kube-proxy stays outside the mesh', () => {

@@ -22,7 +22,7 @@ test('each TCP port of a Service leads to its targetPort, by number or by name, 
     testService('shop/api', ports, spec),
     testPod('shop/api-1', { ports: { stats: 9, http: 8080 } }),
   )
-  assert.deepEqual(cluster.sidecarTexts('shop/api-1'), ['shop_api:8080 web*/http=8080 rpc/http2=9090 tls=443'])
+  assert.deepEqual(cluster.sidecarTexts('shop/api-1'), ['shop_api:8080 web*/http=8080 rpc/http2=9090 tls=443 pod-9=9'])
   assert.deepEqual(cluster.records('shop/api'), [
     'shop_api 10.2.0.1,fd00::1 80>*/http 90>rpc/http2 443>tls SessionAffinity',
   ])
@@ -182,7 +182,7 @@ test('a pod cannot take a name of another namespace, a reserved name, or a Servi
   }
   // A flat pod that was running when the setting was switched on keeps its name and its ClusterIP.
   cluster.put(testPod('a/old', { isFlat: true, labels: { app: 'pay' } }), testPod('a/pay-1', { isReady: false }))
-  assert.deepEqual(cluster.records('a/pay'), ['a_pay - 80>*', 'pay 10.2.0.1 80>* AnyPort'])
+  assert.deepEqual(cluster.records('a/pay'), ['a_pay - 80>*', 'pay 10.2.0.1 80>*'])
   assert.deepEqual(cluster.put(testPod('a/pay-1')).records('a/pay'), ['a_pay 10.2.0.1 80>*'])
 })
 
@@ -216,7 +216,7 @@ test('during a migration a restarted pod has both names, and the step decides wh
   const prepare = namespaced('prepare').put(...objects, testPod('a/api-old', { isFlat: true }))
   assert.deepEqual(prepare.sidecarTexts('a/api-old'), ['api:8080'])
   assert.deepEqual(prepare.sidecarTexts('a/api-new'), ['api:8080', 'a_api:8080'])
-  assert.deepEqual(prepare.records('a/api'), ['a_api - 80>*', 'api 10.2.0.1 80>* AnyPort'])
+  assert.deepEqual(prepare.records('a/api'), ['a_api - 80>*', 'api 10.2.0.1 80>*'])
   const switched = namespaced('switch').put(...objects)
   assert.deepEqual(switched.sidecarTexts('a/api-new'), ['a_api:8080', 'api:8080'])
   assert.deepEqual(switched.records('a/api'), ['a_api 10.2.0.1 80>*'])

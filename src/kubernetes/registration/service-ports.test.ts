@@ -53,9 +53,9 @@ test('sidecars keep their name for a renamed port until another port takes it', 
   cluster.put(testService('a/api', [HTTP, GRPC]), testPod('a/api-1')).sync()
   for (const name of ['rpc', 'calls']) {
     cluster.put(testService('a/api', [HTTP, { ...GRPC, name }]))
-    assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>*/http 90>grpc-api/grpc'])
+    assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>*/http 90>grpc-api'])
     assert.equal(cluster.published.get('a/api')?.[0]?.Ports?.[1]?.PortName, name)
-    assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api:8080 http*/http=8080 grpc-api/grpc=9090'])
+    assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api:8080 http*/http=8080 grpc-api=9090'])
   }
   cluster.put(testService('a/api', [HTTP, { ...GRPC, name: 'calls' }, { name: 'grpc-api', port: 91 }]))
   assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>*/http 90>calls 91>grpc-api/grpc'])

@@ -23,6 +23,7 @@ import { Application, callAsGuest, callUpstream, type Identity } from './calls.t
 
 const MANAGEMENT = 'c0000000-0000-4000-8000-00000000000a'
 const HOSTS = { s1: '10.1.0.1', s2: '10.1.0.2', s3: '10.1.0.3', app: '10.1.0.10', edge: '10.1.0.11', s4: '10.2.0.1' }
+const VERIFIES_SERVERS = { verify_outgoing: true, verify_server_hostname: true }
 const ACL = { enabled: true, default_policy: 'deny' }
 const SERVERS = ['s1', 's2', 's3'] as const
 const PORTS = { http: 8500, dns: 8600, server: 8300, serf_lan: 8301, serf_wan: 8302, grpc: 8502 }
@@ -129,7 +130,7 @@ export class World {
     const { SecretID } = ACLToken.fromJson(await this.write('PUT', '/v1/acl/token', identity), '', SKIP_UNKNOWN)
     const agent = await this.#makeAgent(node, {
       ...{ server: false, connect: undefined, primary_datacenter: undefined, ports: { grpc: PORTS.grpc } },
-      tls: { defaults: { ca_file: join(this.bed.root, node, 'ca.pem') } },
+      tls: { defaults: { ca_file: join(this.bed.root, node, 'ca.pem') }, internal_rpc: VERIFIES_SERVERS },
       auto_encrypt: { tls: true },
       acl: { ...ACL, tokens: { agent: SecretID } },
     })

@@ -61,7 +61,7 @@ test('the condition says whether anything enforces a ServiceIntentions', { timeo
     const spec = { destination, sources: [{ name: '*', namespace: '*', action: 'deny' }] }
     const object = { metadata: { name: 'rules', namespace }, spec, status: { conditions: [SYNCED] } }
     const repeatFilter = new MessageDeduplicator(systemClock)
-    const status = new ResourceStatusWriter(kind, false, { ...dependencies, repeatFilter })
+    const status = new ResourceStatusWriter(kind, { ...dependencies, repeatFilter })
     status.track([object])
     const naming = { ...NAMING_MODES[mode], releaseNamespace: 'consul', reservedNames: [] }
     const reporter = new CoverageReporter(kind, naming, informers, status)
@@ -70,7 +70,7 @@ test('the condition says whether anything enforces a ServiceIntentions', { timeo
     return async () => {
       const isWaiting = await reporter.report([object], client)
       const stored: Partial<CustomResourceObject> = kube.objects.get(path) ?? object
-      const [synced, own] = stored.status?.conditions ?? []
+      const [synced, own] = stored.status?.conditions?.filter(({ type }) => type !== 'Published') ?? []
       assert.deepEqual(synced, SYNCED)
       return `${isWaiting ? 'waiting ' : ''}${own ? `${own.status} ${own.reason} ${own.message}` : ''}`.trim()
     }

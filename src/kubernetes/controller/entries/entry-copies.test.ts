@@ -131,7 +131,7 @@ test('the same resources in two clusters', { timeout: 120_000 }, async (context)
     assert.match(await apply('dc1', allowing('shop')), /"True"/)
     assert.match(await apply('dc2', allowing('shop')), /"True".*identical/)
     assert.match(await apply('dc1', allowing('cart')), /"True"/)
-    assert.match(await apply('dc2', allowing('shop')), /"False".*dc2.*differs.*dc1.*team_cart.* stays allowed/)
+    assert.match(await apply('dc2', allowing('shop')), /"Published","status":"False".*dc2.*differs.*dc1/)
     assert.match(await apply('dc2', allowing('cart')), /"True"/)
     await remove('dc1')
     await expectAllowedIn('cart', ['dc2'])
@@ -175,7 +175,8 @@ test('the same resources in two clusters', { timeout: 120_000 }, async (context)
     for (const cluster of ['dc1', 'dc2'] as const) await apply(cluster, allowing('shop'), adopting)
     await apply('dc1', allowing('cart'), adopting)
     assert.match(await apply('dc2', allowing('shop'), adopting), /"False"/)
-    await expectAllowedIn('cart', ['dc1', 'dc2'])
+    assert.deepEqual(await storedSources(), ['team_cart allow'])
+    await expectAllowedIn('cart', ['dc1'])
   })
 
   await context.test('a revoked cluster inherits nothing, and loses what it has inherited', async () => {
@@ -193,23 +194,21 @@ test('the same resources in two clusters', { timeout: 120_000 }, async (context)
     await expectAllowedIn('shop', [])
   })
 
-  await context.test(
-    'a rejected edit keeps the last good version, except for the callers that it shuts out',
-    async () => {
-      const permissions = [{ action: 'allow', http: { pathRegex: '(' } }]
-      const invalid = withSources(
-        { name: 'shop', permissions },
-        { name: 'cart', action: 'deny' },
-        { name: 'new', action: 'allow' },
-      )
-      for (const cluster of ['dc2', 'dc1'] as const) {
-        await apply(cluster, allowing('shop', 'cart', 'old'))
-        await assert.rejects(apply(cluster, invalid), /the last accepted version stays in effect, except/)
-        await expectAllowedIn('shop', [cluster, 'dc2'])
-        for (const source of ['cart', 'old', 'new']) await expectAllowedIn(source, [])
-      }
-    },
-  )
+  await context.test('a rejected edit admits only the callers whose rules could be applied', async () => {
+    const permissions = [{ action: 'allow', http: { pathRegex: '(' } }]
+    const invalid = withSources(
+      { name: 'kept', action: 'allow' },
+      { name: 'shop', permissions },
+      { name: 'cart', action: 'deny' },
+      { name: 'new', action: 'allow' },
+    )
+    for (const cluster of ['dc2', 'dc1'] as const) {
+      await apply(cluster, allowing('kept', 'shop', 'cart', 'old'))
+      await assert.rejects(apply(cluster, invalid), /the last accepted version stays in effect, except/)
+      for (const source of ['kept', 'new']) await expectAllowedIn(source, [cluster, 'dc2'])
+      for (const source of ['shop', 'cart', 'old']) await expectAllowedIn(source, [])
+    }
+  })
 
   await context.test('a rejected edit gives no caller more than it had', async () => {
     const only = (http: object) => [{ action: 'allow', http }]
@@ -222,7 +221,10 @@ test('the same resources in two clusters', { timeout: 120_000 }, async (context)
       withSources({ name: '*', action: 'allow' }, { name: 'cart', permissions: only({ pathPrefix: '/public' }) }),
     )
     await assert.rejects(apply('dc1', withSources({ name: 'shop', permissions: only({ pathRegex: '(' }) })))
-    assert.deepEqual(await storedSources(), ['team_cart deny', 'team_shop allow'])
+    for (const source of ['team_cart', 'team_shop', 'team_other']) {
+      const query = { source, destination: 'team_stock' }
+      assert.deepEqual(await dc1.client.json('GET', '/v1/connect/intentions/check', { query }), { Allowed: false })
+    }
   })
 
   await context.test('revoking a grant lifts no deny of an inherited entry', async () => {

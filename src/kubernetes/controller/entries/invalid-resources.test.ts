@@ -119,7 +119,7 @@ test('unchecked resources', { timeout: 60_000 }, async (context) => {
 
   await context.test('an outage whose message changes does not rewrite the conditions each time', async () => {
     const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === 'ServiceDefaults') ?? assert.fail()
-    const [status, object] = [new ResourceStatusWriter(kind, true, dependencies), resource('web', {})]
+    const [status, object] = [new ResourceStatusWriter(kind, dependencies), resource('web', {})]
     status.track([object])
     const before = kube.requests.length
     for (let port = 1; port <= 5; port++) {

@@ -192,7 +192,7 @@ test('clusters that share a datacenter', { timeout: 120_000 }, async (context) =
       dc2.client.json('GET', '/v1/connect/intentions/check', { query: { source, destination: 'stock' } })
     for (const owner of ['dc2/b', 'dc2/a']) assert.match(await apply(owner, allow('shop', 'stock')), /"True"/)
     await apply('dc2')
-    assert.match(await apply('dc2/a', allow('cart', 'stock')), /"False".*different cluster.*dc2\/b/)
+    assert.match(await apply('dc2/a', allow('cart', 'stock')), /"False".*different resource in cluster.*dc2\/b/)
     assert.deepEqual([await check('shop'), await check('cart')], [{ Allowed: true }, { Allowed: false }])
     await apply('dc2/b')
     assert.deepEqual([await check('shop'), await check('cart')], [{ Allowed: false }, { Allowed: true }])

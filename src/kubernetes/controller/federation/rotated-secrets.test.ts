@@ -150,7 +150,7 @@ test('a rotation and the Secrets of a release', { timeout: 120_000 }, async (con
     const settings = {
       ...{ server: false, bootstrap_expect: undefined, primary_datacenter: undefined, connect: undefined },
       retry_join: [`127.0.0.1:${world.dc1.ports.serf_lan}`],
-      acl: { tokens: { agent: world.bootstrap } },
+      acl: { enabled: true, default_policy: 'deny', tokens: { agent: world.bootstrap } },
       tls: { defaults: { ca_file: join(root, 'dc1', 'ca.pem') } },
       auto_encrypt: { tls: true },
       leave_on_terminate: true,
