@@ -81,7 +81,7 @@ export function decideNameHold(
   const reason = usage && findNameConflict(usage, namespace)
   if (!usage || reason === undefined || (before === 'held' && !usage.IsInMesh)) return { hold: 'held' }
   const facts = { reason, entry: `${namespace}/${usage.Name}` }
-  if (before === 'none' || (usage.IsInMesh && !usage.CanBeShared))
+  if (before === 'none')
     return {
       hold: 'none',
       problem: nameDenied(`${reason}; an operator can add "${facts.entry}" to syncCatalog.allowedNames`),

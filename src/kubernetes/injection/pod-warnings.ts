@@ -8,7 +8,7 @@ import { CONSUL_DNS, whyDnsRedirectionIsIgnored } from './dns-redirection.ts'
 import { unknownEnvoyFlags } from './envoy-arguments.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import { IDENTITY_FROM_OWNER } from './job-owner.ts'
-import { exposesMetricsWithoutMtls, parsePrometheusAnnotations } from './pod-metrics.ts'
+import { parsePrometheusAnnotations } from './pod-metrics.ts'
 import {
   honorsNamespaceInjectLabel,
   isNamespaceAllowed,
@@ -160,11 +160,6 @@ function* metricsWarnings(pod: InjectablePod, options: PodMeshOptions) {
     yield 'the application\'s HTTPS metrics cannot be merged with the sidecar\'s: set enable-metrics to "false" to scrape the application directly'
   else if (own?.isTls && needsMtls(options, own.port))
     yield `Prometheus cannot reach the HTTPS metrics from outside the mesh: add ${own.port} to transparent-proxy-exclude-inbound-ports`
-  const { enabled, port, program } = options.metrics
-  if (own?.isTls !== false || exposesMetricsWithoutMtls(pod)) return
-  const isHidden = enabled ? program === undefined && own.port !== port : needsMtls(options, own.port)
-  if (isHidden && new AnnotationReader(pod.metadata.annotations).text('transparent-proxy-expose-metrics') === '')
-    yield 'Prometheus cannot scrape the application\'s metrics from outside the mesh: to serve them without mTLS, set transparent-proxy-expose-metrics to "true"'
 }
 
 /** Explains why a pod gets no sidecar although its annotation, its label or its namespace's label asks for one. */

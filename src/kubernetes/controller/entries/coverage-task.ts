@@ -58,7 +58,6 @@ export class CoverageReporter {
     const informers = this.#informers
     await informers?.ready
     const locations = await readServiceLocations(client)
-    if (locations === undefined) throw new Error('the servers do not report where services run')
     const survey = surveySidecars(
       informers?.services.all ?? [],
       informers?.services.slices ?? [],

@@ -8,13 +8,10 @@ export const PEERING_TOKEN = { path: '/v1/peering/token', kind: PeeringWriteRepl
 
 export const peeringPath = (name: string): string => `/v1/peering/${encodeURIComponent(name)}`
 
-/** Reads a peering from the leader; undefined if there is none. @throws if the server cannot know of peerings */
+/** Reads a peering from the leader; undefined if there is none. */
 export async function readPeering(client: HttpClient, name: string): Promise<PeeringInfo | undefined> {
   const resource = { path: `/v1/internal/peering/${encodeURIComponent(name)}`, kind: PeeringInfo }
-  const response = await client.getAllowingNotFound(resource.path)
-  if (response.status === 404 && response.body.length > 0)
-    throw new Error(`cannot read the peering "${name}": upgrade all servers to Hanse 0.6.0 first`)
-  return client.decodeIfFound(resource, response)
+  return client.decodeIfFound(resource, await client.getAllowingNotFound(resource.path))
 }
 
 /** Returns the ID of the acceptor's record; undefined if the text is not a peering token. */
