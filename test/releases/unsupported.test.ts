@@ -48,7 +48,7 @@ test('a datacenter of 0.5.0 counts as Consul, and is a problem until it is upgra
     output,
     /"dc2" has servers of a release before 0\.6\.0.*upgrade "dc2" to 0\.6\.0.*or stop all its servers/s,
   )
-  assert.equal(code, 2, output)
+  assert.equal(code, 1, output)
   const body = {
     Kind: 'service-intentions',
     Name: 'db',
