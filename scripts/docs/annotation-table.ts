@@ -92,7 +92,7 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     'consul-dns': [
       'boolean',
       '`dns.enableRedirection`',
-      'Whether queries for mesh names [go directly to the servers](dns.md#redirect-queries-in-each-pod).',
+      'Whether queries for mesh names [go directly to the servers](dns.md#redirect-queries-in-each-pod). Requires `dns.enabled`, with a cluster IP.',
     ],
     'transparent-proxy-redirect-ipv6': [
       'boolean',
