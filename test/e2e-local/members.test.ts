@@ -207,22 +207,18 @@ test('a restore of the primary keeps an eviction', async () => {
   await readEachOther([dc1, dc2], SOON)
 })
 
-test('a secondary keeps and reports an eviction that a restore of the primary has undone', async () => {
-  const codes = async (at: Datacenter) => (await at.problems()).map(({ Code }) => Code)
+test('a secondary keeps an eviction that a restore of the primary has undone, until a newer one is restored', async () => {
+  const isOutdated = async (at: Datacenter) => (await at.problems()).some(({ Code }) => Code === 'PRIMARY_OUTDATED')
+  const newer = `${snapshot}.newer`
+  await succeeds(dc1, `hanse snapshot save ${newer}`)
   await succeeds(dc1, `hanse snapshot restore -rollback-trust ${snapshot}`)
-  for (const each of [dc1, dc2]) {
-    await eventually(
-      `${each.name} reports it`,
-      async () => assert.ok((await codes(each)).includes('EVICTION_LOST')),
-      SOON,
-    )
-  }
-  await eventually('dc1 suspends dc3', async () => (await codes(dc1)).includes('MEMBER_SUSPENDED'))
-  await assertCutOff(dc1, dc3)
+  for (const each of [dc1, dc2]) await eventually(`${each.name} reports it`, () => isOutdated(each), SOON)
   await assertCutOff(dc2, dc3)
-  assert.match(await succeeds(dc1, EVICT), /is evicted.*All members have applied the change/s)
-  for (const each of [dc1, dc2]) assert.ok(!(await codes(each)).includes('EVICTION_LOST'))
+  await succeeds(dc1, `hanse snapshot restore ${newer}`)
+  for (const each of [dc1, dc2])
+    await eventually(`${each.name} has recovered`, async () => !(await isOutdated(each)), SOON)
   await assertCutOff(dc1, dc3)
+  await readEachOther([dc1, dc2], SOON)
 })
 
 test('a secondary that leaves gets the response, and is then cut off', async () => {
