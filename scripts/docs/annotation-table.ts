@@ -269,7 +269,6 @@ export const ANNOTATIONS_SET_BY_HANSE: PlacedAnnotations = {
     'Server and controller pods',
     'A checksum of the configuration, so that a change restarts the pods.',
   ],
-  'hanse/defaulted-values': [
     'Controller ConfigMap',
     'The switches that [the shorthand](switches.md#the-shorthand) turns on, if it is set.',
   ],
