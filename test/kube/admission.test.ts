@@ -123,7 +123,11 @@ const CASES: Record<
   'other-scope': [[quota({ scopes: ['Terminating'] })], UNCHANGED, BURSTABLE],
   defaults: [[quota(), range({ default: { cpu: '300m', memory: '100Mi' } })], '100m/300m 32Mi/100Mi', BURSTABLE],
   'low-default': [[range({ default: { cpu: '20m' } })], '100m/200m 32Mi/-', BURSTABLE],
-  min: [[range({ min: { cpu: '150m', memory: '64Mi' } })], '150m/- 64Mi/-', BURSTABLE],
+  min: [
+    [range({ min: { cpu: '150m', memory: '64Mi' } })],
+    '150m/- 64Mi/-',
+    { spec: { containers: [{ ...APP, resources: { requests: SIZE } }] } },
+  ],
   max: [[range({ max: { memory: '128Mi' } })], '100m/- 32Mi/128Mi', BURSTABLE],
   'too-low': [
     [range({ max: { memory: '40Mi' } })],
