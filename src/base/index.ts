@@ -20,8 +20,6 @@ export {
 } from './clock.ts'
 export { closestMatch } from './closest-match.ts'
 export { type DeadlineHandle, DeadlineQueue } from './deadlines.ts'
-export * from './defaults.ts'
-export * from './defaults-changes.ts'
 export * from './durations.ts'
 export { environment } from './environment.ts'
 export {
