@@ -6,12 +6,14 @@ import { deploy, type Workload } from '../../src/kubernetes/registration/testing
 import { currentEnvoy, withPodRules } from '../xds-diff/envoys.ts'
 import type { EnvoySettings, Write } from '../xds-diff/scenario.ts'
 
+type Inputs = Parameters<typeof deploy>
+
 /** The registrations and records that the controller has written for some workloads. */
 export class Deployed {
   readonly #cluster: TestCluster
 
-  constructor(...inputs: Parameters<typeof deploy>) {
-    this.#cluster = deploy(...inputs)
+  constructor(workloads: Inputs[0], settings: Inputs[1] = {}, before?: Inputs[2]) {
+    this.#cluster = deploy(workloads, settings, before)
   }
 
   get #registrations() {

@@ -5,6 +5,7 @@
 import { packAny } from '../messages.ts'
 import type { Hop } from './hops.ts'
 import type { HttpConnectionManagerConfig, ProxyTelemetry } from './listener-settings.ts'
+import type { RenderContext } from './render-context.ts'
 
 /** These hops carry no call of an application. */
 const OWN_HOPS: readonly Hop[] = ['kubelet', 'admin', 'revocation', 'auxiliary', 'xdsServer']
@@ -34,7 +35,7 @@ export const faithfulHttp1 = (hop: Hop): object => (OWN_HOPS.includes(hop) ? {} 
 export function faithfulManagerFields(
   hop: Hop,
   own: HttpConnectionManagerConfig,
-  { telemetry }: { readonly telemetry?: ProxyTelemetry },
+  { telemetry }: RenderContext & { readonly telemetry?: ProxyTelemetry },
 ): HttpConnectionManagerConfig {
   if (OWN_HOPS.includes(hop)) return {}
   const isDestination = DESTINATION_HOPS.includes(hop)
