@@ -20,7 +20,7 @@ import { type ListedObject, PODS, type PodState, startListedCluster } from './li
 
 const CHART = join(import.meta.dirname, '../../charts/hanse')
 const SAMPLE_MS = 20
-const VALUES = { global: { name: 'consul', enableConsulNamespaces: true }, connectInject: { enabled: true } }
+const VALUES = { global: { name: 'consul', enableConsulNamespaces: true, tls: { enabled: false } } }
 const RELEASE = { name: 'consul', chart: `hanse-${HANSE_VERSION}`, app_version: HANSE_VERSION, status: 'deployed' }
 
 /** The arguments, how many pods the command must read, and what it must print. */

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { configure, deploy, endsOfCalls } from './applications.ts'
 import { Clusters } from './clusters.ts'
-import { Installation } from './installation.ts'
+import { FEDERATE_FLAT, Installation } from './installation.ts'
 
 const SMALL = { server: { replicas: 1 }, meshGateway: { replicas: 1 } }
 const GATEWAYS = {
@@ -29,7 +29,7 @@ before(() => {
   clusters.write('primary.json', { ...SMALL, ...GATEWAYS })
   clusters.write('secondary.json', SMALL)
   const values = '-primary-values primary.json -secondary-values secondary.json'
-  clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 ${values}`)
+  clusters.sh(`${FEDERATE_FLAT} ${values}`)
   deploy(clusters, 'dc2', 'api')
   deploy(clusters, 'dc1', 'web')
   deploy(clusters, 'dc1', 'outside', { isInMesh: false })

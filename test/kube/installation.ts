@@ -7,6 +7,9 @@ import { seconds } from '../support/eventually.ts'
 import type { Clusters } from './clusters.ts'
 
 export const SECRET = 'consul-federation'
+/** Federates as Consul's guide does: with flat names and the federation secret. */
+export const FEDERATE_FLAT =
+  'hanse k8s federate -primary-context dc1 -secondary-context dc2 -enable-namespaces=false -invite=false -verify=false'
 const BOOTSTRAP_SECRET = 'consul-bootstrap-acl-token'
 /** One server and one gateway are enough for most tests. */
 const ONE_OF_EACH = { server: { replicas: 1 }, meshGateway: { enabled: true, replicas: 1 } }

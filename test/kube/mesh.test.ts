@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test'
 import { LONG } from '../support/long.ts'
 import { configure, deploy, endsOfCalls } from './applications.ts'
 import { Clusters } from './clusters.ts'
-import { Installation } from './installation.ts'
+import { FEDERATE_FLAT, Installation } from './installation.ts'
 import { testTrafficManagement } from './traffic-management.ts'
 
 let clusters: Clusters
@@ -19,7 +19,7 @@ before(() => {
   dc2 = new Installation(clusters, 'dc2')
   clusters.write('small.json', { server: { replicas: 1 }, meshGateway: { replicas: 1 } })
   const values = '-primary-values small.json -secondary-values small.json'
-  clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 ${values}`)
+  clusters.sh(`${FEDERATE_FLAT} ${values}`)
 })
 after(() => clusters?.end())
 

@@ -1,17 +1,16 @@
 /**
- * Upgrades a federation with injected pods from the release 1fa59881, and then migrates it to qualified names with the
- * commands of docs/upgrading/flat-names.md. No call may fail.
+ * Upgrades a federation with injected pods from the previous release, and then migrates it to qualified names with the
+ * commands of docs/guides/flat-names.md. No call may fail.
  */
 import assert from 'node:assert/strict'
-import { dirname } from 'node:path'
 import { after, before, test } from 'node:test'
-import { unpackRelease } from '../releases/released.ts'
 import { Page } from '../support/pages.ts'
 import { Clusters, RELEASE_IMAGE } from './clusters.ts'
 import { Installation } from './installation.ts'
+import { loadPreviousImage, previousProgram, previousVersion } from './previous-release.ts'
 import { Namespace, resultsDuring } from './unchanged-applications.ts'
 
-const guide = new Page('docs/upgrading/flat-names.md')
+const guide = new Page('docs/guides/flat-names.md')
 const CLIENT = 'deployment/client'
 const VALUES = '-primary-values small.json -secondary-values small.json'
 /**
@@ -36,12 +35,9 @@ const allowWeb = (name: string) =>
 
 before(async () => {
   clusters = new Clusters()
-  const released = unpackRelease('1fa59881', clusters.folder)
-  const image = '"$KUBE_HARNESS/image"'
-  clusters.sh(`flock ${image} ${image} build -t hanse:0.1.0 ${dirname(dirname(released))} &&
-    ${image} load \${HANSE_KUBE_CONTEXTS//,/ } -- hanse:0.1.0`)
+  loadPreviousImage(clusters)
   clusters.write('small.json', { server: { replicas: 1 }, meshGateway: { replicas: 1 } })
-  clusters.sh(`${released} k8s federate -primary-context dc1 -secondary-context dc2 ${VALUES}`)
+  clusters.sh(`'${previousProgram()}' k8s federate -primary-context dc1 -secondary-context dc2 ${VALUES}`)
   shop = new Namespace(clusters, 'dc1', 'shop', { isInMesh: false })
   outside = new Namespace(clusters, 'dc1', 'outside', { isInMesh: false })
   outside.apply('client.yaml')
@@ -71,11 +67,11 @@ function assertNoCallFails(script: string): void {
 const services = (context: string): Promise<string> =>
   clusters.until('the catalog is read', new Installation(clusters, context).consulAsManager('catalog services'))
 
-test('pods injected by 1fa59881 keep working during and after the upgrade', async () => {
+test('pods injected by the previous release keep working during and after the upgrade', async () => {
   // The chart does not move the earlier release's local image to a registry by itself.
   const image = `-set global.image=${RELEASE_IMAGE}`
   assertNoCallFails(`hanse k8s federate -primary-context dc1 -secondary-context dc2 ${VALUES} ${image}`)
-  assert.match(shop.sh("get pods --output jsonpath='{..initContainers[*].image}'"), /hanse:0\.1\.0/)
+  assert.ok(shop.sh("get pods --output jsonpath='{..initContainers[*].image}'").includes(`hanse:${previousVersion()}`))
   await shop.expectCalls('deployment/web', { 'http://orders': 'shop:8080', 'http://orders:9090': 'shop:9090' })
 })
 

@@ -44,7 +44,8 @@ after(() => {
 })
 
 test('two datacenters with the same name are rejected before anything is installed', () => {
-  const federate = 'hanse k8s federate -primary-context dc1 -secondary-context dc2 -secondary-datacenter dc1'
+  const federate =
+    'hanse k8s federate -primary-context dc1 -secondary-context dc2 -secondary-datacenter dc1 -invite=false'
   assert.throws(
     () => clusters.sh(federate),
     /Nothing was installed:\ndc2: values: .* give each datacenter a unique name/,

@@ -19,7 +19,7 @@ export const previousVersion = (): string => JSON.parse(readFileSync(join(checko
 export function loadPreviousImage(clusters: Clusters): void {
   const [tool, image] = ['"$KUBE_HARNESS/image"', `hanse:${previousVersion()}`]
   clusters.sh(`${tool} list | grep -qF 'library/${image} ' || flock ${tool} ${tool} build -t ${image} '${checkout()}'`)
-  clusters.sh(`${tool} load ${clusters.names.join(' ')} -- ${image}`)
+  clusters.sh(`${tool} load \${HANSE_KUBE_CONTEXTS//,/ } -- ${image}`)
 }
 
 /** Returns a cluster to its last revision of the previous release. */

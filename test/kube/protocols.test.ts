@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { configure, deploy } from './applications.ts'
 import { Clusters } from './clusters.ts'
-import { Installation } from './installation.ts'
+import { FEDERATE_FLAT, Installation } from './installation.ts'
 
 /** A server-first TCP protocol: sends a greeting as soon as a client connects. */
 const GREETING = "require('net').createServer((socket) => socket.end('hello')).listen(8080)"
@@ -37,7 +37,7 @@ before(async () => {
   dc2 = new Installation(clusters, 'dc2')
   clusters.write('small.json', { server: { replicas: 1 }, meshGateway: { replicas: 1 } })
   const values = '-primary-values small.json -secondary-values small.json'
-  clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 ${values}`)
+  clusters.sh(`${FEDERATE_FLAT} ${values}`)
   clusters.write('caller.js', CALLER)
   deploy(clusters, 'dc2', 'greeter', { program: GREETING })
   deploy(clusters, 'dc2', 'shop', { program: GRPC })

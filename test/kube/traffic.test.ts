@@ -7,6 +7,7 @@ import { randomBytes } from 'node:crypto'
 import { after, before, test } from 'node:test'
 import { Page } from '../support/pages.ts'
 import { Clusters } from './clusters.ts'
+import { FEDERATE_FLAT } from './installation.ts'
 import { deploy, KnownTraffic, WEB } from './known-traffic.ts'
 import { checkTrafficPages } from './known-traffic-pages.ts'
 import { Namespace } from './unchanged-applications.ts'
@@ -31,7 +32,7 @@ before(() => {
   clusters.write('dc1.json', { server: { replicas: 3, ...policy('allow') }, meshGateway: { replicas: 1 } })
   clusters.write('dc2.json', { server: { replicas: 1, ...policy('allow') }, meshGateway: { replicas: 1 } })
   const values = '-primary-values dc1.json -secondary-values dc2.json'
-  clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 ${values}`)
+  clusters.sh(`${FEDERATE_FLAT} ${values}`)
   traffic = new KnownTraffic(clusters, { isQualified: false })
 })
 after(() => clusters?.end())

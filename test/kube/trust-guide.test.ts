@@ -61,7 +61,7 @@ before(async () => {
   dc2 = new Installation(clusters, 'dc2')
   clusters.write('small.json', SMALL)
   const values = '-primary-values small.json -secondary-values small.json'
-  clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -enable-namespaces ${values}`)
+  clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -invite=false -verify=false ${values}`)
   deployApplications(clusters)
   allowWeb(clusters, 'dc2', 'api')
   await untilAnswered(clusters)

@@ -30,7 +30,9 @@ before(async () => {
   clusters.write('small.json', { server: { replicas: 1 }, meshGateway: { replicas: 1 } })
   clusters.write('records.json', { server: { auditLog: { enabled: true }, backup: { recipients: [recipient] } } })
   const values = '-primary-values small.json -primary-values records.json -secondary-values small.json'
-  clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -invite -config-write api ${values}`)
+  clusters.sh(
+    `hanse k8s federate -primary-context dc1 -secondary-context dc2 -enable-namespaces=false -verify=false -config-write api ${values}`,
+  )
   deployApplications(clusters)
 })
 after(() => clusters?.end())

@@ -79,7 +79,7 @@ test('hanse k8s federate works with a custom release name and name prefix', () =
   const names = '-namespace mesh -release edge -set global.name=shore'
   // The primary has three servers, to show that they can join each other under these names.
   clusters.write('small.json', { server: { replicas: 1 }, meshGateway: { replicas: 1 } })
-  const federate = `hanse k8s federate -primary-context dc1 -secondary-context dc2 -secondary-values small.json ${names}`
+  const federate = `hanse k8s federate -primary-context dc1 -secondary-context dc2 -secondary-values small.json -verify=false ${names}`
   assert.match(clusters.sh(federate), /^Federated: dc1 and dc2$/m)
 })
 
