@@ -16,6 +16,7 @@ export function merged(...layers: readonly HelmValues[]): HelmValues {
 /** Splits a path as `helm --set` does, where a backslash escapes a dot. */
 const keysOf = (path: string): readonly string[] => path.split(/(?<!\\)\./).map((key) => key.replaceAll('\\.', '.'))
 
+/** Returns the value at a path in the syntax of `helm --set`. */
 export const at = (values: unknown, path: string): unknown =>
   keysOf(path).reduce((section, key) => (isHelmValues(section) ? section[key] : undefined), values)
 

@@ -397,7 +397,7 @@ async function checkUpgrade(
   return [...ofVersion, ...(await checkHelmUpgrade(previous, next, options, tools, upgradeFrom))]
 }
 
-/** Whoever installs into a new namespace may be unable to read it yet. */
+/** Returns undefined if the release does not run, or the user may not read its settings. */
 async function readRunningSettings(release: string, tools: ClusterTools): Promise<ControllerSettings | undefined> {
   return (await listReleaseSettings(tools, 'here').catch(noneIfForbidden)).find((each) => each.release === release)
 }
