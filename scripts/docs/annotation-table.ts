@@ -269,9 +269,6 @@ export const ANNOTATIONS_SET_BY_HANSE: PlacedAnnotations = {
     'Server and controller pods',
     'A checksum of the configuration, so that a change restarts the pods.',
   ],
-    'Controller ConfigMap',
-    'The switches that [the shorthand](switches.md#the-shorthand) turns on, if it is set.',
-  ],
   'hanse/unchecked-objects': [
     'The ConfigMap `consul-release`',
     'You set this one: the objects that `hanse k8s status` does not compare with the release, as `KIND/NAME,…`.',
