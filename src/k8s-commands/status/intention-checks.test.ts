@@ -50,7 +50,12 @@ test('the check finds intentions that protect nothing, and allows without a reso
   assert.match(await check(intentions('shop', 'old')), /^ok .*does not exist yet/)
   assert.equal(await check(intentions('shop', 'vm')), '')
 
-  const checkEntry = async (owner: string, Action = 'allow', more = {}, ...resources: Parameters<typeof check>) => {
+  const checkEntry = async (
+    owner: string,
+    Action = 'allow',
+    more = {},
+    ...resources: readonly ReturnType<typeof intentions>[]
+  ) => {
     const Meta = owner && { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': owner, ...more }
     const body = { Kind: 'service-intentions', Name: 'shop_vm', Meta: Meta || {}, Sources: [{ Name: 'web', Action }] }
     await client.expect('PUT', '/v1/config', { body })
