@@ -13,20 +13,17 @@ export interface MetricNaming {
   /** Prefixes of names, each after `+` to allow or `-` to block. */
   readonly filters: readonly string[]
   readonly allowsByDefault: boolean
-  /** Whether each metric also keeps the name that it had while these settings were ignored. */
-  readonly keepsOriginal: boolean
 }
 
 const RECORDED_PREFIX = 'consul.'
 
-/** Returns no, one or two names. @param original - the name in this format without the settings */
+/** Returns the name, or none if a filter blocks it. @param original - the name in this format without the settings */
 export function exportedNames(naming: MetricNaming | undefined, name: string, host = '', original = name): string[] {
   if (!naming) return [original]
   const renamed = name.startsWith(RECORDED_PREFIX)
     ? [naming.prefix, host, name.slice(RECORDED_PREFIX.length)].filter(Boolean).join('.')
     : original
-  const allowed = isAllowed(naming, renamed) ? [renamed] : []
-  return naming.keepsOriginal ? [...new Set([original, ...allowed])] : allowed
+  return isAllowed(naming, renamed) ? [renamed] : []
 }
 
 /** The longest matching prefix decides, and blocking wins a tie. */

@@ -98,15 +98,16 @@ export class Metrics {
 
   /** Returns copies of all series under their exported names. */
   exported() {
-    const rename = <T extends Series>(all: Iterable<T>, host = ''): T[] => {
+    const rename = <T extends Series>(all: Iterable<T>, hosts = ['']): T[] => {
       const copies = [...all].flatMap((each) =>
-        exportedNames(this.naming, each.name, host).map((name) => ({ ...each, name })),
+        hosts.flatMap((host) => exportedNames(this.naming, each.name, host)).map((name) => ({ ...each, name })),
       )
       // With the prefix "hanse", two metrics can get the same name, which Prometheus rejects.
       return [...new Map(copies.map((each) => [keyOf(each.name, each.labels), each])).values()]
     }
     return {
-      gauges: rename(this.gauges.values(), this.naming?.hostname),
+      // Consul's clients and dashboards look for a gauge both with and without the host name.
+      gauges: rename(this.gauges.values(), [...new Set(['', this.naming?.hostname ?? ''])]),
       counters: rename(this.counters.values()),
       samples: rename([...this.samples.values()].map((each) => ({ ...each, quantile: each.quantile.bind(each) }))),
     }
