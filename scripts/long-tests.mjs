@@ -46,10 +46,7 @@ export const LONG_TESTS = [
     'netns',
     'address-tables all-faults cluster-set dead-peers dns-redirection etcd-partition federation full-disk ipv6 lossy-link moving operating outbound-only-operations proxy-balance server-handover shared-datacenter systemd tunnel-routes tunnel-status',
   ),
-  ...inFolder(
-    'releases',
-    'attached-clusters caller-datacenters lanes-rollback mesh-identity new-tokens secondary service-records traffic way-back',
-  ),
+  ...inFolder('releases', 'envoy-rollback new-tokens secondary way-back'),
   ...inFolder('takeover', 'envoy-beside-agent federation gateways-beside-agent hanse-agent interruptions story'),
   ...inFolder('takeover', 'hints listener-names vault way-back'),
   ...inFolder('servers', 'traffic-bad-reports'),
@@ -58,10 +55,7 @@ export const LONG_TESTS = [
   ...inFolder('e2e-agent', 'cloud-join direct-federation'),
   ...inFolder('e2e-local', 'demo-traffic members promote service-exports'),
   ...inFolder('etcd', 'endpoints expiry handover'),
-  ...inFolder(
-    'releases',
-    'blocks client-agent external-servers invited-federation kubernetes-services members outbound-only trust',
-  ),
+  ...inFolder('releases', 'client-agent external-servers invited-federation outbound-only trust'),
   ...inFolder('servers', 'own-server-ca xds-recomputations'),
   ...inFolder('takeover', 'import'),
   ...inFolder('browser', 'namespaces traffic-graph'),

@@ -2,12 +2,10 @@
  * Measures what one changed endpoint costs in a federation of 20 datacenters with 500 exports each.
  *
  * The datacenters run in this process, with real stores, publishers and replicators. The figures are the bodies of all
- * RPC requests and responses, without a token and without the framing of RPC, yamux and TLS. Baseline: the response that
- * the same primary sends to a secondary of release 0.2.0.
+ * RPC requests and responses, without a token and without the framing of RPC, yamux and TLS.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { MINUTE_MS } from '#base'
-import { encode, IndexedFederationStates } from '#codec'
 import { readServiceDigests } from '#endpoints'
 import { exportOf, publishingFederation, putExported } from '../../src/federation/testing/services-fixture.ts'
 import { eventually } from '../../test/support/eventually.ts'
@@ -51,17 +49,12 @@ export async function run(datacenters = 20, exports = 500): Promise<readonly Ben
       for (const round of range(CHANGES)) await change([...range(pods - 1), 1_000 + round])
       measured.set(pods, Math.max(...importers.map(({ name }) => all.traffic.get(name) ?? 0)) / CHANGES)
     }
-    const list = all.serveEarlierRelease()
-    await until('the lists are derived', async () =>
-      (await list()).States?.every(({ ServiceExports }) => ServiceExports),
-    )
-    const baseline = encode(IndexedFederationStates, await list()).length
     return Array.from(measured, ([pods, bytes]) =>
       benchResult(
-        `${datacenters} datacenters with ${exports} exports each: RPC bytes per datacenter when one of a Service's ${pods} pods is replaced, vs. the form of 0.2.0`,
+        `${datacenters} datacenters with ${exports} exports each: RPC bytes per datacenter when one of a Service's ${pods} pods is replaced`,
         'bytes',
         bytes,
-        baseline,
+        undefined,
         { valueAtMost: GOAL_BYTES },
       ),
     )
