@@ -289,7 +289,7 @@ test('hanse up -acls=false -gossip-encryption=false disables both, and the data 
   const program = up('-data-dir', open, '-acls=false', '-gossip-encryption=false', '-check')
   assert.deepEqual(await program.ended, { code: 0, signal: null }, program.output)
   const config = readFileSync(join(open, 'dc2', 'server.json'), 'utf8')
-  assert.doesNotMatch(config, /"(acl|encrypt)"/)
+  assert.partialDeepStrictEqual(JSON.parse(config), { acl: { enabled: false }, encrypt: '' })
   const other = up('-data-dir', open, '-acls')
   assert.equal((await other.ended).code, 1)
   assert.match(other.output, /^Cannot resume ".*": it was set up with -acls=false, but -acls=true was requested$/m)
