@@ -144,7 +144,7 @@ export interface ProxyStatus {
   readonly StateSince: string
   readonly Reason: string
   /** Set for a proxy that is not expected to be connected, such as one that is starting. */
-  readonly Phase: string
+  readonly Phase?: string
   readonly NeedsAttention: boolean
 }
 

@@ -226,12 +226,12 @@ test('local commands work without the primary, and the others suggest them', asy
   await expect(inDc2('config diff'), 2, /^Unknown in dc1: failed to list/)
 })
 
-test('-local changes nothing on an older server', async () => {
+test('-local changes nothing in Consul', async () => {
   const missing = { status: 404, body: 'Invalid URL path' }
   const answers = { 'PUT /v1/local-config': missing, 'GET /v1/local-config/service-intentions/api': missing }
   for (const line of ['config write -local -', 'intention create -local web api', 'intention delete -local web api']) {
     const stdin = Readable.from([JSON.stringify(resolver('1s'))])
-    const { asked } = await expect(runCommand(line.split(' '), { answers, stdin }), 1, /-local needs Hanse 0\.5\.0/)
+    const { asked } = await expect(runCommand(line.split(' '), { answers, stdin }), 1, /-local needs Hanse, but/)
     assert.ok(asked.every(({ line }) => line.startsWith('GET') || line === 'PUT /v1/local-config'))
   }
 })

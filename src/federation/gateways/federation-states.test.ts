@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, Metrics, silentLogger, systemRandom } from '#base'
-import { FederationState, Node, NodeService, ServiceConnect, ServiceExport } from '#codec'
+import { ConnectProxyConfig, FederationState, Node, NodeService, ServiceExport } from '#codec'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
 import { diffFederationStates, FEDERATION_STATE_REPUBLISH_MS, FederationStateAntiEntropy } from './federation-states.ts'
@@ -70,14 +70,16 @@ test('the federation state is republished until it comes back through replicatio
 
   await state.write((tx) => {
     tx.putNode(Node.of({ Node: 'n1', Address: '10.0.0.1' }))
-    tx.putService('n1', NodeService.of({ ID: 'web', Service: 'web', Connect: ServiceConnect.of({ Native: true }) }))
+    const proxy = ConnectProxyConfig.of({ DestinationServiceName: 'new', Config: { earlier_identities: ['old'] } })
+    const Meta = { 'k8s-namespace': 'a' }
+    tx.putService('n1', NodeService.of({ Kind: 'connect-proxy', ID: 'p', Service: 'p', Meta, Proxy: proxy }))
   })
   await minutesPass(1.5)
   assert.deepEqual(
-    told.slice(2).map((each) => each?.Services),
-    [['web'], ['web']],
+    told.slice(2).map((each) => each?.RenamedCallers),
+    [['new old'], ['new old']],
   )
-  // A Consul primary stores the state without the services.
+  // A Consul primary stores the state without Hanse's extensions.
   await state.write((tx) => tx.putFederationState({ ...again, UpdatedAt: '2030-01-01T00:00:00Z' }))
   await minutesPass(5)
   assert.equal(told.length, 4)
