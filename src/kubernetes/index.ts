@@ -191,7 +191,7 @@ export {
   workloadOwnerOf,
 } from './injection/pod-identity.ts'
 export { parsePrometheusAnnotations } from './injection/pod-metrics.ts'
-export { forwardsToPodIP, type PodMeshOptions, resolvePodMeshOptions } from './injection/pod-options.ts'
+export { type PodMeshOptions, resolvePodMeshOptions } from './injection/pod-options.ts'
 export { deleteUnqualifiedNameTokens } from './injection/pod-tokens.ts'
 export {
   declaredTcpPorts,
@@ -217,7 +217,6 @@ export {
   type ResourcePolicies,
   type ResourceQuota,
 } from './injection/resource-bounds.ts'
-export { choosesLoopbackSource, LOOPBACK_SOURCE } from './injection/transparency.ts'
 export { isWindowsPod } from './injection/windows-pods.ts'
 export { IMPORTED_BY_LABEL, SERVICE_IMPORTS } from './multi-cluster/objects.ts'
 export { openPodNetworkNamespace } from './node/pod-network.ts'

@@ -3,17 +3,13 @@
  */
 import { type AnnotationReader, isFalseString, isTrueString } from './annotations.ts'
 
-export const LOOPBACK_SOURCE = 'sidecar-proxy-loopback-source'
+const LOOPBACK_SOURCE = 'sidecar-proxy-loopback-source'
 const PRESERVE_CALLER_IP = 'transparent-proxy-preserve-caller-ip'
 
 const ignoringInvalidValues = (reader: AnnotationReader): Pick<AnnotationReader, 'bool' | 'text'> => ({
   text: (name) => reader.text(name),
   bool: (name, otherwise) => (otherwise ? !isFalseString(reader.text(name)) : isTrueString(reader.text(name))),
 })
-
-/** Whether the pod's owner has asked for callers from 127.0.0.1. */
-export const choosesLoopbackSource = (annotations: AnnotationReader): boolean =>
-  isTrueString(annotations.text(LOOPBACK_SOURCE))
 
 /** @throws ANNOTATION_INVALID, unless the pod is already injected: that would deregister it */
 export function resolveTransparency(
