@@ -9,7 +9,7 @@ import { testServers } from '../../test/support/servers.ts'
 import { GatewayApiController } from './controller/gateway-api/api-gateways.ts'
 import { startGatewayApiCluster } from './controller/gateway-api/testing/gateway-api-cluster.ts'
 import { diffServiceExports, withdrawServiceExports, writeServiceExports } from './multi-cluster/export-writes.ts'
-import { RECORD_APIS, writeRecords } from './record-apis.ts'
+import { RECORD_APIS } from './record-apis.ts'
 
 function clientOf(context: TestContext, { address }: HttpClient, cluster: string): HttpClient {
   const client = new HttpClient({ address, queryFor: () => ({ cluster }) })
@@ -56,8 +56,8 @@ test('the records of two clusters', async (context) => {
     await client.expect('PUT', '/v1/config', {
       body: { Kind: 'service-intentions', Name: '*', Sources: [{ Name: '*', Action: 'deny' }] },
     })
-    await writeRecords(blue, RECORD_APIS.namespacePolicies, { Namespace: 'shop', Audit: true })
-    await writeRecords(green, RECORD_APIS.namespacePolicies, { Namespace: 'shop' })
+    await blue.expect('PUT', RECORD_APIS.namespacePolicies.path, { body: { Namespace: 'shop', Audit: true } })
+    await green.expect('PUT', RECORD_APIS.namespacePolicies.path, { body: { Namespace: 'shop' } })
     assert.deepEqual(await client.get(RECORD_APIS.namespacePolicies), [])
     assert.equal((await blue.get(RECORD_APIS.namespacePolicies)).length, 1)
     for (const cluster of ['blue', 'green']) {

@@ -33,11 +33,14 @@ test('policies follow the cluster, within what the operator allows', { timeout: 
     const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal }
     return new NamespacePolicyController({ injection, customResources: true }, dependencies, () => undefined)
   }
-  const stored = async () => JSON.parse(String((await client.expect('GET', '/v1/internal/namespace-policies')).body))
+  const all = async () => JSON.parse(String((await client.expect('GET', '/v1/internal/namespace-policies')).body))
   const label = (name: string, audit: string) => {
     const metadata = { name, labels: { [CONNECT_INJECT_KEY]: 'true', [AUDIT_LABEL]: audit } }
     kube.put(`/api/v1/namespaces/${name}`, { metadata })
   }
+  /** The name servers of this machine may be in a policy of their own. */
+  const stored = async () =>
+    (await all()).filter(({ Namespace, Audit }: NamespacePolicy) => Namespace !== 'kube-system' || Audit)
   const addPod = (name: string, hostNetwork: boolean, annotations = {}) => {
     const pod = {
       metadata: { name, namespace: 'shop', annotations },

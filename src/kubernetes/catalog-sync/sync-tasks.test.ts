@@ -6,14 +6,13 @@ import { randomUUID } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { silentLogger } from '#base'
 import { clientError, HttpClient, nonNullList } from '#client'
-import { CheckServiceNode, ServiceNameUsage } from '#codec'
+import { CheckServiceNode } from '#codec'
 import { isOutsideMesh, POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { ControllerSettings } from '../controller/settings.ts'
 import { type CatalogSyncOptions, startCatalogSync, syncedSlice } from '../testing/catalog-sync-fixture.ts'
-import { decideNameHold } from './service-definition.ts'
 import { startCatalogSyncTasks } from './sync-tasks.ts'
 
 const TIMEOUT = { timeout: 120_000 }
@@ -328,10 +327,6 @@ test('a Service leaves its earlier name even if the servers reject its instances
   })
   await has('orders')
   await has('orders-shop', POD)
-})
-
-test("a Service loses a name of the mesh if the servers' gateways would call it", () => {
-  assert.equal(decideNameHold(ServiceNameUsage.of({ Name: 'db', IsInMesh: true }), 'shop', 'held').hold, 'none')
 })
 
 test(

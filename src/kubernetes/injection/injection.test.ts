@@ -100,7 +100,7 @@ for (const [name, { what, flags, request, patched, unchanged }] of Object.entrie
     const pod = stored(request, flags)
     if (unchanged !== undefined) return assert.deepEqual(pod, request)
     assert.ok(patched)
-    const { ['consul.hashicorp.com/original-pod']: _, ...annotations } = patched.metadata.annotations ?? {}
+    const { ['consul.hashicorp.com/original-pod']: _, ...annotations } = { ...patched.metadata.annotations }
     const {
       [INJECTED_METADATA_KEYS.exposedPaths]: paths,
       [INJECTED_METADATA_KEYS.listeners]: _listeners,

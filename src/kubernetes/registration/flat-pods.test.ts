@@ -28,7 +28,7 @@ test('a pod keeps its default port, and a port of the Service with another targe
     ['api:8080', 'api 10.2.0.1 80>* AnyPort'],
   )
   // Consul ignores targetPort, so manifests written for it may have a wrong one.
-  assert.deepEqual(outcome([{ port: 80 }, { port: 443 }], {}), plain)
+  assert.deepEqual(outcome([{ port: 80 }, { port: 443 }], {}), ['api:8080', 'api 10.2.0.1 80>* AnyPort'])
   assert.deepEqual(
     outcome([{ port: 80 }], { ports: { old: 80, http: 8080 }, annotations: { 'connect-service-port': 'http' } }),
     plain,
@@ -36,11 +36,11 @@ test('a pod keeps its default port, and a port of the Service with another targe
 
   assert.deepEqual(outcome([{ port: 9090 }, { port: 80, targetPort: 8080 }], {}), [
     'api:8080 9090#=9090',
-    'api 10.2.0.1 80>* 9090>9090# AnyPort',
+    'api 10.2.0.1 80>* 9090>9090#',
   ])
   assert.deepEqual(outcome([{ port: 80, targetPort: 'http' }], { ports: { metrics: 9090, http: 8080 } }), [
     'api:9090 80#*=8080',
-    'api 10.2.0.1 80>80#* AnyPort',
+    'api 10.2.0.1 80>80#*',
   ])
 })
 

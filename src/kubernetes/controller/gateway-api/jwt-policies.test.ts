@@ -7,7 +7,7 @@ import { KubernetesRoute } from '#codec'
 import { compileRoutes, UNMEETABLE_JWT, unsealRule } from '#mesh'
 import { eventually } from '../../../../test/support/eventually.ts'
 import type { Condition } from '../../gateway-api/objects.ts'
-import { RECORD_APIS, readRecords } from '../../record-apis.ts'
+import { RECORD_APIS } from '../../record-apis.ts'
 import { startGatewayApiCluster } from './testing/gateway-api-cluster.ts'
 
 const ROUTE = '/apis/gateway.networking.k8s.io/v1/httproutes/simple'
@@ -26,7 +26,7 @@ const external = (more: object = {}) => ({
 async function start(context: TestContext) {
   const cluster = await startGatewayApiCluster(context, { allNamespaces: false })
   await cluster.reset()
-  const records = async () => (await readRecords(cluster.client, RECORD_APIS.gatewayApi))!
+  const records = () => cluster.client.get(RECORD_APIS.gatewayApi)
   return {
     ...cluster,
     /** Gives the route `simple` these filters, and returns its stored record. */
