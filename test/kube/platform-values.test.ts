@@ -260,7 +260,7 @@ test('an unknown cloud gets no load balancer if the user has asked for an intern
 
 test('a pending load balancer gets a hint', async (t) => {
   await dc1.model(t, [], 'v1.33.1+k3s1')
-  const output = await federate({})
+  const output = await federate({ allowPrivileged: true })
   assert.match(output, /port=8443[\s\S]*Warning: dc1: .*pending\n.*no Events[\s\S]*Timed out.*\n.*\n.*-primary-set/)
   assert.equal(await dc1.gateway('.spec.ports[0].port'), '8443')
 })

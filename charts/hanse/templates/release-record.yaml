@@ -7,7 +7,6 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  version: {{ quote .Chart.AppVersion }}
   name: {{ $name }}-release
   namespace: {{ $namespace }}
   labels:
