@@ -121,7 +121,7 @@ for (const installation of installationsOf(['298de0fd', PREVIOUS_RELEASE]))
       dc2 = await startInvited(bed, dc1, { name: 'dc2', configWrite: ['shop_'], ...programs })
       unusedInvitation = await invite(dc1, 'dc3')
       await put(dc1, '/v1/config', intention('shop_*', 'blog_*', 'allow'))
-      // The two exports disagree on the port. The member's is older, so it wins.
+      // The two exports disagree on the port. The member's is older, but only 0.2.0 lets a member backdate its export.
       await publish(dc1, 200, 80)
       await publish(dc2, 100, 81)
       for (const at of [dc1, dc2]) {
@@ -129,7 +129,10 @@ for (const installation of installationsOf(['298de0fd', PREVIOUS_RELEASE]))
         await eventually(`${at.name} imports both exports`, async () => {
           const { Imports, Shared } = await at.client.get({ path: EXPORTS, kind: MultiClusterServices })
           const [merged] = Imports ?? []
-          assert.deepEqual([merged?.Sources?.length, merged?.Ports?.[0]?.Port, Shared], [2, 81, ['shop/api']])
+          assert.deepEqual(
+            [merged?.Sources?.length, merged?.Ports?.[0]?.Port, Shared],
+            [2, isRolling ? 80 : 81, ['shop/api']],
+          )
           assert.ok(merged?.Address, 'the import has no virtual IP yet')
           stored.set(at, { data: await dataOf(at), snapshot: (await at.client.expect('GET', '/v1/snapshot')).body })
         })
