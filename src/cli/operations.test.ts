@@ -239,7 +239,10 @@ test('validate: prints its warnings before an error', async () => {
 
 test('validate: confirms a valid configuration, or reports all of its problems', async () => {
   const file = join(folder, 'server.hcl')
-  writeFileSync(file, `server = true\nbootstrap = true\ndata_dir = "${folder}/data"\nnode_name = "s1"\n`)
+  writeFileSync(
+    file,
+    `server = true\nbootstrap = true\ndata_dir = "${folder}/data"\nnode_name = "s1"\nacl { enabled = false }\n`,
+  )
   const good = await hanse(`validate ${file}`)
   assert.equal(good.status, 0)
   assert.match(good.stdout, /(^|\n)Configuration is valid!\n$/)
@@ -264,7 +267,7 @@ test('validate: accepts agent flags that complete a configuration, and finds the
   const file = join(folder, 'part.json')
   writeFileSync(file, JSON.stringify({ datacenter: 'dc1', log_level: 'INFO' }))
   assert.equal((await hanse(`validate ${file}`)).status, 1)
-  const whole = await hanse(`validate -server -data-dir ${folder}/data ${file} -bootstrap-expect=1`)
+  const whole = await hanse(`validate -server -bind=127.0.0.1 -data-dir ${folder}/data ${file} -bootstrap-expect=1`)
   assert.deepEqual([whole.status, whole.stdout], [0, 'Configuration is valid!\n'], whole.stderr)
   assert.match((await hanse(`validate -sever ${file}`)).stderr, /"-sever": unknown flag/)
 
