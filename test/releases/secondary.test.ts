@@ -7,7 +7,6 @@ import { test } from 'node:test'
 import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { HANSE } from '../support/programs.ts'
 import { installationsOf } from './installations.ts'
 import { RELEASES, releasedProgram } from './released.ts'
 
@@ -32,7 +31,7 @@ for (const installation of installationsOf(RELEASES)) {
     context.after(() => bed.stop())
     const serverProgram = releasedProgram(installation.release)
     const primaryGateway = await bed.address()
-    const dc1 = await bed.make({ name: 'dc1', serverProgram })
+    let dc1 = await bed.make({ name: 'dc1', serverProgram, proxyProgram: serverProgram })
     const secondary = { name: 'dc2', primaryGateways: [primaryGateway] }
     const before = await bed.make({ ...secondary, serverProgram })
     dc1.startServer()
@@ -46,9 +45,11 @@ for (const installation of installationsOf(RELEASES)) {
     await earlier.stop()
 
     if (!installation.isRolling) {
-      await dc1.server?.stop()
-      dc1.startServer(HANSE)
+      await bed.programs.stop()
+      dc1 = await bed.make({ name: 'dc1', ports: dc1.ports })
+      dc1.startServer()
       await dc1.ready()
+      dc1.startGateway(primaryGateway)
     }
     await write(dc1, 'two')
     const dc2 = await bed.make({ ...secondary, ports: before.ports })
