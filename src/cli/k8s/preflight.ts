@@ -16,8 +16,8 @@ export const command: Command = {
   name: 'k8s preflight',
   help: `Validates values files as the Helm chart would. Then checks the cluster's Kubernetes version, its storage, and your RBAC permissions. For
 a secondary, also checks the federation secret and the Kubernetes API URL. With external servers, checks that they accept the cluster.
-Without -f, an installed release is checked with its own values. Warns if an upgrade would disable ACLs, TLS, gossip encryption or
-sidecar injection, and of this version's changes that can deny calls.
+Without -f, an installed release is checked with its own values, and a new one with TLS, ACLs, gossip encryption and namespaces.
+Warns if an upgrade would disable ACLs, TLS, gossip encryption or sidecar injection, and of this version's changes that can deny calls.
 Prints the Helm values that the cluster's platform needs. Makes no changes. Exits with status 1 if it finds a problem.`,
   flags: {
     ...KUBERNETES_CLUSTER_FLAGS,

@@ -612,6 +612,22 @@ test('an upgrade from the previous release warns before it changes anything, and
   assert.doesNotMatch(await upgraded(having({})), /can deny calls/)
 })
 
+test('without values, preflight turns on the switches only if there is no release', async () => {
+  const checked = async (tools: Cluster) => {
+    await runPreflightChecks(
+      { release: 'consul', chart: 'chart', valuesFiles: [] },
+      { tools, clock: systemClock },
+      false,
+    )
+    return tools.calls.find(({ args }) => args[0] === 'template')?.input
+  }
+  const empty = Object.assign(new Cluster(), { running: { ...PROTECTED, release: 'other' } })
+  assert.deepEqual(switchesIn(JSON.parse((await checked(empty)) ?? '')), [true, true, true, true])
+  assert.equal(await checked(having({})), '{}')
+  // This release runs, but Helm does not manage it.
+  assert.equal(await checked(new Cluster()), '')
+})
+
 test('preflight warns of the changes to a release that Helm does not manage', async () => {
   const tools = Object.assign(new Cluster(), {
     recorded: undefined,

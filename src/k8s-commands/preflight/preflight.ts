@@ -45,7 +45,7 @@ import {
 } from '../cluster/releases.ts'
 import { listFederationMembers } from '../federate/federate-invitation.ts'
 import { checkFieldConflicts, FORCE_CONFLICTS } from '../helm/field-conflicts.ts'
-import { shorthandAssignment } from '../helm/switches.ts'
+import { newReleaseSwitches, shorthandAssignment } from '../helm/switches.ts'
 import { readUserValues } from '../helm/user-values.ts'
 import { merged } from '../helm/values.ts'
 import { checkPlatform } from '../platforms/helm-advice.ts'
@@ -103,8 +103,6 @@ const warning = (what: string, text: string, hint: string): Finding => ({ level:
 /**
  * Runs all preflight checks.
  *
- * Without values files, an installed release is checked with its own values, as `helm upgrade` would reuse them.
- *
  * @param offline - skip the checks that need a cluster
  * @throws DEFAULTS_UNKNOWN, TOOL_FAILED, TOOL_MISSING
  */
@@ -116,8 +114,8 @@ export async function runPreflightChecks(
   const set = [...(given.set ?? []), ...shorthandAssignment(defaults)]
   // The check of the upgrade reports a failure of this query.
   const isInstalled = !offline && (await isReleaseInstalled(given.release, tools).catch(() => false))
-  const kept = isInstalled && given.valuesFiles.length === 0 ? await readHelmValues(given.release, tools) : undefined
-  const options = { ...(kept && { values: kept }), ...given, set, isUpgrade: isInstalled }
+  const implied = await impliedValues(given, tools, { isInstalled, offline })
+  const options = { ...(implied && { values: implied }), ...given, set, isUpgrade: isInstalled }
   const rendered = await (isInstalled ? renderUpgrade : renderChart)(options, tools)
   if ('level' in rendered) return [rendered]
   const record = rendered.objects.find(
@@ -146,6 +144,19 @@ export async function runPreflightChecks(
   else if (isInstalledAsSecondary(settings) && hasCaKey(settings))
     findings.push(...(await checkSecondary(settings, tools, clock).catch(failed(tools))))
   return findings
+}
+
+/** Without values files, an installed release is checked with its own values, and a new one with the switches on. */
+async function impliedValues(
+  { release, valuesFiles, set = [] }: PreflightOptions,
+  tools: ClusterTools,
+  { isInstalled, offline }: { readonly isInstalled: boolean; readonly offline: boolean },
+): Promise<HelmValues | undefined> {
+  if (valuesFiles.length > 0) return undefined
+  if (isInstalled) return readHelmValues(release, tools)
+  // The values of a release that Helm does not manage are unknown. The check of the upgrade reports a failed query.
+  const running = offline ? undefined : await readRunningSettings(release, tools).catch(() => undefined)
+  return running || set.length > 0 ? undefined : newReleaseSwitches({})
 }
 
 const userValuesOf = async ({ values, valuesFiles, set }: PreflightOptions): Promise<HelmValues> =>
