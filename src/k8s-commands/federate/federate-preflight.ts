@@ -15,7 +15,7 @@ import {
 import { ADMISSION_CHECK } from '../admission/admission-preflight.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
-import { isSwitchedOn, NAMESPACES, SWITCHES } from '../helm/switches.ts'
+import { isSwitchedOn, NAMESPACES, SWITCHES, TLS } from '../helm/switches.ts'
 import { merged } from '../helm/values.ts'
 import { renderChart, runClusterPreflightChecks } from '../preflight/preflight.ts'
 import type { PendingCaReader } from '../preflight/server-cert-check.ts'
@@ -56,6 +56,15 @@ function describeMismatches(primary: ControllerSettings, secondary: ControllerSe
     const hint = `${breaks.federation}, and an installed release keeps its own unless you pass a value; see ${guide}`
     return [`only the ${where} would have ${feature} (${path})\n  hint: ${hint}`]
   })
+}
+
+/** The chart's message does not say how to give TLS to an installed release, or that this interrupts it. */
+function describeMissingTls(plan: FederatePlan, role: ClusterPlan['role']): readonly string[] {
+  const present = plan.present[role]
+  if (present === undefined || isSwitchedOn(merged(present, plan.given[role]), TLS)) return []
+  const text = 'the installed release has no TLS, and this command turns on no switch under running pods'
+  const hint = `follow ${TLS.guide}, or accept the interruption with -${role}-set ${TLS.path}=true`
+  return [`${plan[role].tools.name}: ${text}\n  hint: ${hint}`]
 }
 
 /** The checks whose warnings an installation prints. */
@@ -133,6 +142,7 @@ export async function preflightBothClusters(plan: FederatePlan, print: (line: st
   const check = async (role: ClusterPlan['role'], values: HelmValues, readPendingCa?: PendingCaReader) => {
     const result = await preflightCluster(clusterPlanOf(plan, role), values, print, clock, readPendingCa)
     problems.push(...result.problems)
+    if (!result.settings) problems.push(...describeMissingTls(plan, role))
     platformValues[role] = result.platformValues
     return result.settings
   }

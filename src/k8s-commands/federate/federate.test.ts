@@ -486,6 +486,17 @@ test('an installed secondary gets no switch, and is rendered as an upgrade', asy
   assert.deepEqual([primary, secondary].map(isUpgrade), [false, true])
 })
 
+test('an installed release without TLS is refused with the flag that turns it on', async () => {
+  class Refusing extends Cluster {
+    override helm(args: readonly string[], options?: ToolRunOptions): Promise<string> {
+      return args[0] === 'template' ? Promise.reject(new Error('refused by the chart')) : super.helm(args, options)
+    }
+  }
+  await assert.rejects(federated(new Refusing('{}')), /has no TLS.*-primary-set global\.tls\.enabled=true/s)
+  await assert.rejects(federated(new Cluster(), new Refusing('{}')), /-secondary-set global\.tls\.enabled=true/)
+  await assert.rejects(federated(new Refusing('{"global":{"tls":{"enabled":true}}}')), /refused by the chart$/)
+})
+
 test('no gossip key is generated for a cluster that is given its own', async () => {
   for (const own of ['global.gossipEncryption.secretName=own', 'server.extraConfig={"encrypt": "a2V5"}']) {
     const [primary, secondary] = ['dc1', 'dc2'].map((datacenter) => ({
