@@ -39,6 +39,7 @@ async function attempts(values: HelmValues | undefined, set: readonly string[] =
 test('only a source that is known to have had no TLS opts out of protection', async () => {
   assert.deepEqual(await attempts({}), [{}, { global: { tls: { enabled: false } } }])
   assert.deepEqual(await attempts(undefined), [{}])
+  assert.deepEqual(await attempts({}, ['global.defaults=0.6']), [{}])
   for (const global of [{ defaults: '0.6', optIn: { catalogSync: true } }, { tls: { enabled: true } }])
     assert.deepEqual(await attempts({ global }, ['global.defaults=null']), [{ global }])
 })

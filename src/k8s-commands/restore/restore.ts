@@ -139,7 +139,8 @@ async function render(options: RestoreOptions) {
   const renderValues = () => renderChart({ release, chart, values, valuesFiles, set }, tools, apiVersions)
   let rendered = await renderValues()
   // The chart refuses a new release whose values mention no protection, but the source already ran without any.
-  if ('level' in rendered && source.knowsSwitches && isOmitted(values, TLS) && !hasShorthand(values)) {
+  const omitsTls = (each: HelmValues) => isOmitted(each, TLS) && !hasShorthand(each)
+  if ('level' in rendered && source.knowsSwitches && [values, await readUserValues(valuesFiles, set)].every(omitsTls)) {
     values = withValue(values, TLS.path, false)
     notes.push(`The values mention none of TLS, ACLs and gossip encryption, so the release needs ${TLS.path}=false`)
     rendered = await renderValues()
