@@ -130,6 +130,10 @@ test('Helm 4 upgrades the previous release, whose webhooks AKS has edited', asyn
   execFileSync('tar', ['-x', '-C', folder], { input: execFileSync('git', ['archive', PREVIOUS_RELEASE, chart]) })
   await useHelm(4)
   await installAsFederate(join(folder, chart))
+  // AKS keeps owning what it edited before the release had this annotation.
+  await kubectl(
+    'annotate mutatingwebhookconfigurations,validatingwebhookconfigurations --all admissions.enforcer/disabled-',
+  )
   await editWebhooks()
   await upgrade()
   await assertMatchesRelease()
