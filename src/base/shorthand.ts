@@ -2,26 +2,12 @@
  * The setting `defaults`, a shorthand for the four switches: TLS, ACLs, gossip encryption and namespaces. A switch
  * that is omitted is off, as in Consul, unless the shorthand turns it on. The setting has no other effect.
  */
-import { errorTable } from './errors.ts'
+import { defaultsError } from './shorthand-errors.ts'
 
 /** The value that the manual shows. */
 export const SHORTHAND = '0.6'
 const ON = ['0.3', '0.4', '0.5', SHORTHAND]
 const OFF = ['', '0.2']
-
-export const defaultsError = errorTable({
-  DEFAULTS_UNKNOWN: {
-    status: 400,
-    message: ({ value }: { value: string }) =>
-      `Unknown value "${value}" for defaults: use "${SHORTHAND}", which turns on the omitted switches for TLS, ACLs, gossip encryption and namespaces, or set the switches instead`,
-  },
-  DEFAULTS_UNPROTECTED: {
-    status: 400,
-    message: ({ value }: { value: string; remedy: string }) =>
-      `Cannot create an installation with -defaults ${value}: only the switches for TLS, ACLs, gossip encryption and namespaces turn these off`,
-    hint: ({ remedy }: { value: string; remedy: string }) => `omit -defaults, and ${remedy}`,
-  },
-})
 
 /**
  * Whether the omitted switches are on.
@@ -29,7 +15,8 @@ export const defaultsError = errorTable({
  * @throws DEFAULTS_UNKNOWN
  */
 export function isShorthandOn(value = ''): boolean {
-  if (!ON.includes(value) && !OFF.includes(value)) throw defaultsError('DEFAULTS_UNKNOWN', { value })
+  if (!ON.includes(value) && !OFF.includes(value))
+    throw defaultsError('DEFAULTS_UNKNOWN', { value, shorthand: SHORTHAND })
   return ON.includes(value)
 }
 
