@@ -115,7 +115,7 @@ const STARTING_FEATURES: readonly (readonly [string, Condition])[] = [
   ],
   [
     'gateways and the controller get disruption budgets: delete your own, because a pod with two cannot be evicted (global.disruptionBudgets)',
-    ({ disruptionBudgets }) => disruptionBudgets,
+    (settings) => settings.disruptionBudgets,
   ],
 ]
 

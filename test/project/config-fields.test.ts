@@ -19,7 +19,8 @@ const SOURCES = readTree('src', ['.ts'])
 /** Files that use the configuration, or receive a part of it unchanged. */
 const READERS = /^src\/(?:agent\/(?!config\/|reload)|cli\/(?:agent|log-file)\.ts|gossip\/|api\/dns\/)(?!.*\.test\.ts$)/
 /** The controller's files, except those that declare its settings or read the chart's values directly. */
-const CONTROLLER = /^src\/(?:kubernetes\/|k8s-commands\/|cli\/k8s\/controller|base\/naming)(?!.*\.test\.ts$)/
+const CONTROLLER =
+  /^src\/(?:kubernetes\/|k8s-commands\/|upgrade-checks\/|cli\/k8s\/controller|base\/naming)(?!.*\.test\.ts$)/
 
 test('every configuration field is read outside the code that builds and validates the configuration', () => {
   const fields = fieldsOf(SOURCES.get('src/agent/config/runtime.ts') ?? '')
@@ -48,7 +49,7 @@ test('the controller reads every setting that the chart writes for it', () => {
   const part = (variable: string) => ({ variable, type: 'ControllerSettings\\[' })
   const holders = {
     ...Object.fromEntries(fields.map(({ owner }) => [owner, part(owner)])),
-    settings: { variable: 'settings', type: '(?:Pick<)?ControllerSettings\\b(?!\\[)' },
+    settings: { variable: '(?:settings|before)', type: '(?:Pick<)?ControllerSettings\\b(?!\\[)' },
     catalogSync: { variable: '(?:catalogSync|sync|settings)', type: 'CatalogSyncSettings\\b' },
     injection: { variable: '(?:injection|settings)', type: '(?:Injection|Naming)Settings\\b' },
   }

@@ -51,7 +51,6 @@ export const ControllerSettings = struct('ControllerSettings', {
   release: string,
   /** `global.defaults` has no effect here. The upgrade checks read it from a release of 0.6.0. */
   defaults: string,
-  optIn: struct('OptIn', { acceptClusters: bool, catalogSync: bool, dnsRedirection: bool }), // Likewise no effect.
   /** `global.disruptionBudgets`: whether gateways have PodDisruptionBudgets. */
   disruptionBudgets: bool,
   /** Whether the controller maintains the ACL token with which the chart's ServiceMonitor scrapes the servers. */
