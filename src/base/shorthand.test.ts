@@ -1,3 +1,6 @@
+/**
+ * Tests the values of the setting `defaults`.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isShorthandOn, rejectShorthandOff } from './shorthand.ts'

@@ -1,3 +1,6 @@
+/**
+ * Reads which datacenters have a service.
+ */
 import { ServiceLocation } from '#codec'
 import type { HttpClient, RequestOptions } from './http-client.ts'
 import { nonNullList } from './response-schemas.ts'

@@ -25,7 +25,7 @@ test('an upgrade that changes the name prefix is rejected, with the value that k
 })
 
 test('unrelated StatefulSets do not prevent an upgrade from recreating missing servers', async () => {
-  const set = (name: string, labels?: object) => ({
+  const set = (name: string, labels?: Record<string, string>) => ({
     apiVersion: 'apps/v1',
     kind: 'StatefulSet',
     metadata: { name, labels },

@@ -46,7 +46,8 @@ test('totals are reported every few seconds; a gateway without permission logs o
     const first = next(200, 0)
     const options = { service: 'mesh-gateway', lan: { host: '10.0.0.1', port: 8443 }, traffic: new TrafficCounters() }
     const running = reportTraffic(options, { client, clock, log, signal: stop.signal })
-    const report = 'PUT /v1/internal/gateway-traffic {"Service":"mesh-gateway","Address":"10.0.0.1:8443","Passed":{},"Limits":[]}'
+    const report =
+      'PUT /v1/internal/gateway-traffic {"Service":"mesh-gateway","Address":"10.0.0.1:8443","Passed":{},"Limits":[]}'
     assert.equal(await first, report)
     assert.equal(await next(403, 5_000), report)
     assert.equal(await next(403, 300_000), report)
