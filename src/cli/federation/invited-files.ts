@@ -24,7 +24,7 @@ interface EarlierSettings {
   readonly defaults?: string
   readonly encrypt?: string
   readonly federation?: { readonly outbound_only?: boolean }
-  readonly acl?: { readonly tokens?: { readonly local_management?: string } }
+  readonly acl?: { readonly enabled?: boolean; readonly tokens?: { readonly local_management?: string } }
 }
 
 const presentText = (path: string) => (existsSync(path) ? readTextFile(path) : undefined)
@@ -88,13 +88,14 @@ export function generateInvitedDatacenterFiles(
   })
   const isOutboundOnly = invitation.outboundOnly || earlier.federation?.outbound_only
   const settings = {
-    // A later run, as for a new certificate, keeps the shorthand and its opt-out, on which other files may rely.
+    // A later run, as for a new certificate, keeps the shorthand and its opt-outs, on which other files may rely.
     defaults: earlier.defaults,
+    ...(earlier.acl?.enabled === false && { acl: { enabled: false } }),
     ...(earlier.encrypt === '' && { encrypt: '' }),
     ...common,
     domain,
     federation: { invitation_file: invitationFile, ...(isOutboundOnly && { outbound_only: true }) },
-    acl: acls ? { ...Object(acl), tokens: { local_management: token } } : { enabled: false },
+    ...(acls && { acl: { ...Object(acl), tokens: { local_management: token } } }),
   }
   const line = `${renderInvitation(invitation)}\n`
   const files = [

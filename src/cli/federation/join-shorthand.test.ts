@@ -42,11 +42,18 @@ test("an invited datacenter gets its primary's switches", async (context) => {
     }
 })
 
+test("the operator's own file can enable ACLs later, and a new certificate leaves them on", async (context) => {
+  const { path, run } = configDirectory(context)
+  await run({ acls: false })
+  writeFileSync(join(path, 'acl.hcl'), 'acl {\n  enabled = true\n  default_policy = "deny"\n}\n')
+  assert.equal((await run({ acls: false })).acls, 'deny')
+})
+
 test('a later run keeps the shorthand of a directory, with its opt-outs', async (context) => {
   const { file, run, settings } = configDirectory(context)
   const open = { acls: false, encrypted: false }
   await run(open)
-  writeFileSync(file, JSON.stringify({ ...settings(), defaults: '0.5', encrypt: '' }))
+  writeFileSync(file, JSON.stringify({ ...settings(), defaults: '0.5', encrypt: '', acl: { enabled: false } }))
   assert.deepEqual(await run(open), open)
   assert.equal(settings().defaults, '0.5')
 })
