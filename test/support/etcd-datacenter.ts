@@ -289,7 +289,8 @@ function serverSettings(
 }
 
 export function tlsSettings({ ca, cert, key }: TlsPaths): Settings {
-  return { ca_file: ca, cert_file: cert, key_file: key, verify_incoming: true, verify_outgoing: true }
+  const verification = { verify_incoming: true, verify_outgoing: true, verify_server_hostname: true }
+  return { ca_file: ca, cert_file: cert, key_file: key, ...verification }
 }
 
 /** Kills the etcd members left behind by killed servers. */
