@@ -36,7 +36,7 @@ export async function assembleServer(options: AgentOptions, dependencies: AgentD
   const started = new ComponentStack(log)
   const directory = started.add(openDataDirectory(config.dataDir), (opened) => opened.release())
   try {
-    const recordSwitches = guardSwitches(config, started, log)
+    const recordSwitches = guardSwitches(config, log)
     if (creationRefusal) {
       log.warn('this server can only join a running datacenter', {
         reason: creationRefusal.message,

@@ -2,29 +2,16 @@
  * Keeps an agent from losing TLS, ACLs or gossip encryption only because a setting has gone missing. The data directory
  * records which switches were on at the last successful start.
  */
-import { existsSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { errorCodeOf, errorMessageOf, type Logger, replaceFile } from '#base'
-import { keyringFilePath, knownMembersPath } from '#gossip'
+import { keyringFilePath } from '#gossip'
 import { agentError } from './agent-errors.ts'
-import type { ComponentStack } from './component-stack.ts'
 import { configReaderOf } from './config/load.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { readSwitches, SWITCH_NAMES } from './config/switches.ts'
 
 const RECORD_FILE = 'switches.json'
-
-interface SwitchRecord {
-  readonly on: readonly string[]
-  /**
-   * The size of the LAN members file when the agent stopped. Every run appends to that file, so another size shows that
-   * a program which does not keep this record has run since, as after a rollback.
-   */
-  readonly membersBytes?: number
-}
-
-const membersBytesOf = (dataDir: string): number =>
-  statSync(knownMembersPath(dataDir, 'lan'), { throwIfNoEntry: false })?.size ?? 0
 
 /** A stored keyring encrypts gossip also without `encrypt`. */
 const switchesOf = (config: RuntimeConfig) =>
@@ -34,18 +21,18 @@ const switchesOf = (config: RuntimeConfig) =>
     !config.disableKeyringFile && existsSync(keyringFilePath(config.dataDir, 'lan')),
   )
 
-function parseRecord(text: string): SwitchRecord {
+function parseRecord(text: string): readonly string[] {
   try {
-    const record: SwitchRecord = JSON.parse(text)
-    if (Array.isArray(record.on)) return record
+    const { on }: { readonly on?: unknown } = JSON.parse(text)
+    if (Array.isArray(on)) return on
   } catch {
     // A damaged record may have had any switch.
   }
-  return { on: SWITCH_NAMES }
+  return SWITCH_NAMES
 }
 
 /**
- * Returns the switches that were on in the last run; undefined if that run left no record.
+ * Returns the switches that were on at the last recorded start; undefined if there is no record.
  *
  * @throws DATA_DIR_UNWRITABLE
  */
@@ -53,8 +40,7 @@ export function recordedSwitches({ dataDir, dev }: RuntimeConfig): readonly stri
   if (dev) return undefined
   const path = join(dataDir, RECORD_FILE)
   try {
-    const { on, membersBytes } = parseRecord(readFileSync(path, 'utf8'))
-    return membersBytes === undefined || membersBytes === membersBytesOf(dataDir) ? on : undefined
+    return parseRecord(readFileSync(path, 'utf8'))
   } catch (error) {
     if (['ENOENT', 'ENOTDIR'].includes(errorCodeOf(error) ?? '')) return undefined
     throw agentError('DATA_DIR_UNWRITABLE', { path, reason: errorMessageOf(error) }, error)
@@ -79,28 +65,16 @@ export function rejectOmittedSwitches(config: RuntimeConfig, wereOn: readonly st
  * @returns a function to call once the agent has started
  * @throws SWITCH_OMITTED, DATA_DIR_UNWRITABLE
  */
-export function guardSwitches(config: RuntimeConfig, started: ComponentStack, log: Logger): () => void {
+export function guardSwitches(config: RuntimeConfig, log: Logger): () => void {
   if (config.dev) return () => {}
-  const path = join(config.dataDir, RECORD_FILE)
-  const write = (record: SwitchRecord) => {
+  rejectOmittedSwitches(config, recordedSwitches(config) ?? [])
+  return () => {
+    const path = join(config.dataDir, RECORD_FILE)
+    const on = switchesOf(config).flatMap(({ name, state }) => (state === 'on' ? name : []))
     try {
-      replaceFile(path, `${JSON.stringify(record)}\n`)
+      replaceFile(path, `${JSON.stringify({ on })}\n`)
     } catch (error) {
       log.warn('failed to record the switches', { path, error: errorMessageOf(error) })
     }
-  }
-  const before = recordedSwitches(config)
-  if (before) {
-    rejectOmittedSwitches(config, before)
-    // This run changes the members file too, even if it fails or is killed.
-    write({ on: before })
-  }
-  let on: readonly string[] | undefined
-  started.add(path, () => {
-    if (on) write({ on, membersBytes: membersBytesOf(config.dataDir) })
-  })
-  return () => {
-    on = switchesOf(config).flatMap(({ name, state }) => (state === 'on' ? name : []))
-    write({ on })
   }
 }

@@ -9,7 +9,6 @@ export { isConnectionRefused } from './pool/consul-pool.ts'
 // The I/O-free protocol cores, exported for simulations and tests of whole pools.
 export type { PoolCoreEffect as PoolEffect } from './pool/effects.ts'
 export { keyringFilePath, storedKeyringLacksKey } from './pool/keyring-file.ts'
-export { knownMembersPath, readKnownMembers } from './pool/known-members-file.ts'
 export { MISMATCH_REPORT_INTERVAL_MS } from './pool/mismatches.ts'
 export { PoolCore } from './pool/pool-core.ts'
 export { GOSSIP_TIMING_PROFILES, type GossipTiming, gossipTiming } from './pool/timing.ts'

@@ -2,7 +2,7 @@
  * Real agents neither begin without protection by accident, nor lose it because a setting has gone missing.
  */
 import assert from 'node:assert/strict'
-import { appendFileSync, existsSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { SHORTHAND } from '#base'
@@ -111,15 +111,4 @@ test('a failed start records nothing, and a damaged record counts as all on', as
   await run({})
   writeFileSync(join(data, 'switches.json'), '{')
   await assertRefused({}, /verify_incoming.*encrypt\n/)
-})
-
-test('the record no longer counts once a program without it has run, as after a rollback', async (t) => {
-  const { data, run } = machine(t)
-  const members = join(data, 'serf/local.snapshot')
-  await run(ACLS)
-  const { size } = statSync(members)
-  await run(ACLS)
-  assert.notEqual(statSync(members).size, size, 'every run changes the members file')
-  appendFileSync(members, 'clock: 1\n')
-  await run({})
 })

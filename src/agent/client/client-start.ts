@@ -29,7 +29,7 @@ export async function startClientAgent(options: AgentOptions, given: AgentDepend
   const started = new ComponentStack(logSink.logger('agent'))
   const dataDir = started.add(openDataDirectory(config.dataDir), (opened) => opened.release()).path
   try {
-    const recordSwitches = guardSwitches(config, started, logSink.logger('agent'))
+    const recordSwitches = guardSwitches(config, logSink.logger('agent'))
     const node = { nodeId: loadOrCreateNodeId(dataDir, config.nodeId, random, config.nodeName), dataDir }
     const dependencies = { logSink, clock, random, metrics: new Metrics() }
     const { gossip, rejoined } = await startClientGossip(settings, node, dependencies)

@@ -23,7 +23,7 @@ export function knownMembersPath(dataDir: string, pool: 'lan' | 'wan'): string {
 }
 
 /** Reads a members file without creating anything. A missing file is treated as empty. */
-export async function readKnownMembers(
+async function readKnownMembers(
   path: string,
   options: { rejoinAfterLeave: boolean },
 ): Promise<{ state: KnownMembers; bytes: number }> {
