@@ -47,7 +47,7 @@ export function recordedSwitches({ dataDir, dev }: RuntimeConfig): readonly stri
   }
 }
 
-/** @throws SWITCH_OMITTED if a switch that was on is off only because the settings omit it */
+/** Rejects settings that turn a switch off only by omitting it. @throws SWITCH_OMITTED */
 export function rejectOmittedSwitches(config: RuntimeConfig, wereOn: readonly string[] = SWITCH_NAMES): void {
   const lost = switchesOf(config).filter(({ name, state }) => state === 'omitted' && wereOn.includes(name))
   if (lost.length === 0) return
