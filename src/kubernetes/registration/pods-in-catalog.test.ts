@@ -16,7 +16,7 @@ import { ControllerSettings } from '../controller/settings.ts'
 import { INJECTED_METADATA_KEYS } from '../injection/annotations.ts'
 import { INIT_CONTAINER_NAME } from '../injection/injected-pod.ts'
 import { InjectionSettings } from '../injection/injection-settings.ts'
-import { ACK_TIMEOUT_MS } from './endpoint-handover.ts'
+import { ACK_TIMEOUT_MS, CALLER_CATCH_UP_MS } from './endpoint-handover.ts'
 import { NodeLocalityCache } from './node-localities.ts'
 import { CATALOG_RESYNC_MS, PodRegistrationReconciler } from './pod-registrations.ts'
 import { recordText, testPod, testService } from './testing/cluster-fixture.ts'
@@ -362,6 +362,56 @@ test(
     await expectEvent('guests', 'web-1', /^Warning .*ServiceAccount "default" is not allowed to log in/)
   },
 )
+
+for (const zoneAwareRouting of [true, false]) {
+  test(`localities and trafficDistribution follow the cluster: ${zoneAwareRouting}`, limit, async (context) => {
+    const { put, keep, client } = await cluster(context, { qualifiedNames: true, zoneAwareRouting })
+    put('pods', testPod('shop/api-1'))
+    put('services', testService('shop/api', undefined, { trafficDistribution: 'PreferSameZone' }))
+    for (const Zone of ['a', 'b']) {
+      const labels = { 'topology.kubernetes.io/region': 'eu', 'topology.kubernetes.io/zone': Zone }
+      put('nodes', { metadata: { name: 'n1', uid: 'n1', labels } })
+      await eventually('the servers have them', async () => {
+        await keep()
+        const [sidecar] = await client.get(serviceHealthResource('shop_api-sidecar-proxy'))
+        const [record] = await client.get(RECORDS)
+        const expected = zoneAwareRouting ? [{ Region: 'eu', Zone }, 'PreferSameZone'] : [null, '']
+        assert.deepEqual([sidecar?.Service?.Locality, record?.TrafficDistribution], expected)
+      })
+    }
+  })
+}
+
+test('a new leader makes before it breaks, however far a selector switch has come', limit, async (context) => {
+  const { put, restart, keep, client, clock } = await cluster(context, { qualifiedNames: true })
+  async function run(): Promise<string> {
+    await keep()
+    const found = await client.get(serviceHealthResource('a_api-sidecar-proxy'))
+    return found
+      .map(({ Service, Checks }) => `${Service?.Meta?.['pod-name']} ${Checks?.[0]?.Status}`)
+      .sort()
+      .join()
+  }
+  put('pods', testPod('a/blue'))
+  put('pods', testPod('a/green', { podIP: '10.1.0.2' }))
+  put('services', testService('a/api', undefined, { selector: { app: 'blue' } }))
+  restart()
+  assert.equal(await run(), 'blue passing')
+  put('services', testService('a/api', undefined, { selector: { app: 'green' } }))
+  restart()
+  assert.equal(await run(), 'blue passing,green critical')
+  restart()
+  assert.equal(await run(), 'blue passing,green passing')
+  assert.equal(await run(), 'blue critical,green passing')
+  clock.advance(CALLER_CATCH_UP_MS)
+  assert.equal(await run(), 'green passing')
+
+  put('pods', testPod('a/job', { podIP: '10.1.0.3', spec: { serviceAccountName: 'api' } }))
+  for (const leader of ['first', 'second']) {
+    restart()
+    assert.equal(await run(), 'green passing,job critical', leader)
+  }
+})
 
 test(
   'a new leader that cannot read the records registers no pod, because they name the main ports',
