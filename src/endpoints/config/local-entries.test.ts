@@ -252,6 +252,15 @@ test('a rejected edit keeps the accepted denies, and ends the plaintext that it 
   }
 })
 
+test("a rejected edit's namespace deny ends an earlier allow, although the edit also allows a wildcard", async (t) => {
+  const { put, read } = await datacenter(t)
+  await put(intentions({ bad_web: 'allow' }))
+  await assert.rejects(put(intentions({ '*': 'allow', 'bad_*': 'deny', 'we*': 'deny' })), /partial values/)
+  const stored = read((tx) => tx.localEntries.get('service-intentions', 'api'))[0]?.Entry
+  assert.ok(stored?.Kind === 'service-intentions')
+  assert.deepEqual(stored.Sources?.map((each) => `${each?.Name} ${each?.Action}`).sort(), ['* deny', 'bad_* deny'])
+})
+
 test("omitting the federation's strict mode does not let proxy-defaults open a restricted service", async (t) => {
   const { put, replicate, defaults, problems } = await datacenter(t)
   await replicate(entry('service-defaults', { MutualTLSMode: 'strict' }, 'dc1'))
