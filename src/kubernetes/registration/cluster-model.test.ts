@@ -54,12 +54,7 @@ test('after random changes, the incremental result equals that of a new controll
       )()
       if (any(true, false)) continue
       cluster.sync()
-      // Stored port names make the result depend on a Service's history on purpose; see stable-ports.ts.
-      const recordsOf = (key: string) =>
-        cluster.model
-          .outcomeOf(key)
-          .records.map((each) => ({ ...each, Ports: each.Ports?.map((port) => ({ ...port, PortName: '' })) ?? null }))
-      const fresh = new TestCluster(settings, { recordsOf })
+      const fresh = new TestCluster(settings, { recordsOf: (key) => cluster.model.outcomeOf(key).records })
       fresh
         .put(...[...cluster.pods.values()].reverse(), ...cluster.slices.values(), ...cluster.services.values())
         .sync()

@@ -60,3 +60,12 @@ test('sidecars keep their name for a renamed port until another port takes it', 
   cluster.put(testService('a/api', [HTTP, { ...GRPC, name: 'calls' }, { name: 'grpc-api', port: 91 }]))
   assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>*/http 90>calls 91>grpc-api/grpc'])
 })
+
+test("a headless Service's port without a target does not hide the pod's port of that number", () => {
+  const cluster = newCluster().put(testPod('a/api-1', { ports: { http: 8080, peer: 90 } }))
+  for (const time of ['first', 'second']) {
+    cluster.put(testService('a/api', [HTTP, { name: 'b', port: 90, targetPort: 'missing' }], { clusterIP: 'None' }))
+    assert.deepEqual(cluster.records('a/api'), ['a_api - 8080>*/http 90>90 DialedDirectly'], time)
+    assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api:8080 http*/http=8080 90=90'], time)
+  }
+})

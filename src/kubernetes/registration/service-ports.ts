@@ -73,12 +73,14 @@ export function mapServicePorts(
       const target = targetOf(spec, selection, pod)
       const declared = resolvePortProtocol(spec, { hasQualifiedNames: true })
       const { protocol, source } = hasFrozenPorts && declared.source === 'name' ? UNREAD_NAME : declared
+      // withPodPorts() names a pod's port by its number. A Service port that does not reach it must leave it that name.
+      const sidecarName = target === 0 && spec.sidecarName === String(spec.port) ? undefined : spec.sidecarName
       return {
         // Use the target port for a headless Service, because its clients dial the pod directly, without port
         // translation.
         port: isHeadless(selection.service) && target > 0 ? target : spec.port,
-        name: spec.sidecarName ?? portNameOf(spec),
-        ...(spec.sidecarName !== undefined && { renamedTo: portNameOf(spec) }),
+        name: sidecarName ?? portNameOf(spec),
+        ...(sidecarName !== undefined && { renamedTo: portNameOf(spec) }),
         target,
         protocol,
         protocolSource: source,
