@@ -162,9 +162,12 @@ function volumesFor(
   ]
 }
 
-function injectedAnnotations({ metadata }: InjectablePod, options: PodMeshOptions) {
+function injectedAnnotations({ metadata, spec }: InjectablePod, options: PodMeshOptions) {
   const { transparentProxy, listeners, metrics, hasQualifiedNames } = options
   const scraped = listeners.find(({ kind }) => kind === 'scrape')
+  // With flat names, a pod names its default port, as in Consul. Only then does the controller of 0.6.0 try loopback.
+  const first = hasQualifiedNames ? undefined : spec.containers.flatMap(({ ports }) => ports ?? [])[0]
+  const port = metadata.annotations?.[INJECTED_METADATA_KEYS.servicePort] ?? first?.name ?? first?.containerPort
   return {
     [INJECTED_METADATA_KEYS.status]: INJECTED_STATUS,
     [INJECTED_METADATA_KEYS.defaultsStatus]: SHORTHAND,
@@ -173,6 +176,7 @@ function injectedAnnotations({ metadata }: InjectablePod, options: PodMeshOption
     ...(options.redirectsIPv6 ? { [INJECTED_METADATA_KEYS.ipv6Status]: 'enabled' } : {}),
     ...plaintextAccessAnnotations(options),
     ...(scraped ? { 'prometheus.io/port': String(scraped.listenerPort) } : {}),
+    ...(port ? { [INJECTED_METADATA_KEYS.servicePort]: String(port) } : {}),
     ...(metrics.enabled
       ? {
           'prometheus.io/scrape': 'true',

@@ -100,16 +100,13 @@ for (const [name, { what, flags, request, patched, unchanged }] of Object.entrie
     const pod = stored(request, flags)
     if (unchanged !== undefined) return assert.deepEqual(pod, request)
     assert.ok(patched)
-    const { ['consul.hashicorp.com/original-pod']: _, ...annotations } = { ...patched.metadata.annotations }
+    const { ['consul.hashicorp.com/original-pod']: _, ...annotations } = patched.metadata.annotations ?? {}
     const {
       [INJECTED_METADATA_KEYS.exposedPaths]: paths,
       [INJECTED_METADATA_KEYS.listeners]: _listeners,
       [INJECTED_METADATA_KEYS.defaultsStatus]: _defaults,
       ...marks
     } = pod.metadata.annotations ?? {}
-    // Consul records the default port in the annotation that here means that the pod's owner has chosen it.
-    const { servicePort } = INJECTED_METADATA_KEYS
-    if (request.metadata.annotations?.[servicePort] === undefined) delete annotations[servicePort]
     assert.deepEqual(marks, annotations)
     assert.equal(paths !== undefined, /"port":20[345]\d\d/.test(JSON.stringify(pod.spec.containers)))
     assert.deepEqual(pod.metadata.labels, patched.metadata.labels)

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { inject, NO_SERVERS } from '../injection/admission.ts'
+import { INJECTED_METADATA_KEYS } from '../injection/annotations.ts'
 import { InjectionSettings } from '../injection/injection-settings.ts'
 import { recordedIdentityOf } from '../injection/pod-identity.ts'
 import { type CatalogRegistration, createPodRegistrationBuilder } from './pod-instances.ts'
@@ -50,6 +51,8 @@ for (const { defaults, settings: given, pod, registrations } of cases) {
   if (defaults !== '0.6') continue
   test(`a new pod has what the controller of 0.6.0 reads: ${title}`, () => {
     const { injected } = inject(written, { settings, servers: () => NO_SERVERS, labelsOf: () => ({}) })
-    assert.deepEqual([injected.metadata, recordedIdentityOf(injected)], [pod.metadata, recordedIdentityOf(pod)])
+    const loopbackFirst = given.qualifiedNames ? {} : { [INJECTED_METADATA_KEYS.servicePort]: '8080' }
+    const metadata = { ...pod.metadata, annotations: { ...pod.metadata.annotations, ...loopbackFirst } }
+    assert.deepEqual([injected.metadata, recordedIdentityOf(injected)], [metadata, recordedIdentityOf(pod)])
   })
 }
