@@ -2,7 +2,7 @@
  * Tests how install, federate and preflight treat an existing release, with fake helm and kubectl.
  */
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -12,6 +12,7 @@ import { createCertificate, createCertificateAuthority } from '#codec'
 import { renderFederationSecret } from '#federation'
 import { INIT_CONTAINER_NAME, kubernetesError } from '#kubernetes'
 import type { ToolRunOptions } from '../cluster/cluster-tools.ts'
+import { SWITCHES } from '../helm/switches.ts'
 import { runPreflightChecks } from '../preflight/preflight.ts'
 import { type FakeRequest, FakeTools, SERVER } from '../testing/fake-cluster.ts'
 import { upgradeRelease } from '../upgrade/upgrade.ts'
@@ -786,6 +787,33 @@ test('install allows no audit mode if the values turn namespaces off', async () 
   const output = await installed([flat], {}, { set: ['global.enableConsulNamespaces=false'] })
   assert.match(output, /^dc1: the new datacenter "dc1" gets TLS, ACLs and gossip encryption$/m)
   assert.equal(flat.given('--install').connectInject, undefined)
+})
+
+test('a values file that leaves the switches blank changes none, but its values and flags win', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'hanse-values-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const file = join(folder, 'values.yaml')
+  const run = async (cluster: Cluster, text: string, set: readonly string[] = []) => {
+    writeFileSync(file, text)
+    const output = await installed([cluster], {}, { valuesFiles: [file], set })
+    const { args = [] } = cluster.calls.find((call) => call.args.includes('--install')) ?? {}
+    return { output, set: args.filter((_, index) => args[index - 1] === '--set') }
+  }
+  const copy = readFileSync(new URL('../../../charts/hanse/values.yaml', import.meta.url), 'utf8')
+  const fresh = named('dc1')
+  const { output, set } = await run(fresh, copy)
+  assert.match(output, /gets TLS, ACLs, gossip encryption and namespaces/)
+  assert.deepEqual(
+    set,
+    SWITCHES.map(({ path }) => `${path}=true`),
+  )
+  assert.deepEqual((await run(named('dc1', fresh.given('--install')), copy)).set, set)
+
+  const own = `global: {tls: {enabled: auto}, acls: {manageSystemACLs: false}, enableConsulNamespaces: "",
+    gossipEncryption: {autoGenerate: null, secretName: own}}`
+  const mixed = await run(named('dc1'), own, ['global.tls.enabled=false'])
+  assert.deepEqual(mixed.set, ['global.tls.enabled=true', 'global.tls.enabled=false'])
+  assert.match(mixed.output, /gets gossip encryption and namespaces/)
 })
 
 test("install replaces neither Consul's chart nor a later version, and takes no values from a pipe", async () => {

@@ -43,7 +43,7 @@ export async function install(
   values: HelmValues,
   { clock, signal, print }: InstallDependencies,
 ): Promise<ControllerSettings> {
-  const given = toHelmArgsAndStdin({ valuesFiles, values, set })
+  const given = await toHelmArgsAndStdin({ valuesFiles, values, set })
   const args = ['upgrade', '--install', release, chart, '--create-namespace', ...given.args]
   const run = async () => {
     // Overwrite what others have changed in the chart's fields, instead of failing halfway. The chart itself keeps

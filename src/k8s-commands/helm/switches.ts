@@ -83,12 +83,18 @@ export function isOmitted(values: unknown, which: Switch): boolean {
   return String(at(values, which.path) ?? 'auto') === 'auto'
 }
 
+/** Returns the switches that the values name but omit, as a copy of the chart's values.yaml does with null and `auto`. */
+export const blankSwitches = (values: unknown): readonly Switch[] =>
+  SWITCHES.filter((each) => at(values, each.path) !== undefined && isOmitted(values, each))
+
 /** Whether the values have the shorthand. Like the chart, accepts an unquoted number. @throws DEFAULTS_UNKNOWN */
 export const hasShorthand = (values: unknown): boolean => isShorthandOn(String(at(values, 'global.defaults') ?? ''))
 
 /** Whether the values turn a switch on. @throws DEFAULTS_UNKNOWN */
 export function isSwitchedOn(values: unknown, which: Switch): boolean {
   if (isOmitted(values, which)) return hasShorthand(values)
+  // The chart gives these the value of global.enabled.
+  if (['', '-'].includes(String(at(values, which.path)).trim())) return String(at(values, 'global.enabled')) !== 'false'
   return isTrue(values, which.path) || (which === GOSSIP_ENCRYPTION && hasOwnGossipKey(values))
 }
 

@@ -5,19 +5,36 @@
 import { readFile, stat } from 'node:fs/promises'
 import { isMap, parse, parseAllDocuments } from 'yaml'
 import { type HelmValues, isHelmValues } from '#kubernetes'
-import { merged, withValue } from './values.ts'
+import { blankSwitches } from './switches.ts'
+import { at, merged, withoutValue, withValue } from './values.ts'
 
 /** Helm stores a release in a Secret, so usable values are far smaller. */
 const MAX_VALUES_FILE_BYTES = 8 * 1024 * 1024
 
-/** Merges values files and `--set` flags with Helm's precedence. The flags' values stay strings. */
+const readValuesFiles = async (paths: readonly string[]) => merged(...(await Promise.all(paths.map(readValuesFile))))
+
+/**
+ * Merges values files and `--set` flags with Helm's precedence. The flags' values stay strings. A switch that the files
+ * leave blank is absent.
+ */
 export async function readUserValues(valuesFiles: readonly string[], set: readonly string[] = []): Promise<HelmValues> {
-  let values = merged(...(await Promise.all(valuesFiles.map(readValuesFile))))
+  const files = await readValuesFiles(valuesFiles)
+  let values = blankSwitches(files).reduce((rest, { path }) => withoutValue(rest, path), files)
   for (const assignment of set.flatMap((each) => each.split(/(?<!\\),/))) {
     const [, path, value] = /^([^=]+)=(.*)$/s.exec(assignment) ?? []
     if (path !== undefined) values = withValue(values, path, value === 'null' ? null : value)
   }
   return values
+}
+
+/**
+ * Returns the `--set` values that keep the switches of `base` where the files leave them blank. Helm would let the blank
+ * win, and the switch would be off.
+ */
+export async function keptSwitches(base: unknown, valuesFiles: readonly string[]): Promise<readonly string[]> {
+  return blankSwitches(await readValuesFiles(valuesFiles))
+    .map(({ path }) => `${path}=${at(base, path)}`)
+    .filter((assignment) => /=(true|false)$/i.test(assignment))
 }
 
 /** Rejects a pipe: a command runs Helm several times, and all but the first run would find it empty. */

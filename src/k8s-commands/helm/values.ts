@@ -25,6 +25,14 @@ export function withValue(values: HelmValues, path: string, value: unknown): Hel
   return merged(values, { [first]: rest.reduceRight((inner, key) => ({ [key]: inner }), value) })
 }
 
+/** Removes the value at a path without escaped dots. */
+export function withoutValue(values: HelmValues, path: string): HelmValues {
+  const [first = '', ...rest] = path.split('.')
+  const { [first]: section, ...others } = values
+  if (rest.length === 0) return others
+  return isHelmValues(section) ? { ...values, [first]: withoutValue(section, rest.join('.')) } : values
+}
+
 /** Whether a boolean value is true. Like the chart, accepts the string "true" too. */
 export const isTrue = (values: unknown, path: string): boolean =>
   String(at(values, path)).trim().toLowerCase() === 'true'

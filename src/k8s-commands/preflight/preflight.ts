@@ -46,7 +46,7 @@ import {
 import { listFederationMembers } from '../federate/federate-invitation.ts'
 import { checkFieldConflicts, FORCE_CONFLICTS } from '../helm/field-conflicts.ts'
 import { newReleaseSwitches, shorthandAssignment } from '../helm/switches.ts'
-import { readUserValues } from '../helm/user-values.ts'
+import { keptSwitches, readUserValues } from '../helm/user-values.ts'
 import { merged } from '../helm/values.ts'
 import { checkPlatform } from '../platforms/helm-advice.ts'
 import {
@@ -132,7 +132,7 @@ export async function runPreflightChecks(
   // Only for the user's own "helm upgrade": install() forces conflicts.
   const upgrade = findings.find(({ level, what }) => level === 'ok' && what === 'upgrade')
   if (upgrade) {
-    const conflicts = await checkFieldConflicts(options, toHelmArgsAndStdin(options), tools).catch(failed(tools))
+    const conflicts = await checkFieldConflicts(options, await toHelmArgsAndStdin(options), tools).catch(failed(tools))
     const forced: Finding = { ...upgrade, level: 'warning', text: `with ${FORCE_CONFLICTS}: ${upgrade.text}` }
     if (conflicts.length > 0) findings.splice(findings.indexOf(upgrade), 1, ...conflicts, forced)
   }
@@ -201,7 +201,7 @@ export async function renderChart(
   apiVersions: readonly string[] = [],
 ): Promise<Finding | RenderedChart> {
   const { release, chart, isUpgrade } = options
-  const { args, input } = toHelmArgsAndStdin(options)
+  const { args, input } = await toHelmArgsAndStdin(options)
   const flags = [
     KUBE_VERSION_FLAG,
     ...(isUpgrade ? [IS_UPGRADE_FLAG] : []),
@@ -230,7 +230,7 @@ export async function renderUpgrade(given: PreflightOptions, tools: ClusterTools
   const { image } = rendered.settings.injection
   const installed = await readReleaseSettings(options.release, tools).catch(() => undefined)
   if (installed?.injection.image === image) return rendered
-  const { args, input } = toHelmArgsAndStdin(options)
+  const { args, input } = await toHelmArgsAndStdin(options)
   // Unlike a dry run of "helm upgrade", this also works while the release is pending. checkUpgrade() reports a failure.
   const lookUp = [
     'template',
@@ -247,18 +247,19 @@ export async function renderUpgrade(given: PreflightOptions, tools: ClusterTools
 }
 
 /** Converts values to Helm arguments and stdin. */
-export function toHelmArgsAndStdin({
+export async function toHelmArgsAndStdin({
   valuesFiles,
   values,
   set = [],
-}: Pick<PreflightOptions, 'valuesFiles' | 'values' | 'set'>): {
+}: Pick<PreflightOptions, 'valuesFiles' | 'values' | 'set'>): Promise<{
   readonly args: readonly string[]
   readonly input: string
-} {
+}> {
   const files = [...(values === undefined ? [] : ['-']), ...valuesFiles].flatMap((file) => ['--values', file])
   // Pass the values as JSON, which quotes every string. In YAML, Helm would read a bare `no` or `on` as a boolean.
   const input = values ? JSON.stringify(values) : ''
-  return { args: [...files, ...set.flatMap((value) => ['--set', value])], input }
+  const assignments = [...(await keptSwitches(values, valuesFiles)), ...set]
+  return { args: [...files, ...assignments.flatMap((value) => ['--set', value])], input }
 }
 
 /** Parses rendered manifests; undefined if they were not rendered from the Hanse chart. */
@@ -421,7 +422,7 @@ async function checkHelmUpgrade(
   upgradeFrom: (before: ControllerSettings) => ReleaseUpgrade,
 ): Promise<readonly Finding[]> {
   const { release, chart } = options
-  const { args, input } = toHelmArgsAndStdin(options)
+  const { args, input } = await toHelmArgsAndStdin(options)
   let notes = ''
   try {
     // Use a server-side dry run, because the chart's cluster lookups do not work in `helm template`.
