@@ -101,7 +101,7 @@ test("the servers have only the protections that their settings ask for, with Co
   assert.equal(await acls(configured({ acl_datacenter: 'dc1', acl_default_policy: 'deny' })), 'deny')
   assert.equal(await acls(declined, { acl: { enabled: true } }), 'allow')
   assert.equal(await acls(declined, { acl: { enabled: true, default_policy: 'deny' } }), 'deny')
-  assert.equal(await acls({}, { acl_datacenter: 'dc1' }), 'allow')
+  for (const values of [{}, declined]) assert.equal(await acls(values, { acl_datacenter: 'dc1' }), 'allow')
   const files = { ca_file: '/ca', cert_file: '/cert', key_file: '/key' }
   assert.partialDeepStrictEqual((await serverConfig(configured({ ...files, verify_outgoing: true }))).tls.internalRpc, {
     verifyIncoming: false,

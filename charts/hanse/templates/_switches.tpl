@@ -116,10 +116,10 @@ its behavior only with the shorthand. So whatever the shorthand would turn on ag
 {{- end -}}
 {{- /* A protection from the user's own settings keeps Consul's defaults, where the shorthand has stricter ones. */ -}}
 {{- $configured := include "hanse.configuredProtections" $extra | fromJson -}}
-{{- if and (not $global.acls.manageSystemACLs) (or $loadsFiles $configured.acls) -}}{{- $_ := set $config "acl_default_policy" "allow" -}}{{- end -}}
+{{- if and (not $global.acls.manageSystemACLs) $configured.acls -}}{{- $_ := set $config "acl_default_policy" "allow" -}}{{- end -}}
 {{- if and (not $global.tls.enabled) (or $loadsFiles $configured.tls) -}}{{- $_ := set $config "verify_server_hostname" false -}}{{- end -}}
-{{- /* No opt-out yields to an acl_datacenter in a file that the chart cannot read. A release that omits this switch has not had the shorthand. */ -}}
-{{- if and $loadsFiles (not $global.acls.manageSystemACLs) (has "global.acls.manageSystemACLs" $root.Defaults.followed) -}}{{- $config = omit $config "defaults" "acl" "acl_default_policy" "verify_server_hostname" -}}{{- end -}}
+{{- /* No opt-out yields to an acl_datacenter in a file that the chart cannot read. Without the shorthand, these agents need none. */ -}}
+{{- if and $loadsFiles (not $global.acls.manageSystemACLs) -}}{{- $config = omit $config "defaults" "acl" "acl_default_policy" "verify_server_hostname" -}}{{- end -}}
 {{- end -}}
 {{- /* Pods whose IPv6 traffic bypasses Envoy cannot reach the IPv6 form of a virtual IP. */ -}}
 {{- if not $root.Values.connectInject.transparentProxy.defaultRedirectIPv6 -}}{{- $_ := set $config "dns_config" (dict "ipv6_virtual_ips" false) -}}{{- end -}}
