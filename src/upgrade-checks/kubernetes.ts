@@ -104,7 +104,10 @@ const STARTING_FEATURES: readonly (readonly [string, Condition])[] = [
     'connectInject.default takes effect: all new pods get a sidecar',
     ({ injection }) => injection.enabled && injection.byDefault,
   ],
-  ['new pods that opt in get a sidecar (connectInject.enabled)', ({ injection }) => injection.enabled],
+  [
+    'new pods that opt in get a sidecar, also those meant for another release or for Consul (connectInject.enabled)',
+    ({ injection }) => injection.enabled,
+  ],
   [
     "a namespace's connect-inject label decides whether its new pods get a sidecar (connectInject.namespaceLabel)",
     (settings) => hasQualifiedPods(settings) || (settings.injection.enabled && settings.injection.namespaceLabel),

@@ -375,7 +375,7 @@ async function checkOwners(
     const what = isDefinition ? 'custom resources' : `${object.kind} "${object.metadata.name}"`
     const of = `release "${owner.release}" in namespace "${owner.namespace}"`
     const hint = isDefinition
-      ? `only one release per cluster can own the CRDs: set controller.enabled to false here, or uninstall the other release by running: hanse k8s uninstall -release ${owner.release} -namespace ${owner.namespace} -delete-data`
+      ? `only one release per cluster can own the CRDs: set controller.enabled to false here, and connectInject.enabled too if the other release injects the same namespaces; or uninstall the other release by running: hanse k8s uninstall -release ${owner.release} -namespace ${owner.namespace} -delete-data`
       : 'set a unique global.name for this release'
     byOwner.set(`${of} ${hint}`, problem('objects', `${what}: owned by ${of}`, hint))
   }
