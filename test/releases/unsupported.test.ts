@@ -9,6 +9,7 @@ import { openSqlite } from '#store'
 import { readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
+import { memberOf } from '../support/invited.ts'
 import { HANSE } from '../support/programs.ts'
 import { defaultsOf, releasedProgram } from './released.ts'
 
@@ -61,3 +62,35 @@ test('a datacenter of 0.5.0 counts as Consul, and is a problem until it is upgra
   await eventually('the problem is gone', async () => assert.deepEqual(await dc1.problems(), []))
   await dc1.client.expect('PUT', '/v1/config', { body })
 })
+
+for (const [earlier, problem] of [
+  ['dc1', 'PRIMARY_OUTDATED'],
+  ['dc2', 'MEMBER_SUSPENDED'],
+]) {
+  test(`an eviction spreads, and a restore that undoes it is noticed, while ${earlier} runs 0.5.0`, async (context) => {
+    const bed = new TestBed({ defaults: defaultsOf(RELEASE) })
+    context.after(() => bed.stop())
+    const gateway = await bed.address()
+    const start = async (name: string) => {
+      const serverProgram = name === earlier ? releasedProgram(RELEASE) : HANSE
+      const made = await bed.make({ name, serverProgram, ...(name !== 'dc1' && { primaryGateways: [gateway] }) })
+      made.startServer()
+      await made.ready()
+      made.startGateway(name === 'dc1' ? gateway : await bed.address())
+      return made
+    }
+    const [dc1, dc2] = [await start('dc1'), await start('dc2'), await start('dc3')]
+    await readEachOther([dc1, dc2])
+    await eventually('dc2 knows dc3 as a member', () => memberOf(dc2, 'dc3'))
+    const { body: snapshot } = await dc1.client.expect('GET', '/v1/snapshot')
+
+    const { output } = await bed.programs.hanse(['federation', 'evict', 'dc3'], {
+      CONSUL_HTTP_ADDR: dc1.client.address,
+    })
+    await eventually('dc2 has the eviction', () => assert.rejects(memberOf(dc2, 'dc3'), /does not list/, output))
+    await dc1.client.expect('PUT', '/v1/snapshot/restore', { query: { 'rollback-trust': true }, body: snapshot })
+    const current = earlier === 'dc1' ? dc2 : dc1
+    const isReported = async () => (await current.problems()).some(({ Code }) => Code === problem)
+    await eventually(`${current.name} reports ${problem}`, isReported, { timeoutMs: 90_000 })
+  })
+}

@@ -19,7 +19,6 @@ import {
 import type { AnyOperation, CallOperation, RpcEndpoints } from '#endpoints'
 import type { GossipEvent } from '#gossip'
 import type { ReadTx } from '#state'
-import { supports } from '../wan/peer-features.ts'
 import { isServerMemberEvent } from '../wan/servers.ts'
 import {
   type FederationMembersView,
@@ -102,7 +101,8 @@ export class TrustRuntime implements TrustCore {
     const servers = this.dependencies.router.servers(this.primary).filter(({ status }) => status === 'alive')
     // If gossip has not found the primary yet, a replicated trust record proves that the primary supports the RPCs.
     if (servers.length === 0) return this.isPrimary || this.record() !== undefined
-    return this.isPrimary || servers.some((server) => supports(server, 'hanseExtensions'))
+    // An unsupported release must not count as Consul here: its evictions and its restores would go unnoticed.
+    return this.isPrimary || servers.some(({ isHanse }) => isHanse)
   }
 
   record(): FederationTrust | undefined {
@@ -119,7 +119,7 @@ export class TrustRuntime implements TrustCore {
   requireSupport(): void {
     if (!this.#options.isActive()) throw membershipError('TRUST_NOT_FEDERATED', this)
     const servers = this.isPrimary ? [] : this.dependencies.router.servers(this.primary)
-    const reason = trustUnsupportedReason(servers.filter(({ status }) => status === 'alive'))
+    const reason = trustUnsupportedReason(servers.filter(({ status, isHanse }) => status === 'alive' && !isHanse))
     if (reason !== undefined) throw membershipError('TRUST_PRIMARY_UNSUPPORTED', { datacenter: this.primary, reason })
   }
 

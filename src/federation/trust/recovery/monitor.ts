@@ -12,7 +12,6 @@ import { isPrimaryOutdated } from '#endpoints'
 import { type Divergence, isPrimaryInDoubt, lastTrustChange, putDivergences, readDivergences } from '#state'
 import type { ReachabilityTracker } from '../../gateways/reachability.ts'
 import type { ReplicationManager } from '../../replication/replicators.ts'
-import { serversWithout } from '../../wan/servers.ts'
 import { putJsonSecret } from '../identity/stored-identity.ts'
 import type { PromotionPropagator } from '../promotion/exchange.ts'
 import type { TrustCore } from '../trust-core.ts'
@@ -72,12 +71,12 @@ export class DivergenceMonitor {
   /** Returns the members to probe now, the most telling first. */
   #partners(trust: FederationTrust): readonly string[] {
     const core = this.#core
-    const { router, state, clock, random, wan } = core.dependencies
+    const { router, state, clock, random } = core.dependencies
     // Consul would log each probe as a failed handshake.
-    const ofConsul = new Set(serversWithout(wan?.members() ?? [], 'hanseExtensions').map((each) => each.datacenter))
-    const members = activeFederationMembers(trust).filter(
-      ({ Datacenter, Unsupported }) => Unsupported === '' && !ofConsul.has(Datacenter),
-    )
+    const members = activeFederationMembers(trust).filter(({ Datacenter, Unsupported }) => {
+      const servers = router.servers(Datacenter)
+      return servers.length === 0 ? Unsupported === '' : servers.every(({ isHanse }) => isHanse)
+    })
     const names = members.map(({ Datacenter }) => Datacenter).filter((name) => name !== core.datacenter)
     const watched = core.isPrimary ? names : [core.primary]
     const lagging = new Set(core.isPrimary ? core.waitingForVersion(trust).map(({ Datacenter }) => Datacenter) : [])
