@@ -38,7 +38,6 @@ export class TroubleshootClient {
   readonly datacenter: string
   readonly primaryDatacenter: string
   readonly allowsWithoutIntention: boolean
-  /** The options of this datacenter's servers. */
   readonly #endpoints: Endpoints
   readonly #caller: CallOptions
   readonly #others: TroubleshootSources

@@ -6,7 +6,7 @@ import { clusterOfInstance, type EgressMode, NAME_SERVERS_NAMESPACE, sidecarPodN
 import type { ReadTx } from '#state'
 
 /** Whether the mesh-wide switch is on. */
-export const isMeshOnly = (tx: ReadTx): boolean =>
+const isMeshOnly = (tx: ReadTx): boolean =>
   tx.federationEntries.get('mesh', 'mesh')?.TransparentProxy.MeshDestinationsOnly ?? false
 
 /** Unlike audit mode for intentions, this applies to flat names too, because it opens nothing. */

@@ -95,7 +95,7 @@ export class StatePusher {
     const others = new Set(router.servers().map((server) => server.datacenter))
     for (const name of [datacenter, primaryDatacenter]) others.delete(name)
     const isCutOff = isCutOffFromPrimary(this.#options, this.#dependencies)
-    // A pushed state must stay current until the primary's equals it. An earlier release may never store an equal one.
+    // A pushed state must stay current until the primary's equals it. Consul may never store an equal one.
     const pushed = primaryLacks(this.#options, router, 'hanseExtensions') ? [] : pushedStates.list()
     this.#wanted = isCutOff ? others : new Set(pushed.map(({ Datacenter }) => Datacenter))
     this.#isCutOff = isCutOff || antiEntropy.isFailing
