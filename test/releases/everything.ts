@@ -8,8 +8,8 @@ import type { HttpClient } from '#client'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { CLUSTER_PATHS, fillCluster } from './cluster-data.ts'
 import { ENFORCEMENT_PATHS, fillEnforcement } from './enforcement-data.ts'
-import { fillMesh, MESH_PATHS } from './mesh-data.ts'
-import { type Release, SINCE_0_5, SINCE_0_6, supportsEnvoy } from './released.ts'
+import { fillMesh, fillOverlay, MESH_PATHS, OVERLAY_PATHS } from './mesh-data.ts'
+import { type Release, SINCE_0_3, SINCE_0_5, SINCE_0_6, supportsEnvoy } from './released.ts'
 
 type Write = readonly [method: string, path: string, body: unknown]
 
@@ -204,6 +204,7 @@ export async function fill(client: HttpClient, release: Release): Promise<void> 
     if (status !== 200) throw new Error(`${release}: ${method} ${path} ${JSON.stringify(body)}: ${status} ${answer}`)
   }
   if (supportsEnvoy(release)) await fillMesh(client)
+  if (SINCE_0_3.includes(release)) await fillOverlay(client)
   if (SINCE_0_5.includes(release)) await fillCluster(client)
   if (SINCE_0_6.includes(release)) await fillEnforcement(client)
   const session = { Name: 'lock', Node: 'n1', NodeChecks: SESSION_CHECKS, Behavior: 'release', LockDelay: '1s' }
@@ -246,6 +247,7 @@ export async function shown(client: HttpClient, release: Release): Promise<Map<s
   for (const path of LISTS) await ask(path)
   const required = [
     ...(supportsEnvoy(release) ? MESH_PATHS : []),
+    ...(SINCE_0_3.includes(release) ? OVERLAY_PATHS : []),
     ...(SINCE_0_5.includes(release) ? CLUSTER_PATHS : []),
     ...(SINCE_0_6.includes(release) ? ENFORCEMENT_PATHS : []),
   ]

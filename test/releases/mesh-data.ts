@@ -130,3 +130,19 @@ export const MESH_PATHS = [
   ...['shop', 'cart'].flatMap((name) => [`/v1/health/connect/${name}`, `/v1/discovery-chain/${name}`]),
   ...['ingress', 'legacy', 'egress', 'edge'].map((name) => `/v1/catalog/gateway-services/${name}`),
 ]
+
+const OVERLAYS = '/v1/internal/local-intentions'
+
+/** Stores an overlay that denies one of the two callers that the federation's entry allows. */
+export async function fillOverlay(client: HttpClient): Promise<void> {
+  const entry = { Kind: 'service-intentions', Name: 'billing_api' }
+  const allows = ['web', 'jobs'].map((Name) => ({ Name, Action: 'allow' }))
+  await client.expect('PUT', '/v1/config', { body: { ...entry, Sources: allows } })
+  await client.expect('PUT', OVERLAYS, { body: { ...entry, Sources: [{ Name: 'jobs', Action: 'deny' }] } })
+}
+
+/** The API paths that show the overlay and its effect. */
+export const OVERLAY_PATHS = [
+  OVERLAYS,
+  ...['web', 'jobs'].map((source) => `/v1/connect/intentions/check?source=${source}&destination=billing_api`),
+]
