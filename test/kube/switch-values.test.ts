@@ -66,6 +66,20 @@ test('Helm and the webhook refuse to turn a switch off by omission, but not by a
   assert.equal(await verdict(off, await upgrade(off, {})), '')
 })
 
+test("the shorthand's generated gossip key does not replace an own key that the values omit", async () => {
+  const shorthand = { global: { defaults: '0.6' } }
+  const own = [{ global: { gossipEncryption: { secretName: 'own', secretKey: 'key' } } }, configured({ encrypt: KEY })]
+  for (const values of own.map((each) => merged(shorthand, each))) {
+    const installed = await renderAsGiven(values)
+    assert.equal(await verdict(installed, await upgrade(installed, values)), '')
+    await assert.rejects(upgrade(installed, shorthand), /cannot replace the gossip key/)
+    assert.match(await verdict(installed, await asUpgrade(shorthand)), /cannot replace the gossip key/)
+    await upgrade(installed, merged(shorthand, { global: { gossipEncryption: { autoGenerate: true } } }))
+  }
+  const generated = await renderAsGiven(switchesAs(true))
+  assert.equal(await verdict(generated, await upgrade(generated, shorthand)), '')
+})
+
 test('a protection in server.extraConfig is guarded too, and does not stand in for a value', async () => {
   const values = configured({ encrypt: KEY, acl: { enabled: true }, verify_outgoing: true })
   const installed = await renderAsGiven(values)

@@ -43,7 +43,8 @@ object carries its facts as labels, and the controller's webhook evaluates them 
 {{- end -}}
 {{- /* The rules of installed servers reject 0 replicas, and with that a switch to external servers. */ -}}
 {{- with include "hanse.clusterName" . -}}{{- $facts = merge (dict "cluster" . "replicas" "0") (omit $facts "storage") -}}{{- end -}}
-{{- /* No rule rejects "on" or "off", so a change between them need not reach the webhook. */ -}}
+{{- /* Only the rules for an own gossip key reject "implied", and none "on" or "off", so other changes between these need not reach the webhook. */ -}}
+{{- if eq (include "hanse.ownEnabledSwitches" . | fromJson | dig "gossip" "") "own" -}}{{- $_ := set $omitted "gossip" "own" -}}{{- end -}}
 {{- $_ := set $facts "checksum" (merge $omitted $facts | toJson | sha256sum | trunc 16) -}}
 {{- $_ := set . "Facts" (merge $facts $switches) -}}
 {{- end -}}

@@ -35,7 +35,8 @@ The four switches: TLS, ACLs, gossip encryption and namespaces (docs/reference/s
 {{- end -}}
 
 {{/*
-The switches that a release has on, by fact, as JSON: "on", or "extra" if only server.extraConfig turns it on.
+The switches that a release has on, by fact, as JSON: "on", "extra" if only server.extraConfig turns it on, or "own" for a gossip key
+that the user supplies.
 @param dict: .settings of the controller, and the text of .extraConfig
 */}}
 {{- define "hanse.enabledSwitches" -}}
@@ -44,6 +45,7 @@ The switches that a release has on, by fact, as JSON: "on", or "extra" if only s
       "gossip" (or (dig "gossip" "key" "secretName" "" $settings) $configured.gossip) "namespaces" (dig "injection" "qualifiedNames" false $settings) -}}
 {{- if $isOn -}}{{- $_ := set $enabled $fact "on" -}}{{- else if get $configured $fact -}}{{- $_ := set $enabled $fact "extra" -}}{{- end -}}
 {{- end -}}
+{{- if and $enabled.gossip (not (dig "gossip" "autoGenerate" false $settings)) -}}{{- $_ := set $enabled "gossip" "own" -}}{{- end -}}
 {{- toJson $enabled -}}
 {{- end -}}
 
@@ -51,17 +53,22 @@ The switches that a release has on, by fact, as JSON: "on", or "extra" if only s
 {{- define "hanse.ownEnabledSwitches" -}}
 {{- $global := .Values.global -}}
 {{- include "hanse.enabledSwitches" (dict "extraConfig" (include "hanse.extraConfig" .) "settings" (dict
-      "tls" $global.tls "acls" (dict "manage" $global.acls.manageSystemACLs) "gossip" (dict "key" (dict "secretName" (include "hanse.gossipSecret" .)))
+      "tls" $global.tls "acls" (dict "manage" $global.acls.manageSystemACLs)
+      "gossip" (dict "autoGenerate" $global.gossipEncryption.autoGenerate "key" (dict "secretName" (include "hanse.gossipSecret" .)))
       "injection" (dict "qualifiedNames" (include "hanse.qualifiedNames" .)))) -}}
 {{- end -}}
 
-{{/* Each switch's fact, as JSON: "on", "off" if a value says so, "extra" if its value is omitted but server.extraConfig turns it on, or "omitted". */}}
+{{/*
+Each switch's fact, as JSON: "on", "off" if a value says so, "extra" if its value is omitted but server.extraConfig turns it on, or "omitted".
+A gossip key that only the shorthand generates is "implied".
+*/}}
 {{- define "hanse.switchFacts" -}}
 {{- $facts := dict -}}{{- $enabled := include "hanse.ownEnabledSwitches" . | fromJson -}}
 {{- range $fact, $switch := include "hanse.switches" . | fromJson -}}
-{{- $state := get $enabled $fact -}}
+{{- $state := get $enabled $fact | replace "own" "on" -}}
 {{- $_ := set $facts $fact (ternary ($state | default "omitted") "off" (or (eq $state "on") (has $switch.path $.Defaults.followed))) -}}
 {{- end -}}
+{{- if and .Values.global.gossipEncryption.autoGenerate (has "global.gossipEncryption.autoGenerate" .Defaults.followed) -}}{{- $_ := set $facts "gossip" "implied" -}}{{- end -}}
 {{- /* Only external servers themselves can switch their gossip. */ -}}
 {{- if include "hanse.hasExternalServers" . -}}{{- $_ := set $facts "gossip" "off" -}}{{- end -}}
 {{- toJson $facts -}}
@@ -76,6 +83,10 @@ The switches that a release has on, by fact, as JSON: "on", or "extra" if only s
 {{- if eq $fact "gossip" -}}{{- $restore = "pass the value that gave the release its key" -}}{{- end -}}
 {{- $rules = append $rules (dict "fact" $fact "installed" $state "rejects" "^(omitted|extra)$" "allowsRollback" true
       "message" (printf "cannot turn off %s by omitting %s: %s, or set it to false. See docs/reference/switches.md#turn-a-switch-off" $switch.name $switch.path $restore)) -}}
+{{- if eq $state "own" -}}
+{{- $rules = append $rules (dict "fact" $fact "installed" $state "rejects" "^implied$" "allowsRollback" true
+      "message" (printf "cannot replace the gossip key with a generated one by omitting it: %s, or set %s to true" $restore $switch.path)) -}}
+{{- end -}}
 {{- end -}}
 {{- toJson $rules -}}
 {{- end -}}
