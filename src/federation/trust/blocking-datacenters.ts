@@ -69,6 +69,16 @@ export function membersWithoutTrustSupport(view: FederationMembersView): readonl
 }
 
 /**
+ * Returns the members that a change of CAs may leave behind, because they rely only on their `tls` settings and on the
+ * mesh roots. An unsupported release of Hanse is not among them: it may check issuers, and use an issued certificate.
+ */
+export function membersIgnoringTrust(view: FederationMembersView): ReadonlySet<string> {
+  const isUnsupportedRelease = (server: ServerGossipInfo) => server.isHanse && !supports(server, 'hanseExtensions')
+  const names = membersWithoutTrustSupport(view).map(({ Datacenter }) => Datacenter)
+  return new Set(names.filter((name) => !view.serversOf(name).some(isUnsupportedRelease)))
+}
+
+/**
  * Returns undefined if all of a member's servers have reported and pass `check`. Otherwise returns the first problem.
  */
 export function memberNotReadyReason(

@@ -29,7 +29,7 @@ async function promoted(context: TestContext, away: readonly string[] = []) {
     record: () => state.read((tx) => tx.federationTrust()).value,
     waitingFor: (_: unknown, { includeLost }: MemberWaitOptions) =>
       [...away, ...(includeLost ? ['lost'] : [])].map((Datacenter) => ({ Datacenter })),
-    unsupportedMembers: () => [],
+    view: {},
     reportOf: () => ({ Servers }),
   }
   const reconciler = new ServerCaReconciler({ core, local() {} } as unknown as FederationJoinContext)

@@ -11,7 +11,7 @@ import { activeFederationMembers, findActiveFederationMember } from '#ca'
 import type { BlockingDatacenter, FederationTrust, ServerCA } from '#codec'
 import { readDivergences, type WriteTx } from '#state'
 import type { FederationProblem } from '../../status/status.ts'
-import type { MemberWaitOptions } from '../blocking-datacenters.ts'
+import { type MemberWaitOptions, membersIgnoringTrust } from '../blocking-datacenters.ts'
 import {
   errorToFederationProblem,
   type FederationJoinContext,
@@ -257,7 +257,7 @@ export class ServerCaReconciler {
     // The first CA can be activated immediately: no member has a primary-issued certificate to replace yet, so
     // unreachable members can still verify their peers.
     if (!readState(this.#context, readActiveServerCa)) return true
-    const unsupported = new Set(core.unsupportedMembers().map(({ Datacenter }) => Datacenter))
+    const unsupported = membersIgnoringTrust(core.view)
     const isCovered = chainsToTlsCa(staged.CertPEM, this.#tlsCaPem)
     if (waits.every(({ Datacenter }) => isCovered && unsupported.has(Datacenter))) return true
     const waited = new Set(waits.map(({ Datacenter }) => Datacenter))
@@ -294,8 +294,8 @@ export class ServerCaReconciler {
     )
     // Members that cannot send reports use a certificate from the `tls` CA. That CA is removed only if the active CA is
     // exclusive, so only then do those members block the removal.
-    const unsupported = new Set(active.Exclusive ? [] : core.unsupportedMembers().map(({ Datacenter }) => Datacenter))
-    if (waits.some(({ Datacenter }) => !unsupported.has(Datacenter))) return
+    const unsupported = membersIgnoringTrust(core.view)
+    if (waits.some(({ Datacenter }) => active.Exclusive || !unsupported.has(Datacenter))) return
     await this.#write((tx) => updateServerCaList(tx, (cas) => cas.filter(({ ID }) => !old.has(ID))))
     core.dependencies.log.info('removed old server CAs', { ids: [...old].join() })
   }

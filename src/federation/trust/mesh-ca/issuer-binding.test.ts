@@ -87,6 +87,12 @@ test('an issuer is released when the proxies of all reporting members trust it a
   assert.deepEqual([{ TrustedIssuers: [two.Subject] }, { TrustedRoots: [] }, {}].map(isReleased), [false, false, true])
 })
 
+test('an unsupported release of Hanse holds an issuer back, unlike Consul', () => {
+  const view = viewOf('enforced', [two, next], { dc1: server(one), dc2: server(two), dc3: undefined })
+  const serversOf = (name: string) => view.serversOf(name).map((each) => ({ ...each, isHanse: true }))
+  assert.equal(withIssuersReconciled({ ...view, serversOf }, FACTS), view.trust)
+})
+
 test('a replaced issuer is pruned after twice the leaf TTL, unless a leaf still needs it', () => {
   const withLeaves = (issuers: MeshIssuer[], ...leaves: MeshIssuer[]) =>
     viewOf('enforced', issuers, { dc1: server(one), dc2: server(next, { LeafAuthorityKeyIDs: leaves.map(keyOf) }) })

@@ -9,6 +9,7 @@ import type { BlockingDatacenter, CARoot, MemberTrustReport, ServerTrustReport }
 import {
   type FederationMembersView,
   membersFailingCheck,
+  membersIgnoringTrust,
   membersWithoutTrustSupport,
   type ServerReportCheck,
 } from '../blocking-datacenters.ts'
@@ -18,7 +19,7 @@ export function trustCapableMembersFailingCheck(
   view: FederationMembersView,
   check: ServerReportCheck,
 ): readonly BlockingDatacenter[] {
-  const silent = new Set(membersWithoutTrustSupport(view).map(({ Datacenter }) => Datacenter))
+  const silent = membersIgnoringTrust(view)
   return membersFailingCheck(view, check).filter(({ Datacenter }) => !silent.has(Datacenter))
 }
 
