@@ -1,8 +1,8 @@
 /**
  * Builds the federation secret of a running primary from its files and its HTTP API. The primary can be a Consul
- * datacenter, because Hanse-specific API routes are used only if the server advertises them.
+ * datacenter, because Hanse-specific API routes are used only if the server is Hanse's.
  */
-import { formatHostPort } from '#base'
+import { formatHostPort, isHanseBuild } from '#base'
 import {
   AGENT_SELF_RESOURCE,
   type AgentSelf,
@@ -16,7 +16,6 @@ import { federationError } from '../errors.ts'
 import { usableGatewayAddresses } from '../gateways/gateway-locator.ts'
 import { computeCaId, parsePemBundle } from '../trust/identity/server-certificates.ts'
 import { joinError } from '../trust/join/errors.ts'
-import { supports } from '../wan/peer-features.ts'
 import type { FederationSecret } from './secret.ts'
 
 const MESH_GATEWAYS = {
@@ -64,7 +63,7 @@ export async function exportFederationSecret(
 
 /** Returns the federation's current server CA. After a CA rotation, it differs from the CA in the files. */
 async function serverCaOf(client: HttpClient, self: AgentSelf, files: FederationSecretFileContents) {
-  if (!supports({ tags: self.Member.Tags ?? {} }, 'hanseExtensions')) return files.ca()
+  if (!isHanseBuild(self.Member.Tags ?? {})) return files.ca()
   const { CertPEM, KeyPEM, Source } = await client.get(SERVER_CA)
   if (Source === 'tls') return files.ca()
   if (KeyPEM !== '') return { caCert: CertPEM, caKey: KeyPEM }
