@@ -15,7 +15,8 @@ import {
 import { ADMISSION_CHECK } from '../admission/admission-preflight.ts'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import type { Finding } from '../cluster/finding.ts'
-import { isSwitchedOn, NAMESPACES, SWITCHES, TLS } from '../helm/switches.ts'
+import { isOmitted, isSwitchedOn, NAMESPACES, SWITCHES, TLS } from '../helm/switches.ts'
+import { readUserValues } from '../helm/user-values.ts'
 import { merged } from '../helm/values.ts'
 import { renderChart, runClusterPreflightChecks } from '../preflight/preflight.ts'
 import type { PendingCaReader } from '../preflight/server-cert-check.ts'
@@ -67,6 +68,15 @@ function describeMissingTls(plan: FederatePlan, role: ClusterPlan['role']): read
   return [`${plan[role].tools.name}: ${text}\n  hint: ${hint}`]
 }
 
+/** Lists the switches that a new release would lose, because the user's values replace them with `auto` or null. */
+async function describeErasedSwitches({ cluster }: ClusterPlan, values: HelmValues): Promise<readonly string[]> {
+  const all = merged(values, await readUserValues(cluster.valuesFiles, cluster.set))
+  return SWITCHES.filter((each) => isSwitchedOn(values, each) && isOmitted(all, each) && !isSwitchedOn(all, each)).map(
+    ({ feature, path }) =>
+      `${cluster.tools.name}: "auto" or null in the given values would turn off ${feature}\n  hint: set ${path} to true or false`,
+  )
+}
+
 /** The checks whose warnings an installation prints. */
 const PRINTED_CHECKS: readonly string[] = [SWITCHES_CHECK, CHANGES_CHECK, ADMISSION_CHECK, 'values']
 
@@ -83,7 +93,7 @@ export async function preflightCluster(
 ) {
   const { release, chart, upgradeCheck, enableNamespaces, present } = plan
   const { tools, valuesFiles, set } = plan.cluster
-  const problems: string[] = []
+  const problems = present === undefined ? [...(await describeErasedSwitches(plan, values))] : []
   let platformValues: HelmValues = {}
   /** The platform's needs depend on the rendered chart, and the other checks must see the chart with its values. */
   const renderForPlatform = async () => {

@@ -816,6 +816,15 @@ test('a values file that leaves the switches blank changes none, but its values 
   assert.match(mixed.output, /gets gossip encryption and namespaces/)
 })
 
+test('install refuses a flag that would leave a new release without a switch by omission', async () => {
+  for (const blank of ['global.tls.enabled=auto', 'global.tls.enabled=null', 'global.tls=null']) {
+    const fresh = named('dc1')
+    await assert.rejects(installed([fresh], {}, { set: [blank] }), /would turn off TLS/)
+    assert.equal(fresh.given('--install'), undefined)
+  }
+  await installed([named('dc1')], {}, { set: ['global.tls.enabled=auto', 'global.defaults=0.6'] })
+})
+
 test("install replaces neither Consul's chart nor a later version, and takes no values from a pipe", async () => {
   const from = (chart: string, app_version: string) =>
     Object.assign(named('dc2', { global: { datacenter: 'dc2' } }), { listed: { chart, app_version } })
