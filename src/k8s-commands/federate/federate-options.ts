@@ -59,6 +59,8 @@ export interface FederateOptions {
 /** The options, after the installed releases and the values files have been taken into account. */
 export interface FederatePlan extends FederateOptions {
   readonly invite: boolean
+  /** Whether the user has asked for an invitation, and so for the conversion of a member that joined with the secret. */
+  readonly converts: boolean
   /** The values in each cluster's files and flags. */
   readonly given: Readonly<Record<'primary' | 'secondary', HelmValues>>
   /** Each release's values when the command started; undefined if it was not installed. */

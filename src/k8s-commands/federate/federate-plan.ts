@@ -42,6 +42,7 @@ export async function planFederation(options: FederateOptions): Promise<Federate
   return {
     ...options,
     invite,
+    converts: options.invite === true,
     outboundOnly,
     given,
     present: { primary: inPrimary, secondary: inSecondary },

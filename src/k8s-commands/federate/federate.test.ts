@@ -417,6 +417,16 @@ test('a secondary that has joined by invitation is not invited again, and never 
   assert.equal(secondary.given('--install').global.federation.invitation.secretName, 'own')
 })
 
+test('an uninstalled secondary that joined with the secret is converted only on request', async () => {
+  const [primary, secondary] = [new Cluster(), new Cluster()]
+  primary.members = [{ ...INVITED, JoinedBy: 'secret' }]
+  secondary.claims = 'persistentvolumeclaim/data'
+  secondary.next = { ...PROTECTED, datacenter: 'dc2' }
+  await assert.rejects(federated(primary, secondary, false, { invite: undefined }), /pass -invite=false/)
+  assert.deepEqual([primary.commands, secondary.given('--install')], [[], undefined])
+  assert.match(await federated(primary, secondary, false, { invite: true }), /Inviting "dc2"/)
+})
+
 test('an invited secondary’s own data is merged only with -keep-data, and with signatures', async () => {
   const [primary, secondary] = [new Cluster(), having({})]
   secondary.next = { ...PROTECTED, datacenter: 'dc2' }

@@ -282,9 +282,15 @@ async function joinByInvitation(
     const invitation = await waitFor('an invitation', create, dependencies, INVITE_TIMEOUT_SECONDS)
     await storeInvitation(invitation, joining.invitation, secondary.tools)
   }
-  const seemsJoined =
-    (await waitFor('the list of members', hasJoined, dependencies)) &&
-    (await hasServerVolumeClaims(release, secondary.tools))
+  const joinedBy = await waitFor('the list of members', () => readJoinMethod(datacenter, inPrimary), dependencies)
+  const hasData = joinedBy !== undefined && (await hasServerVolumeClaims(release, secondary.tools))
+  // An uninstalled release has no values that show how it joined.
+  if (hasData && joinedBy === 'secret' && present === undefined && !options.converts) {
+    const hint = 'pass -invite=false to install it again with the secret, or -invite to convert it'
+    const problem = `${secondary.tools.name}: "${datacenter}" joined with the federation secret, and its volumes remain`
+    throw kubernetesError('CLUSTERS_UNFIT', { problems: [`${problem}\n  hint: ${hint}`] })
+  }
+  const seemsJoined = hasData && joinedBy === 'invitation'
   if (seemsJoined) {
     print(`4. "${datacenter}" has already joined, and needs no invitation`)
     if (configWrite.length > 0) print(await setConfigWritePrefixes(datacenter, configWrite, inPrimary))
