@@ -87,7 +87,9 @@ async function bootstrapOf(options: EnvoyOptions, adminPort: number): Promise<ob
   const { datacenter, id, node, token = '', xdsCaPem, dnsPort, reports, extraStats, startedByConsul, memory } = options
   const { client } = datacenter
   const proxy = client && !startedByConsul ? await proxyOf(client, id, node) : undefined
-  const config = startedByConsul ? { envoy_traffic_reports: false } : proxy?.Config
+  const config = proxy
+    ? proxy.Config
+    : { envoy_short_stats: false, ...(startedByConsul && { envoy_traffic_reports: false }) }
   const built = buildBootstrap({
     proxyId: id,
     service: id,

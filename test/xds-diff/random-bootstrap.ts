@@ -20,7 +20,6 @@ export function bootstrapOptions(c: Choices): BootstrapOptions {
     envoy_stats_flush_interval: '9s',
     envoy_stats_config_json: '{}',
     envoy_fast_stats_tags: true,
-    envoy_short_stats: true,
     envoy_traffic_reports: false,
     envoy_tracing_json: '{}',
     envoy_telemetry_collector_bind_socket_dir: '/sockets',
@@ -39,8 +38,13 @@ export function bootstrapOptions(c: Choices): BootstrapOptions {
     admin: c.pick(address(19_000), '/sockets/admin'),
     prometheus: { path: '/metrics', ...c.fields({ backendPort: 20_100, service }) },
     omitDeprecatedTags: c.oneIn(2),
-    // Servers add these keys to every proxy's config.
-    config: { ...c.fields(config, 3), envoy_reads_server_names: true, envoy_shared_server_connection: !c.oneIn(3) },
+    // The bootstrap of 0.6.0 has other defaults for these keys, which its servers add to every proxy's config.
+    config: {
+      ...c.fields(config, 3),
+      envoy_short_stats: !c.oneIn(3),
+      envoy_reads_server_names: true,
+      envoy_shared_server_connection: !c.oneIn(3),
+    },
     accessLogs: AccessLogsConfig.of(c.maybe(accessLogs(c))),
     environment: { SINK: 'udp://127.0.0.1:8126' },
     ...c.fields({

@@ -12,12 +12,7 @@ import {
 } from '#endpoints'
 import { datacentersWithoutServers, type Federation, serversWithout } from '#federation'
 import type { Gossip } from '#gossip'
-import {
-  SERVER_NAMES_CONFIG_KEY,
-  SHARED_CONNECTION_CONFIG_KEY,
-  SHORT_STATS_CONFIG_KEY,
-  TRAFFIC_REPORTS_CONFIG_KEY,
-} from '#mesh'
+import { TRAFFIC_REPORTS_CONFIG_KEY } from '#mesh'
 import { PEERING_OPERATIONS } from '#peering'
 import type { State } from '#state'
 import type { TrafficStore } from '#traffic'
@@ -70,13 +65,7 @@ export function createServerRpcEndpoints(
     },
     virtualIpFamilies: config.virtualIpFamilies,
     rejectsCaRoots: !config.connect.enabled,
-    bootstrapDefaults: {
-      ...(!config.collectsTraffic && { [TRAFFIC_REPORTS_CONFIG_KEY]: false }),
-      [SHORT_STATS_CONFIG_KEY]: true,
-      // The bootstraps of 0.6.0 read these two.
-      [SHARED_CONNECTION_CONFIG_KEY]: true,
-      [SERVER_NAMES_CONFIG_KEY]: true,
-    },
+    bootstrapDefaults: config.collectsTraffic ? undefined : { [TRAFFIC_REPORTS_CONFIG_KEY]: false },
     state,
     router: federation.router,
     ports: {

@@ -20,6 +20,8 @@ const read = (path: string): Json => JSON.parse(readFileSync(join(VECTORS, path)
 const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, Buffer.from(DESCRIPTORS, 'base64')))
 const schema = registry.getMessage('envoy.config.bootstrap.v3.Bootstrap')!
 
+/** Consul's bootstrap keeps all statistics. */
+const ALL_STATS = { envoy_short_stats: false }
 const FRONT: BootstrapOptions = {
   proxyId: 'front-sidecar-proxy',
   service: 'front',
@@ -59,7 +61,7 @@ function ours(options: BootstrapOptions): Json {
     bootstrap_extensions: extensions,
     node,
     ...rest
-  } = buildBootstrap({ ...options, config: { ...options.config, envoy_traffic_reports: false } })
+  } = buildBootstrap({ ...options, config: { ...options.config, ...ALL_STATS, envoy_traffic_reports: false } })
   const [server, ...clusters] = fixed?.clusters ?? []
   const { upstream_connection_options: connection, ...plainServer } = server ?? {}
   assert.ok(connection?.tcp_keepalive)
@@ -268,25 +270,26 @@ for (const [key, value, problem] of [
   })
 }
 
-test('only the sidecar of a namespaced pod defers the creation of clusters and their statistics', () => {
+test('only the sidecar of a namespaced pod defers the creation of clusters, and the short list that of statistics', () => {
   const deferred = (config: Json) => {
     const { deferred_stat_options: stats, cluster_manager: manager } = buildBootstrap({ ...FRONT, config })
     return [stats?.enable_deferred_creation_stats, manager?.enable_deferred_cluster_creation]
   }
   assert.deepEqual(deferred({ additional_proxy_ids: [] }), [true, true])
-  assert.deepEqual(deferred({}), [undefined, undefined])
+  assert.deepEqual(deferred({}), [true, undefined])
+  assert.deepEqual(deferred(ALL_STATS), [undefined, undefined])
 })
 
-test('a namespaced sidecar and a gateway that asks for them get the fast statistics tags', () => {
+test('with all statistics, only a namespaced sidecar and a gateway that asks for them get the fast statistics tags', () => {
   const isFast = (config: Json) =>
-    !buildBootstrap({ ...FRONT, config }).stats_config?.stats_tags?.some(
+    !buildBootstrap({ ...FRONT, config: { ...config, ...ALL_STATS } }).stats_config?.stats_tags?.some(
       ({ tag_name }) => tag_name === 'consul.service',
     )
   assert.deepEqual([{ additional_proxy_ids: [] }, { envoy_fast_stats_tags: true }, {}].map(isFast), [true, true, false])
 })
 
 test('the short list has what Hanse reads and the user adds, and nothing that an idle upstream sets', () => {
-  const config = { envoy_short_stats: true, envoy_extra_stats: ['wasm.*.created'] }
+  const config = { envoy_extra_stats: ['wasm.*.created'] }
   const patterns = buildBootstrap({ ...FRONT, config }).stats_config?.stats_matcher?.inclusion_list?.patterns ?? []
   const isKept = (name: string) => patterns.some(({ safe_regex }) => new RegExp(`^${safe_regex?.regex}$`).test(name))
   const ofUpstream = (name: string) => `cluster.db.default.dc1.internal.1234.consul.${name}`

@@ -394,7 +394,7 @@ function serverTls({ roots, names }: NonNullable<XdsServer['tls']>): Cluster['tr
   return upstreamTlsSocket({ common_tls_context: { validation_context } })
 }
 
-const hasShortStats = (settings: BootstrapSettings): boolean => settings.flag(SHORT_STATS_CONFIG_KEY) ?? false
+const hasShortStats = (settings: BootstrapSettings): boolean => settings.flag(SHORT_STATS_CONFIG_KEY) ?? true
 
 function statsConfig(
   { service, datacenter, config, omitDeprecatedTags }: BootstrapOptions,
