@@ -13,6 +13,9 @@ const DAY_SECONDS = 86_400
 
 const inFolder = (folder, names) => names.match(/\S+/g).map((name) => `test/${folder}/${name}.test.ts`)
 
+/** `.ci/run` runs it as the part `failures`. Beside other suites, a starved sidecar sends calls on a dead connection. */
+const OF_AN_IDLE_MACHINE = 'test/netns/failures.test.ts'
+
 export const LONG_TESTS = [
   ...inFolder('browser', 'actions broken caller-datacenters invited keys many overfull service-traffic services'),
   ...inFolder(
@@ -60,6 +63,7 @@ export const LONG_TESTS = [
   ...inFolder('takeover', 'import'),
   ...inFolder('browser', 'namespaces traffic-graph'),
   'src/kubernetes/controller/gateway-api/any-forbidden-kind.test.ts',
+  OF_AN_IDLE_MACHINE,
 ]
 
 /** The other Kubernetes files occupy all clusters, and would add all of their minutes to the run. */
@@ -71,7 +75,10 @@ const TOO_SLOW_FOR_A_TURN = [
   ...inFolder('kube', 'manual-automated-canary missing-objects'),
 ]
 const TAKING_TURNS = LONG_TESTS.filter(
-  (file) => !TOO_SLOW_FOR_A_TURN.includes(file) && (!file.startsWith('test/kube/') || KUBE_TAKING_TURNS.includes(file)),
+  (file) =>
+    file !== OF_AN_IDLE_MACHINE &&
+    !TOO_SLOW_FOR_A_TURN.includes(file) &&
+    (!file.startsWith('test/kube/') || KUBE_TAKING_TURNS.includes(file)),
 )
 
 /** Returns the long files of a turn. They are far apart in the list, so that they lengthen different suites. */

@@ -126,10 +126,10 @@ test('.ci/run runs npm test and then every other suite, and also counts suites t
   const suites = Object.keys(scripts).filter((name) => /^test:(?!harness|registry|platforms|ecosystem)/.test(name))
   const others = [...suites, 'build', 'check']
     .map((name) => (/conformance|resilience/.test(name) ? `run ${name} -- --short` : `run ${name}`))
-    .concat('start -- --check', 'start -- --check --envoy')
+    .concat('start -- --check', 'start -- --check --envoy', 'run test:netns -- test/netns/failures.test.ts')
   const { status, calls, last } = runCi(t)
   assert.deepEqual([calls[0], calls.slice(1).sort()], ['test', others.sort()])
-  const all = 2 * (suites.length + 2) + 3
+  const all = 2 * (suites.length + 3) + 3
   assert.deepEqual([status, last], [0, `${all} passed, 0 failed`])
   for (const failing of ['test:etcd', 'test:browser', 'test:kube']) {
     const run = runCi(t, failing)
@@ -179,7 +179,7 @@ test('the shards of .ci/long run each part once, or divide its files; an invalid
   const suitesOf = (...words: readonly string[]) =>
     runCi(t, 'none', '.ci/long', ...words).calls.filter((call) => call !== 'run build (long)')
   const shards = ['1/3', '2/3', '3/3']
-  const divided = /test:(e2e|etcd|releases|compat|takeover|netns|browser|kube) /
+  const divided = /test:(e2e|etcd|releases|compat|takeover|netns|browser|kube) \(/
   assert.deepEqual(
     shards.flatMap((shard) => suitesOf(shard)).sort(),
     suitesOf()
@@ -214,6 +214,8 @@ test('consecutive days give each long file a turn, unless it needs several clust
     'test/compat/all-pairs.test.ts',
     'test/netns/all-faults.test.ts',
     'test/netns/outbound-only-operations.test.ts',
+    // Every run has it, as a part of its own.
+    'test/netns/failures.test.ts',
   ])
   assert.ok(slices.flat().includes('test/kube/security.test.ts'))
   assert.deepEqual(currentSlice('none'), [])
