@@ -10,6 +10,8 @@ import { leaks } from './leaks.ts'
 import { type AccessObject, asRows, documentedPermissions, permissionsOf } from './permissions.ts'
 
 const COMPONENTS = ['controller', 'mesh-gateway', 'server']
+/** One pod of each component, with only the base permissions. */
+const BASE = { controller: { replicas: 1 }, connectInject: { enabled: false } }
 /** Secret keys that hold public data: certificates, names and addresses. */
 const PUBLIC_KEY = /^(?:ca\.crt|tls\.crt|caCert|namespace|serverConfigJSON)$/
 
@@ -54,7 +56,7 @@ test('all pods of a primary come up under the restricted Pod Security Standard',
   const ordinary = 'run ordinary --image busybox:1.36 --dry-run=server'
   assert.throws(() => clusters.sh(dc1.kubectl(ordinary)), /violates PodSecurity "restricted/)
   // A later test searches the trace-level logs for secrets.
-  dc1.apply(primaryValues({ global: { logLevel: 'trace' } }))
+  dc1.apply(primaryValues({ global: { logLevel: 'trace' }, ...BASE }))
   const isReady = ({ status }: Pod) => status.conditions?.some((one) => one.type === 'Ready' && one.status === 'True')
   await clusters.until('all pods are ready', dc1.kubectl('get pods --output json'), (text) => {
     const { items: pods }: { readonly items: readonly Pod[] } = JSON.parse(text)
