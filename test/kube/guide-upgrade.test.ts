@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
 import { HANSE_VERSION } from '#base'
 import { configure, deploy, endsOfCallsDuring } from './applications.ts'
-import { Clusters } from './clusters.ts'
+import { Clusters, RELEASE_IMAGE } from './clusters.ts'
 import { callOf, deployAcrossClusters, fileOf, REMOTE_API, readGuide } from './guide.ts'
 import { federated, Installation } from './installation.ts'
 import { loadPreviousImage, previousProgram, previousVersion, rollBack, untilRunning } from './previous-release.ts'
@@ -69,14 +69,17 @@ test('the previous release federates with the values of the guide', SLOW, async 
 
 test('the upgrade warns of the changes that can deny calls, and fails no new connection', SLOW, async (t) => {
   await assertNoCallFails(t, async () => {
-    assert.match(clusters.sh('hanse k8s upgrade -context dc1 2>&1'), /can deny calls/)
-    clusters.sh('helm upgrade consul "$(hanse k8s chart)" --kube-context dc2 --namespace consul --values dc2.yaml')
+    // The chart does not move the previous release's local image to a registry by itself.
+    const image = `global.image=${RELEASE_IMAGE}`
+    assert.match(clusters.sh(`hanse k8s upgrade -context dc1 -set ${image} 2>&1`), /can deny calls/)
+    clusters.sh(`helm upgrade consul "$(hanse k8s chart)" --kube-context dc2 -n consul -f dc2.yaml --set ${image}`)
     await untilRunning(clusters, 'hanse', HANSE_VERSION)
     restartApi()
   })
 })
 
 test('the rollback fails no new connection', SLOW, async (t) => {
+  await untilRunning(clusters, 'hanse', HANSE_VERSION)
   await assertNoCallFails(t, async () => {
     for (const context of clusters.names.toReversed()) rollBack(clusters, context)
     await untilRunning(clusters, previousProgram(), previousVersion())
