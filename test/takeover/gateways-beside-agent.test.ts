@@ -37,7 +37,8 @@ test('proxies and gateways beside a client agent', { timeout: 300_000 }, async (
     const { port } = await responds('api')
     await write({ Kind: 'service-defaults', Name: 'api', Protocol: 'http', Expose: { Checks: true } })
     const Check = { CheckID: 'alive', HTTP: `http://${LOOPBACK}:${port}/health`, Interval: '1s' }
-    const SidecarService = { Port: mesh.freePort(), Address: agent.address }
+    const Config = { envoy_short_stats: false }
+    const SidecarService = { Port: mesh.freePort(), Address: agent.address, Proxy: { Config } }
     await mesh.register(agent, { Name: 'api', Port: port, Check, Connect: { SidecarService } })
     const admin = await mesh.connectEnvoy(agent, await mesh.identity('api'), '-sidecar-for', 'api')
     await eventually('the check passes through Envoy', async () => {
