@@ -90,8 +90,13 @@ isolatedTest(import.meta.filename, 'Traefik follows checks, keys and the mesh CA
   })
 
   await dc.step('the mesh CA changes', async () => {
-    const leafOfEnvoy = async () =>
-      JSON.parse(String((await envoy.request('GET', '/certs')).body)).certificates[0].cert_chain[0].serial_number
+    const leafOfEnvoy = async () => {
+      const { certificates }: { certificates: { cert_chain: { serial_number: string }[] }[] } = JSON.parse(
+        String((await envoy.request('GET', '/certs')).body),
+      )
+      // Envoy also lists the contexts that have only a CA, in no fixed order.
+      return certificates.flatMap(({ cert_chain }) => cert_chain)[0]?.serial_number ?? assert.fail('Envoy has no leaf')
+    }
     const leafOfTraefik = async () =>
       (await agent.api<{ SerialNumber: string }>('GET', 'agent/connect/ca/leaf/traefik')).SerialNumber
     const [ofEnvoy, ofTraefik] = [await leafOfEnvoy(), await leafOfTraefik()]
