@@ -1,3 +1,6 @@
+/**
+ * The combinations of an earlier release and its `defaults` setting that the tests start from.
+ */
 import { defaultsOf, PREVIOUS_RELEASE, type Release } from './released.ts'
 
 export interface Installation {
