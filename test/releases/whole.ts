@@ -7,6 +7,9 @@ import { inspect } from 'node:util'
 /** Store indexes, which may differ without a change to the record. */
 const OF_THE_STORE = new Set(['CreateIndex', 'ModifyIndex', 'LockIndex'])
 
+/** Nobody has stored these keys: servers of 0.3.0 to 0.6.0 add them to each proxy's config, as the bootstrap's defaults. */
+const OF_THE_BOOTSTRAP = new Set(['envoy_short_stats', 'envoy_shared_server_connection', 'envoy_reads_server_names'])
+
 /** Lists the missing or changed fields, each as "path field: before → now". */
 export function missing(before: ReadonlyMap<string, unknown>, now: ReadonlyMap<string, unknown>): string[] {
   return [...before].flatMap(([question, answer]) => differences(question, answer, now.get(question)))
@@ -26,7 +29,7 @@ function differences(place: string, before: unknown, now: unknown): string[] {
     return [`${place}: ${show(before)} → ${show(now)}`]
   }
   return Object.entries(before).flatMap(([field, value]) =>
-    OF_THE_STORE.has(field) || isUnprobed(field, value)
+    OF_THE_STORE.has(field) || OF_THE_BOOTSTRAP.has(field) || isUnprobed(field, value)
       ? []
       : differences(`${place} ${field}`, value, Reflect.get(now, field)),
   )
