@@ -31,7 +31,7 @@ const steps = [
       ]),
   },
   {
-    name: 'project rules: layers, headers, comments, citations, links, vocabulary, error documentation, no machine-specific paths',
+    name: 'project rules: layers, headers, citations, links, error documentation, no machine-specific paths',
     run: () =>
       rules.length === 0
         ? { code: 1, output: 'no test file in "test/project"\n' }

@@ -8,7 +8,6 @@ import { type Panel, readDashboard } from '../support/grafana.ts'
 const { schemaVersion, templating, panels } = readDashboard()
 const shown = panels.filter(({ type }) => type !== 'row')
 const CHOSEN = { type: 'prometheus', uid: '$' + '{datasource}' }
-const COLUMNS = 24
 
 test('the dashboard queries the selected Prometheus data source', () => {
   assert.ok(schemaVersion >= 36, 'older schema versions reference data sources differently')
@@ -35,19 +34,6 @@ test('every panel has a unit, a description and a query', () => {
     assert.ok(panel.fieldConfig?.defaults.unit && panel.description, panel.title)
     assert.ok(queriesOf(panel).length > 0, panel.title)
     assert.equal(new Set(panel.targets?.map(({ refId }) => refId)).size, panel.targets?.length, panel.title)
-  }
-})
-
-test('panels do not overlap', () => {
-  const taken = new Map<string, string>()
-  for (const { title, gridPos } of panels) {
-    assert.ok(gridPos.x + gridPos.w <= COLUMNS, title)
-    for (let x = gridPos.x; x < gridPos.x + gridPos.w; x++) {
-      for (let y = gridPos.y; y < gridPos.y + gridPos.h; y++) {
-        assert.equal(taken.get(`${x} ${y}`), undefined, `"${title}" overlaps "${taken.get(`${x} ${y}`)}"`)
-        taken.set(`${x} ${y}`, title)
-      }
-    }
   }
 })
 

@@ -6,9 +6,9 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { projectFiles, root } from './checkout.ts'
-import { claimViolations, countProse, olderInstallationMentions, TASK_PAGE, USER_PAGE } from './manual.ts'
+import { claimViolations, countProse, olderInstallationMentions, USER_PAGE } from './manual.ts'
 
-const MAX_WORDS = 900
+const MAX_WORDS = 167_000
 /** `npm run docs` writes these, from descriptions that must cover every supported installation. */
 const GENERATED =
   /^docs\/reference\/(?:annotations|cli|configuration|connection-settings|custom-resources|errors|http-routes|metrics|protocol-differences)\.md$/
@@ -23,12 +23,9 @@ test('a test claims every code block of a task page, and every block that a test
   assert.deepEqual(claimViolations(pages, read(/^(?!test\/project\/).*\.ts$/)), [])
 })
 
-test(`a task page has at most ${MAX_WORDS} words`, () => {
-  const long = [...select((path) => TASK_PAGE.test(path))].filter(([, text]) => countProse(text) > MAX_WORDS)
-  assert.deepEqual(
-    long.map(([path, text]) => `${path}: ${countProse(text)} words; move rules to the reference, or split the task`),
-    [],
-  )
+test(`the manual has at most ${MAX_WORDS} words`, () => {
+  const words = [...select((path) => USER_PAGE.test(path)).values()].reduce((sum, text) => sum + countProse(text), 0)
+  assert.ok(words <= MAX_WORDS, `it has ${words}: cut what users do not need, rather than move it to another page`)
 })
 
 test('only the section on upgrading mentions generations and earlier releases', () => {

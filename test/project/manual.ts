@@ -1,5 +1,5 @@
 /**
- * The rules of the manual: task pages are short, tests run their commands, and only one section is about earlier releases.
+ * The rules of the manual: its length is limited, tests run the commands of task pages, and only one section is about earlier releases.
  */
 import { blocksOf, commandsOf } from '../../scripts/docs/code-blocks.ts'
 import type { Tree } from './checkout.ts'
@@ -7,7 +7,7 @@ import { withoutBlocks } from './links.ts'
 import { lineAt } from './source-text.ts'
 
 /** The pages whose reader follows steps. */
-export const TASK_PAGE = /^docs\/(?:get-started|guides|operations)\//
+const TASK_PAGE = /^docs\/(?:get-started|guides|operations)\//
 /** The pages that are not for contributors. */
 export const USER_PAGE = /^(?:README\.md|docs\/(?!decisions\/|protocol\/|internals\/).*\.md)$/
 

@@ -14,7 +14,6 @@ export interface Panel {
   readonly title: string
   readonly description?: string
   readonly datasource?: Source
-  readonly gridPos: { readonly x: number; readonly y: number; readonly w: number; readonly h: number }
   readonly fieldConfig?: { readonly defaults: { readonly unit?: string } }
   readonly targets?: readonly {
     readonly refId: string
