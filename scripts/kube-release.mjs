@@ -1,6 +1,7 @@
 /**
  * Gives the cluster tests what an operator has: a release whose image and chart are in a registry, and its installed npm
- * package. HANSE_INSTALLED names the package's `bin` directory, and HANSE_RELEASE_IMAGE the image.
+ * package. HANSE_INSTALLED names the package's `bin` directory, HANSE_RELEASE_IMAGE the image, and
+ * HANSE_RELEASE_FILES the directory with the release's files.
  */
 import { spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -43,5 +44,6 @@ export async function provideRelease() {
   }
   process.env.HANSE_INSTALLED = join(out, 'npm', 'bin')
   process.env.HANSE_RELEASE_IMAGE = image
+  process.env.HANSE_RELEASE_FILES = out
   return {}
 }

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { Clusters } from '../kube/clusters.ts'
-import { acquireFederation, handOverFederation } from '../kube/shared-federation.ts'
+import { acquireFederation } from '../kube/shared-federation.ts'
 import { Application } from './application.ts'
 import type { Program } from './program.ts'
 import { Story } from './story.ts'
@@ -30,10 +30,7 @@ describe('real programs', { concurrency: 2, timeout: LIMIT.timeout * (programs.s
     ])
   }, LIMIT)
 
-  after(() => {
-    handOverFederation()
-    clusters?.end()
-  })
+  after(() => clusters?.end())
 
   for (const [name, program] of programs) {
     test(`${name} joins the mesh, fails over, forms again and leaves, with the same results`, LIMIT, () =>

@@ -122,7 +122,7 @@ export class Clusters {
   recreate(name: string): void {
     const context = this.#contexts[this.names.indexOf(name)]
     const script = `set -e; cd "$KUBE_HARNESS"; ./down ${context}; ./up ${context}
-      ./image load ${context} -- "\${HANSE_IMAGE_FILE:-${IMAGE}}" "$HANSE_ENVOY_IMAGE"`
+      ./image load ${context} -- ${IMAGE} "$HANSE_ENVOY_IMAGE"`
     this.#run(script, process.env)
     this.#kubeconfig(this.#contexts)
   }

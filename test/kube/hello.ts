@@ -3,7 +3,7 @@
  */
 import { after, before } from 'node:test'
 import { Clusters } from './clusters.ts'
-import { acquireFederation, handOverFederation } from './shared-federation.ts'
+import { acquireFederation } from './shared-federation.ts'
 
 /** Calls the example's server from its client. */
 export const CALL =
@@ -25,9 +25,6 @@ export function withHello(): () => Clusters {
     },
     { timeout: 900_000 },
   )
-  after(() => {
-    handOverFederation()
-    clusters?.end()
-  })
+  after(() => clusters?.end())
   return () => clusters
 }

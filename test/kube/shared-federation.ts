@@ -1,6 +1,6 @@
 /**
- * The manual's federation, with as many servers and gateways as two cores have room for. In `.ci/run`, a suite
- * hands it over to the next one, which then neither uninstalls nor installs Hanse.
+ * The manual's federation, with one server and one mesh gateway in each cluster. To save an installation, one test
+ * file can also take over the federation of the file before it.
  */
 import { Page } from '../support/pages.ts'
 import type { Clusters } from './clusters.ts'
@@ -12,29 +12,22 @@ const NAMESPACE = 'consul'
 /** It is in the release's namespace, so a test that cleans the cluster deletes it. */
 const MARKER = `configmap handed-over --namespace ${NAMESPACE}`
 
-let acquired: Clusters | undefined
-
-/**
- * Provides the federation without applications. Open the clusters with `isReused`.
- *
- * @param options.verifies - a new installation ends with `hanse k8s verify`
- */
-export async function acquireFederation(clusters: Clusters, { verifies = false } = {}): Promise<void> {
-  const markers = clusters.names.map((name) =>
-    clusters.sh(`kubectl --context ${name} delete ${MARKER} --ignore-not-found`),
-  )
-  if (markers.every((output) => output !== '')) {
-    process.stdout.write('Using the federation of the previous suite\n')
-    clusters.clean(clusters.names, { keep: NAMESPACE })
-  } else {
-    clusters.clean(clusters.names)
-    await clusters.shAsync(verifies ? FEDERATE : `${FEDERATE} -verify=false`)
-  }
-  acquired = clusters
+/** Cleans the clusters, and installs the federation. Open them with `isReused`. */
+export async function acquireFederation(clusters: Clusters): Promise<void> {
+  clusters.clean(clusters.names)
+  await clusters.shAsync(`${FEDERATE} -verify=false`)
 }
 
-/** Offers the acquired federation, if any, to the next suite. The caller must have changed only its own namespaces. */
-export function handOverFederation(): void {
-  if (acquired === undefined || process.env.HANSE_SHARED_CLUSTERS !== '1') return
-  for (const name of acquired.names) acquired.sh(`kubectl --context ${name} create ${MARKER}`)
+/** Offers a federation to the next file. The caller must have changed only its own namespaces. */
+export function handOverFederation(clusters: Clusters): void {
+  for (const name of clusters.names) clusters.sh(`kubectl --context ${name} create ${MARKER}`)
+}
+
+/** Like `acquireFederation()`, but keeps a federation that was handed over, whatever its size. */
+export async function takeOverFederation(clusters: Clusters): Promise<void> {
+  const isOffered = clusters.names.every(
+    (name) => clusters.sh(`kubectl --context ${name} delete ${MARKER} --ignore-not-found`) !== '',
+  )
+  if (isOffered) clusters.clean(clusters.names, { keep: NAMESPACE })
+  else await acquireFederation(clusters)
 }

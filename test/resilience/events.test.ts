@@ -6,7 +6,6 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { seededRandom, shuffled } from '#base'
 import { Clusters } from '../kube/clusters.ts'
-import { acquireFederation, handOverFederation } from '../kube/shared-federation.ts'
 import { removeShop } from './adoption/shop.ts'
 import { ADOPTION_SETTINGS, adopt } from './adoption/story.ts'
 import { EVENTS, outboundOnlyEvents, SECRET_EVENTS, SHORT_EVENTS, TUNNEL_EVENTS } from './events.ts'
@@ -37,8 +36,6 @@ const events = names
     name,
     event: available[name] ?? assert.fail(`unknown event "${name}": the events are ${all.join(', ')}`),
   }))
-/** Other forms need other Helm values, or have events that change the installation. */
-const isShared = options.short && options.events.length === 0 && !ordered && !options.outboundOnly && !options.reuse
 
 const outcomes = new Map<string, Outcome>()
 let clusters: Clusters | undefined
@@ -46,16 +43,14 @@ let federation: Federation
 let started: Promise<Experiment> | undefined
 let experiment: Experiment | undefined
 
-before(async () => {
-  clusters = new Clusters({ isReused: isShared || options.reuse })
+before(() => {
+  clusters = new Clusters({ isReused: options.reuse })
   federation = new Federation(clusters)
-  if (isShared) await acquireFederation(clusters, { verifies: true })
-  else if (!options.reuse) federation.install(hasAdoption ? ADOPTION_SETTINGS : [])
+  if (!options.reuse) federation.install(hasAdoption ? ADOPTION_SETTINGS : [])
 }, LIMIT)
 
 after(async () => {
   if (outcomes.size > 0) process.stdout.write(`\n${tableOf(all.flatMap((name) => outcomes.get(name) ?? []))}\n\n`)
-  handOverFederation()
   clusters?.end()
   await experiment?.stop()
 })
