@@ -1,14 +1,14 @@
 /**
- * `npm run test:applications -- [--all] [--compare] [--keep] [--reuse] [--prepare] [PROGRAM…]`: takes real databases
+ * `npm run test:applications -- [--all] [--compare] [--keep] [--reuse] [PROGRAM…]`: takes real databases
  * and brokers into the mesh and out again, in two clusters of the harness.
  * docs/internals/test-procedures.md describes the options.
  */
 import { dirname } from 'node:path'
 import { parseArgs } from 'node:util'
 import { installConda, MONGODB } from './conda.mjs'
-import { CLUSTERS, installHarness, prepareClusters } from './kube-clusters.mjs'
+import { CLUSTERS, prepareClusters } from './kube-clusters.mjs'
 import { ensurePackages } from './packages.mjs'
-import { exitAfterOutput, run } from './processes.mjs'
+import { exitAfterOutput } from './processes.mjs'
 import { runTests, testFiles } from './test-runs.mjs'
 
 const ALL = testFiles('test/applications/programs', { ending: '.ts' }).map((file) => file.replace(/.*\/|\.ts$/g, ''))
@@ -17,7 +17,7 @@ const USUAL = ['redis-cluster', 'postgresql']
 const flag = { type: 'boolean', default: false }
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { all: flag, compare: flag, keep: flag, reuse: flag, prepare: flag, list: flag },
+  options: { all: flag, compare: flag, keep: flag, reuse: flag, list: flag },
 })
 const { keep, reuse } = values
 const isLong = process.env.HANSE_LONG === '1'
@@ -34,10 +34,6 @@ if (programs.some((name) => !USUAL.includes(name))) {
   const mongod = await installConda(MONGODB, say)
   stopAt(mongod)
   process.env.HANSE_MONGODB_PREFIX = dirname(dirname(mongod.path))
-}
-if (values.prepare) {
-  stopAt(await installHarness())
-  process.exit(await run(process.execPath, ['scripts/run-node.mjs', 'test/kube/images.ts']))
 }
 
 await ensurePackages()

@@ -2,8 +2,8 @@
  * `npm run test:conformance`: runs the official conformance suites of the Gateway API and of Multi-Cluster Services on
  * two clusters, and writes their reports to `.hanse/conformance/`.
  *
- * `--short` runs a few tests of each suite. `gateway`, `mesh` or `mcs` runs only that suite. `--prepare` only builds
- * the suites and their images. `--contexts a,b` uses existing clusters instead of creating two. There, the test of static
+ * `--short` runs a few tests of each suite. `gateway`, `mesh` or `mcs` runs only that suite.
+ * `--contexts a,b` uses existing clusters instead of creating two. There, the test of static
  * addresses runs only with `--usable-address IP`, a free address of the first cluster's load balancer.
  */
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs'
@@ -21,7 +21,6 @@ const { values: options, positionals: suites } = parseArgs({
   allowPositionals: true,
   options: {
     short: { type: 'boolean' },
-    prepare: { type: 'boolean' },
     contexts: { type: 'string' },
     'usable-address': { type: 'string' },
   },
@@ -31,10 +30,6 @@ let clusters
 
 if (options.contexts === undefined) await stopAt(await installHarness())
 await stopAt(await buildSuites(say))
-if (options.prepare) {
-  if (options.contexts === undefined) await stopAt(await buildImages(say))
-  process.exit(0)
-}
 
 await ensurePackages()
 process.env.HANSE_PROGRAM ??= await buildRelease()

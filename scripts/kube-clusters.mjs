@@ -5,8 +5,6 @@
  * By default, the harness in `test/harness` creates the clusters, and they are deleted afterwards. `--contexts a,b`
  * uses existing clusters from the user's kubeconfig. Clusters that the harness did not create need neither the harness
  * nor root, but must have the images or be able to pull them.
- *
- * With HANSE_SHARED_CLUSTERS=1, a suite leaves its clusters and their image to the next one.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
@@ -18,9 +16,6 @@ const IMAGE = `hanse:${JSON.parse(readFileSync(join(root, 'package.json'), 'utf8
 const ENVOY = 'envoyproxy/envoy:v1.40.2'
 
 export const CLUSTERS = ['dc1', 'dc2']
-const ARE_SHARED = process.env.HANSE_SHARED_CLUSTERS === '1'
-/** On a node of a shared cluster, this file shows that an earlier suite has loaded the image. */
-const IMAGE_MARKER = '/run/hanse-image-loaded'
 
 const kubeTests = (...names) => names.map((name) => `test/kube/${name}.test.ts`)
 
@@ -37,6 +32,7 @@ export const OF_THE_HARNESS = kubeTests(
   'egress',
   'catalog-sync',
   'platform-values',
+  'readme',
   'unchanged',
   'guide-upgrade',
   'migration',
@@ -98,8 +94,8 @@ export const OF_NO_CLUSTER = kubeTests(
   'peering-values',
 )
 
-/** It runs first, because it takes over the federation of the previous suite, which the other tests would uninstall. */
-export const OF_SHARED_FEDERATION = kubeTests('unchanged')
+/** They run in this order, because the second takes over the federation of the first. */
+export const OF_SHARED_FEDERATION = kubeTests('readme', 'unchanged')
 
 /** Tests that need a third cluster. It runs only while they do, because even an idle cluster slows the others. */
 export const OF_THREE_CLUSTERS = kubeTests('two-secondaries')
@@ -150,20 +146,11 @@ export async function prepareClusters(contexts, created = CLUSTERS, { flags = {}
     end: async () => {},
     ...(await (contexts === undefined ? create(names, flags) : find(names))),
   }
-  const areInherited = ARE_SHARED && (await succeedsOnAll(names, ['test', '-e', IMAGE_MARKER]))
-  if (clusters.isHarness && !hasImage && !areInherited && (await loadImage(names)) !== 0) {
+  if (clusters.isHarness && !hasImage && (await loadImage(names)) !== 0) {
     Object.assign(clusters, { problem: 'failed to build or load the image', hint: 'see the output above' })
   }
   if (clusters.problem) await clusters.end()
-  if (clusters.problem || !ARE_SHARED) return clusters
-  await succeedsOnAll(names, ['touch', IMAGE_MARKER])
-  return { ...clusters, end: async () => {} }
-}
-
-/** Runs a command on the first node of each of the harness's clusters. */
-async function succeedsOnAll(names, command) {
-  const results = await Promise.all(names.map((name) => capture(join(HARNESS, 'enter'), [name, ...command])))
-  return results.every(({ code }) => code === 0)
+  return clusters
 }
 
 async function create(names, flags) {
@@ -198,7 +185,8 @@ async function find(names) {
     if (code !== 0) {
       return { problem: `cannot list the nodes of context "${name}": ${output.trim()}`, hint: 'check KUBECONFIG' }
     }
-    isHarness &&= output.includes(`node/${name}-node\n`) && (await succeedsOnAll([name], ['true']))
+    isHarness &&=
+      output.includes(`node/${name}-node\n`) && (await capture(join(HARNESS, 'enter'), [name, 'true'])).code === 0
   }
   if (!isHarness) process.stdout.write(`The clusters must have ${IMAGE} and ${ENVOY}, or be able to pull them\n`)
   return { isHarness }
@@ -206,17 +194,14 @@ async function find(names) {
 
 /**
  * Builds the image from the Dockerfile and loads it into the named clusters, if any. Prints the build output only on
- * failure. HANSE_IMAGE_FILE names a tar file in which the first of several suites leaves the image for the others.
+ * failure.
  */
 export async function loadImage(names) {
   const image = join(HARNESS, 'image')
   // Concurrent runs use the same tag, so hold the lock until the image is loaded.
   const script = `set -e; "$0" base; "$0" tag envoyproxy/envoy:latest ${ENVOY}
-    if [ ! -f "$HANSE_IMAGE_FILE" ]; then
-      "$0" build -t ${IMAGE} .
-      [ -z "$HANSE_IMAGE_FILE" ] || { "$0" save ${IMAGE} "$HANSE_IMAGE_FILE.new"; mv "$HANSE_IMAGE_FILE"{.new,}; }
-    fi
-    [ $# = 0 ] || "$0" load "$@" -- "\${HANSE_IMAGE_FILE:-${IMAGE}}" ${ENVOY}`
+    "$0" build -t ${IMAGE} .
+    [ $# = 0 ] || "$0" load "$@" -- ${IMAGE} ${ENVOY}`
   const { code, output } = await capture('flock', [image, 'bash', '-c', script, image, ...names])
   if (code !== 0) process.stdout.write(output)
   return code

@@ -1,20 +1,9 @@
 /**
- * Test files that are too slow for every run. They run in `.ci/long`, with a suite's `--all` flag, or when named
- * explicitly, and take turns in `.ci/run`. Run this file to see whose turn it is.
+ * Test files that are too slow for every run. They run in `.ci/long`, with a suite's `--all` flag, or when they are named.
  *
- * They cover slow variations and failure scenarios. The files that cover a suite's main paths always run.
+ * They cover variations and failure scenarios. Every other file runs in `.ci/run`, if its suite does.
  */
-import { spawnSync } from 'node:child_process'
-import { OF_ONE_CLUSTER } from './kube-clusters.mjs'
-import { root } from './processes.mjs'
-
-const FILES_PER_SLICE = 2
-const DAY_SECONDS = 86_400
-
 const inFolder = (folder, names) => names.match(/\S+/g).map((name) => `test/${folder}/${name}.test.ts`)
-
-/** `.ci/run` runs it as the part `failures`. Beside other suites, a starved sidecar sends calls on a dead connection. */
-const OF_AN_IDLE_MACHINE = 'test/netns/failures.test.ts'
 
 export const LONG_TESTS = [
   ...inFolder('browser', 'actions broken caller-datacenters invited keys many overfull service-traffic services'),
@@ -39,7 +28,7 @@ export const LONG_TESTS = [
   ),
   ...inFolder(
     'kube',
-    'manual-automated-canary manual-federation manual-gateways manual-intentions manual-machines manual-operations manual-peering manual-pods manual-requests manual-start manual-traffic',
+    'manual-automated-canary manual-federation manual-gateways manual-intentions manual-machines manual-operations manual-peering manual-pods manual-requests manual-second-cluster manual-start manual-traffic',
   ),
   ...inFolder(
     'compat',
@@ -63,65 +52,5 @@ export const LONG_TESTS = [
   ...inFolder('takeover', 'import'),
   ...inFolder('browser', 'namespaces traffic-graph'),
   'src/kubernetes/controller/gateway-api/any-forbidden-kind.test.ts',
-  OF_AN_IDLE_MACHINE,
+  ...inFolder('netns', 'failures'),
 ]
-
-/** The other Kubernetes files occupy all clusters, and would add all of their minutes to the run. */
-const KUBE_TAKING_TURNS = [...OF_ONE_CLUSTER, 'test/kube/upgrade.test.ts']
-/** They wait for default timeouts, for four to fifteen minutes. */
-const TOO_SLOW_FOR_A_TURN = [
-  ...inFolder('netns', 'all-faults outbound-only-operations'),
-  ...inFolder('compat', 'all-pairs'),
-  ...inFolder('kube', 'manual-automated-canary missing-objects'),
-]
-const TAKING_TURNS = LONG_TESTS.filter(
-  (file) =>
-    file !== OF_AN_IDLE_MACHINE &&
-    !TOO_SLOW_FOR_A_TURN.includes(file) &&
-    (!file.startsWith('test/kube/') || KUBE_TAKING_TURNS.includes(file)),
-)
-
-/** Returns the long files of a turn. They are far apart in the list, so that they lengthen different suites. */
-function sliceOf(turn) {
-  const slices = Math.ceil(TAKING_TURNS.length / FILES_PER_SLICE)
-  return TAKING_TURNS.filter((_, at) => at % slices === turn % slices)
-}
-
-/**
- * The turn is the day of the last commit, in UTC, so a commit always runs the same tests, and so does a fix on that day.
- *
- * @param {string} choice - `auto`, or the number of a turn
- */
-function turnOf(choice) {
-  if (/^\d+$/.test(choice)) return Number(choice)
-  if (choice !== 'auto') throw new Error(`invalid HANSE_SLICE "${choice}": expected auto, none or a number`)
-  const { stdout } = spawnSync('git', ['log', '-1', '--no-show-signature', '--format=%ct'], { cwd: root })
-  // A source archive has no commits.
-  return Math.floor(Number(stdout ?? 0) / DAY_SECONDS)
-}
-
-/** Returns the long files that this run adds. */
-export const currentSlice = (choice = process.env.HANSE_SLICE || 'none') =>
-  choice === 'none' ? [] : sliceOf(turnOf(choice))
-
-/** Returns the part that `.ci/run` leaves out in a turn. Even the short form of each takes several minutes. */
-export const skippedPart = (choice) => (choice === 'none' ? '' : ['applications', 'conformance'][turnOf(choice) % 2])
-
-/**
- * Returns a shard's share of a suite's files. The long files are dealt out first, so that each shard gets as many.
- *
- * @param {string[]} files
- * @param {string} [shard] - such as `3/8`
- * @param {number} [offset] - differs between suites, so that their remainders go to different shards
- */
-export function shardOf(files, shard = '1/1', offset = 0) {
-  const [number, count] = shard.split('/').map(Number)
-  const dealt = files.toSorted((one, other) => LONG_TESTS.includes(other) - LONG_TESTS.includes(one))
-  return files.filter((file) => (dealt.indexOf(file) + offset) % count === number - 1)
-}
-
-if (process.argv[1] === import.meta.filename) {
-  const choice = process.env.HANSE_SLICE || 'auto'
-  const lines = process.argv[2] === '--skipped-part' ? [skippedPart(choice)] : currentSlice(choice)
-  process.stdout.write(`${lines.join('\n')}\n`)
-}

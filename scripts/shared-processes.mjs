@@ -5,6 +5,9 @@
 import { LONG_TESTS } from './long-tests.mjs'
 import { SLOW_IN_SOURCE } from './node-tests.mjs'
 
+/** Three end-to-end files keep two cores busy. */
+export const PROCESSES = 3
+
 const SHARING_FOLDERS = /^(?:src\/(?=.*\.test\.ts$)|test\/(?:e2e-agent|e2e-local|servers|compat|etcd|releases)\/)/
 /** Limits the heap. */
 const FILES_PER_PROCESS = 12

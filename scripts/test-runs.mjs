@@ -53,14 +53,22 @@ export function testFiles(folder, { deep = false, ending = '.test.ts' } = {}) {
  * Runs each group of test files in one process. If that process dies, a new one runs the files that it did not start.
  *
  * @param {string[][]} groups - the files of each process
- * @param {{ concurrency: number, envOf?: (place: number) => Record<string, string>, retried?: string[],
- *   isQuiet?: boolean }} options - with `isQuiet`, a process's output is printed when it exits; `envOf` returns the
- *   environment for each concurrent slot
+ * @param {{ concurrency: number, envOf?: (place: number, files: string[]) => Record<string, string>,
+ *   isInTurn?: (files: string[]) => boolean, onResult?: (result: Result) => void, retried?: string[],
+ *   isQuiet?: boolean }} options - `envOf` returns the environment of a process in one of the concurrent slots; the
+ *   groups that are `isInTurn` never run beside each other; with `isQuiet`, a process's output is printed when it exits
  * @returns {Promise<Totals>}
  */
 export async function runTests(
   groups,
-  { concurrency, envOf = () => ({}), retried = IS_LONG ? [] : Object.keys(RETRIED_TESTS), isQuiet = concurrency > 1 },
+  {
+    concurrency,
+    envOf = () => ({}),
+    isInTurn = () => false,
+    onResult = () => {},
+    retried = IS_LONG ? [] : Object.keys(RETRIED_TESTS),
+    isQuiet = concurrency > 1,
+  },
 ) {
   // Tests start servers from the built release, because users run it and it starts twice as fast as the source.
   if (groups.flat().some((file) => file.startsWith('test/'))) process.env.HANSE_PROGRAM ??= await buildRelease()
@@ -74,13 +82,16 @@ export async function runTests(
         ...files.filter((file) => retried.includes(file)).map((file) => [file]),
       ])
       .filter((files) => files.length > 0)
+    const { true: inTurn = [], false: free = [] } = Object.groupBy(waiting, isInTurn)
     const work = async (_, place) => {
-      const options = { folder, isQuiet, env: envOf(place) }
-      for (let files = waiting.shift(); files !== undefined; files = waiting.shift()) {
-        const ended = await runProcess(files, options)
-        results.push(...ended)
-        if (receivedSignal !== undefined) return
-        if (ended.length < files.length) waiting.unshift(files.slice(ended.length))
+      for (const queue of place === 0 ? [inTurn, free] : [free]) {
+        for (let files = queue.shift(); files !== undefined; files = queue.shift()) {
+          const ended = await runProcess(files, { folder, isQuiet, env: envOf(place, files) })
+          if (receivedSignal !== undefined) return
+          results.push(...ended)
+          for (const result of ended) onResult(result)
+          if (ended.length < files.length) queue.unshift(files.slice(ended.length))
+        }
       }
     }
     await Promise.all(Array.from({ length: concurrency }, work))
@@ -88,8 +99,9 @@ export async function runTests(
     for (const [at, { file, failed }] of results.entries()) {
       if (receivedSignal !== undefined || failed === 0 || !retried.includes(file)) continue
       process.stdout.write(`\nretrying ${file}\n`)
-      const [result] = await runProcess([file], { folder, isQuiet: false, env: envOf(0) })
+      const [result] = await runProcess([file], { folder, isQuiet: false, env: envOf(0, [file]) })
       results[at] = { ...result, isFlaky: result.failed === 0 }
+      if (receivedSignal === undefined) onResult(result)
     }
     return totalsOf(results)
   } finally {

@@ -33,7 +33,9 @@ jobs:
           echo "HANSE_COSIGN=$RUNNER_TEMP/cosign/bin/cosign" >> "$GITHUB_ENV"
           sudo apt-get update
           sudo apt-get install --yes docker-registry
-      - run: .ci/run unit check e2e artifacts
+      - run: npm run check
+      - run: npm test
+      - run: node scripts/suite.mjs e2e artifacts
 
   # The runners have only cgroup v2, on which the cluster harness does not run, and are too noisy for the suites that measure.
   # Ubuntu ships Chromium only as a snap.

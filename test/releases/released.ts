@@ -1,5 +1,6 @@
 /**
  * Unpacks earlier releases from the git history, so that tests can run them with their own packages and their own Node.
+ * Running this file builds them all.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
@@ -118,3 +119,5 @@ function callScript(place: string, file: string, name: string): void {
   const script = `await (await import('./scripts/${file}')).${name}()`
   execFileSync(join(place, 'scripts', 'node.sh'), ['--input-type=module', '--eval', script], { cwd: place })
 }
+
+if (import.meta.main) for (const release of RELEASES) releasedProgram(release)
