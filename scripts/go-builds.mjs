@@ -7,6 +7,8 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { capture, root } from './processes.mjs'
 
+/** The harness builds etcd with the same flags, so that Go compiles its standard library once for both. */
+const OPTIMIZED = ['-gcflags', 'all=-dwarf=false']
 /** Halves the build time of a program that imports the Kubernetes client. */
 export const UNOPTIMIZED = ['-gcflags', 'all=-N -l -dwarf=false']
 
@@ -45,7 +47,7 @@ const ENVIRONMENT = ['CGO_ENABLED=0', 'GOFLAGS=-mod=readonly', 'GOTOOLCHAIN=loca
  * @param {(line: string) => void} say
  * @returns {Promise<{ path: string, problem?: string, hint: string }>} `problem` is set on failure
  */
-export async function installBuild(program, { from, package: built, command = ['build'] }, say) {
+export async function installBuild(program, { from, package: built, command = ['build', ...OPTIMIZED] }, say) {
   const folder = join(root, from)
   const hash = createHash('sha256').update([...command, built].join())
   const files = readdirSync(folder, { recursive: true }).filter((file) => /\.(go|mod|sum)$/.test(file))

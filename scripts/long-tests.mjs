@@ -3,54 +3,61 @@
  *
  * They cover variations and failure scenarios. Every other file runs in `.ci/run`, if its suite does.
  */
-const inFolder = (folder, names) => names.match(/\S+/g).map((name) => `test/${folder}/${name}.test.ts`)
+const BY_FOLDER = {
+  src: `
+    api/retained-memory api/workers/connections api/workers/stopping api/workers/worker-pool cli/cluster-context
+    cli/config/owned-entries cli/intention/block cli/invited-datacenter gossip/gossip
+    k8s-commands/cluster/lost-data kubernetes/injection/pod-admissions store/etcd/member-process tunnel/agent`,
+  'src/kubernetes/controller': `
+    acl/invited-cluster acl/metrics-token admission/change-warnings entries/entry-copies entries/shared-datacenter
+    external-servers federation/declared-members federation/rotated-secrets gateway-api/any-forbidden-kind
+    gateway-api/forbidden-kinds gateway-api/held-objects gateway-api/jwt-policies`,
+  'test/autonomy': 'model',
+  'test/browser': `
+    access actions broken caller-datacenters invited k8s-ui keys many namespaces overfull service-traffic services
+    single-sign-on site traffic-graph`,
+  'test/compat': `
+    accepted-entries all-pairs backups chaos dashboard envoy-dead-gateway envoy-gateway-certificates
+    envoy-gateway-moves envoy-gateway-protocols envoy-kept-connections envoy-load-balancer envoy-lost-token
+    envoy-name-migration envoy-peer-callers envoy-rewrites envoy-service-returns envoy-settings
+    envoy-shared-sidecar envoy-slow-readers envoy-termination envoy-troubleshoot envoy-zones fidelity issuer-policy
+    join-in-use local-ca namespace-wildcards outbound-promotion pairs parity peering-survival proxy-states rotate
+    success-rate up-envoy`,
+  'test/e2e-agent': `
+    bad-start check-interruptions cloud-join direct-federation local-ca-agents peering-secondary peering signals
+    switches trust-tokens`,
+  'test/e2e-local': `
+    certificates crash demo-traffic disaster-recovery emptied-primary expected-members former-primary members
+    mesh-identity mismatch outage promote-without-acls promote resume return service-exports snapshot
+    stranger-primary up without-primary`,
+  'test/etcd': `
+    behind bootstrap crash deaths duty endpoints expiry faults gone handover histories leaving local-ca moving
+    named other-etcd patroni readers rebuild servers silence steady strangers unprotected up upgrade upkeep`,
+  'test/kube': `
+    admission autonomy catalog-sync changes client-agents-external client-agents declared-federation document
+    egress external-servers from-consul gateway-api gateways growth guards guide-upgrade helm-versions join-in-use
+    login machines manual-automated-canary manual-federation manual-gateways manual-intentions manual-machines
+    manual-operations manual-peering manual-pods manual-requests manual-second-cluster manual-start manual-traffic
+    mesh migration missing-objects mistakes neighbours own-pki platform-values protocols recovery security
+    strict-namespace traffic trust-guide trust two-secondaries upgrade-command upgrade values variations`,
+  'test/netns': `
+    address-tables all-faults cluster-set dead-peers denied-plaintext dns-redirection etcd-partition failures
+    faults federation first-server full-disk ipv6 lossy-link mesh-addresses moving operating
+    outbound-only-operations permissive proxy-balance redirect-traffic server-handover service-ports
+    shared-datacenter syn-filter systemd transparency tunnel-routes tunnel-status virtual-ips wan-address`,
+  'test/releases': `
+    client-agent envoy-rollback external-servers invited-federation new-tokens outbound-only secondary trust
+    unsupported way-back`,
+  'test/servers': `
+    consul-import duties federation grpc-loading operator own-server-ca proxy-capacity proxy-relay start-order
+    status-unknown traffic-bad-reports xds-from-scratch xds-recomputations`,
+  'test/simulation': 'gossip seeds',
+  'test/takeover': `
+    agent-in-place beside-consul checks envoy-beside-agent federation gateways-beside-agent hanse-agent hints
+    import interruptions listener-names story vault way-back`,
+  'test/xds-golden': 'render-record',
+}
 
-export const LONG_TESTS = [
-  ...inFolder('browser', 'actions broken caller-datacenters invited keys many overfull service-traffic services'),
-  ...inFolder(
-    'compat',
-    'backups chaos dashboard envoy-gateway-moves envoy-name-migration envoy-peer-callers envoy-service-returns local-ca rotate success-rate up-envoy',
-  ),
-  ...inFolder('e2e-agent', 'bad-start check-interruptions local-ca-agents peering-secondary'),
-  ...inFolder('servers', 'status-unknown'),
-  ...inFolder(
-    'e2e-local',
-    'certificates disaster-recovery mesh-identity mismatch promote-without-acls resume return snapshot stranger-primary up',
-  ),
-  ...inFolder(
-    'etcd',
-    'bootstrap crash deaths faults gone leaving local-ca moving named other-etcd patroni readers rebuild steady strangers up upgrade upkeep',
-  ),
-  ...inFolder(
-    'kube',
-    `admission autonomy changes declared-federation document egress external-servers gateways growth guards guide-upgrade mesh migration mistakes neighbours own-pki protocols recovery security traffic trust
-    catalog-sync client-agents client-agents-external from-consul helm-versions join-in-use machines missing-objects platform-values trust-guide two-secondaries upgrade upgrade-command values variations`,
-  ),
-  ...inFolder(
-    'kube',
-    'manual-automated-canary manual-federation manual-gateways manual-intentions manual-machines manual-operations manual-peering manual-pods manual-requests manual-second-cluster manual-start manual-traffic',
-  ),
-  ...inFolder(
-    'compat',
-    'accepted-entries all-pairs envoy-load-balancer join-in-use outbound-promotion peering-survival',
-  ),
-  ...inFolder(
-    'netns',
-    'address-tables all-faults cluster-set dead-peers dns-redirection etcd-partition federation full-disk ipv6 lossy-link moving operating outbound-only-operations proxy-balance server-handover shared-datacenter systemd tunnel-routes tunnel-status',
-  ),
-  ...inFolder('releases', 'envoy-rollback new-tokens secondary way-back'),
-  ...inFolder('takeover', 'envoy-beside-agent federation gateways-beside-agent hanse-agent interruptions story'),
-  ...inFolder('takeover', 'hints listener-names vault way-back'),
-  ...inFolder('servers', 'traffic-bad-reports'),
-  ...inFolder('simulation', 'gossip'),
-  ...inFolder('compat', 'envoy-gateway-certificates envoy-kept-connections envoy-slow-readers issuer-policy'),
-  ...inFolder('e2e-agent', 'cloud-join direct-federation'),
-  ...inFolder('e2e-local', 'demo-traffic members promote service-exports'),
-  ...inFolder('etcd', 'endpoints expiry handover'),
-  ...inFolder('releases', 'client-agent external-servers invited-federation outbound-only trust'),
-  ...inFolder('servers', 'own-server-ca xds-recomputations'),
-  ...inFolder('takeover', 'import'),
-  ...inFolder('browser', 'namespaces traffic-graph'),
-  'src/kubernetes/controller/gateway-api/any-forbidden-kind.test.ts',
-  ...inFolder('netns', 'failures'),
-]
+export const LONG_TESTS = Object.entries(BY_FOLDER).flatMap(([folder, names]) =>
+  names.match(/\S+/g).map((name) => `${folder}/${name}.test.ts`),
+)

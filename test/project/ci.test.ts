@@ -10,10 +10,15 @@ import { type TestContext, test } from 'node:test'
 import { projectFiles, root } from './checkout.ts'
 
 const script = (name: string) => import(join(root, 'scripts', name))
+const { OF_NO_CLUSTER } = await script('kube-clusters.mjs')
 const { dueJobs, JOBS, nextBatch } = await script('long-jobs.mjs')
 const { LONG_TESTS } = await script('long-tests.mjs')
 const { Results } = await script('recorded-results.mjs')
 const { SUITE_OF } = await script('suites.mjs')
+
+/** With these, the run takes 35 minutes on a new machine with two cores. Three files of the queue run at once. */
+const QUEUE_SECONDS = 2_100
+const CLUSTER_SECONDS = 600
 
 interface Job {
   readonly name: string
@@ -73,6 +78,19 @@ test('.ci/long has a job for every test file and for every suite, and the long f
     LONG_TESTS.filter((file: string) => !SUITE_OF.has(file)),
     [],
   )
+})
+
+test('the recorded durations of the files in .ci/run are within its budget', () => {
+  const results = new Results('short')
+  const secondsOf = (isOfStage: (file: string) => boolean): number =>
+    [...SUITE_OF.keys()]
+      .filter((file) => !LONG_TESTS.includes(file) && isOfStage(file))
+      .reduce((sum, file) => sum + (results.of(file)?.seconds ?? 0), 0)
+  const queue = secondsOf((file) => SUITE_OF.get(file) !== 'kube')
+  const clusters = secondsOf((file) => SUITE_OF.get(file) === 'kube' && !OF_NO_CLUSTER.includes(file))
+  const advice = 'make a file quicker, or add one to scripts/long-tests.mjs'
+  assert.ok(queue > 0 && queue <= QUEUE_SECONDS, `stage 2 has ${queue} s of files: ${advice}`)
+  assert.ok(clusters > 0 && clusters <= CLUSTER_SECONDS, `stage 3 has ${clusters} s of files: ${advice}`)
 })
 
 /** A repository with one commit. */

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
 import { eventually } from '../support/eventually.ts'
+import { LONG } from '../support/long.ts'
 import { startMockVault } from '../support/mock-vault.ts'
 import { HANSE, Programs } from '../support/programs.ts'
 import { assertRolesAreAdopted } from './cluster-data.ts'
@@ -33,10 +34,16 @@ const isWhole = (place: Place, release: Release, before: ReadonlyMap<string, unk
     },
   )
 
-/** Pairs each installation with each provider of the mesh CA that it has. Vault needs no second run without a generation. */
+/**
+ * Pairs each installation with each provider of the mesh CA that it has. Vault needs no second run without a generation,
+ * and the short form tries it only with the previous release.
+ */
 const withProviders = (releases: readonly Release[]) =>
   installationsOf(releases).flatMap((each) =>
-    (SINCE_0_5.includes(each.release) && each.defaults ? ['consul', 'vault'] : ['consul']).map((provider) => ({
+    (SINCE_0_5.includes(each.release) && each.defaults && (LONG || each.isRolling)
+      ? ['consul', 'vault']
+      : ['consul']
+    ).map((provider) => ({
       ...each,
       provider,
     })),
