@@ -12,10 +12,11 @@ import { ConsulDatacenter } from '../../test/support/consul.ts'
 import { eventually } from '../../test/support/eventually.ts'
 import { cpuUsOf, memoryOf } from '../support/process-use.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
 const CHECKS = 20
-const SETTLE_MS = 65_000
-const REST_MS = 60_000
+const SETTLE_MS = sized(65_000, 0)
+const REST_MS = sized(60_000, 1_000)
 const CPU_GOAL_PERCENT = 1
 const MEMORY_GOAL_MB = 35
 

@@ -9,9 +9,10 @@ import { EtcdCluster } from '../../test/support/etcd.ts'
 import { EtcdDatacenter } from '../../test/support/etcd-datacenter.ts'
 import { cpuUsOf, memoryOf } from '../support/process-use.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
-const SETTLE_MS = 60_000
-const REST_MS = 60_000
+const SETTLE_MS = sized(60_000, 0)
+const REST_MS = sized(60_000, 1_000)
 const CPU_GOAL_PERCENT = 4
 const MEMORY_GOAL_MIB = 200
 const BYTES_PER_MIB = 2 ** 20

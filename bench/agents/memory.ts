@@ -17,11 +17,12 @@ import { HANSE, Programs } from '../../test/support/programs.ts'
 import { fillServer } from '../support/fill-server.ts'
 import { memoryOf, residentOf } from '../support/process-use.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
 /** Long enough for the startup timers to fire and for startup garbage to be collected. */
-const SETTLE_MS = 5_000
+const SETTLE_MS = sized(5_000, 0)
 /** Time until all startup garbage has been collected. */
-const REST_MS = 35_000
+const REST_MS = sized(35_000, 0)
 const IDLE_GOAL_MB = 110
 const OWN_GOAL_MB = 45
 const PROXY_GOAL_MB = 50

@@ -17,9 +17,10 @@ import { ServerProcess, serverSettings } from '../../test/e2e-agent/server-proce
 import { HANSE } from '../../test/support/programs.ts'
 import { median } from '../support/child.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
-const RUNS = 20
-const SERVER_STARTS = 5
+const RUNS = sized(20, 2)
+const SERVER_STARTS = sized(5, 1)
 const COMMAND_GOAL_S = 0.12
 const VALIDATE_GOAL_S = 0.25
 const SERVER_GOAL_S = 0.6

@@ -9,13 +9,14 @@ import type { DatacenterNode } from '../../test/support/consul.ts'
 import { eventually } from '../../test/support/eventually.ts'
 import { SlowMachines } from '../../test/support/slow-machines.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import { LOOP_WAIT_MS, LockHolder } from './lock-holder.ts'
 
 /** Their cycles are spread evenly, so that a fault meets every phase. */
 const HOLDERS = 10
-const FAULT_MS = 25_000
+const FAULT_MS = sized(25_000, 3_000)
 /** Lets an election that the fault has started end. */
-const AFTERMATH_MS = 3_000
+const AFTERMATH_MS = sized(3_000, 0)
 
 /** Figures by name. Those in seconds have a name that starts with "time". */
 type Figures = Readonly<Record<string, number>>
@@ -59,8 +60,8 @@ const FAULTS: Readonly<Record<string, Fault>> = {
     async inject(all) {
       const leader = await all.leader()
       const followers = all.servers.filter((server) => server !== leader)
-      await delay(LOOP_WAIT_MS)
-      await all.pause(followers, 15_000)
+      await delay(sized(LOOP_WAIT_MS, 0))
+      await all.pause(followers, sized(15_000, 2_000))
     },
   },
   restart: {

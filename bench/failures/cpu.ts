@@ -14,14 +14,15 @@ import { NO_WORSE } from '../support/baseline.ts'
 import { median } from '../support/child.ts'
 import { scheduledUsOf } from '../support/process-use.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import { untilReady } from './hosts.ts'
 import type { Build } from './world.ts'
 
 const [CALLER, CALLEE, LARGE] = [0, 1, 2]
-const LARGE_PODS = 1_000
-const REQUESTS = 500
-const REQUEST_ROUNDS = 31
-const CHANGE_ROUNDS = 9
+const LARGE_PODS = sized(1_000, 20)
+const REQUESTS = sized(500, 50)
+const REQUEST_ROUNDS = sized(31, 1)
+const CHANGE_ROUNDS = sized(9, 1)
 const BURST = { changes: 10, pauseMs: 100 }
 /** Longer than the second for which Envoy can defer an update of health. */
 const SETTLE_MS = 1_300

@@ -10,8 +10,9 @@ import { readServiceDigests } from '#endpoints'
 import { exportOf, publishingFederation, putExported } from '../../src/federation/testing/services-fixture.ts'
 import { eventually } from '../../test/support/eventually.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
-const CHANGES = 5
+const CHANGES = sized(5, 1)
 const GOAL_BYTES = 2_048
 /** Longer than the pause between two rounds of replication. */
 const SETTLE_MS = 500
@@ -19,8 +20,7 @@ const range = (length: number) => Array.from({ length }, (_, at) => at)
 const until = (what: string, holds: () => unknown) =>
   eventually(what, async () => Boolean(await holds()), { timeoutMs: 5 * MINUTE_MS })
 
-/** Runs the benchmark. Smaller sizes make a quick check. */
-export async function run(datacenters = 20, exports = 500): Promise<readonly BenchResult[]> {
+export async function run(datacenters = sized(20, 3), exports = sized(500, 10)): Promise<readonly BenchResult[]> {
   const all = await publishingFederation(range(datacenters).map((at) => `dc${at + 1}`))
   const [, exporter, ...importers] = all.members
   const digests = () => all.members.map(({ state }) => state.read(readServiceDigests).value.get(exporter!.name))

@@ -5,17 +5,18 @@
 import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
 import { runSteps } from '../fleet/cluster.ts'
-import { runFleet } from '../fleet/fleet-process.ts'
+import { fleetSize, runFleet } from '../fleet/fleet-process.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
 const EDITS = fileURLToPath(new URL('local-edits.ts', import.meta.url))
 const EDIT_LABELS = { allow: 'a removed allow', route: 'a changed route' }
 const COPIES = ['identical', 'differing'] as const
 /** Each Service has one entry. With the cluster benchmarks' 2,000 pods, the entries' share would be smaller. */
-const SIZE = { pods: 1_000, services: 1_000, upstreams: 10 }
+const SIZE = fleetSize(1_000, 1_000, 10)
 
 async function edits(): Promise<readonly BenchResult[]> {
-  const lines = await runSteps(EDITS, [])
+  const lines = await runSteps(EDITS, sized([], ['--cycles=2', '--rounds=1']))
   const figure = (edit: string, primary: string, name: string) =>
     Number(lines.find((each) => each['edit'] === edit && each['primary'] === primary)?.[name])
   const slowest = (primary: string) =>

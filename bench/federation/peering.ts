@@ -14,13 +14,14 @@ import { peer, peeringOf, startMesh } from '../../test/support/peered-meshes.ts'
 import { median } from '../support/child.ts'
 import { memoryOf } from '../support/process-use.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
-const LARGE = 1_000
+const LARGE = sized(1_000, 20)
 const INSTANCES = 10
 const NODES = 100
 const WRITERS = 4
-const WARM_UP_ROUNDS = 20
-const ROUNDS = 61
+const WARM_UP_ROUNDS = sized(20, 1)
+const ROUNDS = sized(61, 3)
 /** Lets a query begin to block, and the work of the last change end. */
 const PAUSE_MS = 30
 /** Longer than the delay before the leader allocates virtual IPs. */

@@ -8,13 +8,15 @@ import { createInterface } from 'node:readline'
 import { baselineCheckout, checkoutRelease, NO_WORSE } from '../support/baseline.ts'
 import { median } from '../support/child.ts'
 import { type BenchResult, benchResult, type Goal } from '../support/result.ts'
-import { compareFleets, type FleetProcess, type FleetSize, runFleet } from './fleet-process.ts'
+import { sized } from '../support/smoke.ts'
+import { compareFleets, type FleetProcess, type FleetSize, fleetSize, runFleet } from './fleet-process.ts'
 
 /** The chart's memory limit for a server. */
 const LIMIT_MIB = 1_024
 
-const TYPICAL: FleetSize = { pods: 2_000, services: 1_000, upstreams: 10 }
-const SMALL_CHANGES = '--warm-up=40 --rounds=31'
+const TYPICAL = fleetSize(2_000, 1_000, 10)
+const ONE_ROUND = '--warm-up=1 --rounds=1'
+const SMALL_CHANGES = sized('--warm-up=40 --rounds=31', ONE_ROUND)
 
 /** Runs a script that prints lines of JSON, and returns those. */
 export async function runSteps(script: string, args: readonly string[]) {
@@ -99,7 +101,7 @@ function failedCalls(run: FleetProcess, step: string): BenchResult {
 }
 
 async function restarts(size: FleetSize): Promise<readonly BenchResult[]> {
-  const { run, released } = await compareFleets(size, '--real --warm-up=20 --rounds=21', {
+  const { run, released } = await compareFleets(size, `--real ${sized('--warm-up=20 --rounds=21', ONE_ROUND)}`, {
     first: ['reports'],
     alternating: ['unready', 'restart'],
     last: ['upgrade'],
@@ -118,8 +120,8 @@ export const runEvents = () => restarts(TYPICAL)
 export const runAllowAll = () => restarts({ ...TYPICAL, upstreams: 'all' })
 
 export async function runRollout(): Promise<readonly BenchResult[]> {
-  const size: FleetSize = { pods: 500, services: 200, upstreams: 'all' }
-  const { run, released } = await compareFleets(size, '--real --rounds=3 --rolling=500', {
+  const size = fleetSize(500, 200, 'all')
+  const { run, released } = await compareFleets(size, `--real --rounds=${sized(3, 1)} --rolling=${size.pods}`, {
     alternating: ['pod-ip', 'deny'],
   })
   const result = resultsOf(run, released)
@@ -155,7 +157,7 @@ export async function runEtcd(): Promise<readonly BenchResult[]> {
 export async function runHandover(): Promise<readonly BenchResult[]> {
   const checkout = baselineCheckout()
   const { version } = checkoutRelease(checkout)
-  const size: FleetSize = { pods: 400, services: 200, upstreams: 10 }
+  const size = fleetSize(400, 200, 10)
   const { run, released } = await compareFleets(size, '--servers=3 --one-receiver --own-core', {
     first: ['reports'],
     alternating: ['stop', 'crash'],
@@ -197,10 +199,10 @@ export async function runStatus(): Promise<readonly BenchResult[]> {
 }
 
 export async function runLarge(): Promise<readonly BenchResult[]> {
-  const size = { pods: 10_000, services: 2_000, upstreams: 10 }
+  const size = fleetSize(10_000, 2_000, 10)
   const steps = `${SMALL_CHANGES} reports unready service`
   const released = await runFleet(size, '--released')
-  const small = await runFleet({ pods: 1_000, services: 200, upstreams: 10 }, steps)
+  const small = await runFleet(fleetSize(1_000, 200, 10), steps)
   const large = await runFleet(size, steps)
   const result = resultsOf(large)
   return [

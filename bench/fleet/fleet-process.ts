@@ -6,17 +6,25 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { median } from '../support/child.ts'
+import { sized } from '../support/smoke.ts'
 
 const MAIN = fileURLToPath(new URL('main.ts', import.meta.url))
 /** In a longer window, the server's periodic work and garbage collection would drown the cost of one change. */
 const WINDOW = '--window=100'
-const TURNS = 3
+const TURNS = sized(3, 1)
 
 export interface FleetSize {
   readonly pods: number
   readonly services: number
   readonly upstreams: number | 'all'
 }
+
+/** All fleets have the same size in the smoke form. */
+export const fleetSize = (pods: number, services: number, upstreams: FleetSize['upstreams']): FleetSize => ({
+  pods: sized(pods, 40),
+  services: sized(services, 20),
+  upstreams,
+})
 
 export class FleetProcess {
   readonly label: string

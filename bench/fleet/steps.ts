@@ -7,6 +7,7 @@ import { TRAFFIC_REPORT_INTERVAL_MS } from '#traffic'
 import { eventually } from '../../test/support/eventually.ts'
 import { type Fleet, type FleetPod, inParallel, numbers, serviceName } from '../../test/support/fleet/fleet.ts'
 import { median } from '../support/child.ts'
+import { sized } from '../support/smoke.ts'
 import { differing, edit, entries, identical } from './entries.ts'
 import type { Figures, Meter } from './meter.ts'
 import type { RealPods } from './real-pods.ts'
@@ -17,7 +18,7 @@ import { loseServer } from './server-loss.ts'
 /** A Deployment replaces a quarter of its pods at a time. */
 const ROLL_WAVES = 4
 const WARM_UP_WINDOW_MS = 30
-const DENY_PAUSE_MS = 500
+const DENY_PAUSE_MS = sized(500, 10)
 const OVERLOAD_QUIET_MS = 10_000
 /** Long enough for a real Envoy to apply a listener. */
 const ENVOY_UPDATE_MS = 1_000
@@ -118,7 +119,7 @@ async function podIp({ fleet, meter, real, rounds, services }: Scenario): Promis
     costs.push({ bytes: fleet.totals.bytes - bytes, envoyMs: real.configCpuMs - envoyMs, wallMs, dialableS })
   }
   const idleMs: number[] = []
-  for (const _ of numbers(TRAFFIC_REPORT_INTERVAL_MS / 1_000)) {
+  for (const _ of numbers(sized(TRAFFIC_REPORT_INTERVAL_MS / 1_000, 1))) {
     const beforeMs = real.configCpuMs
     await setTimeout(1_000)
     idleMs.push(real.configCpuMs - beforeMs)
@@ -150,10 +151,10 @@ const login = (scenario: Scenario) =>
 async function reports(scenario: Scenario): Promise<Figures> {
   const started = scenario.reports ?? new Reports(scenario.fleet, scenario.services, Infinity)
   scenario.reports = started
-  const expected = started.sent + 2 * simulatedPods(scenario.fleet).length
+  const expected = started.sent + sized(2, 1) * simulatedPods(scenario.fleet).length
   await eventually('every Envoy has reported twice', () => started.sent >= expected, CURRENT)
   const [startMs, cpuMs, before] = [performance.now(), scenario.meter.cpuMs, started.sent]
-  await setTimeout(TRAFFIC_REPORT_INTERVAL_MS)
+  await setTimeout(sized(TRAFFIC_REPORT_INTERVAL_MS, 200))
   const [wallMs, usedMs, sent] = [performance.now() - startMs, scenario.meter.cpuMs - cpuMs, started.sent - before]
   // An Envoy whose last report is still waiting for the server sends no new one.
   const due = (simulatedPods(scenario.fleet).length * wallMs) / TRAFFIC_REPORT_INTERVAL_MS
@@ -248,7 +249,7 @@ async function deny(scenario: Scenario): Promise<Figures> {
 /** Runs right after crash(). It ends only after the deferred traffic reports, which count towards the peak memory. */
 async function afterCrash(scenario: Scenario): Promise<Figures> {
   const figures = await restart(scenario, scenario.lost ?? [])
-  if (scenario.reports) await setTimeout(TRAFFIC_REPORT_INTERVAL_MS)
+  if (scenario.reports) await setTimeout(sized(TRAFFIC_REPORT_INTERVAL_MS, 0))
   if (scenario.reports) scenario.reports.isPaused = true
   await returnProxies(scenario.fleet, scenario.lost ?? [])
   await scenario.meter.settle()
@@ -281,7 +282,7 @@ async function status({ fleet, meter, rounds }: Scenario): Promise<Figures> {
   const statusS = await secondsOf(['connect', 'status'], / current /)
   const membersS = await secondsOf(['members'], /alive/)
   const { PROXY_CHECK_INTERVAL_MS } = await loadProxyStateMonitor()
-  const steady = await cpuOf(() => setTimeout(2 * PROXY_CHECK_INTERVAL_MS))
+  const steady = await cpuOf(() => setTimeout(sized(2 * PROXY_CHECK_INTERVAL_MS, 1_000)))
   const checks = await cpuOf(async () => {
     for (const _ of numbers(CHECKS)) await client.json('GET', '/v1/internal/proxies/acknowledgements')
   })

@@ -15,12 +15,13 @@ import { type Datacenter, federation } from '../../src/endpoints/testing/datacen
 import { proxyWatcherFor } from '../../src/proxy-watch/testing/watcher-fixture.ts'
 import { EnvoyStream } from '../../src/xds/testing/envoy-fixture.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
 const NODE = 'a1'
-const ENDPOINTS = 10_000
-const SERVICES = 500
+const ENDPOINTS = sized(10_000, 100)
+const SERVICES = sized(500, 10)
 /** Number of measured changes, which follow as many warm-up changes. */
-const CHANGES = 20
+const CHANGES = sized(20, 2)
 
 const sidecarOf = (service: string, ID: string, port: number, upstreams: readonly string[] = []) =>
   NodeService.of({

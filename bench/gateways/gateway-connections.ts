@@ -15,11 +15,12 @@ import { ENVOY } from '../../test/support/envoy.ts'
 import { HANSE, Programs } from '../../test/support/programs.ts'
 import { residentOf } from '../support/process-use.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import { end, listening, register } from './gateway.ts'
 import type { Order } from './gateway-ends.ts'
 
 const LOOPBACK = '127.0.0.1'
-const CONNECTIONS = 10_000
+const CONNECTIONS = sized(10_000, 100)
 const SPARE_FILES = 200
 const MIB = 2 ** 20
 

@@ -18,15 +18,16 @@ import { HANSE, type Program, Programs } from '../../test/support/programs.ts'
 import { median } from '../support/child.ts'
 import { cpuUsOf } from '../support/process-use.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import type { Order } from './gateway-ends.ts'
 
 const HAPROXY = process.env.HANSE_HAPROXY
 const LOOPBACK = '127.0.0.1'
-const ROUNDS = 9
+const ROUNDS = sized(9, 1)
 const GB = 1e9
 /** Load per round, and warm-up load so that the gateway is measured with JIT-compiled code. */
-const LOADS = { bytes: GB / 2, connections: 2_000 } as const
-const WARM = { bytes: GB / 2, connections: 15_000 } as const
+const LOADS = sized({ bytes: GB / 2, connections: 2_000 }, { bytes: GB / 50, connections: 200 })
+const WARM = sized({ bytes: GB / 2, connections: 15_000 }, LOADS)
 
 const haproxyConfig = (port: number, servername: string, to: number) => `
 global

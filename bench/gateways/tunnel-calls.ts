@@ -15,11 +15,12 @@ import { WanWorld } from '../../test/netns/wan/world.ts'
 import { eventually } from '../../test/support/eventually.ts'
 import { median } from '../support/child.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
 const ROUND_TRIP_MS = 80
 const LINK = { delayMs: ROUND_TRIP_MS / 2, megabits: 50, queueMs: ROUND_TRIP_MS }
-const ROUNDS = 15
-const STREAM_MS = 8 * SECOND_MS
+const ROUNDS = sized(15, 1)
+const STREAM_MS = sized(8 * SECOND_MS, SECOND_MS)
 const CALLERS = 16
 const CHUNK = Buffer.alloc(64 * 1024)
 

@@ -19,11 +19,12 @@ import { TestBed } from '../../test/support/federation.ts'
 import { HANSE } from '../../test/support/programs.ts'
 import { memoryOf, scheduledUsOf } from '../support/process-use.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import { gateway } from '../support/static-envoys.ts'
 
-const MEMBERS = Array.from({ length: 200 }, (_, index) => `shop${index}`)
-const WARM_UP_MS = 10 * SECOND_MS
-const IDLE_MS = 20 * SECOND_MS
+const MEMBERS = Array.from({ length: sized(200, 5) }, (_, index) => `shop${index}`)
+const WARM_UP_MS = sized(10 * SECOND_MS, 0)
+const IDLE_MS = sized(20 * SECOND_MS, SECOND_MS)
 const LOOPBACK = '127.0.0.1'
 const PORTS = { api: 8500, hub: 8443, plain: 8444, agent: 20_700 }
 const HUB = { Address: LOOPBACK, Port: PORTS.hub }

@@ -12,14 +12,15 @@ import { bytes, decode, decompressLzw, encode, string, struct, uint } from '#cod
 import { ServerProcess } from '../../test/e2e-agent/server-process.ts'
 import { fillServer } from '../support/fill-server.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
-const PROBES = 400
+const PROBES = sized(400, 20)
 const PROBE_EVERY_MS = 20
 /** memberlist's LAN probe timeout. */
 const ANSWER_WITHIN_MS = 500
 /** Time to wait for late acks after the last probe. */
 const LATE_MS = 2_000
-const LOAD_WARM_UP_MS = 1_000
+const LOAD_WARM_UP_MS = sized(1_000, 100)
 const SHARE_GOAL_PERCENT = 100
 
 const PING = 0

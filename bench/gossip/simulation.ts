@@ -9,9 +9,10 @@
 import { FederationNetwork } from '../../test/simulation/federation-network.ts'
 import { GossipNetwork } from '../../test/simulation/gossip-network.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
-const MEMBERS = 5_000
-const KNOWN_BY_MOST = 500
+const MEMBERS = sized(5_000, 100)
+const KNOWN_BY_MOST = sized(500, 10)
 /** One in this many members knows the whole pool. */
 const ONE_IN = 20
 const SETTLED_MS = 10_000
@@ -19,7 +20,7 @@ const MEASURED_MS = 30_000
 /** A longer step is assumed to have been preempted, and is ignored. */
 const INTERRUPTED_MS = 1
 
-const DATACENTERS = 1_000
+const DATACENTERS = sized(1_000, 20)
 /** Datacenters start in batches of this size, `START_MS` apart. */
 const TOGETHER = 10
 const START_MS = 100

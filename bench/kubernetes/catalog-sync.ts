@@ -23,14 +23,15 @@ import { eventually } from '../../test/support/eventually.ts'
 import { TestBed } from '../../test/support/federation.ts'
 import { peakMemoryOf, scheduledUsOf } from '../support/process-use.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
 const PODS_PER_SERVICE = 5
 const SERVICES_PER_NAMESPACE = 100
 const CHANGES_PER_BATCH = 10
-const WARM_UP_BATCHES = 8
-const MEASURED_BATCHES = 21
+const WARM_UP_BATCHES = sized(8, 0)
+const MEASURED_BATCHES = sized(21, 1)
 /** Includes at least one resync. */
-const IDLE_MS = CATALOG_RESYNC_MS * 1.5
+const IDLE_MS = sized(CATALOG_RESYNC_MS * 1.5, 1_000)
 
 const range = (length: number) => Array.from({ length }, (_, at) => at)
 const median = (values: readonly number[]) => values.toSorted((a, b) => a - b)[values.length >> 1] ?? 0
@@ -135,8 +136,8 @@ export async function run(): Promise<readonly BenchResult[]> {
   try {
     const { server, caPem } = await cluster.start('bench', 'privileged')
     const kube = { server, caPem, token: kubectl('config view --minify --raw --output=jsonpath={..token}') }
-    const large = await startSize(2_000, bed, kube, running.signal)
-    const small = await startSize(200, bed, kube, running.signal)
+    const large = await startSize(sized(2_000, 20), bed, kube, running.signal)
+    const small = await startSize(sized(200, 10), bed, kube, running.signal)
     for (const _ of range(WARM_UP_BATCHES + MEASURED_BATCHES)) for (const size of [small, large]) await size.runBatch()
     const [writes, cpuUs] = [await large.writes(), scheduledUsOf(large.pid)]
     await delay(IDLE_MS)

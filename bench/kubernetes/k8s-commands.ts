@@ -16,19 +16,22 @@ import { HANSE_VERSION } from '#base'
 import { withChildren } from '../support/process-use.ts'
 import { asText } from '../support/report.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
-import { type ListedObject, PODS, type PodState, startListedCluster } from './listed-cluster.ts'
+import { DEPLOYMENTS, type ListedObject, PODS, type PodState, startListedCluster } from './listed-cluster.ts'
 
 const CHART = join(import.meta.dirname, '../../charts/hanse')
 const SAMPLE_MS = 20
 const VALUES = { global: { name: 'consul', enableConsulNamespaces: true, tls: { enabled: false } } }
 const RELEASE = { name: 'consul', chart: `hanse-${HANSE_VERSION}`, app_version: HANSE_VERSION, status: 'deployed' }
 
+const LAST_APP = `app${DEPLOYMENTS - 1}`
+const LAST_IDENTITY = RegExp(`"text": "identity shop/${LAST_APP}"`)
+
 /** The arguments, how many pods the command must read, and what it must print. */
 const COMMANDS: Readonly<Record<PodState, readonly (readonly [string, number, RegExp])[]>> = {
   connected: [
-    ['k8s check', PODS, /all 10000 are connected/],
-    ['k8s check -preview shop -format json', PODS, /"text": "identity shop\/app1999"/],
-    ['k8s status', 0, /all 2000 are synced/],
+    ['k8s check', PODS, RegExp(`all ${PODS} are connected`)],
+    ['k8s check -preview shop -format json', PODS, LAST_IDENTITY],
+    ['k8s status', 0, RegExp(`all ${DEPLOYMENTS} are synced`)],
     ['k8s preflight -defaults 0.6 -format json', PODS, /^\{\n {2}"findings"/],
     ['k8s troubleshoot shop/app0-6d4cf56db6-0 app1', PODS, /app1/],
     ['k8s uninstall', PODS, /These clusters use/],
@@ -37,12 +40,12 @@ const COMMANDS: Readonly<Record<PodState, readonly (readonly [string, number, Re
       PODS,
       /bench: switches: enables ACLs/,
     ],
-    ['connect status -format json -context bench', 0, /app1999/],
+    ['connect status -format json -context bench', 0, RegExp(LAST_APP)],
   ],
-  stuck: [['k8s check', PODS, /app1999.*: stuck in Init/]],
+  stuck: [['k8s check', PODS, RegExp(`${LAST_APP}.*: stuck in Init`)]],
   outside: [
-    ['k8s check', PODS, /app1999.*: has no sidecar yet/],
-    ['k8s check -preview shop -format json', PODS, /"text": "identity shop\/app1999"/],
+    ['k8s check', PODS, RegExp(`${LAST_APP}.*: has no sidecar yet`)],
+    ['k8s check -preview shop -format json', PODS, LAST_IDENTITY],
   ],
 }
 

@@ -11,10 +11,11 @@ import { Clusters } from '../../test/kube/clusters.ts'
 import { eventually } from '../../test/support/eventually.ts'
 import { median } from '../support/child.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import { isReady, KubeDatacenter, type Pod } from './kube-datacenter.ts'
 
 const WAIT = { timeoutMs: 120_000, pollMs: 50 }
-const ROUNDS = 7
+const ROUNDS = sized(7, 1)
 const PODS = '/api/v1/namespaces/default/pods'
 const NAME = 'api'
 const image = 'busybox:1.36'

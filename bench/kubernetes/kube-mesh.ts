@@ -13,13 +13,14 @@ import { Clusters } from '../../test/kube/clusters.ts'
 import { eventually } from '../../test/support/eventually.ts'
 import { median } from '../support/child.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import { gateway } from '../support/static-envoys.ts'
 import { federate, isReady, KubeDatacenter, type Pod } from './kube-datacenter.ts'
 
 const WAIT = { timeoutMs: 120_000, pollMs: 5 }
 /** Faster polling of the API server would slow a pod's start. */
 const POD_WAIT = { ...WAIT, pollMs: 50 }
-const ROUNDS = 5
+const ROUNDS = sized(5, 1)
 const URL_IN_POD = 'http://127.0.0.1:5000'
 const CALLS = readFileSync(fileURLToPath(new URL('./kube-calls.ts', import.meta.url)), 'utf8')
 const INTENTIONS = '/apis/consul.hashicorp.com/v1alpha1/namespaces/default/serviceintentions/api'

@@ -12,13 +12,14 @@ import { Clusters } from '../../test/kube/clusters.ts'
 import { eventually } from '../../test/support/eventually.ts'
 import { median } from '../support/child.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import { componentOf, cpuBetween, FEDERATE_OUTPUT, federate, isReady, KubeDatacenter } from './kube-datacenter.ts'
 import { readsWhile } from './kube-reads.ts'
 
 const WAIT = { timeoutMs: 300_000, pollMs: 250 }
-const ENTRIES = 7
-const IDLE_MS = 30_000
-const SETTLE_MS = 30_000
+const ENTRIES = sized(7, 1)
+const IDLE_MS = sized(30_000, 1_000)
+const SETTLE_MS = sized(30_000, 0)
 const GROUP = '/apis/consul.hashicorp.com/v1alpha1/namespaces/default/servicedefaults'
 const GATEWAY = '/apis/apps/v1/namespaces/consul/deployments/consul-mesh-gateway'
 const NOTHING = { cpuSeconds: new Map<string, number>(), anonymousMib: 0 }

@@ -8,9 +8,12 @@ import { readFileSync } from 'node:fs'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
+import { sized } from '../support/smoke.ts'
 
-export const PODS = 10_000
+/** The smoke form still has a second page of pods. */
+export const PODS = sized(10_000, 550)
 const REPLICAS = 5
+export const DEPLOYMENTS = PODS / REPLICAS
 const PODS_PER_NODE = 50
 const PREFIX = 'consul.hashicorp.com/'
 const CLUSTER_SCOPED =
@@ -44,7 +47,6 @@ function podOf(at: number, state: PodState) {
   const app = `app${Math.floor(at / REPLICAS)}`
   const pod = JSON.parse(
     FIXTURE.replaceAll(/\bweb\b/g, app)
-      .replaceAll('"0.4"', '"0.6"')
       .replaceAll(/78e837c8[\w-]+/g, randomUUID())
       .replaceAll('kube-api-access-abcde', `kube-api-access-${at}`)
       .replaceAll('containerd://aaaaa', `containerd://${at}`)

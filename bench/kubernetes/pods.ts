@@ -17,12 +17,13 @@ import { eventually } from '../../test/support/eventually.ts'
 import { TestBed } from '../../test/support/federation.ts'
 import { KubeServer } from '../../test/support/kube-api.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import type { Used } from './pod-controller.ts'
 
-const PODS = 500
+const PODS = sized(500, 50)
 const NODES = 20
 const SERVICES = 50
-const REVIEWS = 300
+const REVIEWS = sized(300, 10)
 const ANNOTATIONS = { 'consul.hashicorp.com/connect-inject': 'true' }
 
 const containers = [
@@ -161,8 +162,8 @@ const PODS_PER_SERVICE = 5
 const PODS_PER_NODE = 50
 const SERVICES_PER_NAMESPACE = 100
 const CHANGES_PER_BATCH = 20
-const WARM_UP_BATCHES = 5
-const MEASURED_BATCHES = 15
+const WARM_UP_BATCHES = sized(5, 0)
+const MEASURED_BATCHES = sized(15, 1)
 
 const addressOf = (network: number, number: number): string => `10.${network}.${number >> 8}.${number & 255}`
 const serviceOf = (number: number) => ({
@@ -262,12 +263,12 @@ async function measureScale(pods: number, { kube, client, controller, startContr
 
 export async function run(): Promise<readonly BenchResult[]> {
   const burst = await withRig(measureBurst)
-  const small = await withRig((rig) => measureScale(1_000, rig))
+  const small = await withRig((rig) => measureScale(sized(1_000, 50), rig))
   const large = await withRig(async (rig) => {
-    const { changeMs } = await measureScale(10_000, rig)
+    const { changeMs } = await measureScale(sized(10_000, 100), rig)
     // Without changes, the controller resyncs once in this time.
     const before = await usageOf(rig.controller)
-    await delay(CATALOG_RESYNC_MS * 1.6)
+    await delay(sized(CATALOG_RESYNC_MS * 1.6, 0))
     const { cpuUs, peakMib } = await usageOf(rig.controller)
     return { changeMs, peakMib, resyncS: (cpuUs - before.cpuUs) / 1e6 }
   })

@@ -13,14 +13,15 @@ import { eventually } from '../../test/support/eventually.ts'
 import { median } from '../support/child.ts'
 import { cpuUsOf } from '../support/process-use.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import { load as loadDns, query } from './dns.ts'
 
 const INSTANCES = 25
 const IN_FLIGHT = 16
-const RUN_MS = 1_500
-const ROUNDS = 3
+const RUN_MS = sized(1_500, 100)
+const ROUNDS = sized(3, 1)
 /** A count and not a time, because V8 optimizes code by its number of runs. */
-const WARM_UP_RESPONSES = 10_000
+const WARM_UP_RESPONSES = sized(10_000, 1)
 const GOAL = { ratioAtMost: 0.5 }
 const HEALTH = 'health/service/web?passing'
 const DNS_TYPES = { A: 1, SRV: 33 }

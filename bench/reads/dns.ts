@@ -7,10 +7,11 @@
 import { createSocket, type Socket } from 'node:dgram'
 import { Child, median } from '../support/child.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
 const IN_FLIGHT = 64
-const RUN_MS = 700
-const ROUNDS = 3
+const RUN_MS = sized(700, 100)
+const ROUNDS = sized(3, 1)
 /** Timeout after which lost queries are sent again. */
 const LOST_MS = 250
 

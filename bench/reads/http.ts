@@ -9,11 +9,13 @@ import { request } from 'node:http'
 import { Child, median } from '../support/child.ts'
 import { type Connection, load, open } from '../support/http-load.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
 const CONNECTIONS = 32
-const RUN_MS = 700
-const ROUNDS = 3
-const WATCHERS = 5000
+const RUN_MS = sized(700, 100)
+/** At least two, or the second set of watchers would wait for a write that changes nothing. */
+const ROUNDS = sized(3, 2)
+const WATCHERS = sized(5000, 200)
 const WATCHED = 'service-001'
 
 const QUESTIONS = [

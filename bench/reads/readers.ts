@@ -7,13 +7,14 @@
 import { Child, median } from '../support/child.ts'
 import { load, open } from '../support/http-load.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import { load as loadDns, query } from './dns.ts'
 import { shareOut } from './thread-shares.ts'
 
-const CONNECTIONS = 512
-const DNS_SOCKETS = 256
-const RUN_MS = 1_000
-const ROUNDS = 3
+const CONNECTIONS = sized(512, 16)
+const DNS_SOCKETS = sized(256, 8)
+const RUN_MS = sized(1_000, 200)
+const ROUNDS = sized(3, 1)
 const SHARE = 0.1
 const ANSWERING = ['MainThread', 'reader']
 const PATH = '/v1/health/service/service-100'

@@ -9,15 +9,23 @@ import { ENVOY } from '../../test/support/envoy.ts'
 import { eventually } from '../../test/support/eventually.ts'
 import { median } from '../support/child.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import { application } from '../support/static-envoys.ts'
 
-const ROUNDS = 15
+const ROUNDS = sized(15, 1)
+const REQUESTS = sized(3_000, 100)
 const CONCURRENCY = 16
 const PORT = 8080
 const LOADS = [
-  { what: 'an HTTP request', protocol: 'http', calls: 3_000, flags: '', goal: { ratioAtMost: 1.1 } },
-  { what: 'a request on an open TCP connection', protocol: 'tcp', calls: 3_000, flags: '', goal: { ratioAtMost: 1.1 } },
-  { what: 'a new TCP connection', protocol: 'tcp', calls: 400, flags: '-H connection:close' },
+  { what: 'an HTTP request', protocol: 'http', calls: REQUESTS, flags: '', goal: { ratioAtMost: 1.1 } },
+  {
+    what: 'a request on an open TCP connection',
+    protocol: 'tcp',
+    calls: REQUESTS,
+    flags: '',
+    goal: { ratioAtMost: 1.1 },
+  },
+  { what: 'a new TCP connection', protocol: 'tcp', calls: sized(400, 20), flags: '-H connection:close' },
 ]
 
 async function startService(network: PodNetwork, number: number, protocol: string, preservesCallerIP: boolean) {

@@ -12,9 +12,10 @@ import { newCa } from '../../test/support/datacenter.ts'
 import { eventually } from '../../test/support/eventually.ts'
 import { median } from '../support/child.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
-const ROUNDS = 60
-const CALLS = 100
+const ROUNDS = sized(60, 2)
+const CALLS = sized(100, 10)
 const HOST = 'api.example.test'
 const SERVER = `https.createServer({ cert: fs.readFileSync("cert.pem"), key: fs.readFileSync("key.pem") }, (_, r) => r.end()).listen(443)`
 

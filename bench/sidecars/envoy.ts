@@ -24,14 +24,15 @@ import {
   withFleet,
 } from '../support/loopback-mesh.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import { application, calledSidecar, callingSidecar, gateway } from '../support/static-envoys.ts'
 
 const LOOPBACK = '127.0.0.1'
 const CALLER = 'web'
 const CONNECTIONS = 16
-const WARM_MS = 5_000
-const RUN_MS = 1_000
-const ROUNDS = 15
+const WARM_MS = sized(5_000, 100)
+const RUN_MS = sized(1_000, 200)
+const ROUNDS = sized(15, 1)
 
 /** Result of one round of requests. */
 interface Round {

@@ -17,13 +17,14 @@ import { baselineRelease, NO_WORSE } from '../support/baseline.ts'
 import { staticIdentity } from '../support/loopback-mesh.ts'
 import { memoryOf, scheduledUsOf } from '../support/process-use.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import { calledSidecar } from '../support/static-envoys.ts'
 
 /** Longer than a health check is held, so that it includes the renewal of each. */
-const WINDOW_SECONDS = 130
-const SETTLE_MS = 6_000
+const WINDOW_SECONDS = sized(130, 1)
+const SETTLE_MS = sized(6_000, 500)
 const FIRST_CALLER = 1_000
-const CASES = [false, true].flatMap((isConnected) => [5, 100].map((callers) => ({ callers, isConnected })))
+const CASES = [false, true].flatMap((isConnected) => [5, sized(100, 10)].map((callers) => ({ callers, isConnected })))
 
 /** Calls a pod, and keeps the connection open. */
 async function call(fleet: Fleet, host: string, caller: string): Promise<TLSSocket> {

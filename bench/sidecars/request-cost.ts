@@ -19,13 +19,14 @@ import { median } from '../support/child.ts'
 import { openFor } from '../support/http-load.ts'
 import { FEDERATED, untilCallSucceeds, withFleet } from '../support/loopback-mesh.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import { cpuUsOf, meshPair, type Pair } from './sidecar-cost.ts'
 
-const PAIRS = 3
+const PAIRS = sized(3, 1)
 const CONCURRENCY = 16
 const CALLS_PER_ROUND = 10
-const WARM_UP_MS = 2 * SECOND_MS
-const MEASURE_MS = 30 * SECOND_MS
+const WARM_UP_MS = sized(2 * SECOND_MS, 100)
+const MEASURE_MS = sized(30 * SECOND_MS, 500)
 
 /** Some of Envoy's work is for each header, so the messages have as many as usual. */
 const REQUEST = Buffer.from(

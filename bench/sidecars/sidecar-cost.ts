@@ -22,12 +22,13 @@ import {
 } from '../support/loopback-mesh.ts'
 import { memoryOf, scheduledUsOf } from '../support/process-use.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import { application, calledSidecar, callingSidecar } from '../support/static-envoys.ts'
 
-const UPSTREAMS = 300
+const UPSTREAMS = sized(300, 10)
 const CONCURRENCY = 16
 const CALLERS = 5
-const ROUNDS = 15
+const ROUNDS = sized(15, 1)
 /** The work of each concurrent client in one round. */
 const LOADS = { http: { connections: 1, requests: 200 }, tcp: { connections: 20, requests: 1 } }
 type Protocol = keyof typeof LOADS

@@ -10,10 +10,11 @@ import { SECOND_MS } from '#base'
 import { WanWorld } from '../../test/netns/wan/world.ts'
 import { eventually } from '../../test/support/eventually.ts'
 import { median } from '../support/child.ts'
+import { sized } from '../support/smoke.ts'
 
 const LINK = { delayMs: 40, megabits: 1_000, queueMs: 80 }
-const SLOW_START_MS = 2 * SECOND_MS
-const SAMPLES = 5
+const SLOW_START_MS = sized(2 * SECOND_MS, 500)
+const SAMPLES = sized(5, 1)
 const CHUNK = Buffer.alloc(256 * 1024)
 /** Large enough that only Envoy's windows limit the stream. */
 const WINDOW = 32 << 20

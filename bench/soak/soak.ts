@@ -7,8 +7,10 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
 const MAIN = fileURLToPath(new URL('main.ts', import.meta.url))
+const FLAGS = sized([], ['--minutes=0.1', '--namespaces=1', '--samples=3'])
 const LABELS: Readonly<Record<string, string>> = {
   serverKib: 'live heap of the server',
   controllerKib: 'live heap of the controller',
@@ -22,7 +24,7 @@ const LABELS: Readonly<Record<string, string>> = {
 const RECORDED_OPEN_ENVOY_MIB = 287.4
 
 export async function run(): Promise<readonly BenchResult[]> {
-  const child = spawn(process.execPath, [...process.execArgv, MAIN], { stdio: ['ignore', 'pipe', 'inherit'] })
+  const child = spawn(process.execPath, [...process.execArgv, MAIN, ...FLAGS], { stdio: ['ignore', 'pipe', 'inherit'] })
   const exited = once(child, 'exit')
   const results: BenchResult[] = []
   for await (const line of createInterface(child.stdout)) {

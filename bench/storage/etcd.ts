@@ -21,6 +21,7 @@ import { EtcdCluster } from '../../test/support/etcd.ts'
 import { median } from '../support/child.ts'
 import { load, openFor, PUT_BYTES, putOf } from '../support/http-load.ts'
 import { type BenchResult, benchResult, type Goal } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import { type Order, putThrough } from './etcd-writers.ts'
 
 const NAMES = ['s1', 's2', 's3']
@@ -30,11 +31,11 @@ const FEW_WRITERS = [3, 12]
  * Warm-up, so that the servers are measured with JIT-compiled code, as in production. Seven processes on two cores need
  * this long; after half the time, writes are still a fifth slower.
  */
-const SERVERS_WARM_MS = 40_000
-const WARM_MS = 5_000
-const RUN_MS = 3_000
-const ROUNDS = 5
-const SIGHTINGS = 300
+const SERVERS_WARM_MS = sized(40_000, 200)
+const WARM_MS = sized(5_000, 200)
+const RUN_MS = sized(3_000, 200)
+const ROUNDS = sized(5, 1)
+const SIGHTINGS = sized(300, 10)
 const PAUSE_MS = 10
 
 const from = (endpoints: readonly string[], at: number) => [...endpoints.slice(at), ...endpoints.slice(0, at)]

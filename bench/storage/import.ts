@@ -13,11 +13,12 @@ import { ConsulDatacenter } from '../../test/support/consul.ts'
 import { consulArchive, type Fields, fieldsOf, record, recordsOf, send } from '../../test/support/consul-snapshots.ts'
 import { cpuUsOf, residentOf } from '../support/process-use.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
-const LARGE = 100_000
+const LARGE = sized(100_000, 1_000)
 const INSTANCES_PER_NODE = 10
 const INSTANCES_PER_SERVICE = 25
-const SETTLE_MS = 3_000
+const SETTLE_MS = sized(3_000, 0)
 const MB = 2 ** 20
 
 async function archiveOf(count: number): Promise<Buffer> {

@@ -16,20 +16,21 @@ import { ServerProcess, temporaryDirectory } from '../../test/e2e-agent/server-p
 import { median } from '../support/child.ts'
 import { cpuUsOf, memoryOf } from '../support/process-use.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
-const SIZES = [1_000, 10_000, 100_000] as const
+const SIZES = [sized(1_000, 100), sized(10_000, 200), sized(100_000, 400)] as const
 const OF_SERVICE = 25
 const OF_NODE = 10
 const WRITERS = 32
 /** Registrations or reads per round. */
-const MEASURED = 1_000
+const MEASURED = sized(1_000, 100)
 /** The median of the rounds is reported, because the server JIT-compiles its code during the first rounds. */
-const ROUNDS = 9
+const ROUNDS = sized(9, 1)
 /** Number of services in the smallest catalog, so that each service is read equally often at every size. */
 const READ_SERVICES = SIZES[0] / OF_SERVICE
 const LISTS = 3
 /** Long enough for the garbage from loading the data to be collected. */
-const SETTLE_MS = 10_000
+const SETTLE_MS = sized(10_000, 0)
 
 const sleep = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms))
 

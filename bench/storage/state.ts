@@ -11,11 +11,12 @@ import { encode, HealthCheck, Node, NodeService } from '#codec'
 import { State, type WriteTx } from '#state'
 import { openMemoryStore, type StoreEngine } from '#store'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
 const NODES = 1_000
 const WATCHERS = 5_000
 const WRITERS = 64
-const RUN_MS = 700
+const RUN_MS = sized(700, 100)
 
 /** Instances per service: one service has 500, 100 services have 25, and the rest share the remainder of 5,500. */
 function instancesOf(service: number): number {

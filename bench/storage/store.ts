@@ -10,8 +10,9 @@ import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
 import { openSqlite, type StoreEngine } from '#store'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
-const RUN_MS = 1_000
+const RUN_MS = sized(1_000, 100)
 const VALUE_BYTES = 300
 const WRITERS = [1, 16, 64]
 

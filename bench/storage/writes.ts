@@ -18,14 +18,15 @@ import { median } from '../support/child.ts'
 import { load, openFor, putOf, type Question, requestBytes } from '../support/http-load.ts'
 import { cpuUsOf } from '../support/process-use.ts'
 import { type BenchResult, benchResult, type Goal } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 
 const CONNECTIONS = 64
 const SERVICES = 200
 /** Warm-up as a count and not a duration, so that the code is JIT-compiled even on a busy machine. */
-const WARM_WRITES = 20_000
+const WARM_WRITES = sized(20_000, 1)
 /** Many short rounds, so that the noise of a shared machine affects all servers equally. */
-const RUN_MS = 500
-const ROUNDS = 15
+const RUN_MS = sized(500, 100)
+const ROUNDS = sized(15, 1)
 
 /** A server under test. */
 interface Asked {

@@ -2,9 +2,10 @@
  * Fills a running server over HTTP with the catalog that all benchmarks use: 1,000 nodes, 5,500 instances, 200 services.
  */
 import { Agent, request } from 'node:http'
+import { sized } from './smoke.ts'
 
 const NODES = 1000
-const INSTANCES = 5500
+const INSTANCES = sized(5500, 600)
 const SERVICES = 200
 /** Instances of service-000; the other services share the rest. */
 const LARGE = 500

@@ -11,15 +11,16 @@ import { Meter } from '../fleet/meter.ts'
 import { Reports } from '../fleet/reports.ts'
 import { baselineRelease, NO_WORSE } from '../support/baseline.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import { TIMES } from './envoy-report.ts'
 
-const PROXIES = 1_000
+const PROXIES = sized(1_000, 100)
 const UPSTREAMS = 10
 /** The history starts to downsample full periods after this time. By then, V8 has also optimized the code. */
-const WARM_UP_MS = 90_000
+const WARM_UP_MS = sized(90_000, 2 * TRAFFIC_REPORT_INTERVAL_MS)
 /** The history downsamples once in this time. */
-const MEASURED_MS = 20_000
-const IDLE_MS = 1_500
+const MEASURED_MS = sized(20_000, 1_000)
+const IDLE_MS = sized(1_500, 200)
 const NODE = 'apps'
 
 const upstreamsOf = (at: number, proxies: number) => numbers(UPSTREAMS).map((each) => `s${(at + each + 1) % proxies}`)
@@ -68,7 +69,7 @@ async function compareWithRelease() {
  * Returns the size of a full hour of history for each proxy, in bytes. It uses a simulated clock, and latencies that
  * vary by 30 % from report to report, so that older slots fill more buckets.
  */
-export function hourOfHistory(proxies = 50): number {
+export function hourOfHistory(proxies = sized(50, UPSTREAMS + 1)): number {
   let nowMs = 0
   const store = new TrafficStore({ datacenter: 'dc1', wallMs: () => nowMs })
   const counts = { Requests: TIMES.count, Errors: 3, OpenConnections: 4, BytesSent: 120_000, BytesReceived: 900_000 }

@@ -19,14 +19,16 @@ import { TestBed } from '../../test/support/federation.ts'
 import { median } from '../support/child.ts'
 import { load, open } from '../support/http-load.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
+import { sized } from '../support/smoke.ts'
 import { application } from '../support/static-envoys.ts'
 
 const LOOPBACK = '127.0.0.1'
 const CONNECTIONS = 16
 /** A round is as long as the flush interval, so that each contains one report. */
-const ROUNDS = 11
-const KNOWN_REQUESTS = 4_000
-const CHANGES = 5
+const ROUND_MS = sized(TRAFFIC_REPORT_INTERVAL_MS, 200)
+const ROUNDS = sized(11, 1)
+const KNOWN_REQUESTS = sized(4_000, 100)
+const CHANGES = sized(5, 1)
 
 /** Two federated datacenters. The services run in the first one. */
 class Mesh {
@@ -106,8 +108,7 @@ async function requestRate(mesh: Mesh, rounds: number): Promise<BenchResult> {
   const on = await open(await mesh.startPair('on', appPort, true), '/', CONNECTIONS)
   const off = await open(await mesh.startPair('off', appPort, false), '/', CONNECTIONS)
   const rates: (readonly [number, number])[] = []
-  const rate = async (connections: typeof on) =>
-    ((await load(connections, TRAFFIC_REPORT_INTERVAL_MS)) * 1_000) / TRAFFIC_REPORT_INTERVAL_MS
+  const rate = async (connections: typeof on) => ((await load(connections, ROUND_MS)) * 1_000) / ROUND_MS
   while (rates.length <= rounds) rates.push([await rate(on), await rate(off)])
   for (const connection of [...on, ...off]) connection.close()
   // The first round warms up.
