@@ -1,0 +1,10 @@
+/**
+ * Smoke tests of the benchmarks of a fleet with simulated Envoys. They need HANSE_ETCD.
+ */
+import { smokeTest } from './smoke-test.ts'
+
+smokeTest('xds')
+smokeTest('cluster-etcd')
+smokeTest('cluster-handover')
+smokeTest('cluster-status')
+smokeTest('cluster-large')
