@@ -38,7 +38,8 @@ const COMMANDS: Readonly<Record<PodState, readonly (readonly [string, number, Re
     [
       'k8s federate -primary-set global.defaults=0.6,global.tls.enabled=true -primary-context bench -secondary-context empty',
       PODS,
-      /bench: switches: enables ACLs/,
+      // It fails at the empty secondary, before it prints the primary's problems.
+      /bench: platform: .*API group list/s,
     ],
     ['connect status -format json -context bench', 0, RegExp(LAST_APP)],
   ],
@@ -184,7 +185,7 @@ export async function run(): Promise<readonly BenchResult[]> {
         const isComplete = expected.test(output) && counts.pods >= pods
         if (!isComplete)
           failures.push(`${words}, pods ${state}, read ${counts.pods} pods, and printed: ${output.slice(-2_000)}`)
-        const what = `${words.replace(/ (?:shop|-format|-defaults).*/, '')}, pods ${state}`
+        const what = `${words.replace(/ (?:shop|-format|-defaults|-primary-set).*/, '')}, pods ${state}`
         results.push(
           benchResult(`${what}: time; baseline: kubectl get pods`, 's', seconds, baseline.seconds, { valueAtMost: 30 }),
           benchResult(`${what}: CPU time with kubectl's; same baseline`, 's', cpuSeconds, baseline.cpuSeconds),
