@@ -115,14 +115,13 @@ export async function installHarness() {
   return { problem: `the installer of the harness exited with code ${code}`, hint: 'see the output above' }
 }
 
-/** Puts the harness's programs, such as Helm and kube-apiserver, in PATH without starting a cluster. */
-export async function prepareHarnessPrograms() {
+/** Installs the harness's programs, such as Helm and kube-apiserver, and returns a PATH with them in `path`. */
+export async function installHarnessPrograms() {
   const code = await run(join(HARNESS, 'install'), [])
   if (code !== 0)
     return { problem: `the installer of the harness exited with code ${code}`, hint: 'see the output above' }
   const { output } = await capture('bash', ['-c', 'here=$0; . "$here/lib/common.sh"; printf %s "$PATH"', HARNESS])
-  process.env.PATH = output
-  return {}
+  return { path: output }
 }
 
 /**

@@ -6,6 +6,7 @@ import { buildRelease } from './build.mjs'
 import {
   CLUSTERS,
   HARNESS,
+  installHarnessPrograms,
   OF_NO_CLUSTER,
   OF_ONE_CLUSTER,
   OF_ROUTED_CLUSTERS,
@@ -13,7 +14,6 @@ import {
   OF_THE_HARNESS,
   OF_THREE_CLUSTERS,
   prepareClusters,
-  prepareHarnessPrograms,
   ROUTED_FLAGS,
 } from './kube-clusters.mjs'
 import { provideRelease } from './kube-release.mjs'
@@ -47,7 +47,9 @@ async function runInRoutedClusters(files, { onResult }) {
 /** Runs the multi-cluster tests sequentially, then the single-cluster tests in parallel, one per cluster. */
 async function runInUsualClusters(wanted, { contexts, onResult }) {
   if (contexts === undefined && wanted.every((file) => OF_NO_CLUSTER.includes(file))) {
-    stopAt(await prepareHarnessPrograms())
+    const programs = await installHarnessPrograms()
+    stopAt(programs)
+    process.env.PATH = programs.path
     process.env.HANSE_PROGRAM ??= await buildRelease()
     return runTests(eachAlone(wanted), { concurrency: 1, onResult })
   }

@@ -9,7 +9,7 @@ const COMMANDS = {
   unit: 'npm test',
   start: 'npm start -- --check && npm start -- --check --envoy',
   bench: 'npm run test:bench',
-  'bench-kube': 'HANSE_BENCH_SMOKE=1 npm run bench:kube',
+  'bench-kube-smoke': 'HANSE_BENCH_SMOKE=1 npm run bench:kube',
   applications: 'npm run test:applications',
   conformance: 'npm run test:conformance',
   harness: 'npm run test:harness',

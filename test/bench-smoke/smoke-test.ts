@@ -11,7 +11,7 @@ import type { BenchResult } from '../../bench/support/result.ts'
 
 const RUN = join(import.meta.dirname, '../../bench/run.ts')
 
-/** Runs a benchmark in its smoke form. Call it with a literal name, which completeness.test.ts looks for. */
+/** Runs a benchmark in its smoke form. Call it with a literal name, which test/project/benchmarks.test.ts looks for. */
 export function smokeTest(name: string): void {
   test(`the benchmark ${name} runs and yields figures`, async ({ signal }) => {
     const env = { ...process.env, HANSE_BENCH_SMOKE: '1' }

@@ -6,10 +6,11 @@ import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { BENCHMARKS, ON_CLUSTERS } from '../../bench/benchmarks.ts'
+import { root } from './checkout.ts'
 
 test('every benchmark that needs no clusters has one smoke test', () => {
-  const tested = globSync('*.test.ts', { cwd: import.meta.dirname })
-    .flatMap((file) => [...readFileSync(join(import.meta.dirname, file), 'utf8').matchAll(/^smokeTest\('(.+)'\)$/gm)])
+  const tested = globSync('test/bench-smoke/*.test.ts', { cwd: root })
+    .flatMap((file) => [...readFileSync(join(root, file), 'utf8').matchAll(/^smokeTest\('(.+)'\)$/gm)])
     .map(([, name]) => name)
   assert.deepEqual([...tested, ...ON_CLUSTERS].sort(), Object.keys(BENCHMARKS).sort())
 })
