@@ -94,9 +94,6 @@ export const OF_NO_CLUSTER = kubeTests(
   'peering-values',
 )
 
-/** They run in this order, because the second takes over the federation of the first. */
-export const OF_SHARED_FEDERATION = kubeTests('readme', 'unchanged')
-
 /** Tests that need a third cluster. It runs only while they do, because even an idle cluster slows the others. */
 export const OF_THREE_CLUSTERS = kubeTests('two-secondaries')
 

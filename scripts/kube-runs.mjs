@@ -10,7 +10,6 @@ import {
   OF_NO_CLUSTER,
   OF_ONE_CLUSTER,
   OF_ROUTED_CLUSTERS,
-  OF_SHARED_FEDERATION,
   OF_THE_HARNESS,
   OF_THREE_CLUSTERS,
   prepareClusters,
@@ -68,8 +67,7 @@ async function runInUsualClusters(wanted, { contexts, onResult }) {
   const ofOne = OF_ONE_CLUSTER.filter((file) => files.includes(file))
   const ofThree = OF_THREE_CLUSTERS.filter((file) => files.includes(file))
   const ofNone = OF_NO_CLUSTER.filter((file) => files.includes(file))
-  const sharing = OF_SHARED_FEDERATION.filter((file) => files.includes(file))
-  const ofTwo = [...sharing, ...files.filter((file) => ![...sharing, ...ofNone, ...ofOne, ...ofThree].includes(file))]
+  const ofTwo = files.filter((file) => ![...ofNone, ...ofOne, ...ofThree].includes(file))
   const envOf = (place) => ({ HANSE_KUBE_CONTEXTS: names[place] })
   // Both groups use the program, so neither may build it.
   process.env.HANSE_PROGRAM ??= await buildRelease()

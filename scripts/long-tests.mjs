@@ -4,7 +4,7 @@
  * They cover variations and failure scenarios. Every other file runs in `.ci/run`, if its suite does.
  */
 const BY_FOLDER = {
-  src: `
+  'src': `
     api/retained-memory api/workers/connections api/workers/stopping api/workers/worker-pool cli/cluster-context
     cli/config/owned-entries cli/intention/block cli/invited-datacenter gossip/gossip
     k8s-commands/cluster/lost-data kubernetes/injection/pod-admissions store/etcd/member-process tunnel/agent`,
@@ -39,7 +39,8 @@ const BY_FOLDER = {
     login machines manual-automated-canary manual-federation manual-gateways manual-intentions manual-machines
     manual-operations manual-peering manual-pods manual-requests manual-second-cluster manual-start manual-traffic
     mesh migration missing-objects mistakes neighbours own-pki platform-values protocols recovery security
-    strict-namespace traffic trust-guide trust two-secondaries upgrade-command upgrade values variations`,
+    shorthand-values strict-namespace traffic trust-guide trust two-secondaries unchanged upgrade-command upgrade
+    values variations`,
   'test/netns': `
     address-tables all-faults cluster-set dead-peers denied-plaintext dns-redirection etcd-partition failures
     faults federation first-server full-disk ipv6 lossy-link mesh-addresses moving operating

@@ -115,7 +115,6 @@ export const SUITES = {
     wheels: { envoy: NEWEST_ENVOY },
     builds: { 'cert-manager': CERT_MANAGER, flagger: FLAGGER },
     conda: [CONSUL, HELM_4, OAUTH2_PROXY, ...ECOSYSTEM.filter(({ program }) => program === 'vault')],
-    preparation: 'test/kube/images.ts',
     runs: 'in clusters',
   },
   artifacts: {

@@ -1,7 +1,6 @@
 /**
- * Images with real programs for the harness's clusters. Running this file builds the image with the databases.
+ * Images with real programs for the harness's clusters.
  */
-import { execFileSync } from 'node:child_process'
 import { hash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -26,5 +25,3 @@ export function testImage(name: string, folder: string, context: string = folder
 
 /** Redis, PostgreSQL and etcd. */
 export const DATABASE_IMAGE = testImage('hanse-test-databases', join(import.meta.dirname, 'unchanged'))
-
-if (process.argv[1] === import.meta.filename) execFileSync('bash', ['-c', DATABASE_IMAGE.build])

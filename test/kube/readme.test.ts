@@ -7,7 +7,6 @@ import { after, before, test } from 'node:test'
 import { Page } from '../support/pages.ts'
 import { Clusters, RELEASE_IMAGE } from './clusters.ts'
 import { CALL } from './hello.ts'
-import { handOverFederation } from './shared-federation.ts'
 
 const HELLO = /^hello from server-\S+\n$/
 
@@ -47,5 +46,4 @@ test('calls go on while a server and the controllers are replaced, and a block t
   assert.match((await clusters.try(CALL)).output, /403 Forbidden/)
   clusters.sh('hanse intention unblock -context dc1 -wait hello/client')
   assert.match(clusters.sh(CALL), HELLO)
-  handOverFederation(clusters)
 })

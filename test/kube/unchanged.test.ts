@@ -11,7 +11,7 @@ import { DATABASE_IMAGE } from './images.ts'
 import { Installation } from './installation.ts'
 import { KnownTraffic } from './known-traffic.ts'
 import { checkTrafficPages } from './known-traffic-pages.ts'
-import { FEDERATE, takeOverFederation } from './shared-federation.ts'
+import { acquireFederation, FEDERATE } from './shared-federation.ts'
 import { apply, Namespace, resultsDuring } from './unchanged-applications.ts'
 
 const SET_UP = { timeout: 1_200_000 }
@@ -35,7 +35,7 @@ before(async () => {
   clusters.sh(DATABASE_IMAGE.load)
   // In the long run, document.test.ts covers invitations, so this file covers the federation secret.
   if (LONG) clusters.sh(`${FEDERATE} -set controller.replicas=1 -invite=false -verify=false`)
-  else await takeOverFederation(clusters)
+  else await acquireFederation(clusters)
   teamA = new Namespace(clusters, 'dc1', 'team-a')
   teamB = new Namespace(clusters, 'dc1', 'team-b')
   shop = new Namespace(clusters, 'dc1', 'shop')
