@@ -4,7 +4,7 @@
  * They cover variations and failure scenarios. Every other file runs in `.ci/run`, if its suite does.
  */
 const BY_FOLDER = {
-  'src': `
+  src: `
     api/retained-memory api/workers/connections api/workers/stopping api/workers/worker-pool cli/cluster-context
     cli/config/owned-entries cli/intention/block cli/invited-datacenter gossip/gossip
     k8s-commands/cluster/lost-data kubernetes/injection/pod-admissions store/etcd/member-process tunnel/agent`,

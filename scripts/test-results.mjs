@@ -3,8 +3,8 @@
  */
 
 /**
- * @typedef {{ file: string, passed: number, failed: number, problems: string[], ms: number, cpuMs: number,
- *   isFlaky?: boolean }} Result - `problems` are the failures that belong to no test
+ * @typedef {{ file: string, passed: number, failed: number, problems: string[], ms: number, cpuMs: number }} Result -
+ *   `problems` are the failures that belong to no test
  */
 
 /** The last line may be incomplete if the process was killed. */

@@ -1,8 +1,7 @@
 /**
  * Test runner: finds test files, runs them with `node --test` on the pinned Node, and totals the results.
  *
- * Files can share a process, which saves most of the startup cost. test-results.mjs decides what has failed. Only the
- * files in retried-tests.mjs are retried, and none with HANSE_LONG=1.
+ * Files can share a process, which saves most of the startup cost. test-results.mjs decides what has failed. Nothing is retried.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,7 +9,6 @@ import { join } from 'node:path'
 import { buildRelease } from './build.mjs'
 import { LONG_TESTS } from './long-tests.mjs'
 import { exitAfterOutput, exitCode, receivedSignal, root, runPinnedNodeInGroup } from './processes.mjs'
-import { RETRIED_TESTS } from './retried-tests.mjs'
 import { resultsOf } from './test-results.mjs'
 
 const IS_LONG = process.env.HANSE_LONG === '1'
@@ -54,35 +52,24 @@ export function testFiles(folder, { deep = false, ending = '.test.ts' } = {}) {
  *
  * @param {string[][]} groups - the files of each process
  * @param {{ concurrency: number, envOf?: (place: number, files: string[]) => Record<string, string>,
- *   isInTurn?: (files: string[]) => boolean, onResult?: (result: Result) => void, retried?: string[],
+ *   isInTurn?: (files: string[]) => boolean, onResult?: (result: Result) => void,
  *   isQuiet?: boolean }} options - `envOf` returns the environment of a process in one of the concurrent slots; the
  *   groups that are `isInTurn` never run beside each other; with `isQuiet`, a process's output is printed when it exits
  * @returns {Promise<Totals>}
  */
 export async function runTests(
   groups,
-  {
-    concurrency,
-    envOf = () => ({}),
-    isInTurn = () => false,
-    onResult = () => {},
-    retried = IS_LONG ? [] : Object.keys(RETRIED_TESTS),
-    isQuiet = concurrency > 1,
-  },
+  { concurrency, envOf = () => ({}), isInTurn = () => false, onResult = () => {}, isQuiet = concurrency > 1 },
 ) {
   // Tests start servers from the built release, because users run it and it starts twice as fast as the source.
   if (groups.flat().some((file) => file.startsWith('test/'))) process.env.HANSE_PROGRAM ??= await buildRelease()
   const folder = mkdtempSync(join(tmpdir(), 'hanse-test-'))
   try {
     const results = []
-    // A file that may be retried runs alone, so that its retry cannot hide another file's error.
-    const waiting = groups
-      .flatMap((files) => [
-        files.filter((file) => !retried.includes(file)),
-        ...files.filter((file) => retried.includes(file)).map((file) => [file]),
-      ])
-      .filter((files) => files.length > 0)
-    const { true: inTurn = [], false: free = [] } = Object.groupBy(waiting, isInTurn)
+    const { true: inTurn = [], false: free = [] } = Object.groupBy(
+      groups.filter((files) => files.length > 0),
+      isInTurn,
+    )
     const work = async (_, place) => {
       for (const queue of place === 0 ? [inTurn, free] : [free]) {
         for (let files = queue.shift(); files !== undefined; files = queue.shift()) {
@@ -95,14 +82,6 @@ export async function runTests(
       }
     }
     await Promise.all(Array.from({ length: concurrency }, work))
-
-    for (const [at, { file, failed }] of results.entries()) {
-      if (receivedSignal !== undefined || failed === 0 || !retried.includes(file)) continue
-      process.stdout.write(`\nretrying ${file}\n`)
-      const [result] = await runProcess([file], { folder, isQuiet: false, env: envOf(0, [file]) })
-      results[at] = { ...result, isFlaky: result.failed === 0 }
-      if (receivedSignal === undefined) onResult(result)
-    }
     return totalsOf(results)
   } finally {
     rmSync(folder, { recursive: true, force: true })
@@ -145,7 +124,7 @@ function totalsOf(results) {
 export const added = (one, other) => totalsOf([...one.results, ...other.results])
 
 /**
- * Prints the slow, flaky and failed files, with the counts on the last line.
+ * Prints the slow and the failed files, with the counts on the last line.
  *
  * @param {Totals} totals
  * @param {string} command - the command prefix for running a single file
@@ -158,10 +137,7 @@ export function conclude({ passed, failed, results }, command) {
   for (const { file, ms, cpuMs } of results.toSorted((one, other) => other.ms - one.ms).slice(0, SLOWEST_FILES)) {
     say(`${seconds(ms)}${seconds(cpuMs)}  ${file}`)
   }
-  for (const { file, failed, isFlaky } of results) {
-    if (isFlaky) say(`flaky, passed on retry: ${file}`)
-    if (failed > 0) say(`failed; rerun with: ${command} ${file}`)
-  }
+  for (const { file, failed } of results) if (failed > 0) say(`failed; rerun with: ${command} ${file}`)
   if (passed + failed === 0) {
     say('No test ran: no test file was found')
     failed = 1

@@ -1,9 +1,9 @@
 /**
- * Tests that the test runner loses no failure, and which files it selects and retries.
+ * Tests that the test runner loses no failure, and which files it selects.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, relative } from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -13,29 +13,29 @@ import { root } from './checkout.ts'
 const script = (name: string) => pathToFileURL(join(root, 'scripts', name)).href
 const { unitTests, endToEndTests } = await import(script('node-tests.mjs'))
 const { reachedTests } = await import(script('changed-tests.mjs'))
-const { RETRIED_TESTS } = await import(script('retried-tests.mjs'))
 
 const GOOD = "test('passes', () => {})"
 
-/** Runs made-up files as one group. @returns the runner's conclusion, with the files' short names */
-function run(t: TestContext, sources: Readonly<Record<string, string>>, retried: readonly string[] = []) {
+/** Runs made-up files as one group, or with `options` each as its own. @returns the runner's conclusion, with the files' short names */
+function run(t: TestContext, sources: Readonly<Record<string, string>>, options = '') {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-runner-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
   const fileOf = (name: string) => relative(root, join(folder, `${name}.test.mjs`))
   for (const [name, source] of Object.entries(sources)) {
     writeFileSync(join(root, fileOf(name)), `import fs from 'node:fs'\nimport { test } from 'node:test'\n${source}\n`)
   }
-  const args = [[Object.keys(sources).map(fileOf)], { concurrency: 1, retried: retried.map(fileOf) }]
+  const files = Object.keys(sources).map(fileOf)
+  const groups = options ? files.map((file) => [file]) : [files]
   const program = `
     const { conclude, runTests } = await import(${JSON.stringify(script('test-runs.mjs'))})
-    process.exit(conclude(await runTests(...${JSON.stringify(args)}), 'run'))`
+    process.exit(conclude(await runTests(${JSON.stringify(groups)}, { ${options || 'concurrency: 1'} }), 'run'))`
   const { NODE_TEST_CONTEXT: _, ...env } = process.env
   const { status, stdout } = spawnSync(process.execPath, ['--input-type=module', '-e', program], {
     encoding: 'utf8',
     env,
   })
   const lines = stdout.replace(/\S*\/(\w+)\.test\.mjs/g, '$1').split('\n')
-  return [...lines.filter((line) => /^(FAILED|failed;|flaky|\d+ passed)/.test(line)), `status ${status}`]
+  return [...lines.filter((line) => /^(FAILED|failed;|ended |\d+ passed)/.test(line)), `status ${status}`]
 }
 
 test('an error after its test has ended fails the file that caused it', (t) => {
@@ -110,24 +110,18 @@ test('the last line reaches a slow pipe after much output', () => {
   assert.deepEqual([status, stdout], [3, 'totals'])
 })
 
-test('only a listed file is retried, once', (t) => {
-  const flaky = `test('fails at first', () => {
-    if (fs.mkdirSync(import.meta.filename + '.ran', { recursive: true })) throw new Error('first run') })`
-  const broken = "test('fails', () => { throw new Error('no') })"
-  assert.deepEqual(run(t, { a: flaky, b: flaky, c: broken }, ['b', 'c']), [
-    'failed; rerun with: run a',
-    'flaky, passed on retry: b',
-    'failed; rerun with: run c',
-    '1 passed, 2 failed',
-    'status 1',
+test('groups that run in turn never overlap, and each result is reported', (t) => {
+  const holdsLock = `test('holds a lock', async () => {
+    fs.mkdirSync(import.meta.dirname + '/lock')
+    await new Promise((resolve) => setTimeout(resolve, 300))
+    fs.rmdirSync(import.meta.dirname + '/lock') })`
+  const options = 'concurrency: 2, isInTurn: () => true, onResult: ({ file }) => console.log("ended", file)'
+  assert.deepEqual(run(t, { a: holdsLock, b: holdsLock }, options), [
+    'ended a',
+    'ended b',
+    '2 passed, 0 failed',
+    'status 0',
   ])
-})
-
-test('each retried file exists, has a reason, and is neither a unit test nor a search for rare faults', () => {
-  for (const [file, reason] of Object.entries<string>(RETRIED_TESTS)) {
-    assert.ok(existsSync(join(root, file)) && reason.length > 20 && !unitTests().includes(file), file)
-    assert.doesNotMatch(file, /^test\/(resilience|applications|platforms)\//)
-  }
 })
 
 test('a file that starts whole servers is an end-to-end test, also through a fixture', () => {
