@@ -18,7 +18,7 @@ import {
 import { provideRelease } from './kube-release.mjs'
 import { run } from './processes.mjs'
 import { say, stopAt } from './requirements.mjs'
-import { added, runTests } from './test-runs.mjs'
+import { added, conclude, runTests } from './test-runs.mjs'
 
 function eachAlone(files) {
   return files.map((file) => [file])
@@ -79,6 +79,7 @@ async function runInUsualClusters(wanted, { contexts, onResult }) {
   totals = added(totals, await beside)
   if (ofThree.length > 0) {
     const three = await prepareClusters(contexts, [...names, 'dc3'])
+    if (three.problem) conclude(totals, 'node scripts/suite.mjs')
     stopAt(three)
     totals = added(totals, await runTests(eachAlone(ofThree), { concurrency: 1, onResult }))
     await three.end()

@@ -6,8 +6,10 @@ import { howItRuns, SUITE_OF } from './suites.mjs'
 
 /** The jobs that are not a suite's file. */
 const COMMANDS = {
+  check: 'npm run check',
   unit: 'npm test',
-  start: 'npm start -- --check && npm start -- --check --envoy',
+  start: 'npm start -- --check',
+  'start-envoy': 'npm start -- --check --envoy',
   bench: 'npm run test:bench',
   'bench-kube-smoke': 'HANSE_BENCH_SMOKE=1 npm run bench:kube',
   applications: 'npm run test:applications',
@@ -22,7 +24,7 @@ const COMMANDS = {
 }
 /** For a job that has never run. */
 const GUESSED_SECONDS = { command: 1_200, 'in clusters': 300, alone: 120, 'in turn': 90, freely: 60 }
-/** Files are run in batches, which share their setup. A longer batch would delay the older results of other kinds. */
+/** Files are run in batches, which share their setup. A longer batch would delay the older results of other suites. */
 const BATCH_SECONDS = 1_800
 /** Creating the clusters and a release. */
 const CLUSTER_SETUP_SECONDS = 120
@@ -53,6 +55,16 @@ export function dueJobs(jobs, results) {
     .sort((one, other) => rankOf(one).localeCompare(rankOf(other)))
 }
 
+/**
+ * Returns the job that has waited longest. Each run includes it, because otherwise a long job might never have its turn.
+ *
+ * @param {Job[]} jobs @param {Results} results
+ */
+export function oldestOf(jobs, results) {
+  const endOf = ({ name }) => results.of(name)?.ended ?? ''
+  return jobs.toSorted((one, other) => endOf(one).localeCompare(endOf(other)))[0]
+}
+
 /** Estimates how long jobs take together. @param {Job[]} jobs @param {Results} results */
 export function secondsOf(jobs, results) {
   const secondsOfEach = (...ways) =>
@@ -66,19 +78,18 @@ export function secondsOf(jobs, results) {
 }
 
 /**
- * Chooses what runs next: the first job that fits in the time, with the files that can share its run.
+ * Chooses what runs next: the first job that fits in the time, with other files of its suite.
  *
  * @param {Job[]} due @param {Results} results @param {number} secondsLeft
- * @param {boolean} isFirst - a run's first job need not fit, because otherwise a long job would never have its turn
+ * @param {Job} [forced] - runs even if it does not fit
  */
-export function nextBatch(due, results, secondsLeft, isFirst) {
-  const first = due.find((job) => isFirst || secondsOf([job], results) <= secondsLeft)
+export function nextBatch(due, results, secondsLeft, forced) {
+  const first = due.find((job) => job === forced || secondsOf([job], results) <= secondsLeft)
   if (first === undefined) return []
   const batch = [first]
-  const kindOf = ({ runs, name }) => (runs === 'command' ? name : runs === 'in clusters')
   const limit = Math.min(secondsLeft, Math.max(BATCH_SECONDS, secondsOf(batch, results)))
   for (const job of due) {
-    if (job !== first && kindOf(job) === kindOf(first) && secondsOf([...batch, job], results) <= limit) batch.push(job)
+    if (job !== first && job.part === first.part && secondsOf([...batch, job], results) <= limit) batch.push(job)
   }
   return batch
 }

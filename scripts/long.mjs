@@ -2,12 +2,10 @@
  * `.ci/long [MINUTES] [SHARD] [--list] [PART | FILE]…`: runs the jobs that have not passed with this code, records each
  * result, and says what remains. docs/internals/test-procedures.md describes the arguments.
  */
-import { dueJobs, JOBS, nextBatch, secondsOf } from './long-jobs.mjs'
-import { exitAfterOutput, exitCode, run } from './processes.mjs'
+import { dueJobs, JOBS, nextBatch, oldestOf, secondsOf } from './long-jobs.mjs'
+import { exitAfterOutput, exitCode, receivedSignal, runSupervised } from './processes.mjs'
 import { Results } from './recorded-results.mjs'
 import { say } from './requirements.mjs'
-
-const INTERRUPTED = ['SIGINT', 'SIGTERM', 'SIGHUP'].map((signal) => exitCode(null, signal))
 
 let [minutes, shard, shards, isListing] = [Infinity, 1, 1, false]
 const names = []
@@ -45,9 +43,10 @@ await exitAfterOutput(tried.size > passed.size ? 1 : 0)
 async function runJobs() {
   process.env.HANSE_LONG = '1'
   results.keepOnly(JOBS.map(({ name }) => name))
+  const oldest = oldestOf(dueJobs(jobs, results), results)
   for (;;) {
     const due = dueJobs(jobs, results).filter((job) => !tried.has(job))
-    const batch = nextBatch(due, results, minutes * 60 - process.uptime(), tried.size === 0)
+    const batch = nextBatch(due, results, minutes * 60 - process.uptime(), tried.has(oldest) ? undefined : oldest)
     if (batch.length === 0) return
     say(`\n══ ${partsOf(batch).join(', ')}: ${describe(batch)}`)
     await runBatch(batch)
@@ -59,9 +58,9 @@ async function runBatch(batch) {
   const before = batch.map((job) => results.of(job.name)?.ended)
   const started = process.uptime()
   const code = await (command
-    ? run('bash', ['-c', command])
-    : run(process.execPath, ['scripts/suite.mjs', '--record', ...batch.map((job) => job.name)]))
-  if (INTERRUPTED.includes(code)) await exitAfterOutput(code)
+    ? runSupervised('env', command.split(' '))
+    : runSupervised(process.execPath, ['scripts/suite.mjs', '--record', ...batch.map((job) => job.name)]))
+  if (receivedSignal !== undefined) await exitAfterOutput(exitCode(null, receivedSignal))
   if (command) results.record(name, code === 0, process.uptime() - started)
   results.reload()
   for (const [at, job] of batch.entries()) {

@@ -53,8 +53,12 @@ export function runPinnedNodeInGroup(args, { env = {}, outputFile = undefined } 
   }
 }
 
-function supervise(args, options) {
-  const program = join(root, 'scripts', 'node.sh')
+/** Like run(), but forwards signals to the program, which must then end what it has started. */
+export function runSupervised(program, args) {
+  return supervise(args, { stdio: ['ignore', 'inherit', 'inherit'] }, program)
+}
+
+function supervise(args, options, program = join(root, 'scripts', 'node.sh')) {
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { cwd: root, ...options })
     const lifeline = child.stdio[3]

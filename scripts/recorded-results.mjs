@@ -24,12 +24,14 @@ function testedCommit(checkout) {
 
 export class Results {
   #file
+  #checkout
   #commit
   #tests = new Map()
 
   /** @param {'short' | 'long'} form - with HANSE_LONG=1, many tests take much longer */
   constructor(form, checkout = root) {
     this.#file = join(checkout, FOLDER, `${form}.tsv`)
+    this.#checkout = checkout
     this.#commit = testedCommit(checkout)
     this.reload()
   }
@@ -63,7 +65,8 @@ export class Results {
     const ended = new Date().toISOString().replace(/\.\d+/, '')
     // A test that fails early says little about its duration.
     const longest = Math.ceil(Math.max(seconds, isPassed ? 0 : (this.of(name)?.seconds ?? 0)))
-    this.#tests.set(name, { isPassed, seconds: longest, commit: this.#commit, ended })
+    const isEdited = !this.#commit.endsWith(UNCOMMITTED) && testedCommit(this.#checkout) !== this.#commit
+    this.#tests.set(name, { isPassed, seconds: longest, commit: this.#commit + (isEdited ? UNCOMMITTED : ''), ended })
     this.#save()
   }
 

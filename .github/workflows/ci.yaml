@@ -64,7 +64,7 @@ jobs:
         run: |
           "$CONDA/bin/conda" create --yes --prefix "$RUNNER_TEMP/mamba" --override-channels --channel conda-forge micromamba
           sudo ln -s "$RUNNER_TEMP/mamba/bin/micromamba" /usr/local/bin/micromamba
-      - run: sudo env "PATH=$PATH" .ci/long ${{ matrix.shard }}/8 unit e2e etcd releases compat takeover netns start
+      - run: sudo env "PATH=$PATH" .ci/long ${{ matrix.shard }}/8 unit e2e etcd releases compat takeover netns start start-envoy
 
   release:
     if: github.event_name == 'push' && startsWith(github.ref, 'refs/tags/v')
