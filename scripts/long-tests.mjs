@@ -3,15 +3,16 @@
  *
  * They cover variations and failure scenarios. Every other file runs in `.ci/run`, if its suite does.
  */
+
 const BY_FOLDER = {
   src: `
     api/retained-memory api/workers/connections api/workers/stopping api/workers/worker-pool cli/cluster-context
-    cli/config/owned-entries cli/intention/block cli/invited-datacenter gossip/gossip
-    k8s-commands/cluster/lost-data kubernetes/injection/pod-admissions store/etcd/member-process tunnel/agent`,
+    cli/config/owned-entries cli/intention/block cli/invited-datacenter k8s-commands/cluster/lost-data
+    kubernetes/injection/pod-admissions store/etcd/member-process`,
   'src/kubernetes/controller': `
-    acl/invited-cluster acl/metrics-token admission/change-warnings entries/entry-copies entries/shared-datacenter
-    external-servers federation/declared-members federation/rotated-secrets gateway-api/any-forbidden-kind
-    gateway-api/forbidden-kinds gateway-api/held-objects gateway-api/jwt-policies`,
+    admission/change-warnings entries/entry-copies entries/shared-datacenter external-servers
+    federation/rotated-secrets gateway-api/any-forbidden-kind
+    gateway-api/forbidden-kinds gateway-api/held-objects`,
   'test/autonomy': 'model',
   'test/browser': `
     access actions broken caller-datacenters invited k8s-ui keys many namespaces overfull service-traffic services
@@ -24,8 +25,8 @@ const BY_FOLDER = {
     join-in-use local-ca namespace-wildcards outbound-promotion pairs parity peering-survival proxy-states rotate
     success-rate up-envoy`,
   'test/e2e-agent': `
-    bad-start check-interruptions cloud-join direct-federation local-ca-agents peering-secondary peering signals
-    switches trust-tokens`,
+    bad-start check-interruptions cloud-join direct-federation local-ca-agents peering-secondary signals switches
+    trust-tokens`,
   'test/e2e-local': `
     certificates crash demo-traffic disaster-recovery emptied-primary expected-members former-primary members
     mesh-identity mismatch outage promote-without-acls promote resume return service-exports snapshot
@@ -40,7 +41,7 @@ const BY_FOLDER = {
     manual-operations manual-peering manual-pods manual-requests manual-second-cluster manual-start manual-traffic
     mesh migration missing-objects mistakes neighbours own-pki platform-values protocols recovery security
     shorthand-values strict-namespace traffic trust-guide trust two-secondaries unchanged upgrade-command upgrade
-    values variations`,
+    values variations workload-values`,
   'test/netns': `
     address-tables all-faults cluster-set dead-peers denied-plaintext dns-redirection etcd-partition failures
     faults federation first-server full-disk ipv6 lossy-link mesh-addresses moving operating
@@ -50,8 +51,8 @@ const BY_FOLDER = {
     client-agent envoy-rollback external-servers invited-federation new-tokens outbound-only secondary trust
     unsupported way-back`,
   'test/servers': `
-    consul-import duties federation grpc-loading operator own-server-ca proxy-capacity proxy-relay start-order
-    status-unknown traffic-bad-reports xds-from-scratch xds-recomputations`,
+    duties federation grpc-loading operator own-server-ca proxy-capacity proxy-relay start-order status-unknown
+    traffic-bad-reports xds-from-scratch xds-recomputations`,
   'test/simulation': 'gossip seeds',
   'test/takeover': `
     agent-in-place beside-consul checks envoy-beside-agent federation gateways-beside-agent hanse-agent hints

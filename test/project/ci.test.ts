@@ -19,7 +19,7 @@ const { Results } = await script('recorded-results.mjs')
 const { SUITE_OF } = await script('suites.mjs')
 
 /** With these, the run takes 35 minutes on a new machine with two cores. Three files of the queue run at once. */
-const QUEUE_SECONDS = 2_100
+const QUEUE_SECONDS = 2_200
 const CLUSTER_SECONDS = 500
 const UNRECORDED_SECONDS = 30
 
