@@ -3,14 +3,15 @@
  * what they need.
  *
  * `--all` also runs the files that are normally left to `.ci/long`. `--record` saves each file's result and duration.
- * `--prepare` only installs the requirements, which two processes cannot do concurrently.
+ * `--prepare` only installs the requirements, which two processes cannot do concurrently. With `--harness`, it also
+ * compiles the programs of the cluster harness.
  */
 import { parseArgs } from 'node:util'
-import { installHarness, loadImage } from './kube-clusters.mjs'
+import { installHarness, installHarnessPrograms, loadImage } from './kube-clusters.mjs'
 import { runInClusters } from './kube-runs.mjs'
 import { LONG_TESTS } from './long-tests.mjs'
 import { ensurePackages } from './packages.mjs'
-import { exitAfterOutput, runPinnedNodeInGroup } from './processes.mjs'
+import { exitAfterOutput, run } from './processes.mjs'
 import { Results } from './recorded-results.mjs'
 import { provide, say, stopAt } from './requirements.mjs'
 import { PROCESSES, processesOf } from './shared-processes.mjs'
@@ -22,7 +23,7 @@ const IS_LONG = process.env.HANSE_LONG === '1'
 const flag = { type: 'boolean' }
 const { values: options, positionals } = parseArgs({
   allowPositionals: true,
-  options: { contexts: { type: 'string' }, prepare: flag, all: flag, record: flag },
+  options: { contexts: { type: 'string' }, prepare: flag, harness: flag, all: flag, record: flag },
 })
 const unknown = positionals.filter((word) => !Object.hasOwn(SUITES, word) && !SUITE_OF.has(word))
 if (positionals.length === 0 || unknown.length > 0) {
@@ -40,17 +41,19 @@ if (named.length === 0 && files.length < ofSuites.length)
   say(`Skipping ${ofSuites.length - files.length} long files: run them with --all, by name or with .ci/long`)
 
 await ensurePackages()
+const names = [...new Set(files.map((file) => SUITE_OF.get(file)))]
+// Each uses one core at most, so they run beside the compilers.
+const preparations = names
+  .flatMap((name) => (options.prepare && SUITES[name].preparation) || [])
+  .map((program) => run(process.execPath, [program]))
 const envs = new Map()
-for (const name of new Set(files.map((file) => SUITE_OF.get(file)))) envs.set(name, await provide(name, files))
+for (const name of names) envs.set(name, await provide(name, files))
 await exitAfterOutput(options.prepare ? await prepare() : conclude(await runFiles(), 'node scripts/suite.mjs'))
 
 async function prepare() {
+  if (options.harness) stopAt(await installHarnessPrograms())
   if (envs.has('kube')) stopAt(await installHarness())
-  const codes = [envs.has('kube') ? await loadImage([]) : 0]
-  for (const name of envs.keys()) {
-    if (SUITES[name].preparation) codes.push(await runPinnedNodeInGroup([SUITES[name].preparation]))
-  }
-  return Math.max(...codes)
+  return Math.max(envs.has('kube') ? await loadImage([]) : 0, ...(await Promise.all(preparations)))
 }
 
 async function runFiles() {

@@ -18,7 +18,7 @@ const { LONG_TESTS } = await script('long-tests.mjs')
 const { Results } = await script('recorded-results.mjs')
 const { SUITE_OF } = await script('suites.mjs')
 
-/** With these, the run takes 35 minutes on a new machine with two cores. Three files of the queue run at once. */
+/** The tests' share of the 35 minutes of a run. Three files of the queue run at once. */
 const QUEUE_SECONDS = 2_200
 const CLUSTER_SECONDS = 500
 const UNRECORDED_SECONDS = 30
