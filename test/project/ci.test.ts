@@ -19,7 +19,7 @@ const { Results } = await script('recorded-results.mjs')
 const { SUITE_OF } = await script('suites.mjs')
 
 /** The tests' share of the 35 minutes of a run. Three files of the queue run at once. */
-const QUEUE_SECONDS = 2_200
+const QUEUE_SECONDS = 2_400
 const CLUSTER_SECONDS = 500
 const UNRECORDED_SECONDS = 30
 
