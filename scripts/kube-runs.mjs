@@ -33,7 +33,7 @@ export async function runInClusters(wanted, options) {
   return others.length === 0 ? totals : added(totals, await runInUsualClusters(others, options))
 }
 
-/** A running cluster keeps its options, so these clusters are neither inherited nor left to other tests. */
+/** A running cluster keeps its options, so these clusters are created anew, and deleted afterwards. */
 async function runInRoutedClusters(files, { onResult }) {
   const down = () => run(join(HARNESS, 'down'), CLUSTERS)
   await down()

@@ -66,10 +66,7 @@ export async function runTests(
   const folder = mkdtempSync(join(tmpdir(), 'hanse-test-'))
   try {
     const results = []
-    const { true: inTurn = [], false: free = [] } = Object.groupBy(
-      groups.filter((files) => files.length > 0),
-      isInTurn,
-    )
+    const { true: inTurn = [], false: free = [] } = Object.groupBy(groups, isInTurn)
     const work = async (_, place) => {
       for (const queue of place === 0 ? [inTurn, free] : [free]) {
         for (let files = queue.shift(); files !== undefined; files = queue.shift()) {

@@ -7,10 +7,9 @@ import { join } from 'node:path'
 
 const TOOL = `'${join(import.meta.dirname, '..', 'harness', 'image')}'`
 
-/** An image, with the shell scripts that provide it. */
+/** An image, with the shell script that provides it. */
 export interface TestImage {
   readonly tag: string
-  readonly build: string
   /** Builds the image, and loads it into all clusters. */
   readonly load: string
 }
@@ -20,7 +19,7 @@ export function testImage(name: string, folder: string, context: string = folder
   const file = join(folder, 'Dockerfile')
   const tag = `${name}:${hash('sha256', readFileSync(file)).slice(0, 12)}`
   const build = `${TOOL} list | grep -qF ${tag} || flock ${TOOL} ${TOOL} build -t ${tag} -f "${file}" "${context}"`
-  return { tag, build, load: `(${build}) && ${TOOL} load \${HANSE_KUBE_CONTEXTS//,/ } -- ${tag}` }
+  return { tag, load: `(${build}) && ${TOOL} load \${HANSE_KUBE_CONTEXTS//,/ } -- ${tag}` }
 }
 
 /** Redis, PostgreSQL and etcd. */
