@@ -369,6 +369,9 @@ const MINIMUMS: Readonly<Record<string, number>> = {
   retry_max: 0,
 }
 
+/** The fields of an SOA record have 32 bits. */
+const MAX_SOA_SECONDS = 2 ** 32 - 1
+
 /** Minimum value of the `INTERVALS` settings. Anything shorter would busy-loop. */
 const MIN_INTERVAL_MS = 10
 const INTERVALS = ['retry_interval'] as const
@@ -406,6 +409,8 @@ function validateValues(rules: ValidationContext): void {
   for (const [key, least] of Object.entries(MINIMUMS)) {
     const value = reader.number(key, least)
     if (value < least) invalid(rules, key, `${value} is less than the minimum of ${least}`)
+    if (key.startsWith('dns_config.soa.') && value > MAX_SOA_SECONDS)
+      invalid(rules, key, `${value} is more than the maximum of ${MAX_SOA_SECONDS}`)
   }
   for (const key of INTERVALS) {
     if (reader.durationMs(key, MIN_INTERVAL_MS) < MIN_INTERVAL_MS)

@@ -167,7 +167,7 @@ test('ConfigEntry.ListAll: an entry of an unknown kind does not affect other ent
 test('an entry of each kind round-trips through JSON and msgpack', () => {
   for (const kind of CONFIG_ENTRY_KINDS) {
     const { entry, problems } = configEntryFromJson(kind, { Kind: kind, ...(kind === 'mesh' ? {} : { Name: 'x' }) })
-    assert.deepEqual(problems, { unknown: [], errors: [], conflicts: [] }, kind)
+    assert.deepEqual(problems, { unknown: [], errors: [], conflicts: [], fractions: [] }, kind)
     assert.deepEqual(decodeConfigEntry(kind, encodeConfigEntry(entry)), entry, kind)
     assert.deepEqual(configEntryFromJson(kind, configEntryToJson(entry)).entry, entry, kind)
   }
@@ -187,7 +187,7 @@ test('bound-api-gateway: service name keys are maps in msgpack and strings in JS
 test('durations are read as text; outlier detection and cookies show them in nanoseconds, as Consul does', () => {
   const shown = (kind: 'service-defaults' | 'service-resolver', given: object) => {
     const { entry, problems } = configEntryFromJson(kind, { Name: 'x', ...given })
-    assert.deepEqual(problems, { unknown: [], errors: [], conflicts: [] })
+    assert.deepEqual(problems, { unknown: [], errors: [], conflicts: [], fractions: [] })
     const json = JSON.stringify(configEntryToJson(entry))
     assert.deepEqual(configEntryFromJson(kind, parseGoJson(json)).entry, entry, 'the output can be read back')
     return json

@@ -19,10 +19,12 @@ export interface DecodeProblems {
   readonly errors: string[]
   /** Fields with different values in two spellings. Not among `errors`, because stored values must stay usable. */
   readonly conflicts: string[]
+  /** Numbers that would lose a fraction. Not among `errors` either. */
+  readonly fractions: string[]
 }
 
 /** Returns empty lists for a decoder to fill. */
-export const newDecodeProblems = (): DecodeProblems => ({ unknown: [], errors: [], conflicts: [] })
+export const newDecodeProblems = (): DecodeProblems => ({ unknown: [], errors: [], conflicts: [], fractions: [] })
 
 /**
  * Read options that make the codecs in this file collect decoding problems and continue, instead of throwing at the
@@ -97,16 +99,25 @@ function readNumber(json: unknown, path: string, options: JsonReadOptions, type:
   return 0
 }
 
-/** An integer. A fractional part is truncated. */
+/** Reports a fraction, because cutting it off would turn a rate of 0.5 into 0, which means no limit. */
+function readInteger(json: unknown, path: string, options: JsonReadOptions, type: string, call: string): number {
+  const number = readNumber(json, path, options, type, call)
+  if (Number.isInteger(number) || !Number.isFinite(number)) return number
+  const problem = `cannot parse '${path}' as ${type}: ${number} is not a whole number`
+  if (isLenient(options)) options.problems.fractions.push(problem)
+  else report(options, problem)
+  return Math.trunc(number)
+}
+
 export const lenientInt: Kind<number> = lenient(schema.int, (json, path, options) => {
-  const number = Math.trunc(readNumber(json, path, options, 'int', 'ParseInt'))
+  const number = readInteger(json, path, options, 'int', 'ParseInt')
   if (Number.isSafeInteger(number)) return number
   report(options, `cannot parse '${path}' as int: ${String(json)} is out of range`)
   return 0
 })
 
 export const lenientUint: Kind<number> = lenient(schema.uint, (json, path, options) => {
-  const number = Math.trunc(readNumber(json, path, options, 'uint', 'ParseUint'))
+  const number = readInteger(json, path, options, 'uint', 'ParseUint')
   if (Number.isSafeInteger(number) && number >= 0) return number
   report(options, `cannot parse '${path}', ${String(json)} overflows uint`)
   return 0
@@ -124,7 +135,9 @@ export const lenientUint64: Kind<number | bigint> = lenient(schema.uint64, (json
 export const float32: Kind<number> = {
   ...lenient(schema.float, (json, path, options) => {
     const number = Math.fround(readNumber(json, path, options, 'float32', 'ParseFloat'))
-    return Number.isFinite(number) ? number : 0
+    if (Number.isFinite(number)) return number
+    report(options, `cannot parse '${path}' as float32: ${String(json)} is out of range`)
+    return 0
   }),
   kindName: 'float32',
   write: (writer, value) => {
@@ -148,8 +161,12 @@ export function shortestFloat32(value: number): number {
 }
 
 function readDuration(json: unknown, path: string, options: JsonReadOptions): Nanoseconds {
-  if (typeof json === 'bigint') return json
-  if (typeof json !== 'string') return Math.trunc(readNumber(json, path, options, 'time.Duration', 'ParseInt'))
+  if (typeof json !== 'string') {
+    const ns = typeof json === 'bigint' ? json : readInteger(json, path, options, 'time.Duration', 'ParseInt')
+    if (ns >= -(2 ** 63) && ns < 2 ** 63) return ns
+    report(options, `cannot parse '${path}' as time.Duration: ${String(json)} is out of range`)
+    return 0
+  }
   const ns = parseNanoseconds(json)
   if (ns !== undefined) return ns
   const problem = /^[+-]?\d+(\.\d*)?$/.test(json) ? 'missing unit in' : 'invalid'

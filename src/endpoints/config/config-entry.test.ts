@@ -70,7 +70,7 @@ test('durations of a year and of the full 64 bits are stored and transferred wit
   const json = JSON.stringify(configEntryToJson(there))
   assert.match(json, /"ConnectTimeout":"8760h0m0.000000001s","RequestTimeout":"2562047h47m16.854775807s"/)
   const { entry, problems } = configEntryFromJson('service-resolver', parseGoJson(json))
-  assert.deepEqual(problems, { unknown: [], errors: [], conflicts: [] })
+  assert.deepEqual(problems, { unknown: [], errors: [], conflicts: [], fractions: [] })
   assert.deepEqual(entry, there)
 })
 

@@ -16,7 +16,7 @@ import {
   servicesWithDedicatedSidecar,
 } from './pod-options.ts'
 import { type InjectablePod, isNativeSidecar, resolveContainerPort } from './pods.ts'
-import { appShutdownDelaySeconds, canDelayShutdown, sidecarShutdownSeconds } from './termination.ts'
+import { appShutdownDelaySeconds, canDelayShutdown } from './termination.ts'
 import { isWindowsPod } from './windows-pods.ts'
 
 /** The parts of a Helm release that the warnings depend on. */
@@ -121,11 +121,7 @@ function* inactiveAnnotationWarnings(pod: InjectablePod, options: PodMeshOptions
     ['enable-metrics-merging', metrics.enabled, 'it requires enable-metrics'],
     ['service-metrics-', metrics.program !== undefined, 'it requires enable-metrics and enable-metrics-merging'],
     ['sidecar-proxy-before-init-containers', settings.nativeSidecars, 'it requires Kubernetes 1.29'],
-    [
-      'sidecar-proxy-lifecycle-shutdown-grace-period-seconds',
-      !settings.nativeSidecars && sidecarShutdownSeconds(pod) !== undefined,
-      settings.nativeSidecars ? SIDECAR_LIFECYCLE_NOTE : 'it must be a number of seconds',
-    ],
+    ['sidecar-proxy-lifecycle-shutdown-grace-period-seconds', !settings.nativeSidecars, SIDECAR_LIFECYCLE_NOTE],
   ]
   for (const [name, value] of new AnnotationReader(pod.metadata.annotations).all()) {
     const rule = rules.find(([prefix]) => name.startsWith(prefix))

@@ -159,15 +159,14 @@ test("an application's own preStop hook is delayed if it names a shell, and othe
   assert.match(warningsOf(withHook('nginx', '-s', 'quit')), /preStop hook of container "app" cannot be delayed/)
 })
 
-test('Envoy as a regular container waits as annotated, and an invalid time only gets a warning', () => {
+test('Envoy as a regular container waits as annotated, and an invalid time is an error', () => {
   const context = contextOf({ nativeSidecars: false })
   const waiting = (time: string) => podWith({}, { 'sidecar-proxy-lifecycle-shutdown-grace-period-seconds': time })
   const hookOf = (pod: InjectablePod) =>
     String(stored(pod, context).spec.containers[1]?.lifecycle?.preStop?.exec?.command)
   assert.match(hookOf(waiting('30')), /; sleep 30$/)
   assert.equal(warningsOf(waiting('30'), context), '')
-  assert.doesNotMatch(hookOf(waiting('30s')), /sleep/)
-  assert.match(warningsOf(waiting('30s'), context), /no effect: it must be a number of seconds/)
+  assert.throws(() => hookOf(waiting('30s')), /a number from 0 to/)
 })
 
 test("the application's own Prometheus annotations lead to its metrics, with and without the sidecar's", () => {

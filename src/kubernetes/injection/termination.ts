@@ -97,14 +97,11 @@ export function withShutdownDelay(container: Container, { delaySeconds, hold }: 
   return preStop === undefined ? container : { ...container, lifecycle: { ...container.lifecycle, preStop } }
 }
 
-/**
- * Returns the annotated shutdown grace period for an Envoy that is not a native sidecar; undefined if the annotation is
- * missing or invalid. Earlier releases ignored the annotation, so an invalid value does not reject the pod.
- */
-export function sidecarShutdownSeconds({ metadata }: InjectablePod): number | undefined {
-  const text = new AnnotationReader(metadata.annotations).text('sidecar-proxy-lifecycle-shutdown-grace-period-seconds')
-  return /^\d{1,9}$/.test(text) ? Number(text) : undefined
-}
+/** Returns the annotated shutdown grace period for an Envoy that is not a native sidecar. @throws ANNOTATION_INVALID */
+const sidecarShutdownSeconds = ({ metadata }: InjectablePod): number =>
+  new AnnotationReader(metadata.annotations).int('sidecar-proxy-lifecycle-shutdown-grace-period-seconds', 0, {
+    max: 999_999_999,
+  })
 
 /**
  * Returns the sidecar's preStop hook, which makes Envoy ask its callers to close their connections. All listeners stay
@@ -126,6 +123,6 @@ export function buildSidecarPreStopHook(
   const drain = `exec 3<>/dev/tcp/127.0.0.1/${SIDECAR_PORTS.admin + index} && printf '${request}' >&3 && cat <&3`
   // Sleep only if Envoy is a regular container, which the kubelet stops as soon as the hook returns. A native sidecar
   // is stopped after the application anyway.
-  const seconds = settings.nativeSidecars ? 0 : (sidecarShutdownSeconds(pod) ?? 0)
+  const seconds = settings.nativeSidecars ? 0 : sidecarShutdownSeconds(pod)
   return { exec: { command: ['bash', '-c', seconds === 0 ? drain : `${drain}; sleep ${seconds}`] } }
 }

@@ -9,7 +9,7 @@ import { ConfigEntrySet } from './entry-source.ts'
 
 const entry = (kind: ConfigEntryKind, given: object): ConfigEntry => {
   const { entry: made, problems } = configEntryFromJson(kind, { Kind: kind, ...given })
-  assert.deepEqual(problems, { unknown: [], errors: [], conflicts: [] })
+  assert.deepEqual(problems, { unknown: [], errors: [], conflicts: [], fractions: [] })
   return made
 }
 

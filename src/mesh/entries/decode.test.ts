@@ -23,6 +23,20 @@ const problemOf = (read: () => unknown): string => {
   return 'accepted'
 }
 
+test('a number that does not fit its field is an error', () => {
+  const problem = (Kind: string, fields: object) => problemOf(() => decodeEntryValue({ Kind, Name: 'web', ...fields }))
+  for (const RequestsPerSecond of [0.5, '1.9'])
+    assert.match(
+      problem('service-defaults', { RateLimits: { InstanceLevel: { RequestsPerSecond } } }),
+      /'RateLimits.InstanceLevel.RequestsPerSecond' as int: .* is not a whole number/,
+    )
+  assert.match(problem('service-router', { Routes: [{ Destination: { NumRetries: -0.5 } }] }), /not a whole number/)
+  assert.match(problem('service-resolver', { ConnectTimeout: 0.5 }), /not a whole number/)
+  assert.match(problem('service-resolver', { ConnectTimeout: 1e30 }), /out of range/)
+  assert.match(problem('service-splitter', { Splits: [{ Weight: 1e40 }] }), /out of range/)
+  assert.equal(problem('service-defaults', { MaxInboundConnections: '1e3' }), 'accepted')
+})
+
 test('decodeEntryJson() and decodeEntryValue() give the same entry for every spelling', () => {
   const hcl = `
     Kind = "service-resolver"

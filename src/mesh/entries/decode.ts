@@ -52,7 +52,8 @@ export function decodeEntryValue(
   return entry
 }
 
-function throwIfInvalid({ errors, unknown, conflicts }: DecodeProblems): void {
+function throwIfInvalid({ unknown, conflicts, ...problems }: DecodeProblems): void {
+  const errors = [...problems.errors, ...problems.fractions]
   if (conflicts.length > 0) fail(formatMultiError(conflicts.slice(0, MAX_LISTED_PROBLEMS)))
   if (errors.length > 0) {
     const shown = errors.slice(0, MAX_LISTED_PROBLEMS).sort()
