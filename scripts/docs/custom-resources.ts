@@ -49,8 +49,8 @@ const REASONS = [
   ],
   ['`NotSynced`', "The cluster's own servers have not accepted this version, so it is not published"],
   [
-    '`PodsWithoutSidecar`, `NarrowWildcard`, `DestinationNotFound`, `NotObserved`',
-    'A ServiceIntentions [may protect nothing](local-entries.md#rules-that-protect-nothing). These are the reasons of its condition `Enforceable`',
+    '`PodsWithoutSidecar`, `NarrowWildcard`, `DestinationNotFound`, `NotObserved`, `LimitNotApplied`',
+    'Reasons of `Enforceable`: the resource [may protect nothing](local-entries.md#rules-that-protect-nothing)',
   ],
 ]
 

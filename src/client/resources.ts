@@ -18,6 +18,7 @@ import {
   KeyringResponse,
   type Kind,
   list,
+  PortProtocol,
   ProxiesReply,
   ServiceNode,
   string,
@@ -156,4 +157,10 @@ export const BINDING_RULES_RESOURCE: ApiResource<readonly ACLBindingRule[]> = {
 export const KUBERNETES_CLUSTERS_RESOURCE: ApiResource<AttachedClusters> = {
   path: '/v1/internal/kubernetes-clusters',
   kind: AttachedClusters,
+}
+
+/** The protocols of the ports of Kubernetes Services. `?service=` selects one service. */
+export const PORT_PROTOCOLS_RESOURCE: ApiResource<readonly PortProtocol[]> = {
+  path: '/v1/internal/port-protocols',
+  kind: nonNullList(PortProtocol),
 }

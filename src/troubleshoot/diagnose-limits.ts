@@ -18,6 +18,7 @@ import { describeSlowStart } from './chain/explain-chain.ts'
 import { TRAFFIC_PERIODS } from './diagnose-traffic.ts'
 import { type CallFacts, type FetchResult, fetchedValueOr, type ServiceFacts, type TargetFacts } from './facts.ts'
 import { type HopDiagnosis, observed, warningHop, workingHop } from './hop.ts'
+import { destinationProtocol } from './protocol.ts'
 
 /** Returns the limit that a proxy selects for the request. */
 function limitFor({ question }: CallFacts, defaults: EffectiveEntry | undefined, limitsOf: typeof sidecarRateLimits) {
@@ -60,7 +61,19 @@ function gatewayHops(facts: CallFacts): HopDiagnosis[] {
   return hopOf(source, limit, rateText(limit.PerAddress, 'each client address'), rejected)
 }
 
-function sidecarHops(facts: CallFacts, { target, defaults, service }: TargetFacts): HopDiagnosis[] {
+/** Says why some of the destination's sidecars count no requests; undefined if all do. */
+function whyUnlimited({ question }: CallFacts, { service, ports }: TargetFacts): string | undefined {
+  const sidecars = fetchedValueOr(service.meshEndpoints, []).filter(({ Service }) => Service?.Kind === 'connect-proxy')
+  if (sidecars.some(({ Service }) => !isL7Protocol(destinationProtocol(ports, question.port, Service ?? undefined))))
+    return 'the port is TCP, so its sidecar sees no requests'
+  const proxies = fetchedValueOr(service.proxies, undefined)?.Proxies ?? []
+  return proxies.some(({ DataPlane }) => DataPlane === 'built-in')
+    ? 'the built-in sidecar limits no requests'
+    : undefined
+}
+
+function sidecarHops(facts: CallFacts, found: TargetFacts): HopDiagnosis[] {
+  const { target, defaults, service } = found
   const { source, datacenter } = facts.question
   const limit = limitFor(facts, defaults, sidecarRateLimits)
   const kinds = fetchedValueOr(service.meshEndpoints, []).map(({ Service }) => Service?.Kind)
@@ -69,6 +82,8 @@ function sidecarHops(facts: CallFacts, { target, defaults, service }: TargetFact
     const text = `${target.Service}: RateLimits has no effect: a terminating gateway serves it, and limits no requests`
     return kinds.includes('terminating-gateway') ? [warningHop('limit', text)] : []
   }
+  const unapplied = whyUnlimited(facts, found)
+  if (unapplied) return [warningHop('limit', `${target.Service}: RateLimits has no effect: ${unapplied}`)]
   const ofTarget = ({ Service, Datacenter }: RateLimitedCaller) =>
     Service === target.Service && Datacenter === target.Datacenter
   const own = rateText(limit.Callers.find(({ Name }) => Name === source) ?? limit.PerCaller, source)
@@ -82,7 +97,7 @@ function sidecarHops(facts: CallFacts, { target, defaults, service }: TargetFact
 }
 
 const unusedLimitHops = ({ name, instances }: ServiceFacts, defaults: EffectiveEntry | undefined): HopDiagnosis[] =>
-  findUnusedRateLimits(defaults?.Entry, fetchedValueOr(instances, [])).map((text) =>
+  findUnusedRateLimits(defaults?.Entry, fetchedValueOr(instances, []), []).map((text) =>
     warningHop('limit', `${name}: ${text}`),
   )
 
@@ -98,7 +113,8 @@ export function diagnoseRateLimits(facts: CallFacts): HopDiagnosis[] {
   const targets = facts.clusters.flatMap((cluster) => cluster.targets)
   const hasRequests = isL7Protocol(facts.protocol.protocol) || facts.routed
   return [
-    ...(hasRequests ? [...gatewayHops(facts), ...targets.flatMap((target) => sidecarHops(facts, target))] : []),
+    ...(hasRequests ? gatewayHops(facts) : []),
+    ...targets.flatMap((target) => sidecarHops(facts, target)),
     ...unusedLimitHops(facts.caller, facts.gatewayDefaults),
     ...targets.flatMap((target) => [...unusedLimitHops(target.service, target.defaults), ...slowStartHops(target)]),
   ]

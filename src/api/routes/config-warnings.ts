@@ -2,9 +2,22 @@
  * Finds the warnings for a written config entry.
  */
 import { HanseError } from '#base'
-import { type ConfigEntry, DCSpecificRequest, LocalEntryQuery, ServiceSpecificRequest } from '#codec'
+import {
+  type ConfigEntry,
+  DCSpecificRequest,
+  LocalEntryQuery,
+  type NodeService,
+  PortProtocol,
+  ServiceSpecificRequest,
+} from '#codec'
 import { catalog, configEntry, health } from '#endpoints'
-import { egressCounterpartOf, findEgressWarnings, findNoEffectOnService, findNoEffectWarnings } from '#mesh'
+import {
+  egressCounterpartOf,
+  findEgressWarnings,
+  findNoEffectOnService,
+  findNoEffectWarnings,
+  readOpaqueString,
+} from '#mesh'
 import type { ApiRequest } from '../http/request.ts'
 import { readExportedRoutingWarnings, readUnknownPeerWarnings } from './export-warnings.ts'
 import type { RouteContext } from './read-route.ts'
@@ -34,6 +47,17 @@ function readServiceWarnings({ endpoints }: RouteContext, request: ApiRequest, e
       const query = ServiceSpecificRequest.of({ ...target, ServiceName })
       return (await endpoints.call(health.serviceNodes, query, request)).Nodes ?? []
     },
+    async ports(ServiceName) {
+      const query = ServiceSpecificRequest.of({ ...target, ServiceName })
+      const { Ports } = await endpoints.call(catalog.listPortProtocols, query, request)
+      if (Ports?.length) return Ports
+      const { Nodes } = await endpoints.call(
+        health.serviceNodes,
+        { ...query, Connect: true, MergeCentralConfig: true },
+        request,
+      )
+      return (Nodes ?? []).flatMap(({ Service }) => (Service?.Kind === 'connect-proxy' ? mainPortOf(Service) : []))
+    },
     async serviceDefaults(Name) {
       const query = LocalEntryQuery.of({ ...target, Kind: 'service-defaults', Name })
       return (await endpoints.call(configEntry.listEffectiveEntries, query, request)).Entries?.[0]?.Entry
@@ -42,6 +66,16 @@ function readServiceWarnings({ endpoints }: RouteContext, request: ApiRequest, e
       (await endpoints.call(catalog.listKubernetesServices, DCSpecificRequest.of(target), request)).Services ?? [],
   })
 }
+
+/** Describes the port of a sidecar without a Kubernetes Service. */
+const mainPortOf = ({ Proxy: proxy }: NodeService): PortProtocol =>
+  PortProtocol.of({
+    Port: proxy.LocalServicePort,
+    IsMain: true,
+    Protocol: readOpaqueString(proxy.Config ?? {}, 'protocol') || 'tcp',
+    Reason: 'neither an entry nor its registration gives it an HTTP protocol',
+    Fix: 'set Protocol to http, http2 or grpc',
+  })
 
 async function readEgressWarnings(
   { endpoints }: RouteContext,

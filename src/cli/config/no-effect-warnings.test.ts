@@ -111,6 +111,18 @@ test('a write succeeds, and warns of the settings that have no effect', async (c
     const { status, stderr } = await write({ Kind: 'service-defaults', Name: `r${index}`, ...limits(InstanceLevel) })
     assert.deepEqual([status, settingsIn(stderr)], [0, settings], `${JSON.stringify(Service)}: ${stderr}`)
   }
+  const proxy = { DestinationServiceName: 'vm', LocalServicePort: 8080 }
+  const sidecar = { Kind: 'connect-proxy', Service: 'vm-sidecar-proxy', Port: 21_000, Proxy: proxy }
+  await server.client.expect('PUT', '/v1/catalog/register', { body: { Node: 'n', Address: '::1', Service: sidecar } })
+  const limited = { Kind: 'service-defaults', Name: 'vm', RateLimits }
+  assert.match((await write(limited)).stderr, /RateLimits has no effect: port 8080 is TCP/)
+  for (const Service of [{ Service: 'vm' }, { Service: 'web', Connect: { Native: true } }])
+    await server.client.expect('PUT', '/v1/catalog/register', { body: { Node: 'n', Address: '::1', Service } })
+  assert.match(
+    (await terminalOf(server)('troubleshoot call web vm')).stdout,
+    /RateLimits has no effect: the port is TCP/,
+  )
+  assert.equal((await write({ ...limited, Protocol: 'http' })).stderr.includes('RateLimits'), false)
   const balance = async (Name: string, LoadBalancer: object) =>
     settingsIn((await write({ Kind: 'service-resolver', Name, LoadBalancer })).stderr)
   const byHeader = { Policy: 'maglev', HashPolicies: [{ Field: 'header', FieldValue: 'x-user' }] }

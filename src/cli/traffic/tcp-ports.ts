@@ -1,16 +1,8 @@
 /**
  * Explains the rows of `hanse traffic` that have no request figures.
  */
-import {
-  jsonOmitEmpty,
-  list,
-  PortProtocol,
-  type ServiceTraffic,
-  string,
-  struct,
-  type TrafficSummary,
-  uint,
-} from '#codec'
+import { PORT_PROTOCOLS_RESOURCE } from '#client'
+import { jsonOmitEmpty, list, type ServiceTraffic, string, struct, type TrafficSummary, uint } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 
 /** A port that is treated as TCP, why, and how to change that. */
@@ -19,8 +11,6 @@ export type TcpPort = ReturnType<typeof TcpPort.of>
 
 /** What the command adds to the servers' summary. It is part of the JSON output. */
 export const TcpPortNotes = struct('TcpPortNotes', { TcpPorts: jsonOmitEmpty(list(TcpPort)) })
-
-const PORT_PROTOCOLS = { path: '/v1/internal/port-protocols', kind: list(PortProtocol) }
 
 const hasOnlyConnections = ({ Figures }: ServiceTraffic): boolean =>
   Figures.Requests === 0 && Figures.Connections + Figures.OpenConnections > 0
@@ -40,7 +30,7 @@ export async function fetchTcpPorts(
     if (Status !== 'ok' || rows.length === 0) return []
     // The figures are still of use without the notes, which the token may not be allowed to read.
     const ports = await agent
-      .get('Error querying protocols', PORT_PROTOCOLS, { dc: Datacenter, service })
+      .get('Error querying protocols', PORT_PROTOCOLS_RESOURCE, { dc: Datacenter, service })
       .catch(() => null)
     const names = new Set(rows.map(({ Service }) => Service))
     return (ports ?? [])

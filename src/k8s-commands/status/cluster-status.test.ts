@@ -57,6 +57,25 @@ test('a controller without pods explains the missing leader, and the resources t
   )
 })
 
+test('a rate limit that does not apply gets a warning, although its resource is synced', async () => {
+  const cluster = new WithServer({ enabled: false })
+  cluster.api = async () => ({})
+  const message = 'RateLimits has no effect: port 80 is TCP'
+  const conditions = [
+    { type: 'Synced', status: 'True' },
+    { type: 'Enforceable', status: 'False', reason: 'LimitNotApplied', message },
+  ]
+  const object = { kind: 'ServiceDefaults', metadata: { namespace: 'shop', name: 'api' }, status: { conditions } }
+  cluster.objects[CUSTOM_RESOURCE_KINDS.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`).join(',')] = [object]
+  const findings = await checkClusterStatus(cluster, undefined, 0)
+  assert.deepEqual(
+    findings
+      .filter(({ what }) => /^ServiceDefaults|^config entries/.test(what))
+      .map(({ level, what, text }) => [level, what, text]),
+    [['warning', 'ServiceDefaults shop/api', message]],
+  )
+})
+
 test('a tunnel is ok only if an agent reports it, and its hints name Helm values', async () => {
   const status = (State: string, Problems: readonly object[] = []) => ({
     Datacenter: 'dc2',

@@ -320,10 +320,19 @@ async function configEntryFindings(tools: ClusterTools): Promise<readonly Findin
     ]
   })
   const notes = unpublishedFindings(objects)
-  if (wrong.length > 0 || objects.length === 0) return [...wrong, ...notes]
+  const limits = objects.flatMap(unappliedLimitFindings)
+  if (wrong.length + limits.length > 0 || objects.length === 0) return [...wrong, ...limits, ...notes]
   const text = `all ${objects.length} are ${notes.length === 0 ? 'synced to the primary' : 'in effect in this cluster'}`
   return [{ level: 'ok', what: 'config entries', text }, ...notes]
 }
+
+const unappliedLimitFindings = ({ kind = '', metadata, status }: CustomResourceObject): readonly Finding[] =>
+  (status?.conditions ?? [])
+    .filter(
+      ({ reason, observedGeneration = metadata.generation }) =>
+        reason === 'LimitNotApplied' && observedGeneration === metadata.generation,
+    )
+    .map(({ message: text }) => ({ level: 'warning', what: `${kind} ${metadata.namespace}/${metadata.name}`, text }))
 
 /** An unpublished resource governs its cluster all the same. An outage affects them all, so each reason gets one line. */
 function unpublishedFindings(objects: readonly CustomResourceObject[]): readonly Finding[] {

@@ -57,7 +57,7 @@ export const CUSTOM_RESOURCE_KINDS: readonly CustomResourceKind[] = Object.keys(
 /**
  * A status condition. `Synced` reports whether the resource is wholly in effect in its cluster, and `Published` whether
  * the primary has it. A ServiceIntentions also has `Enforceable`, which reports whether its destination's pods have
- * sidecars.
+ * sidecars. That of a ServiceDefaults reports whether its rate limits apply.
  */
 export interface Condition {
   readonly type: string

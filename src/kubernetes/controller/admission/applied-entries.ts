@@ -12,6 +12,7 @@ import {
   encodePathSegment,
   type HttpClient,
   nonNullList,
+  PORT_PROTOCOLS_RESOURCE,
   readControllers,
   readServiceLocations,
   serviceHealthResource,
@@ -76,6 +77,7 @@ async function readEntry(client: HttpClient, kind: string, name: string, signal:
 const readNoEffect = (client: HttpClient, entry: ConfigEntry, signal: AbortSignal) =>
   findNoEffectOnService(entry, {
     instances: (service) => client.get(serviceHealthResource(service), { signal }),
+    ports: (service) => client.get(PORT_PROTOCOLS_RESOURCE, { query: { service }, signal }),
     serviceDefaults: async (service) => (await readEntry(client, 'service-defaults', service, signal)).effective,
     kubernetesServices: () => client.get(RECORD_APIS.services, { signal }),
   })

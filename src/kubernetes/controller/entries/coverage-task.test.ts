@@ -14,6 +14,7 @@ import { RegistrationInformers } from '../../registration/registration-informers
 import { testPod, testService, testSlice } from '../../registration/testing/cluster-fixture.ts'
 import { MessageDeduplicator } from '../repeat-filter.ts'
 import { CoverageReporter } from './coverage-task.ts'
+import { reportLimitCoverage } from './limit-coverage.ts'
 import { ResourceStatusWriter } from './resource-status.ts'
 
 const SYNCED = { type: 'Synced', status: 'True', reason: '', message: '', lastTransitionTime: '' } as const
@@ -109,4 +110,41 @@ test('the condition says whether anything enforces a ServiceIntentions', { timeo
   assert.match(await run(), /^waiting False/, 'a rollout without sidecars does not lift the condition')
   await listInSlice('api-2')
   await eventually('the pod is cached', async () => assert.equal(await run(), 'True'))
+
+  await context.test(
+    'and whether the rate limits of a ServiceDefaults apply after an edit of its Service',
+    async () => {
+      const defaults = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === 'ServiceDefaults') ?? assert.fail()
+      const spec = { rateLimits: { instanceLevel: { requestsPerSecond: 1 } } }
+      const object = { metadata: { name: 'api', namespace: 'shop' }, spec, status: { conditions: [SYNCED] } }
+      const status = new ResourceStatusWriter(defaults, {
+        ...dependencies,
+        repeatFilter: new MessageDeduplicator(systemClock),
+      })
+      status.track([object])
+      const naming = { ...NAMING_MODES.qualified, releaseNamespace: 'consul', reservedNames: [] }
+      const conditionWith = async (...protocols: readonly string[]) => {
+        const Ports = protocols.map((Protocol, at) => ({
+          Port: 80 + at,
+          Name: at === 0 ? '' : `p${at}`,
+          Default: at === 0,
+          Protocol,
+          ProtocolSource: Protocol ? 'name' : 'none',
+        }))
+        const Put = [{ ID: 'shop/api', Namespace: 'shop', Name: 'api', Service: 'shop_api', Ports }]
+        await client.expect('PUT', '/v1/internal/kubernetes-services', { body: { Put } })
+        await reportLimitCoverage(defaults, [object], { naming, client, status })
+        const stored: Partial<CustomResourceObject> | undefined = kube.objects.get(
+          '/apis/consul.hashicorp.com/v1alpha1/namespaces/shop/servicedefaults/api/status',
+        )
+        const own = stored?.status?.conditions?.find(({ type }) => type === 'Enforceable')
+        return `${own?.status} ${own?.message}`.trim()
+      }
+      assert.equal(await conditionWith('http'), 'True')
+      assert.match(await conditionWith(''), /^False RateLimits has no effect: port 80 is TCP, .* set its appProtocol/)
+      assert.match(await conditionWith('http', ''), /^False .* port 81 is TCP/)
+      assert.equal(await conditionWith('http', 'tcp'), 'True')
+      assert.match(await conditionWith('tcp'), /^False .* port 80 is TCP/)
+    },
+  )
 })

@@ -16,6 +16,7 @@ import { hasExternalServers, joinsByInvitation, meetsFederationPrerequisites } f
 import { ConfigEntrySync } from './config-entries.ts'
 import { CoverageReporter } from './coverage-task.ts'
 import { watchEntries } from './entry-watches.ts'
+import { reportLimitCoverage } from './limit-coverage.ts'
 import { localEntriesQuery, localEntryStore } from './local-stores.ts'
 import { hasLocalEntries } from './local-sync.ts'
 import type { EntryWriter } from './publish-inputs.ts'
@@ -105,6 +106,14 @@ export function startConfigEntryTasks(
   const isStalled = () => silentSinceMs !== undefined && clock.nowMs() - silentSinceMs >= PRIMARY_PATIENCE_MS
   tasks.publishers.push({ task: publisher, isReportedOnObject: () => true, isStalled })
 
+  if (kind.entryKind === 'service-defaults') {
+    const reportLimits = async () => {
+      await tasks.localAclReady.promise
+      const dependencies = { naming, client: tasks.servers.as('local'), status: sync.status }
+      if (sync.knowsRecords) await reportLimitCoverage(kind, objects.all, dependencies)
+    }
+    tasks.start('the coverage of rate limits', COVERAGE_RESYNC_MS, reportLimits, COVERAGE_RESYNC_MS)
+  }
   if (!isServiceIntentionsKind(kind)) return
   const reporter = new CoverageReporter(kind, naming, informers, sync.status)
   const recheckCoverage = recheck(tasks, () => coverage)
