@@ -56,6 +56,11 @@ async function connection() {
   return { holder, waiter }
 }
 
+function removeRules(filter: keyof typeof FILTERS): void {
+  if (filter === 'nftables') inside('here', ['nft', 'flush', 'ruleset'])
+  else for (const program of ['iptables', 'ip6tables']) inside('here', [program, '-t', 'nat', '-F'])
+}
+
 /** Runs the command from a third namespace, with only one packet filter in PATH. */
 const redirect = (filter: keyof typeof FILTERS, ...words: readonly string[]) =>
   redirectWithout(undefined, filter, words)
@@ -110,32 +115,25 @@ for (const filter of ['nftables', 'iptables'] as const) {
     assert.equal(ask('here', 'udp', NEIGHBOUR, 53, SIDECAR), 'next:53')
     assert.equal(ask('next', 'tcp', OWN, 8080), 'here:20000')
     assert.equal(ask('next', 'tcp', OWN, 9102), 'here:9102')
-    inside(
-      'here',
-      filter === 'nftables' ? ['nft', 'delete', 'table', 'ip', 'hanse_redirect'] : ['iptables', '-t', 'nat', '-F'],
-    )
+    removeRules(filter)
     assert.equal(ask('here', 'tcp', NEIGHBOUR, 80), 'next:80')
   })
 }
 
-const WITH_IPV6 = ['-proxy-uid', SIDECAR, '-proxy-inbound-port', '20000', '-exclude-inbound-port', '9102', '-ipv6']
+const WITH_IPV6 = ['-proxy-uid', SIDECAR, '-proxy-inbound-port', '20000', '-exclude-inbound-port', '9102']
 const WITHOUT_IPV6_NAT = { nftables: 'table ip6 hanse_redirect . +chain outbound . +type nat', iptables: '^.nat' }
 
 for (const filter of ['nftables', 'iptables'] as const) {
-  test(`with ${filter}, IPv6 is redirected with -ipv6 only, and blocked if the kernel cannot redirect it`, async () => {
+  test(`with ${filter}, IPv6 is redirected too, and blocked if the kernel cannot redirect it`, async () => {
     const outbound = (user = ANYONE) => ask('here', 'tcp', NEIGHBOUR_IPV6, 80, user)
     const inbound = (port = 8080) => ask('next', 'tcp', OWN_IPV6, port)
     const exempt = () => [outbound(SIDECAR), inbound(9102), ask('here', 'tcp', '::1', 8080)]
     const direct = ['next:80', 'here:9102', 'here:8080']
-    const withoutIPv6 = async () => {
-      assert.equal((await redirect(filter, ...WITH_IPV6.slice(0, -1))).code, 0)
-      assert.deepEqual([outbound(), inbound()], ['next:80', 'here:8080'])
-    }
     assert.equal((await redirect(filter, ...WITH_IPV6)).code, 0)
     assert.deepEqual([outbound(), inbound(), ...exempt()], ['here:15001', 'here:20000', ...direct])
     assert.equal((await redirect(filter, ...WITH_IPV6, '-exclude-outbound-cidr', 'fd00::/64,10.8.0.0/16')).code, 0)
     assert.deepEqual([outbound(), ask('here', 'tcp', NEIGHBOUR, 80)], ['next:80', 'here:15001'])
-    await withoutIPv6()
+    removeRules(filter)
 
     const blocked = await redirectWithout(WITHOUT_IPV6_NAT[filter], filter, WITH_IPV6)
     assert.equal(blocked.code, 0, blocked.output)
@@ -143,8 +141,9 @@ for (const filter of ['nftables', 'iptables'] as const) {
     assert.throws(outbound, /ECONNREFUSED/)
     assert.throws(inbound, /ECONNREFUSED/)
     assert.deepEqual([...exempt(), ask('here', 'tcp', NEIGHBOUR, 80)], [...direct, 'here:15001'])
-    await withoutIPv6()
-    inside('here', ['nft', 'flush', 'ruleset'])
+    assert.equal((await redirect(filter, ...WITH_IPV6, '-ipv6=false')).code, 0)
+    assert.deepEqual([outbound(), inbound()], ['here:15001', 'here:20000'])
+    removeRules(filter)
   })
 }
 

@@ -70,6 +70,7 @@ test("the rules use a registered sidecar's ports, and exclude its exposed ports"
     'tcp dport { 9102, 21501, 21500 } accept',
     'redirect to :15002',
     'redirect to :21000',
+    'table ip6 hanse_redirect {',
   ]
   for (const part of parts) assert.ok(rules.includes(part), rules)
 })

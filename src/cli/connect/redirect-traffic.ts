@@ -37,6 +37,12 @@ const network = (flag: string, text: string): string => {
   })
 }
 
+/** Only a pod can leave IPv6 out: the webhook then omits its `-ipv6`. */
+interface RedirectScope {
+  readonly ipv6: boolean
+}
+const BOTH_FAMILIES: RedirectScope = { ipv6: true }
+
 /** Ports taken from a proxy's registration. */
 interface RegisteredPorts {
   readonly inboundPort?: number
@@ -103,19 +109,24 @@ export async function redirectToProxy(
   id: string,
   node: string | undefined,
   ofAgent?: AgentPorts,
+  scope?: RedirectScope,
 ): Promise<PodRuleResults> {
   const proxy = await findProxy(agent, { id }, node)
-  return redirect(context, { ...registeredPorts(proxy, await fetchExposedCheckPorts(agent, proxy, node)), ofAgent })
+  return redirect(context, scope, {
+    ...registeredPorts(proxy, await fetchExposedCheckPorts(agent, proxy, node)),
+    ofAgent,
+  })
 }
 
 /** Installs the rules that the flags describe. @throws REDIRECT_FAILED, ARGUMENTS, FLAG_VALUE */
 export async function redirect(
   context: CommandContext,
+  scope: RedirectScope = { ipv6: context.flags.bool('ipv6') },
   known: RegisteredPorts = { open: [] },
 ): Promise<PodRuleResults> {
   const { flags, print, warn } = context
   const wanted = redirectionOf(flags, known)
-  const ipv6 = await installRedirectRules(context, wanted, { ipv6: flags.bool('ipv6') })
+  const ipv6 = await installRedirectRules(context, wanted, scope)
   if (ipv6 === 'block') warn('The kernel cannot redirect IPv6: TCP over IPv6 is blocked instead')
   const results = await installPodRules(context, wanted)
   print('Successfully applied traffic redirection rules')
@@ -126,8 +137,8 @@ export const command: Command = {
   name: 'connect redirect-traffic',
   help: `Redirects the host's TCP traffic to its sidecar. The sidecar's \`proxy.mode\` must be "transparent". Outbound connections go to
 the sidecar's outbound port, and inbound connections go to its inbound port. Loopback traffic and connections opened by the -proxy-uid user
-are not redirected. The rules cover IPv6 only with -ipv6. Needs root, and nftables or iptables. A second run replaces the rules of
-the first.`,
+are not redirected. IPv6 connections are refused unless the sidecar's proxy.config has dual_stack. Needs root, and nftables or
+iptables. A second run replaces the rules of the first.`,
   flags: {
     ...LOCAL_API_FLAGS,
     'proxy-id': {
@@ -177,10 +188,7 @@ the first.`,
       value: 'port',
       help: `Redirect DNS queries to this port (default: ${DNS_PORT})`,
     },
-    ipv6: {
-      kind: 'bool',
-      help: 'Also redirect IPv6 traffic, or block that traffic if the kernel cannot redirect it. Requires dual_stack in the sidecar’s proxy.config',
-    },
+    ipv6: { kind: 'bool', help: 'No effect: the rules always cover IPv6' },
     'syn-filter': {
       kind: 'bool',
       help: 'In a pod, refuse other sidecars’ plaintext connections to strict ports before they send data. Requires nftables',
@@ -193,12 +201,12 @@ the first.`,
       for (const line of describePodRuleFailures(results)) context.warn(line)
       return 0
     }
-    if (id === undefined) return finish(await redirect(context))
+    if (id === undefined) return finish(await redirect(context, BOTH_FAMILIES))
     return withAgentApi(context, async (agent) => {
       const node = context.flags.string('node-name')
       const isBesideAgent = node === undefined && !context.flags.has('netns')
       const ofAgent = isBesideAgent ? await fetchClientAgentPorts(agent) : undefined
-      return finish(await redirectToProxy(context, agent, id, node, ofAgent))
+      return finish(await redirectToProxy(context, agent, id, node, ofAgent, BOTH_FAMILIES))
     })
   },
 }
