@@ -100,10 +100,26 @@ test("names without a namespace in the release's namespace cause a warning", () 
     resource('IngressGateway', 'mesh/ingress-gateway', { listeners: [{ port: 80, services: [service] }] })
   assert.match(warningsOf(ingress({ name: 'frontend' })), /"frontend" in spec.listeners\[0\].services\[0\]/)
   const explicit = [denyAll('mesh', '*'), denyAll('mesh', 'mesh'), ingress({ name: 'frontend', namespace: 'mesh' })]
-  for (const each of [...explicit, denyAll('shop')]) assert.equal(warningsOf(each), '')
+  for (const each of explicit) assert.equal(warningsOf(each), '')
   assert.equal(warningsOf(denyAll('mesh'), 'flat'), '')
   assert.match(warningsOf(denyAll('mesh'), 'prepare'), /will, after the migration, cover only/)
   assert.doesNotMatch(warningsOf(ingress({ name: '*' }), 'prepare'), /if you mean that one/)
+})
+
+test('a deny with a wildcard that lacks a namespace causes a warning in every namespace', () => {
+  const warningsOf = (destination: SpecObject, source: SpecObject, mode?: NamingMode) =>
+    review(intentions('shop', destination, [source]), mode).warnings.join('\n')
+  const [api, all, denyAll] = [{ name: 'api' }, { name: '*' }, allow('*', '', 'deny')]
+  const both =
+    /^"\*" in spec.destination, spec.sources\[0\] covers only the namespace "shop": .* in the namespace "mesh"/
+  assert.match(warningsOf(all, denyAll), both)
+  assert.match(warningsOf(all, allow('web', '', 'deny')), /^"\*" in spec.destination covers/)
+  for (const source of [denyAll, { name: '*', permissions: [{ action: 'deny', http: { pathPrefix: '/admin' } }] }])
+    assert.match(warningsOf(api, source), /^"\*" in spec.sources\[0\] covers only the namespace "shop"/)
+  for (const source of [allow('*'), allow('*', '*', 'deny'), allow('*', 'shop', 'deny'), allow('web', '', 'deny')])
+    assert.equal(warningsOf(api, source), '')
+  assert.equal(warningsOf({ ...all, namespace: 'shop' }, denyAll), '')
+  assert.equal(warningsOf(all, denyAll, 'flat'), '')
 })
 
 test('a resource cannot configure anything outside its namespace, and the rejection gives the fix', () => {

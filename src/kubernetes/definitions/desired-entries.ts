@@ -15,7 +15,7 @@ import {
   SOURCE_RESOURCE_META_KEY,
 } from '#mesh'
 import { configEntryNameForResource, resourceToConfigEntry } from './custom-resources.ts'
-import { findImpliedReleaseNamespace, findNarrowWildcard } from './implied-namespaces.ts'
+import { findImpliedReleaseNamespace, findNarrowDeny, findNarrowWildcard } from './implied-namespaces.ts'
 import {
   type CustomResource,
   confinementOf,
@@ -109,7 +109,7 @@ export function buildDesiredConfigEntries(
     formOf(() => qualifiedEntryName(resource, naming), specOf, confinementOf(resource, naming))
   if (!naming.hasQualifiedNames) return onlyForm(flatForm(), [])
   const warnings = [
-    findNarrowWildcard(resource, naming) ?? [],
+    findNarrowWildcard(resource, naming) ?? findNarrowDeny(resource, naming) ?? [],
     findImpliedReleaseNamespace(resource, naming) ?? [],
     referenceWarnings(resource, naming),
   ].flat()

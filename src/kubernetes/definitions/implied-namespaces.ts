@@ -1,6 +1,7 @@
 /**
- * Finds the names without `namespace` in a resource in the release's namespace. Consul's manifests mean any namespace by
- * them, but with qualified names they denote only the release's, where applications rarely run. No I/O.
+ * Finds the names without `namespace` that deserve a warning. Consul's manifests mean any namespace by them, but with
+ * qualified names they denote only the resource's. That is rarely meant in the release's namespace, where applications
+ * seldom run, and elsewhere it weakens a deny. No I/O.
  */
 import { DEFAULT_NAMESPACE } from '#mesh'
 import {
@@ -10,7 +11,7 @@ import {
   serviceConfiguredByResource,
 } from './namespace-rules.ts'
 import { isReservedServiceName, type ServiceNaming } from './naming.ts'
-import { findServiceReferences, type ServiceReference } from './service-references.ts'
+import { findServiceReferences, isSpecObject, type ServiceReference } from './service-references.ts'
 
 const MAX_NAMED = 3
 
@@ -32,13 +33,35 @@ function listed(texts: readonly string[]): string {
   return `${texts.slice(0, MAX_NAMED).join(', ')}${more}`
 }
 
+const isDeny = (rule: unknown): boolean => isSpecObject(rule) && rule['action'] === 'deny'
+const denies = ({ rest }: ServiceReference): boolean => [rest, rest['permissions']].flat().some(isDeny)
+
+/** Describes the wildcards of the denies in another namespace than the release's; undefined if there are none. */
+export function findNarrowDeny(resource: CustomResource, naming: ServiceNaming): string | undefined {
+  const { kind, object } = resource
+  const [destination, namespace] = [serviceConfiguredByResource(resource), namespaceOf(object)]
+  if (!isServiceIntentionsKind(kind) || namespace === naming.releaseNamespace || destination.namespace !== '')
+    return undefined
+  const sources = findServiceReferences(kind.entryKind, object.spec ?? {}).filter(denies)
+  if (sources.length === 0) return undefined
+  const fields = [destination, ...sources.filter(({ rest }) => !rest['peer'])]
+    .filter((reference) => reference.name === '*' && reference.namespace === '')
+    .map(({ field }) => field)
+  if (fields.length === 0) return undefined
+  const where = destination.name === '*' ? `, in a resource in the namespace "${naming.releaseNamespace}",` : ''
+  return describeWildcards(fields, namespace, naming, where)
+}
+
+function describeWildcards(fields: readonly string[], namespace: string, naming: ServiceNaming, where = ''): string {
+  const covers = naming.hasFlatNames ? 'will, after the migration, cover' : 'covers'
+  return `"*" in ${listed(fields)} ${covers} only the namespace "${namespace}": add namespace: "*"${where} for all namespaces, or namespace: ${namespace} if you mean that one`
+}
+
 /** Describes the wildcards of a ServiceIntentions that cover only the release's namespace; undefined if it has none. */
 export function findNarrowWildcard(resource: CustomResource, naming: ServiceNaming): string | undefined {
   const fields = namesWithoutNamespace(resource, naming).flatMap(({ field, name }) => (name === '*' ? field : []))
   if (fields.length === 0 || !isServiceIntentionsKind(resource.kind)) return undefined
-  const { releaseNamespace: release } = naming
-  const covers = naming.hasFlatNames ? 'will, after the migration, cover' : 'covers'
-  return `"*" in ${listed(fields)} ${covers} only the namespace "${release}": add namespace: "*" for all namespaces, or namespace: ${release} if you mean that one`
+  return describeWildcards(fields, naming.releaseNamespace, naming)
 }
 
 /** Describes the references that denote a service in the release's namespace; undefined if there is none. */
