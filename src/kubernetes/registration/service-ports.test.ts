@@ -48,6 +48,23 @@ test('a new first port does not become the main port', () => {
   assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api-1:0'])
 })
 
+test('calls to a removed main port reach no other port until the Service has a new main port', () => {
+  const cluster = newCluster()
+  cluster.put(testService('a/api', [HTTP, GRPC]), testPod('a/api-1')).sync()
+  for (const ports of [[GRPC], [GRPC, { name: 'admin', port: 99 }]]) {
+    cluster.put(testService('a/api', ports))
+    assert.match(cluster.records('a/api').join(), /^a_api 10.2.0.1 80>http\*\/http 90>grpc-api\/grpc/)
+    assert.match(cluster.sidecarTexts('a/api-1').join(), /^a_api:0 grpc-api\/grpc=9090/)
+  }
+  cluster.put(testService('a/api', [{ name: 'web', port: 81, targetPort: 8081 }, GRPC]))
+  assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 81>* 90>grpc-api/grpc'])
+
+  cluster.put(testService('a/api', [GRPC])).sync()
+  cluster.deletePod('a/api-1')
+  cluster.put(testPod('a/api-2', { annotations: { 'connect-service-port': '9090', 'connect-service': 'api' } }))
+  assert.deepEqual(cluster.sidecarTexts('a/api-2'), ['a_api:9090 grpc-api*/grpc=9090'])
+})
+
 test('sidecars keep their name for a renamed port until another port takes it', () => {
   const cluster = newCluster()
   cluster.put(testService('a/api', [HTTP, GRPC]), testPod('a/api-1')).sync()

@@ -1,6 +1,6 @@
 /**
- * Keeps a Service's main port, and the sidecars' names for its other ports, while ports are added, reordered or renamed.
- * No I/O.
+ * Keeps a Service's main port, and the sidecars' names for its other ports, while ports are added, reordered, renamed
+ * or removed. No I/O.
  *
  * Callers learn of a change at another time than the pods' sidecars. In between, they would ask for a name that no
  * sidecar serves, or reach another port as the main port.
@@ -21,6 +21,23 @@ function currentPortOf(service: TrimmedKubeService, known: KubernetesServicePort
   )
 }
 
+/** No container port can have this name. */
+const NO_TARGET = '(removed)'
+
+/**
+ * Returns a stand-in for a removed main port, which leads nowhere. Otherwise its callers would reach the next port, such as
+ * an admin port. A new first port replaces the main port, and a headless Service offers every port of its pods anyway.
+ */
+function removedMainPortOf(
+  service: TrimmedKubeService,
+  known: readonly KubernetesServicePort[],
+  { PortName: name, Port: port, Protocol: appProtocol }: KubernetesServicePort,
+): ServicePortSpec | undefined {
+  const [first] = tcpPortsOf(service)
+  if (!first || isHeadless(service) || !known.some((each) => currentPortOf(service, each) === first)) return undefined
+  return { name, port, targetPort: NO_TARGET, ...(appProtocol && { appProtocol }) }
+}
+
 /**
  * Moves the main port of the Service's stored record to the front, and gives renamed ports their `sidecarName`. Returns
  * the same object if nothing changes.
@@ -31,7 +48,7 @@ export function withStablePorts(service: TrimmedKubeService, stored: readonly Ku
   if (!known?.length) return service
   const ports = service.spec?.ports ?? []
   const knownMain = known.find(({ Default }) => Default)
-  const main = knownMain && currentPortOf(service, knownMain)
+  const main = knownMain && (currentPortOf(service, knownMain) ?? removedMainPortOf(service, known, knownMain))
   const ordered = !main || main === tcpPortsOf(service)[0] ? ports : [main, ...ports.filter((each) => each !== main)]
   const stable = ordered.map((spec) => {
     const before =
