@@ -113,6 +113,7 @@ export {
 export { compileWithFallback } from './config/chain-fallback.ts'
 export * as configEntry from './config/config-entry.ts'
 export { seedConfigEntries } from './config/config-entry-seed.ts'
+export { readDestinationLinks, readUpstreamAccess, type UpstreamAccess } from './config/destination-access.ts'
 export * as discoveryChain from './config/discovery-chain.ts'
 export { readEgressMode, readNameServers } from './config/egress-mode.ts'
 export { checkEnforcedIntention } from './config/enforced-intentions.ts'

@@ -7,8 +7,14 @@
  */
 import { hash } from 'node:crypto'
 import { countRecomputation, errorMessageOf, foldCase, matchingIntentionPatterns, SECOND_MS } from '#base'
-import { configEntrySourceForReads, isClientOnlyService, linkedGatewayNames, readCallerRule } from '#endpoints'
-import { destinationNamespaceOf, linksToDestination, parseUpstreamId, plaintextBackendServices } from '#mesh'
+import {
+  configEntrySourceForReads,
+  isClientOnlyService,
+  readDestinationLinks,
+  readUpstreamAccess,
+  type UpstreamAccess,
+} from '#endpoints'
+import { destinationNamespaceOf, parseUpstreamId, plaintextBackendServices } from '#mesh'
 import type { ReadTx } from '#state'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
 import { SharedWatches, type WatchRef } from './shared-watches.ts'
@@ -25,13 +31,15 @@ export interface CallableService {
   readonly destination?: {
     /** The only namespace whose pods use it; empty for all. */
     readonly namespace: string
-    /** Whether a terminating gateway has linked it for long enough to serve it. */
-    readonly isServed: boolean
+    /** Whether a direct connection does the same, and no terminating gateway has linked it for long enough to serve it. */
+    readonly awaitsGateway: boolean
     readonly originatesTls: boolean
   }
+  /** Set for an external destination whose gateway refuses the callers. */
+  readonly isRefused?: true
 }
 
-/** The services that some callers may call. Immutable. */
+/** The services that some callers may call, and the external destinations that they must not bypass. Immutable. */
 export interface CallableServices extends WatchHandle {
   /** A hash of `services`. */
   readonly id: string
@@ -42,8 +50,8 @@ export interface CallableServices extends WatchHandle {
 
 interface Access {
   readonly service: CallableService
-  /** Whether each source may call the service, if that differs from the next wider source. */
-  readonly decisions: ReadonlyMap<string, boolean>
+  /** The access of each source, if that differs from the next wider source's. */
+  readonly decisions: ReadonlyMap<string, UpstreamAccess>
 }
 
 interface Destination {
@@ -56,7 +64,7 @@ interface Destination {
 }
 
 interface SourceEntry {
-  readonly decisions: Map<CallableService, boolean>
+  readonly decisions: Map<CallableService, UpstreamAccess>
   readonly listeners: Set<() => void>
   /** A hash of `decisions`, computed on demand. */
   id: string | undefined
@@ -174,9 +182,9 @@ export class CallIndex implements WatchHandle {
     )
     for (const source of changed) {
       const { decisions } = this.#entryOf(source)
-      const isAllowed = after?.decisions.get(source)
+      const access = after?.decisions.get(source)
       if (before) decisions.delete(before.service)
-      if (after && isAllowed !== undefined) decisions.set(after.service, isAllowed)
+      if (after && access) decisions.set(after.service, access)
     }
     return changed
   }
@@ -197,7 +205,7 @@ export class CallIndex implements WatchHandle {
     const { datacenter, defaultAllow } = this.#here
     const { metrics, log } = this.#dependencies
     countRecomputation(metrics, 'callers')
-    const decisions = new Map<string, boolean>()
+    const decisions = new Map<string, UpstreamAccess>()
     if (!tx.virtualAddresses.ofService(name).some(({ Service }) => serviceOf(Service) === name)) return undefined
     try {
       const service = reuseIfEqual(destination.access?.service, {
@@ -206,11 +214,11 @@ export class CallIndex implements WatchHandle {
       })
       destination.isClientOnly = isClientOnlyService(tx, name) ?? destination.isClientOnly
       if (destination.isClientOnly) return { service, decisions }
-      const rule = readCallerRule(tx, name, { datacenter, defaultAllow, allowsRequests: true })
-      for (const source of new Set(['*', ...rule.sources()])) {
+      const rule = readUpstreamAccess(tx, name, { datacenter, defaultAllow, allowsRequests: true })
+      for (const source of new Set(['*', ...rule.sources])) {
         const patterns = matchingIntentionPatterns(source)
-        const isAllowed = rule.admits(patterns)
-        if (isAllowed !== (source !== '*' && rule.admits(patterns.slice(1)))) decisions.set(source, isAllowed)
+        const access = rule.accessOf(patterns)
+        if (access !== (source === '*' ? 'none' : rule.accessOf(patterns.slice(1)))) decisions.set(source, access)
       }
       return { service, decisions }
     } catch (error) {
@@ -222,21 +230,18 @@ export class CallIndex implements WatchHandle {
 
   #readExternal(tx: ReadTx, name: string, destination: Destination): Pick<CallableService, 'destination'> {
     const entry = configEntrySourceForReads(tx).get('service-defaults', name)
-    const gateways = entry?.Destination ? configEntrySourceForReads(tx).all('terminating-gateway') : []
-    // `*` links a Destination only if a service of its name is registered.
-    const linking = gateways.length > 0 ? linkedGatewayNames(tx, 'terminating-gateway', name) : undefined
-    const links = gateways
-      .filter(({ Name }) => linking?.has(Name))
-      .flatMap((each) => linksToDestination(name, [each])[0] ?? linksToDestination('*', [each]))
+    const links = entry?.Destination ? readDestinationLinks(tx, name) : undefined
     const nowMs = this.#dependencies.clock.nowMs()
     const waitMs = this.#isStarted ? NEW_LINK_WAIT_MS : 0
-    const servedAtMs = links.length > 0 ? (destination.servedAtMs ?? nowMs + waitMs) : undefined
+    const servedAtMs = links?.isLinked ? (destination.servedAtMs ?? nowMs + waitMs) : undefined
     const isServed = servedAtMs !== undefined && servedAtMs <= nowMs
     destination.servedAtMs = servedAtMs
     destination.alarm.set(isServed ? undefined : servedAtMs)
-    const namespace = destinationNamespaceOf(entry)
-    const originatesTls = links.some(({ link }) => link.CAFile !== '' || link.SNI !== '')
-    return entry?.Destination ? { destination: { namespace, isServed, originatesTls } } : {}
+    if (!entry?.Destination || !links) return {}
+    const { originatesTls } = links
+    const { Port, TargetPort } = entry.Destination
+    const awaitsGateway = !isServed && !originatesTls && (TargetPort || Port) === Port
+    return { destination: { namespace: destinationNamespaceOf(entry), awaitsGateway, originatesTls } }
   }
 
   #entryOf(source: string): SourceEntry {
@@ -256,7 +261,10 @@ function ignore(): void {}
 /** @param entries - the most specific source first */
 function listCallable(entries: readonly SourceEntry[]): CallableServices {
   const decided = new Map(entries.toReversed().flatMap(({ decisions }) => [...decisions]))
-  const services = [...decided.keys()].filter((service) => decided.get(service)).sort(byName)
+  const services = [...decided]
+    .filter(([, access]) => access !== 'none')
+    .map(([service, access]): CallableService => (access === 'refused' ? { ...service, isRefused: true } : service))
+    .sort(byName)
   const callerSpecific = services.filter(
     ({ routes, destination }) => destination || routes?.consumerNamespaces.length || routes?.plaintextBackends.length,
   )

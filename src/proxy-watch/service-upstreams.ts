@@ -38,8 +38,10 @@ export interface ServiceUpstreamsArgs {
   readonly service: string
   readonly settings: OutboundSettings
   readonly consumer: RouteConsumer | undefined
-  /** For a Destination: the namespace to which it is confined, if any, and whether its gateway originates TLS. */
-  readonly external: { readonly namespace: string; readonly originatesTls: boolean } | undefined
+  /** For a Destination: the namespace to which it is confined, if any, and what its gateway does with the calls. */
+  readonly external:
+    | { readonly namespace: string; readonly originatesTls: boolean; readonly isRefused: boolean }
+    | undefined
 }
 
 /** The implicit upstreams of one service. */
@@ -121,10 +123,10 @@ export class ServiceUpstreamsWatch implements Builder<ServiceUpstreams> {
     this.#hosts ??= { watch: new ResolvedHostsWatch(this.#factory), routes: new Memo() }
     const at = routes.findIndex(isExternal)
     const protocol = upstreams[at]?.upstream.Protocol ?? ''
-    const { namespace = '', originatesTls = false } = this.#external ?? {}
+    const { namespace = '', originatesTls = false, isRefused = false } = this.#external ?? {}
     const hosts = await this.#hosts.watch.get(routes[at]?.called.Destination, protocol, namespace)
     const withHosts = () =>
-      routes.map((route) => (isExternal(route) ? { ...route, resolvedHosts: hosts, originatesTls } : route))
+      routes.map((route) => (isExternal(route) ? { ...route, resolvedHosts: hosts, originatesTls, isRefused } : route))
     return this.#hosts.routes.get([routes, hosts], withHosts)
   }
 

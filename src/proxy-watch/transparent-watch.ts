@@ -101,9 +101,9 @@ function readSetSpec(
     (own.isExcluded || own.isDialedDirectly || caller.bypassesOwnService) &&
     callable.services.some(({ name }) => name === folded)
   const namespace = sidecarPodNamespace(proxy)
-  // Audit mode must fail no call, whichever of a Destination's resources is applied first.
-  const isUsed = ({ destination: each }: CallableService) =>
-    !each || ([namespace, ''].includes(each.namespace) && (each.isServed || egress !== 'audit'))
+  // Audit mode must fail no allowed call, whichever of a Destination's resources is applied first.
+  const isUsed = ({ destination: each, isRefused }: CallableService) =>
+    !each || ([namespace, ''].includes(each.namespace) && (isRefused || !each.awaitsGateway || egress !== 'audit'))
   const specific = callable.callerSpecific.filter(isUsed)
   const consumers = specific.map(({ name, routes }) => {
     const consumer = {

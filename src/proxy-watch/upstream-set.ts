@@ -85,11 +85,15 @@ export class UpstreamSetWatch implements Builder<UpstreamSet> {
     const consumers = new Map(args.consumers)
     const { general, named } = splitOutboundSettings(args.settings)
     const [generalKey, completeKey] = [contentKey(general), contentKey(args.settings)]
-    const services = args.services.map(({ name: service, routes, destination }) => {
+    const services = args.services.map(({ name: service, routes, destination, isRefused = false }) => {
       // Routes can lead to any service for which the caller has settings.
       const isGeneral = !routes && !named.has(service)
       const consumer = routes && consumers.get(service)
-      const external = destination && { namespace: destination.namespace, originatesTls: destination.originatesTls }
+      const external = destination && {
+        namespace: destination.namespace,
+        originatesTls: destination.originatesTls,
+        isRefused,
+      }
       return new SharedBuildRef(factory, {
         builder: ServiceUpstreamsWatch,
         key: JSON.stringify(['service', service, isGeneral ? generalKey : completeKey, consumer, external]),
@@ -131,7 +135,7 @@ export class UpstreamSetWatch implements Builder<UpstreamSet> {
   }
 
   #addressesOf(Upstreams: readonly ImplicitUpstream[]): CallerAddresses {
-    const callable = new Set(this.#args.services.map(({ name }) => name))
+    const callable = new Set(this.#args.services.flatMap(({ name, isRefused }) => (isRefused ? [] : name)))
     const isDenied = (service: string) =>
       !callable.has(foldCase(service)) && this.#factory.allows.serviceRead(service) && this.#index.part.offers(service)
     return this.#addresses.get({ Upstreams, isDenied })

@@ -66,7 +66,7 @@ export async function gatherCallFacts(
     : await fetchEgressFacts(client, asked, {
         instances: (name) => instancesOf(client, name, { Datacenter: datacenter }),
         meshEndpoints: (name) => instancesOf(client, name, { Datacenter: datacenter, Connect: true }),
-        mayCall: (Service) => allows(client, asked, { Service, Datacenter: datacenter }, true),
+        check: (Service) => checkCall(client, asked, { Service, Datacenter: datacenter }, true),
       })
   const named = called ? { ...asked, destination: called.service, peer: called.peer, target: '', port: 0 } : asked
   const question = external ? { ...asked, destination: external.entry.Name, port: 0 } : named

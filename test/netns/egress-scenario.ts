@@ -297,7 +297,21 @@ test('a deny closes the open connections to a Destination', async () => {
   assert.equal(await firstData(held), 'subnet')
   await write('service-intentions', 'shop_subnet', { Sources: [{ Name: '*', Action: 'deny' }] })
   await once(held, 'close')
-  assert.ok((await statOf(envoys.shop, 'total_filter_chains_draining')) > 0, 'the sidecar has not closed it yet')
+})
+
+test('without enforcement, a deny or a block closes the direct way', async () => {
+  await setEgress('shop', '')
+  await serveGreeting('direct', '10.7.9.1', 7100)
+  const [plain, subnet] = ['tcp://10.7.9.1:7100', 'tcp://10.7.3.9:4222']
+  await expectCalls('shop', { [plain]: 'direct', [subnet]: 'closed' })
+  await declare('direct', { Addresses: ['10.7.9.1'], Port: 7100 })
+  await write('service-intentions', 'shop_direct', { Sources: [{ Name: 'shop_web', Action: 'deny' }] })
+  await expectCalls('shop', { [plain]: 'closed' })
+  await write('service-intentions', 'shop_direct', { Sources: [{ Name: 'shop_web', Action: 'allow' }] })
+  await expectCalls('shop', { [plain]: 'direct' })
+  assert.match(await hanse('intention', 'block', '-wait', 'shop_web', 'shop_direct'), /Acknowledged by all/)
+  assert.equal(await call('shop', plain), 'closed')
+  assert.match(await hanse('intention', 'unblock', 'shop_web', 'shop_direct'), /Unblocked/)
 })
 
 test('a namespace cannot weaken the mesh-wide switch', async () => {

@@ -1,6 +1,7 @@
 /**
  * `hanse intention check`: checks whether intentions allow one service to connect to another.
  */
+import { escapeControlCharacters } from '#base'
 import { IntentionCheckResponse } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
@@ -35,9 +36,10 @@ export const command: Command = {
       const datacenter = context.flags.string('source-datacenter')
       if (datacenter) await requireSourceDatacenterSupport(agent, ERROR_PREFIX, datacenter)
       const query = intentionQueryParams(await qualifyIntentionArguments(agent, ERROR_PREFIX, context))
-      const { Allowed, Block } = await agent.get(ERROR_PREFIX, CHECK, query)
+      const { Allowed, Block, Bypass } = await agent.get(ERROR_PREFIX, CHECK, query)
       context.print(Allowed ? 'Allowed' : 'Denied')
       if (Block) context.warn(`Blocked: ${formatBlock(Block)}. "hanse intention unblock" lifts the block.`)
+      if (Bypass) context.warn(escapeControlCharacters(`Warning: ${Bypass}.`))
       return Allowed ? 0 : 1
     })
   },

@@ -53,6 +53,8 @@ test('the diagnosis names what a call to a Destination or an outside address lac
   await declare('*.example.com')
   await says('a.b.example.com:5432', /whether web can call db.*\? .* needs TLS from the first byte/s)
   await says('example.com:5432', /\? no Destination that web may call has example.com:5432: the connection bypasses/)
+  await put('config', { Kind: 'service-intentions', Name: 'db', Sources: [{ Name: 'web', Action: 'deny' }] })
+  await says('a.example.com:5432', /^web cannot call db: the intention from "web" to "db" denies it/)
   await put('config', { Kind: 'mesh', TransparentProxy: { MeshDestinationsOnly: true } })
   await says('a.example.com:443', /^web cannot call .*MeshDestinationsOnly blocks connections that leave the mesh/)
   await says('10.0.0.9:443', /^cannot determine .* may belong to a service in the mesh/)

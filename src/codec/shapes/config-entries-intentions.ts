@@ -375,5 +375,7 @@ export const IntentionCheckResponse = struct('IntentionQueryCheckResponse', {
   Allowed: bool,
   /** Hanse extension: the block that denies the call. */
   Block: wireOmitEmpty(jsonOmitEmpty(pointer(IntentionBlock))),
+  /** Hanse extension: how a caller that may not call a Destination still reaches its addresses. */
+  Bypass: wireOmitEmpty(jsonOmitEmpty(string)),
 })
 export type IntentionCheckResponse = ReturnType<typeof IntentionCheckResponse.of>

@@ -52,6 +52,7 @@ import { applyFilterExpression } from '../selection.ts'
 import { requireEnforceableIntentions, requirePrimarySupportsIntention } from './caller-datacenters.ts'
 import { forOlderConsul } from './consul-readers.ts'
 import { requireMembersKnowRestrictions, requirePrimaryKnowsEntry } from './consul-writes.ts'
+import { findDestinationBypass } from './destination-access.ts'
 import { checkEnforcedIntention } from './enforced-intentions.ts'
 import { configEntrySourceForReads, configEntrySourceForWrites } from './entry-source.ts'
 
@@ -343,6 +344,8 @@ export const check = defineCallOperation({
         ? checkEnforcedIntention(tx, query, here)
         : evaluateIntentions(readPeerIntentions(tx, Check.SourcePeer, destination), { ...query, defaultAllow: false }),
     )
-    return { Allowed: value.allowed, Block: blockOfIntention(value.intention) ?? null }
+    const mayBypass = !value.allowed && Check.SourcePeer === '' && datacenter === here
+    const Bypass = (mayBypass && state.read((tx) => findDestinationBypass(tx, query)).value) || ''
+    return { Allowed: value.allowed, Block: blockOfIntention(value.intention) ?? null, Bypass }
   },
 })

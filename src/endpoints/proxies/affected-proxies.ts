@@ -7,12 +7,15 @@ import type { AcknowledgementsRequest, NodeService } from '#codec'
 import { defaultProxyMode, podFactsOf } from '#mesh'
 import type { ReadTx } from '#state'
 import { logicalServiceName } from '../catalog/service-topology.ts'
+import { linkedDestinationPredicate } from '../config/destination-access.ts'
+import { readEgressMode } from '../config/egress-mode.ts'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
 import type { RegisteredProxyState } from './proxy-states.ts'
 
 const ROUTING_KINDS = ['service-router', 'service-splitter', 'service-resolver'] as const
 
-export type Change = Pick<AcknowledgementsRequest, 'Kind' | 'Name' | 'Callers'>
+export type Change = Pick<AcknowledgementsRequest, 'Kind' | 'Name' | 'Callers'> &
+  Partial<Pick<AcknowledgementsRequest, 'Sources' | 'Denied'>>
 
 /** Whether a proxy is of a kind that accepts calls from the mesh, and decides them. */
 export const enforcesIntentions = ({ Kind }: NodeService): boolean =>
@@ -60,22 +63,35 @@ export function servesNameOf(tx: ReadTx, { Kind, Name }: Change): (service: Node
     (isDestination(service) && (exists || service.Kind === 'connect-proxy'))
 }
 
+/** Whether a change of intentions may deny a caller in this datacenter. A deny of `*` is only among its sources. */
+function mayDeny(tx: ReadTx, { Callers, Sources, Denied }: Change, caller: string): boolean {
+  const covers = (pattern: string) => intentionPatternCovers(pattern, caller)
+  if (Denied?.some(({ Name, Datacenter }) => ['', tx.datacenter].includes(Datacenter) && covers(Name))) return true
+  const mayHaveChanged = Sources?.length ? Sources.some(covers) : !Denied?.length
+  return mayHaveChanged && !Callers?.some(covers)
+}
+
 /** Returns a filter for the proxies that must acknowledge a change. */
 export function affectedBy(
   tx: ReadTx,
-  { Kind, Name, Callers }: Change,
+  change: Change,
 ): (proxy: Pick<RegisteredProxyState, 'service' | 'server'>) => boolean {
+  const { Kind, Name, Callers } = change
   const name = foldCase(Name)
   const isOwn = (service: NodeService) => foldCase(logicalServiceName(service)) === name
   const isTransparent = ({ Proxy: { Mode, DestinationServiceName } }: NodeService) =>
     (Mode || defaultProxyMode(configEntrySourceForReads(tx), DestinationServiceName)) === 'transparent'
   const isDestination = enforcesFor(tx, Name)
   if (Kind === 'service-intentions') {
+    const hasExternalDestination = linkedDestinationPredicate(tx, Name)
     return ({ service, server }) => {
       if (isDestination(service)) return true
       if (service.Kind !== 'connect-proxy') return false
       const own = logicalServiceName(service)
-      // Only the destination enforces an intention, so a caller without a server delays nothing.
+      // Until it has the deny, a caller may connect to an external destination directly.
+      if (hasExternalDestination(service) && isTransparent(service) && mayDeny(tx, change, own))
+        return server !== undefined || readEgressMode(tx, service) !== 'enforce'
+      // Otherwise only the destination enforces an intention, so a caller without a server delays nothing.
       return (
         server !== undefined && isTransparent(service) && !!Callers?.some((each) => intentionPatternCovers(each, own))
       )

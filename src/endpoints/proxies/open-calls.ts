@@ -32,6 +32,7 @@ import {
 } from '#mesh'
 import type { ReadTx, ServiceInstance } from '#state'
 import { readSidecarPolicy } from '../config/audit-mode.ts'
+import { findDestinationBypass } from '../config/destination-access.ts'
 import { identityOfSidecar, readEnforcedIntentions } from '../config/enforced-intentions.ts'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { isKnownCaller } from '../config/intention-blocks.ts'
@@ -205,11 +206,20 @@ function findOtherIdentities(
   return [...new Map(calls.map((each) => [each.text, each])).values()]
 }
 
+const findBypasses = (tx: ReadTx, { Name, Denied }: AcknowledgementsRequest, defaultAllow: boolean): OpenCall[] =>
+  (Denied ?? [])
+    .filter(({ Datacenter }) => ['', tx.datacenter].includes(Datacenter))
+    .flatMap(({ Name: source }) => {
+      const text = findDestinationBypass(tx, { source, destination: Name, datacenter: tx.datacenter, defaultAllow })
+      return text ? { service: Name, text } : []
+    })
+
 /** Returns the ways in which the denied callers of a request can still reach its destination in this datacenter. */
 export function findOpenCalls(tx: ReadTx, args: AcknowledgementsRequest, defaultAllow: boolean): readonly OpenCall[] {
   if (!args.Denied?.length) return []
-  if (!args.IsBlock) return findAllows(tx, args, defaultAllow)
+  const bypasses = findBypasses(tx, args, defaultAllow)
+  if (!args.IsBlock) return [...findAllows(tx, args, defaultAllow), ...bypasses]
   // A peer arrives only through mesh gateways, which dial nothing but a sidecar's mTLS port.
   if (splitPeerSource(requestedBlock(args).SourceName).peer !== '') return []
-  return [...findOtherIdentities(tx, requestedBlock(args)), ...findUnauthenticatedAccess(tx, args.Name)]
+  return [...findOtherIdentities(tx, requestedBlock(args)), ...findUnauthenticatedAccess(tx, args.Name), ...bypasses]
 }

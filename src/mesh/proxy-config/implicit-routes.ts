@@ -24,6 +24,8 @@ export interface ImplicitUpstreamRoute extends PortSelection {
   /** For an external destination. */
   readonly resolvedHosts?: ResolvedHosts
   readonly originatesTls?: boolean
+  /** Whether the gateway refuses the caller. */
+  readonly isRefused?: boolean
   /** The upstream ID. Routes with the same ID have the same upstream. */
   readonly id: string
   /** Whether this is the catch-all route of the service's virtual IPs, used for ports without a route of their own. */

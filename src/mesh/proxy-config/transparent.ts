@@ -380,6 +380,10 @@ function hostPortLimiter(
   }
 }
 
+/**
+ * A Destination that refuses the caller leaves an address to one that allows it, unless the calls would lose their TLS.
+ * Otherwise the oldest wins.
+ */
 function destinationsOf(caller: TransparentCaller, pairs: readonly Pair[]) {
   const found = new Map<string, TransparentProxyDestination>()
   const assigned = new Set(
@@ -387,7 +391,9 @@ function destinationsOf(caller: TransparentCaller, pairs: readonly Pair[]) {
   )
   /** The different things that gateways would do with a connection to each resolved address and port. */
   const treatments = new Map<string, Set<string>>()
-  for (const { route, called, built } of oldestFirst(pairs)) {
+  const plaintext = new Set<string>()
+  const isRefused = ({ route }: Pair) => Number(route.isRefused ?? false)
+  for (const { route, called, built } of oldestFirst(pairs).toSorted((a, b) => isRefused(a) - isRefused(b))) {
     const { Service: service, Datacenter, Destination: destination } = called
     const target = built.clusters[0]?.Targets[0]
     if (destination === null || Datacenter !== caller.datacenter || !target) continue
@@ -403,8 +409,11 @@ function destinationsOf(caller: TransparentCaller, pairs: readonly Pair[]) {
       const key = `${Address} ${Port} ${Ranges !== undefined}`
       if (findSniProblem(SNI) || names.has(SNI.toLowerCase())) continue
       names.add(SNI.toLowerCase())
-      if (assigned.has(Address) || isReservedForVirtualIps(Address) || found.has(key)) continue
+      if (assigned.has(Address) || isReservedForVirtualIps(Address)) continue
       if (Ranges && isL7Protocol(Protocol)) continue
+      const keepsTls = route.isRefused && route.originatesTls && plaintext.delete(key)
+      if (found.has(key) && !keepsTls) continue
+      if (!route.originatesTls) plaintext.add(key)
       const treatment = `${TargetPort || Port} ${route.originatesTls ? SNI : ''}`
       for (const each of form === 'host' ? (Ranges ?? []) : [])
         treatments.set(`${each} ${Port}`, new Set(treatments.get(`${each} ${Port}`)).add(treatment))

@@ -14,7 +14,7 @@ import {
 import { diagnoseFailedQuery } from '../diagnose-service.ts'
 import { healthyInstancesOf } from '../diagnose-target.ts'
 import { type CallFacts, fetchedValueOr, type TargetFacts } from '../facts.ts'
-import { brokenHop, doubted, type HopDiagnosis, observed, unknownHop, workingHop } from '../hop.ts'
+import { brokenHop, doubted, type HopDiagnosis, observed, unknownHop, warningHop, workingHop } from '../hop.ts'
 import type { DestinationFacts, OutsideAddress } from './egress-facts.ts'
 
 /** Whether a text has a name or an address as a whole, and not as a part of a longer one. */
@@ -61,6 +61,7 @@ export function diagnoseDestination(
   }
   if (dialedPort !== 0 && dialedPort !== Destination?.Port)
     return [brokenHop('destination', `the Destination ${Name} has port ${Destination?.Port}, not ${dialedPort}`)]
+  if (external.bypass) return [warningHop('destination', external.bypass)]
   // Only the application knows its protocol, and which of the addresses it dials.
   const reported = (fetchedValueOr(caller.proxies, undefined)?.Proxies ?? []).flatMap((proxy) =>
     problemsWith(external, proxy).map(({ Reason }) =>

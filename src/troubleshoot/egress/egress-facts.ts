@@ -13,6 +13,8 @@ export interface DestinationFacts {
   readonly problems: readonly string[]
   /** The port that the user named, or 0. */
   readonly dialedPort: number
+  /** How the caller reaches the addresses although it may not call the Destination; empty if it does not. */
+  readonly bypass: string
   /** The mode of the caller's sidecars, unless their registration has one. */
   readonly callerMode: string
   /** The visible `terminating-gateway` entries. */

@@ -6,6 +6,7 @@ import { isPrivateIp, parseHostPort } from '#base'
 import {
   type CheckServiceNode,
   DCSpecificRequest,
+  type IntentionCheckResponse,
   type NodeService,
   ProxiesRequest,
   type ServiceDefaults,
@@ -39,7 +40,7 @@ const MESH_NAME = /\.(?:svc|consul)(?:\.|$)|\.clusterset\.local$/
 export interface EgressQueries {
   meshEndpoints(service: string): Promise<FetchResult<readonly CheckServiceNode[]>>
   instances(service: string): Promise<FetchResult<readonly CheckServiceNode[]>>
-  mayCall(service: string): Promise<FetchResult<boolean>>
+  check(service: string): Promise<FetchResult<IntentionCheckResponse>>
 }
 
 /** Finds out whether a call goes to a Destination, to another address outside the mesh, or to neither. */
@@ -59,8 +60,13 @@ export async function fetchEgressFacts(
   const isRegistered = fetchedValueOr(instances, []).length > 0
   const isExplicit = sidecar !== undefined && findUpstream(sidecar, question) !== undefined
   // An explicit upstream reaches a service's instances, even if the service has a Destination too.
-  if (named)
-    return isRegistered && isExplicit ? {} : { external: await destinationFacts(client, question, named, port) }
+  if (named && isRegistered && isExplicit) return {}
+  const bypassOf = async ({ Name }: ServiceDefaults) =>
+    fetchedValueOr(await queries.check(Name), undefined)?.Bypass ?? ''
+  if (named) {
+    const [facts, bypass] = await Promise.all([destinationFacts(client, question, named, port), bypassOf(named)])
+    return { external: { ...facts, bypass } }
+  }
   if (!address || !sidecar || isRegistered || isExplicit) return {}
 
   const [listed, blockedBy] = await Promise.all([
@@ -73,9 +79,8 @@ export async function fetchEgressFacts(
     return ['', sidecarPodNamespace(sidecar)].includes(destinationNamespaceOf(each)) ? each : []
   })
   const matches = matchesOf(address.host, usable).slice(0, MAX_QUERIED)
-  const allowed = await Promise.all(matches.map(({ entry: { Name } }) => queries.mayCall(Name)))
-  // A sidecar lacks the Destinations that it may not call, so those explain only a blocked connection.
-  const match = matches.find((_, at) => fetchedValueOr(allowed[at]!, true)) ?? (blockedBy ? matches[0] : undefined)
+  const bypasses = await Promise.all(matches.map(({ entry }) => bypassOf(entry)))
+  const match = matches.find((_, at) => bypasses[at] === '') ?? (blockedBy ? matches[0] : undefined)
   if (match) return { external: await destinationFacts(client, question, match.entry, address.port, match.address) }
   // It may as well be the misspelled name of a service.
   if (!blockedBy && address.port === 0 && isIP(address.host) === 0) return {}
@@ -159,6 +164,7 @@ async function destinationFacts(
     hasSeveralAddresses: (Destination?.Addresses?.length ?? 0) > 1,
     problems: applied?.Problems ?? [],
     dialedPort,
+    bypass: '',
     callerMode: defaultProxyMode(new ConfigEntrySet(ofCaller.flatMap((each) => each?.Entry ?? [])), source),
     gatewayEntries,
     isPartial: !('value' in gateways) || gateways.isPartial,
