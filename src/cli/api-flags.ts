@@ -134,9 +134,13 @@ export function createApiClient(where: ClientContext, token?: string): HttpClien
   return new HttpClient({ ...options, tokenSource: new TokenSource(async () => token) })
 }
 
+/** Returns the file that the flags and environment take the token from. */
+export const tokenFilePath = ({ flags, env }: ClientContext): string | undefined =>
+  flags.string('token-file') ?? (flags.string('token') ? undefined : env.CONSUL_HTTP_TOKEN_FILE)
+
 /** Reads the token's file again when the servers no longer know the token. A pipe can be read only once. */
-function withRereadToken(options: HttpClientOptions, { flags, env }: ClientContext): HttpClientOptions {
-  const path = flags.string('token-file') ?? (flags.string('token') ? undefined : env.CONSUL_HTTP_TOKEN_FILE)
+export function withRereadToken(options: HttpClientOptions, where: ClientContext): HttpClientOptions {
+  const path = tokenFilePath(where)
   const { token: loaded } = options
   if (!path || !loaded) return options
   const read = async () => ((await stat(path)).isFile() && readTextFile(path).trim()) || loaded

@@ -4,10 +4,10 @@
 
 export { ENVOY_VERSIONS } from '#mesh'
 export { type Bootstrap, type BootstrapOptions, buildBootstrap, type XdsServer } from './bootstrap/bootstrap.ts'
+export type { ProxyLoginSettings } from './bootstrap/credentials.ts'
 export { DEFERRED_CLUSTER_CREATION } from './bootstrap/deferred-cluster-creation.ts'
 export { isIpv6OnlyHost } from './bootstrap/ipv6-only.ts'
 export { ANY_LINUX, linuxVersion } from './bootstrap/linux-version.ts'
-export type { ProxyLoginSettings } from './bootstrap/login.ts'
 export { podRulesOf, withPodRules } from './bootstrap/pod-rules.ts'
 export { shortStatsMatcher } from './bootstrap/short-stats.ts'
 export { StreamAdmission } from './capacity/admission.ts'

@@ -8,7 +8,7 @@ import { ManualClock, seededRandom, silentLogger } from '#base'
 import type { ACLLoginRequest } from '#codec'
 import type { RpcEndpoints } from '#endpoints'
 import type { GrpcCall } from '#net'
-import { loginGrpcMetadata } from './bootstrap/login.ts'
+import { loginGrpcMetadata } from './bootstrap/credentials.ts'
 import { LOGIN_BEARER_METADATA_KEY, LOGIN_META_METADATA_KEY, TOKEN_METADATA_KEY } from './login-metadata.ts'
 import { LoginTokenRenewer } from './login-renewal.ts'
 

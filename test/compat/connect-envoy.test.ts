@@ -5,9 +5,11 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
+import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
+import { join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { ACLToken } from '#codec'
 import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
 import { ENVOY, OLDEST_STARTED_ENVOY } from '../support/envoy.ts'
@@ -35,6 +37,24 @@ const start = (name: string, admin: number, ...more: readonly string[]): Program
 
 const call = (port = at.upstream) => fetch(`http://127.0.0.1:${port}/`, { headers: { connection: 'close' } })
 
+/** Puts a new token for a service into its file, with the byte order mark and line end that some editors write. */
+async function writeToken(ServiceName: string) {
+  const body = { ServiceIdentities: [{ ServiceName }] }
+  const token = await datacenter.client.send('PUT', { path: '/v1/acl/token', kind: ACLToken }, { body })
+  const file = join(bed.root, `${ServiceName}.token`)
+  writeFileSync(`${file}.new`, `\ufeff${token.SecretID}\r\n`)
+  renameSync(`${file}.new`, file)
+  return { ...token, file }
+}
+
+async function assertHidden(admin: number, secrets: readonly string[]): Promise<void> {
+  for (const path of ['config_dump?include_eds', 'config_dump?resource=static_secrets', 'server_info', 'clusters']) {
+    const text = await (await fetch(`http://127.0.0.1:${admin}/${path}`)).text()
+    assert.match(text, /local_agent|hanse_/, path)
+    for (const secret of secrets) assert.ok(!text.includes(secret), path)
+  }
+}
+
 /** Starts an application with a fixed response. */
 async function serve(text: string): Promise<{ server: Server; port: number }> {
   const server = createServer((_, response) => response.end(text)).listen(0, '127.0.0.1')
@@ -47,7 +67,14 @@ before(async () => {
   const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...more] = await findFreePorts(14)
   const [named = 0, web = 0, api = 0, upstream = 0, webAdmin = 0, apiAdmin = 0, gateway = 0, gatewayAdmin = 0] = more
   at = { named, web, api, upstream, webAdmin, apiAdmin, gateway, gatewayAdmin }
-  datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc }, token: TOKEN })
+  const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: TOKEN, agent: TOKEN } }
+  const settings = { acl, default_intention_policy: 'allow' }
+  datacenter = await bed.make({
+    name: 'dc1',
+    ports: { http, dns, server, serf_lan, serf_wan, grpc },
+    token: TOKEN,
+    settings,
+  })
   datacenter.startServer()
   await datacenter.ready()
   const [usual, admin] = [await serve('from api'), await serve('from the administration of api')]
@@ -110,7 +137,51 @@ test('a mesh gateway is registered and started by one command', async () => {
     },
     STARTED,
   )
+  await assertHidden(at.gatewayAdmin, [TOKEN])
   await gateway.stop()
+})
+
+test('Envoy follows a replaced token file, keeps its first token without one, and shows neither', async () => {
+  const intend = (Action: string) =>
+    datacenter.client.expect('PUT', '/v1/config', {
+      body: { Kind: 'service-intentions', Name: 'api', Sources: [{ Name: 'web', Action }] },
+    })
+  const [ofWeb, ofApi] = [await writeToken('web'), await writeToken('api')]
+  const grpc = `-grpc-addr=127.0.0.1:${datacenter.ports.grpc}`
+  const printed = await bed.programs.hanse(
+    words(at.webAdmin, '-sidecar-for=web', `-token-file=${ofWeb.file}`, grpc, '-bootstrap'),
+  )
+  const config = join(bed.root, 'web.json')
+  writeFileSync(config, printed.output)
+  rmSync(ofWeb.file)
+  const web = bed.programs.start('web', [ENVOY, '-c', config, '--concurrency', '1', '--disable-hot-restart'])
+  const api = start(
+    'api',
+    at.apiAdmin,
+    '-sidecar-for=api',
+    `-token-file=${ofApi.file}`,
+    grpc,
+    '-envoy-binary',
+    OLDEST_STARTED_ENVOY,
+  )
+  await intend('allow')
+  await eventually('web reaches api', async () => assert.equal(await (await call()).text(), 'from api'), STARTED)
+
+  const replacements = [await writeToken('web'), await writeToken('api')]
+  for (const { AccessorID } of [ofWeb, ofApi]) await datacenter.client.expect('DELETE', `/v1/acl/token/${AccessorID}`)
+  await intend('deny')
+  await eventually('the call is refused', () => assert.rejects(call()), STARTED)
+  const body = { Kind: 'service-resolver', Name: 'api', ConnectTimeout: '17s' }
+  await datacenter.client.expect('PUT', '/v1/config', { body })
+  await eventually('web has the change too', async () =>
+    assert.match(await (await fetch(`http://127.0.0.1:${at.webAdmin}/config_dump`)).text(), /"connect_timeout": "17s"/),
+  )
+  const secrets = [ofWeb, ofApi, ...replacements].map(({ SecretID }) => SecretID)
+  for (const admin of [at.webAdmin, at.apiAdmin]) await assertHidden(admin, secrets)
+  for (const envoy of [web, api]) {
+    assert.deepEqual(await envoy.stop(), { code: 0, signal: null })
+    for (const secret of secrets) assert.ok(!envoy.output.includes(secret))
+  }
 })
 
 test('graceful shutdown requests succeed, and the proxy keeps running', async () => {
@@ -128,7 +199,7 @@ test('graceful shutdown requests succeed, and the proxy keeps running', async ()
 })
 
 test('with HANSE_STOP_WITH_STDIN, Envoy exits when its standard input closes', async () => {
-  const env = { ...process.env, HANSE_STOP_WITH_STDIN: '1' }
+  const env = { ...process.env, CONSUL_HTTP_TOKEN: TOKEN, HANSE_STOP_WITH_STDIN: '1' }
   const child = spawn(HANSE, words(at.webAdmin, '-sidecar-for', 'web'), { stdio: ['pipe', 'ignore', 'ignore'], env })
   const ready = () => fetch(`http://127.0.0.1:${at.webAdmin}/ready`)
   await eventually('Envoy responds', ready, STARTED)

@@ -136,6 +136,8 @@ describe('a pod whose ACL token is lost', { concurrency: true }, () => {
     pod.start()
     await pod.follows('shop_renamed')
     assert.equal(pod.kubernetes.reviewed.length, 1, 'a known token needs no login')
+    const [loggedIn] = await pod.client.get(TOKENS)
+    assert.ok(loggedIn?.SecretID && !(await pod.dump()).includes(loggedIn.SecretID))
     await pod.rotateWhileRunning()
     await pod.deleteTokens()
     await pod.follows()

@@ -34,7 +34,7 @@ export function bootstrapOptions(c: Choices): BootstrapOptions {
     service: c.service(),
     datacenter: 'dc1',
     server: { at: c.pick(address(8502), address(8503), '/sockets/xds'), tls, token: c.pick('', 'token') },
-    login: c.maybe({ method: 'pods', meta: { pod: 'a' }, bearerTokenFile: '/token' }),
+    renewal: c.maybe({ method: 'pods', meta: { pod: 'a' }, bearerTokenFile: '/token' }),
     admin: c.pick(address(19_000), '/sockets/admin'),
     prometheus: { path: '/metrics', ...c.fields({ backendPort: 20_100, service }) },
     omitDeprecatedTags: c.oneIn(2),

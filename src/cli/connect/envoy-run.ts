@@ -1,13 +1,15 @@
 /**
  * Implements `hanse connect envoy`: finds or registers the proxy, builds its bootstrap configuration, and starts Envoy.
  */
+import { statSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { type HostPort, hostAddresses, parseHostPort, withoutBrackets } from '#base'
 import { HttpClient, type HttpClientOptions } from '#client'
 import { FREEBIND_WAN_CONFIG_KEY, resolveEnvoyFeatures, tunnelMeta } from '#mesh'
 import { buildGatewayServiceDefinition } from '#proxy'
 import { ANY_LINUX, type BootstrapOptions, buildBootstrap, isIpv6OnlyHost, linuxVersion } from '#xds'
 import { AgentApi } from '../agent-api.ts'
-import { httpClientOptionsFromFlags } from '../api-flags.ts'
+import { httpClientOptionsFromFlags, tokenFilePath, withRereadToken } from '../api-flags.ts'
 import type { CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { advertisedAddresses, parseAddressFlag } from './addresses.ts'
@@ -20,6 +22,8 @@ import { resolveXdsServer } from './xds-server.ts'
 const DEFAULT_ADMIN_ADDRESS: HostPort = { host: '127.0.0.1', port: 19_000 }
 const MAX_SOCKET_PATH_BYTES = 107
 const SOCKET_PATH_RULE = `an absolute path of at most ${MAX_SOCKET_PATH_BYTES} bytes`
+/** Paths that name a file descriptor, which is another file in Envoy's process. */
+const DESCRIPTOR_PATH = /^\/(?:dev\/(?:fd\/|stdin$)|proc\/[^/]+\/fd\/)/
 const METRICS_PATH = '/metrics'
 /**
  * Gateways that accept traffic from outside the mesh. They get a readiness endpoint by default, for load balancer
@@ -37,7 +41,7 @@ export async function runEnvoy(context: CommandContext): Promise<number> {
   const program = isPrinted ? '' : findEnvoyBinary(context)
   const version = isPrinted || flags.bool('ignore-envoy-compatibility') ? '' : await checkEnvoyVersion(program, context)
   const http = httpClientOptionsFromFlags(context)
-  const client = new HttpClient(http)
+  const client = new HttpClient(withRereadToken(http, context))
   let bootstrap: string
   try {
     const agent = new AgentApi(client, context.signal)
@@ -46,7 +50,7 @@ export async function runEnvoy(context: CommandContext): Promise<number> {
       if (flags.bool('register'))
         await registerGateway(flags, agent, kind, version, role && tunnelMeta(role, agentPort))
       const proxy = await proxyOf(flags, agent, wanted)
-      const settings = settingsOf(flags, proxy)
+      const settings = { ...settingsOf(flags, proxy), renewal: tokenFileRenewal(context) }
       return { id: proxy.ID, bootstrap: await generateEnvoyBootstrapJson(context, agent, http, proxy, settings) }
     }
     if (role && !isPrinted) {
@@ -81,7 +85,7 @@ export interface EnvoySettings {
   readonly ipv6Only?: boolean
   /** Defaults to this host's addresses, for a sidecar. */
   readonly hostAddresses?: readonly string[]
-  readonly login?: Parameters<typeof buildBootstrap>[0]['login']
+  readonly renewal?: BootstrapOptions['renewal']
 }
 
 /**
@@ -128,6 +132,16 @@ function settingsOf(flags: Flags, proxy: ProxyService): EnvoySettings {
     ...(flags.bool('bootstrap') && linuxVersion() && { linux: ANY_LINUX }),
     ...(flags.bool('bootstrap') && { ipv6Only: false, hostAddresses: [] }),
   }
+}
+
+/** Makes Envoy follow the token's file, unless it is a pipe, which would block Envoy. */
+function tokenFileRenewal(context: CommandContext): BootstrapOptions['renewal'] {
+  const path = tokenFilePath(context)
+  if (!path) return undefined
+  // Links stay unresolved, because a rotation may replace them.
+  const tokenFile = resolve(path)
+  const isFollowed = !DESCRIPTOR_PATH.test(tokenFile) && statSync(tokenFile, { throwIfNoEntry: false })?.isFile()
+  return isFollowed ? { tokenFile } : undefined
 }
 
 /** Parses the `-prometheus-*` flags, which `k8s pod-init` accepts too. @throws FLAG_VALUE */

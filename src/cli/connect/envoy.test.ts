@@ -2,9 +2,9 @@
  * Tests `hanse connect envoy` up to starting Envoy: its API requests, registrations and errors.
  */
 import assert from 'node:assert/strict'
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, closeSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, relative } from 'node:path'
 import { test } from 'node:test'
 import { type CannedResponses, runCommand } from '../testing/run-command.ts'
 
@@ -52,8 +52,29 @@ test('-bootstrap prints the settings of the registered sidecar, with the xDS por
     id: 'web-sidecar-proxy',
     metadata: { namespace: 'default', partition: 'default', ...HANSE_METADATA },
   })
-  for (const part of ['"port_value": 8502', '"value": "secret"', '"tag_name": "a"', 'overload.premature_reset'])
+  for (const part of ['"port_value": 8502', '"inline_string": "secret"', '"tag_name": "a"', 'overload.premature_reset'])
     assert.ok(ran.stdout.includes(part))
+})
+
+test('Envoy follows the file that the token comes from by its absolute path, but no file descriptor', async (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'hanse-token-'))
+  const file = join(folder, 'web.token')
+  writeFileSync(file, 'secret\n')
+  const descriptor = openSync(file, 'r')
+  context.after(() => {
+    closeSync(descriptor)
+    rmSync(folder, { recursive: true })
+  })
+  const followed = async (words: readonly string[], env = {}) => {
+    const { stdout } = await bootstrap(['-sidecar-for', 'web', ...words], {}, env)
+    assert.match(stdout, /"inline_string": "secret"/)
+    const bytes = /io\.open\((.*?),/.exec(stdout)?.[1]?.match(/\d{3}/g)
+    return bytes && Buffer.from(bytes.map(Number)).toString()
+  }
+  assert.equal(await followed(['-token-file', relative('.', file)]), file)
+  assert.equal(await followed([], { CONSUL_HTTP_TOKEN_FILE: file }), file)
+  assert.equal(await followed(['-token', 'secret'], { CONSUL_HTTP_TOKEN_FILE: file }), undefined)
+  assert.equal(await followed(['-token-file', `/dev/fd/${descriptor}`]), undefined)
 })
 
 test('a memory limit adds the overload manager, which refuses requests only in a gateway', async () => {

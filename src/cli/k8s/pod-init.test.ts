@@ -92,7 +92,7 @@ test("each service of a pod logs in with its own service account's token, and po
     const text = readFileSync(file(`envoy-bootstrap-${service}.json`), 'utf8')
     // Kubernetes starts the second Envoy once the first reports ready on its own port.
     assert.match(text, new RegExp(`"port_value": ${20_600 + index}\\b`))
-    const [, token = ''] = /"x-consul-token",\s*"value": "([^"]+)"/.exec(text) ?? []
+    const token = JSON.parse(text).static_resources.secrets[0].generic_secret.secret.inline_string
     const { ServiceIdentities } = await server.client.get(ACL_TOKEN_SELF_RESOURCE, { token })
     assert.deepEqual(
       ServiceIdentities?.map((identity) => identity?.ServiceName),

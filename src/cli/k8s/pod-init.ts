@@ -282,7 +282,7 @@ async function fetchBootstrap(
         service: hasFallback ? { ...service, fallbackHost: proxy.Address } : service,
       },
       omitDeprecatedTags: false,
-      login,
+      renewal: login,
     })
   } finally {
     client.close()

@@ -53,6 +53,7 @@ const plain = (message: unknown): Json =>
 /**
  * Hanse's bootstrap without its intended differences from Consul's. Consul's sends the node in every message, has no
  * TCP keepalive to detect a dead server, backs off for up to 30 seconds before reconnecting, and reports no traffic.
+ * It has the token in the xDS stream's metadata, where Hanse has a secret.
  */
 function ours(options: BootstrapOptions): Json {
   const {
@@ -61,7 +62,11 @@ function ours(options: BootstrapOptions): Json {
     bootstrap_extensions: extensions,
     node,
     ...rest
-  } = buildBootstrap({ ...options, config: { ...options.config, ...ALL_STATS, envoy_traffic_reports: false } })
+  } = buildBootstrap({
+    ...options,
+    server: { ...options.server, token: '' },
+    config: { ...options.config, ...ALL_STATS, envoy_traffic_reports: false },
+  })
   const [server, ...clusters] = fixed?.clusters ?? []
   const { upstream_connection_options: connection, ...plainServer } = server ?? {}
   assert.ok(connection?.tcp_keepalive)
@@ -70,7 +75,7 @@ function ours(options: BootstrapOptions): Json {
   const grpc_services = services.map(({ envoy_grpc, ...service }) => {
     const { retry_policy: again, ...grpc } = envoy_grpc ?? {}
     assert.equal(again?.retry_back_off?.max_interval, '3s')
-    return { ...service, envoy_grpc: grpc }
+    return { ...service, envoy_grpc: grpc, initial_metadata: [{ key: 'x-consul-token', value: options.server.token }] }
   })
   const ads_config = { ...ads, grpc_services }
   const static_resources = { ...fixed, clusters: [plainServer, ...clusters] }
@@ -187,6 +192,16 @@ test('traffic reports add one sink, and leave the statistics and the xDS stream 
     () => buildBootstrap({ ...FRONT, config: { envoy_traffic_reports: 'no' } }),
     /envoy_traffic_reports.*expected true or false/,
   )
+})
+
+test('the ACL token is only in a secret, which Envoy redacts, however the proxy renews it', () => {
+  const login = { method: 'pods', meta: {}, bearerTokenFile: '/bearer' }
+  for (const renewal of [undefined, { tokenFile: '/token' }, login]) {
+    const made = buildBootstrap({ ...FRONT, server: { ...FRONT.server, token: TOKEN }, renewal })
+    const { secrets, ...others } = made.static_resources ?? {}
+    assert.equal(secrets?.[0]?.generic_secret?.secret?.inline_string, TOKEN)
+    assert.ok(!JSON.stringify({ ...made, static_resources: others }).includes(TOKEN))
+  }
 })
 
 test('stats sinks are configured from a URL or an environment variable', () => {

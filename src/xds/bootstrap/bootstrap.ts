@@ -12,7 +12,6 @@ import {
   SHORT_STATS_CONFIG_KEY,
   TRAFFIC_REPORTS_CONFIG_KEY,
 } from '#mesh'
-import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import { type Message, packAny } from '../messages.ts'
 import { networkFilterAccessLogs } from '../resources/access-logs.ts'
 import { upstreamTlsSocket } from '../resources/cluster.ts'
@@ -27,14 +26,13 @@ import {
 } from '../resources/render-context.ts'
 import { exactSans, hostSans } from '../resources/tls/tls.ts'
 import { TRAFFIC_REPORTS_METADATA_KEY, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
-import { deferredClusterCreationOptions, hasSharedListener } from './deferred-cluster-creation.ts'
 import {
-  BEARER_TOKEN_CLUSTER,
-  BEARER_TOKEN_INJECTOR,
-  bearerTokenReader,
-  loginGrpcMetadata,
-  type ProxyLoginSettings,
-} from './login.ts'
+  type BootstrapCredentials,
+  buildCredentials,
+  CREDENTIAL_FILE_CLUSTER,
+  type TokenRenewal,
+} from './credentials.ts'
+import { deferredClusterCreationOptions, hasSharedListener } from './deferred-cluster-creation.ts'
 import { type AppMetricsEndpoint, ENVOY_METRICS_PATH, mergedMetricsFilter } from './merged-metrics.ts'
 import { overloadManager } from './overload.ts'
 import { BootstrapSettings, type Environment, invalidSettingError } from './settings.ts'
@@ -43,7 +41,7 @@ import { buildAdminPathListener, singleEndpointCluster, toEnvoyAddress } from '.
 import { buildStatsSinks } from './stats-sinks.ts'
 import { fastStatsTagExtractors, fixedStatsTags, statsTagExtractors, withLessBacktracking } from './stats-tags.ts'
 import { READY_CLUSTER, terminationHookFilters, terminationHookRoutes } from './termination-hooks.ts'
-import { addCredentialsFilter, type GrpcAuthMetadata, trafficStatsSink } from './traffic-reports.ts'
+import { TRAFFIC_STATS_SINK } from './traffic-reports.ts'
 
 /** The xDS server that a proxy connects to. */
 export interface XdsServer {
@@ -72,8 +70,8 @@ export interface BootstrapOptions {
   /** The catalog node that the proxy is registered on, if that node is not the xDS server's own node. */
   readonly node?: string
   readonly server: XdsServer
-  /** Auth method settings with which the server can get a new ACL token for the proxy if the original token is lost. */
-  readonly login?: ProxyLoginSettings
+  /** Without it, the proxy is cut off from its server once `server.token` is deleted or has expired. */
+  readonly renewal?: TokenRenewal
   /**
    * The address of Envoy's admin interface, or the path of its Unix socket. Only the user that runs Envoy can open that
    * socket.
@@ -158,7 +156,8 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
   const shown = adminPathListeners(options, settings)
   const reports = settings.flag(TRAFFIC_REPORTS_CONFIG_KEY) ?? true
   const { sinks: ownSinks, clusters: sinkClusters } = buildStatsSinks(settings, proxyId)
-  const sinks = reports ? [...ownSinks, trafficStatsSink(credentialsOf(options))] : ownSinks
+  const sinks = reports ? [...ownSinks, TRAFFIC_STATS_SINK] : ownSinks
+  const credentials = buildCredentials(options.server.token, options.renewal)
   const overload_manager = overloadManager(environment, options.isPublic ?? false)
   const listeners: readonly Listener[] = [
     // Probes and metrics must work under overload.
@@ -215,20 +214,21 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
     static_resources: {
       clusters: [
         // Envoy requires an SDS cluster to precede the clusters that use it.
-        ...bearerTokenClusters(options),
-        serverCluster(options, reports, settings.flag(SHARED_CONNECTION_CONFIG_KEY) ?? true),
+        ...credentialFileClusters(options, credentials),
+        serverCluster(options, credentials, (settings.flag(SHARED_CONNECTION_CONFIG_KEY) ?? true) || !reports),
         ...localClusters(options, new Set(shown.map(({ cluster }) => cluster))),
         ...sinkClusters,
         ...settings.messages('envoy_extra_static_clusters_json'),
       ],
       ...(listeners.length === 0 ? {} : { listeners }),
+      ...(credentials.secrets.length > 0 && { secrets: credentials.secrets }),
     },
     ...(sinks.length === 0 ? {} : { stats_sinks: sinks }),
     stats_config: settings.message('envoy_stats_config_json') ?? statsConfig(options, settings),
     ...(flush === undefined ? {} : { stats_flush_interval: flush }),
     ...(tracing === undefined ? {} : { tracing }),
     ...deferredClusterCreationOptions(config, hasShortStats(settings)),
-    dynamic_resources: dynamicResources(options),
+    dynamic_resources: DYNAMIC_RESOURCES,
   }
 }
 
@@ -247,12 +247,7 @@ const fromServer = { ads: {}, initial_fetch_timeout: '0s', resource_api_version:
  */
 const RECONNECT_BACKOFF = { base_interval: '0.5s', max_interval: '3s' } as const
 
-const credentialsOf = ({ server, login }: BootstrapOptions): GrpcAuthMetadata => [
-  { key: TOKEN_METADATA_KEY, value: server.token },
-  ...(login ? loginGrpcMetadata(login) : []),
-]
-
-const dynamicResources = (options: BootstrapOptions): Bootstrap['dynamic_resources'] => ({
+const DYNAMIC_RESOURCES: Bootstrap['dynamic_resources'] = {
   lds_config: fromServer,
   cds_config: fromServer,
   ads_config: {
@@ -261,13 +256,10 @@ const dynamicResources = (options: BootstrapOptions): Bootstrap['dynamic_resourc
     // Send Envoy's `node` message only once per stream, because the message is about 50 kB.
     set_node_on_first_message_only: true,
     grpc_services: [
-      {
-        initial_metadata: credentialsOf(options),
-        envoy_grpc: { cluster_name: XDS_SERVER_CLUSTER, retry_policy: { retry_back_off: RECONNECT_BACKOFF } },
-      },
+      { envoy_grpc: { cluster_name: XDS_SERVER_CLUSTER, retry_policy: { retry_back_off: RECONNECT_BACKOFF } } },
     ],
   },
-})
+}
 
 /**
  * Routes for consul-dataplane's lifecycle endpoints. Kubernetes Jobs call the shutdown endpoint when they finish, and
@@ -360,28 +352,25 @@ const UPSTREAM_CODEC = {
 const CONNECTION_PER_STREAM = { common_http_protocol_options: { max_requests_per_connection: 1 } }
 
 /** The endpoint receives no request, but Envoy runs a cluster's filters only after it has selected one. */
-function bearerTokenClusters({ login, admin }: BootstrapOptions): Cluster[] {
-  if (!login) return []
-  const http = { http_filters: [bearerTokenReader(login), UPSTREAM_CODEC] }
-  return [singleEndpointCluster('admin', endpointAt(admin), { name: BEARER_TOKEN_CLUSTER, protocol: 'http', http })]
+function credentialFileClusters({ admin }: BootstrapOptions, { fileReader }: BootstrapCredentials): Cluster[] {
+  if (!fileReader) return []
+  const http = { http_filters: [fileReader, UPSTREAM_CODEC] }
+  return [singleEndpointCluster('admin', endpointAt(admin), { name: CREDENTIAL_FILE_CLUSTER, protocol: 'http', http })]
 }
 
-function serverCluster(options: BootstrapOptions, reports: boolean, sharesConnection: boolean): Cluster {
-  const {
-    server: { at, tls },
-    login,
-  } = options
-  const filters = [
-    ...(login ? [BEARER_TOKEN_INJECTOR] : []),
-    ...(reports ? [addCredentialsFilter(credentialsOf(options))] : []),
-  ]
+function serverCluster(
+  options: BootstrapOptions,
+  { filters }: BootstrapCredentials,
+  sharesConnection: boolean,
+): Cluster {
+  const { at, tls } = options.server
   return singleEndpointCluster('xdsServer', endpointAt(at), {
     name: XDS_SERVER_CLUSTER,
     discovery: DISCOVERY,
     protocol: 'grpc',
     linux: options.linux,
     http: {
-      ...(reports && !sharesConnection && CONNECTION_PER_STREAM),
+      ...(!sharesConnection && CONNECTION_PER_STREAM),
       ...(filters.length > 0 && { http_filters: [...filters, UPSTREAM_CODEC] }),
     },
     transport_socket: tls && serverTls(tls),
