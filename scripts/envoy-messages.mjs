@@ -81,6 +81,7 @@ const NEWER_FIELDS = {
     'repeated common.set_filter_state.v3.FilterStateValue on_downstream_tls_handshake = 2;',
   ],
   'envoy/extensions/transport_sockets/tls/v3/tls.proto': ['message UpstreamTlsContext {', 'bool auto_host_sni = 6;'],
+  'envoy/type/tracing/v3/custom_tag.proto': ['Metadata metadata = 5;', 'string value = 6;'],
   'envoy/extensions/wasm/v3/wasm.proto': [
     'bool fail_open = 5;',
     'enum FailurePolicy { UNSPECIFIED = 0; FAIL_CLOSED = 2; FAIL_OPEN = 3; } FailurePolicy failure_policy = 7;',

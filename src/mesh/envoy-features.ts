@@ -106,6 +106,8 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
     handshakeFilters: since(1, 37),
     /** The Lua filter can drain a connection, which moves HTTP clients off a retained filter chain. */
     gracefulReconnect: since(1, 37),
+    /** A span's tag can be a format string. */
+    formatsSpanTags: since(1, 38),
     /** The size of one HTTP/2 header and the rate of cancelled streams have limits that can be set. */
     http2Limits: since(1, 40),
     /** Envoy's HTTP/2 codec is nghttp2 instead of oghttp2. */

@@ -18,6 +18,7 @@ import { readScenario, replay, SCENARIOS, type Scenario } from './testing/scenar
  * - Hanse sends exposed gRPC checks over HTTP/2 regardless of the application's protocol, and also accepts them from
  *   the sidecar's own address, the source of same-host calls.
  * - Hanse's gateways serve a host whatever port the Host header has.
+ * - Hanse's default log format omits a request's query.
  * - Hanse rediscovers the gateways of other datacenters after they move.
  */
 function expected(scenario: Scenario, kind: BaseResourceKind): readonly object[] {
@@ -45,6 +46,7 @@ function expected(scenario: Scenario, kind: BaseResourceKind): readonly object[]
   if (scenario.name === 'ingress-http' && kind === 'routes') {
     return JSON.parse(JSON.stringify(resources).replace('"api.example.com:8080"', '$&,"api.example.com:*"'))
   }
+  if (scenario.name === 'access-logs-default') return withoutLoggedQueries(resources)
   if (scenario.name === 'inbound-l7-permissions') return withoutEarlierAllow(resources)
   if (scenario.name === 'inbound-expose-checks') return withGrpcCheck(resources, kind)
   if (scenario.name !== 'api-gateway-two-hosts' || kind !== 'routes') return resources
@@ -72,6 +74,13 @@ function withOutboundRds(recorded: Recorded): Recorded {
 /** Consul's terminating gateways time out a request after 15 s, regardless of the caller's route timeout. */
 const withoutDefaultTimeouts = (routes: readonly object[]): readonly object[] =>
   JSON.parse(JSON.stringify(routes), (key, value) => (key === 'route' ? { ...NO_TIMEOUTS, ...value } : value))
+
+const withoutLoggedQueries = (resources: readonly object[]): readonly object[] =>
+  JSON.parse(JSON.stringify(resources), (_, value) =>
+    value?.http_filters
+      ? JSON.parse(JSON.stringify(value).replace('%REQ(X-ENVOY-ORIGINAL-PATH?:PATH)%', '%PATH(NQ:ORIG_OR_PATH)%'))
+      : value,
+  )
 
 /** Consul excludes the requests of an earlier allow from a later allow, which changes no decision. */
 const withoutEarlierAllow = (resources: readonly object[]): readonly object[] =>

@@ -14,6 +14,7 @@ import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 
 const LOOPBACK = '127.0.0.1'
+const QUERY = 'access_token=a-secret&custom=a-secret'
 const bed = new TestBed()
 let datacenter: Datacenter
 let api: Envoy
@@ -82,24 +83,32 @@ after(async () => {
   collector.close()
 })
 
-test("both sidecars send spans of the application's trace, under their services' names", async () => {
+test("both sidecars send spans of the application's trace, under their services' names and without the query", async () => {
   const trace = '0af7651916cd43dd8448eb211c80319c'
   await eventually('the collector has spans of both services', async () => {
-    assert.match(await get(upstream, '/', { traceparent: `00-${trace}-b7ad6b7169203331-01` }), new RegExp(trace))
+    assert.match(
+      await get(upstream, `/traced?${QUERY}`, { traceparent: `00-${trace}-b7ad6b7169203331-01` }),
+      new RegExp(trace),
+    )
     const bodies = exported.filter((body) => body.includes(Buffer.from(trace, 'hex')))
     const services = bodies.map((body) => /service\.name.{4}(api|web)/s.exec(body.toString('latin1'))?.[1])
     assert.deepEqual([...new Set(services)].sort(), ['api', 'web'])
   })
+  const spans = Buffer.concat(exported).toString('latin1')
+  assert.ok(spans.includes(`http://${LOOPBACK}:${upstream}/traced`))
+  assert.doesNotMatch(spans, /a-secret/)
 })
 
 test('health checks on an exposed path start no trace', async () => {
   assert.equal(await get(exposed, '/health'), 'untraced')
 })
 
-test('both sidecars log each request', async () => {
-  await get(upstream, '/logged')
-  for (const { program } of [api, web])
+test('both sidecars log each request, without the query', async () => {
+  await get(upstream, `/logged?${QUERY}`)
+  for (const { program } of [api, web]) {
     await eventually('Envoy logs', () => assert.match(program.output, /"path":"\/logged"/))
+    assert.doesNotMatch(program.output, /a-secret/)
+  }
 })
 
 test('tracing and access logs in proxy-defaults replace those of the server', async () => {

@@ -63,8 +63,11 @@ test('running pods write access logs and send spans once the Helm values are set
     await page.run('enable', clusters, { change })
   }
 
-  const path = `/?trace=${randomBytes(8).toString('hex')}`
-  const call = traffic.market.exec(WEB, `node /app/call.ts 'http://${traffic.host('bank/payments', 'dc2')}${path}'`)
+  const path = `/${randomBytes(8).toString('hex')}`
+  const call = traffic.market.exec(
+    WEB,
+    `node /app/call.ts 'http://${traffic.host('bank/payments', 'dc2')}${path}?trace'`,
+  )
   const ends = [
     { namespace: traffic.market, service: 'web', receiver: receivers[0]! },
     { namespace: traffic.bank, service: 'payments', receiver: receivers[1]! },

@@ -7,9 +7,10 @@ import type { Listener } from './kinds.ts'
 
 type AccessLog = Message<'envoy.config.accesslog.v3.AccessLog'>
 type Format = Message<'envoy.config.core.v3.SubstitutionFormatString'>
+type JsonFormat = Readonly<Record<string, string>>
 
 /** The default log format: Envoy's default fields, as JSON. */
-const DEFAULT_JSON_FORMAT: Readonly<Record<string, string>> = {
+const DEFAULT_JSON_FORMAT: JsonFormat = {
   authority: '%REQ(:AUTHORITY)%',
   bytes_received: '%BYTES_RECEIVED%',
   bytes_sent: '%BYTES_SENT%',
@@ -36,9 +37,18 @@ const DEFAULT_JSON_FORMAT: Readonly<Record<string, string>> = {
   x_forwarded_for: '%REQ(X-FORWARDED-FOR)%',
 }
 
-/** Returns the access log for a filter's connections or requests; empty if logging is disabled. */
-export const networkFilterAccessLogs = (logs: AccessLogs): readonly AccessLog[] =>
-  logs.Enabled ? [{ name: 'Consul Listener Filter Log', typed_config: loggerOf(logs) }] : []
+/** A request's path without its query. Any parameter may be a token, and only the last hop could know which. */
+export const PATH_WITHOUT_QUERY = '%PATH(NQ:ORIG_OR_PATH)%'
+/** TCP proxies have no path, and keep the other format, because a change would close their connections. */
+const REQUEST_JSON_FORMAT = { ...DEFAULT_JSON_FORMAT, path: PATH_WITHOUT_QUERY }
+
+/** Returns the access log for TCP connections, or for the admin interface; empty if logging is disabled. */
+export const networkFilterAccessLogs = (logs: AccessLogs, fields = DEFAULT_JSON_FORMAT): readonly AccessLog[] =>
+  logs.Enabled ? [{ name: 'Consul Listener Filter Log', typed_config: loggerOf(logs, fields) }] : []
+
+/** Returns the access log for HTTP requests; empty if logging is disabled. */
+export const requestAccessLogs = (logs: AccessLogs): readonly AccessLog[] =>
+  networkFilterAccessLogs(logs, REQUEST_JSON_FORMAT)
 
 /** The name of the log from listenerAccessLogs(). */
 export const LISTENER_LOG_NAME = 'Consul Listener Log'
@@ -51,14 +61,14 @@ export const listenerAccessLogs = (logs: AccessLogs): Pick<Listener, 'access_log
           {
             name: LISTENER_LOG_NAME,
             filter: { response_flag_filter: { flags: ['NR'] } },
-            typed_config: loggerOf(logs),
+            typed_config: loggerOf(logs, DEFAULT_JSON_FORMAT),
           },
         ],
       }
     : {}
 
-function loggerOf(logs: AccessLogs): AnyMessage {
-  const log_format = formatOf(logs)
+function loggerOf(logs: AccessLogs, defaultFields: JsonFormat): AnyMessage {
+  const log_format = formatOf(logs, defaultFields)
   if (logs.Type === 'file') {
     return packAny('envoy.extensions.access_loggers.file.v3.FileAccessLog', { path: logs.Path, log_format })
   }
@@ -67,10 +77,10 @@ function loggerOf(logs: AccessLogs): AnyMessage {
     : packAny('envoy.extensions.access_loggers.stream.v3.StdoutAccessLog', { log_format })
 }
 
-function formatOf({ JSONFormat, TextFormat }: AccessLogs): Format {
+function formatOf({ JSONFormat, TextFormat }: AccessLogs, defaultFields: JsonFormat): Format {
   // End the format with a newline, because Envoy does not append one.
   if (TextFormat !== '') return { text_format_source: { inline_string: TextFormat.replace(/\n?$/, '\n') } }
-  return { json_format: tryParseJsonObject(JSONFormat) ?? DEFAULT_JSON_FORMAT }
+  return { json_format: tryParseJsonObject(JSONFormat) ?? defaultFields }
 }
 
 /** Parses a JSON object; returns undefined for anything else. */

@@ -4,7 +4,7 @@
 import type { AccessLogs } from '#codec'
 import type { ProxyConfig } from '#mesh'
 import { type AnyMessage, type Message, typeUrlOf } from '../messages.ts'
-import { listenerAccessLogs, networkFilterAccessLogs } from './access-logs.ts'
+import { listenerAccessLogs, networkFilterAccessLogs, requestAccessLogs } from './access-logs.ts'
 import { FIELD_KB } from './hops.ts'
 import { isExposedPathListener } from './inbound/pod-listeners.ts'
 import type { Cluster, Filter, FilterChain, HttpFilter, Listener, ProxyResources } from './kinds.ts'
@@ -96,7 +96,7 @@ function withSettings(listener: Listener, context: SettingsContext, maxHeadersKb
   const logged = logs.length === 0 ? {} : { access_log: logs }
   const tracing = settings.tracing ?? (isExposedPathListener(listener) ? undefined : settings.meshTracing)
   const manager: HttpConnectionManagerConfig = {
-    ...logged,
+    ...(logs.length > 0 && { access_log: requestAccessLogs(settings.accessLogs) }),
     ...(tracing ? { tracing } : {}),
   }
   if (Object.keys(manager).length === 0 && maxHeadersKb <= 0) return listener

@@ -6,9 +6,9 @@
 import { isIP } from 'node:net'
 import { errorMessageOf, formatHostPort, type HostPort } from '#base'
 import { AccessLogs } from '#codec'
-import type { ProxyConfig } from '#mesh'
+import type { EnvoyFeatures, ProxyConfig } from '#mesh'
 import { packAny } from '../messages.ts'
-import { tryParseJsonObject } from './access-logs.ts'
+import { PATH_WITHOUT_QUERY, tryParseJsonObject } from './access-logs.ts'
 import { buildCluster, inlineEndpoints } from './cluster.ts'
 import type { Cluster } from './kinds.ts'
 import type { ProxyTelemetry } from './listener-settings.ts'
@@ -29,6 +29,12 @@ const COLLECTOR_CLUSTER = 'hanse_otlp_collector'
 const OWN_TRACING_KEYS = ['envoy_listener_tracing_json', 'envoy_tracing_json']
 const TRACING = 'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager.Tracing'
 
+/** Replaces Envoy's own tag, which has the query. */
+const URL_WITHOUT_QUERY = {
+  tag: 'http.url',
+  value: `%REQ(X-FORWARDED-PROTO)%://%REQ(:AUTHORITY)%${PATH_WITHOUT_QUERY}`,
+}
+
 /** Reads `service.name` from the variable that the injector sets, so that all services can share a listener. */
 const FROM_ENVIRONMENT = {
   name: 'envoy.tracers.opentelemetry.resource_detectors.environment',
@@ -42,7 +48,7 @@ const FROM_ENVIRONMENT = {
 export function resolveTelemetry(
   config: ProxyConfig,
   defaults: TelemetryDefaults | undefined,
-  { isFallback, messages, onProblem }: RenderContext,
+  { envoy, isFallback, messages, onProblem }: RenderContext,
 ): ProxyTelemetry {
   const { AccessLogs: own, Config } = config
   if (isFallback) return { accessLogs: { ...own, Enabled: false } }
@@ -54,7 +60,7 @@ export function resolveTelemetry(
   const tracing = Config['envoy_listener_tracing_json']
   if (typeof tracing !== 'string' || tracing === '') {
     const tracer = Config['envoy_tracing_json'] ? { hasBootstrapTracer: true as const } : {}
-    return { accessLogs, ...tracer, ...buildDefaultTracing(config, defaults) }
+    return { accessLogs, ...tracer, ...buildDefaultTracing(config, defaults, envoy) }
   }
   try {
     return { accessLogs, tracing: messages.read(TRACING, tracing) }
@@ -71,6 +77,7 @@ export function resolveTelemetry(
 function buildDefaultTracing(
   { Kind, Service, Config }: ProxyConfig,
   defaults: TelemetryDefaults | undefined,
+  envoy: EnvoyFeatures,
 ): Pick<ProxyTelemetry, 'meshTracing' | 'collector'> | undefined {
   if (!defaults?.tracing || Kind === 'mesh-gateway' || OWN_TRACING_KEYS.some((key) => Config[key])) return undefined
   const { collector, samplingPercent } = defaults.tracing
@@ -80,8 +87,9 @@ function buildDefaultTracing(
     grpc_service: { envoy_grpc: { cluster_name: COLLECTOR_CLUSTER, authority }, timeout: '5s' },
   })
   const provider = { name: 'envoy.tracers.opentelemetry', typed_config }
+  const url = envoy.formatsSpanTags ? { custom_tags: [URL_WITHOUT_QUERY] } : { max_path_tag_length: 0 }
   return {
-    meshTracing: { random_sampling: { value: samplingPercent }, provider },
+    meshTracing: { random_sampling: { value: samplingPercent }, provider, ...url },
     collector: collectorCluster(collector),
   }
 }
