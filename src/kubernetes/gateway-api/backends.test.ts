@@ -62,7 +62,7 @@ test("a route to a Service's second port calls that port, which a config entry c
   const { target, problem, fitsEntry } = resolve({ name: 'api', port: 90 })
   assert.deepEqual([target.Port, target.PortName, problem, fitsEntry], [90, '90', undefined, false])
   const wrong = resolve({ name: 'api', port: 91 })
-  assert.deepEqual([wrong.target.Service, wrong.target.Port, wrong.problem?.reason], ['shop_api', 0, 'BackendNotFound'])
+  assert.deepEqual([wrong.target.Service, wrong.target.Port, wrong.problem?.reason], ['', 0, 'BackendNotFound'])
 })
 
 test("a tenant's Gateway cannot take the identity of a service in the default namespace", () => {

@@ -189,16 +189,13 @@ export function createBackendResolver(objects: BackendResolverInputs): BackendRe
     // Service selects.
     const Record = isElsewhere ? '' : `${namespace}/${service.metadata.name}${isQualified ? '' : '/flat'}`
     const ports = tcpPortsOf(service)
-    // For compatibility with earlier Hanse versions, also match `targetPort`, and use the main port if nothing matches.
     const found = ports.find((each) => each.port === port) ?? ports.find((each) => each.targetPort === port)
-    const isWrong = found === undefined && port !== undefined && ports.length > 0
+    if (found === undefined && port !== undefined && ports.length > 0)
+      return invalid('BackendNotFound', `${what} has no port ${port}`)
     return {
       target: GatewayTarget.of({ Service, Record, ...(port !== undefined && portFields(found)) }),
       ...{ service, port: found ?? ports[0] },
       fitsEntry: naming.hasFlatNames || found === undefined || found === ports[0],
-      ...(isWrong && {
-        problem: unresolved('BackendNotFound', `${what} has no port ${port}; requests go to its main port`),
-      }),
     }
   }
 }

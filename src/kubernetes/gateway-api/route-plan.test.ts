@@ -181,13 +181,20 @@ test('a route that Envoy would reject, or with a field that is not implemented, 
 test('a route with an unsupported field that restricts nothing is served, and its status names the field', () => {
   const rules: readonly (readonly [object, RegExp])[] = [
     [{ sessionPersistence: { type: 'Cookie' } }, /FieldsIgnored: ignored fields: spec.rules\[0].sessionPersistence$/],
-    [{ backendRefs: [{ name: 'cart', port: 9000 }] }, /^ResolvedRefs BackendNotFound: .* has no port 9000/],
   ]
   for (const [rule, reason] of rules) {
     const plan = planned({ httpRoutes: [route([{ ...TO_CART, ...rule }])], services: [service('shop', 'cart')] })
     assert.deepEqual(namesOf(plan), ['api-gateway/api', 'http-route/shop.cart'])
     assert.match(wrongWith(plan)?.join() ?? '', reason)
   }
+})
+
+test('a backend with a port that its Service lacks gets no request', () => {
+  const httpRoutes = [route([{ backendRefs: [{ name: 'cart', port: 9000 }] }])]
+  const plan = planned({ httpRoutes, services: [service('shop', 'cart')] })
+  assert.match(wrongWith(plan)?.join() ?? '', /^ResolvedRefs BackendNotFound: .* has no port 9000$/)
+  assert.equal(plan.routes[0]?.record?.Rules?.[0]?.Backends?.[0]?.Target.Service, '')
+  assert.doesNotMatch(JSON.stringify(plan.entries), /"Name":"cart"/)
 })
 
 test('header values are literal text, a timeout of zero is none, and retries are configured', () => {
