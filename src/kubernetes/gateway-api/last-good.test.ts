@@ -171,6 +171,8 @@ test('a fallback does not serve what the edit or a revoked grant withdraws', () 
   assert.deepEqual(narrowed.hostnames, ['b.test'])
   const protectedRule = { ...to('v1'), filters: [{ type: 'ExternalAuth', externalAuth: {} }] }
   assert.deepEqual(after({}, { route: { rules: [protectedRule, to('v2')] } }).backends, [undefined, 'v2'])
+  const rejected = after({}, { route: { rules: [protectedRule] }, rejection: 'too new' })
+  assert.deepEqual([rejected.backends, rejected.sources[1]], [[undefined], ''])
   assert.equal(after({ route: { rules: [to('v1'), to('admin')] } }, { route: { rules } }).backends, undefined)
 })
 

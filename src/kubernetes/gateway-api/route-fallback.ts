@@ -9,7 +9,7 @@ import { GATEWAY_API_LIMITS, intersectHostnames, ROUTE_KINDS } from '#mesh'
 import { decodeSource, encodeSource, fallbackCondition, type SourceLookup } from './last-good.ts'
 import { type Condition, createCondition } from './objects.ts'
 import { type RoutePlan, routeIdOf } from './planned-route.ts'
-import { routeFiltersOf } from './route-access.ts'
+import { hasAccessFilter, routeFiltersOf } from './route-access.ts'
 import { unsupportedRouteFields, unsupportedRuleFields } from './route-fields.ts'
 import type { Route } from './route-objects.ts'
 import type { RouteParent } from './route-parents.ts'
@@ -52,7 +52,9 @@ export function planRoutesWithFallback(
     const fallback = fallbacks.get(routeIdOf(plan))
     if (fallback) return withFallbackStatus(withSource(plan), fallback)
     const rejection = stored.editRejectionOf(routeIdOf(plan), encodeSource(plan.route))
-    return rejection === undefined ? withSource(plan) : { ...applyServerRejection(plan, rejection), record: undefined }
+    if (rejection === undefined) return withSource(plan)
+    // The record sync stores a protected route that is rejected again with failing rules.
+    return { ...applyServerRejection(plan, rejection), record: hasAccessFilter(plan.route) ? plan.record : undefined }
   })
   return { ...result, routes }
 }

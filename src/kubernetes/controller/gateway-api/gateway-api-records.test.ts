@@ -112,6 +112,29 @@ test('the servers', { timeout: 60_000 }, async (context) => {
     },
   )
 
+  await context.test('get failing rules in place of a protected route that they reject', async () => {
+    const route = (Port: number, Hostnames: string[]) => {
+      const Matches = [{ Path: { Type: 'prefix', Value: `/admin-${Port}` } }]
+      const Access = { JWT: [{ Providers: [{ Name: 'login' }] }], Weights: [1] }
+      const Rules = [{ Matches, Access, Backends: [{ Target: { Service: 'admin', Port } }] }]
+      const json = { ID: 'HTTPRoute/a/admin', Kind: 'HTTPRoute', Namespace: 'a', Name: 'admin', Hostnames, Rules }
+      return KubernetesRoute.fromJson(json, '', { unknownKeys: 'refuse' })
+    }
+    const sync = new GatewayApiRecordSync()
+    for (const [record, path, backends] of [
+      [route(70_000, []), '/admin-70000', 0],
+      [route(80, []), '/admin-80', 1],
+      [route(81, ['not a name']), '/admin-80', 0],
+    ] as const) {
+      await sync.read(client)
+      await sync.write(client, { gateways: [], routes: [record] })
+      await sync.read(client)
+      const [rule] = sync.records.routes.get(record.ID)?.Rules ?? []
+      assert.deepEqual([rule?.Matches?.[0]?.Path.Value, rule?.Backends?.length ?? 0], [path, backends])
+      assert.equal(sync.rejectionOf(record) === undefined, backends > 0)
+    }
+  })
+
   await context.test('know the services on machines and the names of resolvers', async () => {
     const Redirect = { Service: 'api', Datacenter: 'dc2' }
     await client.expect('PUT', '/v1/config', { body: { Kind: 'service-resolver', Name: 'remote', Redirect } })

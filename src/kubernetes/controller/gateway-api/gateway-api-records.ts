@@ -7,6 +7,7 @@ import { clientError, type HttpClient } from '#client'
 import { KubernetesGateway, KubernetesRoute } from '#codec'
 import { GATEWAY_API_LIMITS } from '#mesh'
 import { sourceGeneration } from '../../gateway-api/last-good.ts'
+import { withFailingRules } from '../../gateway-api/route-access.ts'
 import type { StoredRecords } from '../../gateway-api/unknown-kinds.ts'
 import { RECORD_APIS } from '../../record-apis.ts'
 
@@ -44,13 +45,18 @@ const gatewayText = (gateway: KubernetesGateway): string => {
   return textOf(KubernetesGateway.toJson({ ...gateway, Certificates }))
 }
 
+function routePutOf(route: KubernetesRoute): Change {
+  const json = KubernetesRoute.toJson(route)
+  return { table: 'Routes', key: route.ID, json, text: textOf(json), record: route }
+}
+
+const isRejection = (error: unknown): error is Error =>
+  clientError.is(error, 'API_STATUS') && REJECTED.includes(error.facts['statusCode'])
+
 const putsOf = ({ gateways, routes }: DesiredGatewayApiRecords): readonly Change[] => [
   // Write route records before gateway records. As soon as a gateway has a record, the gateway stops using this
   // controller's config entries, so its route records must already exist.
-  ...routes.map((route): Change => {
-    const json = KubernetesRoute.toJson(route)
-    return { table: 'Routes', key: route.ID, json, text: textOf(json), record: route }
-  }),
+  ...routes.map(routePutOf),
   ...gateways.map((gateway): Change => {
     const json = KubernetesGateway.toJson(gateway)
     return {
@@ -171,7 +177,7 @@ export class GatewayApiRecordSync {
       await this.#apply(client, batch)
       for (const change of batch) this.#rejected.delete(idOf(change))
     } catch (error) {
-      if (!clientError.is(error, 'API_STATUS') || !REJECTED.includes(error.facts['statusCode'])) throw error
+      if (!isRejection(error)) throw error
       const half = Math.ceil(batch.length / 2)
       if (batch.length > 1) {
         for (const part of [batch.slice(0, half), batch.slice(half)]) await this.#applyAccepted(client, part)
@@ -186,10 +192,28 @@ export class GatewayApiRecordSync {
           continue
         }
         this.#rejected.set(`${table}/${key}`, { text, error })
-        // Delete the rejected route's previous record, because it may have a backend that is no longer permitted.
-        if (table === 'Routes' && this.#stored?.Routes.has(key)) await this.#apply(client, [{ table, key, text: '' }])
+        if (record && 'ID' in record) await this.#withdraw(client, record)
       }
     }
+  }
+
+  /**
+   * Removes a rejected route's previous record, because it may have a backend that is no longer permitted. A protected
+   * route leaves failing rules, its own or else the previous ones, so that no other route serves its requests.
+   */
+  async #withdraw(client: HttpClient, route: KubernetesRoute): Promise<void> {
+    const previous = this.#records.routes.get(route.ID)
+    const versions = route.Rules?.some(({ Access }) => Access) ? [route, ...(previous ? [previous] : [])] : []
+    for (const version of versions) {
+      const put = routePutOf({ ...withFailingRules(version), Source: '' })
+      try {
+        if (this.#stored?.Routes.get(route.ID) !== put.text) await this.#apply(client, [put])
+        return
+      } catch (error) {
+        if (!isRejection(error)) throw error
+      }
+    }
+    if (previous) await this.#apply(client, [{ table: 'Routes', key: route.ID, text: '' }])
   }
 
   /** Whether a rejected record is an edit, rather than the last good spec that was planned in place of one. */
