@@ -189,13 +189,14 @@ test('a secondary does not receive an extension that it does not know, and a req
     Name: 'builtin/ext-authz',
     Arguments: { Config: { GrpcService: { Target: { URI: '127.0.0.1:1' } } } },
   }
+  const optional = { ...authz, Arguments: { Config: { ...authz.Arguments.Config, StatusOnError: '200' } } }
   const required = (extension: object) => ({ ...extension, Required: true })
   const stored = {
-    db: [lua, authz],
+    db: [lua, optional],
     edge: [required(gateway)],
     open: [gateway],
     tcp: [required(authz)],
-    web: [required(authz)],
+    web: [authz],
   }
   for (const [Name, EnvoyExtensions] of Object.entries(stored))
     await write({ Kind: 'service-defaults', Name, Protocol: Name === 'tcp' ? 'tcp' : 'http', EnvoyExtensions })
@@ -211,7 +212,7 @@ test('a secondary does not receive an extension that it does not know, and a req
   assert.deepEqual([gateways(old), gateways(current)], [['open'], ['edge', 'open']])
   assert.partialDeepStrictEqual(
     defaults(current).map((each) => each.EnvoyExtensions),
-    Object.values(stored),
+    Object.values({ ...stored, web: [required(authz)] }),
   )
   assert.match(problems().join(), /"edge" sets EnvoyExtensions \(api-gateway\)/)
 })

@@ -99,12 +99,14 @@ export {
 } from './envoy-features.ts'
 export { BOOTSTRAP_ENVOY_VERSIONS, ENVOY_VERSIONS, isVersionAtLeast } from './envoy-versions.ts'
 export { meshError } from './errors.ts'
+export * from './extensions/direction.ts'
 export {
   LAMBDA_ARN_PATTERN,
   type ParsedExtension,
   parseExtension,
   targetsOutboundListeners,
 } from './extensions/parse-extension.ts'
+export * from './extensions/required.ts'
 export * from './gateway-api/access.ts'
 export { withoutGeneratedEntries } from './gateway-api/entry-routes.ts'
 export {

@@ -19,6 +19,7 @@ import {
   clusterOfInstance,
   createRouteTargetResolver,
   distinctClusters,
+  findSkippedGatewayExtension,
   type IngressConfig,
   type IngressPlan,
   ingressHostNames,
@@ -94,9 +95,12 @@ export class IngressWatch {
       }),
     )
     const context = { datacenter, trustDomain, proxy, defaults, node }
-    const plan = this.#plan.get([trustDomain, proxy, defaults, node, key], (tx) =>
-      planOf(tx, kind, context, allows, this.#factory.here),
-    )
+    const plan = this.#plan.get([trustDomain, proxy, defaults, node, key], (tx) => {
+      const skipped = findSkippedGatewayExtension(configEntrySourceForReads(tx), proxy)
+      return skipped
+        ? { listeners: [], certificates: [], queries: [], unsupported: [skipped] }
+        : planOf(tx, kind, context, allows, this.#factory.here)
+    })
     this.#leafs.keepOnly([proxy.Service])
     const domains = altDomain ? [domain, altDomain] : [domain]
     const hostNames = this.#hostNames.get([plan], () =>

@@ -1,12 +1,13 @@
 /**
  * Decides whether a proxy may call a route's backend that has no sidecar to enforce intentions.
  */
-import { checkEnforcedIntention, readEgressMode } from '#endpoints'
-import type { UpstreamContext } from '#mesh'
+import { checkEnforcedIntention, configEntrySourceForReads, readEgressMode } from '#endpoints'
+import { findServiceGuard, type UpstreamContext } from '#mesh'
 import type { ReadTx } from '#state'
 
 /**
- * Returns the decision for each backend. L7 permissions and JWTs count as a deny, because nothing would check them.
+ * Returns the decision for each backend. L7 permissions, JWTs and required extensions count as a deny, because nothing
+ * would check them.
  *
  * @param parent - the Service that a sidecar's application has called; undefined for a gateway
  */
@@ -16,7 +17,8 @@ export const plaintextCallPredicate =
     const source = parent === undefined ? proxy.Service : proxy.Proxy.DestinationServiceName
     const isAllowed = (destination: string) => {
       const { allowed, intention } = checkEnforcedIntention(tx, { source, destination, datacenter, defaultAllow })
-      return allowed && !intention?.JWT
+      const guard = findServiceGuard(configEntrySourceForReads(tx).get('service-defaults', destination))
+      return allowed && !intention?.JWT && !guard
     }
     // A namespace's label applies only to its sidecars.
     const isMeshOnly = readEgressMode(tx, parent === undefined ? { ...proxy, Meta: null } : proxy) === 'enforce'

@@ -76,3 +76,46 @@ test('a terminating gateway does not call the synced instances that are outside 
   const { proxyConfig } = await proxies.get({ id: 'egress' }, watchOptions(''))
   assert.deepEqual(new Set(JSON.stringify(proxyConfig).match(/10\.9\.0\.\d/g)), new Set(['10.9.0.1']))
 })
+
+test('a gateway closes what a required extension that it does not apply would guard', async (context) => {
+  const datacenters = await federation(['dc1'])
+  const dc1 = datacenters.of('dc1')
+  const { proxies } = proxyWatcherFor(dc1)
+  context.after(() => {
+    proxies.close()
+    return datacenters.close()
+  })
+  const put = (entry: object) =>
+    dc1.state.write((tx) => tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue({ ...entry }))))
+  const Arguments = { Config: { GrpcService: { Target: { URI: '127.0.0.1:1' } } } }
+  const guard = (Name: string) =>
+    put({ Kind: 'service-defaults', Name, EnvoyExtensions: [{ Name: 'builtin/ext-authz', Arguments }] })
+  await dc1.state.write((tx) => {
+    tx.putCaRoots(StoredRoots.of({ ClusterID: 'one' }))
+    tx.putNode(Node.of({ Node: NODE, Address: '10.0.0.1' }))
+    for (const Kind of ['terminating-gateway', 'ingress-gateway', 'api-gateway'])
+      tx.putService(NODE, NodeService.of({ Kind, ID: Kind, Service: Kind, Port: 443 }))
+  })
+  const Services = [{ Name: 'db' }, { Name: 'web' }]
+  await put({ Kind: 'service-intentions', Name: '*', Sources: [{ Name: '*', Action: 'allow' }] })
+  await put({ Kind: 'terminating-gateway', Name: 'terminating-gateway', Services })
+  await put({ Kind: 'ingress-gateway', Name: 'ingress-gateway', Listeners: [{ Port: 80, Services: [{ Name: 'db' }] }] })
+  await put({ Kind: 'api-gateway', Name: 'api-gateway', Listeners: [{ Name: 'a', Port: 80, Protocol: 'http' }] })
+  const served = async (id: string) => {
+    const { proxyConfig: config } = await proxies.get({ id }, watchOptions(''))
+    assert.ok('Unsupported' in config && config.Kind !== 'connect-proxy')
+    const open =
+      config.Kind === 'terminating-gateway'
+        ? config.Services.filter(({ Rules, DefaultAllow }) => DefaultAllow || Rules.length > 0)
+        : config.Listeners
+    return [open.length, config.Unsupported.filter((each) => each.includes('required extension')).length]
+  }
+  assert.deepEqual(await served('terminating-gateway'), [2, 0])
+  await guard('db')
+  for (const id of ['terminating-gateway', 'ingress-gateway', 'api-gateway']) {
+    const ofLinked = id === 'terminating-gateway' ? 1 : 0
+    assert.deepEqual(await served(id), [1, ofLinked], id)
+    await guard(id)
+    assert.deepEqual(await served(id), [0, ofLinked + 1], id)
+  }
+})

@@ -28,6 +28,8 @@ import {
   buildLinkedService,
   buildTerminatingGatewayConfig,
   destinationNamespaceOf,
+  findServiceGuard,
+  findSkippedGatewayExtension,
   isOutsideMesh,
   type LinkedServiceConfig,
   matchIntentions,
@@ -49,6 +51,8 @@ const KIND = 'terminating-gateway'
 /** The settings of one linked service from config entries. */
 interface LinkedServiceSettings {
   readonly protocol: string
+  /** The name of a required extension of the service. */
+  readonly guard: string | undefined
   readonly destination: ServiceDefaults['Destination']
   readonly confinedTo: string
   readonly resolver: ServiceResolver | undefined
@@ -63,6 +67,7 @@ export class TerminatingGatewayWatch {
   readonly #defaults: StateWatch<ServiceConfigResponse>
   readonly #links: StateWatch<readonly GatewayService[]>
   readonly #mesh: StateWatch<MeshConfigEntry | undefined>
+  readonly #skipped: StateWatch<string | undefined>
   readonly #leafs: LeafCertWatch
   /** The following maps are keyed by service name. */
   readonly #settings = new WatchMap<StateWatch<LinkedServiceSettings>>()
@@ -77,6 +82,7 @@ export class TerminatingGatewayWatch {
     this.#defaults = factory.stateWatch()
     this.#links = factory.stateWatch()
     this.#mesh = factory.stateWatch()
+    this.#skipped = factory.urgent().stateWatch()
     this.#leafs = new LeafCertWatch(factory)
   }
 
@@ -101,24 +107,37 @@ export class TerminatingGatewayWatch {
     const names = authorized.map(({ Service }) => Service.Name)
     for (const parts of [this.#settings, this.#instances, this.#subsets, this.#hosts, this.#services, this.#leafs])
       parts.keepOnly(names)
-    const services = await Promise.all(authorized.map((link) => this.#serviceOf(link, trustDomain, names)))
+    const skipped = this.#skipped.get([proxy], (tx) =>
+      findSkippedGatewayExtension(configEntrySourceForReads(tx), proxy),
+    )
+    const services = await Promise.all(
+      authorized.map((link) => this.#serviceOf(link, trustDomain, names, skipped !== undefined)),
+    )
     return buildTerminatingGatewayConfig({
       ...{ datacenter: this.#factory.here.datacenter, trustDomain, proxy, node, defaults, services },
       mesh: this.#mesh.get([], (tx) => tx.federationEntries.get('mesh', 'mesh')),
       roots: (caRoots?.Roots ?? []).map(({ RootCert }) => RootCert),
-      unsupported: unauthorized.map(
-        ({ Service }) => `service "${Service.Name}": the gateway's token lacks service:write on it`,
-      ),
+      unsupported: [
+        ...unauthorized.map(
+          ({ Service }) => `service "${Service.Name}": the gateway's token lacks service:write on it`,
+        ),
+        ...(skipped ? [skipped] : []),
+      ],
     })
   }
 
   /** Stops all watches. */
   end(): void {
     const named = [this.#settings, this.#instances, this.#subsets, this.#hosts, this.#services, this.#leafs]
-    for (const part of [this.#caRoots, this.#defaults, this.#links, this.#mesh, ...named]) part.end()
+    for (const part of [this.#caRoots, this.#defaults, this.#links, this.#mesh, this.#skipped, ...named]) part.end()
   }
 
-  async #serviceOf(link: GatewayService, trustDomain: string, linked: readonly string[]): Promise<LinkedServiceConfig> {
+  async #serviceOf(
+    link: GatewayService,
+    trustDomain: string,
+    linked: readonly string[],
+    isClosed: boolean,
+  ): Promise<LinkedServiceConfig> {
     const { datacenter, defaultAllow } = this.#factory.here
     const { Name } = link.Service
     const settings = this.#settings
@@ -136,7 +155,7 @@ export class TerminatingGatewayWatch {
     ])
     return this.#services
       .of(Name, () => new Memo())
-      .get([link, trustDomain, settings, subsets, leaf, Nodes, resolved], () => {
+      .get([link, trustDomain, settings, subsets, leaf, Nodes, resolved, isClosed], () => {
         const callable = (Nodes ?? []).filter(({ Service }) => !isOutsideMesh(Service))
         // A request without a subset gets the resolver's default subset.
         const wanted = [['', subsets[settings.resolver?.DefaultSubset ?? '']] as const, ...Object.entries(subsets)]
@@ -148,6 +167,7 @@ export class TerminatingGatewayWatch {
         return buildLinkedService({
           ...{ ...settings, datacenter, trustDomain, link, leaf, defaultAllow, instances, resolved },
           isConfined: confinedTo !== '',
+          isClosed,
         })
       })
   }
@@ -158,6 +178,7 @@ function readSettings(tx: ReadTx, name: string): LinkedServiceSettings {
   const intentions = matchIntentions(source, { by: 'destination', name })
   return {
     protocol: serviceProtocol(source, name),
+    guard: findServiceGuard(source.get('service-defaults', name))?.Name,
     destination: source.get('service-defaults', name)?.Destination ?? null,
     confinedTo: destinationNamespaceOf(source.get('service-defaults', name)),
     resolver: source.get('service-resolver', name),

@@ -180,7 +180,7 @@ testBothForms(
   async (envoy) => {
     const extensionFor = (ProxyType: string) => {
       const Arguments = { ProxyType, Listener: 'inbound', Script: 'x' }
-      return [{ Name: 'builtin/lua', Required: true, Arguments }]
+      return [{ Name: 'builtin/lua', Required: ProxyType === 'api-gateway', Arguments }]
     }
     const filtersOf = (all: ProxyResources) =>
       all.listeners.flatMap((listener) => managerAt(listener)?.http_filters?.map(({ name }) => name) ?? [])
@@ -192,6 +192,71 @@ testBothForms(
     assert.match(exit.problems[0]?.reason ?? '', /not supported: extension "builtin\/lua"/)
   },
 )
+
+const AUTHORIZER = { Target: { URI: '127.0.0.1:9191' } }
+const authz = (Config: object, more: object = {}) => ({ Name: 'builtin/ext-authz', Arguments: { Config, ...more } })
+
+testBothForms('an authorization service fails open only if StatusOnError is 200', async (envoy) => {
+  for (const protocol of ['http', 'tcp']) {
+    const failsOpen = async (extension: object) => {
+      const text = JSON.stringify((await told(envoy, { protocol, extensions: [extension] })).resources)
+      assert.match(text, /ext_authz\.v3/)
+      return text.includes('"failure_mode_allow":true')
+    }
+    const chosen = authz({ GrpcService: AUTHORIZER, StatusOnError: 200 })
+    assert.equal(await failsOpen(authz({ GrpcService: AUTHORIZER })), false)
+    assert.equal(await failsOpen(chosen), true)
+    assert.equal(await failsOpen({ ...chosen, Required: true }), false)
+  }
+  const tcp = await told(envoy, { protocol: 'tcp', extensions: [authz({ HttpService: AUTHORIZER })] })
+  assert.deepEqual(namesOf(tcp.resources), [UPSTREAM])
+})
+
+testBothForms("a registration's extensions replace only the optional ones of the config entries", async (envoy) => {
+  const lua = (Script: string) => ({ Name: 'builtin/lua', Arguments: { Listener: 'inbound', Script } })
+  const guard = authz({ HttpService: AUTHORIZER })
+  const defaults = { EnvoyExtensions: [guard, lua('-- central')] }
+  for (const extensions of [[lua('-- own')], [guard, lua('-- own')]]) {
+    const filters = managerAt(
+      listenerOf((await told(envoy, { defaults, extensions })).resources, LISTENER),
+    )?.http_filters
+    assert.deepEqual(JSON.stringify(filters).match(/ext_authz\.v3|-- (?:own|central)/g), ['ext_authz.v3', '-- own'])
+  }
+})
+
+testBothForms('no TCP chain of a transparent proxy passes an outbound authorization check', async (envoy) => {
+  for (const Config of [{ HttpService: AUTHORIZER }, { GrpcService: AUTHORIZER }]) {
+    const EnvoyExtensions = [authz(Config, { ListenerType: 'outbound' })]
+    const { resources } = await ofGateway(envoy, 'tproxy-l7-chain', { Config: { protocol: 'http' }, EnvoyExtensions })
+    // The chains named like a listener only hand their connections to it.
+    const chains = resources.listeners
+      .filter(({ name = '' }) => /^(outbound_listener|named_destinations)/.test(name))
+      .flatMap(({ filter_chains = [], default_filter_chain }) => [...filter_chains, default_filter_chain ?? []].flat())
+      .filter(({ name }) => !name?.startsWith('named_destinations'))
+    assert.match(JSON.stringify(chains), /http\.ext_authz\.v3/)
+    for (const chain of chains) assert.match(JSON.stringify(chain), /ext_authz\.v3|network\.direct_response/)
+  }
+})
+
+testBothForms('an API gateway closes the TCP listeners that a required HTTP filter cannot guard', async (envoy) => {
+  const scenario = readScenario('api-gateway-http')
+  const gateway = Object(scenario.inputs.map((each) => Object(each).body).find((body) => body?.Kind === 'api-gateway'))
+  const Parents = [{ Kind: 'api-gateway', Name: gateway.Name, SectionName: 'raw' }]
+  const Arguments = { ProxyType: 'api-gateway', Listener: 'inbound', Script: 'x' }
+  const filtersOf = async (Required: boolean) => {
+    const added = [
+      { ...gateway, Listeners: [...gateway.Listeners, { Name: 'raw', Port: 7777, Protocol: 'tcp' }] },
+      { Kind: 'tcp-route', Name: 'raw', Parents, Services: [{ Name: 'raw' }] },
+      { Kind: 'service-defaults', Name: gateway.Name, EnvoyExtensions: [{ Name: 'builtin/lua', Required, Arguments }] },
+    ]
+    const inputs = [...scenario.inputs, ...added.map((body) => ({ api: 'PUT /v1/config', body }))]
+    const { listeners } = await replay({ ...scenario, inputs }, { ...contextOf(envoy), onProblem: () => undefined })
+    assert.match(JSON.stringify(listeners), /http\.lua/)
+    return listeners.find(({ name }) => name?.endsWith(':7777'))?.filter_chains?.[0]?.filters?.at(-1)?.name
+  }
+  assert.equal(await filtersOf(false), 'envoy.filters.network.tcp_proxy')
+  assert.equal(await filtersOf(true), 'envoy.filters.network.direct_response')
+})
 
 testBothForms('an AWS Lambda function is also reachable at its virtual IP', async (envoy) => {
   const recorded = readScenario('tproxy-l7-chain')

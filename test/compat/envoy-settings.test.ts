@@ -228,8 +228,12 @@ test('an escape-hatch listener replaces the public listener, and intentions stil
 const NOBODY = { URI: '127.0.0.1:1', Timeout: '100ms' }
 const inMesh = { ListenerType: 'inbound' }
 const kinds: readonly (readonly [name: string, filter: string, Arguments: object, isOfCallers?: boolean])[] = [
-  ['ext-authz', 'http.ext_authz', { ...inMesh, Config: { GrpcService: { Target: NOBODY } } }],
-  ['ext-authz', 'authorization_request', { ...inMesh, Config: { HttpService: { Target: NOBODY } } }],
+  ['ext-authz', 'http.ext_authz', { ...inMesh, Config: { GrpcService: { Target: NOBODY }, StatusOnError: 200 } }],
+  [
+    'ext-authz',
+    'authorization_request',
+    { ...inMesh, Config: { HttpService: { Target: NOBODY }, StatusOnError: 200 } },
+  ],
   ['http/localratelimit', 'http.local_ratelimit', { MaxTokens: 1000, FillInterval: 1 }],
   ['otel-access-logging', 'open_telemetry', { ...inMesh, Config: { GrpcService: { Target: NOBODY } } }],
   ['aws/lambda', 'aws_lambda', { ARN: 'arn:aws:lambda:eu-west-1:123456789012:function:api' }, true],

@@ -281,11 +281,9 @@ export function router(c: Choices, Name: string): object {
 }
 
 export function ingressGateway(c: Choices, Protocol: string): object {
-  const sds = () => ({ SDS: { ClusterName: 'sds', CertResource: c.pick('one', 'two') } })
-  const listenerTls = () => c.maybe({ ...c.pick({ Enabled: true }, sds()), ...tls(c) })
+  const listenerTls = () => c.maybe({ Enabled: true, ...tls(c) })
   const settings = () => ({ ...limits(c), PassiveHealthCheck: healthCheck(c) })
-  const hosts = (at: number) =>
-    c.maybe({ Hosts: [`h${at}.test`, `*.h${at}.test${c.pick('', ':80')}`], TLS: c.maybe(sds(), 3) })
+  const hosts = (at: number) => c.maybe({ Hosts: [`h${at}.test`, `*.h${at}.test${c.pick('', ':80')}`] })
   const services = () =>
     Protocol === 'tcp'
       ? [{ Name: c.service(), ...settings() }]

@@ -13,7 +13,14 @@ import {
   type StalenessReporter,
 } from '#endpoints'
 import type { GossipPool } from '#gossip'
-import { CALLS_FROM_PEERS, inboundPorts, type ProxyConfig, type ResolvedCluster, type ResolvedUpstream } from '#mesh'
+import {
+  CALLS_FROM_PEERS,
+  findBuiltInClosures,
+  inboundPorts,
+  type ProxyConfig,
+  type ResolvedCluster,
+  type ResolvedUpstream,
+} from '#mesh'
 import { type ConfigProgress, gatewaySubscriberId, type ProxyConfigWatcher, type ProxySubscriber } from '#proxy-watch'
 import type { State } from '#state'
 import type { ConnectedProxies, ConnectedProxy as Envoy, ProxyLoadMonitor } from '#xds'
@@ -162,15 +169,18 @@ function ofEnvoy(
 
 function ofBuiltIn(subscriber: ProxySubscriber, outdatedSinceMs: number | undefined): ConnectedProxy {
   const { id, node, sinceMs, proxyConfig, progress, openRequests } = subscriber
+  const closures = proxyConfig?.Kind === 'connect-proxy' ? findBuiltInClosures(proxyConfig.Services[0].Extensions) : []
   return {
     id,
     node,
     dataPlane: 'built-in',
     version: '',
     sinceMs,
-    refusals: [],
+    refusals: closures.map((Reason) => ({ Kind: 'listeners', Names: [], Reason })),
     isAuthorized: true,
     status(index) {
+      const [reason] = closures
+      if (reason) return { state: 'rejecting', sinceMs: progress.behindSinceMs ?? progress.currentSinceMs, reason }
       const status = stateOf(progress, index, outdatedSinceMs, 'it has not applied the last update')
       const isIdle = status.state === 'behind' && openRequests === 0
       if (isIdle) return { ...status, reason: 'it is not requesting its configuration' }

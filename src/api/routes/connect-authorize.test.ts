@@ -78,3 +78,22 @@ test('a caller from an evicted datacenter is denied, whatever the intentions all
   for (const spelling of ['dc3', 'DC3', '%64c3']) assert.deepEqual(await authorize(spelling), denied)
   assert.equal((await authorize('dc2')).Authorized, true)
 })
+
+test('an allowed caller is denied if the service needs a JWT or an extension, which the application would skip', async () => {
+  const put = (entry: object) =>
+    all.dc1.state.write((tx) => tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue({ Name: 'vault', ...entry }))))
+  const isAuthorized = async () => {
+    const body = JSON.stringify({ Target: 'vault', ClientCertURI: 'spiffe://x.consul/ns/default/dc/dc1/svc/hr' })
+    return JSON.parse(String((await httpRequest(port, 'POST', '/v1/agent/connect/authorize', { body })).body))
+      .Authorized
+  }
+  const allow = { Kind: 'service-intentions', Sources: [{ Name: 'hr', Action: 'allow' }] }
+  await put({ ...allow, JWT: { Providers: [{ Name: 'login' }] } })
+  assert.equal(await isAuthorized(), false)
+  await put(allow)
+  for (const Required of [false, true]) {
+    const lua = { Name: 'builtin/lua', Required, Arguments: { Listener: 'inbound', Script: 'return' } }
+    await put({ Kind: 'service-defaults', EnvoyExtensions: [lua] })
+    assert.equal(await isAuthorized(), !Required)
+  }
+})

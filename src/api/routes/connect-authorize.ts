@@ -2,15 +2,29 @@
  * /v1/agent/connect/authorize: tells a connect-native application whether to accept a connection.
  *
  * The application terminates mTLS itself, verifies the downstream service's certificate against the CA roots, and sends
- * the certificate's identity. The decision is per connection (L4), so an L7 intention counts as a denial.
+ * the certificate's identity. The decision is per connection (L4), so an L7 intention, a JWT requirement and a required
+ * Envoy extension count as a denial.
  *
  * Source: test/vectors/http-connect.json; the public reference of /v1/agent/connect.
  */
 import { foldCase } from '#base'
 import { parseSpiffeId, type SpiffeId } from '#ca'
-import { ConnectAuthorizeRequest, DCSpecificRequest, type Intention, IntentionQueryRequest } from '#codec'
-import { type CallOptions, connectCa, intention, isDefaultIntentionAllow, requireServiceWrite } from '#endpoints'
-import { blockOfIntention, evaluateIntentions, withBlockDenies } from '#mesh'
+import {
+  ConnectAuthorizeRequest,
+  DCSpecificRequest,
+  type Intention,
+  IntentionQueryRequest,
+  ServiceConfigRequest,
+} from '#codec'
+import {
+  type CallOptions,
+  configEntry,
+  connectCa,
+  intention,
+  isDefaultIntentionAllow,
+  requireServiceWrite,
+} from '#endpoints'
+import { blockOfIntention, evaluateIntentions, findServiceGuard, withBlockDenies } from '#mesh'
 import { apiError } from '../errors.ts'
 import { decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
@@ -47,6 +61,12 @@ export function connectAuthorizeRoutes(context: RouteContext): Route[] {
       datacenter: caller.datacenter,
       defaultAllow: isDefaultIntentionAllow(endpoints.acl),
     })
+    if (found.allowed) {
+      const defaults = ServiceConfigRequest.of({ Name: Target, UseCache: true })
+      const guard = findServiceGuard(await endpoints.call(configEntry.resolveServiceConfig, defaults, reader))
+      if (guard) return shown(false, `Required extension "${guard.Name}" needs an Envoy sidecar`)
+      if (found.intention?.JWT) return shown(false, 'The intention requires a JWT, which needs an Envoy sidecar')
+    }
     return shown(found.allowed, found.intention ? reasonOf(found.intention) : 'Default behavior configured by ACLs')
   })
   const intentionsAbout = async (Name: string, reader: CallOptions): Promise<readonly Intention[]> => {

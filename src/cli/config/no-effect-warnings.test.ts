@@ -67,12 +67,8 @@ const CASES: readonly (readonly [string, object, string?])[] = [
   ['mesh', { ValidateClusters: true }, 'ValidateClusters'],
   ['mesh', { TLS: { Incoming: { TLSMinVersion: 'TLSv1_3', CipherSuites } } }, 'TLS.Incoming.CipherSuites'],
   ['mesh', { TLS: { Incoming: { TLSMinVersion: 'TLSv1_2', CipherSuites } } }],
-  ['ingress-gateway', { TLS: { SDS: { ClusterName: 'a', CertResource: 'b' } } }, 'TLS.SDS'],
-  ['ingress-gateway', ingress({ TLS: { TLSMinVersion: 'TLSv1_2' } }), 'A TLS version or cipher suite'],
   ['ingress-gateway', { TLS: { TLSMinVersion: 'TLSv1_2' }, ...ingress({ TLS: { Enabled: true } }) }],
   ['ingress-gateway', ingress({}, { RequestHeaders: { Remove: ['x-user'] } }), 'RequestHeaders'],
-  ['api-gateway', gateway({ TLS: { MinVersion: 'TLSv1_2' } }), 'A TLS version or cipher suite'],
-  ['api-gateway', gateway({ Protocol: 'tcp', Override: { JWT } }), 'JWT'],
 ]
 
 /** A registered service, its limits, and the settings that the warning names, if there is one. */
@@ -142,4 +138,23 @@ test('a write succeeds, and warns of the settings that have no effect', async (c
     { Kind: 'service-intentions', Name: 'a', JWT, Sources: [{ Name: 'b', Action: 'allow' }] },
   ])
     assert.equal((await write(rejected)).status, 1, JSON.stringify(rejected))
+
+  const authz = { Name: 'builtin/ext-authz', Arguments: { Config: { HttpService: { Target: { URI: '[::1]:1' } } } } }
+  const required = (extension: object) => ({ EnvoyExtensions: [{ ...extension, Required: true }] })
+  const ofExit = { ...authz, Arguments: { ...authz.Arguments, ProxyType: 'terminating-gateway' } }
+  for (const [Kind, fields, reason] of [
+    ['ingress-gateway', ingress({ TLS: { SDS: { ClusterName: 'a', CertResource: 'b' } } }), /port 80: TLS.SDS/],
+    ['ingress-gateway', ingress({ TLS: { TLSMinVersion: 'TLSv1_2' } }), /needs TLS.Enabled/],
+    ['ingress-gateway', { TLS: { CipherSuites }, ...ingress({}) }, /needs TLS.Enabled/],
+    ['api-gateway', gateway({ TLS: { MinVersion: 'TLSv1_2' } }), /needs TLS.Certificates/],
+    ['api-gateway', gateway({ Protocol: 'tcp', Default: { JWT } }), /JWT requirement needs Protocol "http"/],
+    ['service-defaults', { Protocol: 'tcp', EnvoyExtensions: [authz] }, /filters HTTP requests/],
+    ['service-defaults', { Protocol: 'tcp', ...required(lua('inbound')) }, /filters HTTP requests/],
+    ['service-defaults', { Destination: { Addresses: ['b.test'], Port: 443 }, ...required(authz) }, /no sidecar/],
+    ['service-defaults', required(ofExit), /terminating gateways have no extensions/],
+  ] as const) {
+    const { status, stderr } = await write({ Kind, Name: 'unprotected', ...fields })
+    assert.equal(status, 1)
+    assert.match(stderr, reason)
+  }
 })

@@ -4,7 +4,7 @@
  */
 import { foldCase } from '#base'
 import { type ConfigEntry, EnvoyExtension, isExtensionInvalidIn, selectsApiGateways } from '#codec'
-import { isL7Protocol, targetsOutboundListeners } from '#mesh'
+import { isL7Protocol, isRequiredExtension, targetsOutboundListeners } from '#mesh'
 
 const REJECT_REQUESTS =
   'function envoy_on_request(handle) handle:respond({[":status"] = "503"}, "a required extension needs a newer Consul") end'
@@ -22,6 +22,15 @@ function substitutesFor(extension: EnvoyExtension, isHttp: boolean): readonly En
   const Listener = targetsOutboundListeners(extension) ? 'outbound' : 'inbound'
   const Arguments = { ProxyType: 'connect-proxy', Listener, Script: REJECT_REQUESTS }
   return [EnvoyExtension.of({ Name: 'builtin/lua', Required: true, Arguments })]
+}
+
+/** Sets `Required` on each extension that is required by default, because Consul's proxies would fail open. */
+export function withExplicitRequired(entry: ConfigEntry): ConfigEntry {
+  if (!('EnvoyExtensions' in entry) || !entry.EnvoyExtensions?.length) return entry
+  return {
+    ...entry,
+    EnvoyExtensions: entry.EnvoyExtensions.map((each) => ({ ...each, Required: isRequiredExtension(each) })),
+  }
 }
 
 /** Removes or replaces the invalid extensions, and omits each API gateway that loses a required extension. */

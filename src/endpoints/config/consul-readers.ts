@@ -20,7 +20,7 @@ import {
 } from '#codec'
 import { endpointError } from '../errors.ts'
 import type { RpcReader } from '../operation.ts'
-import { findInvalidExtensions, withoutInvalidExtensions } from './consul-extensions.ts'
+import { findInvalidExtensions, withExplicitRequired, withoutInvalidExtensions } from './consul-extensions.ts'
 import { withReplicatedDefaultsSkipped } from './unchanged-defaults.ts'
 
 /** The oldest Consul version that can federate with Hanse. */
@@ -108,7 +108,7 @@ export function forReplicatingServer(
       : adapterFor(replicasOf, version)
   return (reply: IndexedGenericConfigEntries) => {
     const entries = state.read((tx) => withReplicatedDefaultsSkipped(tx, reply.Entries, clock.wallMs())).value
-    const forced = { ...reply, Entries: entries.map(withForcedComparison) }
+    const forced = { ...reply, Entries: entries.map(withForcedComparison).map(withExplicitRequired) }
     return adapt?.(forced) ?? forced
   }
 }

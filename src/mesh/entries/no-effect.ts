@@ -1,11 +1,12 @@
 /**
  * The settings of config entries that are valid and stored, but that no proxy applies. Writes and the admission webhook
- * warn of them. They are not rejected, because Consul accepts them. docs/reference/input-checks.md lists the rows.
+ * warn of them. They are not rejected, because Consul accepts them and they protect nothing: see unenforceable.ts for
+ * those that do. docs/reference/input-checks.md lists the rows.
  */
 import { foldCase } from '#base'
-import type { ConfigEntry, ConfigEntryKind, ConfigEntryOfKind, EnvoyExtension, ServiceDefaults } from '#codec'
-import { appliesToProxyKind, parseExtension, targetsOutboundListeners } from '../extensions/parse-extension.ts'
-import { msgpackToJsonObject } from '../opaque-config.ts'
+import type { ConfigEntry, ConfigEntryKind, ConfigEntryOfKind, ServiceDefaults } from '#codec'
+import { isRequiredExtension } from '../extensions/required.ts'
+import { filtersInboundHttp } from './unenforceable.ts'
 
 /** Field names, each with a value that is truthy if the field is set in vain. The names contain no text of the user. */
 type Fields = Readonly<Record<string, unknown>>
@@ -24,15 +25,8 @@ const isTcp = ({ Protocol }: { readonly Protocol: string }) => foldCase(Protocol
 const hasRateLimits = ({ RateLimits }: ServiceDefaults) =>
   RateLimits && Object.values(RateLimits.InstanceLevel).some((each) => (Array.isArray(each) ? each.length : each))
 
-function filtersInboundHttp({ Name, Arguments }: EnvoyExtension): boolean {
-  const configured = { Name, Arguments: msgpackToJsonObject(Arguments ?? {}) }
-  const read = parseExtension(configured)
-  if ('problems' in read || targetsOutboundListeners(configured)) return false
-  if (!appliesToProxyKind(configured, 'connect-proxy')) return false
-  const { extension } = read
-  if (extension.name === 'builtin/wasm') return extension.arguments.Protocol === 'http'
-  return extension.name === 'builtin/lua' || extension.name === 'builtin/http/localratelimit'
-}
+const hasOptionalHttpFilter = ({ EnvoyExtensions }: ServiceDefaults) =>
+  EnvoyExtensions?.some((each) => filtersInboundHttp(each) && !isRequiredExtension(each))
 
 const extensionVersions = ({ EnvoyExtensions }: Pick<ServiceDefaults, 'EnvoyExtensions'>): Fields => ({
   'EnvoyExtensions[].ConsulVersion': EnvoyExtensions?.some(({ ConsulVersion }) => ConsulVersion),
@@ -40,14 +34,9 @@ const extensionVersions = ({ EnvoyExtensions }: Pick<ServiceDefaults, 'EnvoyExte
 
 interface TlsSettings {
   readonly TLSMinVersion?: string
-  readonly TLSMaxVersion?: string
   readonly MinVersion?: string
-  readonly MaxVersion?: string
   readonly CipherSuites: readonly string[] | null
 }
-
-const restrictsTls = (tls: TlsSettings | null) =>
-  tls && (tls.TLSMinVersion || tls.TLSMaxVersion || tls.MinVersion || tls.MaxVersion || tls.CipherSuites?.length)
 
 const hasUnusedSuites = (tls: TlsSettings | null | undefined) =>
   (tls?.TLSMinVersion ?? tls?.MinVersion) === 'TLSv1_3' && tls?.CipherSuites?.length
@@ -66,7 +55,7 @@ const SETTINGS_WITHOUT_EFFECT = [
   row('service-defaults', 'Protocol is "tcp", and sidecars see requests only on HTTP and gRPC ports', (entry) => ({
     RateLimits: isTcp(entry) && hasRateLimits(entry),
     LocalRequestTimeoutMs: isTcp(entry) && entry.LocalRequestTimeoutMs,
-    'An inbound HTTP filter in EnvoyExtensions': isTcp(entry) && entry.EnvoyExtensions?.some(filtersInboundHttp),
+    'An inbound HTTP filter in EnvoyExtensions': isTcp(entry) && hasOptionalHttpFilter(entry),
   })),
   row('service-defaults', 'the upstream has Protocol "tcp", so set MaxConnections', ({ UpstreamConfig: all }) => ({
     'Limits.MaxConcurrentRequests': [all?.Defaults, ...(all?.Overrides ?? [])].some(
@@ -77,7 +66,7 @@ const SETTINGS_WITHOUT_EFFECT = [
     RateLimits: entry.Destination && hasRateLimits(entry),
     MaxInboundConnections: entry.Destination && entry.MaxInboundConnections,
     LocalRequestTimeoutMs: entry.Destination && entry.LocalRequestTimeoutMs,
-    'An inbound HTTP filter in EnvoyExtensions': entry.Destination && entry.EnvoyExtensions?.some(filtersInboundHttp),
+    'An inbound HTTP filter in EnvoyExtensions': entry.Destination && hasOptionalHttpFilter(entry),
   })),
   row('service-defaults', 'the first item with a name applies', ({ RateLimits }) => ({
     'A repeated name in Callers': [RateLimits?.InstanceLevel, ...(RateLimits?.InstanceLevel.Routes ?? [])]
@@ -102,15 +91,6 @@ const SETTINGS_WITHOUT_EFFECT = [
     'TLS.Incoming.CipherSuites': hasUnusedSuites(TLS?.Incoming),
     'TLS.Outgoing.CipherSuites': hasUnusedSuites(TLS?.Outgoing),
   })),
-  row('ingress-gateway', 'gateways load no certificates from an SDS server', ({ TLS, Listeners }) => ({
-    'TLS.SDS': TLS.SDS || Listeners?.some((each) => each.TLS?.SDS || each.Services?.some((one) => one.TLS?.SDS)),
-  })),
-  row('ingress-gateway', 'without TLS.Enabled, the listener serves plaintext', ({ TLS, Listeners }) => ({
-    'A TLS version or cipher suite':
-      !TLS.Enabled &&
-      ((restrictsTls(TLS) && !Listeners?.some((each) => each.TLS?.Enabled)) ||
-        Listeners?.some((each) => restrictsTls(each.TLS) && !each.TLS?.Enabled)),
-  })),
   row('ingress-gateway', ONLY_TLS_13, ({ TLS, Listeners }) => ({
     'TLS.CipherSuites': hasUnusedSuites(TLS) || Listeners?.some((each) => hasUnusedSuites(each.TLS)),
   })),
@@ -124,17 +104,8 @@ const SETTINGS_WITHOUT_EFFECT = [
       MaxConcurrentRequests: services.some(({ MaxConcurrentRequests }) => MaxConcurrentRequests),
     }
   }),
-  row('api-gateway', 'without TLS.Certificates, the port serves plaintext', ({ Listeners }) => {
-    const tlsPorts = new Set(Listeners?.flatMap(({ Port, TLS }) => (TLS.Certificates?.length ? Port : [])))
-    return {
-      'A TLS version or cipher suite': Listeners?.some(({ Port, TLS }) => restrictsTls(TLS) && !tlsPorts.has(Port)),
-    }
-  }),
   row('api-gateway', ONLY_TLS_13, ({ Listeners }) => ({
     'TLS.CipherSuites': Listeners?.some(({ TLS }) => hasUnusedSuites(TLS)),
-  })),
-  row('api-gateway', 'the listener has Protocol "tcp", so the gateway sees no tokens', ({ Listeners }) => ({
-    JWT: Listeners?.some((each) => isTcp(each) && (each.Override?.JWT || each.Default?.JWT)),
   })),
 ]
 

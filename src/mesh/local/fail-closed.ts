@@ -16,6 +16,7 @@ import {
 import { normalizeAndHashEntry } from '../entries/normalize.ts'
 import { MAX_ENTRY_LIST_ITEMS, validateEntry } from '../entries/validate.ts'
 import { appliesToProxyKind, targetsOutboundListeners } from '../extensions/parse-extension.ts'
+import { isRequiredExtension } from '../extensions/required.ts'
 import { FORFEITED_DENY_DESCRIPTION } from '../intentions/forfeited.ts'
 import { restrictsCaller } from '../intentions/local.ts'
 import { asDeny, intentionCallerKey, intentionSourcesOf } from '../intentions/sources.ts'
@@ -28,7 +29,7 @@ const effectOf = ({ Name, Datacenter, Peer, Action, Permissions }: SourceIntenti
   JSON.stringify([foldCase(Name), Datacenter, Peer, Action, Permissions])
 
 const requiredExtensionsOf = (entry: ConfigEntry | undefined) =>
-  entry && 'EnvoyExtensions' in entry ? (entry.EnvoyExtensions ?? []).filter(({ Required }) => Required) : []
+  entry && 'EnvoyExtensions' in entry ? (entry.EnvoyExtensions ?? []).filter(isRequiredExtension) : []
 
 const isDeny = ({ Action }: SourceIntention): boolean => Action === 'deny'
 

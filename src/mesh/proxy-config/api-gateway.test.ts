@@ -104,3 +104,24 @@ test('routes whose hosts differ only in case are merged, and hosts with the same
     ],
   )
 })
+
+test('a stored listener whose JWT requirement or TLS settings cannot be applied closes its port', () => {
+  const tcp = { Kind: 'tcp-route', Name: 'db', Parents: [{ Name: 'gw' }], Services: [{ Name: 'db' }] }
+  const Override = { JWT: { Providers: [{ Name: 'login' }] } }
+  assert.equal(planned(gateway(listener({ Protocol: 'tcp' })), tcp).listeners.length, 1)
+  for (const fields of [{ Protocol: 'tcp', Override }, { TLS: { MinVersion: 'TLSv1_2' } }]) {
+    const { listeners, unsupported } = planned(gateway(listener(fields)), tcp, route('r'))
+    assert.deepEqual(listeners, [])
+    assert.match(unsupported.join(), /^port 8080 is closed/)
+  }
+})
+
+test('listeners that share a port get the strictest of their TLS settings', () => {
+  const shop = { Kind: 'file-system-certificate', Name: 'shop', Certificate: '/shop.crt', PrivateKey: '/shop.key' }
+  const tls = (Name: string, MinVersion: string, ...CipherSuites: string[]) =>
+    listener({ Name, TLS: { Certificates: [{ Kind: shop.Kind, Name: 'shop' }], MinVersion, CipherSuites } })
+  const { listeners } = planned(gateway(tls('a', 'TLSv1_1', 'x', 'y'), tls('b', 'TLSv1_2', 'y')), shop)
+  assert.partialDeepStrictEqual(listeners[0]?.TLS, { MinVersion: 'TLSv1_2' })
+  assert.deepEqual(listeners[0]?.TLS.CipherSuites, ['y'])
+  assert.deepEqual(planned(gateway(tls('a', '', 'x'), tls('b', '', 'y')), shop).listeners, [])
+})

@@ -5,11 +5,13 @@
  * Listeners that share a port are merged, because a port can be bound only once. The routes of each host are compiled
  * into a discovery chain.
  */
+
 import { crc32 } from 'node:zlib'
 import { wildcardAddress } from '#base'
 import type { ApiGateway, HttpRoute, Node, TcpRoute } from '#codec'
 import { bindApiGateway, hostnamePatternMatches, intersectHostnames } from '../entries/bind-api-gateways.ts'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
+import { commonCipherSuites, findApiGatewayPortConflict } from '../entries/unenforceable.ts'
 import type { ListenerTokens } from '../gateway-api/access.ts'
 import { buildVirtualHostUpstream, type HttpRouteEntryRule } from './api-gateway-chain.ts'
 import { backendUpstreamQuery, type IngressPlan, virtualHostDomains, withoutDuplicateDomains } from './build-ingress.ts'
@@ -77,6 +79,11 @@ export function planApiGateway(inputs: ApiGatewayInputs): IngressPlan {
       const Protocol = listener.Protocol
       const same = together.filter((each) => each.listener.Protocol === Protocol)
       if (same.length < together.length) unsupported.push(`port ${Port} with several protocols`)
+      const conflict = findApiGatewayPortConflict(same.map((each) => each.listener))
+      if (conflict) {
+        unsupported.push(`port ${Port} is closed: ${conflict}`)
+        return []
+      }
       const TLS = { ...tlsOf(same), OffersHttp2: true }
       // A TLS listener without a certificate is not opened.
       if (TLS.Enabled && TLS.Certificates.length === 0) return []
@@ -175,15 +182,19 @@ function hostsOf(gateway: string, { listener, http }: BoundListener): readonly R
 
 /**
  * Merges the TLS settings of listeners that share a port. The port serves all of their certificates, selected by the
- * client's SNI.
+ * client's SNI, with the highest of their minimum versions.
  */
 function tlsOf(together: readonly BoundListener[]): IngressTls {
   const all = together.map(({ listener }) => listener.TLS)
   return {
     Enabled: all.some(({ Certificates }) => (Certificates ?? []).length > 0),
     Certificates: [...new Set(together.flatMap(({ certificates }) => certificates.map(({ Name }) => Name)))],
-    MinVersion: all.find(({ MinVersion }) => MinVersion)?.MinVersion ?? '',
+    MinVersion:
+      all
+        .map(({ MinVersion }) => MinVersion)
+        .sort()
+        .at(-1) ?? '',
     MaxVersion: all.find(({ MaxVersion }) => MaxVersion)?.MaxVersion ?? '',
-    CipherSuites: all.find(({ CipherSuites }) => CipherSuites?.length)?.CipherSuites ?? [],
+    CipherSuites: commonCipherSuites(together.map(({ listener }) => listener)) ?? [],
   }
 }

@@ -4,18 +4,19 @@
  * Pure: equal inputs produce an equal config. The watcher rebuilds it when an input changes.
  */
 
-import {
-  type AccessLogs,
+import { isDeepStrictEqual } from 'node:util'
+import type {
+  AccessLogs,
   EnvoyExtension,
-  type HealthCheck,
-  type MeshConfigEntry,
-  type NodeService,
-  newDecodeProblems,
-  type ServiceConfigResponse,
+  HealthCheck,
+  MeshConfigEntry,
+  NodeService,
+  ServiceConfigResponse,
 } from '#codec'
 import { deepFreeze } from '../entries/deep-freeze.ts'
 import { meshError } from '../errors.ts'
 import { appliesToProxyKind } from '../extensions/parse-extension.ts'
+import { registeredExtensions, toProxyExtension } from '../extensions/required.ts'
 import { isAuditIntention } from '../namespace-policy.ts'
 import { msgpackToJsonObject } from '../opaque-config.ts'
 import { podFactsIn } from '../pod-facts.ts'
@@ -185,8 +186,8 @@ export const unsupportedExtensions = (kind: string, { EnvoyExtensions }: Service
   (EnvoyExtensions ?? []).filter((each) => appliesToProxyKind(each, kind)).map(({ Name }) => `extension "${Name}"`)
 
 /**
- * Returns a proxy's extensions. Extensions in the registration replace those from config entries. Among the config
- * entries, the extensions of proxy-defaults come before those of service-defaults.
+ * Returns a proxy's extensions: those of proxy-defaults, of service-defaults, and of the registration, in that order. A
+ * registration with extensions keeps only the required ones of the config entries.
  *
  * @param applies - whether an extension applies to this kind of proxy
  */
@@ -194,15 +195,11 @@ export function resolveEnvoyExtensions(
   { proxy, defaults }: Pick<SidecarInputs, 'proxy' | 'defaults'>,
   applies: (extension: EnvoyExtension) => boolean = (each) => appliesToProxyKind(each, 'connect-proxy'),
 ): ProxyExtension[] {
-  const options = { unknownKeys: 'skip' as const, problems: newDecodeProblems() }
-  const own = (proxy.Proxy.EnvoyExtensions ?? []).map((each) => EnvoyExtension.fromJson(each, '', options))
-  const extensions = own.length > 0 ? own : (defaults.EnvoyExtensions ?? [])
-  return extensions.filter(applies).map(({ Name, Required, Arguments, EnvoyVersion }) => ({
-    Name,
-    Required,
-    Arguments: msgpackToJsonObject(Arguments ?? {}),
-    EnvoyVersion,
-  }))
+  const resolve = (extensions: readonly EnvoyExtension[]) => extensions.filter(applies).map(toProxyExtension)
+  const [central, registered] = [resolve(defaults.EnvoyExtensions ?? []), registeredExtensions(proxy)]
+  if (registered.length === 0) return central
+  const own = resolve(registered)
+  return [...central.filter((each) => each.Required && !own.some((same) => isDeepStrictEqual(same, each))), ...own]
 }
 
 type ServedService = InboundServiceInputs & PodService

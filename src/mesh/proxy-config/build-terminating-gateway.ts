@@ -46,6 +46,10 @@ export interface LinkedServiceInputs {
   readonly destination: ServiceDefaults['Destination']
   /** Whether the destination is a tenant's. */
   readonly isConfined?: boolean
+  /** The name of a required extension of the service, which no gateway applies. */
+  readonly guard?: string | undefined
+  /** Whether the gateway must deny the calls to all its services. */
+  readonly isClosed?: boolean
   readonly resolved?: ResolvedHosts
   readonly resolver: ServiceResolver | undefined
   /** The instances of the service as a whole (empty subset name) and of each subset. */
@@ -57,14 +61,17 @@ const SYSTEM_CA_BUNDLE = '/etc/ssl/certs/ca-certificates.crt'
 
 /** Builds the frozen config for one linked service. */
 export function buildLinkedService(inputs: LinkedServiceInputs): LinkedServiceConfig {
-  const { link, trustDomain, intentions, destination, resolver } = inputs
+  const { link, trustDomain, intentions, destination, resolver, guard } = inputs
+  // Unlike the removal of the service, a deny also closes its open connections.
+  const isClosed = inputs.isClosed || guard !== undefined
   const usesSystemCas = link.CAFile === SYSTEM_CA_FILE || (link.CAFile === '' && link.SNI !== '')
   return deepFreeze({
     Name: link.Service.Name,
     Leaf: inputs.leaf,
     Protocol: inputs.protocol,
-    DefaultAllow: inputs.defaultAllow,
-    Rules: buildIntentionRules(trustDomain, intentions),
+    DefaultAllow: inputs.defaultAllow && !isClosed,
+    Rules: isClosed ? [] : buildIntentionRules(trustDomain, intentions),
+    ...(guard !== undefined && { SkippedExtension: guard }),
     JwtProviders: inputs.jwtProviders,
     Targets: destination ? addresses(inputs, destination) : instances(inputs),
     CAFile: usesSystemCas ? SYSTEM_CA_BUNDLE : link.CAFile,
@@ -133,7 +140,15 @@ export function buildTerminatingGatewayConfig(inputs: TerminatingGatewayInputs):
     HTTP: inboundHttpSettings(inputs.mesh),
     AccessLogs: resolveAccessLogSettings(inputs),
     Config,
-    Unsupported: [...unsupported, ...unsupportedExtensions('terminating-gateway', inputs.defaults)],
+    Unsupported: [
+      ...unsupported,
+      ...unsupportedExtensions('terminating-gateway', inputs.defaults),
+      ...services.flatMap(({ Name, SkippedExtension: skipped }) =>
+        skipped === undefined
+          ? []
+          : `service "${Name}": required extension "${skipped}", so all calls to it are denied`,
+      ),
+    ],
     Services: withoutConflictingTargets(services),
   })
 }

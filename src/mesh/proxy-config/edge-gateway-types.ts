@@ -166,6 +166,8 @@ export interface LinkedServiceConfig {
   readonly SNI: string
   /** Whether the Host header is rewritten to the host name of the endpoint. */
   readonly RewritesHost: boolean
+  /** The name of the required extension because of which all callers are denied. */
+  readonly SkippedExtension?: string
   /**
    * The request timeout from the service-resolver, which applies to all targets. A timeout is 0 if not set, and
    * negative if disabled.

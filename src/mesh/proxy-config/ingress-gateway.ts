@@ -3,9 +3,11 @@
  *
  * Source: docs/protocol/xds.md §4.
  */
+
 import { wildcardAddress } from '#base'
 import type { GatewayService, IngressGateway, IngressListener, MsgpackValue, Node } from '#codec'
 import { findServiceNameForSniProblem } from '../entries/envoy/values.ts'
+import { findIngressListenerConflict } from '../entries/unenforceable.ts'
 import { isL7Protocol } from '../names.ts'
 import { splitQualifiedName } from '../namespaces.ts'
 import { backendUpstreamQuery, type IngressPlan, virtualHostDomains, withoutDuplicateDomains } from './build-ingress.ts'
@@ -36,8 +38,14 @@ export function planIngressGateway(inputs: IngressGatewayPlanInputs): IngressPla
     const question = backendUpstreamQuery(inputs, name, id, limitsOf(service, entry?.Defaults ?? null))
     if (!queries.has(id)) queries.set(id, question)
   }
+  const unsupported: string[] = []
   const listeners = (entry?.Listeners ?? []).flatMap((listener): IngressListenerConfig[] => {
     const { Port, Protocol } = listener
+    const conflict = entry && findIngressListenerConflict(entry, listener)
+    if (conflict) {
+      unsupported.push(`port ${Port} is closed: ${conflict}`)
+      return []
+    }
     const behind = servicesOf(inputs.links, listener).filter(
       ({ name }) => !findServiceNameForSniProblem(name, inputs.datacenter),
     )
@@ -63,7 +71,7 @@ export function planIngressGateway(inputs: IngressGatewayPlanInputs): IngressPla
     meta: entry?.Meta,
     certificates: [],
     queries: [...queries.values()],
-    unsupported: unsupported(entry),
+    unsupported,
   }
 }
 
@@ -136,11 +144,3 @@ function limitsOf(own: Limits, all: Limits | null): Config {
     ...(check === null ? {} : { passive_health_check: check }),
   }
 }
-
-function unsupported(entry: IngressGateway | undefined): readonly string[] {
-  const listeners = entry?.Listeners ?? []
-  const asked = [entry?.TLS.SDS, ...listeners.flatMap(({ TLS, Services }) => [TLS?.SDS, ...sdsOf(Services)])]
-  return asked.some(Boolean) ? ['TLS.SDS'] : []
-}
-
-const sdsOf = (services: IngressListener['Services']) => (services ?? []).map(({ TLS }) => TLS?.SDS)

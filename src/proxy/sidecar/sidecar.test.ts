@@ -57,6 +57,27 @@ test('an intention that denies a caller closes its open connections at once, and
   assert.equal(String(await call(upstreamPort, Buffer.from('again'))), 'again')
 })
 
+test('a required extension closes the traffic that it targets, and an optional one does not', async () => {
+  const { api, web, app, apiPort, upstreamPort } = await pair()
+  const lua = (Listener: string, Required: boolean) => ({
+    Extensions: [{ Name: 'builtin/lua', Required, Arguments: { Listener, Script: 'return' }, EnvoyVersion: '' }],
+  })
+  const echoed = async () => String(await call(upstreamPort, Buffer.from('x')).catch(() => ''))
+  const ofApi = sidecarConfigOf({ service: 'api', port: apiPort, app })
+  await api.proxy.apply({ ...ofApi, ...lua('inbound', true) })
+  assert.equal(await echoed(), '')
+  for (const harmless of [lua('inbound', false), lua('outbound', true)]) {
+    await api.proxy.apply({ ...ofApi, ...harmless })
+    assert.equal(await echoed(), 'x')
+  }
+  const upstream = { port: upstreamPort, to: apiPort, identity: spiffe('api') }
+  const ofWeb = sidecarConfigOf({ service: 'web', port: await freePort(), upstream })
+  await web.proxy.apply({ ...ofWeb, ...lua('outbound', true) })
+  assert.equal(await echoed(), '')
+  await web.proxy.apply(ofWeb)
+  assert.equal(await echoed(), 'x')
+})
+
 test('pending handshakes are limited, evicted oldest first and timed out, while real callers are served', async () => {
   const clock = new ManualClock()
   const { apiPort, upstreamPort } = await pair({ clock, limits: { count: 3, timeoutMs: 10_000 } })

@@ -22,7 +22,7 @@ import { ExposedPathListeners } from './exposed.ts'
 import { HANDSHAKE_LIMITS, type HandshakeLimits, InboundListener } from './inbound.ts'
 import { OutboundListeners } from './outbound.ts'
 import { TrafficMeter } from './traffic-meter.ts'
-import { unsupportedSettings } from './unsupported.ts'
+import { unsupportedSettings, withoutGuardedTraffic } from './unsupported.ts'
 
 type Direction = keyof BuiltInSidecarConfig['TLS']
 
@@ -57,8 +57,9 @@ export class Sidecar {
    *
    * @throws LISTEN_IN_USE, LISTEN_FAILED or SOCKET_FAILED, naming the listener; the other listeners are still opened
    */
-  async apply(proxyConfig: BuiltInSidecarConfig): Promise<void> {
-    this.#logUnsupported(proxyConfig)
+  async apply(complete: BuiltInSidecarConfig): Promise<void> {
+    this.#logUnsupported(complete)
+    const proxyConfig = withoutGuardedTraffic(complete)
     this.#deadPeerChecks ??= startDeadPeerChecks(this.#dependencies.clock, () => [
       ...this.#inbound.peerSockets,
       ...this.#outbound.peerSockets,

@@ -3,7 +3,13 @@
  * log and by `hanse connect proxy -check`, because users would assume that a silently ignored setting is in effect.
  */
 import type { HeaderModifiers, ServiceRoute } from '#codec'
-import { type BuiltInSidecarConfig, KNOWN_RETRY_CONDITIONS, type ResolvedUpstream } from '#mesh'
+import {
+  type BuiltInSidecarConfig,
+  findBuiltInClosures,
+  findRequiredExtension,
+  KNOWN_RETRY_CONDITIONS,
+  type ResolvedUpstream,
+} from '#mesh'
 import { isModifiableHeader } from './headers.ts'
 
 /**
@@ -33,6 +39,16 @@ const POLICIES: ReadonlySet<string> = new Set(['', 'random', 'round_robin'])
 /** Matches an Envoy format variable in a header value. */
 const ENVOY_VARIABLE = /%[A-Z][A-Z_0-9]+(\(.*\))?%/
 
+/** Closes the traffic that a required extension targets. */
+export function withoutGuardedTraffic(proxyConfig: BuiltInSidecarConfig): BuiltInSidecarConfig {
+  const { Extensions, Public } = proxyConfig
+  return {
+    ...proxyConfig,
+    ...(findRequiredExtension(Extensions, 'inbound') && { Public: { ...Public, Rules: [], DefaultAllow: false } }),
+    ...(findRequiredExtension(Extensions, 'outbound') && { Upstreams: [], Clusters: [] }),
+  }
+}
+
 /** Returns the distinct settings that have no effect on the built-in sidecar. */
 export function unsupportedSettings(proxyConfig: BuiltInSidecarConfig): readonly string[] {
   const { Unsupported, Config, Upstreams, TLS, Transparent, Public, AccessLogs, Extensions } = proxyConfig
@@ -40,6 +56,7 @@ export function unsupportedSettings(proxyConfig: BuiltInSidecarConfig): readonly
     ...Unsupported,
     ...(AccessLogs.Enabled ? ['AccessLogs'] : []),
     ...(Extensions.length > 0 ? ['EnvoyExtensions'] : []),
+    ...findBuiltInClosures(Extensions),
     ...(Public.RateLimits.length > 0 ? ['RateLimits'] : []),
     ...([TLS.Incoming, TLS.Outgoing].some(({ MaxVersion }) => OLD_TLS.has(MaxVersion)) ? ['TLSMaxVersion'] : []),
     ...(Transparent.Port === 0 ? [] : ['Mode transparent']),

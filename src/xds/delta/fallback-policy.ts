@@ -3,8 +3,13 @@
  * services, and which are placeholders.
  */
 import { ObjectIdentityMemo, WeakValueMap } from '#base'
-import { isPlaceholderChain, type ProxyConfig, primaryService, type ResolvedCluster } from '#mesh'
-import { extensionListenerDirection } from '../extensions/direction.ts'
+import {
+  extensionListenerDirection,
+  isPlaceholderChain,
+  type ProxyConfig,
+  primaryService,
+  type ResolvedCluster,
+} from '#mesh'
 import { renderedTargets } from '../resources/outbound/last-resort.ts'
 import { allUpstreams, candidateRouteConfigNames, routeConfigName } from '../resources/outbound/outbound.ts'
 import { flatListenerName } from '../stability/chain-aliases.ts'

@@ -4,12 +4,16 @@
  * A required extension that cannot be applied fails closed: the listeners that the extension targets are removed,
  * because those listeners may rely on the extension for protection. An optional extension that fails changes nothing.
  */
+
 import { errorMessageOf } from '#base'
 import {
   exposedPathsAndChecks,
+  extensionAffectedDirections,
+  extensionListenerDirection,
   type IngressConfig,
   isL7Protocol,
   isVersionAtLeast,
+  type ListenerDirection,
   type ParsedExtension,
   type ProxyConfig,
   type ProxyExtension,
@@ -19,18 +23,19 @@ import {
 } from '#mesh'
 import type { OverriddenResources } from '../resources/escape-hatches.ts'
 import { ingressRouteConfigNames } from '../resources/gateways/ingress-routes.ts'
+import { CLOSE_CONNECTION_FILTER } from '../resources/http-manager.ts'
 import {
   hasCustomListener,
   type InboundPortGroup,
   inboundPortClusterName,
 } from '../resources/inbound/inbound-groups.ts'
 import { configuredPodListeners, podListenerClusterName } from '../resources/inbound/pod-listeners.ts'
-import type { BaseResourceKind, Listener, ProxyResources } from '../resources/kinds.ts'
+import type { BaseResourceKind, FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
+import { mapFilterChains } from '../resources/listener-settings.ts'
 import { renderedTargets } from '../resources/outbound/last-resort.ts'
 import { allUpstreams, candidateRouteConfigNames } from '../resources/outbound/outbound.ts'
 import { instancesEdsName } from '../resources/outbound/remote-instances.ts'
 import type { RenderContext } from '../resources/render-context.ts'
-import { extensionAffectedDirections, extensionListenerDirection } from './direction.ts'
 import { createExtAuthzExtension } from './ext-authz.ts'
 import type { Extension, ExtensionContext, ResourceWithDirection } from './extension.ts'
 import { createLambdaExtension } from './lambda.ts'
@@ -220,7 +225,45 @@ function applyExtension(configured: ProxyExtension, resources: ProxyResources, s
   if (configured.Required) context.usedExtensions?.add(key)
   const known = new Set(next.clusters.map(({ name }) => name))
   const added = (extension.clusters ?? []).filter(({ name }) => !known.has(name))
-  return { ...next, clusters: [...next.clusters, ...added] }
+  const listeners = next.listeners.map((listener) => {
+    if (!isTargeted(listener) || !guardsEveryChain(configured, direction, proxy)) return listener
+    const closed = withoutUnchangedChains(listener, resources.listeners)
+    if (closed !== listener)
+      fail('listeners', [], `closed the filter chains of "${listener.name}" that it cannot filter`)
+    return closed
+  })
+  return { ...next, listeners, clusters: [...next.clusters, ...added] }
+}
+
+/**
+ * Whether no filter chain of the targeted listeners may serve without an extension. A sidecar's port groups see to that
+ * for its inbound listener. An outbound Lua or Wasm filter is meant for the upstreams with its protocol.
+ */
+function guardsEveryChain({ Name, Required }: ProxyExtension, direction: ListenerDirection, proxy: ExtensionContext) {
+  if (!Required || (proxy.part ?? direction) !== direction || proxy.part === 'inbound') return false
+  return Name === 'builtin/ext-authz' || (direction === 'inbound' && ['builtin/lua', 'builtin/wasm'].includes(Name))
+}
+
+/** Closes the filter chains that have only filters of the earlier listeners. Returns the same object if there are none. */
+function withoutUnchangedChains(listener: Listener, earlier: readonly Listener[]): Listener {
+  const chainsOf = ({ filter_chains = [], default_filter_chain }: Listener) => [
+    ...filter_chains,
+    default_filter_chain ?? {},
+  ]
+  const known = new Set(
+    earlier
+      .filter(({ name }) => name === listener.name)
+      .flatMap(chainsOf)
+      .flatMap(({ filters = [] }) => filters),
+  )
+  const isOpen = ({ filters = [] }: FilterChain) =>
+    filters.length > 0 &&
+    filters.at(-1)?.name !== CLOSE_CONNECTION_FILTER.name &&
+    filters.every((each) => known.has(each))
+  if (!chainsOf(listener).some(isOpen)) return listener
+  return mapFilterChains(listener, (chain) =>
+    isOpen(chain) ? { ...chain, filters: [CLOSE_CONNECTION_FILTER] } : chain,
+  )
 }
 
 function extensionOf(read: ParsedExtension, isRequired: boolean, scope: Scope): Extension {

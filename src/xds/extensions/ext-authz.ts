@@ -46,7 +46,9 @@ export function createExtAuthzExtension(
   const insert = (filters: readonly HttpFilter[]) => inserted(filters, filter, InsertOptions)
   const change = (listener: Listener): Listener => {
     const changed = updateHttpFilters(listener, insert)
-    return changed === listener ? withConnections(listener, Config, service, isRequired) : changed
+    // The TCP chains of a sidecar's HTTP listener serve permissive mode, which admits every client.
+    const checksTcp = changed === listener || (isRequired && Config.GrpcService && proxy.part !== 'inbound')
+    return checksTcp ? withConnections(changed, Config, service, isRequired) : changed
   }
   return { ...createListenerExtension(ListenerType, change), clusters: service.clusters }
 }

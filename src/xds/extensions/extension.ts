@@ -3,7 +3,13 @@
  */
 import { NS_PER_MS, withoutBrackets } from '#base'
 import type { ExtensionGrpcService, ExtensionTarget } from '#codec'
-import { type ProxyExtension, peerOfUpstream, type ResolvedCluster, type ResolvedUpstream } from '#mesh'
+import {
+  type ListenerDirection,
+  type ProxyExtension,
+  peerOfUpstream,
+  type ResolvedCluster,
+  type ResolvedUpstream,
+} from '#mesh'
 import type { Message } from '../messages.ts'
 import { buildCluster } from '../resources/cluster.ts'
 import { GATEWAY_BUFFERS } from '../resources/flow-control.ts'
@@ -15,7 +21,6 @@ import {
   mapTerminalFilters,
 } from '../resources/listener-settings.ts'
 import { buildEnvoyAddress, msToProtoDuration } from '../resources/values.ts'
-import type { ListenerDirection } from './direction.ts'
 
 /** The information about a proxy that is needed to apply its Envoy extensions. */
 export interface ExtensionContext {

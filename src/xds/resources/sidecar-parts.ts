@@ -6,6 +6,7 @@
 
 import { ObjectIdentityMemo } from '#base'
 import {
+  extensionAffectedDirections,
   type IngressConfig,
   listenerRulesOf,
   type ProxyExtension,
@@ -14,7 +15,6 @@ import {
   type ResolvedUpstream,
   type SidecarConfig,
 } from '#mesh'
-import { extensionAffectedDirections } from '../extensions/direction.ts'
 import type { RenderContext } from './render-context.ts'
 
 /** The keys of a proxy's opaque `Config` that outbound resources depend on. Other keys differ between pods. */

@@ -5,7 +5,9 @@
  * Earlier Hanse versions stored such entries, so only client writes are validated (new-problems.ts). Loading, snapshot
  * restore and replication skip this validation.
  */
+
 import type { ConfigEntry } from '#codec'
+import { findUnenforceableProtections } from '../unenforceable.ts'
 import {
   findApiGatewayProblems,
   findIngressGatewayProblems,
@@ -24,8 +26,16 @@ import {
 } from './routing.ts'
 import { EntryValidationContext } from './values.ts'
 
-/** Lists the values in a normalized entry that Envoy would reject. Each message gives the field and the reason. */
-export function findConfigEntryForEnvoyProblems(entry: ConfigEntry, datacenter: string): Iterable<string> {
+/**
+ * Lists the values in a normalized entry that Envoy would reject, and the protections that it could not apply. Each
+ * message gives the field and the reason.
+ */
+export function* findConfigEntryForEnvoyProblems(entry: ConfigEntry, datacenter: string): Iterable<string> {
+  yield* findInvalidValues(entry, datacenter)
+  yield* findUnenforceableProtections(entry)
+}
+
+function findInvalidValues(entry: ConfigEntry, datacenter: string): Iterable<string> {
   const check = new EntryValidationContext(datacenter)
   switch (entry.Kind) {
     case 'proxy-defaults':

@@ -5,6 +5,7 @@
  * Escape-hatch overrides (`envoy_*_json`) are checked only for their JSON syntax, because only Envoy can validate
  * their content.
  */
+
 import { canonicalHost, parseNanoseconds } from '#base'
 import {
   type AccessLogs,
@@ -20,6 +21,7 @@ import { ESCAPE_HATCH_KEYS, withNormalizedKeys } from '../../opaque-config.ts'
 import { findIntegerRangeProblem, findNoControlCharactersProblem, findPortNumberProblem } from '../field-checks.ts'
 import { findAccessLogFormatProblem } from '../format-string.ts'
 import { findEntrySpellingProblems, findProxySpellingProblems } from '../spellings.ts'
+import { findUnenforceableProtections } from '../unenforceable.ts'
 import { findDestinationProblems } from './destinations.ts'
 import {
   EntryValidationContext,
@@ -186,6 +188,7 @@ function jsonStrings(text: string): string[] {
 /** Lists the settings that cannot take effect as written. Hanse 0.2.0 accepted such entries. */
 export function* findIneffectiveSettings(entry: ConfigEntry): ValidationProblems {
   yield* findEntrySpellingProblems(entry)
+  yield* findUnenforceableProtections(entry)
   if (entry.Kind === 'proxy-defaults') yield* escapeHatchProblems('Config', entry.Config)
   if (entry.Kind !== 'service-defaults') return
   yield* escapeHatchProblems('UpstreamConfig.Defaults', entry.UpstreamConfig?.Defaults)

@@ -1,8 +1,14 @@
 /**
  * Decides which of a sidecar's ports Envoy serves, names their resources, and groups them by the extensions that apply.
  */
-import { type InboundPort, type InboundService, inboundPorts, isL7Protocol, type SidecarConfig } from '#mesh'
-import { extensionAffectedDirections } from '../../extensions/direction.ts'
+import {
+  findRequiredExtension,
+  type InboundPort,
+  type InboundService,
+  inboundPorts,
+  isL7Protocol,
+  type SidecarConfig,
+} from '#mesh'
 import { LOCAL_APP_CLUSTER } from './local-cluster.ts'
 
 /**
@@ -68,9 +74,7 @@ export const servedInboundPorts = (proxyConfig: SidecarConfig): readonly Inbound
  * served, because the extension might not protect them.
  */
 function groupsOf(service: InboundService): readonly InboundPortGroup[] {
-  const isGuarded = service.Extensions.some(
-    (each) => each.Required && extensionAffectedDirections(each).includes('inbound'),
-  )
+  const isGuarded = findRequiredExtension(service.Extensions, 'inbound') !== undefined
   const ports = inboundPorts(service).filter(({ isMain, protocol }) => isMain || isL7Protocol(protocol) || !isGuarded)
   const { Protocol: protocol } = service.Public
   if (isL7Protocol(protocol)) return [{ service, protocol, ports }]

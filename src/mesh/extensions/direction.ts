@@ -1,7 +1,8 @@
 /**
  * The traffic direction that an Envoy extension targets.
  */
-import { type ProxyExtension, parseExtension, targetsOutboundListeners } from '#mesh'
+import type { ProxyExtension } from '../proxy-config/types.ts'
+import { parseExtension, targetsOutboundListeners } from './parse-extension.ts'
 
 export type ListenerDirection = 'inbound' | 'outbound'
 
