@@ -118,7 +118,15 @@ function requirementsOf({ spec }: GatewayPolicy, part: 'override' | 'default'): 
   return spec[part] || (isEmpty && part === 'override') ? [translate(`spec.${part}.jwt`, spec[part]?.jwt)] : []
 }
 
-/** Adds the requirements of a Gateway's policies to its listeners. If several policies apply, all must be met. */
+const coversHttp = (policy: GatewayPolicy, plan: GatewayPlan): boolean =>
+  (plan.record?.Listeners ?? []).some(
+    (each) => appliesTo(policy, plan, each) && unsealListener(each).Protocol !== 'TCP',
+  )
+
+/**
+ * Adds the requirements of a Gateway's policies to its listeners. If several policies apply, all must be met. A policy
+ * whose listeners carry no HTTP closes them.
+ */
 export function withGatewayPolicies<T extends GatewayPlan>(
   plan: T,
   { gatewayPolicies = [], unknown }: JwtPolicyInputs,
@@ -127,7 +135,12 @@ export function withGatewayPolicies<T extends GatewayPlan>(
   if (record === undefined) return plan
   const stored = unknown?.consult(GATEWAY_POLICIES.kind) ? unknown.storedGateway(plan.name) : undefined
   const own = gatewayPolicies.filter((policy) => isFor(policy, plan)).sort(compareOldestFirst)
-  const Listeners = (record.Listeners ?? []).map((listener) => {
+  const unmet = own.filter((policy) => !coversHttp(policy, plan))
+  const closed = (record.Listeners ?? []).filter((listener) =>
+    unmet.some((policy) => appliesTo(policy, plan, listener)),
+  )
+  const served = (record.Listeners ?? []).filter((listener) => !closed.includes(listener))
+  const Listeners = served.map((listener) => {
     const before = stored?.Listeners?.find(({ Name }) => Name === listener.Name)?.Access
     if (before) return sealListener(listener, before)
     const policies = own.filter((policy) => appliesTo(policy, plan, listener))
@@ -137,7 +150,7 @@ export function withGatewayPolicies<T extends GatewayPlan>(
       ? sealListener(listener, { Override: all('override'), Default: all('default') })
       : listener
   })
-  const ports = new Set(Listeners.flatMap(({ Access, Port }) => (Access ? Port : [])))
+  const ports = new Set([...Listeners.filter(({ Access }) => Access), ...closed].map(({ Port }) => Port))
   if (ports.size === 0) return plan
   // Consul and other readers of the entry may ignore its JWT fields, so it loses the protected ports.
   const open = entry?.Kind === 'api-gateway' ? entry.Listeners?.filter(({ Port }) => !ports.has(Number(Port))) : []
@@ -162,10 +175,7 @@ export function gatewayPolicyConditions(
     return refused(
       `the Gateway has no listener "${sectionName}", so the policy applies to all of its HTTP and HTTPS listeners`,
     )
-  const isApplied = plan.record.Listeners?.some(
-    (each) => appliesTo(policy, plan, each) && unsealListener(each).Protocol !== 'TCP',
-  )
-  return isApplied
+  return coversHttp(policy, plan)
     ? [accepted!, resolved!]
-    : refused('the target has no HTTP or HTTPS listener, so no token is checked')
+    : refused('the target has no HTTP or HTTPS listener that could check tokens, so it is closed')
 }

@@ -42,6 +42,22 @@ test('a listener with TLS is served with its certificate or not at all', () => {
   assert.deepEqual(namesOf(plan), ['file-system-certificate/shop-tls', 'api-gateway/api'])
 })
 
+test('a GatewayPolicy closes its target if that has no listener that can check tokens', () => {
+  const gateways = [gateway('api', [HTTP, { name: 'db', port: 5432, protocol: 'TCP' }])]
+  const servedWith = (sectionName: string) => {
+    const override = { jwt: { providers: [{ name: 'login' }] } }
+    const spec = { targetRef: { name: 'api', sectionName }, override }
+    const [plan] = planned({
+      gateways,
+      gatewayPolicies: [{ metadata: { name: 'tokens', namespace: 'edge' }, spec }],
+    }).gateways
+    const entry = plan?.entry as ApiGateway | undefined
+    return [plan?.record?.Listeners?.map(({ Port }) => Port), entry?.Listeners?.map(({ Port }) => Port)]
+  }
+  assert.deepEqual(servedWith(''), [[80, 5432], [5432]])
+  assert.deepEqual(servedWith('db'), [[80], [80]])
+})
+
 test('of two Gateways with the same name, the older is served and the newer reports why it is not', () => {
   const gateways = [gateway('api', [HTTP], 'b', 2), gateway('api', [HTTP], 'a', 1)]
   assert.deepEqual(
