@@ -451,8 +451,7 @@ export const SHARED_TYPES: Readonly<Record<string, FieldDescriptions>> = {
   },
   EnvoyExtension: {
     name: 'A [built-in extension](traffic-management.md#rate-limits-and-extensions), such as `builtin/lua`.',
-    required:
-      'Closes the affected listener if the extension cannot be applied, so that traffic does not bypass the extension.',
+    required: 'Closes the affected listener if the extension cannot be applied. Implied for `builtin/ext-authz`.',
     arguments: "The extension's settings.",
     consulVersion: NO_EFFECT,
     envoyVersion: 'The Envoy versions to apply the extension to, such as `>= 1.39`.',
