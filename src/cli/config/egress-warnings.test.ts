@@ -44,7 +44,7 @@ test('a write warns of what a Destination needs, and not of ordinary settings', 
   assert.match(await external('tcp', '*.example.com', 5432), /needs TLS from the first byte/)
   assert.equal(await external('http', 'a.test b.test', 80), '')
   assert.equal(await link({}), '')
-  assert.match(await link({ SNI: 'a.test' }), /SNI "a.test" for all hosts.*\nWarning: .* TLS to port 80/)
+  assert.match(await link({ SNI: 'a.test' }), /the same SNI for all hosts.*\nWarning: .* TLS to port 80/)
   assert.equal(await external('http', 'a.test', 80, 443), '')
   assert.equal(await link({ CAFile: 'system' }), '')
   assert.match(await external('http', 'a.test', 80, 0, '-local'), /set Destination.TargetPort/)

@@ -45,7 +45,7 @@ export function findOriginationWarnings({ Destination }: ServiceDefaults, link: 
   const warnings: string[] = []
   if (SNI !== '' && (forms.includes('wildcard') || forms.filter((form) => form === 'host').length > 1)) {
     warnings.push(
-      `The terminating gateway sends and verifies the SNI "${SNI}" for all hosts of "${Name}": omit SNI, and set CAFile`,
+      `The terminating gateway sends and verifies the same SNI for all hosts of "${Name}": omit SNI, and set CAFile`,
     )
   }
   if (Destination.Port === HTTP_PORT && Destination.TargetPort === 0)

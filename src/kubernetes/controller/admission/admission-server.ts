@@ -71,7 +71,7 @@ export class AdmissionServer {
       cluster: settings.cluster,
       isSecondary: isInstalledAsSecondary(settings),
       needsGrants: settings.acls.manage,
-      readApplied: (...query) => readAppliedEntries((credentials) => this.#servers.as(credentials), ...query),
+      readApplied: (...query) => readAppliedEntries(() => this.#servers.as('local'), ...query),
       naming: serviceNamingFromSettings(settings),
       gatewayClass: settings.apiGateways.className,
       log: dependencies.log,

@@ -2,8 +2,8 @@
  * Looks up what the cluster's own servers apply in place of a custom resource, for the webhook's warnings. No request
  * leaves the datacenter, and a slow server costs only the warnings.
  *
- * Any pod can post a review, so everything about services is read without a token. The servers do not tell an anonymous
- * client that they have filtered a list, so no warning may rest on an item's absence from one.
+ * Any pod can post a review, and the controller's token reads everything. A warning must therefore quote no stored entry,
+ * and a stored entry is reduced to an outline, so that a comparison cannot confirm a guess of its content.
  */
 import { isWildcardName, raceWithAbort, SECOND_MS } from '#base'
 import {
@@ -17,14 +17,14 @@ import {
   readServiceLocations,
   serviceHealthResource,
 } from '#client'
-import { anyConfigEntry, type ConfigEntry, string } from '#codec'
+import { anyConfigEntry, type ConfigEntry, configEntryFromJson, configEntryName, string } from '#codec'
 import { findNoEffectOnService, normalizeEntry } from '#mesh'
 import { RECORD_APIS } from '../../record-apis.ts'
 import { type FederationMembersReply, readFederationMembers } from '../federation/trust-api.ts'
 
 const TIMEOUT_MS = SECOND_MS
 
-/** The versions of one entry before the change; each is undefined if there is none. */
+/** The outlines of one entry before the change; each is undefined if there is none. */
 export interface AppliedEntry {
   readonly effective: ConfigEntry | undefined
   readonly federation: ConfigEntry | undefined
@@ -49,6 +49,17 @@ export interface AppliedEntries {
   readonly noEffect?: readonly string[]
 }
 
+/** Keeps only an entry's name, its protocol, and the Meta that names the clusters that it comes from. */
+function outlineOf(stored: ConfigEntry): ConfigEntry {
+  const entry = normalizeEntry(stored)
+  const outline = {
+    Name: configEntryName(entry),
+    ...(entry.Kind === 'service-defaults' && { Protocol: entry.Protocol }),
+    ...(entry.Kind === 'proxy-defaults' && { Config: { protocol: entry.Config?.['protocol'] ?? 'tcp' } }),
+  }
+  return { ...configEntryFromJson(entry.Kind, outline).entry, Meta: entry.Meta }
+}
+
 async function readEntry(client: HttpClient, kind: string, name: string, signal: AbortSignal): Promise<AppliedEntry> {
   const absent = (error: unknown) => {
     if (!clientError.is(error, 'API_STATUS') || error.facts['statusCode'] !== 404) throw error
@@ -56,7 +67,6 @@ async function readEntry(client: HttpClient, kind: string, name: string, signal:
   }
   const isDestination = kind === 'service-intentions' && !isWildcardName(name)
   const [stored, listed, locations] = await Promise.all([
-    // This read is denied whenever the list below is filtered, even if the federation has no such entry.
     client
       .get({ path: `/v1/config/${kind}/${encodePathSegment(name)}`, kind: anyConfigEntry }, { signal })
       .catch(absent),
@@ -67,8 +77,8 @@ async function readEntry(client: HttpClient, kind: string, name: string, signal:
   ])
   const effective = listed[0]?.Entry
   return {
-    effective: effective && normalizeEntry(effective),
-    federation: stored && normalizeEntry(stored),
+    effective: effective && outlineOf(effective),
+    federation: stored && outlineOf(stored),
     isHidden: listed[0]?.Origin === 'api',
     datacenters: locations?.flatMap(({ Datacenters }) => Datacenters ?? []),
   }
@@ -84,25 +94,25 @@ const readNoEffect = (client: HttpClient, entry: ConfigEntry, signal: AbortSigna
 
 /**
  * Reads the entries of one kind with the given names.
- * @returns undefined if the servers do not respond in time, or the anonymous token may not read the entries
+ * @returns undefined if the servers do not respond in time, or deny the read
  */
 export async function readAppliedEntries(
-  connect: (credentials: 'local' | 'nobody') => HttpClient,
+  connect: () => HttpClient,
   kind: string,
   names: readonly string[],
   relatedKind?: string,
   written?: ConfigEntry,
 ): Promise<AppliedEntries | undefined> {
   const signal = AbortSignal.timeout(TIMEOUT_MS)
-  const read = async (client: HttpClient, controller: HttpClient) => {
+  const read = async (client: HttpClient) => {
     const [datacenters, entries, inherited, related, members, controllers, noEffect] = await Promise.all([
       client.get({ path: '/v1/catalog/datacenters', kind: nonNullList(string) }, { signal }),
       Promise.all(names.map(async (name) => [name, await readEntry(client, kind, name, signal)] as const)),
       kind === 'service-defaults' ? readEntry(client, 'proxy-defaults', 'global', signal) : undefined,
       relatedKind ? client.get(effectiveEntriesResource(relatedKind), { signal }).catch(() => []) : [],
       // A token without `operator:read` costs only the warnings that need these.
-      readFederationMembers(controller).catch(() => undefined),
-      readControllers(controller, { signal }).catch(() => undefined),
+      readFederationMembers(client).catch(() => undefined),
+      readControllers(client, { signal }).catch(() => undefined),
       written ? readNoEffect(client, written, signal).catch(() => []) : [],
     ])
     const active = members?.Members.flatMap(({ Datacenter, Status }) => (Status === 'active' ? Datacenter : []))
@@ -118,7 +128,7 @@ export async function readAppliedEntries(
   }
   try {
     // A login does not follow the signal of the request that starts it.
-    return await raceWithAbort(read(connect('nobody'), connect('local')), signal)
+    return await raceWithAbort(read(connect()), signal)
   } catch {
     return undefined
   }

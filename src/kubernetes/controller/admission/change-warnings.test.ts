@@ -31,11 +31,7 @@ function pair() {
   return started
 }
 
-/** Keeps its clients, as the controller does. A new one for each read would exceed the server's limit of connections. */
-function connectTo(datacenter: Datacenter) {
-  const anonymous = datacenter.as('')
-  return (credentials: string) => (credentials === 'nobody' ? anonymous : datacenter.client)
-}
+const connectTo = (datacenter: Datacenter) => () => datacenter.client
 
 test('the warnings about a change compare it with what the servers apply', { timeout: 30_000 }, async (context) => {
   const { client } = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
@@ -69,7 +65,7 @@ test('the warnings about a change compare it with what the servers apply', { tim
   assert.doesNotMatch(await warn('ServiceDefaults', http, grpc, { isSecondary: false }), /must be the same/)
   assert.match(
     await warn('ServiceDefaults', http, undefined),
-    /^The federation's .* "dc2" keeps, applies in this cluster.*keep a resource here/,
+    /^The federation's .* another cluster keeps, applies in this cluster.*keep a resource here/,
   )
   assert.match(await warn('ServiceDefaults', http, undefined, { applied: undefined }), /^Changing the protocol/)
 
@@ -143,12 +139,15 @@ test('a new resource warns of the other clusters that it will govern', { timeout
   )
 })
 
-test('a forged review shows only what a pod without a token can read', { timeout: 60_000 }, async (context) => {
+test('a forged review neither quotes a stored entry nor confirms a guess of it', {
+  timeout: 60_000,
+}, async (context) => {
   const { dc1, dc2 } = await pair()
   const Meta = { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc1' }
   const Sources = [{ Name: 'web', Action: 'allow' }]
+  const EnvoyExtensions = [{ Name: 'builtin/lua', Arguments: { Listener: 'inbound', Script: 'return 1' } }]
   for (const entry of [
-    { Kind: 'service-defaults', Protocol: 'grpc' },
+    { Kind: 'service-defaults', Protocol: 'grpc', EnvoyExtensions },
     { Kind: 'service-intentions', Sources },
   ])
     await dc1.client.expect('PUT', '/v1/config', { body: { Name: 'api', Meta, ...entry } })
@@ -186,24 +185,24 @@ test('a forged review shows only what a pod without a token can read', { timeout
       review('ServiceDefaults', 'api', tcp, undefined),
       review('ServiceIntentions', 'api', intentions, undefined),
     ])
-  const showsAll = async () => assert.match((await forge()).join(), /use grpc.*use http2.*"dc1" keeps.*"dc1" keeps/s)
-  const anonymous = (...Policies: readonly object[]) =>
-    dc1.client.expect('PUT', '/v1/acl/token/00000000-0000-0000-0000-000000000002', { body: { Policies } })
-  await eventually('dc2 has the entries', showsAll)
+  const warnsOfAll = async () => {
+    const warnings = (await forge()).join()
+    assert.match(warnings, /must be the same.*must be the same.*another cluster keeps.*another cluster keeps/s)
+    assert.doesNotMatch(warnings, /grpc|http2|dc1|web/)
+  }
+  await eventually('dc2 has the entries', warnsOfAll)
 
-  await anonymous()
-  await eventually('the reviews show nothing', async () => assert.deepEqual(await forge(), ['', '', '', '']))
-  // The list omits a local entry that the token may not read, which must not count as "no entry".
-  assert.equal(await readAppliedEntries(connect, 'service-defaults', ['db']), undefined)
-  assert.match(await review('ServiceDefaults', 'db', { protocol: 'http' }, tcp), /^Changing the protocol.*use http /s)
+  const guess = (Script: string) => {
+    const envoyExtensions = [{ name: 'builtin/lua', arguments: { Listener: 'inbound', Script } }]
+    return review('ServiceDefaults', 'api', undefined, { protocol: 'grpc', envoyExtensions })
+  }
+  assert.equal(await guess('return 1'), await guess('return 2'))
 
-  await anonymous({ Name: 'anonymous-read' })
-  await eventually('dc2 has the policy', showsAll)
   await dc1.server?.stop()
-  await showsAll()
+  await warnsOfAll()
   await dc2.server?.stop()
   dc2.startServer()
-  await eventually('dc2 has restarted without the primary', showsAll)
+  await eventually('dc2 has restarted without the primary', warnsOfAll)
 })
 
 test("a router is not offered to the federation if the release's default scope keeps it local", () => {

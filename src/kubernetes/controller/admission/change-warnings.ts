@@ -1,20 +1,13 @@
 /**
  * The webhook's warnings about what a change of a custom resource does to open connections, to calls that leave the mesh,
- * and to other clusters. No I/O.
+ * and to other clusters. No I/O. Any pod can post a review, so a warning quotes only the review's own manifests.
  */
 import { foldCase, isWildcardName } from '#base'
 import type { ConfigEntry } from '#codec'
-import { copiesOf, findDrainWarnings, findEgressWarnings, LOCAL_KINDS, mergeLocalIntentions } from '#mesh'
+import { copiesOf, findDrainWarnings, findEgressWarnings, LOCAL_KINDS } from '#mesh'
 import { SCOPE_ANNOTATION } from '../../definitions/custom-resources.ts'
 import { ownerNameOf } from '../../definitions/entry-owners.ts'
-import {
-  guardsOf,
-  hasPartIn,
-  hasSameContent,
-  isManagedByThisCluster,
-  missingGrantOf,
-  ownerOfEntry,
-} from '../entries/entry-copies.ts'
+import { guardsOf, hasPartIn, missingGrantOf, ownerOfEntry } from '../entries/entry-copies.ts'
 import type { LocalPlace } from '../entries/local-stores.ts'
 import type { AppliedEntries } from './applied-entries.ts'
 
@@ -62,13 +55,13 @@ function restrictionsOf(entry: Entry): readonly string[] {
   ]
 }
 
-/** Names the cluster or tool that keeps the federation's entry alive without this cluster, if there is one. */
+/** Says whether another cluster or a tool keeps the federation's entry alive without this cluster. */
 function otherKeeperOf(federation: Entry, place: LocalPlace): string | undefined {
   if (federation === undefined) return undefined
   const owner = ownerOfEntry(federation, place)
   if (owner === undefined) return 'which was written outside Kubernetes'
-  const other = [owner, ...copiesOf(federation)].find((each) => each !== ownerNameOf(place))
-  return other && `which "${other}" keeps`
+  const isShared = [owner, ...copiesOf(federation)].some((each) => each !== ownerNameOf(place))
+  return isShared ? 'which another cluster keeps' : undefined
 }
 
 /** Returns the warnings for kubectl to print. */
@@ -80,11 +73,8 @@ export function findChangeWarnings(change: EntryChange, context: ReviewContext):
   const isLocal = kind !== undefined && LOCAL_KINDS.includes(kind)
   const federation = known?.federation
   const keeper = otherKeeperOf(federation, context)
-  const old = known ? known.effective : before
-  const isBound = isLocal && federation?.Kind === 'service-intentions' && !isManagedByThisCluster(federation, context)
-  const merged =
-    isBound && after?.Kind === federation.Kind ? mergeLocalIntentions(after, [federation], false) : undefined
-  const next = merged?.entry ?? after ?? (keeper ? federation : undefined)
+  const old = before ?? known?.effective
+  const next = after ?? (keeper ? federation : undefined)
   const warnings = known?.isHidden ? [] : findDrainWarnings(old, next, proxyDefaults)
   if (after)
     warnings.push(...(context.applied?.noEffect ?? []), ...findEgressWarnings(after, context.applied?.related ?? []))
@@ -95,7 +85,7 @@ export function findChangeWarnings(change: EntryChange, context: ReviewContext):
   warnings.push(...findReachWarnings(change, context))
   if (datacenters.length < 2 && !context.isSecondary) return warnings
   if (isLocal) return [...warnings, ...findRolloutWarnings(change, old, federation, context)]
-  const losesGuards = !after && federation && !keeper && guardsOf(federation) !== undefined
+  const losesGuards = !after && federation && !keeper && before && guardsOf(before) !== undefined
   if (!losesGuards) return warnings
   const guards =
     kind === 'service-intentions' ? 'denies, L7 permissions and JWT requirements' : 'required Envoy extensions'
@@ -141,8 +131,7 @@ function findReachWarnings(
     members: applied.members?.Members ?? [],
     needsGrants,
   }
-  const replaces = !federation || (adopts && !hasSameContent(federation, after))
-  if (!isNew || !replaces || missingGrantOf(datacenter, after, view) !== undefined) return warnings
+  if (!isNew || (federation && !adopts) || missingGrantOf(datacenter, after, view) !== undefined) return warnings
   // Intentions govern only the destination's pods. The other kinds also govern callers, which any cluster may have.
   const hosts = after.Kind === 'service-intentions' && !isWildcardName(name) ? datacenters : undefined
   const reached = applied.datacenters.filter((each) => each !== datacenter && (hosts?.includes(each) ?? true))
@@ -166,14 +155,14 @@ function findRolloutWarnings(
   // A cluster that follows the federation's entry ends a disagreement.
   if (from !== to && !(federation && protocolOf(federation) === to))
     warnings.push(
-      `The protocol must be the same in all clusters: calls between this one and those that still use ${from} can fail until they have ${to} too`,
+      `The protocol must be the same in all clusters: calls between this one and those that still use another can fail until they have ${to} too`,
     )
   const removed = subsetsOf(before).filter((each) => !subsetsOf(after).includes(each))
   if (removed.length > 0)
     warnings.push(
       `Other clusters may still send calls to the removed subset "${removed[0]}" of "${name}" in this one: change their routes first`,
     )
-  const existing = [before, federation].flatMap(restrictionsOf)
+  const existing = restrictionsOf(before)
   const [added] = restrictionsOf(after).filter((each) => !existing.includes(each))
   if (added && before && isPublished && federation && hasPartIn(federation, context))
     warnings.push(`Once this edit is published, ${added} holds in all clusters, whatever their own resources say`)
