@@ -47,7 +47,7 @@ function lengthProblem(name: string, limit: number): string | undefined {
   return name.length > limit ? `invalid Name. It has ${name.length} characters and the limit is ${limit}` : undefined
 }
 
-/** A `key` rule that denies exactly this name hides the config entries that contain private keys from `mesh:read`. */
+/** A `key` rule that denies exactly this name hides the private keys in config entries, even from a token that may write them. */
 export const PRIVATE_KEYS_ACL_KEY = 'mesh/private-keys'
 
 /**

@@ -144,8 +144,13 @@ export interface ReadOperation<A extends ReadOperationArgs, R extends QueryMeta>
   query(tx: ReadTx, args: QueryArgsWithoutFilters<A>, context: ReadContext): R
   /** Whether the reply also depends on something that no watch covers, and so must not be cached. */
   isVolatile?(context: ReadContext): boolean
-  /** Removes the records that the token may not see. It must be pure. */
-  filter?(reply: R, permissions: TokenAgnosticPermissions, args: QueryArgsWithoutFilters<A>): AclFilteredReply<R>
+  /** Removes the records that the token may not see. It must be pure. `tx` is missing for another datacenter's reply. */
+  filter?(
+    reply: R,
+    permissions: TokenAgnosticPermissions,
+    args: QueryArgsWithoutFilters<A>,
+    tx?: ReadTx,
+  ): AclFilteredReply<R>
   /**
    * Returns how much of the query's scope the token may see: `all` (the default), `some` or `none`.
    *

@@ -81,7 +81,7 @@ export class CacheableQueryBuilder {
           if (reach === 'some') among?.(tx)
           const found = query(tx, named, this.#options.context)
           if (permissions === ALL_PERMISSIONS || filter === undefined) return found
-          const { reply, filtered } = filter(found, permissions, named)
+          const { reply, filtered } = filter(found, permissions, named, tx)
           return filtered || reach !== 'all' ? { ...reply, ResultsFilteredByACLs: permissions.authenticated } : reply
         })
         if (reach !== 'none') return reading

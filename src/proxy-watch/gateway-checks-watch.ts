@@ -2,7 +2,7 @@
  * Watches what an API gateway's checks depend on: JWT providers, and the intentions towards authorization services.
  * Reports each cause for which a check refuses all requests.
  */
-import type { JwtProvider } from '#codec'
+import { hasSigningKey, type JwtProvider } from '#codec'
 import { checkEnforcedIntention, configEntrySourceForReads } from '#endpoints'
 import {
   type ConfigEntrySource,
@@ -31,9 +31,6 @@ function needsOwnPod({ JSONWebKeySet: keys }: JwtProvider): boolean {
   return Boolean(needsFile || ca?.EnvironmentVariable || CaCertificateProviderInstance)
 }
 
-const hasSecretKey = ({ JSONWebKeySet: keys }: JwtProvider): boolean =>
-  Buffer.from(keys?.Local?.JWKS ?? '', 'base64').includes('"oct"')
-
 /**
  * Envoy forgets all keys when the set of providers changes. A Gateway that uses any provider therefore gets the others
  * too, so that one tenant's edit cannot cost another its keys.
@@ -46,7 +43,7 @@ function providersOf(
   if (names.length === 0) return []
   const isShared = isKubernetesGateway(config)
   return [...entries.all('jwt-provider')]
-    .filter((each) => names.includes(each.Name) || (isShared && !hasSecretKey(each)))
+    .filter((each) => names.includes(each.Name) || (isShared && !hasSigningKey(each)))
     .filter((each) => !isShared || !needsOwnPod(each))
     .sort((a, b) => (a.Name < b.Name ? -1 : 1))
 }

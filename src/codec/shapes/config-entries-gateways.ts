@@ -214,3 +214,15 @@ export const JwtProvider = lenientStruct('JWTProviderConfigEntry', {
   ...commonConfigEntryFields,
 })
 export type JwtProvider = ReturnType<typeof JwtProvider.of>
+
+/** Whether a provider's key set can sign tokens: it has a symmetric or a private key (RFC 7518 §6), or cannot be parsed. */
+export function hasSigningKey({ JSONWebKeySet }: JwtProvider): boolean {
+  const base64 = JSONWebKeySet?.Local?.JWKS
+  if (!base64) return false
+  try {
+    const { keys }: { keys: readonly object[] } = JSON.parse(Buffer.from(base64, 'base64').toString('utf8'))
+    return keys.some((key) => 'k' in key || 'd' in key)
+  } catch {
+    return true
+  }
+}

@@ -1,10 +1,11 @@
 /**
  * ACL checks for reading and writing config entries, by entry kind.
  */
-import { PRIVATE_KEYS_ACL_KEY } from '#acl'
 import { type ConfigEntry, type ConfigEntryKind, configEntryName } from '#codec'
 import { type EntryAclResource, getEntryKindDefinition } from '#mesh'
+import type { ReadTx } from '#state'
 import type { AclPermissions, TokenAgnosticPermissions } from '../permissions.ts'
+import { withoutForbiddenKey } from './private-keys.ts'
 
 const READ: Readonly<Record<EntryAclResource, (name: string, { allows }: TokenAgnosticPermissions) => boolean>> = {
   service: (name, { allows }) => allows.serviceRead(name),
@@ -17,9 +18,6 @@ const WRITE: Readonly<Record<EntryAclResource, (name: string, { allows }: TokenA
   mesh: (_, { allows }) => allows.meshWrite(),
 }
 
-const hidesPrivateKey = (kind: ConfigEntryKind, { allows }: TokenAgnosticPermissions): boolean =>
-  kind === 'inline-certificate' && allows.deniesPrivateKeys()
-
 /** Returns whether the token may read an entry. List results omit the entries that it may not read. */
 export function canReadConfigEntry(
   kind: ConfigEntryKind,
@@ -27,14 +25,28 @@ export function canReadConfigEntry(
   permissions: TokenAgnosticPermissions,
 ): boolean {
   const { read } = getEntryKindDefinition(kind)
-  return read === 'anyone' || (READ[read](name, permissions) && !hidesPrivateKey(kind, permissions))
+  return read === 'anyone' || READ[read](name, permissions)
+}
+
+/**
+ * Returns the entries that the token may read, without the keys that it may not have. A hidden key counts as filtering,
+ * so that a secondary keeps its replica.
+ */
+export function filterConfigEntries(
+  entries: readonly ConfigEntry[],
+  permissions: TokenAgnosticPermissions,
+  tx: ReadTx | undefined,
+): { readonly items: readonly ConfigEntry[]; readonly filtered: boolean } {
+  const items = entries
+    .filter((entry) => canReadConfigEntry(entry.Kind, configEntryName(entry), permissions))
+    .map((entry) => withoutForbiddenKey(entry, permissions, tx))
+  return { items, filtered: entries.some((entry, at) => entry !== items[at]) }
 }
 
 /** Requires read permission on an entry. @throws HanseError PERMISSION_DENIED */
 export function requireConfigEntryRead(kind: ConfigEntryKind, name: string, permissions: AclPermissions): void {
   const { read } = getEntryKindDefinition(kind)
   if (read !== 'anyone') permissions.need(READ[read](name, permissions), `${read}:read`, read === 'mesh' ? '' : name)
-  permissions.need(!hidesPrivateKey(kind, permissions), 'key:read', PRIVATE_KEYS_ACL_KEY)
 }
 
 /**

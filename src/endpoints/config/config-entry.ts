@@ -37,14 +37,14 @@ import { QUERY_META_FIELDS, structWithCustomEncoding } from '../encoded-body.ts'
 import { endpointError } from '../errors.ts'
 import { configEntryFilterFields } from '../filter-fields.ts'
 import { type CallContext, defineReadOperation, defineWriteOperation } from '../operation.ts'
-import { filterVisibleItems } from '../permissions.ts'
 import { bindApiGateways } from './api-gateway-bindings.ts'
 import { requireEnforceableIntentions, requirePrimarySupportsIntention } from './caller-datacenters.ts'
-import { canReadConfigEntry, requireConfigEntryRead, requireConfigEntryWrite } from './config-entry-acl.ts'
+import { filterConfigEntries, requireConfigEntryRead, requireConfigEntryWrite } from './config-entry-acl.ts'
 import { forOlderConsul, forReplicatingServer } from './consul-readers.ts'
 import { requireMembersKnowRestrictions, requirePrimaryKnowsEntry } from './consul-writes.ts'
 import { requireMembersServeDestination, requirePrimaryServesDestination } from './destination-support.ts'
 import { configEntrySourceForReads, configEntrySourceForWrites } from './entry-source.ts'
+import { rejectHiddenKey, withoutForbiddenKey } from './private-keys.ts'
 import { validateResolverSubsets } from './subset-checks.ts'
 import { requirePrimaryStoresTrafficPolicies, withoutTrafficPolicies } from './traffic-policy-support.ts'
 import { hasCurrentDefaults, keepHashIfUnchanged, resolveDefaults } from './unchanged-defaults.ts'
@@ -115,6 +115,7 @@ export const apply = defineWriteOperation({
     if (!conditional && !UPSERTS.has(args.Op)) {
       throw endpointError('INVALID_REQUEST', { text: `Invalid config entry operation "${args.Op}"` })
     }
+    rejectHiddenKey(given)
     validateEntry(normalizeAndHashEntry(given))
     return upsert(context, given, conditional)
   },
@@ -184,6 +185,10 @@ export const get = defineReadOperation({
     const Entry = tx.federationEntries.get(kindOf(Kind), Name) ?? null
     return { ...ConfigEntryResponse.zero(), Entry }
   },
+  filter(reply, permissions, _, tx) {
+    const Entry = reply.Entry && withoutForbiddenKey(reply.Entry, permissions, tx)
+    return { reply: { ...reply, Entry }, filtered: Entry !== reply.Entry }
+  },
   adaptReply: forOlderConsul<ConfigEntryResponse>((version, reply) => ({
     ...reply,
     Entry: reply.Entry && downgradeEntryForConsul(version, reply.Entry),
@@ -199,10 +204,8 @@ export const list = defineReadOperation({
   query: (tx, { Kind }) => {
     return { ...IndexedConfigEntries.zero(), Kind, Entries: tx.federationEntries.ofKind(kindOf(Kind)) }
   },
-  filter(reply, permissions) {
-    const { items, filtered } = filterVisibleItems(reply.Entries, (entry) =>
-      canReadConfigEntry(entry.Kind, configEntryName(entry), permissions),
-    )
+  filter(reply, permissions, _, tx) {
+    const { items, filtered } = filterConfigEntries(reply.Entries ?? [], permissions, tx)
     return { reply: { ...reply, Entries: items }, filtered }
   },
   select: (reply, { Filter }) => ({ ...reply, Entries: applyFilter(reply.Entries ?? [], Filter) }),
@@ -237,11 +240,9 @@ export const listAll = defineReadOperation({
     const Entries = NamespaceWildcards ? all : downgradeNamespaceDestinations(all).map(withoutLocality)
     return { ...IndexedGenericConfigEntries.zero(), Entries }
   },
-  filter(reply, permissions) {
-    const { items, filtered } = filterVisibleItems(reply.Entries, (entry) =>
-      canReadConfigEntry(entry.Kind, configEntryName(entry), permissions),
-    )
-    return { reply: { ...reply, Entries: items ?? [] }, filtered }
+  filter(reply, permissions, _, tx) {
+    const { items, filtered } = filterConfigEntries(reply.Entries ?? [], permissions, tx)
+    return { reply: { ...reply, Entries: items }, filtered }
   },
   select: (reply, { Filter }) => ({ ...reply, Entries: applyFilter(reply.Entries, Filter) }),
   adaptReply: forReplicatingServer,

@@ -51,6 +51,7 @@ import {
   validateRemoval,
   withdrawRecord,
 } from './local-writes.ts'
+import { withoutForbiddenKey } from './private-keys.ts'
 import { readUnresolvedHosts } from './resolved-hosts.ts'
 
 function checkKind(Kind: string): void {
@@ -66,7 +67,9 @@ function visibleEntries<R extends { readonly Entries: readonly { readonly Entry:
   const { items, filtered } = filterVisibleItems(reply.Entries, ({ Entry }) =>
     canReadConfigEntry(Entry.Kind, configEntryName(Entry), permissions),
   )
-  return { reply: { ...reply, Entries: items }, filtered }
+  const Entries = items?.map((item) => ({ ...item, Entry: withoutForbiddenKey(item.Entry, permissions, undefined) }))
+  const hidesKey = Entries?.some(({ Entry }, at) => Entry !== items?.[at]?.Entry) ?? false
+  return { reply: { ...reply, Entries: Entries ?? null }, filtered: filtered || hidesKey }
 }
 
 /** A change of the federation's entries can make a local chain invalid after it was accepted. */

@@ -23,7 +23,7 @@ export const accessServiceAccount = ({ name }: ControllerSettings, role: AccessR
 export const accessAuthMethod = ({ cluster }: Pick<ControllerSettings, 'cluster'>): string =>
   withClusterName(ACCESS_AUTH_METHOD, cluster)
 
-/** No `service:write`, which would yield the certificates of services, and no keys, which may hold secrets. */
+/** No `service:write`, which would yield the certificates of services, and no keys, which may hold secrets. Servers of 0.6.0 show private keys without the deny rule. */
 const rulesWith = (intentions: 'read' | 'write'): string => `operator = "read"
 mesh = "read"
 agent_prefix "" { policy = "read" }
