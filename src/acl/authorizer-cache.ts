@@ -37,14 +37,14 @@ export class AuthorizerCache {
    *
    * @throws HanseError RULES_SYNTAX, RULES_INVALID
    */
-  of(policies: readonly ACLPolicy[]): Authorizer {
+  of(policies: readonly ACLPolicy[], isCatalogOnly = false): Authorizer {
     const keys = policies.map(keyOf)
-    const set = [...new Set(keys)].sort().join(' ')
+    const set = `${isCatalogOnly} ${[...new Set(keys)].sort().join(' ')}`
     return this.#sets.get(set, () => {
       const rules = policies.map((policy, index) =>
         this.#parsed.get(keys[index] ?? '', () => parsePolicyRules(policy.Rules)),
       )
-      const authorizer = compileAuthorizer(rules, { defaultPolicy: this.#defaultPolicy })
+      const authorizer = compileAuthorizer(rules, { defaultPolicy: this.#defaultPolicy, isCatalogOnly })
       this.#rulesOf.set(authorizer, rules)
       return authorizer
     })

@@ -62,6 +62,11 @@ export class Authorizer {
   readonly #tables: RulesByResource
   readonly #byDefault: boolean
   readonly #aclByDefault: boolean
+  /**
+   * Whether `read` covers only the catalog, so that config entries and intentions are readable only with `write`. The
+   * anonymous token and pods need `service:read` on every service for discovery, which would otherwise show them all.
+   */
+  readonly isCatalogOnly: boolean
 
   /**
    * @param manages - whether to grant `acl:read` and `acl:write` when no rule matches. True when ACLs are disabled, and
@@ -72,7 +77,9 @@ export class Authorizer {
     tables: RulesByResource,
     byDefault: boolean,
     manages: boolean,
+    isCatalogOnly = false,
   ) {
+    this.isCatalogOnly = isCatalogOnly
     this.#scalars = scalars
     this.#tables = tables
     this.#byDefault = byDefault
@@ -109,7 +116,7 @@ export class Authorizer {
   }
 
   meshRead(): boolean {
-    return this.#scalar('mesh', grantsRead, this.operatorRead())
+    return this.isCatalogOnly ? this.meshWrite() : this.#scalar('mesh', grantsRead, this.operatorRead())
   }
 
   meshWrite(): boolean {
@@ -179,6 +186,11 @@ export class Authorizer {
 
   serviceWrite(name: string): boolean {
     return this.#named('service', name, grantsWrite)
+  }
+
+  /** Whether the token may read what config entries and intentions determine for a service. */
+  serviceConfigRead(name: string): boolean {
+    return this.isCatalogOnly ? this.serviceWrite(name) : this.serviceRead(name)
   }
 
   serviceReadAll(): boolean {
@@ -264,6 +276,7 @@ export class Authorizer {
    * at least one matching service.
    */
   intentionRead(name: string): boolean {
+    if (this.isCatalogOnly && !this.serviceWrite(name) && !this.intentionWrite(name)) return false
     if (isNamespaceWildcard(name)) {
       const samples = [name, ...this.#tables.intention.written.sampleNames()]
       return samples.some((each) => intentionPatternCovers(name, each) && this.#named('intention', each, grantsRead))

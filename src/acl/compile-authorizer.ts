@@ -22,6 +22,8 @@ const tableOf = (entries: readonly RuleTableEntry[]) => (entries.length === 0 ? 
 
 export interface AuthorizerOptions {
   readonly defaultPolicy: DefaultPolicy
+  /** See `Authorizer.isCatalogOnly`. It applies only if ACLs deny by default. */
+  readonly isCatalogOnly?: boolean
 }
 
 /**
@@ -29,7 +31,9 @@ export interface AuthorizerOptions {
  * often.
  */
 export function compileAuthorizer(policies: readonly PolicyRules[], options: AuthorizerOptions): Authorizer {
-  return new Authorizer(mergedScalars(policies), tablesOf(policies), options.defaultPolicy === 'allow', false)
+  const byDefault = options.defaultPolicy === 'allow'
+  const isCatalogOnly = !byDefault && options.isCatalogOnly === true
+  return new Authorizer(mergedScalars(policies), tablesOf(policies), byDefault, false, isCatalogOnly)
 }
 
 /** Merges several policies for display, with one rule per name at its effective level. */

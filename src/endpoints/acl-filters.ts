@@ -22,6 +22,19 @@ export function requireServiceRead({ ServiceName }: ServiceSpecificRequest, perm
   permissions.need(permissions.allows.serviceRead(ServiceName), 'service:read', ServiceName)
 }
 
+/** Like `requireServiceRead()`, for a result that config entries or intentions determine. */
+export function requireServiceConfigRead({ ServiceName }: ServiceSpecificRequest, permissions: AclPermissions): void {
+  permissions.needServiceConfig(ServiceName)
+}
+
+/** Guards `merge-central-config`, which adds the content of config entries to a catalog read. */
+export function authorizeCentralConfig(
+  args: { readonly MergeCentralConfig: boolean },
+  permissions: AclPermissions,
+): void {
+  if (args.MergeCentralConfig && !permissions.allows.serviceWriteAny()) permissions.needMoreThanCatalog()
+}
+
 export function canReadCheck({ allows }: TokenAgnosticPermissions, check: HealthCheck): boolean {
   return allows.nodeRead(check.Node) && (check.ServiceName === '' || allows.serviceRead(check.ServiceName))
 }

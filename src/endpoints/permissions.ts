@@ -71,6 +71,20 @@ export class AclPermissions {
   need(granted: boolean, permission: string, resource = ''): void {
     if (!granted) throw aclError('PERMISSION_DENIED', { accessor: this.accessor, permission, resource })
   }
+
+  /** Refuses a token that is limited to the catalog. @throws HanseError PERMISSION_REFUSED */
+  needMoreThanCatalog(): void {
+    if (!this.allows.isCatalogOnly) return
+    const token = this.authenticated ? `token with AccessorID '${this.accessor}'` : 'anonymous token'
+    const reason = `${token} may read the catalog, but no config entries or intentions of others: send a token that has a policy`
+    throw aclError('PERMISSION_REFUSED', { reason })
+  }
+
+  /** Requires `serviceConfigRead()`. @throws HanseError PERMISSION_DENIED, PERMISSION_REFUSED */
+  needServiceConfig(service: string): void {
+    this.need(this.allows.serviceRead(service), 'service:read', service)
+    if (!this.allows.serviceConfigRead(service)) this.needMoreThanCatalog()
+  }
 }
 
 /**

@@ -32,10 +32,10 @@ import {
   policiesForDatacenter,
 } from '#acl'
 import { BoundedMap, type Clock, clientNetworkKey, errorMessageOf, isAclNotFound, type Logger, MINUTE_MS } from '#base'
-import type { ACLPolicy, ACLRole, ACLToken, ACLTokenResponse, ResolvedToken } from '#codec'
+import { type ACLPolicy, type ACLRole, ACLToken, type ACLTokenResponse, type ResolvedToken } from '#codec'
 import type { ReadTx, State, Watch } from '#state'
 import { unknownTokenError } from './acl/bootstrap-marker.ts'
-import { derivePodTokenPolicies } from './acl/pod-permissions.ts'
+import { derivePodTokenPolicies, hasOnlyPodIdentity } from './acl/pod-permissions.ts'
 import { findTokenByCredential, rejectAssertionForOtherDatacenter } from './acl/presented-token.ts'
 import { watchAclPreconditions } from './acl-preconditions.ts'
 import { type AclSettingsAndTokens, hasTokenReplication } from './acl-settings.ts'
@@ -58,7 +58,7 @@ const KNOWN_TOKEN_LOOKUP_LIMITS: SemaphoreLimits = { running: 256, waiting: MAX_
 /** Longer secrets are rejected: a token is a UUID, an assertion or a value from the configuration. */
 const MAX_TOKEN_CHARACTERS = 256
 
-const DENY_ALL = compileAuthorizer([], { defaultPolicy: 'deny' })
+const DENY_ALL = compileAuthorizer([], { defaultPolicy: 'deny', isCatalogOnly: true })
 const ALLOW_ALL = compileAuthorizer([], { defaultPolicy: 'allow' })
 
 /** How long resolved permissions stay cached. */
@@ -263,7 +263,7 @@ export class TokenResolver {
 
   /** Returns the permissions of the anonymous token before it has been created. */
   #anonymousFallback(watch: Watch): AclPermissions {
-    const none = { AccessorID: ANONYMOUS_ACCESSOR, ExpirationTime: null, LoginUser: null }
+    const none = ACLToken.of({ AccessorID: ANONYMOUS_ACCESSOR })
     return this.#cache(ANONYMOUS_SECRET, none, [], { watch, refreshAtMs: Number.POSITIVE_INFINITY, isHere: true })
   }
 
@@ -367,12 +367,7 @@ export class TokenResolver {
     if (isTokenExpired(token, this.#options.clock.wallMs())) throw aclError('ACL_NOT_FOUND', { subject: '' })
   }
 
-  #cache(
-    secret: string,
-    token: Pick<ACLToken, 'AccessorID' | 'ExpirationTime' | 'LoginUser'>,
-    policies: readonly ACLPolicy[],
-    lifetime: Lifetime,
-  ): AclPermissions {
+  #cache(secret: string, token: ACLToken, policies: readonly ACLPolicy[], lifetime: Lifetime): AclPermissions {
     // Only locally stored records can be write preconditions.
     const isKnownHere = lifetime.refreshAtMs === Number.POSITIVE_INFINITY
     const preconditions = isKnownHere ? watchAclPreconditions(this.#options.state, token.AccessorID) : undefined
@@ -403,14 +398,10 @@ export class TokenResolver {
     }
   }
 
-  #permissions(
-    token: Pick<ACLToken, 'AccessorID' | 'LoginUser'>,
-    policies: readonly ACLPolicy[],
-    preconditions?: Watch,
-  ): AclPermissions {
-    const authorizer = this.#authorizers.of(policies)
-    this.#policies.set(authorizer, policies)
+  #permissions(token: ACLToken, policies: readonly ACLPolicy[], preconditions?: Watch): AclPermissions {
     const authenticated = token.AccessorID !== ANONYMOUS_ACCESSOR
+    const authorizer = this.#authorizers.of(policies, !authenticated || hasOnlyPodIdentity(token))
+    this.#policies.set(authorizer, policies)
     return new AclPermissions(
       token.AccessorID,
       authorizer,

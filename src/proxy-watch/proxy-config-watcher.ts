@@ -499,7 +499,7 @@ export class ProxyConfigWatcher {
   async #authorize(service: NodeService, token: string): Promise<AclPermissions> {
     const { Kind, Service } = service
     const rights = await this.#dependencies.endpoints.permissionsOf(token)
-    if (Kind === 'mesh-gateway') rights.need(rights.allows.serviceRead(Service), 'service:read', Service)
+    if (Kind === 'mesh-gateway') rights.needServiceConfig(Service)
     else requireServiceWrite(rights, representedService(service))
     return rights
   }

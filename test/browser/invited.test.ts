@@ -40,8 +40,8 @@ const PAGES: Readonly<Record<string, string | RegExp>> = {
 }
 /** The primary's pages that its servers do not answer for an invited datacenter. */
 const REFUSED = { global: ['acls/auth-methods'], local: ['acls/auth-methods', 'acls/tokens'] }
-/** The primary's pages that are empty for the anonymous token. */
-const HIDDEN_FROM_LOCAL = /intentions$|^intentions|^kv/
+/** The primary's pages that are empty or denied for the anonymous token. */
+const HIDDEN_FROM_LOCAL = /(intentions|routing|config)$|^intentions|^kv/
 
 const bed = new TestBed()
 let browser: TestBrowser

@@ -180,3 +180,27 @@ test("a token from before the migration is not kept because its login names anot
   await deleteUnqualifiedNameTokens(manager, POD_METHOD)
   await assert.rejects(writable(forged), /ACL not found/)
 })
+
+test("a pod's token reads only its own services' entries, unless a binding rule adds a policy", async (context) => {
+  const { client, put, register, login } = await cluster(context, [POD_RULE])
+  await register(sidecarOf(API, 'prod_api'))
+  for (const Name of ['prod_api', 'bank_payments']) {
+    await put('/v1/config', { Kind: 'service-resolver', Name })
+    await put('/v1/config', { Kind: 'service-intentions', Name, Sources: [{ Name: 'shop_web', Action: 'allow' }] })
+  }
+  async function readable(token: string) {
+    const lists = ['service-resolver', 'service-intentions'].map(async (kind) => {
+      const { body } = await client.expect('GET', `/v1/config/${kind}`, { token })
+      return JSON.parse(body.toString()).map(({ Name }: { Name: string }) => Name)
+    })
+    const chain = await client.request('GET', '/v1/discovery-chain/bank_payments', { token })
+    return [...(await Promise.all(lists)), chain.status]
+  }
+  assert.deepEqual(await readable(await login(API)), [['prod_api'], ['prod_api'], 403])
+  assert.deepEqual(await readable(await login(EVIL)), [[], [], 403])
+
+  await put('/v1/acl/policy', { Name: 'auditor', Rules: 'service_prefix "" { policy = "read" }' })
+  await put('/v1/acl/binding-rule', { AuthMethod: POD_METHOD, BindType: 'policy', BindName: 'auditor' })
+  const all = ['bank_payments', 'prod_api']
+  assert.deepEqual(await readable(await login(API)), [all, all, 200])
+})

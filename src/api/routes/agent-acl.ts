@@ -142,6 +142,8 @@ export interface AgentAclChecks {
    */
   readonly serviceWrite: AclCheck
   readonly serviceRead: AclCheck
+  /** Like `serviceRead`, for a response that merges config entries into a proxy's registration. */
+  readonly serviceConfigRead: AclCheck
   readonly serviceReadByName: AclCheck
   /**
    * Requires write permission on the owner of the health check whose ID is in the path: the check's service, or the
@@ -166,6 +168,13 @@ export function agentAclChecks(agent: AgentBackend): AgentAclChecks {
     serviceRead: (permissions, { rest }) => {
       const name = agent.local.service(rest)?.Service
       if (name !== undefined) permissions.need(permissions.allows.serviceRead(name), 'service:read', name)
+    },
+    serviceConfigRead: (permissions, { rest }) => {
+      const service = agent.local.service(rest)
+      if (service === undefined) return
+      const { Kind, Service } = service
+      if (Kind === '') permissions.need(permissions.allows.serviceRead(Service), 'service:read', Service)
+      else permissions.needServiceConfig(Service)
     },
     serviceReadByName: (permissions, { rest }) =>
       permissions.need(permissions.allows.serviceRead(rest), 'service:read', rest),

@@ -52,7 +52,7 @@ export function agentServiceRoutes(context: RouteContext, agent: AgentBackend): 
       methods: {
         GET: withBlockingQueryAclCheck(
           context,
-          needs.serviceRead,
+          needs.serviceConfigRead,
           uncachedHandler((request) => waitForServiceHashChange(context, agent, request)),
         ),
       },

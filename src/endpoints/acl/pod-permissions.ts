@@ -64,6 +64,10 @@ export function readTokenPodRegistrations(
   })
 }
 
+/** Whether a token is one that any pod can get: it is bound to a pod, and no binding rule has given it a policy or role. */
+export const hasOnlyPodIdentity = ({ KubernetesPod, Policies, Roles, TemplatedPolicies }: ACLToken): boolean =>
+  KubernetesPod !== null && !Policies?.length && !Roles?.length && !TemplatedPolicies?.length
+
 /** Returns the policies that a token has through its pod; none if it is not bound to a pod. */
 export function derivePodTokenPolicies(tx: ReadTx, token: ACLToken): readonly ACLPolicy[] {
   if (token.KubernetesPod === null) return []

@@ -26,6 +26,7 @@ import {
   aclReadCoverageForCatalog,
   aclReadCoverageForNode,
   aclReadCoverageForService,
+  authorizeCentralConfig,
   canReadInstance,
 } from '../acl-filters.ts'
 import { withCentralConfig } from '../config/central-config.ts'
@@ -146,6 +147,7 @@ export const serviceNodes = defineCatalogRead({
       throw endpointError('INVALID_REQUEST', { text: 'Must provide service name' })
     }
   },
+  authorize: (args, permissions) => authorizeCentralConfig(args, permissions),
   query(tx, args) {
     const instances = instancesFor(tx, args)
     const shown =
@@ -262,6 +264,7 @@ export const nodeServiceList = defineCatalogRead({
   reply: IndexedNodeServiceList,
   scope: 'datacenter',
   check: requireNode,
+  authorize: (args, permissions) => authorizeCentralConfig(args, permissions),
   query(tx, args, { bootstrapDefaults }) {
     const found = servicesOn(tx, args)
     if (found === undefined) return IndexedNodeServiceList.of()

@@ -17,16 +17,20 @@ import {
 } from '#codec'
 import { allowedDestinationPredicate, compareIntentionPrecedence, matchIntentions } from '#mesh'
 import type { ReadTx } from '#state'
-import { canReadInstance, filterInstancesByAcl, requireServiceRead } from '../acl-filters.ts'
+import { canReadInstance, filterInstancesByAcl, requireServiceConfigRead, requireServiceRead } from '../acl-filters.ts'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
 import { defineReadOperation } from '../operation.ts'
-import { filterVisibleItems } from '../permissions.ts'
+import { filterVisibleItems, type TokenAgnosticPermissions } from '../permissions.ts'
 import { canReadGatewayLink, linkedGatewayInstances, listGatewayLinks } from './gateway-links.ts'
 
 function requireGatewayName(args: ServiceSpecificRequest): void {
   if (args.ServiceName === '') throw endpointError('INVALID_REQUEST', { text: 'Must provide gateway name' })
 }
+
+/** The catalog shows which gateway serves a service, and where. Its TLS settings are only the config entry's. */
+const visibleLink = (link: GatewayService, { allows }: TokenAgnosticPermissions): GatewayService =>
+  allows.serviceConfigRead(link.Gateway.Name) ? link : { ...link, CAFile: '', CertFile: '', KeyFile: '', SNI: '' }
 
 /** Lists the services linked to an ingress or terminating gateway. */
 export const gatewayServices = defineReadOperation({
@@ -38,9 +42,8 @@ export const gatewayServices = defineReadOperation({
   authorize: requireServiceRead,
   query: (tx, { ServiceName }) => IndexedGatewayServices.of({ Services: listGatewayLinks(tx, ServiceName) }),
   filter(reply, permissions) {
-    const { items: Services, filtered } = filterVisibleItems(reply.Services, (link) =>
-      canReadGatewayLink(permissions, link),
-    )
+    const { items, filtered } = filterVisibleItems(reply.Services, (link) => canReadGatewayLink(permissions, link))
+    const Services = items?.map((link) => visibleLink(link, permissions)) ?? null
     return { reply: { ...reply, Services }, filtered }
   },
 })
@@ -62,7 +65,12 @@ export const gatewayServiceDump = defineReadOperation({
   filter(reply, permissions) {
     const sees = ({ Node, Service }: ServiceInfo) =>
       canReadInstance(permissions, Node?.Node ?? '', Service?.Service ?? '')
-    const { items: Dump, filtered } = filterVisibleItems(reply.Dump, sees)
+    const { items, filtered } = filterVisibleItems(reply.Dump, sees)
+    const Dump =
+      items?.map((info) => ({
+        ...info,
+        GatewayService: info.GatewayService && visibleLink(info.GatewayService, permissions),
+      })) ?? null
     return { reply: { ...reply, Dump }, filtered }
   },
 })
@@ -119,7 +127,7 @@ export const intentionUpstreamsDestination = defineReadOperation({
   args: ServiceSpecificRequest,
   reply: IndexedServiceList,
   scope: 'datacenter',
-  authorize: requireServiceRead,
+  authorize: requireServiceConfigRead,
   query(tx, { ServiceName: source }, { datacenter, allowsWithoutIntention: defaultAllow }) {
     const isCallable = allowedDestinationPredicate(configEntrySourceForReads(tx), {
       source,

@@ -15,6 +15,7 @@ import {
   aclReadCoverageForCatalog,
   aclReadCoverageForNode,
   aclReadCoverageForService,
+  authorizeCentralConfig,
   filterChecksByAcl,
   filterInstancesByAcl,
 } from '../acl-filters.ts'
@@ -36,6 +37,7 @@ export const serviceNodes = defineCatalogRead({
   reply: IndexedCheckServiceNodes,
   scope: 'datacenter',
   check: requireService,
+  authorize: (args, permissions) => authorizeCentralConfig(args, permissions),
   query: (tx, args) => IndexedCheckServiceNodes.of({ Nodes: instancesFor(tx, args) }),
   filter(reply, permissions, args) {
     // A sidecar or gateway reveals the service behind it, so the token must be able to read that service.

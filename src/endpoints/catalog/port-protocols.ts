@@ -14,7 +14,7 @@ export const listPortProtocols = defineReadOperation({
   reply: IndexedPortProtocols,
   scope: 'datacenter',
   authorize({ ServiceName: name }, permissions) {
-    if (name !== '') permissions.need(permissions.allows.serviceRead(name), 'service:read', name)
+    if (name !== '') permissions.needServiceConfig(name)
   },
   query(tx, { ServiceName }) {
     const records = ServiceName === '' ? tx.kubernetesServices.all() : tx.kubernetesServices.inAllClusters(ServiceName)
@@ -26,7 +26,7 @@ export const listPortProtocols = defineReadOperation({
     return IndexedPortProtocols.of({ Ports: [...new Map(ports).values()] })
   },
   filter(reply, { allows }) {
-    const { items, filtered } = filterVisibleItems(reply.Ports, ({ Service }) => allows.serviceRead(Service))
+    const { items, filtered } = filterVisibleItems(reply.Ports, ({ Service }) => allows.serviceConfigRead(Service))
     return { reply: { ...reply, Ports: items }, filtered }
   },
 })

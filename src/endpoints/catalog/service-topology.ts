@@ -16,7 +16,7 @@ import {
 } from '#codec'
 import { allowedDestinationPredicate, serviceProtocol } from '#mesh'
 import type { ReadTx } from '#state'
-import { aclReadCoverageForCatalog, canReadCheckServiceNode, requireServiceRead } from '../acl-filters.ts'
+import { aclReadCoverageForCatalog, canReadCheckServiceNode, requireServiceConfigRead } from '../acl-filters.ts'
 import { checkEnforcedIntention } from '../config/enforced-intentions.ts'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
@@ -47,7 +47,7 @@ export const serviceTopology = defineReadOperation({
   reply: IndexedServiceTopology,
   scope: 'datacenter',
   check: requireName,
-  authorize: requireServiceRead,
+  authorize: requireServiceConfigRead,
   query(tx, { ServiceName: name }, context) {
     const sidecars = tx.services.ofKind(SIDECAR_KIND).map(({ service }) => service)
     const own = sidecars.filter((sidecar) => foldCase(logicalServiceName(sidecar)) === foldCase(name))
@@ -103,7 +103,7 @@ export const intentionUpstreams = defineReadOperation({
   reply: IndexedServiceList,
   scope: 'datacenter',
   check: requireName,
-  authorize: requireServiceRead,
+  authorize: requireServiceConfigRead,
   query(tx, { ServiceName: source }, { datacenter, allowsWithoutIntention: defaultAllow }) {
     const isCallable = allowedDestinationPredicate(configEntrySourceForReads(tx), {
       source,

@@ -14,7 +14,7 @@ import {
 } from '#codec'
 import { type CallerRuleQuery, CLUSTER_SET_DOMAIN, intentionCallerRule, parseUpstreamId } from '#mesh'
 import type { ReadTx } from '#state'
-import { requireServiceRead } from '../acl-filters.ts'
+import { requireServiceConfigRead } from '../acl-filters.ts'
 import { callableDestinationPredicate } from '../config/callable-destinations.ts'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { defineReadOperation } from '../operation.ts'
@@ -39,7 +39,7 @@ export const listImplicitUpstreams = defineReadOperation({
   reply: IndexedImplicitUpstreams,
   scope: 'here',
   isMovable: true,
-  authorize: requireServiceRead,
+  authorize: requireServiceConfigRead,
   query(tx, { ServiceName: source }, { datacenter, allowsWithoutIntention: defaultAllow }) {
     const question = { source, datacenter, defaultAllow, allowsRequests: true }
     const isCallable = callableDestinationPredicate(tx, question)

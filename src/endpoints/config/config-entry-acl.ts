@@ -8,7 +8,7 @@ import type { AclPermissions, TokenAgnosticPermissions } from '../permissions.ts
 import { withoutForbiddenKey } from './private-keys.ts'
 
 const READ: Readonly<Record<EntryAclResource, (name: string, { allows }: TokenAgnosticPermissions) => boolean>> = {
-  service: (name, { allows }) => allows.serviceRead(name),
+  service: (name, { allows }) => allows.serviceConfigRead(name) || (allows.serviceRead(name) && allows.meshWrite()),
   intention: (name, { allows }) => allows.intentionRead(name),
   mesh: (_, { allows }) => allows.meshRead(),
 }
@@ -25,7 +25,10 @@ export function canReadConfigEntry(
   permissions: TokenAgnosticPermissions,
 ): boolean {
   const { read } = getEntryKindDefinition(kind)
-  return read === 'anyone' || READ[read](name, permissions)
+  const { allows } = permissions
+  if (read !== 'anyone') return READ[read](name, permissions)
+  // Every proxy applies these kinds.
+  return !allows.isCatalogOnly || allows.serviceWriteAny() || allows.meshWrite()
 }
 
 /**
@@ -46,7 +49,9 @@ export function filterConfigEntries(
 /** Requires read permission on an entry. @throws HanseError PERMISSION_DENIED */
 export function requireConfigEntryRead(kind: ConfigEntryKind, name: string, permissions: AclPermissions): void {
   const { read } = getEntryKindDefinition(kind)
-  if (read !== 'anyone') permissions.need(READ[read](name, permissions), `${read}:read`, read === 'mesh' ? '' : name)
+  if (canReadConfigEntry(kind, name, permissions)) return
+  if (read === 'anyone' || permissions.allows.serviceRead(name)) permissions.needMoreThanCatalog()
+  permissions.need(false, `${read}:read`, read === 'mesh' ? '' : name)
 }
 
 /**

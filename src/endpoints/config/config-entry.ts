@@ -233,6 +233,8 @@ export const listAll = defineReadOperation({
   args: ConfigEntryListAllRequest,
   reply: structWithCustomEncoding(IndexedGenericConfigEntries, { Entries: true, ...QUERY_META_FIELDS }),
   scope: 'datacenter',
+  // A secondary without a replication token would take an empty list for the deletion of every entry.
+  authorize: (_, permissions) => permissions.needMoreThanCatalog(),
   query: (tx, { Kinds, NamespaceWildcards, TrafficPolicies }) => {
     const known: ReadonlySet<string> = new Set(Kinds?.length ? Kinds : LEGACY_KINDS)
     const stored = tx.federationEntries.all().filter(({ Kind }) => known.has(Kind))
@@ -275,7 +277,7 @@ export const resolveServiceConfig = defineReadOperation({
     ...QUERY_META_FIELDS,
   }),
   scope: 'datacenter',
-  authorize: ({ Name }, permissions) => permissions.need(permissions.allows.serviceRead(Name), 'service:read', Name),
+  authorize: ({ Name }, permissions) => permissions.needServiceConfig(Name),
   query: (tx, request) => resolveDefaults(configEntrySourceForReads(tx), request),
   isCallerCurrent: hasCurrentDefaults,
 })

@@ -17,7 +17,7 @@ export const get = defineReadOperation({
   check({ Name }) {
     if (Name === '') throw endpointError('INVALID_REQUEST', { text: 'Must provide service name' })
   },
-  authorize: ({ Name }, permissions) => permissions.need(permissions.allows.serviceRead(Name), 'service:read', Name),
+  authorize: ({ Name }, permissions) => permissions.needServiceConfig(Name),
   query(tx, args, context) {
     const address = tx.virtualAddresses.get(args.Name)
     const request = {

@@ -26,6 +26,8 @@ export const listBlocks = defineReadOperation({
   args: DCSpecificRequest,
   reply: IndexedIntentionBlocks,
   scope: 'datacenter',
+  // A secondary without a replication token would take an empty list for the end of every block.
+  authorize: (_, permissions) => permissions.needMoreThanCatalog(),
   query: (tx) => IndexedIntentionBlocks.of({ Blocks: tx.intentionBlocks.all() }),
   filter(reply, { allows }) {
     const { items, filtered } = filterVisibleItems(

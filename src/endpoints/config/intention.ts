@@ -245,7 +245,9 @@ export const get = defineReadOperation({
 const UUID_CHARACTERS = 36
 
 function requireRead(name: string, permissions: AclPermissions): void {
-  permissions.need(permissions.allows.intentionRead(name), 'intention:read', name)
+  if (permissions.allows.intentionRead(name)) return
+  if (permissions.allows.serviceRead(name)) permissions.needMoreThanCatalog()
+  permissions.need(false, 'intention:read', name)
 }
 
 const isVisible =
@@ -324,10 +326,7 @@ export const check = defineCallOperation({
   args: IntentionQueryRequest,
   reply: IntentionCheckResponse,
   scope: 'datacenter',
-  authorize({ Check }, permissions) {
-    const name = Check?.DestinationName ?? ''
-    permissions.need(permissions.allows.serviceRead(name), 'service:read', name)
-  },
+  authorize: ({ Check }, permissions) => permissions.needServiceConfig(Check?.DestinationName ?? ''),
   async run({ state, permissions, acl, datacenter: here }, { Check }) {
     if (Check === null) throw invalid('must specify Check')
     requireDefaultTenancy(Check)

@@ -182,7 +182,7 @@ export class TokenCache {
 
   #compile({ AccessorID, Policies, ExpiresAtMs, Local }: ResolvedToken, epoch: number): CachedToken {
     const { defaultPolicy, tokenTtlMs } = this.#options.acl
-    const authorizer = this.#authorizers[defaultPolicy].of(Policies ?? [])
+    const authorizer = this.#authorizers[defaultPolicy].of(Policies ?? [], AccessorID === ANONYMOUS_ACCESSOR)
     const key = this.#keys.get(authorizer) ?? ++this.#lastKey
     this.#keys.set(authorizer, key)
     return {

@@ -14,6 +14,7 @@ import { logicalServiceName } from '../catalog/service-topology.ts'
 import { endpointError } from '../errors.ts'
 import { type CallContext, defineCallOperation } from '../operation.ts'
 import type { AclPermissions } from '../permissions.ts'
+import { isOtherDatacenter } from '../routing.ts'
 import { affectedBy, servesNameOf } from './affected-proxies.ts'
 import { type EnforcementGap, findEnforcementGaps } from './enforcement-gaps.ts'
 import { findHidingEntries } from './hiding-entries.ts'
@@ -99,6 +100,8 @@ export const proxyAcknowledgements = defineCallOperation({
   scope: 'datacenter',
   authorize,
   async run(context, args) {
+    // The reply tells which calls intentions allow. Another datacenter's server sends no token for a client with a local one.
+    if (!isOtherDatacenter(context.callerDatacenter, context.datacenter)) context.permissions.needMoreThanCatalog()
     if ([args.Callers, args.Sources, args.Denied].some((each) => (each?.length ?? 0) > MAX_CALLERS))
       throw endpointError('INVALID_REQUEST', { text: `A request may name at most ${MAX_CALLERS} callers` })
     const { ports, state, permissions, clock, datacenter: Datacenter } = context

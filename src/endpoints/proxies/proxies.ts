@@ -29,6 +29,7 @@ import { proxyKey, surveyDatacenter } from './survey.ts'
  * can be long.
  */
 const MAX_REASON_CHARACTERS = 2_000
+const HIDDEN_REASON = 'the reason is hidden from this token'
 
 function requireService({ Service }: ProxiesRequest, permissions: AclPermissions): void {
   if (Service !== '') permissions.need(permissions.allows.serviceRead(Service), 'service:read', Service)
@@ -176,6 +177,9 @@ function visible(
   if (!isSeen || !isWanted(Service, args)) return []
   const { state, sinceMs, reason } = proxy.status(0)
   const certificates = proxy.certificates?.() ?? []
+  // Intentions determine the upstreams, and Envoy's errors quote the configuration.
+  const showsConfig = !permissions.allows.isCatalogOnly || permissions.allows.serviceWrite(Service)
+  const shown = (text: string) => (showsConfig || proxy.refusals.length === 0 ? text : HIDDEN_REASON)
   return [
     ProxyStatus.of({
       ID,
@@ -187,13 +191,13 @@ function visible(
       Since: new Date(proxy.sinceMs).toISOString(),
       CertificateEnds: proxy.certificateEnds(),
       Certificates: certificates.length === 0 ? null : certificates,
-      Upstreams: args.OmitUpstreams ? [] : proxy.upstreams(),
-      Refusals: proxy.refusals.map((each) => ({ ...each, Reason: each.Reason.slice(0, MAX_REASON_CHARACTERS) })),
+      Upstreams: args.OmitUpstreams || !showsConfig ? [] : proxy.upstreams(),
+      Refusals: proxy.refusals.map((each) => ({ ...each, Reason: shown(each.Reason.slice(0, MAX_REASON_CHARACTERS)) })),
       AcknowledgedPorts: (args.Service !== '' && proxy.acknowledgedPorts?.(Service)) || null,
-      FailingChecks: (args.Service !== '' && proxy.failingChecks?.()) || null,
+      FailingChecks: (showsConfig && args.Service !== '' && proxy.failingChecks?.()) || null,
       State: state,
       StateSince: new Date(sinceMs).toISOString(),
-      Reason: registered ? reason : 'it is not registered',
+      Reason: registered ? shown(reason) : 'it is not registered',
     }),
   ]
 }
