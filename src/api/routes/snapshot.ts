@@ -11,6 +11,7 @@ import type { RouteContext } from './read-route.ts'
 const modeOf = (query: URLSearchParams) => ({
   dryRun: query.has('dry-run') && query.get('dry-run') !== 'false',
   rollbackTrust: ['', 'true', '1'].includes(query.get('rollback-trust') ?? 'false'),
+  rollbackTokens: ['', 'true', '1'].includes(query.get('rollback-tokens') ?? 'false'),
   takeoverRun: query.get('takeover-run') ?? undefined,
   dropPeerings: ['', 'true', '1'].includes(query.get('drop-peerings') ?? 'false'),
 })

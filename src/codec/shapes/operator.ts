@@ -72,6 +72,8 @@ export type SnapshotRequest = ReturnType<typeof SnapshotRequest.of>
 export const SNAPSHOT_OP = { save: 0, restore: 1, rollback: 100, previewRestore: 101, previewRollback: 102 } as const
 /** Added to a variant's operation if the operator agrees to lose the peerings of a Consul snapshot. */
 export const SNAPSHOT_OP_DROP_PEERINGS = 200
+/** Added to a variant's operation to roll back tokens too. */
+export const SNAPSHOT_OP_ROLLBACK_TOKENS = 400
 
 /** Hanse extension: the outcome of a restore, or of its dry run. */
 export const RestoreReport = struct('RestoreReport', {

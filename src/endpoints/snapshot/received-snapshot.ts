@@ -39,6 +39,8 @@ export interface ReceivedSnapshot extends RestoreOrigin {
   readonly meta: ArchiveMeta
   /** The index that all later ones must exceed. */
   readonly index: number
+  /** Whether the live store wrote the snapshot, and has seen all writes since. */
+  readonly isOfThisStore: boolean
   /** How many virtual IPs another store may have allocated after the snapshot. */
   readonly lostVirtualIps: number
   /** Undefined for a Hanse snapshot. */
@@ -78,11 +80,11 @@ export async function receiveSnapshot(
     },
   })
   if (isHanseSnapshot(meta)) {
-    const received = { meta, consul: undefined, records: () => recordsOf(spool) }
     const liveIndex = state?.index ?? 0
     // A store knows what followed its own snapshot, unless its disk was rolled back.
-    const isOwn = storeId === state?.read((tx) => tx.dataSet()?.ID).value && liveIndex >= meta.Index
-    if (isOwn) return { ...received, index: meta.Index, lostVirtualIps: 0 }
+    const isOfThisStore = storeId === state?.read((tx) => tx.dataSet()?.ID).value && liveIndex >= meta.Index
+    const received = { meta, isOfThisStore, consul: undefined, records: () => recordsOf(spool) }
+    if (isOfThisStore) return { ...received, index: meta.Index, lostVirtualIps: 0 }
     const index = indexAfterLoss(meta, liveIndex, wallMs)
     return { ...received, index, lostVirtualIps: lostVirtualIps(meta, wallMs) }
   }
@@ -100,7 +102,7 @@ export async function receiveSnapshot(
     vault: consul.vault,
   }
   const index = meta.Index + IMPORT_INDEX_MARGIN + lostWrites(meta, wallMs)
-  return { meta, index, lostVirtualIps: 0, imported, consul, records: () => sorter.read() }
+  return { meta, index, isOfThisStore: false, lostVirtualIps: 0, imported, consul, records: () => sorter.read() }
 }
 
 function requireImportable(summary: ConsulSnapshotSummary, site: RestoreSite): void {

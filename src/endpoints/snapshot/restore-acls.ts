@@ -1,5 +1,5 @@
 /**
- * The ACL objects that a restore does not roll back: those that the federation needs, and those that it has revoked.
+ * The ACL objects that a restore does not roll back: those that the federation needs, and those that were revoked.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { ANONYMOUS_ACCESSOR, parsePolicyRules, policyHash, roleHash } from '#acl'
@@ -18,7 +18,7 @@ const UUID = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/g
 const MAX_RENAMED_LENGTH = 100
 
 /** Merges the ACL tables. @returns lines for the report */
-export function mergeAcls(draft: RestoreDraft): readonly string[] {
+export function mergeAcls(draft: RestoreDraft, { keepsAccess }: { readonly keepsAccess: boolean }): readonly string[] {
   const { live, saved } = draft
   const rotation = live.federationTrust()?.Rotation
   // A step of a rotation revokes tokens first, and records that in a later transaction.
@@ -37,6 +37,7 @@ export function mergeAcls(draft: RestoreDraft): readonly string[] {
     ...keepTokensOfServersAndGateways(draft),
   ]
   tokens.push(...keepPrivilegedTokens(draft, tokens))
+  if (keepsAccess) tokens.push(...keepAccess(draft))
   const { kept = [], revoked = [] } = Object.groupBy(tokens, ({ AccessorID }) =>
     live.aclTokens.get(AccessorID) ? 'kept' : 'revoked',
   )
@@ -44,23 +45,30 @@ export function mergeAcls(draft: RestoreDraft): readonly string[] {
   // A kept token must not gain privileges from an earlier version of its policies.
   keepLinks(draft, kept.filter(createPrivilegedTokenChecker(saved)), 'all')
   dropDuplicateSecrets(draft)
-  const added = holdsReplicas(live)
+  const policiesAndRoles = holdsReplicas(live)
     ? []
     : [
-        ...[...draft.records('aclPolicies').values()].filter(({ ID }) => !saved.aclPolicies.get(ID)),
-        ...[...draft.records('aclRoles').values()].filter(({ ID }) => !saved.aclRoles.get(ID)),
+        ...differences(saved.aclPolicies.all(), draft.records('aclPolicies')),
+        ...differences(saved.aclRoles.all(), draft.records('aclRoles')),
       ]
+  const methods = [
+    ...differences(saved.aclAuthMethods.all(), draft.records('aclAuthMethods')).map(({ Name }) => Name),
+    ...differences(saved.aclBindingRules.all(), draft.records('aclBindingRules')).map(({ AuthMethod }) => AuthMethod),
+  ]
   const accessorOf = ({ AccessorID }: ACLToken) => AccessorID
   return [
     ...replicas,
     ...reportLine('tokens', kept.map(accessorOf)),
     ...reportLine('the revocation of tokens', revoked.map(accessorOf)),
-    ...reportLine(
-      'policies and roles',
-      added.map(({ Name }) => Name),
-    ),
+    ...reportLine('policies and roles', [...new Set(policiesAndRoles.map(({ Name }) => Name))]),
+    ...reportLine('auth methods and their binding rules', [...new Set(methods)]),
     ...reportLine("the names of policies and roles, so the snapshot's are now called", renameDuplicates(draft)),
   ]
+}
+
+/** Returns the records that the merge has added, replaced or removed. The others are the snapshot's own objects. */
+function differences<T>(saved: readonly T[], merged: ReadonlyMap<string, T>): readonly T[] {
+  return [...new Set(merged.values()).symmetricDifference(new Set(saved))]
 }
 
 /** A join gives policies other IDs. The snapshot's tokens would lose their deny rules, or become valid everywhere. */
@@ -215,7 +223,37 @@ function keepPrivilegedTokens(draft: RestoreDraft, decided: readonly ACLToken[])
   )
 }
 
-const rolesOf = (tx: ReadTx, tokens: readonly ACLToken[]): readonly ACLRole[] =>
+/**
+ * Gives no access back: each remaining token and each login has its live permissions. Newer privileged tokens remain,
+ * because the operator may have deleted all of the snapshot's.
+ */
+function keepAccess(draft: RestoreDraft): readonly ACLToken[] {
+  const { live, saved } = draft
+  draft.relyOn(...ACL_TABLES)
+  const isPrivileged = createPrivilegedTokenChecker(live)
+  const kept = draft.keep('aclTokens', (token, found) => found !== 'live' || isPrivileged(token))
+  draft.keep('aclAuthMethods')
+  draft.keep('aclBindingRules')
+  const rules = live.aclBindingRules.all()
+  const isBoundAs = (type: string) => (named: ACLPolicy | ACLRole) =>
+    rules.some((rule) => rule.BindType === type && mayBind(rule, named))
+  const logins = {
+    Policies: [live, saved].flatMap((tx) => tx.aclPolicies.all()).filter(isBoundAs('policy')),
+    Roles: [live, saved].flatMap((tx) => tx.aclRoles.all()).filter(isBoundAs('role')),
+  }
+  keepLinks(draft, [...draft.records('aclTokens').values(), logins], 'all')
+  return kept
+}
+
+/** A variable in the rule's name can stand for any text. */
+function mayBind({ BindName }: ACLBindingRule, { Name }: ACLPolicy | ACLRole): boolean {
+  const [prefix = '', ...variables] = foldCase(BindName).split('${')
+  return variables.length > 0 ? foldCase(Name).startsWith(prefix) : foldCase(Name) === prefix
+}
+
+type Holder = Pick<ACLToken, 'Policies' | 'Roles'>
+
+const rolesOf = (tx: ReadTx, tokens: readonly Holder[]): readonly ACLRole[] =>
   tokens.flatMap(({ Roles }) => Roles ?? []).flatMap(({ ID }) => tx.aclRoles.get(ID) ?? [])
 
 /** Which linked objects keep their live state: all, or those that the snapshot lacks. */
@@ -226,7 +264,7 @@ function selectLinked(links: readonly { readonly ID: string }[], extent: Extent)
   return ({ ID }: ACLPolicy | ACLRole, found: string) => ids.has(foldCase(ID)) && (found === 'live' || extent === 'all')
 }
 
-function keepPolicies(draft: RestoreDraft, holders: readonly (ACLToken | ACLRole)[], extent: Extent): void {
+function keepPolicies(draft: RestoreDraft, holders: readonly Pick<Holder, 'Policies'>[], extent: Extent): void {
   draft.keep(
     'aclPolicies',
     selectLinked(
@@ -236,7 +274,7 @@ function keepPolicies(draft: RestoreDraft, holders: readonly (ACLToken | ACLRole
   )
 }
 
-function keepLinks(draft: RestoreDraft, tokens: readonly ACLToken[], extent: Extent): void {
+function keepLinks(draft: RestoreDraft, tokens: readonly Holder[], extent: Extent): void {
   const roles = rolesOf(draft.live, tokens)
   draft.keep(
     'aclRoles',

@@ -11,6 +11,7 @@ import {
   ACLAuthMethod,
   ACLBindingRule,
   ACLPolicy,
+  ACLRole,
   ACLToken,
   CARoot,
   DirEntry,
@@ -190,7 +191,7 @@ test('rotated tokens stay revoked, and their successors keep their policies', as
     tx.putTrustSecret('replication-token', successor.SecretID)
     rotate(tx, 2)
   })
-  const report = JSON.stringify(await restore(snapshot))
+  const report = JSON.stringify(await restore(snapshot, { rollbackTokens: true }))
   assert.deepEqual(tokens(), ['deleted app', 'new admin', 'new replication'])
   assert.deepEqual(policies(), ['copy', `copy-restored-${before.ID.slice(0, 8)}`])
   assert.deepEqual([report.includes(successor.AccessorID), report.includes(successor.SecretID)], [true, false])
@@ -211,7 +212,7 @@ test('a token that lost its privileges before a rotation does not regain them', 
     tx.putAclPolicy({ ...wide, Rules: '' }),
     rotate(tx, 2),
   ])
-  await restore(snapshot)
+  await restore(snapshot, { rollbackTokens: true })
   assert.deepEqual(
     read((tx) => [tx.aclTokens.get(edited.AccessorID)?.Policies, tx.aclPolicies.get(wide.ID)?.Rules]),
     [null, ''],
@@ -222,13 +223,87 @@ test('a token that lost its privileges before a rotation does not regain them', 
   )
 })
 
-test('without a change of trust, management tokens are rolled back like other data', async (t) => {
+test('deleted tokens stay deleted and newer privileged ones stay, unless tokens are rolled back', async (t) => {
   const { setTokens, tokens, save, restore } = await datacenter(t)
-  await setTokens(token('deleted', MANAGES))
+  const [admin, unchanged] = [token('deleted admin', MANAGES), token('unchanged')]
+  await setTokens(admin, token('deleted app'), unchanged)
   const snapshot = await save()
-  await setTokens(token('new', MANAGES))
-  await restore(snapshot)
-  assert.deepEqual(tokens(), ['deleted'])
+  await setTokens(token('new admin', MANAGES), token('new app'), unchanged)
+  const preview = await restore(snapshot, { dryRun: true })
+  assert.match(String(preview.Kept), new RegExp(`the revocation of tokens: .*${admin.AccessorID}`))
+  for (const _ of ['first', 'repeated']) {
+    await restore(snapshot)
+    assert.deepEqual(tokens(), ['new admin', 'unchanged'])
+  }
+  await restore(snapshot, { rollbackTokens: true })
+  assert.deepEqual(tokens(), ['deleted admin', 'deleted app', 'unchanged'])
+})
+
+test('deleted tokens stay deleted in a datacenter without a CA or a federation', async (t) => {
+  const world = await federation(['dc1'])
+  t.after(() => world.close())
+  const { state, endpoints } = world.of('dc1')
+  const [deleted, options] = [token('deleted'), { datacenter: '', token: '' }]
+  await state.write((tx) => [tx.putDataSet(StoreIdentity.of({ ID: randomUUID() })), tx.putAclToken(deleted)])
+  const { archive } = await endpoints.snapshots.save(options)
+  await state.write((tx) => tx.deleteAclToken(deleted.AccessorID))
+  await endpoints.snapshots.restore(options, archive)
+  assert.deepEqual(state.read((tx) => tx.aclTokens.all()).value, [])
+})
+
+test("another store gets all of a snapshot's tokens, and so does its own after a foreign restore", async (t) => {
+  const [lost, rebuilt] = [await datacenter(t), await datacenter(t)]
+  await rebuilt.setTokens(token('own'))
+  const [own, older] = [await rebuilt.save(), await lost.save()]
+  await lost.setTokens(token('admin', MANAGES), token('app'))
+  await rebuilt.restore(older)
+  await rebuilt.restore(await lost.save())
+  assert.deepEqual(rebuilt.tokens(), ['admin', 'app'])
+  await rebuilt.restore(own)
+  assert.deepEqual(rebuilt.tokens(), ['own'])
+})
+
+test('no token or login regains a permission, and policies that none uses are rolled back', async (t) => {
+  const { state, read, setTokens, policies, save, restore } = await datacenter(t)
+  const wide = (name: string) => policy(name, { Rules: 'key_prefix "" { policy = "write" }' })
+  const [narrowed, ofRole, bound, unused] = [wide('narrowed'), wide('of-role'), wide('team-a'), wide('unused')]
+  const role = ACLRole.of({ ID: randomUUID(), Name: 'role', ...link(ofRole.ID) })
+  const rule = (BindName: string) =>
+    ACLBindingRule.of({ ID: randomUUID(), AuthMethod: 'sso', BindType: 'policy', BindName })
+  const [templated, deleted] = [rule(`team-\${value.team}`), rule('narrowed')]
+  const edited = token('edited', MANAGES)
+  await state.write((tx) => {
+    for (const each of [narrowed, ofRole, bound, unused]) tx.putAclPolicy(each)
+    for (const Name of ['sso', 'ci']) tx.putAclAuthMethod(ACLAuthMethod.of({ Name }))
+  })
+  await state.write((tx) => [tx.putAclRole(role), tx.putAclBindingRule(templated), tx.putAclBindingRule(deleted)])
+  await setTokens(edited, token('app', { ...link(narrowed.ID), Roles: [{ ID: role.ID, Name: '' }] }))
+  const snapshot = await save()
+  await state.write((tx) => {
+    tx.putAclToken({ ...edited, Policies: null })
+    for (const each of [narrowed, ofRole]) tx.putAclPolicy({ ...each, Rules: '' })
+    for (const { ID } of [bound, unused]) tx.deleteAclPolicy(ID)
+    tx.deleteAclBindingRule(deleted.ID)
+    tx.deleteAclAuthMethod('ci')
+  })
+  assert.deepEqual(
+    (await restore(snapshot)).Kept?.map((line) => line.split(/[:,] /).sort().join()),
+    [
+      `${edited.AccessorID},tokens`,
+      'narrowed,of-role,policies and roles,team-a',
+      'auth methods and their binding rules,ci,sso',
+    ],
+  )
+  assert.deepEqual(policies(), ['narrowed', 'of-role', 'unused'])
+  assert.deepEqual(
+    read((tx) => [
+      tx.aclTokens.get(edited.AccessorID)?.Policies,
+      [narrowed, ofRole].map(({ ID }) => tx.aclPolicies.get(ID)?.Rules),
+      tx.aclAuthMethods.all().map(({ Name }) => Name),
+      tx.aclBindingRules.all().map(({ ID }) => ID),
+    ]),
+    [null, ['', ''], ['sso'], [templated.ID]],
+  )
 })
 
 test('no token or auth method from before a compromise comes back', async (t) => {
@@ -241,7 +316,7 @@ test('no token or auth method from before a compromise comes back', async (t) =>
     tx.deleteAclAuthMethod('planted'),
     setTrust(tx, { TokenExposure: { ID: 'x', At: day(2) } }),
   ])
-  await restore(snapshot)
+  await restore(snapshot, { rollbackTokens: true })
   assert.deepEqual([tokens(), read((tx) => tx.aclAuthMethods.all())], [['replacement'], []])
 })
 
@@ -258,7 +333,7 @@ test("an evicted member's ACL objects stay deleted, and a new member's stay", as
     tx.putAclPolicy(policy('web-dc4', { Datacenters: ['dc4'] }))
     setTrust(tx, { Members: [dc1, dc2, { ...dc3, Status: 'evicted' }, member('dc4')] })
   })
-  assert.equal((await restore(snapshot)).Kept?.[0], 'members: dc3 (evicted), dc4 (active)')
+  assert.equal((await restore(snapshot, { rollbackTokens: true })).Kept?.[0], 'members: dc3 (evicted), dc4 (active)')
   assert.deepEqual([tokens(), policies()], [[], ['web-dc4']])
 })
 
@@ -273,7 +348,7 @@ test('a demoted primary keeps its replicas, and rolls back only its local tokens
     tx.putFollowedPrimary(FollowedPrimary.of({ Datacenter: 'dc2', ClusterID: 'configured' }))
     tx.putConfigEntry({ ...ServiceIntentions.of({ Name: 'db' }), Kind: 'service-intentions' })
   })
-  assert.equal((await restore(snapshot)).Kept?.[0], 'the primary: dc2 (epoch 1)')
+  assert.equal((await restore(snapshot, { rollbackTokens: true })).Kept?.[0], 'the primary: dc2 (epoch 1)')
   assert.deepEqual(tokens(), ['Local Management Token', 'new global', 'old local'])
   assert.ok(read((tx) => tx.federationEntries.get('service-intentions', 'db')))
 })

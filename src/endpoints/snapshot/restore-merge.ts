@@ -5,10 +5,12 @@
 import { RESTORED_TRUST, restoredTrustMarker } from '#ca'
 import { RestoreReport, TrustSecret } from '#codec'
 import { type DraftTableName, federationTrustRecordKey, type RestoreDraft } from '#state'
+import type { ReceivedSnapshot } from './received-snapshot.ts'
 import { mergeAcls } from './restore-acls.ts'
 import { keepVirtualIpPosition, mergeAddresses } from './restore-addresses.ts'
 import { mergePeerings } from './restore-peerings.ts'
-import { chooseTrust, describeLiveTrust, holdsReplicas, reportLine } from './restore-trust.ts'
+import { chooseTrust, describeLiveTrust, hasOtherOrigin, holdsReplicas, reportLine } from './restore-trust.ts'
+import type { RestoreMode } from './snapshot-call.ts'
 
 /**
  * - `data`: rolled back, as KV data is.
@@ -17,7 +19,7 @@ import { chooseTrust, describeLiveTrust, holdsReplicas, reportLine } from './res
  * - `peering`: kept even with the snapshot's trust (restore-peerings.ts).
  * - A function merges the table, and returns lines for the report.
  */
-type Rule = 'data' | 'trust' | 'observed' | 'peering' | ((draft: RestoreDraft) => readonly string[])
+type Rule = 'data' | 'trust' | 'observed' | 'peering' | typeof mergeAcls
 
 /** A new table does not compile until it has a rule. */
 const RULES: Readonly<Record<DraftTableName, Rule>> = {
@@ -92,13 +94,19 @@ function keepTlsGossip(draft: RestoreDraft): void {
 }
 
 /** Puts the live trust into a draft, unless the snapshot's is to replace it. */
-export function mergeRestore(draft: RestoreDraft, rollbackTrust: boolean, lostVirtualIps: number): RestoreReport {
+export function mergeRestore(
+  draft: RestoreDraft,
+  { rollbackTrust, rollbackTokens }: RestoreMode,
+  { lostVirtualIps, isOfThisStore }: ReceivedSnapshot,
+): RestoreReport {
+  // Only then was everything that the snapshot has, and the store lacks, deleted rather than lost.
+  const continuesSnapshot = isOfThisStore && !hasOtherOrigin(draft)
   keepVirtualIpPosition(draft, lostVirtualIps)
   // The controllers that run now keep their leases, even if the snapshot's trust applies.
   draft.keep('controllerLeases')
   // A snapshot's addresses may belong to someone else by now.
   draft.keep('resolvedHosts')
-  const Trust = rollbackTrust ? 'rollback' : chooseTrust(draft)
+  const Trust = rollbackTrust ? 'rollback' : chooseTrust(draft, continuesSnapshot)
   const peerings = mergePeerings(draft)
   // No restore lifts a block. With the snapshot's trust, its blocks apply too.
   draft.relyOn('intentionBlocks')
@@ -110,6 +118,9 @@ export function mergeRestore(draft: RestoreDraft, rollbackTrust: boolean, lostVi
   draft.relyOn(...tablesWith('trust'))
   if (Trust !== 'live') return RestoreReport.of({ Trust })
   for (const name of [...tablesWith('trust'), ...tablesWith('observed')]) draft.keep(name)
-  const merged = [...new Set(Object.values(RULES))].flatMap((rule) => (typeof rule === 'function' ? rule(draft) : []))
+  const options = { keepsAccess: continuesSnapshot && !rollbackTokens }
+  const merged = [...new Set(Object.values(RULES))].flatMap((rule) =>
+    typeof rule === 'function' ? rule(draft, options) : [],
+  )
   return RestoreReport.of({ Trust, Kept: [...describeLiveTrust(draft), ...merged, ...peerings] })
 }

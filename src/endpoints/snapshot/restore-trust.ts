@@ -38,6 +38,12 @@ const shareMembers = (sides: RestoreSides) => shareAny(sides, (tx) => membersOf(
 /** Whether the snapshot was taken of this store, or of data that this store continues. */
 export const isSameData = (sides: RestoreSides): boolean => shareAny(sides, storeIdsOf)
 
+/** Whether the live data stems from another store than the snapshot's data, as after the restore of a foreign snapshot. */
+export function hasOtherOrigin({ live, saved }: RestoreSides): boolean {
+  const origin = live.dataSet()?.Origin
+  return Boolean(origin) && origin !== (saved.dataSet()?.Origin || saved.dataSet()?.ID)
+}
+
 /** Whether the datacenter's config entries, policies, roles and global tokens are replicas. */
 export function holdsReplicas(tx: ReadTx): boolean {
   const followed = tx.followedPrimary()
@@ -112,8 +118,8 @@ function isSnapshotNewer(sides: RestoreSides): boolean {
 }
 
 /** Returns "live" if the live trust is to be kept, and otherwise why the snapshot's replaces it. */
-export function chooseTrust(sides: RestoreSides): 'live' | 'unrelated' | 'newer' {
-  if (!isEstablished(sides)) return 'unrelated'
+export function chooseTrust(sides: RestoreSides, continuesSnapshot = false): 'live' | 'unrelated' | 'newer' {
+  if (!continuesSnapshot && !isEstablished(sides)) return 'unrelated'
   return isSnapshotNewer(sides) ? 'newer' : 'live'
 }
 

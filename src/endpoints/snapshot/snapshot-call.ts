@@ -11,6 +11,7 @@ import {
   type RestoreReport,
   SNAPSHOT_OP,
   SNAPSHOT_OP_DROP_PEERINGS,
+  SNAPSHOT_OP_ROLLBACK_TOKENS,
   SnapshotRequest,
   SnapshotResponse,
 } from '#codec'
@@ -31,6 +32,8 @@ export interface RestoreMode {
   readonly dryRun?: boolean
   /** Takes membership, CAs and credentials from the snapshot, even if the live ones are newer. */
   readonly rollbackTrust?: boolean
+  /** Rolls back tokens and their permissions like other data, as far as the live trust allows. */
+  readonly rollbackTokens?: boolean
   /** Imports a Consul snapshot although it has cluster peerings. */
   readonly dropPeerings?: boolean
   /** The run of `hanse takeover` that sends the snapshot, always to the local datacenter. */
@@ -38,7 +41,13 @@ export interface RestoreMode {
 }
 
 /** Returns the wire operation for a variant of a restore. */
-export function restoreOp({ dryRun = false, rollbackTrust = false, dropPeerings }: RestoreMode): number {
+export function restoreOp({
+  dryRun = false,
+  rollbackTrust = false,
+  dropPeerings = false,
+  rollbackTokens,
+}: RestoreMode): number {
+  if (rollbackTokens) return SNAPSHOT_OP_ROLLBACK_TOKENS + restoreOp({ dryRun, rollbackTrust, dropPeerings })
   if (dropPeerings) return SNAPSHOT_OP_DROP_PEERINGS + restoreOp({ dryRun, rollbackTrust })
   if (dryRun) return rollbackTrust ? SNAPSHOT_OP.previewRollback : SNAPSHOT_OP.previewRestore
   return rollbackTrust ? SNAPSHOT_OP.rollback : SNAPSHOT_OP.restore
@@ -46,8 +55,10 @@ export function restoreOp({ dryRun = false, rollbackTrust = false, dropPeerings 
 
 /** The inverse of restoreOp(). */
 export function restoreModeOf(op: number): RestoreMode | undefined {
-  const modes = [false, true].flatMap((dryRun) => [false, true].map((rollbackTrust) => ({ dryRun, rollbackTrust })))
-  return [...modes, ...modes.map((mode) => ({ ...mode, dropPeerings: true }))].find((mode) => restoreOp(mode) === op)
+  let modes: readonly RestoreMode[] = [{}]
+  for (const flag of ['dryRun', 'rollbackTrust', 'dropPeerings', 'rollbackTokens'] as const)
+    modes = modes.flatMap((mode) => [mode, { ...mode, [flag]: true }])
+  return modes.find((mode) => restoreOp(mode) === op)
 }
 
 /**

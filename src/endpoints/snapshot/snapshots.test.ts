@@ -85,14 +85,14 @@ test('save() and restore() roll a datacenter back while its index keeps increasi
   assert.ok(world.of('dc1').state.index > shown)
 })
 
-test('a snapshot contains tokens with their secrets, and a restore revives deleted tokens', async () => {
+test('a snapshot contains tokens with their secrets, and a rollback of tokens revives deleted ones', async () => {
   const { state, endpoints } = world.of('dc1')
   const gone = 'cccccccc-0000-4000-8000-00000000000c'
   await state.write((tx) => tx.putAclToken(ACLToken.of({ AccessorID: gone, SecretID: gone })))
   const { bytes } = await saved('dc1')
   await state.write((tx) => tx.deleteAclToken(gone))
   await assert.rejects(async () => endpoints.permissionsOf(gone), { code: 'ACL_NOT_FOUND' })
-  await endpoints.snapshots.restore(options(), Readable.from([bytes]))
+  await endpoints.snapshots.restore(options(), Readable.from([bytes]), { rollbackTokens: true })
   assert.equal((await endpoints.permissionsOf(gone)).accessor, gone)
 })
 

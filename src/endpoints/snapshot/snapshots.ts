@@ -187,7 +187,7 @@ export class SnapshotManager {
       if (admission === 'token' || consul === undefined) await this.#authorize(options)
       const merge = (draft: RestoreDraft) => {
         if (mode.takeoverRun !== undefined) requireCurrentTakeoverRun(draft, mode.takeoverRun)
-        if (consul === undefined) return mergeRestore(draft, mode.rollbackTrust === true, received.lostVirtualIps)
+        if (consul === undefined) return mergeRestore(draft, mode, received)
         if (admission !== 'token') this.#authorizeFirstImport(draft, options.token, admission.denial)
         return mergeImport(draft, consul)
       }
