@@ -27,7 +27,7 @@ export function replaceFile(
 }
 
 /** Like `replaceFile()`, for a thread that a slow disk must not stall. Calls for one path must not overlap. */
-export async function replaceFileAsync(path: string, content: string): Promise<void> {
+export async function replaceFileAsync(path: string, content: string | AsyncIterable<Uint8Array>): Promise<void> {
   const temporary = path + REPLACEMENT_SUFFIX
   await rm(temporary, { force: true })
   await writeFile(temporary, content, { mode: 0o600, flush: true, flag: 'wx' })

@@ -187,6 +187,7 @@ export class RpcEndpoints implements Endpoints {
       clock,
       random,
       metrics: options.metrics,
+      keepReplacedState: () => this.snapshots.keepReplacedState(),
       minSessionTtlMs,
       maxValueBytes,
       rejectsCaRoots: this.rejectsCaRoots,

@@ -205,6 +205,8 @@ export interface CallContext extends ReadContext {
   readonly log: Logger
   /** Rate-limited logger for warnings that a client can trigger on every request. */
   readonly limitedLog: RateLimitedLog
+  /** Saves a snapshot in the data directory, before an operation discards the datacenter's data. */
+  readonly keepReplacedState: () => Promise<void>
   /** Minimum session TTL. */
   readonly minSessionTtlMs: number
   /** Maximum size of a KV value, in bytes. */

@@ -180,6 +180,8 @@ test("an operator confirms the new primary with a token of the secondary, or wit
   const [, shown = ''] = /follow-primary (\S+)/.exec(status.output) ?? []
   const followed = await asPrinted(asking, follow, shown)
   assert.equal(followed.code, 0, followed.output)
+  const replaced = join(bed.root, asking.name, 'data', 'replaced.snap')
+  assert.match((await bed.programs.hanse(['snapshot', 'decode', replaced])).output, /"web"/)
   assert.deepEqual([await copied(empty), await copied(copying)], [['web'], ['web']], 'the local data was preserved')
   for (const each of [copying, asking]) {
     await eventually("the new primary's token is accepted", async () => {

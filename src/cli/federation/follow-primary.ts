@@ -19,6 +19,8 @@ import { readArgumentText } from '../input.ts'
 const TIMEOUT_MS = HOUR_MS
 const PLAN = { path: '/v1/internal/federation-primary', kind: MergePlan } as const
 const DOING = 'Error following primary'
+const DISCARD_QUESTION =
+  "Without -keep, this datacenter's intentions, config entries and global ACLs are replaced by the primary's. Continue?"
 
 export const command: Command = {
   name: 'federation follow-primary',
@@ -31,7 +33,8 @@ replicating, because the primary may have lost data. You then have two options:
 
 This command replaces the secondary's policies, roles, global tokens, config entries and certificates with the new primary's, and
 deletes objects that the primary lacks. Local tokens are kept, with one exception: if a deleted policy restricted a local token,
-the token is deleted too, because it would gain access without that policy.
+the token is deleted too, because it would gain access without that policy. The server first saves a snapshot as replaced.snap in
+its data directory.
 
 A standalone datacenter or former primary that becomes a secondary also waits for this command before replicating. With -keep, the
 objects created in this datacenter are first written to the primary: config entries, intentions, policies, roles and tokens. The
@@ -84,6 +87,7 @@ entries and signs them with the primary's token, which it does not send. The dat
     if (cluster === undefined) throw cliError('ARGUMENTS', { message: 'CLUSTER-ID is required' })
     const query = { cluster, ...(flags.bool('keep') ? { keep: true } : {}) }
     return withAgentApi(context, async (agent) => {
+      if (!flags.bool('keep') && !(await confirm(context, DISCARD_QUESTION))) return 1
       const body = await authorization(context, agent, cluster)
       if (body === undefined) return 1
       await agent.send(DOING, 'PUT', PLAN.path, { query, body, timeoutMs: TIMEOUT_MS })

@@ -119,6 +119,7 @@ export const followPrimary = defineWriteOperation({
       throw endpointError('KEEP_UNFINISHED', { primary })
     }
     copies ??= AclIdMapping.of()
+    await context.keepReplacedState()
     await localizeOwnTokens(context, offered)
     const there = await fetchMigratedAclObjects(context, copies, primaryToken).catch(refused)
     if (needsPrimary) await requireOffered()

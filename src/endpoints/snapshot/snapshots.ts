@@ -6,8 +6,10 @@
  * reader does not block writes. A restore is spooled and fully verified first, so that a bad archive changes nothing.
  */
 import { createHash } from 'node:crypto'
+import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { type Clock, errorMessageOf, type Logger, type Metrics } from '#base'
+import { join } from 'node:path'
+import { type Clock, errorMessageOf, type Logger, type Metrics, REPLACEMENT_SUFFIX, replaceFileAsync } from '#base'
 import { type RestoreReport, SNAPSHOT_OP, SnapshotRequest } from '#codec'
 import {
   buildSnapshotMeta,
@@ -35,6 +37,7 @@ import { SnapshotJob, withIdleTimeout } from './snapshot-run.ts'
 
 /** Maximum concurrent saves and restores. */
 export const MAX_CONCURRENT_SNAPSHOTS = 2
+const REPLACED_STATE_FILE = 'replaced.snap'
 
 export interface SnapshotManagerDependencies {
   readonly datacenter: string
@@ -47,7 +50,7 @@ export interface SnapshotManagerDependencies {
   readonly log: Logger
   readonly metrics: Metrics
   readonly audit?: AuditLog | undefined
-  /** Directory for the spool files. */
+  /** Directory for the spool files and the replaced state. */
   readonly directory: string | undefined
   /** Resolves a token's permissions after catching up with the store. @throws HanseError ACL_NOT_FOUND */
   readonly permissionsOf: (token: string) => Promise<AclPermissions>
@@ -71,6 +74,7 @@ export interface SnapshotOptions {
 export class SnapshotManager {
   readonly #dependencies: SnapshotManagerDependencies
   #running = 0
+  #lastKept: Promise<unknown> = Promise.resolve()
 
   constructor(dependencies: SnapshotManagerDependencies) {
     this.#dependencies = dependencies
@@ -100,7 +104,39 @@ export class SnapshotManager {
    * @throws HanseError SNAPSHOT_BUSY, SNAPSHOT_TOO_LARGE, SNAPSHOT_NO_SPACE
    */
   async saveForBackup(): Promise<SavedSnapshot> {
-    const run = await this.#begin()
+    return this.#dump(await this.#begin())
+  }
+
+  /**
+   * Saves the state in the data directory before a command replaces it, in place of the previously kept one. It takes no
+   * concurrency slot, because a restore already has one.
+   *
+   * @throws HanseError SNAPSHOT_TOO_LARGE, SNAPSHOT_NO_SPACE
+   */
+  async keepReplacedState(): Promise<void> {
+    const { directory, state, log } = this.#dependencies
+    if (!directory) return
+    const path = join(directory, REPLACED_STATE_FILE)
+    const done = this.#lastKept.then(async () => {
+      await state.consistent()
+      const { archive } = await this.#dump(new SnapshotJob(await SpoolFile.open(directory), () => {}))
+      // The archive can fail before the file is open. The write then gets the error.
+      archive.on('error', () => {})
+      try {
+        await replaceFileAsync(path, archive)
+      } catch (error) {
+        await rm(path + REPLACEMENT_SUFFIX, { force: true }).catch(() => {})
+        throw snapshotError('SNAPSHOT_NO_SPACE', { directory, reason: errorMessageOf(error) }, error)
+      } finally {
+        archive.destroy()
+      }
+    })
+    this.#lastKept = done.catch(() => {})
+    await done
+    log.info('saved the state that is about to be replaced', { path })
+  }
+
+  async #dump(run: SnapshotJob): Promise<SavedSnapshot> {
     try {
       const { state, clock, datacenter, log } = this.#dependencies
       const { spool } = run
@@ -183,6 +219,8 @@ export class SnapshotManager {
       const { state, log, metrics } = this.#dependencies
       const received = await this.#receive(run, archive, mode)
       const { meta, consul, records } = received
+      // A takeover replaces only its own earlier import, while Consul's writes wait.
+      if (!mode.dryRun && mode.takeoverRun === undefined) await this.keepReplacedState()
       // The token may have lost its permission during the upload.
       if (admission === 'token' || consul === undefined) await this.#authorize(options)
       const merge = (draft: RestoreDraft) => {
