@@ -42,7 +42,7 @@ function folder(t: TestContext): string {
 function server(
   t: TestContext,
   destination: BackupDestination,
-  { leader = true, data = 'aaaaaaaa-1', wallMs = START_MS, trustFile = '' } = {},
+  { leader = true, data = 'aaaaaaaa-1', wallMs = START_MS, trustFile = '', missing = [] as string[] } = {},
 ) {
   let asleep = Promise.withResolvers<{ delayMs: number; task: () => void }>()
   let digest = 'first'
@@ -67,6 +67,7 @@ function server(
       nodeId: 'n',
       dataId: () => data,
       snapshot: async () => archive(),
+      ...(missing.length > 0 && { files: async () => ({ files: new Map(), missing: [...missing] }) }),
       trust: { path: trustFile, digest: async () => digest },
       isLeader: () => leader,
       clock,
@@ -247,6 +248,16 @@ test('changes of trust are backed up together, and displace or postpone no sched
   assert.deepEqual(times(), ['080000Z', '080046Z.trust', '080057Z.trust'])
   await wake().then(wake)
   assert.deepEqual(times(), ['090000Z', '100000Z'])
+})
+
+test('a backup that lacks a file is a problem until a complete one follows', async (t) => {
+  const missing = ['/etc/large: too large']
+  const { schedule, idle, wake } = server(t, directoryBackupDestination(folder(t), 'n'), { missing })
+  await idle()
+  assert.match(JSON.stringify(schedule.problems()), /BACKUP_INCOMPLETE.*\/etc\/large/)
+  missing.pop()
+  await wake()
+  assert.deepEqual(schedule.problems(), [])
 })
 
 test('a change of trust without a backup is a problem, and a restart neither forgets nor repeats it', async (t) => {

@@ -68,8 +68,8 @@ export interface BackupDependencies {
   readonly dataId: () => string | undefined
   /** Returns a snapshot archive that includes every acknowledged write. */
   readonly snapshot: () => Promise<Readable>
-  /** Returns the files that a backup carries beside the snapshot. */
-  readonly files?: () => Promise<Attachments>
+  /** Returns the files that a backup carries beside the snapshot, and describes those that it cannot carry. */
+  readonly files?: () => Promise<{ readonly files: Attachments; readonly missing: readonly string[] }>
   readonly trust?: TrustSource
   readonly isLeader: () => boolean
   readonly clock: Clock
@@ -80,7 +80,7 @@ export interface BackupDependencies {
 
 /** A problem that `hanse federation status` shows when backups to a destination are overdue or failing. */
 export interface BackupProblem extends ProblemData {
-  readonly Code: 'BACKUP_LATE' | 'BACKUP_OUTDATED' | 'BACKUP_NOT_PRUNED'
+  readonly Code: 'BACKUP_LATE' | 'BACKUP_OUTDATED' | 'BACKUP_INCOMPLETE' | 'BACKUP_NOT_PRUNED'
   readonly Message: string
   readonly Hint: string
 }
@@ -97,6 +97,8 @@ interface DestinationStatus {
   unverified: readonly string[]
   /** The backup that the destination has not returned for verification yet. */
   unread?: WrittenBackup | undefined
+  /** The backup that this server wrote last, if it lacks files. */
+  incomplete?: { readonly name: string; readonly missing: readonly string[] } | undefined
   /** The time of the first change of trust that no backup contains. */
   pendingWallMs?: number | undefined
   /** Ends the wait for the next backup. */
@@ -162,6 +164,7 @@ export class BackupSchedule {
     return [
       ...this.#lateProblems(),
       ...this.#progress.flatMap((each) => this.#outdatedProblems(each)),
+      ...this.#progress.flatMap(incompleteProblems),
       ...this.#progress.flatMap(pruneProblems),
     ]
   }
@@ -274,6 +277,7 @@ export class BackupSchedule {
     // Schedule from the newest backup even if it failed verification. Otherwise, frequent retries would fill up a
     // destination where deletions fail.
     const [newest] = past
+    if (progress.incomplete?.name !== newest?.name) progress.incomplete = undefined
     const scheduledWallMs = (past.find(isScheduled)?.wallMs ?? Number.NEGATIVE_INFINITY) + intervalMs
     const isTriggered = scheduledWallMs > clock.wallMs()
     const dueInMs = Math.min(scheduledWallMs - clock.wallMs(), this.#triggeredInMs(progress, newest))
@@ -293,7 +297,7 @@ export class BackupSchedule {
       await series.prune(verified, retain, signal).catch(() => {})
     // Dated from its start, because it may lack any later change.
     const wallMs = clock.wallMs()
-    const files = await this.#dependencies.files?.()
+    const { files, missing = [] } = (await this.#dependencies.files?.()) ?? {}
     const archive = await snapshot()
     // The archive can fail before the destination starts to read it, which then gets the error.
     archive.on('error', () => {})
@@ -308,6 +312,7 @@ export class BackupSchedule {
         isTriggered,
       )
       progress.unverified = [...progress.unverified, backup.name]
+      progress.incomplete = missing.length > 0 ? { name: backup.name, missing } : undefined
       await this.#verifyAndPrune(progress, series, backup, signal)
       return { waitMs: (isTriggered ? scheduledWallMs : wallMs + intervalMs) - clock.wallMs(), yields: false }
     } finally {
@@ -329,13 +334,30 @@ export class BackupSchedule {
     })
     progress.newestWallMs = backup.wallMs
     progress.unverified = []
-    this.#dependencies.log.info('backup written and verified', { destination: destination.location, name: backup.name })
+    const { log, metrics } = this.#dependencies
+    const facts = { destination: destination.location, name: backup.name }
+    if (progress.incomplete) {
+      metrics.count('hanse.backup.failed', 1, { destination: destination.kind })
+      log.error('backup incomplete', { ...facts, missing: progress.incomplete.missing[0] })
+    } else log.info('backup written and verified', facts)
     await series.prune(backup, this.#settings.retain, signal).catch((error: unknown) => {
       progress.pruneFailure = errorMessageOf(error)
       throw error
     })
     progress.pruneFailure = undefined
   }
+}
+
+function incompleteProblems({ destination, incomplete }: DestinationStatus): readonly BackupProblem[] {
+  if (incomplete === undefined) return []
+  const [first, ...others] = incomplete.missing
+  return [
+    {
+      Code: 'BACKUP_INCOMPLETE',
+      Message: `the newest backup in ${destination.location} lacks a file (${first})${others.length > 0 ? `, and ${others.length} more` : ''}`,
+      Hint: 'let the server read the file, or remove large files from "backup.include_files"',
+    },
+  ]
 }
 
 function pruneProblems({ destination, pruneFailure }: DestinationStatus): readonly BackupProblem[] {

@@ -17,7 +17,7 @@ export const BACKUP_CONFIG_KEYS: ConfigKeyTable = {
     }),
     include_files: supportedKey(
       'strings',
-      'Further files that each backup carries, of up to 1 MiB each. A change of one triggers a backup',
+      'Further files that each backup carries, of up to 8 MiB in total. A change of one triggers a backup',
     ),
     s3: supportedSection('Upload backups to an S3 or S3-compatible bucket', {
       bucket_url: supportedKey('string', 'URL of the bucket, such as `https://BUCKET.s3.eu-west-1.amazonaws.com`'),

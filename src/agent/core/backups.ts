@@ -12,7 +12,7 @@ import { collectServerFiles } from '../rebuild/server-files.ts'
 import type { Leadership } from './leadership.ts'
 import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
 
-/** Returns the stored trust, without the parts that change while nothing is decided, such as a member's absence. */
+/** Returns the stored trust and blocks, without the parts that change while nothing is decided, such as a member's absence. */
 function lastingTrust(tx: ReadTx): unknown {
   const { Primary, Epoch, History, ServerCAs, PromotionKey, Members, Rotation } = tx.federationTrust() ?? {}
   return [
@@ -21,6 +21,7 @@ function lastingTrust(tx: ReadTx): unknown {
     readLastingTrustSecrets(tx).toSorted(),
     tx.caRoots()?.Roots?.map(({ ID, Active }) => [ID, Active]),
     tx.caAuthority()?.CertPEM,
+    tx.intentionBlocks.all(),
   ]
 }
 
@@ -44,9 +45,9 @@ export function createBackupSchedule(
     dataDir: config.dataDir,
     log,
     async files() {
-      const { files, skipped } = await collectServerFiles({ config: loadedConfig(), dataDir, gossip }, 'all')
+      const { skipped, ...collected } = await collectServerFiles({ config: loadedConfig(), dataDir, gossip }, 'all')
       if (skipped.length > 0) log.warn('the backup lacks files', { count: skipped.length, first: skipped[0] })
-      return files
+      return collected
     },
     trust: {
       path: join(dataDir, 'backup-trigger'),

@@ -10,10 +10,12 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
+import { generateBackupKey } from '#backup'
 import { systemClock } from '#base'
 import { attachFiles, buildSnapshotMeta, createArchiveStream, readBackup } from '#snapshot'
 import { configOriginOf, loadConfig } from '../config/load.ts'
 import { rebuildServer } from './rebuild.ts'
+import { collectServerFiles, type ServerFileSource } from './server-files.ts'
 
 function backupWith(files: Readonly<Record<string, string>>) {
   const meta = buildSnapshotMeta({ Index: 7, Size: 0, Schema: 2, Datacenter: 'dc1', Records: 0 }, 0)
@@ -79,6 +81,20 @@ test("a rebuild restores the directory with Vault's CAs, in both spellings", asy
     const { caPath = '' } = loadConfig({ paths: [directory] }).config.connect.vault?.tls ?? {}
     assert.deepEqual(readdirSync(caPath), ['vault.pem'])
   }
+})
+
+test('a backup carries large files up to its total size, and names the others', async (t) => {
+  const { root, directory } = machine(t)
+  const [large, tooLarge] = [join(root, 'large'), join(root, 'too-large')]
+  for (const path of [large, tooLarge]) writeFileSync(path, Buffer.alloc(5 << 20))
+  const backup = { recipients: [(await generateBackupKey()).recipient], include_files: [large, tooLarge] }
+  const settings = { server: true, bind_addr: '127.0.0.1', data_dir: root, backup }
+  writeFileSync(join(directory, 'server.json'), JSON.stringify(settings))
+  const gossip = { lan: { localKeys: async () => [] } } as unknown as ServerFileSource['gossip']
+  const source = { config: loadConfig({ paths: [directory] }).config, dataDir: root, gossip }
+  const { files, missing } = await collectServerFiles(source, 'lasting')
+  assert.equal(files.get(`files${large}`)?.length, 5 << 20)
+  assert.deepEqual(missing, [`${tooLarge}: the files exceed 8 MiB in total`])
 })
 
 test('attached files are read across any chunks, and damage to them is noticed', async () => {

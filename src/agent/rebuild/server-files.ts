@@ -31,7 +31,6 @@ export const CREDENTIAL_FILE = /^\w[\w.-]*\.(pem|token|env)$/
 export const DATA_FILES = ['acl-tokens.json', LOCAL_CA_STATE_PATH]
 /** The data directory's folders for what is registered with the agent. */
 export const REGISTRATION_FOLDERS = ['services', 'checks']
-const MAX_FILE_BYTES = 1 << 20
 
 /** A running server. */
 export interface ServerFileSource {
@@ -40,10 +39,11 @@ export interface ServerFileSource {
   readonly gossip: Pick<Gossip, 'lan' | 'wan'>
 }
 
-type NamedPath = readonly [name: string, path: string]
+/** An optional file is one that no setting names, and that the server may be denied on purpose. */
+type NamedPath = readonly [name: string, path: string, isOptional?: boolean]
 
 const namesIn = async (directory: string) => (await readdir(directory).catch(() => [])).sort()
-const byPath = (path: string): NamedPath => [join(ATTACHED.files, resolve(path)), path]
+const byPath = (path: string, isOptional = false): NamedPath => [join(ATTACHED.files, resolve(path)), path, isOptional]
 
 async function lastingPaths({ config, dataDir }: ServerFileSource): Promise<NamedPath[]> {
   const { settings, paths } = configOriginOf(config)
@@ -54,11 +54,10 @@ async function lastingPaths({ config, dataDir }: ServerFileSource): Promise<Name
     if (namesDirectory(key)) found.push(...(await namesIn(path)).map((name) => byPath(join(path, name))))
     else found.push(byPath(path))
   }
-  for (const { caFile } of Object.values(config.tls)) if (caFile !== '') found.push(byPath(caKeyPathOf(caFile)))
-  found.push(...(config.backup?.includeFiles ?? []).map(byPath))
+  for (const { caFile } of Object.values(config.tls)) if (caFile !== '') found.push(byPath(caKeyPathOf(caFile), true))
   for (const path of paths)
     for (const name of await namesIn(path))
-      if (CREDENTIAL_FILE.test(name)) found.push([ATTACHED.config + name, join(path, name)])
+      if (CREDENTIAL_FILE.test(name)) found.push([ATTACHED.config + name, join(path, name), true])
   return found
 }
 
@@ -72,14 +71,15 @@ async function changingPaths({ config, dataDir }: ServerFileSource): Promise<Nam
 }
 
 /**
- * Reads a server's files. One that cannot be read is listed in `skipped`, because it must not prevent the backup.
+ * Reads a server's files. One that cannot be included must not prevent the backup of the data: `missing` lists it, or
+ * `skipped` if it is optional and unreadable.
  *
  * @param scope - `lasting` leaves out the files that change too often to trigger backups
  */
 export async function collectServerFiles(
   source: ServerFileSource,
   scope: 'lasting' | 'all',
-): Promise<{ readonly files: Attachments; readonly skipped: readonly string[] }> {
+): Promise<{ readonly files: Attachments; readonly missing: readonly string[]; readonly skipped: readonly string[] }> {
   const { config, gossip } = source
   const { settings } = configOriginOf(config)
   const files = new Map<string, Buffer>()
@@ -100,16 +100,22 @@ export async function collectServerFiles(
     const servers = gossip.lan.members().flatMap((member) => parseServerMember(member) ?? [])
     add(ATTACHED.data + SERVER_IDS_FILE, Buffer.from(servers.map(({ nodeId, node }) => `${nodeId} ${node}\n`).join('')))
   }
+  const missing: string[] = []
   const skipped: string[] = []
-  const paths = new Map([...(await lastingPaths(source)), ...(scope === 'all' ? await changingPaths(source) : [])])
-  for (const [name, path] of paths) {
+  const changing = scope === 'all' ? await changingPaths(source) : []
+  // The user's own files come last, so that a large one displaces nothing that the server needs.
+  const included = (config.backup?.includeFiles ?? []).map((path) => byPath(path))
+  const paths = new Map([...(await lastingPaths(source)), ...changing, ...included].map((each) => [each[0], each]))
+  for (const [name, path, isOptional] of paths.values()) {
     try {
       const stats = await stat(path)
-      if (stats.size > Math.min(MAX_FILE_BYTES, leftBytes)) skipped.push(`${path}: it exceeds the size limit`)
-      else if (stats.isFile()) add(name, await readFile(path))
+      if (!stats.isFile()) continue
+      if (name.length + stats.size <= leftBytes) add(name, await readFile(path))
+      else missing.push(`${path}: the files exceed ${MAX_ATTACHMENT_BYTES >> 20} MiB in total`)
     } catch (error) {
-      if (errorCodeOf(error) !== 'ENOENT') skipped.push(`${path}: ${errorMessageOf(error)}`)
+      const list = isOptional ? skipped : missing
+      if (errorCodeOf(error) !== 'ENOENT') list.push(`${path}: ${errorMessageOf(error)}`)
     }
   }
-  return { files, skipped }
+  return { files, missing, skipped }
 }
