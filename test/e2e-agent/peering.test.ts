@@ -179,15 +179,23 @@ test('a new root waits for the peer, which then accepts the new certificate', as
   await peer(acceptor, dialer)
 })
 
-test('an eviction says that peers accept the evicted member until there is a new root', async () => {
+test('an eviction withdraws the root, under which peers would still accept the evicted member', async () => {
   const options = { name: 'dc3', settings: { connect: { enabled: true } } }
   const { datacenter } = await makeInvited(bed, await invite(acceptor.datacenter, 'dc3'), options)
   datacenter.startServer()
   await datacenter.ready()
   await joined(datacenter, acceptor.datacenter)
+  const trusted = (await peeringOf(dialer)).PeerCAPems ?? []
   const { body } = await call(acceptor, 'PUT', '/v1/federation/evict', { Datacenter: 'dc3' })
-  assert.match(body, /peers of dc1 accept the certificates of dc3 .*rotate mesh-root -compromised/)
+  assert.match(body, /peers of dc1 accept the certificates of dc3 .*The primary is replacing it/)
   await datacenter.server?.stop()
+  await eventually('the peer trusts only the new root', async () => {
+    const roots = (await peeringOf(dialer)).PeerCAPems ?? []
+    assert.deepEqual(
+      roots.map((root) => trusted.includes(root)),
+      [false],
+    )
+  })
 })
 
 test('a deletion terminates the other side, and a restore does not revive the peering', async () => {

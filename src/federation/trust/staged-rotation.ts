@@ -32,6 +32,8 @@ export interface RotationImpact {
   readonly preventedBy?: readonly BlockingDatacenter[]
   /** Descriptions of the credentials that the rotation revokes, such as "every gossip key". */
   readonly revokes?: readonly string[]
+  /** Whether a step waits until the operator has supplied the new material. */
+  readonly needsOperator?: boolean
   /** Manual follow-up tasks for the operator, as full sentences. */
   readonly remaining?: readonly string[]
 }

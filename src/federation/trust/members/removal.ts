@@ -22,7 +22,7 @@ import { LEAVE_GRACE_MS } from '../../wan/datacenter-gate.ts'
 import { membershipError } from '../errors.ts'
 import { membersWithPeers } from '../mesh-ca/usage.ts'
 import { isDatacenterName } from '../registration.ts'
-import { withRotationScheduled } from '../rotation/rotation-record.ts'
+import { runningRotation, unfinishedRotationTargets, withRotationScheduled } from '../rotation/rotation-record.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { deleteDatacenterAclObjects, deleteReplicationTokens } from './acl-cleanup.ts'
 import { datacentersWithoutTlsGossip, switchToTlsGossip } from './tls-gossip.ts'
@@ -74,8 +74,9 @@ async function remove(
   const { state, clock, acl, permissions, log } = context
   const withoutTls = (await datacentersWithoutTlsGossip(core)).filter(({ Datacenter }) => Datacenter !== datacenter)
   const requiresTls = core.dependencies.direct !== undefined && ending === 'evicted' && withoutTls.length === 0
+  const replacesRoot = membersWithPeers(core.view).length > 0 && canReplaceRoot(core)
   const { value } = await state.write((tx) => {
-    const isRepeated = !endMembership(tx, context, datacenter, ending)
+    const isRepeated = !endMembership(tx, context, datacenter, ending, replacesRoot)
     if (requiresTls) switchToTlsGossip(tx)
     const entries = entriesOf(tx.federationTrust(), datacenter)
     const tokens = acl.enabled ? deleteReplicationTokens(tx, entries, permissions.accessor) : undefined
@@ -107,6 +108,12 @@ async function remove(
   })
 }
 
+/** A rotation that cannot finish by itself would hold up every later one. */
+function canReplaceRoot(core: TrustCore): boolean {
+  const impact = core.rotations.rotationOf('mesh-root')?.outlook?.({ compromised: true })
+  return impact !== undefined && !impact.needsOperator && !impact.preventedBy?.length
+}
+
 function entriesOf(trust: FederationTrust | undefined, datacenter: string): readonly FederationMember[] {
   return (trust?.Members ?? []).filter(({ Datacenter }) => foldCase(Datacenter) === datacenter)
 }
@@ -125,10 +132,17 @@ function isKnown(tx: ReadTx, { router }: CallContext, datacenter: string): boole
 
 /**
  * Marks a member as evicted or left in the trust record.
+ * @param replacesRoot - whether an eviction also withdraws the mesh root, which is all that cluster peers check
  * @returns whether the record has changed
  * @throws REMOVE_PRIMARY, MEMBER_UNKNOWN, TRUST_NOT_READY
  */
-function endMembership(tx: WriteTx, context: CallContext, datacenter: string, Status: Ending): boolean {
+function endMembership(
+  tx: WriteTx,
+  context: CallContext,
+  datacenter: string,
+  Status: Ending,
+  replacesRoot: boolean,
+): boolean {
   const trust = tx.federationTrust()
   if (trust?.Primary !== context.datacenter) throw membershipError('TRUST_NOT_READY', context)
   if (datacenter === trust.Primary) throw membershipError('REMOVE_PRIMARY', { datacenter })
@@ -147,10 +161,13 @@ function endMembership(tx: WriteTx, context: CallContext, datacenter: string, St
   const tombstone = { ...member, Status, EndedAt, Absent: false, Lost: false, CredentialHashes: null }
   const Members = [...(trust.Members ?? []).filter((each) => each !== known), tombstone]
   if (Status === 'left') return tx.updateFederationTrust((before) => ({ ...before, Members }))
-  const rotation = { id: uuid(context.random), targets: ['gossip'], wallMs } as const
-  return tx.updateFederationTrust((before) =>
-    withRotationScheduled(withIssuerBindingEnabled({ ...before, Members }), rotation),
-  )
+  const rotation = { id: uuid(context.random), wallMs, compromised: replacesRoot, supersede: false }
+  return tx.updateFederationTrust((before) => {
+    const evicted = withIssuerBindingEnabled({ ...before, Members })
+    // The gossip key goes first, because a new root waits for every peer.
+    const next = withRotationScheduled(evicted, { ...rotation, targets: ['gossip'] })
+    return replacesRoot ? withRotationScheduled(next, { ...rotation, targets: ['mesh-root'] }) : next
+  })
 }
 
 /**
@@ -207,8 +224,13 @@ function remainingSteps(
   }
   const peered = membersWithPeers(core.view)
   if (peered.length > 0) {
+    const running = runningRotation(trust)
+    const remedy =
+      running?.Compromised && unfinishedRotationTargets(running).includes('mesh-root')
+        ? 'The primary is replacing it. To follow its progress, run'
+        : 'Run'
     steps.push(
-      `The cluster peers of ${peered.join(', ')} accept the certificates of ${name} until the mesh has a new root. Run: hanse federation rotate mesh-root -compromised`,
+      `The cluster peers of ${peered.join(', ')} accept the certificates of ${name} until the mesh has a new root. ${remedy}: hanse federation rotate mesh-root -compromised`,
     )
   }
   const vaultRoots = (core.dependencies.state.read((tx) => tx.caRoots()).value?.Roots ?? []).filter(isVaultRoot)

@@ -70,6 +70,7 @@ export function meshRootRotation(core: TrustCore, ca: CADriver): StagedRotation 
     outlook: ({ compromised }) => ({
       preventedBy: compromised ? core.unsupportedMembers() : [],
       revokes: compromised ? ["the mesh's old roots, and every intermediate and leaf certificate under them"] : [],
+      needsOperator: compromised && ca.rootSource !== undefined,
       remaining: remainingSteps(core, ca, compromised),
     }),
     distribute: (run) => advance('distribute', run),
