@@ -20,7 +20,7 @@ export const command: Command = {
   usage: 'gossip|server-ca|mesh-root|local-ca|replication|all',
   help: `Shows the rotation plan, asks for confirmation (in a terminal), and reports progress. The primary runs the rotation, and
 waits for datacenters that are unreachable. If the command is interrupted, the rotation continues: run the command again to
-see its progress. "all" does not include "local-ca", the CA in each datacenter's tls settings.
+see its progress. "all" includes "local-ca", the CA in each datacenter's tls settings, only with -compromised.
 
 With -compromised, the old keys and credentials are revoked as soon as they are no longer in use. The rotation also replaces
 every secret that an attacker could have fetched with them. For "replication" and "all", that includes ACL tokens: the

@@ -30,6 +30,7 @@ export function rotationOperations(
     trust: core.requireRecord(),
     states: state.read((tx) => tx.federationStates.all()).value,
     acls: acl.enabled,
+    canRotateLocalCa: driver.rotationOf('local-ca')?.outlook?.({ compromised: true }).preventedBy?.length === 0,
     outlookOf: (target, compromised) => driver.rotationOf(target)?.outlook?.({ compromised }) ?? {},
   })
   const statusOf = (inputs: RotationPlanInputs): RotationStatus => {
@@ -73,7 +74,7 @@ export function rotationOperations(
         const id = secret === '' ? uuid(context.random) : deriveRotationId(secret)
         if (inputs.trust.Rotation?.ID === id) return statusOf(inputs)
         checkRequest(args, planFor(context, args, inputs))
-        await context.state.write((tx) => record(tx, args, { id, driver, context }))
+        await context.state.write((tx) => record(tx, args, inputs, { id, driver, context }))
         return statusOf(inputsOf(context))
       },
     },
@@ -117,11 +118,11 @@ function checkRequest(args: StartRotationRequest, plan: RotationPlan): void {
 function record(
   tx: WriteTx,
   args: StartRotationRequest,
+  inputs: RotationPlanInputs,
   { id, driver, context }: { readonly id: string; readonly driver: RotationDriver; readonly context: CallContext },
 ): void {
   const trust = tx.federationTrust()
-  const change =
-    trust?.Rotation?.ID === id ? undefined : trust && rotationToSchedule(args, { trust, acls: context.acl.enabled })
+  const change = trust?.Rotation?.ID === id ? undefined : trust && rotationToSchedule(args, { ...inputs, trust })
   if (change === undefined) return
   const { ManagementSecretID: managementSecret, Compromised: compromised } = args
   if (managementSecret !== '' && tx.aclTokens.bySecret(managementSecret) !== undefined) {

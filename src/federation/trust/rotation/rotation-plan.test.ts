@@ -28,15 +28,25 @@ function after(steps: number, trust: FederationTrust): FederationTrust {
 }
 
 const planOf = (trust: FederationTrust, Target: string, Compromised = false) =>
-  planRotation({ Target, Compromised }, { trust, states: [], acls: true, outlookOf: () => ({}) })
+  planRotation(
+    { Target, Compromised },
+    { trust, states: [], acls: true, canRotateLocalCa: false, outlookOf: () => ({}) },
+  )
 
 test('stolen material covers what its holder could fetch, and tokens come first', () => {
-  const covered = (Target: string, acls = true) => expandRotationTargets({ Target, Compromised: true }, acls)
-  for (const target of ['all', 'replication']) assert.deepEqual(covered(target), ['tokens', ...ALL])
+  const covered = (Target: string, acls = true) =>
+    expandRotationTargets({ Target, Compromised: true }, { acls, canRotateLocalCa: true })
+  for (const target of ['all', 'replication']) assert.deepEqual(covered(target), ['tokens', ...ALL, 'local-ca'])
+  assert.deepEqual(
+    planOf(IDLE, 'all', true).Targets,
+    ['tokens', ...ALL],
+    'a local CA that cannot be rotated is omitted',
+  )
   for (const target of ['server-ca', 'mesh-root', 'gossip']) assert.deepEqual(covered(target), [target])
-  assert.deepEqual(covered('server-ca', false), ALL)
-  assert.deepEqual(expandRotationTargets({ Target: 'all', Compromised: false }, true), ALL)
-  assert.deepEqual(expandRotationTargets({ Target: 'replication', Compromised: false }, true), ['replication'])
+  assert.deepEqual(covered('server-ca', false), [...ALL, 'local-ca'])
+  const able = { acls: true, canRotateLocalCa: true }
+  assert.deepEqual(expandRotationTargets({ Target: 'all', Compromised: false }, able), ALL)
+  assert.deepEqual(expandRotationTargets({ Target: 'replication', Compromised: false }, able), ['replication'])
   for (const target of ['tokens', '', 'Gossip']) assert.throws(() => covered(target), /the target must be gossip,/)
 })
 

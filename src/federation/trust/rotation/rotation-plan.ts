@@ -28,6 +28,8 @@ export interface RotationPlanInputs {
   readonly trust: FederationTrust
   readonly states: readonly FederationState[]
   readonly acls: boolean
+  /** Whether a rotation of the local CAs would replace at least one, and cut off nobody. */
+  readonly canRotateLocalCa: boolean
   outlookOf(target: string, compromised: boolean): RotationImpact
 }
 
@@ -44,11 +46,13 @@ export interface RotationOptions {
  */
 export function expandRotationTargets(
   { Target, Compromised }: RotationOptions,
-  acls: boolean,
+  { acls, canRotateLocalCa }: Pick<RotationPlanInputs, 'acls' | 'canRotateLocalCa'>,
 ): readonly RotationTarget[] {
-  // The local CA is rotated only on request, because the files for new servers then have to change.
+  // A routine rotation omits the local CA, because the files for new servers then have to change. Backups have its key,
+  // though. An obstacle to its rotation must not delay the response to a leak.
   const all = ROTATION_TARGETS.filter(
-    (target) => target !== 'local-ca' && (target !== 'tokens' || (Compromised && acls)),
+    (target) =>
+      (target !== 'local-ca' || (Compromised && canRotateLocalCa)) && (target !== 'tokens' || (Compromised && acls)),
   )
   if (Target === 'all') return all
   const named = ROTATION_TARGETS.find((target) => target === Target && target !== 'tokens')
@@ -67,14 +71,15 @@ export function expandRotationTargets(
  */
 export function rotationToSchedule(
   choice: RotationOptions,
-  { trust, acls }: Pick<RotationPlanInputs, 'trust' | 'acls'>,
+  inputs: Pick<RotationPlanInputs, 'trust' | 'acls' | 'canRotateLocalCa'>,
 ): Pick<RotationRequest, 'targets' | 'compromised'> | undefined {
   const { Compromised: compromised } = choice
+  const { trust } = inputs
   // Until the server CA is first rotated, the local CA also secures the connections between datacenters.
   const isShared = !trust.ServerCAs?.length || trust.ServerCAs.some(({ Source }) => Source === 'tls')
   const first =
-    choice.Target === 'local-ca' && isShared ? expandRotationTargets({ ...choice, Target: 'server-ca' }, acls) : []
-  const targets = [...first, ...expandRotationTargets(choice, acls)]
+    choice.Target === 'local-ca' && isShared ? expandRotationTargets({ ...choice, Target: 'server-ca' }, inputs) : []
+  const targets = [...new Set([...first, ...expandRotationTargets(choice, inputs)])]
   const running = runningRotation(trust)
   const unfinished = unfinishedRotationTargets(running)
   const isCovered =
@@ -140,10 +145,9 @@ export function manualStepsAfterRotation(
       `The CA in the tls settings of ${namesOf(sharing)} was not replaced. That CA is no longer trusted for cross-datacenter connections, but it still protects HTTPS, gRPC and RPC inside each listed datacenter. If its key was in a federation secret${rotation.Compromised ? ', the attacker has the key, so' : ' that you want to retire,'} replace that CA with \`hanse federation rotate local-ca\`.`,
     )
   }
-  // This is not automatic, because it revokes client certificates that only the operator can replace.
   if (rotation.Compromised && targets.includes('replication') && !targets.includes('local-ca')) {
     remaining.push(
-      'If you have ever rotated local-ca on machines, its key is in the snapshots that the attacker could save. In that case, run: hanse federation rotate local-ca -compromised',
+      'The local CAs could not be rotated, and backups and snapshots can have their keys. To see why, or to try again, run: hanse federation rotate local-ca -compromised',
     )
   }
   const absent = members.filter(({ Absent }) => Absent)
