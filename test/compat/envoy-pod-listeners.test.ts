@@ -5,12 +5,18 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
+import {
+  connect,
+  createServer as createHttp2Server,
+  type Http2ServerRequest,
+  type Http2ServerResponse,
+} from 'node:http2'
 import { createServer as createHttpsServer } from 'node:https'
 import { createServer as createTcpServer, type Server } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, before, describe, test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
-import { createCertificateAuthority } from '#codec'
+import { createCertificateAuthority, GRPC_HEALTH_CHECK_PATH } from '#codec'
 import { findFreePorts } from '#local'
 import { injectedSidecar } from '../../src/kubernetes/injection/testing/running-pod-fixture.ts'
 import { ENVOY, OLDEST_STARTED_ENVOY } from '../support/envoy.ts'
@@ -28,13 +34,34 @@ let agent = ''
 /** The requests that the application has received. */
 let received: IncomingMessage[] = []
 
+const COOKIE = { 'set-cookie': 'session=secret' }
+/** More than Envoy buffers. */
+const LARGE = Buffer.alloc(8 << 20, 'page ')
+
 /** `/go?TARGET` redirects to TARGET, in which `HOST` is the request's host. */
 function application(asked: IncomingMessage, answer: ServerResponse): void {
   received.push(asked)
   const [path, ...query] = (asked.url ?? '').split('?')
   const location = query.join('?').replace('HOST', asked.headers.host ?? '')
-  if (path === '/go' || path === '/loop') answer.writeHead(302, { location: location || '/loop' }).end()
-  else answer.writeHead(path === '/broken' ? 500 : 200).end(`page ${asked.url}`)
+  if (path === '/go' || path === '/loop')
+    answer.writeHead(302, { location: location || '/loop', ...COOKIE }).end('moved')
+  else if (path === '/large') answer.writeHead(200, { 'content-length': LARGE.length, ...COOKIE }).end(LARGE)
+  else if (path === '/chunks') {
+    answer.writeHead(202, COOKIE).write(LARGE)
+    answer.addTrailers({ 'x-secret': 'trailer' })
+    answer.end()
+  } else answer.writeHead(path === '/broken' ? 500 : 200, COOKIE).end(`page ${asked.url}`)
+}
+
+/** The message SERVING of gRPC's health service. */
+const SERVING = '\0\0\0\0\x02\b\x01'
+
+/** Serves gRPC's health check, and a page for any other method. */
+function grpcApplication(asked: Http2ServerRequest, answer: Http2ServerResponse): void {
+  const isGrpc = asked.method === 'POST'
+  answer.writeHead(200, { 'content-type': isGrpc ? 'application/grpc' : 'text/plain', ...COOKIE })
+  answer.addTrailers({ 'grpc-status': '0', 'grpc-message': 'secret' })
+  answer.end(isGrpc ? SERVING : 'page')
 }
 
 async function listening(server: Server, port: number, host = LOOPBACK): Promise<void> {
@@ -68,13 +95,16 @@ for (const [Name, binary] of Object.entries({ old: OLDEST_STARTED_ENVOY, new: EN
     let [app, tls, tcp, admin, inbound, upstream] = [0, 0, 0, 0, 0, 0]
     let preStop = ''
     let ready = 0
+    let grpcProbe = 0
     let hookHeaders: Readonly<Record<string, string>> = {}
     /** The port of each listener, by its target. */
     const ports = new Map<string, number>()
     const at = (target: string) => ports.get(target) ?? 0
 
     before(async () => {
-      const free = [...(await findFreePorts(21))]
+      const free = [...(await findFreePorts(26))]
+      const grpc = free.pop() ?? 0
+      await listening(createHttp2Server(grpcApplication), grpc)
       ;[app = 0, tls = 0, tcp = 0, admin = 0, inbound = 0, upstream = 0] = free.splice(0, 6)
       const ca = createCertificateAuthority({ days: 1 }, { clock: systemClock, random: systemRandom })
       await listening(createServer(application), app)
@@ -88,12 +118,17 @@ for (const [Name, binary] of Object.entries({ old: OLDEST_STARTED_ENVOY, new: EN
           readinessProbe: { tcpSocket: { port: tcp }, periodSeconds: 1 },
           lifecycle: { preStop: { httpGet: { path: '/drain', port: app } } },
         },
-        ...REDIRECTS.map((path, index) => ({ name: `c${index}`, livenessProbe: { httpGet: { path, port: app } } })),
+        { name: 'grpc', livenessProbe: { grpc: { port: grpc } } },
+        ...[...REDIRECTS, '/large', '/chunks'].map((path, index) => ({
+          name: `c${index}`,
+          livenessProbe: { httpGet: { path, port: app } },
+        })),
       ]
       const annotations = { 'prometheus.io/scrape': 'true', 'prometheus.io/port': String(app) }
       const sidecar = injectedSidecar({ metadata: { name: Name, annotations }, spec: { containers } }, () => free.pop())
       for (const { target, listenerPort } of sidecar.listeners) ports.set(target, listenerPort)
       preStop = sidecar.preStop
+      grpcProbe = sidecar.proxy.Expose.Paths.find(({ Path }) => Path === GRPC_HEALTH_CHECK_PATH)?.ListenerPort ?? 0
       ready = free.pop() ?? 0
       const { spec } = sidecar.pod
       const sent = spec.containers[0]?.lifecycle?.preStop?.httpGet?.httpHeaders ?? []
@@ -132,7 +167,7 @@ for (const [Name, binary] of Object.entries({ old: OLDEST_STARTED_ENVOY, new: EN
         'Envoy serves the probe',
         async () => {
           assert.ok(envoy.running, envoy.output)
-          assert.match(await ask(at('/health?full=1'), '/health?full=1').catch(() => envoy.output), /^200 /)
+          assert.match(await ask(at('/health?full=1'), '/health?full=1').catch(() => envoy.output), /^200$/)
         },
         { timeoutMs: 30_000 },
       )
@@ -142,7 +177,7 @@ for (const [Name, binary] of Object.entries({ old: OLDEST_STARTED_ENVOY, new: EN
       const port = at('/health?full=1')
       received = []
       const headers = { 'x-token': 'probe', 'x-original-url': '/admin' }
-      assert.equal(await ask(port, '/health?full=1', { headers }), '200 page /health?full=1')
+      assert.equal(await ask(port, '/health?full=1', { headers }), '200')
       for (const path of ['/health', '/health?full=1&action=reset', '/admin'])
         assert.equal(await ask(port, path), '404')
       assert.equal(await ask(port, '/health?full=1', { method: 'POST' }), '404')
@@ -165,6 +200,30 @@ for (const [Name, binary] of Object.entries({ old: OLDEST_STARTED_ENVOY, new: EN
       assert.equal(await ask(at('/go?login'), '/login'), '404')
     })
 
+    test("a probe's port returns the application's status, and nothing else of its response", async () => {
+      const expected = { '/health?full=1': 200, '/go?/broken': 500, '/large': 200, '/chunks': 202 }
+      for (const [path, status] of Object.entries(expected)) {
+        const [answer] = await once(request({ host: LOOPBACK, port: at(path), path, agent: false }).end(), 'response')
+        assert.deepEqual([answer.statusCode, await text(answer)], [status, ''], path)
+        assert.doesNotMatch(String([answer.rawHeaders, answer.rawTrailers]), /secret/, path)
+      }
+    })
+
+    test("a gRPC probe's port returns the health status, and no metadata or page", async (context) => {
+      const session = connect(`http://${LOOPBACK}:${grpcProbe}`)
+      context.after(() => session.destroy())
+      for (const [method, expected] of Object.entries({ POST: SERVING, GET: '' })) {
+        const stream = session.request({ ':method': method, ':path': GRPC_HEALTH_CHECK_PATH }).end()
+        const [[headers], [trailers], body] = await Promise.all([
+          once(stream, 'response'),
+          once(stream, 'trailers'),
+          text(stream),
+        ])
+        assert.deepEqual([headers[':status'], body, trailers['grpc-status']], [200, expected, '0'], method)
+        assert.doesNotMatch(JSON.stringify([headers, trailers]), /secret/, method)
+      }
+    })
+
     test("a TCP probe follows the application's port, which receives no bytes", async () => {
       const statusIs = (status: RegExp) =>
         eventually(`the probe gives ${status}`, async () => assert.match(await ask(at('/ready'), '/ready'), status))
@@ -181,7 +240,7 @@ for (const [Name, binary] of Object.entries({ old: OLDEST_STARTED_ENVOY, new: EN
     })
 
     test('the text in an edited listener stays text, and Envoy rejects nothing', async () => {
-      assert.equal(await ask(at('/edited'), '/edited'), '200 page /edited')
+      assert.equal(await ask(at('/edited'), '/edited'), '200')
       const stats = await ask(admin, '/stats?filter=update_rejected|lua.errors')
       assert.match(stats, /lds.update_rejected: 0/)
       assert.doesNotMatch(stats, /: [1-9]/)
@@ -197,7 +256,7 @@ for (const [Name, binary] of Object.entries({ old: OLDEST_STARTED_ENVOY, new: EN
       const [name = '', key = ''] = Object.entries(hookHeaders)[0] ?? []
       received = []
       const answers = [{}, { [name]: 'wrong' }, hookHeaders].map((headers) => ask(at('/drain'), '/drain', { headers }))
-      assert.deepEqual(await Promise.all(answers), ['403', '403', '200 page /drain'])
+      assert.deepEqual(await Promise.all(answers), ['403', '403', '200'])
       assert.deepEqual(
         received.map(({ headers }) => headers[name]),
         [undefined],
@@ -214,7 +273,7 @@ for (const [Name, binary] of Object.entries({ old: OLDEST_STARTED_ENVOY, new: EN
         assert.match(await ask(admin, '/stats?filter=self_ready.upstream_rq_total'), /: [1-9]/),
       )
       const startMs = performance.now()
-      assert.equal(await ask(at('/drain'), '/drain', { headers: hookHeaders }), '200 page /drain')
+      assert.equal(await ask(at('/drain'), '/drain', { headers: hookHeaders }), '200')
       assert.ok(performance.now() - startMs > 900)
       await calls()
     })

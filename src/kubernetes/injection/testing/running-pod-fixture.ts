@@ -56,8 +56,11 @@ export function injectedSidecar(written: InjectablePod, freePort: () => number |
   const options = resolvePodMeshOptions(pod, {}, settings)
   const ports = new Map(options.listeners.map(({ listenerPort }) => [listenerPort, freePort() ?? 0]))
   const listeners = options.listeners.map((each) => ({ ...each, listenerPort: ports.get(each.listenerPort) ?? 0 }))
-  const Paths = options.exposedPaths.map(({ path: Path, port: LocalPathPort, listenerPort }) => ({
-    ...{ Path, LocalPathPort, ListenerPort: ports.get(listenerPort) },
+  const Paths = options.exposedPaths.map(({ path: Path, port: LocalPathPort, listenerPort, protocol }) => ({
+    Path,
+    LocalPathPort,
+    ListenerPort: ports.get(listenerPort) ?? freePort(),
+    Protocol: protocol,
   }))
   const preStop = pod.spec.initContainers?.[1]?.lifecycle?.preStop?.httpGet?.path ?? ''
   return { pod, listeners, preStop, proxy: { Config: { [POD_LISTENERS_CONFIG_KEY]: listeners }, Expose: { Paths } } }

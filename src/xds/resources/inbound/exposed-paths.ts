@@ -1,6 +1,7 @@
 /**
  * The listeners and clusters of a sidecar's exposed paths, which are reachable without mTLS.
  */
+import { GRPC_HEALTH_CHECK_PATH } from '#codec'
 import {
   type ExposedCheck,
   type ExposedPath,
@@ -14,6 +15,7 @@ import type { Cluster, Filter, FilterChain, Listener } from '../kinds.ts'
 import { buildEnvoyAddress, speaksHttp2 } from '../values.ts'
 import { LOCAL_APP_CLUSTER, localAppAtPort, localAppCluster } from './local-cluster.ts'
 import { configuredPodListeners, exposedPathListenerName, podListenerClusters, podListeners } from './pod-listeners.ts'
+import { GRPC_STATUS_FILTER } from './status-filters.ts'
 
 /** Returns the clusters of the exposed paths that cannot use the main application cluster. */
 export function exposedPathClusters(proxyConfig: SidecarConfig): Cluster[] {
@@ -74,13 +76,16 @@ function callersOf({ Callers }: ExposedCheck): Pick<FilterChain, 'filter_chain_m
   return { filter_chain_match: { source_prefix_ranges } }
 }
 
-function exposedFilter(path: ExposedPath, name: string, listener: PublicListener): Filter {
-  const { Path, LocalPathPort, Protocol } = path
+function exposedFilter(path: ExposedCheck, name: string, listener: PublicListener): Filter {
+  const { Path, LocalPathPort, Protocol, Callers } = path
+  // The agent's own checks keep their output, and only the agent can reach them.
+  const isGrpcProbe = Path === GRPC_HEALTH_CHECK_PATH && Callers.length === 0
   const cluster = usesLocalAppCluster(listener, path) ? LOCAL_APP_CLUSTER : exposedCluster(LocalPathPort)
   const routes = [{ match: { path: Path }, route: { cluster } }]
   return httpConnectionManager('exposedPath', {
     statPrefix: name,
     protocol: Protocol,
+    filters: isGrpcProbe ? [GRPC_STATUS_FILTER] : [],
     routes: { name, virtual_hosts: [{ name, domains: ['*'], routes }] },
   })
 }

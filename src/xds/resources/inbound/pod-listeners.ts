@@ -17,6 +17,7 @@ import type { Cluster, Filter, HttpFilter, Listener } from '../kinds.ts'
 import { buildEnvoyAddress, msToProtoDuration, NO_TIMEOUTS } from '../values.ts'
 import { podListenerLuaFilter } from './kubelet-filter.ts'
 import { localAppAtPort, localAppCluster } from './local-cluster.ts'
+import { HTTP_STATUS_FILTER } from './status-filters.ts'
 
 /**
  * Minimum interval between Envoy's connection attempts for a TCP probe. Envoy also uses this interval while the port is
@@ -107,7 +108,11 @@ function managerOf(listener: PodListener): Filter {
   const filters =
     kind === 'connect'
       ? [clusterHealthFilter(cluster)]
-      : [...(delayMs > 0 ? [delayFilter(delayMs)] : []), podListenerLuaFilter(listener, cluster)]
+      : [
+          ...(kind === 'request' ? [HTTP_STATUS_FILTER] : []),
+          ...(delayMs > 0 ? [delayFilter(delayMs)] : []),
+          podListenerLuaFilter(listener, cluster),
+        ]
   return httpConnectionManager('kubelet', {
     statPrefix: name,
     protocol: 'http',
