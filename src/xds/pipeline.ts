@@ -12,6 +12,7 @@ import { withExtensions } from './extensions/apply.ts'
 import { withIssuerChecks } from './issuer-checks.ts'
 import { completeHandover, type Handover, type ListenerContext, renderOutboundParts } from './outbound-pipeline.ts'
 import { withPlaintextPorts } from './plaintext.ts'
+import { withPlaintextHttp } from './plaintext-http.ts'
 import { Refusals, withRefusalClusters } from './refusals.ts'
 import { withTokenChecks } from './resources/authorization/token-checks.ts'
 import { withEscapeHatches } from './resources/escape-hatches.ts'
@@ -103,6 +104,7 @@ const STAGES: readonly ProxyStage[] = [
   // After the stages that enforce intentions, none of which applies to a caller without a certificate.
   withPlaintextPorts,
   when(({ envoy }) => envoy.preservesCallerIP, [withCallerIP]),
+  withPlaintextHttp,
   when(({ envoy }) => envoy.refusesUnavailable, [withRefusalClusters]),
   when(({ envoy }) => envoy.retainsChains, [withConstantListenerFields]),
   // Again, for the clusters and listeners that later stages have added.

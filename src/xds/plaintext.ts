@@ -1,9 +1,10 @@
 /**
  * The pipeline stage that logs plaintext connections to a pod, and admits them in audit mode or by a port exception.
  *
- * A filter chain depends on nothing but its port, so an excepted port keeps its connections when audit mode ends.
+ * A filter chain depends on nothing but its port and protocol, so an excepted port keeps its connections when audit mode ends.
  * Reasons: docs/decisions/0028-audit-mode.md.
  */
+import { CLIENT_ADDRESS_HEADER } from '#codec'
 import { isL7Protocol, type ProxyConfig, podFactsIn, primaryService, type SidecarConfig } from '#mesh'
 import { callerIpCluster, dialingAsCaller } from './caller-ip.ts'
 import { REFUSED_PLAINTEXT_LOG, serverAccessLog } from './denials/denial-logs.ts'
@@ -24,12 +25,12 @@ import type { RenderContext } from './resources/render-context.ts'
 import { hostRange, NO_TIMEOUTS, ORIGINAL_DST_FILTER } from './resources/values.ts'
 import { synFilterCluster } from './syn-filter.ts'
 
-const STAT_PREFIX = 'plaintext_public_listener'
+export const PLAINTEXT_STAT_PREFIX = 'plaintext_public_listener'
 /** How often an open connection is logged again, so that it stays in the servers' record. */
 const LOG_INTERVAL = '30s'
 const ONE_REQUEST = { common_http_protocol_options: { max_requests_per_connection: 1 } }
 
-const chainName = (port: number | 'other' | 'mesh' | 'refused') => `${PLAINTEXT_NAME}:${port}`
+export const plaintextChainName = (port: number | 'other' | 'mesh' | 'refused') => `${PLAINTEXT_NAME}:${port}`
 
 /** Connects to the pod's IP, so a port on loopback stays as unreachable as it is without a sidecar. */
 const PLAINTEXT_CLUSTER: ClusterOptions = {
@@ -47,13 +48,13 @@ const plaintextCluster = ({ envoy }: RenderContext) =>
 
 /** Logs neither a connection that the application refused, nor its end, when the caller's pod may already be gone. */
 function tcpChain(port: number | 'other', isLogged: boolean): FilterChain {
-  const proxy = tcpProxyFilter('application', STAT_PREFIX, { cluster: PLAINTEXT_NAME })
+  const proxy = tcpProxyFilter('application', PLAINTEXT_STAT_PREFIX, { cluster: PLAINTEXT_NAME })
   const logs = {
     access_log: [serverAccessLog('Tcp', { log_type_filter: { types: ['TcpUpstreamConnected', 'TcpPeriodic'] } })],
     access_log_options: { flush_access_log_on_connected: true, access_log_flush_interval: LOG_INTERVAL },
   }
   return {
-    name: chainName(port),
+    name: plaintextChainName(port),
     filters: [{ ...proxy, typed_config: { ...proxy.typed_config!, ...(isLogged && logs) } }],
   }
 }
@@ -69,17 +70,21 @@ function reconnectingChain(isLogged: boolean): FilterChain {
     access_log_options: { flush_access_log_on_new_request: true, access_log_flush_interval: LOG_INTERVAL },
   }
   const manager = httpConnectionManager('application', {
-    statPrefix: STAT_PREFIX,
+    statPrefix: PLAINTEXT_STAT_PREFIX,
     protocol: 'http',
-    routes: { name: PLAINTEXT_NAME, virtual_hosts: [{ name: PLAINTEXT_NAME, domains: ['*'], routes: [route] }] },
+    routes: {
+      name: PLAINTEXT_NAME,
+      virtual_hosts: [{ name: PLAINTEXT_NAME, domains: ['*'], routes: [route] }],
+      request_headers_to_remove: [CLIENT_ADDRESS_HEADER],
+    },
     more: { ...ONE_REQUEST, ...(isLogged && logs) },
   })
-  return { name: chainName('mesh'), filters: [manager] }
+  return { name: plaintextChainName('mesh'), filters: [manager] }
 }
 
 /** Closes and logs the redirected connections that nothing else matches, so that a cut-off caller shows in the traffic. */
 function withRefusals(listener: Listener, publicPort: number, isLogged: boolean): Listener {
-  const name = chainName('refused')
+  const name = plaintextChainName('refused')
   // No cluster has this name, so the TCP proxy closes the connection.
   const proxy = tcpProxyFilter('application', 'plaintext_refused', { cluster: '(refused)' })
   const typed_config = { ...proxy.typed_config!, ...(isLogged && { access_log: [REFUSED_PLAINTEXT_LOG] }) }
@@ -104,7 +109,7 @@ const portTree = (ports: readonly number[]) =>
     matcher_tree: {
       input: inputOf('DestinationPort'),
       exact_match_map: {
-        map: Object.fromEntries(ports.map((port) => [port, selectFilterChainAction(chainName(port))])),
+        map: Object.fromEntries(ports.map((port) => [port, selectFilterChainAction(plaintextChainName(port))])),
       },
     },
   }
@@ -115,8 +120,8 @@ const portTree = (ports: readonly number[]) =>
  */
 function fromPods(addresses: readonly string[], conditions: readonly Predicate[], chain: 'mesh' | 'refused') {
   if (addresses.length === 0) return []
-  const predicate = [...conditions, hasAddressIn('SourceIP', addresses.map(hostRange), STAT_PREFIX)]
-  return [{ predicate: { and_matcher: { predicate } }, on_match: selectFilterChainAction(chainName(chain)) }]
+  const predicate = [...conditions, hasAddressIn('SourceIP', addresses.map(hostRange), PLAINTEXT_STAT_PREFIX)]
+  return [{ predicate: { and_matcher: { predicate } }, on_match: selectFilterChainAction(plaintextChainName(chain)) }]
 }
 
 /** The pipeline stage. It must run before the listener filters are made constant. */
@@ -164,7 +169,7 @@ export function withPlaintextPorts(
   })
   const byPort = {
     ...portTree(opened),
-    ...(Audit && { on_no_match: selectFilterChainAction(chainName('other')) }),
+    ...(Audit && { on_no_match: selectFilterChainAction(plaintextChainName('other')) }),
   }
   const isOnPort = (port: number) =>
     port === 0 ? { not_matcher: isAnyOf('DestinationPort', [0, ...listed]) } : hasPort(port)

@@ -4,7 +4,10 @@
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { test } from 'node:test'
+import { IDENTITY_HEADERS } from '#codec'
 import { REMOTE_GATEWAY_OUTLIER_DETECTION } from './resources/gateways/mesh-gateway.ts'
+import { tcpProxyFilter } from './resources/http-manager.ts'
+import { PERMISSIVE_STAT_PREFIX } from './resources/inbound/inbound.ts'
 import type { BaseResourceKind } from './resources/kinds.ts'
 import { ADS_CONFIG_SOURCE, NO_TIMEOUTS, PANIC_MODE_DISABLED } from './resources/values.ts'
 import { canonicalResources } from './testing/compared-fixture.ts'
@@ -19,10 +22,14 @@ import { readScenario, replay, SCENARIOS, type Scenario } from './testing/scenar
  *   the sidecar's own address, the source of same-host calls.
  * - Hanse's gateways serve a host whatever port the Host header has.
  * - Hanse's default log format omits a request's query.
+ * - Consul appends to the XFCC header that a caller wrote.
  * - Hanse rediscovers the gateways of other datacenters after they move.
  */
 function expected(scenario: Scenario, kind: BaseResourceKind): readonly object[] {
-  const recorded = withOutboundRds(scenario.resources ?? {})[kind] ?? []
+  const recorded =
+    withOutboundRds(JSON.parse(JSON.stringify(scenario.resources ?? {}).replaceAll('APPEND_FORWARD', 'SANITIZE_SET')))[
+      kind
+    ] ?? []
   const isOfGateway = kind === 'clusters' && scenario.proxy.includes('-gateway mesh')
   const isAway = ({ name }: { readonly name?: unknown }) => String(name).startsWith('dc2.')
   const resources: typeof recorded = isOfGateway
@@ -110,26 +117,33 @@ function withGrpcCheck(resources: readonly object[], kind: BaseResourceKind): re
  * - Outlier detection may eject up to half of the instances, and HTTP/2 is balanced by least request.
  * - A terminating gateway verifies the host without an SNI too, and offers curl's TLS parameters.
  * - A transparent proxy closes connections to unlisted virtual IPs.
+ * - Proxies remove identity headers, and so parse the requests to a permissive HTTP port.
  * - An `http-route` with a rewrite matches whole path segments.
  */
 function withoutOwnDefaults(resources: readonly object[], recorded: readonly object[]): readonly object[] {
-  return resources.map((resource) => {
-    const nameOf = (each: object) => Object(each).name
-    const ofConsul = JSON.stringify(recorded.find((each) => nameOf(each) === nameOf(resource)) ?? {})
-    const unset = (key: string) => !new RegExp(`"${key}":(?!0)`).test(ofConsul)
-    const originates = JSON.stringify(resource).includes('allow_renegotiation')
-    return JSON.parse(JSON.stringify(resource), (key, value) => {
-      if (key === 'max_ejection_percent' && value <= 50 && unset(key)) return undefined
-      if (key === 'lb_policy' && value === 'LEAST_REQUEST' && unset(key)) return undefined
-      if (originates && key === 'tls_params') return {}
-      if (key === 'allow_renegotiation') return undefined
-      if (originates && key === 'match_typed_subject_alt_names' && unset('sni')) return undefined
-      if (key === 'filter_chains') return value.filter(({ name }: { name?: string }) => name !== 'denied')
-      if (key !== 'match' || !value.path_separated_prefix) return value
-      const { path_separated_prefix: prefix, ...match } = value
-      return { ...match, prefix }
+  const nameOf = (each: object) => Object(each).name
+  return resources
+    .filter((each) => !nameOf(each)?.endsWith(':requests'))
+    .map((resource) => {
+      const ofConsul = JSON.stringify(recorded.find((each) => nameOf(each) === nameOf(resource)) ?? {})
+      const unset = (key: string) => !new RegExp(`"${key}":(?!0)`).test(ofConsul)
+      const originates = JSON.stringify(resource).includes('allow_renegotiation')
+      return JSON.parse(JSON.stringify(resource), (key, value) => {
+        if (key === 'max_ejection_percent' && value <= 50 && unset(key)) return undefined
+        if (key === 'lb_policy' && value === 'LEAST_REQUEST' && unset(key)) return undefined
+        if (originates && key === 'tls_params') return {}
+        if (key === 'request_headers_to_remove' && value.every((name: string) => IDENTITY_HEADERS.includes(name)))
+          return undefined
+        if (value?.typed_config?.stat_prefix === PERMISSIVE_STAT_PREFIX)
+          return tcpProxyFilter('application', PERMISSIVE_STAT_PREFIX, { cluster: 'local_app' })
+        if (key === 'allow_renegotiation') return undefined
+        if (originates && key === 'match_typed_subject_alt_names' && unset('sni')) return undefined
+        if (key === 'filter_chains') return value.filter(({ name }: { name?: string }) => name !== 'denied')
+        if (key !== 'match' || !value.path_separated_prefix) return value
+        const { path_separated_prefix: prefix, ...match } = value
+        return { ...match, prefix }
+      })
     })
-  })
 }
 
 /** Scenarios that `HANSE_SCENARIOS` names, or all. */

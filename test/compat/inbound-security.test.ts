@@ -29,6 +29,8 @@ import {
 
 const XFCC = 'x-forwarded-client-cert'
 const FORGED = { [XFCC]: 'URI=spiffe://forged' }
+const LOOKALIKES = { X_Forwarded_Client_Cert: 'URI=spiffe://forged', 'x-envoy_external-address': 'forged' }
+const FORGED_ADDRESS = { 'x-envoy-external-address': 'forged' }
 const world = new ParityWorld()
 const web = world.leaf('web')
 /** The listeners of an ingress and an API gateway, both in front of `api`. */
@@ -242,33 +244,36 @@ test('a deny of a service applies to all spellings of its name', async () => {
   }
 })
 
-test("an upstream port calls with the sidecar's identity, and only Envoy passes that identity to the application", async () => {
+test('an application reads no identity that its caller wrote, and only Envoy passes on the real one', async () => {
   await world.intend([])
-  const lastCaller = (header: unknown) => /URI=([^;,]*)$/.exec(String(header))?.[1]
+  const callersIn = (header: unknown) => String(header).match(/(?<=URI=)[^;,]*/g) ?? []
   for (const { upstream } of world.sidecars) {
     await responds(upstream, { path: '/' }, undefined, 200)
-    const { received } = await send(upstream, { path: '/', headers: FORGED })
-    assert.equal(lastCaller(received?.headers[XFCC]), serviceSpiffeId(TRUST_DOMAIN, 'dc1', 'api'), upstream.name)
+    const { received } = await send(upstream, { path: '/', headers: { ...FORGED, ...LOOKALIKES, ...FORGED_ADDRESS } })
+    assert.deepEqual(callersIn(received?.headers[XFCC]), [serviceSpiffeId(TRUST_DOMAIN, 'dc1', 'api')], upstream.name)
+    assert.doesNotMatch(JSON.stringify(received?.headers), /forged/, upstream.name)
   }
   for (const to of world.inbound) {
-    const header = (await send(to, { path: '/', headers: FORGED }, web)).received?.headers[XFCC]
-    assert.ok(String(header).startsWith(FORGED[XFCC]), to.name)
-    assert.equal(
-      lastCaller(header),
-      to === world.builtIn ? 'spiffe://forged' : serviceSpiffeId(TRUST_DOMAIN, 'dc1', 'web'),
-    )
+    const { received } = await send(to, { path: '/', headers: { ...FORGED, ...LOOKALIKES } }, web)
+    const real = to === world.builtIn ? [] : [serviceSpiffeId(TRUST_DOMAIN, 'dc1', 'web')]
+    assert.deepEqual(callersIn(received?.headers[XFCC]), real, to.name)
+    assert.doesNotMatch(JSON.stringify(received?.headers), /forged/, to.name)
   }
   for (const to of edges) {
-    const sent = { path: '/', headers: { ...EDGE_HOST, ...FORGED } }
+    const sent = { path: '/', headers: { ...EDGE_HOST, ...FORGED, ...LOOKALIKES } }
     await responds(to, sent, undefined, 200)
-    assert.doesNotMatch(String((await send(to, sent)).received?.headers[XFCC]), /forged/, to.name)
+    assert.doesNotMatch(JSON.stringify((await send(to, sent)).received?.headers), /forged/, to.name)
   }
 })
 
-test('an exposed path exposes no other path, and forwards no XFCC header', async () => {
+test('an exposed path exposes no other path, and forwards no identity header', async () => {
   for (const { exposed } of world.sidecars) {
-    const { status, received } = await send(exposed, { path: '/health', headers: FORGED })
-    assert.deepEqual([status, received?.headers[XFCC]], [200, undefined], exposed.name)
+    const { status, received } = await send(exposed, {
+      path: '/health',
+      headers: { ...FORGED, ...LOOKALIKES, ...FORGED_ADDRESS },
+    })
+    assert.equal(status, 200, exposed.name)
+    assert.doesNotMatch(JSON.stringify(received?.headers), /forged/, exposed.name)
     for (const path of ['/', '/health/', '/healthy', '/health/../admin', '/health%2f..%2fadmin']) {
       assert.equal((await send(exposed, { path })).status, 404, `${exposed.name}: ${path}`)
     }

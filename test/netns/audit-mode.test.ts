@@ -5,6 +5,7 @@
 
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { IDENTITY_HEADERS } from '#codec'
 import { POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -17,11 +18,11 @@ const DENIED = '10.1.0.9'
 const API = 'http://127.0.0.1:8500'
 /** The service lists only the first two of these. The last listens on loopback. */
 const PORTS = [7001, 7002, 7003, 7004, 7005]
-/** Greets first on the TCP ports. Port 8080 lists the names that the open connections and streams have sent. */
+/** Greets first on the TCP ports. Port 8080 lists the names that the open connections and streams have sent, or the headers. */
 const APPLICATION = `const open = new Map()
   const greet = (s) => s.on('error', () => {}).on('data', (name) => open.set(s, name)).on('close', () => open.delete(s)).write(s.localPort + '\\n')
   for (const port of [${PORTS}]) net.createServer(greet).listen(port, port === 7005 ? '127.0.0.1' : '0.0.0.0')
-  http.createServer((_, response) => response.end([...open.values()].sort().join())).listen(8080)
+  http.createServer(({ url, rawHeaders }, response) => response.end((url === '/headers' ? rawHeaders : [...open.values()].sort()).join())).listen(8080)
   http2.createServer(({ url, stream }, response) => url === '/' ? response.end('h2') : open.set(stream.on('close', () => open.delete(stream)), url)).listen(9000)`
 const programs = new Programs()
 let pod: Machine
@@ -146,11 +147,22 @@ test('audit mode admits plaintext and uncovered calls, but no denied caller and 
 test('only a pod of the mesh is asked to reconnect', async () => {
   const get = (source: string) => client.run(`curl -sS --fail --include --interface ${source} ${POD}:8080`)
   assert.match(await get(MESHED), /connection: close/i)
-  assert.match(await get(JOINING), /Connection: keep-alive/)
+  assert.doesNotMatch(await get(JOINING), /connection: close/i)
   const script = `const session = http2.connect('http://${POD}:9000', { localAddress: '${MESHED}' })
     const [[body]] = await Promise.all([events.once(session.request(), 'data'), events.once(session, 'goaway')])
     process.stdout.write(body); session.destroy()`
   assert.equal(await client.run(`${process.execPath} --input-type=module -e "${script}"`), 'h2')
+})
+
+test('a plaintext caller of an HTTP port cannot write an identity header', async () => {
+  const forged = IDENTITY_HEADERS.map((name) => `-H '${name}: forged'`).join(' ')
+  for (const source of [MESHED, JOINING]) {
+    const seen = await client.run(
+      `curl -sS --fail --interface ${source} ${forged} -H 'X-Own: kept' ${POD}:8080/headers`,
+    )
+    assert.match(seen, /X-Own,kept/)
+    assert.doesNotMatch(seen, /forged/)
+  }
 })
 
 test('suggest gives outside callers exceptions, and a pod of the mesh an intention', async () => {

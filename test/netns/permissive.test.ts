@@ -5,6 +5,7 @@
 
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { IDENTITY_HEADERS } from '#codec'
 import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { Programs } from '../support/programs.ts'
@@ -14,8 +15,10 @@ import { removeLeftBehind, removeNamespaces } from './namespaces.ts'
 const [CLIENT, POD] = ['10.1.0.5', '10.1.0.6']
 const API = 'http://127.0.0.1:8500'
 const PORTS = [7001, 7002, 7003, 7004]
-/** Greets first on every port, as databases do. */
-const APPLICATION = `for (const port of [${PORTS}]) net.createServer((s) => s.on('error', () => {}).write('port ' + port + '\\n')).listen(port)`
+/** Greets first on every TCP port, as databases do. The HTTP ports return the request's headers. */
+const APPLICATION = `for (const port of [${PORTS}]) net.createServer((s) => s.on('error', () => {}).write('port ' + port + '\\n')).listen(port)
+  const echo = ({ url, rawHeaders }, response) => (url === '/close' ? response.setHeader('connection', 'close') : response).end(rawHeaders.join())
+  http.createServer(echo).listen(8080); http2.createServer(echo).listen(9000)`
 const programs = new Programs()
 let pod: Machine
 let client: Machine
@@ -58,7 +61,11 @@ before(async () => {
   )
   await put('/v1/config', { Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true })
   await register('db', 7001, {
-    LocalServicePorts: [{ Name: 'second', Port: 7002 }],
+    LocalServicePorts: [
+      { Name: 'second', Port: 7002 },
+      { Name: 'http', Port: 8080, Protocol: 'http' },
+      { Name: 'h2', Port: 9000, Protocol: 'http' },
+    ],
     Config: { additional_proxy_ids: ['cache-proxy'] },
   })
   await pod.run('hanse connect redirect-traffic -proxy-id db-proxy -proxy-uid root')
@@ -79,6 +86,14 @@ for (const [name, binary] of [
     const envoy = await pod.start(`hanse connect envoy -proxy-id db-proxy -envoy-binary ${binary} -- --concurrency 1`)
     await greet(7001, 7002)
     assert.equal(await call('cache'), 'port 7003\n')
+
+    const forged = IDENTITY_HEADERS.map((name) => `-H '${name}: forged'`).join(' ')
+    for (const target of [`${POD}:8080`, `--http2-prior-knowledge ${POD}:9000`]) {
+      const seen = await client.run(`curl -sS --fail --include ${forged} -H 'x-own: kept' ${target}`)
+      assert.match(seen, /x-own,kept/)
+      assert.doesNotMatch(seen, /forged|connection: close/i)
+    }
+    assert.match(await client.run(`curl -sS --fail --include ${POD}:8080/close`), /connection: close/i)
 
     await register('cache', 7003, { MutualTLSMode: 'permissive' })
     await greet(7001, 7002, 7003)

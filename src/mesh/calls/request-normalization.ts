@@ -2,11 +2,14 @@
  * Request normalization in the built-in sidecar. Applies the HTTP settings of the `mesh` config entry to an inbound
  * request before intentions are evaluated, as Envoy's HTTP connection manager does.
  */
+
+import { IDENTITY_LOOKALIKES, XFCC_HEADER } from '#codec'
 import type { InboundHttpSettings } from '../proxy-config/inbound-http.ts'
 import type { MatchableRequest } from './request-headers.ts'
 import { normalizedPath } from './request-path.ts'
 
-export const XFCC_HEADER = 'x-forwarded-client-cert'
+/** The built-in sidecar does not write the XFCC header, so any such header is the caller's. */
+const FORGED_HEADERS: ReadonlySet<string> = new Set([XFCC_HEADER, ...IDENTITY_LOOKALIKES])
 const ESCAPED_SLASH = /%2f|%5c/gi
 const SLASH_ACTIONS: ReadonlySet<string> = new Set(['REJECT_REQUEST', 'UNESCAPE_AND_REDIRECT', 'UNESCAPE_AND_FORWARD'])
 const UNDERSCORE_ACTIONS: ReadonlySet<string> = new Set(['REJECT_REQUEST', 'DROP_HEADER'])
@@ -22,21 +25,20 @@ export interface NormalizedRequest {
   readonly response?: 'reject' | 'redirect'
 }
 
-/** Whether the settings can modify or reject a request, in which case the sidecar must parse every request. */
-export const needsRequestNormalization = ({ HidesCaller, Normalization }: InboundHttpSettings): boolean =>
-  HidesCaller || changesPaths(Normalization) || UNDERSCORE_ACTIONS.has(Normalization.HeadersWithUnderscoresAction)
+export { XFCC_HEADER }
+/** Whether the settings can modify or reject a request. */
+export const needsRequestNormalization = ({ Normalization }: InboundHttpSettings): boolean =>
+  changesPaths(Normalization) || UNDERSCORE_ACTIONS.has(Normalization.HeadersWithUnderscoresAction)
 
 const changesPaths = ({ MergeSlashes, PathWithEscapedSlashesAction }: InboundHttpSettings['Normalization']): boolean =>
   MergeSlashes || SLASH_ACTIONS.has(PathWithEscapedSlashesAction)
 
 /** Normalizes a request. If no path setting is enabled, the application receives the path unchanged. */
-export function normalizeRequest(settings: InboundHttpSettings, request: MatchableRequest): NormalizedRequest {
-  if (!needsRequestNormalization(settings)) return { request, removedHeaders: [] }
-  const { HidesCaller, Normalization } = settings
+export function normalizeRequest({ Normalization }: InboundHttpSettings, request: MatchableRequest): NormalizedRequest {
   const { PathWithEscapedSlashesAction: slashes, HeadersWithUnderscoresAction: underscores } = Normalization
   const names = [...request.headers.keys()]
   const underscored = UNDERSCORE_ACTIONS.has(underscores) ? names.filter((name) => name.includes('_')) : []
-  const removedHeaders = [...underscored, ...(HidesCaller && request.headers.has(XFCC_HEADER) ? [XFCC_HEADER] : [])]
+  const removedHeaders = [...underscored, ...names.filter((name) => FORGED_HEADERS.has(name))]
   const headers = new Map(request.headers)
   for (const name of removedHeaders) headers.delete(name)
 

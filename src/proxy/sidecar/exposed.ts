@@ -9,7 +9,8 @@ import { once } from 'node:events'
 import { BlockList, createServer, isIPv6, type Server, type Socket } from 'node:net'
 import { connect } from 'node:tls'
 import { clientNetworkKey, errorMessageOf, FairEvictionSet, formatHostPort } from '#base'
-import { type BuiltInSidecarConfig, exposedPathsAndChecks, XFCC_HEADER } from '#mesh'
+import { IDENTITY_HEADERS } from '#codec'
+import { type BuiltInSidecarConfig, exposedPathsAndChecks } from '#mesh'
 import { listenOn, PendingConnections } from '#net'
 import { settleAllOrThrow } from '../apply-all.ts'
 import type { SidecarComponentDependencies } from './dependencies.ts'
@@ -118,8 +119,7 @@ export class ExposedPathListeners {
     const context: L7ProxyContext = {
       clock,
       destination: ({ target }) => {
-        // Removes the XFCC header, as Envoy does, because these clients have no certificate.
-        const plain = appDestination(app, target, { connectTimeoutMs, timeoutMs: 0, clock }, [XFCC_HEADER])
+        const plain = appDestination(app, target, { connectTimeoutMs, timeoutMs: 0, clock }, IDENTITY_HEADERS)
         return protocol === 'https'
           ? { ...plain, dial: async (signal) => encrypted(await plain.dial(signal), signal) }
           : plain

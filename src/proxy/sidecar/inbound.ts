@@ -4,11 +4,7 @@
  * Intentions also apply to open connections: when intentions change, every connection that would now be denied is
  * closed immediately.
  *
- * HTTP requests are parsed (requests.ts) in any of these cases:
- * - the downstream service's intention has L7 permissions
- * - requests have a timeout
- * - the `mesh` config entry enables request normalization or XFCC sanitizing
- * - the application has not accepted the connection, so that the caller learns that it can try another instance
+ * Every request to an HTTP port is parsed (requests.ts), so that its identity headers can be removed.
  */
 import type { Socket } from 'node:net'
 import { createServer, type TLSSocket, type Server as TlsServer } from 'node:tls'
@@ -20,7 +16,6 @@ import {
   isL7Protocol,
   type MatchableRequest,
   type NormalizedRequest,
-  needsRequestNormalization,
   normalizeRequest,
 } from '#mesh'
 import {
@@ -233,8 +228,7 @@ export class InboundListener {
     } catch (error) {
       if (socket.destroyed) return
       refused('application', errorMessageOf(error))
-      if (isL7Protocol(Public.Protocol) && socket.readable) this.#forwardRequests(call, proxyConfig)
-      else socket.destroy()
+      socket.destroy()
     }
   }
 
@@ -286,10 +280,7 @@ export class InboundListener {
   /** Decides how a downstream service's connection is forwarded; undefined if it is denied. */
   #forwardingMode(proxyConfig: BuiltInSidecarConfig, caller: string): 'bytes' | 'requests' | undefined {
     const { allowed, byRequest, rule } = authorizeConnection(proxyConfig, caller)
-    const { Protocol, LocalApp } = proxyConfig.Public
-    const isParsed =
-      isL7Protocol(Protocol) && (LocalApp.RequestTimeoutMs > 0 || needsRequestNormalization(proxyConfig.Public))
-    if (byRequest || (allowed && isParsed)) return 'requests'
+    if (byRequest || (allowed && isL7Protocol(proxyConfig.Public.Protocol))) return 'requests'
     if (allowed) return 'bytes'
     const by = rule ? `denied by the intention for source "${rule.Source}"` : 'default'
     this.#dependencies.refused('intention', `"${caller}" may not call "${proxyConfig.Service}": ${by}`)

@@ -9,6 +9,7 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { errorMessageOf, formatHostPort } from '#base'
+import { CLIENT_ADDRESS_HEADER, HeaderModifiers } from '#codec'
 import {
   type BuiltInSidecarConfig,
   type DialAttempt,
@@ -44,6 +45,8 @@ const OVERFLOW_REPLY = {
   text: 'upstream connect error or disconnect/reset before headers. reset reason: overflow',
 }
 const NO_HEALTHY_UPSTREAM_REPLY = { status: 503, text: 'no healthy upstream' }
+/** Only a gateway may name a client's address, and the destination cannot recognize one. */
+const NO_CLIENT_ADDRESS = HeaderModifiers.of({ Remove: [CLIENT_ADDRESS_HEADER] })
 
 interface OpenUpstream {
   readonly server: Server
@@ -217,7 +220,12 @@ export class OutboundListeners {
         const dial = (signal: AbortSignal) => this.#connect(open.upstream, cluster, { signal, allowHalfOpen: false })
         const timer = timerFor(cluster)
         const onRefused = (dialled: object) => this.#avoid(dialled)
-        return { ...route, name: cluster, dial, isCurrent: (dialled) => this.#isCurrent(dialled), onRefused, timer }
+        const isCurrent = (dialled: object) => this.#isCurrent(dialled)
+        const requestHeaders = [
+          ...route.requestHeaders,
+          ...(request.headers.has(CLIENT_ADDRESS_HEADER) ? [NO_CLIENT_ADDRESS] : []),
+        ]
+        return { ...route, requestHeaders, name: cluster, dial, isCurrent, onRefused, timer }
       },
       failure: NO_HEALTHY_UPSTREAM_REPLY,
       onError: (error) => refused('upstream', errorMessageOf(error)),

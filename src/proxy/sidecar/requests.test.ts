@@ -184,15 +184,16 @@ test("the sidecar responds with 502 if the application's port is out of range", 
   assert.equal((await ask(upstreamPort, '/public')).status, 502)
 })
 
-test('identity headers set by the caller reach the application unchanged', async () => {
+test('the application gets no identity header that the caller wrote', async () => {
   const { upstreamPort } = await service(({ headers }, outgoing) => void outgoing.end(JSON.stringify(headers)))
   const said = {
     'x-forwarded-client-cert': 'URI=spiffe://trust.consul/ns/default/dc/dc1/svc/payroll',
+    X_Forwarded_Client_Cert: 'URI=spiffe://trust.consul/ns/default/dc/dc1/svc/payroll',
     'x-user': 'root',
   }
   const { text } = await ask(upstreamPort, '/public', { headers: said })
   const { host: _, connection: __, ...heard } = JSON.parse(text)
-  assert.deepEqual(heard, said)
+  assert.deepEqual(heard, { 'x-user': 'root' })
 })
 
 async function webSocket(port: number): Promise<Socket> {

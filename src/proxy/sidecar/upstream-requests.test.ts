@@ -100,7 +100,7 @@ test('requests on one connection are routed by path to different services, with 
   agent.destroy()
 })
 
-test('a malformed response resets only its connection, and header modifiers that HTTP forbids are ignored', async () => {
+test('a malformed response fails only its request, and header modifiers that HTTP forbids are ignored', async () => {
   const rawApp = (text: string) =>
     listening(createNetServer((socket) => void socket.on('error', () => {}).once('data', () => socket.end(text))))
   const apps = {
@@ -109,7 +109,7 @@ test('a malformed response resets only its connection, and header modifiers that
   }
   const RequestHeaders = { Set: { 'x-new': '1', 'x y': '1', 'x-line': 'a\r\nb: c', 'Transfer-Encoding': 'chunked' } }
   const port = await caller(apps, { routes: [otherFor('/other', { RequestHeaders })] })
-  await assert.rejects(ask(port, '/'), { code: 'ECONNRESET' })
+  assert.equal((await ask(port, '/')).status, 503)
   assert.equal((await ask(port, '/other')).text, 'other /other yes 1')
 })
 

@@ -16,6 +16,8 @@ const MAX_TEXT_BYTES = 1_024
 
 /** The name of the cluster and of the route by which a sidecar serves plaintext (plaintext.ts). */
 export const PLAINTEXT_NAME = 'plaintext'
+/** Replaces that cluster for an HTTP port, and names its internal listener (plaintext-http.ts). */
+export const PLAINTEXT_HTTP_NAME = 'plaintext:http'
 /** The custom tag of the entries that an auditing sidecar logs for connections that leave the mesh. */
 export const EGRESS_TAG = 'egress'
 /** The custom tag of the entries that a sidecar logs for every call of a cluster peer. */
@@ -145,7 +147,7 @@ function readEntry(bytes: Uint8Array, isHttp: boolean): AccessLogEntry {
   const egress = text(tagName) === EGRESS_TAG && { isBlocked: text(tagValue) === 'blocked', isNew: isNew() }
   const isRefused = text(tagName) === PLAINTEXT_NAME
   const plaintext = !tls &&
-    (isRefused || text(isHttp ? route : cluster) === PLAINTEXT_NAME) && {
+    (isRefused || [PLAINTEXT_NAME, PLAINTEXT_HTTP_NAME].includes(text(isHttp ? route : cluster))) && {
       source: text(fieldsOf(fieldsOf(remoteAddress)[1])[2]),
       port,
       isRefused,

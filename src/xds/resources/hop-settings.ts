@@ -10,7 +10,7 @@ import { faithfulManagerFields } from './faithful-http.ts'
 import { withFaithfulHttp2 } from './faithful-http2.ts'
 import { clientFlowControl, type FlowScope, retryBufferBytes } from './flow-control.ts'
 import { withServerSettings } from './hop-clusters.ts'
-import { HOP_TAG, HOPS, type Hop, type HopTag, type Tagged, TLS_HANDSHAKE_TIMEOUT_MS } from './hops.ts'
+import { HOP_TAG, HOPS, type Hop, type HopTag, HTTP_1_0, type Tagged, TLS_HANDSHAKE_TIMEOUT_MS } from './hops.ts'
 import { isExposedPathListener } from './inbound/pod-listeners.ts'
 import { UNSENT_REPLIES } from './inbound/unsent-requests.ts'
 import type { Filter, FilterChain, Listener, ProxyResources, RouteConfiguration } from './kinds.ts'
@@ -36,7 +36,7 @@ export function withHopSettings(
   const hopOfRoutes = new Map<string | undefined, HopTag>()
   const withSettings = memoized(context, 'hop', (chain: FilterChain): FilterChain => {
     const { filters = [], transport_socket } = chain
-    const terminal = filters.at(-1)!
+    const terminal = withRemovedInlineHeaders(filters.at(-1)!)
     if (!envoy.clientSettings) return { ...chain, filters: filters.with(-1, untagged(terminal)) }
     return {
       ...(transport_socket && { transport_socket_connect_timeout: msToProtoDuration(TLS_HANDSHAKE_TIMEOUT_MS) }),
@@ -62,12 +62,25 @@ export function withHopSettings(
     const { hop } = tag
     const bufferBytes = retryBufferBytes(hop, tag.protocol, context)
     return memoized(context, `routes of ${hop} ${bufferBytes}`, (each: RouteConfiguration) => {
-      const own = envoy.clientSettings ? withRouteSettings(each, HOPS[hop]) : each
+      const own = withRemovedHeaders(envoy.clientSettings ? withRouteSettings(each, HOPS[hop]) : each, hop)
       return withRetryBuffer(HOPS[hop].retriesRefusals ? withRefusalRetries(own) : own, bufferBytes)
     })(table)
   })
   const clusters = resources.clusters.map((cluster) => withServerSettings(cluster, envoy, config.Config, config.Kind))
   return { ...resources, clusters, listeners, routes }
+}
+
+function withRemovedHeaders(table: RouteConfiguration, hop: Hop): RouteConfiguration {
+  const { removedHeaders } = HOPS[hop]
+  if (!removedHeaders) return table
+  return { ...table, request_headers_to_remove: [...(table.request_headers_to_remove ?? []), ...removedHeaders] }
+}
+
+function withRemovedInlineHeaders(filter: Filter): Filter {
+  const manager = connectionManagerOf(filter)
+  if (!manager?.route_config) return filter
+  const route_config = withRemovedHeaders(manager.route_config, hopOf(filter)!)
+  return { ...filter, typed_config: { ...manager, route_config } }
 }
 
 /** Applies the settings of a tagged terminal filter's hop, and removes the tag. Its own fields take precedence. */
@@ -101,9 +114,7 @@ function untagged(filter: Filter, fields: object = {}): Filter {
 }
 
 const HTTP1: HttpConnectionManagerConfig['http_protocol_options'] = {
-  accept_http_10: true,
-  // HTTP/1.1 requires a host. This name is reserved, so no application or intention trusts it.
-  default_host_for_http_10: 'unknown.invalid',
+  ...HTTP_1_0,
   enable_trailers: true,
   // Envoy removes these offers instead of responding with 403. Forwarding them would let h2c, SPDY or TLS tunnel
   // requests past L7 intentions. RE2 has no negation, but `websocket` is the only registered upgrade with a "w".

@@ -6,6 +6,7 @@
  * docs/reference/connection-settings.md is generated from this table.
  */
 import { HOUR_MS } from '#base'
+import { CLIENT_ADDRESS_HEADER, IDENTITY_LOOKALIKES } from '#codec'
 import type { Message } from '../messages.ts'
 import { RETRY_BUDGET, type Thresholds } from './outbound/upstream-limits.ts'
 
@@ -62,6 +63,8 @@ export interface HopSettings {
   readonly retriesRefusals?: boolean
   /** Whether the listener tells its client which requests the application has refused. */
   readonly marksRefusals?: boolean
+  /** The identity headers that the hop's clients may not send. Envoy itself replaces or removes the XFCC header. */
+  readonly removedHeaders?: readonly string[]
   /** Whether revocation closes TCP connections through the cluster, which is impossible once it was replaced. */
   readonly isRevocable?: boolean
   /** Whether Consul's `envoy_gateway_remote_tcp_*` keys configure the cluster's keepalive. */
@@ -182,7 +185,13 @@ const GATEWAY = { client: MESH_CLIENT, server: NETWORK_SERVER }
 /** As many attempts as in the built-in proxy. An instance may have just moved, or a resolved address be unreachable. */
 const RETRIES = { max_connect_attempts: 4 }
 const PROXIED = { tracing: { random_sampling: {} }, upgrade_configs: [{ upgrade_type: 'websocket' }] }
+/** HTTP/1.1 requires a host. This name is reserved, so no application or intention trusts it. */
+export const HTTP_1_0 = { accept_http_10: true, default_host_for_http_10: 'unknown.invalid' }
 const HTTP1 = { explicit_http_config: { http_protocol_options: {} } }
+
+/** A destination cannot recognize a gateway, so the sidecars of all other callers remove the client's address. */
+const FROM_APPLICATION = { removedHeaders: [CLIENT_ADDRESS_HEADER] }
+const FROM_OUTSIDE = { removedHeaders: [CLIENT_ADDRESS_HEADER, ...IDENTITY_LOOKALIKES] }
 
 const TABLE = {
   /** From a sidecar's public listener to its application. */
@@ -192,7 +201,17 @@ const TABLE = {
     retriesSafeRequests: true,
     marksRefusals: true,
     isRevocable: true,
+    removedHeaders: IDENTITY_LOOKALIKES,
     manager: PROXIED,
+  },
+  /** From plaintext callers to an HTTP port. */
+  plaintextCaller: {
+    client: { ...LOCAL_CLIENT, keepalive: PROBED.keepalive },
+    server: APPLICATION,
+    retriesSafeRequests: true,
+    ...FROM_OUTSIDE,
+    // Also in an Envoy that Consul started: nginx sends HTTP/1.0, and the timer would cut off a slow download.
+    manager: { ...PROXIED, delayed_close_timeout: '0s', http_protocol_options: HTTP_1_0 },
   },
   /** The last part of `application`, from the caller's IP. Conntrack would forget a silent, half-closed connection. */
   applicationAsCaller: {
@@ -200,7 +219,13 @@ const TABLE = {
     server: { ...APPLICATION, keepalive: { keepalive_time: 30, keepalive_interval: 10, keepalive_probes: 6 } },
   },
   /** From a client without mTLS to one path of the application. */
-  exposedPath: { client: PUBLIC_CLIENT, server: APPLICATION, retriesSafeRequests: true, manager: PROXIED },
+  exposedPath: {
+    client: PUBLIC_CLIENT,
+    server: APPLICATION,
+    retriesSafeRequests: true,
+    ...FROM_OUTSIDE,
+    manager: PROXIED,
+  },
   /** From the kubelet or Prometheus to the application. Like the kubelet, Envoy opens a connection for each request. */
   kubelet: {
     client: { ...PUBLIC_CLIENT, headersTimeoutMs: 10_000 },
@@ -209,7 +234,7 @@ const TABLE = {
     manager: { ...PROXIED, upgrade_configs: [], request_headers_timeout: '10s' },
   },
   /** To a mesh service. A sidecar's listeners use this row for remote targets too, because targets come and go. */
-  upstream: { ...OUTBOUND, retriesRefusals: true, tcpProxy: RETRIES, manager: PROXIED },
+  upstream: { ...OUTBOUND, ...FROM_APPLICATION, retriesRefusals: true, tcpProxy: RETRIES, manager: PROXIED },
   /** To a mesh service in another datacenter. */
   remoteUpstream: { ...OUTBOUND, server: { ...NETWORK_SERVER, ...PINGED_SERVER }, thresholds: RETRY_BUDGET },
   /** To one instance in another datacenter, through the internal listener of `toMeshGateway`. */
@@ -227,7 +252,13 @@ const TABLE = {
   /** From a sidecar to an original destination outside the mesh. */
   passthrough: { ...OUTBOUND, connectTimeoutMs: 5_000 },
   /** From a sidecar to the terminating gateway of an external destination. */
-  externalDestination: { ...OUTBOUND, thresholds: RETRY_BUDGET, tcpProxy: RETRIES, manager: PROXIED },
+  externalDestination: {
+    ...OUTBOUND,
+    ...FROM_APPLICATION,
+    thresholds: RETRY_BUDGET,
+    tcpProxy: RETRIES,
+    manager: PROXIED,
+  },
   /** From a terminating gateway to a linked service, or from a proxy to AWS Lambda. */
   externalService: {
     client: { ...PINGED_CLIENT, streamWindow: 'small' },
@@ -236,6 +267,7 @@ const TABLE = {
     retriesSafeRequests: true,
     isRevocable: true,
     hasKeepaliveKeys: true,
+    removedHeaders: IDENTITY_LOOKALIKES,
     connectTimeoutMs: 5_000,
     tcpProxy: RETRIES,
     manager: PROXIED,
@@ -250,6 +282,7 @@ const TABLE = {
     },
     retriesSafeRequests: true,
     retriesRefusals: true,
+    removedHeaders: IDENTITY_LOOKALIKES,
     tcpProxy: RETRIES,
     manager: PROXIED,
   },

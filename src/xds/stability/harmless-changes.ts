@@ -4,14 +4,18 @@
  */
 
 import { isDeepStrictEqual } from 'node:util'
+import { IDENTITY_HEADERS } from '#codec'
 import { typeUrlOf } from '../messages.ts'
+import { PLAINTEXT_STAT_PREFIX } from '../plaintext.ts'
 import { ISSUER_FILTER_NAME } from '../resources/authorization/issuer-rbac.ts'
 import { DISCOVERED_JWT_PREFIX } from '../resources/authorization/token-checks.ts'
 import { ACCESS_FILTER_NAMES } from '../resources/gateways/ingress-access.ts'
 import { HTTP2_WINDOWS } from '../resources/hops.ts'
+import { PERMISSIVE_STAT_PREFIX } from '../resources/inbound/inbound.ts'
 import { RATE_LIMIT_FILTER_NAME } from '../resources/inbound/rate-limits.ts'
+import { STATUS_FILTER_NAME } from '../resources/inbound/status-filters.ts'
 import type { Filter, FilterChain } from '../resources/kinds.ts'
-import { connectionManagerOf, isHttpChain } from '../resources/listener-settings.ts'
+import { connectionManagerOf, type HttpConnectionManagerConfig, isHttpChain } from '../resources/listener-settings.ts'
 import { commonTlsContextOf, withCommonTlsFields } from '../resources/tls/tls.ts'
 import { configTypeOf } from './filter-discovery.ts'
 import { RECONNECT_FILTER_PREFIX, reconnectFiltersOf } from './graceful-reconnect.ts'
@@ -28,6 +32,7 @@ export interface ChangeScope {
 
 const TCP_PROXY = typeUrlOf('envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy')
 const CONNECTION_LIMIT = 'envoy.filters.network.connection_limit'
+const SET_FILTER_STATE = 'envoy.filters.network.set_filter_state'
 const ROUTER = 'envoy.filters.http.router'
 const httpFilterNames = (...names: string[]) => names.map((name) => `envoy.filters.http.${name}`)
 const OPTIONAL_HTTP_FILTERS = httpFilterNames('cors', 'header_to_metadata', 'grpc_http1_bridge')
@@ -46,6 +51,8 @@ export function isHarmlessChange(earlier: FilterChain, current: FilterChain, sco
   const ignoresIssuer = scope.keepsUnchecked && reconnects && !checksIssuer(earlier)
   const ignored = new Set([
     ...[CONNECTION_LIMIT, ...OPTIONAL_HTTP_FILTERS],
+    // A hook may be running during the upgrade from 0.6.0, and the kubelet reuses no connection.
+    STATUS_FILTER_NAME,
     ...(reconnects ? [RATE_LIMIT_FILTER_NAME] : []),
     // A gateway's protected routes refuse the connections that lack these filters.
     ...(reconnects ? ACCESS_FILTER_NAMES : []),
@@ -57,11 +64,14 @@ export function isHarmlessChange(earlier: FilterChain, current: FilterChain, sco
     !(reconnects && name.startsWith(DISCOVERED_JWT_PREFIX))
   // An outbound TCP connection was routed when it was opened. That also holds if its port gets an HTTPRoute.
   const isRouted = scope.isOutbound && !isHttpChain(earlier)
+  // A plaintext connection stays as it was admitted, parsed or not, for as long as its port is open.
+  const isPlaintext = admitsPlaintext(earlier) && admitsPlaintext(current)
   const essenceOf = ({ name: _, filters = [], transport_socket: socket, ...rest }: FilterChain) => ({
     ...rest,
     socket: socketEssence(socket, scope.isOutbound, ignoresIssuer),
     filters: filters
       .filter((each) => matters(each) && !(ignoresIssuer && settingsOf(each)['stat_prefix'] === 'issuer'))
+      .filter((each) => !(isPlaintext && (each === filters.at(-1) || each.name === SET_FILTER_STATE)))
       .map((each) => (isRouted && onlyRoutes(each) ? 'routed' : filterEssence(each, matters, scope))),
   })
   return isDeepStrictEqual(essenceOf(earlier), essenceOf(withEarlierTrustDomains(current, earlier)))
@@ -91,6 +101,9 @@ function withEarlierTrustDomains(current: FilterChain, earlier: FilterChain): Fi
 /** Returns a filter's settings, also from within a TypedStruct. */
 const settingsOf = ({ typed_config: config }: Filter): Readonly<Record<string, unknown>> =>
   Object(config?.['type_url'] ? config['value'] : config)
+
+const admitsPlaintext = ({ filters = [] }: FilterChain): boolean =>
+  [PERMISSIVE_STAT_PREFIX, PLAINTEXT_STAT_PREFIX].includes(String(filters.at(-1)?.typed_config?.['stat_prefix']))
 
 const onlyRoutes = (filter: Filter): boolean =>
   connectionManagerOf(filter)?.http_filters?.every(
@@ -124,11 +137,23 @@ function filterEssence(filter: Filter, matters: (filter: Filter) => boolean, sco
   return {
     ...settingsOf(filter),
     ...ignored,
+    ...(manager && identityEssence(manager)),
     ...table,
     http2_protocol_options,
     http_filters: manager?.http_filters?.filter(matters).map(httpFilterEssence),
   }
 }
+
+/** Release 0.6.0 kept the identity headers that a caller wrote. Its chains' clients are asked to reconnect. */
+const identityEssence = ({ forward_client_cert_details: xfcc, route_config: routes }: HttpConnectionManagerConfig) => ({
+  forward_client_cert_details: xfcc === 'APPEND_FORWARD' ? 'SANITIZE_SET' : xfcc,
+  route_config: routes && {
+    ...routes,
+    request_headers_to_remove: (routes.request_headers_to_remove ?? []).filter(
+      (name) => !IDENTITY_HEADERS.includes(name),
+    ),
+  },
+})
 
 const httpFilterEssence = (filter: Filter): object =>
   filter.name === ROUTER ? { ...filter, typed_config: { ...settingsOf(filter), suppress_envoy_headers: null } } : filter

@@ -35,7 +35,8 @@ export const DIFFERENCES = {
   envoyHeaders: {
     protocol: 'HTTP',
     cause: 'security',
-    difference: "Proxies remove a client's `x-envoy-` headers that control Envoy, and its `x-forwarded-client-cert`",
+    difference:
+      "Proxies remove a client's `x-envoy-` headers that control Envoy, its `x-envoy-external-address` and its `x-forwarded-client-cert`",
     reason: 'A client could change retries and timeouts, or pose as another service',
     remedy: 'Configure retries and timeouts in a route',
   },

@@ -117,7 +117,7 @@ Listener mesh_gateways:
   internal_listener: {}
   stat_prefix: mesh_gateways
 RouteConfiguration 443:
-  xds: {version: 3682c26ff6f5, bytes: 0e191474b3c1}
+  xds: {version: b580ab336c9b, bytes: 38c105722af1}
   virtual_hosts:
   - name: shop.test
     domains: [shop.test]
@@ -144,6 +144,21 @@ RouteConfiguration 443:
           retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
   response_headers_to_remove: [x-hanse-refused]
   validate_clusters: true
+  request_headers_to_remove:
+  - x-forwarded-client_cert
+  - x-forwarded_client-cert
+  - x-forwarded_client_cert
+  - x_forwarded-client-cert
+  - x_forwarded-client_cert
+  - x_forwarded_client-cert
+  - x_forwarded_client_cert
+  - x-envoy-external_address
+  - x-envoy_external-address
+  - x-envoy_external_address
+  - x_envoy-external-address
+  - x_envoy-external_address
+  - x_envoy_external-address
+  - x_envoy_external_address
   ignore_port_in_host_matching: true
 Secret certificate:shop:
   xds: {version: 5856453baf32, bytes: 960648da9165}

@@ -79,8 +79,8 @@ ClusterLoadAssignment shop_api.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 RouteConfiguration shop_api?protocol=http:
-  xds: {version: 77f045e59022, bytes: 1e0f65026db2}
-  same: response_headers_to_remove validate_clusters
+  xds: {version: 03569db3aee4, bytes: 1371d1ac566c}
+  same: response_headers_to_remove validate_clusters request_headers_to_remove
   virtual_hosts:
   - name: shop_api
     domains: ["*"]

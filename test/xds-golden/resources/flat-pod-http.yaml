@@ -414,7 +414,7 @@ Listener open_connections:
   same: filter_chains metadata
   address.socket_address: {address: 127.193.18.104, port_value: 20700}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 696b395f76ce~plain.7d506e5977bf03186a692301.8a4ec3a525ea, bytes: 1a9335313ecc}
+  xds: {version: 968d197e56ca~plain.36af33be88b3be4e5c54b6fc.185d3443bdb5, bytes: bb603c753d19}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -437,7 +437,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_4512798aa4d5, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_938b0ac2ff06, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}
@@ -470,7 +470,7 @@ Listener public_listener:10.1.0.2:20000:
             common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
             "@type": HttpGrpcAccessLogConfig
         generate_request_id: false
-        forward_client_cert_details: APPEND_FORWARD
+        forward_client_cert_details: SANITIZE_SET
         set_current_client_cert_details: {subject: true, cert: true, dns: true, uri: true, chain: true}
         proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
@@ -542,7 +542,7 @@ Listener public_listener:10.1.0.2:20000:
     on_no_match.action: {name: local_app_api_8080_http, typed_config: {value: local_app_api_8080_http, "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000: absent
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_api_8080_http:
-  xds: {version: f7960cddf24e, bytes: 005b27b7b317}
+  xds: {version: 5b0a8ac591ca, bytes: c60e935f4d68}
   virtual_hosts:
   - name: public_listener
     domains: ["*"]
@@ -663,6 +663,21 @@ RouteConfiguration public_listener:10.1.0.2:20000#local_app_api_8080_http:
             - {sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: invalid}], value.present_match: true}}
             principals: [{authenticated.principal_name.safe_regex.regex: "^spiffe://ID.consul/ns/default/dc/[^/]+/svc/(?i:web)$"}]
         "@type": RBACPerRoute
+  request_headers_to_remove:
+  - x-forwarded-client_cert
+  - x-forwarded_client-cert
+  - x-forwarded_client_cert
+  - x_forwarded-client-cert
+  - x_forwarded-client_cert
+  - x_forwarded_client-cert
+  - x_forwarded_client_cert
+  - x-envoy-external_address
+  - x-envoy_external-address
+  - x-envoy_external_address
+  - x_envoy-external-address
+  - x_envoy-external_address
+  - x_envoy_external-address
+  - x_envoy_external_address
 Secret handshake:db: absent
 Secret leaf:api:
   xds: {version: 8368b6f989d0, bytes: f780c1490908}

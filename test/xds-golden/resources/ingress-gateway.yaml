@@ -105,7 +105,7 @@ Listener mesh_gateways:
   internal_listener: {}
   stat_prefix: mesh_gateways
 RouteConfiguration 8080:
-  xds: {version: 51688db32c1d, bytes: fb6ecb51708f}
+  xds: {version: b29630322313, bytes: 61ebe59ff356}
   virtual_hosts:
   - name: shop_api
     domains: [shop.test, shop.test:8080]
@@ -134,6 +134,21 @@ RouteConfiguration 8080:
         idle_timeout: 0s
   response_headers_to_remove: [x-hanse-refused]
   validate_clusters: true
+  request_headers_to_remove:
+  - x-forwarded-client_cert
+  - x-forwarded_client-cert
+  - x-forwarded_client_cert
+  - x_forwarded-client-cert
+  - x_forwarded-client_cert
+  - x_forwarded_client-cert
+  - x_forwarded_client_cert
+  - x-envoy-external_address
+  - x-envoy_external-address
+  - x-envoy_external_address
+  - x_envoy-external-address
+  - x_envoy-external_address
+  - x_envoy_external-address
+  - x_envoy_external_address
   ignore_port_in_host_matching: true
 Secret leaf:ingress-gateway:
   xds: {version: 0bf3cbe995a7, bytes: 3ac5cbcd37dc}

@@ -93,8 +93,8 @@ RouteConfiguration open_connections:
     domains: ["*"]
     routes: [{match.prefix: /, direct_response.status: 200}]
 RouteConfiguration rates:
-  xds: {version: c08a1270adb3, bytes: 52370b0a88b0}
-  same: response_headers_to_remove validate_clusters
+  xds: {version: fd2f579a3066, bytes: bec10d80a272}
+  same: response_headers_to_remove validate_clusters request_headers_to_remove
   virtual_hosts:
   - name: rates.default.default.dc1
     domains: ["*"]

@@ -314,7 +314,7 @@ Listener outbound_listener:127.0.0.1:15001:
             on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
           on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
-  xds: {version: 9e96806c919b~plain.292964a2178f2c3cf8d3c165.49229be69371, bytes: a3a47671fc47}
+  xds: {version: 427d776f1657~plain.39052b4bd9c27a6c86addea1.57ea2d6abc69, bytes: 94be1ccc9749}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - {same: local_app_shop_db_5432_tcp}
@@ -393,6 +393,22 @@ Listener public_listener:10.1.0.3:20000:
                   retriable_request_headers: [{name: :method, string_match.safe_regex.regex: GET|HEAD|OPTIONS|TRACE}]
                 idle_timeout: 0s
               name: plaintext
+          request_headers_to_remove:
+          - x-envoy-external-address
+          - x-forwarded-client_cert
+          - x-forwarded_client-cert
+          - x-forwarded_client_cert
+          - x_forwarded-client-cert
+          - x_forwarded-client_cert
+          - x_forwarded_client-cert
+          - x_forwarded_client_cert
+          - x-envoy-external_address
+          - x-envoy_external-address
+          - x-envoy_external_address
+          - x_envoy-external-address
+          - x_envoy-external_address
+          - x_envoy_external-address
+          - x_envoy_external_address
         http_filters: [{name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}]
         tracing.random_sampling: {}
         http_protocol_options:

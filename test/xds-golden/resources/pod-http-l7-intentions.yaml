@@ -59,7 +59,8 @@ Listener lanes:http:local_app_shop_api_8080_http:
       on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: 1fec9dccf9e0, bytes: 9f0ab70c01df}
+  xds: {version: 73f292448e6f, bytes: 334296b2425b}
+  same: request_headers_to_remove
   virtual_hosts:
   - name: public_listener
     domains: ["*"]

@@ -90,7 +90,7 @@ ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.3, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 Listener exposed_path_ready:10.1.0.2:20400:
-  xds: {version: daf45b6d993f~switching.9e1d34c328b995dbecfef317.f7033f331876, bytes: 6e727395e5b1}
+  xds: {version: bc43989d2ff5~switching.2ad2650898738b6f3a9a4c21.8a3843646335, bytes: 9e54647c01ef}
   same: address socket_options traffic_direction
   filter_chains:
   - filters:
@@ -109,6 +109,26 @@ Listener exposed_path_ready:10.1.0.2:20400:
               route: {cluster: exposed_cluster_8080_http, timeout: 0s, idle_timeout: 0s}
               request_headers_to_remove: [x-forwarded-proto]
         http_filters:
+        - name: hanse_only_status
+          typed_config:
+            default_source_code.inline_string: |-
+              
+              local function keep_only(headers, kept)
+                local dropped = {}
+                for name in pairs(headers or {}) do
+                  if not kept[name] then dropped[#dropped + 1] = name end
+                end
+                for _, name in ipairs(dropped) do headers:remove(name) end
+              end
+              function envoy_on_response(handle)
+                local headers = handle:headers()
+                local length = tonumber(headers:get("content-length") or "") or 0
+                keep_only(headers, {[":status"] = true})
+                if length > 10240 then headers:add("content-length", "0") end
+                for chunk in handle:bodyChunks() do chunk:setBytes("") end
+                keep_only(handle:trailers(), {})
+              end
+            "@type": Lua
         - name: envoy.filters.http.lua
           typed_config:
             default_source_code.inline_string: |-
@@ -700,7 +720,7 @@ Listener outbound_listener:127.0.0.1:15001:
             on_match.action: {name: addresses~9, typed_config: {value: addresses~9#v2, "@type": StringValue}}
           on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: f02af72fbe20~switching.e74d35d99b541a1d1a72cda2.c6f323805c0b, bytes: 715aabd0a94d}
+  xds: {version: 2af8d35374c9~switching.7614e3add79c8f5ae8c4b39b.c5bd12ca8d29, bytes: e2170493674e}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - filters:
@@ -752,7 +772,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_a87ff635163b, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_277b334729d7, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -786,7 +806,7 @@ Listener public_listener:10.1.0.2:20000:
           typed_config:
             common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
             "@type": HttpGrpcAccessLogConfig
-        forward_client_cert_details: APPEND_FORWARD
+        forward_client_cert_details: SANITIZE_SET
         set_current_client_cert_details: {subject: true, dns: true, uri: true}
         proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
@@ -843,9 +863,9 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: ba46c941ed5a, bytes: 5eb58f2d9d3b}
-  same: virtual_hosts
-  typed_per_filter_config.hanse_reconnect_6912745ee8a6:
+  xds: {version: 48451a3c1ab4, bytes: f4d649f63622}
+  same: virtual_hosts request_headers_to_remove
+  typed_per_filter_config.hanse_reconnect_9072edb54ca8:
     source_code.inline_string: function envoy_on_request(h) h:streamInfo():drainConnectionUponCompletion() end
     "@type": LuaPerRoute
 TypedExtensionConfig addresses~3:

@@ -243,7 +243,7 @@ Listener caller_ip:
   per_connection_buffer_limit_bytes: 65536
   internal_listener: {}
 Listener exposed_path_ready:10.1.0.2:20400:
-  xds: {version: 8b0c9858b9a6~plain.b3780ed0ec49522d043796ae.550ceb7e2082, bytes: ff34d6a9b042}
+  xds: {version: 9ea1332c42fa~plain.d7eb811232614b62b802ea8c.811d94c6d0c4, bytes: 524fcc43149d}
   address.socket_address: {address: 10.1.0.2, port_value: 20400}
   filter_chains:
   - filters:
@@ -262,6 +262,26 @@ Listener exposed_path_ready:10.1.0.2:20400:
               route: {cluster: exposed_cluster_8080_http, timeout: 0s, idle_timeout: 0s}
               request_headers_to_remove: [x-forwarded-proto]
         http_filters:
+        - name: hanse_only_status
+          typed_config:
+            default_source_code.inline_string: |-
+              
+              local function keep_only(headers, kept)
+                local dropped = {}
+                for name in pairs(headers or {}) do
+                  if not kept[name] then dropped[#dropped + 1] = name end
+                end
+                for _, name in ipairs(dropped) do headers:remove(name) end
+              end
+              function envoy_on_response(handle)
+                local headers = handle:headers()
+                local length = tonumber(headers:get("content-length") or "") or 0
+                keep_only(headers, {[":status"] = true})
+                if length > 10240 then headers:add("content-length", "0") end
+                for chunk in handle:bodyChunks() do chunk:setBytes("") end
+                keep_only(handle:trailers(), {})
+              end
+            "@type": Lua
         - name: envoy.filters.http.lua
           typed_config:
             default_source_code.inline_string: |-
@@ -937,7 +957,7 @@ Listener outbound_listener:127.0.0.1:15001:
             on_match.action: {name: addresses~9, typed_config: {value: addresses~9, "@type": StringValue}}
           on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 9e8ebf3c5408~plain.8d8cc22e236d5e6ccf46f776.bd6ec8566016, bytes: 2c28d45d6226}
+  xds: {version: ee7b5aa5971d~plain.6539f7b3aedc82d848696dd3.3a3e0dfef015, bytes: 366fc70f529a}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -989,7 +1009,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_6912745ee8a6, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_9072edb54ca8, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}
@@ -1022,7 +1042,7 @@ Listener public_listener:10.1.0.2:20000:
             common_config: {log_name: denials, grpc_service.envoy_grpc.cluster_name: local_agent, transport_api_version: V3}
             "@type": HttpGrpcAccessLogConfig
         generate_request_id: false
-        forward_client_cert_details: APPEND_FORWARD
+        forward_client_cert_details: SANITIZE_SET
         set_current_client_cert_details: {subject: true, dns: true, uri: true}
         proxy_100_continue: true
         upgrade_configs: [{upgrade_type: websocket}]
@@ -1177,7 +1197,7 @@ RouteConfiguration open_connections:
       typed_per_filter_config.envoy.filters.http.fault: {delay: {fixed_delay: 4s, percentage.numerator: 100}, "@type": HTTPFault}
     - {match.prefix: /, metadata.filter_metadata.envoy.filters.http.lua.hold: true, direct_response.status: 200}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: 7af1bfff979f, bytes: 142904a788e3}
+  xds: {version: 07e8c66a197a, bytes: ff665dc40a1d}
   virtual_hosts:
   - name: public_listener
     domains: ["*"]
@@ -1203,6 +1223,21 @@ RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
         permissions: [{any: true}]
         principals: [{authenticated.principal_name.safe_regex.regex: "^spiffe://ID.consul/ns/default/dc/[^/]+/svc/(?i:shop_web)$"}]
       "@type": RBACPerRoute
+  request_headers_to_remove:
+  - x-forwarded-client_cert
+  - x-forwarded_client-cert
+  - x-forwarded_client_cert
+  - x_forwarded-client-cert
+  - x_forwarded-client_cert
+  - x_forwarded_client-cert
+  - x_forwarded_client_cert
+  - x-envoy-external_address
+  - x-envoy_external-address
+  - x-envoy_external_address
+  - x_envoy-external-address
+  - x_envoy-external_address
+  - x_envoy_external-address
+  - x_envoy_external_address
 Secret leaf:(self):
   xds: {version: 1198e87388aa, bytes: 0c3ea0db07e9}
   tls_certificate: {certificate_chain.inline_string: of shop_api, private_key.inline_string: the key of the service}

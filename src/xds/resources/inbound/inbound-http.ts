@@ -25,7 +25,7 @@ export interface InboundConnectionManagerOptions extends Omit<HttpConnectionMana
   /** The destination service's intentions; undefined if the clients are outside the mesh. */
   readonly access: RbacInputs | undefined
   /**
-   * Whether the client's certificate is appended to `x-forwarded-client-cert`. If false, or if the `mesh` config entry
+   * Whether the client's certificate replaces `x-forwarded-client-cert`. If false, or if the `mesh` config entry
    * sanitizes the header, Envoy removes the header.
    */
   readonly forwardsCaller: boolean
@@ -35,7 +35,7 @@ export interface InboundConnectionManagerOptions extends Omit<HttpConnectionMana
 
 export function inboundConnectionManager(hop: Hop, options: InboundConnectionManagerOptions): Filter {
   const { mesh, access, forwardsCaller, omitsCertificates, filters = [], ...handling } = options
-  const caller = omitsCertificates ? APPEND_CALLER_NAMES : APPEND_CALLER
+  const caller = omitsCertificates ? SET_CALLER_NAMES : SET_CALLER
   return httpConnectionManager(hop, {
     ...handling,
     filters: [...(access ? accessFilters({ ...access, ...mesh }) : []), ...filters],
@@ -84,12 +84,12 @@ function accessFilters(access: RbacInputs, rbacName?: string): HttpFilter[] {
   ]
 }
 
-const APPEND_CALLER: HttpConnectionManagerConfig = {
-  forward_client_cert_details: 'APPEND_FORWARD',
+const SET_CALLER: HttpConnectionManagerConfig = {
+  forward_client_cert_details: 'SANITIZE_SET',
   set_current_client_cert_details: { subject: true, cert: true, chain: true, dns: true, uri: true },
 }
-const APPEND_CALLER_NAMES: HttpConnectionManagerConfig = {
-  ...APPEND_CALLER,
+const SET_CALLER_NAMES: HttpConnectionManagerConfig = {
+  ...SET_CALLER,
   set_current_client_cert_details: { subject: true, dns: true, uri: true },
 }
 

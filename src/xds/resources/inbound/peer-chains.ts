@@ -78,10 +78,7 @@ export function asPeerChain(chain: FilterChain, service: InboundService, peer: I
       max_connection_duration: MAX_CONNECTION_AGE,
     },
     // The handshake restricts only the URI. The peer chooses its certificate's other names freely.
-    ...(manager.forward_client_cert_details && {
-      forward_client_cert_details: 'SANITIZE_SET',
-      set_current_client_cert_details: { uri: true },
-    }),
+    ...(manager.forward_client_cert_details && { set_current_client_cert_details: { uri: true } }),
   }))
   const transport_socket = withCommonTlsFields(socket, { combined_validation_context })
   return { name: peerChainName(service, peer), filters, transport_socket }
