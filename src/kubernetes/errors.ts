@@ -13,6 +13,8 @@ export const LOCAL_CA_HINT =
 
 type ClusterProblem = { cluster: string; reason: string; hint: string }
 
+type ReleaseLock = { release: string; cluster: string; revision: string; status: string; removal: string }
+
 type LostToken = {
   secretName: string
   secretKey: string
@@ -364,6 +366,13 @@ export const kubernetesError = errorTable({
       `Timed out after ${seconds} s waiting for ${what}: ${reason}`,
     hint: ({ advice }: { what: string; seconds: number; reason: string; advice?: string }) =>
       advice ?? 'run "hanse k8s status" to find the cause, then run the same command again to resume',
+  },
+  RELEASE_LOCKED: {
+    status: 409,
+    message: ({ release, cluster, revision, status }: ReleaseLock) =>
+      `Release "${release}" in ${cluster} is locked by another program: its revision ${revision} is ${status}`,
+    hint: ({ removal }: ReleaseLock) =>
+      `run the command again once that Helm has ended. If it was killed, first remove its lock: ${removal}`,
   },
   RELEASE_UNKNOWN: {
     status: 404,

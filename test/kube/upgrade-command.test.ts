@@ -121,7 +121,11 @@ test('upgrade resumes after Helm was killed, and ends when the pods are ready', 
     stringData: { release: gzip('-c', JSON.stringify(record)).toString('base64') },
   }
   await tools.kubectl(['create', '--filename=-'], { input: JSON.stringify(pending) })
-  assertExits(0, upgrade('-timeout 0s'), /pending-upgrade[\s\S]*Applied release/)
+  // Like the revision of a plain `helm upgrade`, this one has inherited the label of its predecessor.
+  assert.match(labels['hanse/lock-expiry'], new RegExp(`^${record.version - 1}-\\d+$`))
+  assertExits(1, upgrade('-timeout 0s'), /is locked by another program[\s\S]*delete secret sh\.helm/)
+  await kubectl(`label secret ${pending.metadata.name} --overwrite hanse/lock-expiry=${record.version}-1`)
+  assertExits(0, upgrade('-timeout 0s'), /Deleted revision .* pending-upgrade[\s\S]*Applied release/)
   const { logLevel, defaults } = (await values()).global
   assert.deepEqual([logLevel, defaults], ['debug', '0.6'])
 

@@ -7,12 +7,13 @@ import { kubernetesError } from '#kubernetes'
 import { pagedListUrls, readPagedList } from './paged-lists.ts'
 import { openPodTunnel, type PodTunnel, type TunnelTarget } from './pod-tunnel.ts'
 import { authenticatedSpawner, spawnTool, type ToolSpawner } from './shared-credential.ts'
-import { superviseProcess } from './tool-process.ts'
+import { KILL_AFTER_MS, superviseProcess } from './tool-process.ts'
 
 /**
  * Timeout for one kubectl or helm command. Long enough for `helm install` to render a chart, and for a slow API server.
  */
 const TIMEOUT_MS = 120_000
+export const MAX_TOOL_LIFETIME_MS = TIMEOUT_MS + KILL_AFTER_MS
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024
 /** Commands read many things at once, and each kubectl process takes about 50 MiB. */
 const MAX_CONCURRENT_READS = 3

@@ -86,6 +86,7 @@ export interface ListedRelease {
   readonly chart: string
   readonly app_version: string
   readonly status: string
+  readonly revision: string
 }
 
 /** Returns undefined if the namespace of `tools` has no such release. @throws TOOL_FAILED, TOOL_MISSING */

@@ -7,7 +7,7 @@ import { SECOND_MS } from '#base'
 /** Time to read what an exited process has left in its pipes. */
 const DRAIN_MS = 250
 /** After SIGTERM, helm still records the release as failed. */
-const KILL_AFTER_MS = 20 * SECOND_MS
+export const KILL_AFTER_MS = 20 * SECOND_MS
 
 /**
  * Terminates the process when the signal is aborted, and makes sure that its `close` event follows its exit.

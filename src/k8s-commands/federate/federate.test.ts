@@ -891,7 +891,8 @@ test("a later member takes the primary's images and pull secrets, and an install
     [values.global.image, values.global.imagePullSecrets, values.connectInject.imagePullSecrets],
     [`registry.example.com/hanse:${HANSE_VERSION}`, imagePullSecrets, imagePullSecrets],
   )
-  assert.equal(primary.calls.filter(({ args }) => args[0] === 'list' && args.includes('json')).length, 1)
+  // Once for the plan, and once for the lock.
+  assert.equal(primary.calls.filter(({ args }) => args[0] === 'list' && args.includes('json')).length, 2)
   assert.doesNotMatch(await installed([primary, old]), /it takes/)
   assert.equal(old.given('--install').global.image, undefined)
 })

@@ -1,13 +1,14 @@
 /**
  * Installs the chart and waits for its results, in steps that an interrupted command can repeat.
  */
-import { type Clock, errorMessageOf, type Random, RetryLoop, type RetryPolicy, sleep } from '#base'
+import { type Clock, errorMessageOf, type Random, RetryLoop, type RetryPolicy } from '#base'
 import { type ControllerSettings, type HelmValues, kubernetesError } from '#kubernetes'
 import type { ClusterTools } from '../cluster/cluster-tools.ts'
 import { listReleaseSettings } from '../cluster/releases.ts'
 import type { ClusterToFederate, FederateOptions } from '../federate/federate-options.ts'
 import { toHelmArgsAndStdin } from '../preflight/preflight.ts'
 import { FORCE_CONFLICTS, usesServerSideApply } from './field-conflicts.ts'
+import { waitForReleaseLock } from './release-lock.ts'
 
 const STEP_TIMEOUT_SECONDS = 300
 const POLL_BACKOFF: RetryPolicy = { name: 'federate', minMs: 250, maxMs: 2_000 }
@@ -21,21 +22,15 @@ export interface InstallDependencies {
   readonly print: (line: string) => void
 }
 
-/**
- * Matches Helm's errors for a release that another Helm process has locked. That process may be left over from an
- * earlier command that was killed.
- */
+/** Matches Helm's errors for a release that another Helm process has locked. */
 const HELM_BUSY_PATTERN = /another operation .* is in progress|release: already exists/
-/**
- * How long to wait for the other Helm process. Helm does not wait for pods here, so it normally finishes in seconds.
- */
-const HELM_BUSY_TIMEOUT_SECONDS = 30
 /** Matches a line of the chart's NOTES.txt. */
 const KEPT_REPLICAS_PATTERN = /^Deployment .* keeps its \d+ replicas\.$/gm
 
 /**
  * Installs or upgrades a release.
  * @returns the installed release's settings, since the user's additional values may have overridden `global.name`
+ * @throws RELEASE_LOCKED, CHART_UNKNOWN, TOOL_FAILED, TOOL_MISSING
  */
 export async function install(
   { tools, valuesFiles, set }: Pick<ClusterToFederate, 'tools' | 'valuesFiles' | 'set'>,
@@ -44,37 +39,26 @@ export async function install(
   { clock, signal, print }: InstallDependencies,
 ): Promise<ControllerSettings> {
   const given = await toHelmArgsAndStdin({ valuesFiles, values, set })
-  const args = ['upgrade', '--install', release, chart, '--create-namespace', ...given.args]
+  const args = ['upgrade', '--install', release, chart, '--create-namespace']
   const run = async () => {
     // Overwrite what others have changed in the chart's fields, instead of failing halfway. The chart itself keeps
     // the replicas of a scaled Deployment, and says so in its notes.
     const force = (await usesServerSideApply(release, tools)) ? [FORCE_CONFLICTS] : []
-    const output = await tools.helm([...args, ...force], { input: given.input })
+    const label = await waitForReleaseLock(release, tools, { clock, signal, print })
+    const output = await tools.helm([...args, label, ...given.args, ...force], { input: given.input })
     for (const note of output.match(KEPT_REPLICAS_PATTERN) ?? []) print(`   ${note}`)
   }
   try {
     await run()
   } catch (error) {
     if (signal.aborted || !HELM_BUSY_PATTERN.test(errorMessageOf(error))) throw error
-    print(
-      `   Release "${release}" is locked by a running or killed helm process; waiting up to ${HELM_BUSY_TIMEOUT_SECONDS} s`,
-    )
-    // Selects the Secret in which Helm records a pending operation. A killed Helm process leaves that Secret behind,
-    // and the Secret then blocks all later Helm operations on the release.
-    const record = ['secret', '--selector', `owner=helm,name=${release},status in (${PENDING})`]
-    const deadlineMs = clock.nowMs() + HELM_BUSY_TIMEOUT_SECONDS * 1_000
-    while (clock.nowMs() < deadlineMs && (await tools.kubectl(['get', ...record, '--output', 'name'])) !== '') {
-      await sleep(clock, POLL_BACKOFF.maxMs, signal)
-    }
-    await tools.kubectl(['delete', ...record])
+    // The Helm of a killed command keeps running, and may have taken the lock just now.
     await run()
   }
   const settings = (await listReleaseSettings(tools, 'here')).find((each) => each.release === release)
   if (settings === undefined) throw kubernetesError('CHART_UNKNOWN', { release, chart })
   return settings
 }
-
-const PENDING = 'pending-install,pending-upgrade,pending-rollback'
 
 /** Creates the namespace unless it exists. */
 export async function makeNamespace(tools: ClusterTools): Promise<void> {
