@@ -253,9 +253,10 @@ test('an outbound-only secondary on a cloud is not asked about its load balancer
   assert.doesNotMatch(output, /load.balancer/)
 })
 
-test('an unknown cloud gets no load balancer if the user has asked for an internal one', async (t) => {
+test('an unknown cloud gets a load balancer only if the user has allowed a public one', async (t) => {
   await dc1.model(t, [provider('other://one')])
-  assert.match(await federate({ allowPublicLoadBalancer: false }), /Nothing was installed:\ndc1: .*not recognized/)
+  assert.match(await federate({}), /Nothing was installed:\ndc1: .*\n.*-allow-public-load-balancer/)
+  assert.match(await federate({ allowPublicLoadBalancer: false }), /Nothing was installed:\ndc1: .*are not known/)
 })
 
 test('a pending load balancer gets a hint', async (t) => {

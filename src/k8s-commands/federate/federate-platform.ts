@@ -14,7 +14,7 @@ import {
   type SurveyedRelease,
   surveyPlatform,
 } from '../platforms/survey.ts'
-import { type FlatValues, type Need, SERVICE_ANNOTATIONS, SERVICE_TYPE } from '../platforms/table.ts'
+import { type FlatValues, type Need, SERVICE_ANNOTATIONS } from '../platforms/table.ts'
 import type { ClusterPlan } from './federate-options.ts'
 
 const what = PLATFORM_CHECK
@@ -99,17 +99,12 @@ function decideNeed(
  * later, so there is no default. The flag overrides what an earlier run left in the release, but not `given`.
  */
 function decideLoadBalancer(
-  { loadBalancers, workingService, hasCloudLoadBalancer }: PlatformSurvey,
+  { loadBalancers, workingService }: PlatformSurvey,
   values: HelmValues,
   given: HelmValues,
   isPublic: boolean | undefined,
 ): Decision {
-  if (loadBalancers === undefined) {
-    if (isPublic !== false || workingService !== undefined || choosesLoadBalancer(values) || !hasCloudLoadBalancer)
-      return NOTHING
-    const hint = `set ${SERVICE_TYPE}=LoadBalancer for this cluster, with the ${SERVICE_ANNOTATIONS} that make it internal there`
-    return report('problem', 'cannot request an internal load balancer, because the cloud is not recognized', hint)
-  }
+  if (loadBalancers === undefined) return NOTHING
   if (isPublic === undefined) {
     if (workingService !== undefined || choosesLoadBalancer(values)) return NOTHING
     const hint = `pass ${PUBLIC_FLAG} if the clusters connect over the internet, or ${PUBLIC_FLAG}=false if their private networks are connected`

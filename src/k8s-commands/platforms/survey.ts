@@ -11,8 +11,8 @@ import { type ClusterFacts, readClusterFacts } from './cluster-facts.ts'
 import { isLoadBalancerPending, readGatewayService } from './gateway-service.ts'
 import { socketBalancerFindings } from './socket-balancer.ts'
 import {
+  ANY_CLOUD,
   dnsRedirection,
-  isCloud,
   type LoadBalancerKinds,
   type Need,
   PLATFORMS,
@@ -37,9 +37,7 @@ export interface PlatformSurvey {
   /** The recognized platforms, and what the user must change on them. */
   readonly findings: readonly Finding[]
   readonly needs: readonly Need[]
-  /** Whether the gateways' Service is a load balancer of any cloud. */
-  readonly hasCloudLoadBalancer: boolean
-  /** Set if the table has that cloud. */
+  /** Set if the gateways' Service is a load balancer, and the cluster may be in a cloud. */
   readonly loadBalancers: LoadBalancerKinds | undefined
   /** The name of the gateways' Service if it has an address, on which other datacenters may depend. */
   readonly workingService: string | undefined
@@ -74,11 +72,11 @@ export async function surveyPlatform(release: SurveyedRelease, tools: ClusterToo
     !isOutboundOnly(settings) &&
     String(at(values, 'meshGateway.service.enabled')) !== 'false' &&
     (at(values, SERVICE_TYPE) ?? 'LoadBalancer') === 'LoadBalancer'
+  const kinds = platforms.find((each) => each.loadBalancers)?.loadBalancers ?? (facts.nodes ? undefined : ANY_CLOUD)
   return {
     findings: [...describePlatforms(platforms, facts), ...socketBalancerFindings(facts)],
     needs: needs.filter(({ part }) => isUsed[part]).flatMap((need) => unmetPartOf(need, release)),
-    hasCloudLoadBalancer: hasLoadBalancer && isCloud(facts),
-    loadBalancers: hasLoadBalancer ? platforms.find((each) => each.loadBalancers)?.loadBalancers : undefined,
+    loadBalancers: hasLoadBalancer ? kinds : undefined,
     workingService,
   }
 }
@@ -116,7 +114,7 @@ function describePlatforms(platforms: readonly Platform[], { nodes }: ClusterFac
     findings.push({
       level: 'warning',
       what,
-      text: 'not fully known, because you may not list Nodes; on an unrecognized cloud, the load balancer may be public',
+      text: 'not fully known, because you may not list Nodes',
       hint: 'take the values from docs/reference/requirements.md#platforms',
     })
   return findings

@@ -43,6 +43,7 @@ const annotation = (key: string): string => `${SERVICE_ANNOTATIONS}.${key.replac
 const awsAnnotation = (name: string): string => annotation(`service.beta.kubernetes.io/aws-load-balancer-${name}`)
 /** The chart's default. As an explicit value, it records the user's choice for later runs. */
 const PUBLIC: FlatValues = { [SERVICE_TYPE]: 'LoadBalancer' }
+export const ANY_CLOUD: LoadBalancerKinds = { public: PUBLIC }
 
 export const dnsRedirection = (reason: string): Need => ({
   part: 'dns',
@@ -72,8 +73,6 @@ const labelValues = ({ nodes = [] }: ClusterFacts, key: string): readonly string
 const hasOnlyGroup = ({ nodes = [], apiGroups }: ClusterFacts, group: string): boolean =>
   nodes.length === 0 && apiGroups.includes(group)
 
-/** Also for the clouds that have no row. */
-export const isCloud = (facts: ClusterFacts): boolean => hasProvider(facts, /^(?!kind:|k3s:|rke2:|talos:)./)
 const isEks = ({ version }: ClusterFacts): boolean => version.includes('-eks-')
 const isGke = ({ version }: ClusterFacts): boolean => version.includes('-gke.')
 const isAks = (facts: ClusterFacts): boolean => labelValues(facts, 'kubernetes.azure.com/cluster').length > 0
@@ -223,9 +222,9 @@ export const PLATFORMS: readonly Platform[] = [
   },
   {
     name: 'Another cloud',
-    recognizedBy: 'provider ID of Civo, DigitalOcean, Hetzner, IBM, Linode, OpenStack, Oracle, Scaleway or Vultr',
-    matches: (facts) => hasProvider(facts, /^(?:civo|digitalocean|hcloud|ibm|linode|openstack|oci|scaleway|vultr)/),
-    loadBalancers: { public: PUBLIC },
+    recognizedBy: 'any other provider ID',
+    matches: (facts) => hasProvider(facts, /^(?!(?:kind|k3s|rke2|talos|aws|gce|azure):)./),
+    loadBalancers: ANY_CLOUD,
   },
   {
     name: 'Cilium',
