@@ -110,6 +110,7 @@ export {
   datacenterManagingEntry,
   renderResourcesAsYaml,
   suggestIntentionResources,
+  unreadResourceWarning,
 } from './definitions/suggested-resources.ts'
 export { DNS_REDIRECTION_HINT, kubernetesError, LOCAL_CA_HINT } from './errors.ts'
 export { claimOf, IDENTITY_NAMESPACE } from './external/cluster-claim.ts'

@@ -121,6 +121,11 @@ test('the suggested resources allow the observed egress, and only for its caller
       allowed.includes(call) ? 'Allowed\n' : 'Denied\n',
       call,
     )
+
+  await report('shop_web', { ServerName: 'c.example.com' })
+  const managed = await hanse('intention suggest')
+  assert.match(managed.stderr, /^WARNING: the output omits the TerminatingGateway resource .* pass -context/m)
+  assert.doesNotMatch(managed.stdout, /kind: TerminatingGateway/)
 })
 
 /** Runs the command on saved traffic, against a server that has a terminating gateway. */

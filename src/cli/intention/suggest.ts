@@ -1,7 +1,7 @@
 /**
  * `hanse intention suggest`: prints the intentions that the observed traffic needs under default-deny.
  */
-import { escapeControlCharacters, foldCase, isNamespaceName } from '#base'
+import { escapeControlCharacters, escapeLine, foldCase, isNamespaceName } from '#base'
 import {
   encodeGoJson,
   Intention,
@@ -154,11 +154,13 @@ async function asResources(
   const { readClusterIntentions, readTerminatingGateways } = await import('#k8s-commands')
   const { destinationNamespaceOf } = await import('#mesh')
   const {
+    datacenterManagingEntry,
     destinationResourceFor,
     gatewayResourceFor,
     portExceptionFor,
     renderResourcesAsYaml,
     suggestIntentionResources,
+    unreadResourceWarning,
   } = await import('#kubernetes')
   const written = inputs.OwnIntentions.map(({ Written }) => Written)
   const { destinations, gateway, links } = egress
@@ -175,17 +177,19 @@ async function asResources(
   }
   const { resources, warnings } = suggestIntentionResources(entries, target)
   const objects = gateway && cluster ? await readTerminatingGateways(cluster.tools) : []
-  const comments = (lines: readonly string[]) => lines.map((line) => `# ${line}\n`).join('')
+  const isUnread = gateway && !cluster && datacenterManagingEntry(gateway, target.datacenter) !== undefined
+  const omissions = isUnread ? [unreadResourceWarning('TerminatingGateway', gateway.Name)] : []
+  const comments = (lines: readonly string[]) => lines.map((line) => `# ${escapeLine(line)}\n`).join('')
   // The intentions come last, because they make sidecars route to the gateway.
   const documents = [
     ...destinations.map(
       (each) => comments(destinationComments(each, egress)) + renderResourcesAsYaml([destinationResourceFor(each)]),
     ),
-    renderResourcesAsYaml(gateway ? [gatewayResourceFor(gateway, links, objects, target)] : []),
+    renderResourcesAsYaml(gateway && !isUnread ? [gatewayResourceFor(gateway, links, objects, target)] : []),
     renderResourcesAsYaml([...resources, ...exceptions.map(portExceptionFor)]),
   ]
   const text = comments(describeImpossibleEgress(egress.decisions)) + documents.filter(Boolean).join('---\n')
-  return { text: text.trimEnd(), warnings }
+  return { text: text.trimEnd(), warnings: [...warnings, ...omissions] }
 }
 
 const callJson = ({ caller, destination, datacenter }: ServiceCall) => ({

@@ -121,15 +121,18 @@ test('without a sign of qualified names, a resource is valid in both modes', () 
   ])
 })
 
-test('an existing resource keeps its name and its rules', () => {
-  const calls = ['shop_cart>shop_api']
-  const { keys, warnings } = resourcesFor(calls, QUALIFIED, { entries: [stored(EXISTING, QUALIFIED)] })
-  assert.deepEqual([keys, warnings], [['shop/api-callers'], []])
-  const flat = resourcesFor(['cart>api'], FLAT_SERVICE_NAMING, { entries: [stored(EXISTING, FLAT_SERVICE_NAMING)] })
-  assert.match(flat.warnings.join(), /assumes consul\/api: pass -context/)
+test('without the Kubernetes API, an existing resource is omitted', () => {
+  for (const [naming, call] of [
+    [QUALIFIED, 'shop_cart>shop_api'],
+    [FLAT_SERVICE_NAMING, 'cart>api'],
+  ] as const) {
+    const { keys, warnings } = resourcesFor([call], naming, { entries: [stored(EXISTING, naming)] })
+    assert.deepEqual(keys, [])
+    assert.match(warnings.join(), /omits the ServiceIntentions resource for \w*api, .* pass -context/)
+  }
 })
 
-test('with the Kubernetes API, an existing resource also keeps its labels, with either kind of name', async () => {
+test('with the Kubernetes API, an existing resource keeps its name, rules and labels, with either kind of name', async () => {
   for (const [naming, call] of [
     [QUALIFIED, 'shop_cart>shop_api'],
     [FLAT_SERVICE_NAMING, 'cart>api'],
@@ -187,8 +190,8 @@ test('a resource that differs from the stored entry is left alone', () => {
 test("the output does not silently replace another destination's resource", () => {
   const own = stored(EXISTING, QUALIFIED)
   const entries = [own, { ...own, Name: 'blog_db' }]
-  for (const known of [undefined, { naming: QUALIFIED, objects: [EXISTING] }])
-    assert.deepEqual(resourcesFor(['shop_cart>blog_db'], QUALIFIED, { entries, known }).keys, ['consul/blog-db'])
+  const known = { naming: QUALIFIED, objects: [EXISTING] }
+  assert.deepEqual(resourcesFor(['shop_cart>blog_db'], QUALIFIED, { entries, known }).keys, ['consul/blog-db'])
   const flat = resourcesFor(['web>api-callers'], FLAT_SERVICE_NAMING, {
     entries: [stored(EXISTING, FLAT_SERVICE_NAMING)],
     services: [service('shop', 'api-callers')],

@@ -67,6 +67,10 @@ export const datacenterManagingEntry = (
     ? datacenterOfOwner(entry.Meta[SOURCE_DATACENTER_META_KEY] ?? local)
     : undefined
 
+/** An existing resource is printed only as it was read: its labels and annotations, such as its scope, are not in the entry. */
+export const unreadResourceWarning = (kind: string, name: string): string =>
+  `the output omits the ${kind} resource for ${name}, because applying it would remove its labels and annotations: pass -context to keep them`
+
 /** Converts the keys of an entry's JSON to the CRD's camelCase. Intentions have no maps, so every key is a field. */
 export function inSpecCase(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(inSpecCase)
@@ -117,8 +121,6 @@ export class ResourceWriter {
   readonly #objects = new Map<string, CustomResourceObject>()
   /** The `namespace/name` of every resource, existing or suggested. */
   readonly #taken: Set<string>
-  /** The entries that this cluster's resources manage. */
-  readonly #ownEntries: readonly ServiceIntentions[]
   /** Whether some entry lacks the Meta key that identifies its custom resource, as is the case with flat names. */
   readonly #hasUnnamedResources: boolean
 
@@ -126,8 +128,8 @@ export class ResourceWriter {
     const { known, entries, datacenter } = cluster
     this.#cluster = cluster
     this.#isQualified = usesQualifiedNames(cluster)
-    this.#ownEntries = entries.filter((entry) => datacenterManagingEntry(entry, datacenter) === datacenter)
-    this.#hasUnnamedResources = this.#ownEntries.some(({ Meta }) => Meta?.[SOURCE_RESOURCE_META_KEY] === undefined)
+    const ownEntries = entries.filter((entry) => datacenterManagingEntry(entry, datacenter) === datacenter)
+    this.#hasUnnamedResources = ownEntries.some(({ Meta }) => Meta?.[SOURCE_RESOURCE_META_KEY] === undefined)
     const objects = known?.objects ?? []
     const age = ({ metadata }: CustomResourceObject) => metadata.creationTimestamp ?? ''
     for (const object of objects.toSorted((a, b) => age(b).localeCompare(age(a)))) {
@@ -163,13 +165,12 @@ export class ResourceWriter {
       )
       return []
     }
-    const [namespace, name] = (owner === undefined || known ? undefined : this.#recordedKey(before))?.split('/') ?? []
-    const place = namespace && name ? { name, namespace } : this.#newPlace(entry.Name)
-    if (owner !== undefined && !name && !known) {
-      this.warnings.push(
-        `the servers do not know the name of the existing ServiceIntentions resource for ${entry.Name}; the output assumes ${place.namespace}/${place.name}: pass -context to look it up`,
-      )
-    } else if (!name && !known && this.#hasUnnamedResources) {
+    if (owner !== undefined && !known) {
+      this.warnings.push(unreadResourceWarning(KIND.kind, entry.Name))
+      return []
+    }
+    const place = this.#newPlace(entry.Name)
+    if (!known && this.#hasUnnamedResources) {
       this.warnings.push(
         `the servers do not know the names of the existing ServiceIntentions resources, so the new ${place.namespace}/${place.name} may overwrite an existing resource: pass -context to look up the names`,
       )
@@ -177,18 +178,6 @@ export class ResourceWriter {
     // The controller does not overwrite an entry that was written through the API, unless the resource adopts it.
     const adoption = before && owner === undefined ? { annotations: { [MIGRATE_ANNOTATION]: 'true' } } : {}
     return [resourceOf({ ...place, ...adoption }, this.#specOf(entry, place.namespace))]
-  }
-
-  /**
-   * Returns the `namespace/name` of the entry's resource, from the entry's Meta. Anyone who can write an entry can
-   * forge its Meta, so the value is ignored if several entries claim the same resource.
-   */
-  #recordedKey(entry: ServiceIntentions | undefined): string | undefined {
-    const key = entry?.Meta?.[SOURCE_RESOURCE_META_KEY]
-    if (key === undefined || !/^[a-z0-9-]+\/[a-z0-9.-]+$/.test(key)) return undefined
-    return this.#ownEntries.filter(({ Meta }) => Meta?.[SOURCE_RESOURCE_META_KEY] === key).length === 1
-      ? key
-      : undefined
   }
 
   reference(qualified: string): { readonly name: string; readonly namespace: string } {
