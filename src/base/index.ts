@@ -92,5 +92,5 @@ export {
   isHanseBuild,
   PROTOCOL_VERSION,
 } from './version.ts'
-export { escapeControlCharacters } from './visible-text.ts'
+export { continueLines, escapeControlCharacters, escapeLine, joinLines } from './visible-text.ts'
 export { WeakValueMap } from './weak-value-map.ts'

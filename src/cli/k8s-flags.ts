@@ -2,7 +2,7 @@
  * Flags and output formatting shared by the `hanse k8s` commands.
  */
 import { fileURLToPath } from 'node:url'
-import { rejectShorthandOff, systemClock } from '#base'
+import { continueLines, rejectShorthandOff, systemClock } from '#base'
 import type { ClusterTools, Finding, UpgradeCheck } from '#k8s-commands'
 import type { CommandContext, FlagSpecs, Flags } from './command.ts'
 import { firstSubjects, sampleFindings } from './finding-samples.ts'
@@ -93,16 +93,17 @@ export function printFindings(
     `${LEVELS[level]}  ${isSampled ? firstSubjects(what) : what}: ${text}`
   const shown = findings.filter(({ causedBy }) => causedBy === undefined)
   const of = (wanted: Finding['level']) => shown.filter(({ level }) => level === wanted)
-  for (const finding of of('ok')) print(line(finding))
+  const printField = (text: string) => print(continueLines(text, '         '))
+  for (const finding of of('ok')) printField(line(finding))
   const faults = [...of('warning'), ...of('problem')]
   const listed = isSampled ? sampleFindings(faults) : faults
   for (const finding of listed) {
-    print(line(finding))
+    printField(line(finding))
     const sinceMs = Date.parse(finding.since ?? '')
     if (!Number.isNaN(sinceMs))
-      print(`         since: ${finding.since}, ${humanDuration((nowMs - sinceMs) / 1000)} ago`)
-    if (finding.cause !== undefined) print(`         likely cause: ${finding.cause}`)
-    if (finding.hint !== undefined) print(`         hint: ${finding.hint}`)
+      printField(`         since: ${finding.since}, ${humanDuration((nowMs - sinceMs) / 1000)} ago`)
+    if (finding.cause !== undefined) printField(`         likely cause: ${finding.cause}`)
+    if (finding.hint !== undefined) printField(`         hint: ${finding.hint}`)
     for (const each of finding.manifest?.trimEnd().split('\n') ?? []) print(`           ${each}`)
   }
   if (listed.length < faults.length) {

@@ -1,6 +1,7 @@
 /**
  * `hanse keyring`: manages the gossip keys of the WAN pool and of every datacenter's LAN pool.
  */
+import { escapeLine, joinLines } from '#base'
 import { KEYRING_RESOURCE } from '#client'
 import type { KeyringResponse } from '#codec'
 import { type AgentApi, withAgentApi } from './agent-api.ts'
@@ -58,13 +59,13 @@ async function show(agent: AgentApi, context: CommandContext, primary: boolean):
     const lines = keys
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .map(([key, nodes]) => `  ${key} [${nodes}/${pool.NumNodes}]`)
-    print(`\n${[`${poolName(pool)}:`, ...lines].join('\n')}`)
+    print(`\n${joinLines([`${poolName(pool)}:`, ...lines])}`)
   }
   const silent = pools.filter((each) => each.Error !== '')
   if (silent.length > 0) warn('')
   for (const pool of silent) {
-    warn(`Error listing keys of ${poolName(pool)}: ${pool.Error}`)
-    for (const [node, message] of Object.entries(pool.Messages ?? {})) warn(`  ${node}: ${message}`)
+    warn(escapeLine(`Error listing keys of ${poolName(pool)}: ${pool.Error}`))
+    for (const [node, message] of Object.entries(pool.Messages ?? {})) warn(escapeLine(`  ${node}: ${message}`))
   }
   if (silent.some((pool) => pool.Error.includes('joined by invitation')))
     warn(

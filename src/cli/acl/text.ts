@@ -1,7 +1,7 @@
 /**
  * Formats ACL objects for CLI output, as aligned text or as JSON.
  */
-import { formatDuration } from '#base'
+import { escapeLine, formatDuration } from '#base'
 import type { ACLAuthMethod, ACLAuthMethodListStub, ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
 import type { CommandContext, FlagSpecs, Flags } from '../command.ts'
 
@@ -17,7 +17,7 @@ export function printFormatted(
   lines: () => readonly string[],
 ): number {
   if (flags.choice('format', ['pretty', 'json']) === 'json') print(JSON.stringify(json, null, 4))
-  else for (const line of lines()) print(line)
+  else for (const line of lines()) print(escapeLine(line))
   return 0
 }
 
@@ -45,7 +45,7 @@ export function formatPolicyLines(policy: Policy, flags: Flags): string[] {
     `Description:  ${policy.Description}`,
     `Datacenters:  ${(policy.Datacenters ?? []).join(', ')}`,
     ...metaLines(flags, policy, 14),
-    ...(policy.Rules === undefined ? [] : ['Rules:', policy.Rules]),
+    ...(policy.Rules === undefined ? [] : ['Rules:', ...policy.Rules.split(/\r?\n/)]),
   ]
 }
 
@@ -175,7 +175,7 @@ export function formatAuthMethodLines(method: ACLAuthMethod, flags: Flags): stri
     ...(method.TokenLocality === '' ? [] : [`TokenLocality: ${method.TokenLocality}`]),
     ...metaLines(flags, method, 15),
     'Config:',
-    JSON.stringify(sortedKeys(method.Config), null, 2),
+    ...JSON.stringify(sortedKeys(method.Config), null, 2).split('\n'),
   ]
 }
 

@@ -1,6 +1,7 @@
 /**
  * `hanse catalog services`: lists the services of a datacenter or of one node, optionally with their tags.
  */
+import { joinLines } from '#base'
 
 import { CATALOG_SERVICES_RESOURCE, encodePathSegment } from '#client'
 import { NodeServices, pointer } from '#codec'
@@ -63,7 +64,7 @@ export const command: Command = {
         return 0
       }
       const rows = names.map((name) => [name, [...(services.get(name) ?? [])].sort().join(',')])
-      print(flags.bool('tags') ? formatColumns(rows, TAGS_GUTTER) : names.join('\n'))
+      print(flags.bool('tags') ? formatColumns(rows, TAGS_GUTTER) : joinLines(names))
       return 0
     })
   },

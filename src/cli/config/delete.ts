@@ -1,7 +1,7 @@
 /**
  * `hanse config delete`: deletes a config entry.
  */
-import { escapeControlCharacters } from '#base'
+import { escapeLine } from '#base'
 import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
@@ -80,7 +80,7 @@ export const command: Command = {
       if (!deleted) return 1
       if (!isLocal) await warnIfHidden(context, agent, entry)
       const applied = isLocal ? await findAppliedEntry(agent, entry).catch(() => undefined) : undefined
-      if (applied) warn(escapeControlCharacters(`Note: ${label} is now ${describeOrigin(applied)}.`))
+      if (applied) warn(escapeLine(`Note: ${label} is now ${describeOrigin(applied)}.`))
       return awaitChanges(agent, [{ ...entry, isLocal, effect: 'unknown' }], timeoutMs, context)
     })
   },

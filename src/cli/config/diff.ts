@@ -1,7 +1,7 @@
 /**
  * `hanse config diff`: shows where the config entries that the datacenters apply differ.
  */
-import { errorMessageOf, escapeControlCharacters, foldCase, HanseError, SECOND_MS } from '#base'
+import { errorMessageOf, escapeLine, foldCase, HanseError, joinLines, SECOND_MS } from '#base'
 import {
   type ApiResource,
   clientError,
@@ -151,16 +151,13 @@ function linesOf({ Kind, Name, Datacenters, Fields, HasMoreFields }: DifferingEn
   ]
 }
 
-/** A name with a line break could otherwise forge lines. */
-const asLine = (text: string): string => escapeControlCharacters(text).replaceAll('\n', '\\n')
-
 function pretty({ Datacenters, Entries, Unknown }: ConfigDifferences): string {
   const unknown = Unknown.map(
     ({ Datacenter, Reason }) => `Unknown in ${Datacenter === '*' ? 'further datacenters' : Datacenter}: ${Reason}`,
   )
   const blocks = [...Entries.map(linesOf), unknown].filter(({ length }) => length > 0)
-  if (blocks.length === 0) return asLine(`No differences in ${Datacenters.join(', ')}.`)
-  return blocks.map((lines) => lines.map(asLine).join('\n')).join('\n\n')
+  if (blocks.length === 0) return escapeLine(`No differences in ${Datacenters.join(', ')}.`)
+  return blocks.map(joinLines).join('\n\n')
 }
 
 export const command: Command = {

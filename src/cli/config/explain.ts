@@ -1,7 +1,7 @@
 /**
  * `hanse config explain`: shows a service's discovery chain, with the config entry that causes each step.
  */
-import { escapeControlCharacters } from '#base'
+import { escapeLine, joinLines } from '#base'
 import { type ChainExplanation, explainDiscoveryChainResource } from '#client'
 import { encodeGoJson } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
@@ -26,7 +26,7 @@ function treeOf(lines: ChainExplanation['Lines']): string {
       open.length = Depth
       open[Depth] = !last
       const branch = Depth === 0 ? '' : last ? '└─ ' : '├─ '
-      return `${above.join('')}${branch}${Text}${Source === '' ? '' : `  [${Source}]`}`
+      return escapeLine(`${above.join('')}${branch}${Text}${Source === '' ? '' : `  [${Source}]`}`)
     })
     .join('\n')
 }
@@ -43,7 +43,7 @@ function originsOf({ Datacenter, Entries, ForeignEntries }: ChainExplanation): s
       ...(foreign ? [`    to override it: ${foreign.Override}`] : []),
     ]
   })
-  return `\n\nOrigins in ${Datacenter}:\n${lines.join('\n')}`
+  return `\n\nOrigins in ${Datacenter}:\n${joinLines(lines)}`
 }
 
 export const command: Command = {
@@ -81,7 +81,7 @@ how to override another cluster's entry.`,
       print(
         format === 'json'
           ? encodeGoJson(question.kind.toJson(found), { indent: JSON_INDENT })
-          : escapeControlCharacters(treeOf(found.Lines) + originsOf(found)),
+          : treeOf(found.Lines) + originsOf(found),
       )
       return 0
     })

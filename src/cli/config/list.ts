@@ -1,6 +1,7 @@
 /**
  * `hanse config list`: lists the names of all config entries of a kind.
  */
+import { escapeLine } from '#base'
 
 import { encodePathSegment, nonNullList } from '#client'
 import { string, struct } from '#codec'
@@ -37,7 +38,7 @@ export const command: Command = {
       )
       for (const { Name } of entries) {
         const name = stripNamespacePrefix(namespace, configEntryNameOrDefault(kind, Name))
-        if (name !== undefined) print(name)
+        if (name !== undefined) print(escapeLine(name))
       }
       return 0
     })

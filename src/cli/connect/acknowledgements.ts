@@ -3,8 +3,9 @@
  */
 import {
   errorMessageOf,
-  escapeControlCharacters,
+  escapeLine,
   isUnknownRpcMethod,
+  joinLines,
   MINUTE_MS,
   raceWithAbort,
   sleep,
@@ -203,7 +204,7 @@ const describeOpenCalls = (results: readonly AcknowledgementsReply[], change: Ch
 function warnOfOpenCalls(lines: readonly string[], { isBlock }: Change, warn: CommandContext['warn'], prefix = '') {
   const heading = isBlock ? 'The block does not stop every call:' : 'The deny does not stop every call:'
   const all = [prefix + heading, ...lines.map((line) => `  ${line}`), ...(isBlock ? [] : [BLOCK_HINT])]
-  if (lines.length > 0) warn(escapeControlCharacters(all.join('\n')))
+  if (lines.length > 0) warn(joinLines(all))
 }
 
 /** Prints the results of waitForAcknowledgements(). @returns the exit status */
@@ -221,16 +222,16 @@ export function reportAcknowledgements(
   const failures = change.denied?.length ? openCalls : []
   warnOfOpenCalls(failures, change, warn)
   if (isConfirmed(results, change) && failures.length > 0) {
-    if (done.length > 0) warn(escapeControlCharacters(`It stops the other calls: acknowledged by ${done.join(', ')}.`))
+    if (done.length > 0) warn(escapeLine(`It stops the other calls: acknowledged by ${done.join(', ')}.`))
     return NOT_ACKNOWLEDGED
   }
   if (isConfirmed(results, change)) {
     const which = change.isLocal ? 'the affected proxies of this datacenter' : 'all affected proxies'
-    print(escapeControlCharacters(`Acknowledged by ${which}: ${done.join(', ')}.`))
+    print(escapeLine(`Acknowledged by ${which}: ${done.join(', ')}.`))
     const gaps = results.flatMap((each) =>
       [...(each.Gaps ?? []), ...hidingOf(each)].map((gap) => `${each.Datacenter}: ${gap}`),
     )
-    for (const note of [...unserved, ...gaps, ...openCalls]) warn(escapeControlCharacters(`Note: ${note}`))
+    for (const note of [...unserved, ...gaps, ...openCalls]) warn(escapeLine(`Note: ${note}`))
     return 0
   }
   const lines = results.flatMap((result) => {
@@ -246,13 +247,11 @@ export function reportAcknowledgements(
   })
   const rest = done.length === 0 || unserved.length > 0 ? unserved : [`Acknowledged by ${done.join(', ')}.`]
   warn(
-    escapeControlCharacters(
-      [
-        `Timed out: the change is not known to be in effect ${change.isLocal ? 'here' : 'everywhere'}.`,
-        ...lines,
-        ...rest,
-      ].join('\n'),
-    ),
+    joinLines([
+      `Timed out: the change is not known to be in effect ${change.isLocal ? 'here' : 'everywhere'}.`,
+      ...lines,
+      ...rest,
+    ]),
   )
   return NOT_ACKNOWLEDGED
 }

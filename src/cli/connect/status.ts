@@ -1,7 +1,7 @@
 /**
  * `hanse connect status`: lists a datacenter's proxies, and whether each has its configuration.
  */
-import { escapeControlCharacters, SECOND_MS, sleep, splitQualifiedName, systemClock } from '#base'
+import { escapeLine, joinLines, SECOND_MS, sleep, splitQualifiedName, systemClock } from '#base'
 import { CONNECTED_PROXIES_RESOURCE } from '#client'
 import { AcknowledgementsReply, encodeGoJson, list, ProxiesReply, type ProxyStatus, struct } from '#codec'
 import type { ClusterConnection, WaitCheck } from '#k8s-commands'
@@ -84,8 +84,8 @@ function pretty(found: ProxiesReply): string {
     found.Proxies?.length ? '' : 'No proxies are connected to this datacenter’s servers.',
     proxies.length === 0 ? '' : formatColumns([[...HEAD, ...STATE_HEAD], ...proxies.map(rowOf)]),
     certificateTable(proxies),
-    proxies.flatMap(explanationsOf).join('\n'),
-    silent.join('\n'),
+    joinLines(proxies.flatMap(explanationsOf)),
+    joinLines(silent),
   ]
   return blocks.filter((block) => block !== '').join('\n\n')
 }
@@ -162,7 +162,7 @@ async function waitInCluster(
     const ofCluster = Obstacles.length === 0 ? [] : [AcknowledgementsReply.of({ Datacenter: tools.name, Obstacles })]
     const acknowledgements = [...ofCluster, ...(result.acknowledgements ?? [])]
     if (leftMs() === 0 || isConfirmed(acknowledgements, allChanges(flags, service))) {
-      for (const { warning } of checks) if (warning) warn(escapeControlCharacters(`WARNING: ${warning}`))
+      for (const { warning } of checks) if (warning) warn(escapeLine(`WARNING: ${warning}`))
       return { ...result, acknowledgements }
     }
     await sleep(systemClock, Math.min(POD_POLL_MS, leftMs()), signal)
@@ -209,7 +209,7 @@ only for this datacenter, also while the primary is unreachable.`,
       print(
         encodeGoJson({ ...Object(found && ProxiesReply.toJson(found)), ...Object(waited) }, { indent: JSON_INDENT }),
       )
-    } else if (found) print(escapeControlCharacters(pretty(found)))
+    } else if (found) print(pretty(found))
     if (!acknowledgements) return found && isHealthy(found) ? 0 : 1
     const change = allChanges(flags, flags.string('service'))
     if (isJson) return isConfirmed(acknowledgements, change) ? 0 : NOT_ACKNOWLEDGED

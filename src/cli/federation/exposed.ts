@@ -3,7 +3,6 @@
  * `federation rotate -compromised`. The operator chooses whether to delete or keep them.
  */
 
-import { escapeControlCharacters } from '#base'
 import type { ApiResource } from '#client'
 import { CompromisedCredentials, encodeGoJson } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
@@ -24,10 +23,7 @@ function exposedText({ Datacenter, Tokens, AuthMethods }: CompromisedCredentials
     ...(AuthMethods ?? []).map((name) => ['auth method', name, '']),
   ]
   if (rows.length === 0) return `No token or auth method in "${Datacenter}" is exposed.`
-  return formatColumns([
-    ['Kind', 'ID', 'Description'],
-    ...rows.map((row) => row.map((cell) => escapeControlCharacters(cell))),
-  ])
+  return formatColumns([['Kind', 'ID', 'Description'], ...rows])
 }
 
 export const command: Command = {

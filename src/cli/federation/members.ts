@@ -1,6 +1,7 @@
 /**
  * `hanse federation members`: lists the current and former member datacenters, how they joined, and their certificates.
  */
+import { joinLines } from '#base'
 
 import type { ApiResource } from '#client'
 import { encodeGoJson, type FederationMemberSummary, FederationMembers, ZERO_TIME } from '#codec'
@@ -57,10 +58,10 @@ function serverCaTable({ ServerCAs }: FederationMembers): string {
 function rotationText({ Rotation }: FederationMembers): string {
   if (Rotation === null || Rotation.FinishedAt !== ZERO_TIME) return ''
   const steps = Rotation.Steps ?? []
-  return [
+  return joinLines([
     `Rotation in progress: step ${Rotation.Done + 1} of ${steps.length}, ${steps[Rotation.Done]}`,
     ...(Rotation.WaitingFor ?? []).map(({ Datacenter, Reason }) => `  waiting for ${Datacenter}: ${Reason}`),
-  ].join('\n')
+  ])
 }
 
 function missingReportsText({ Members, Primary }: FederationMembers): string {

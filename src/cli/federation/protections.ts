@@ -2,6 +2,7 @@
  * Shows which of the federation's security features ("protections") are in effect, and which datacenters prevent the
  * remaining features from taking effect. Used by `hanse federation status` and `hanse federation members`.
  */
+import { joinLines } from '#base'
 import type { PromotionReadiness, SecurityFeatureStatus } from '#codec'
 
 /** Maximum number of blocking datacenters listed for each protection. A large federation may have hundreds. */
@@ -21,7 +22,7 @@ export function formatSecurityFeatures(protections: readonly SecurityFeatureStat
       ...(Remedy === '' ? [] : [`    to enable it, ${Remedy}`]),
     ]
   })
-  return ['Protections:', ...lines].join('\n')
+  return joinLines(['Protections:', ...lines])
 }
 
 /** Says whether a secondary could replace a lost primary; empty without a secondary. */

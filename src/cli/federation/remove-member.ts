@@ -1,6 +1,7 @@
 /**
  * The flags, request and output shared by `hanse federation evict` and `hanse federation leave`.
  */
+import { joinLines } from '#base'
 import { encodeGoJson, RemoveMemberReply } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
@@ -14,7 +15,7 @@ export const DATACENTER_REMOVAL_FLAGS = {
 } as const
 
 function section(title: string, lines: readonly string[] | null): readonly string[] {
-  return lines?.length ? [[`${title}:`, ...lines.map((line) => `  - ${line}`)].join('\n')] : []
+  return lines?.length ? [joinLines([`${title}:`, ...lines.map((line) => `  - ${line}`)])] : []
 }
 
 function pretty({ Datacenter, Status, Repeated, Revoked, NotApplied, Remaining }: RemoveMemberReply): string {

@@ -1,7 +1,7 @@
 /**
  * The text that `hanse federation rotate` prints: the plan, the steps and the completion message.
  */
-import { escapeControlCharacters } from '#base'
+import { escapeLine } from '#base'
 import type { BlockingDatacenter, RotationPlan } from '#codec'
 import { formatColumns } from '../columns.ts'
 
@@ -31,12 +31,9 @@ const ACTIONS: Readonly<Record<string, string>> = {
   supersede: 'This rotation replaces the rotation in progress. Any target that is not fully rotated yet starts over.',
 }
 
-/**
- * Formats a section, or nothing if it has no rows. Escapes control characters, because the cells contain text supplied
- * by other datacenters.
- */
+/** Formats a section, or nothing if it has no rows. */
 function section(title: string, rows: readonly (readonly string[])[]): readonly string[] {
-  const cells = rows.map((row) => ['', ...row.map((cell) => escapeControlCharacters(cell))])
+  const cells = rows.map((row) => ['', ...row])
   return rows.length === 0 ? [] : [`${title}\n${formatColumns(cells)}`]
 }
 
@@ -67,11 +64,11 @@ export function formatRotationPlan(plan: RotationPlan, tokenFile: string): strin
 export function formatRotationStep(steps: readonly string[], index: number): string {
   const step = steps[index] ?? ''
   const description = STEP_DESCRIPTIONS[step]
-  return `[${index + 1}/${steps.length}] ${escapeControlCharacters(step)}${description ? `: ${description}` : ''}`
+  return `[${index + 1}/${steps.length}] ${escapeLine(step)}${description ? `: ${description}` : ''}`
 }
 
 export function formatRotationBlocker({ Datacenter, Reason }: BlockingDatacenter): string {
-  return escapeControlCharacters(`      waiting for ${Datacenter}: ${Reason}`)
+  return escapeLine(`      waiting for ${Datacenter}: ${Reason}`)
 }
 
 export function formatRotationCompletion(remaining: readonly string[]): string {

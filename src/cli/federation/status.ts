@@ -3,7 +3,7 @@
  * expiry, and detected problems.
  */
 
-import { escapeControlCharacters } from '#base'
+import { escapeControlCharacters, escapeLine, joinLines } from '#base'
 import {
   type CertificateStatus,
   type DatacenterStatus,
@@ -177,21 +177,24 @@ function problemsOf(status: FederationStatus): readonly NamedProblem[] {
 function problems(found: readonly NamedProblem[]): string {
   if (found.length === 0) return ''
   const causes = found.filter(({ isConsequence }) => !isConsequence)
-  const texts = causes.map(({ where, code, message, hint }) => {
+  const texts = causes.flatMap(({ where, code, message, hint }) => {
     const line = `  ${where === '' ? '' : `${where}: `}${message} (${code})`
-    return hint === '' ? line : `${line}\n    hint: ${hint}`
+    return hint === '' ? [line] : [line, `    hint: ${hint}`]
   })
-  return ['Problems:', ...texts, ...omittedConsequences(found.length - causes.length)].join('\n')
+  return joinLines(['Problems:', ...texts, ...omittedConsequences(found.length - causes.length)])
 }
 
 function certificateWarnings({ Certificates }: FederationStatus): string {
   const lines = Certificates.flatMap(({ Warning }) => (Warning ? `  ${Warning}` : []))
-  return lines.length === 0 ? '' : ['Warnings:', ...lines].join('\n')
+  return lines.length === 0 ? '' : joinLines(['Warnings:', ...lines])
 }
 
 function reachedLimits({ ReachedLimits }: FederationStatus): string {
   if (ReachedLimits.length === 0) return ''
-  return ['Limits reached:', ...ReachedLimits.map(({ Message, Hint }) => `  ${Message}\n    hint: ${Hint}`)].join('\n')
+  return joinLines([
+    'Limits reached:',
+    ...ReachedLimits.flatMap(({ Message, Hint }) => [`  ${Message}`, `    hint: ${Hint}`]),
+  ])
 }
 
 /** Renders the RPC errors that no problem quotes. */
@@ -203,7 +206,7 @@ function rpcErrors({ Datacenters }: FederationStatus): string {
   return failing
     .map(({ Name, RPC }) => {
       const since = RPC.Since === '' ? '' : ` since ${RPC.Since}`
-      return `RPC to ${Name} failing${since}: ${RPC.LastError}`
+      return escapeLine(`RPC to ${Name} failing${since}: ${RPC.LastError}`)
     })
     .join('\n')
 }

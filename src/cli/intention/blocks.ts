@@ -1,7 +1,7 @@
 /**
  * What `hanse intention block` and `unblock` share, and the list of blocks that other commands show.
  */
-import { escapeControlCharacters, isUnknownRpcMethod } from '#base'
+import { escapeLine, isUnknownRpcMethod } from '#base'
 import { INTENTION_BLOCKS_RESOURCE } from '#client'
 import { IntentionBlock, IntentionBlockReply } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
@@ -22,7 +22,7 @@ export const BLOCK_FLAGS: FlagSpecs = {
 /** Formats a block as "web => *" or "web of dc2 => db (local)". */
 export function formatBlock({ SourceName, SourceDatacenter, DestinationName, Local }: IntentionBlock): string {
   const source = SourceDatacenter === '' ? SourceName : `${SourceName} of ${SourceDatacenter}`
-  return escapeControlCharacters(`${source} => ${DestinationName}${Local ? ' (local)' : ''}`)
+  return escapeLine(`${source} => ${DestinationName}${Local ? ' (local)' : ''}`)
 }
 
 /** Whether a request has failed because an agent or server runs Consul, whose agent reads the path as an intention's ID. */
@@ -89,6 +89,6 @@ export async function changeBlock(
   const { Changed, Warnings } = await agent.write(doing, method, resource, undefined, query).catch((error: unknown) => {
     throw explainFailure(error, doing, block)
   })
-  for (const each of Warnings ?? []) warn(escapeControlCharacters(`Warning: ${each}`))
+  for (const each of Warnings ?? []) warn(escapeLine(`Warning: ${each}`))
   return Changed
 }

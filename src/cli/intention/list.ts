@@ -1,7 +1,6 @@
 /**
  * `hanse intention list`: lists all blocks and intentions in order of precedence.
  */
-import { escapeControlCharacters } from '#base'
 import { INTENTIONS_RESOURCE } from '#client'
 import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
@@ -27,7 +26,7 @@ export const command: Command = {
       }
       const namesDatacenters = [...blocks, ...intentions].some(({ SourceDatacenter }) => SourceDatacenter !== '')
       const optional = (text: string) => (namesDatacenters ? [text] : [])
-      const note = (text: string) => (blocks.length > 0 ? [escapeControlCharacters(text)] : [])
+      const note = (text: string) => (blocks.length > 0 ? [text] : [])
       const rows = [
         ...blocks.map(({ SourceName, SourceDatacenter, DestinationName, Local, Description, CreatedAt }) => {
           const decision = [Local ? 'block (local)' : 'block', DestinationName, 'first']

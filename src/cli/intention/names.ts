@@ -1,7 +1,7 @@
 /**
  * Helpers shared by the `hanse intention` commands: argument parsing, lookup and formatting.
  */
-import { joinPeerSource } from '#base'
+import { escapeLine, joinPeerSource } from '#base'
 import { INTENTIONS_RESOURCE, type QueryParams } from '#client'
 import { Intention, pointer } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
@@ -121,5 +121,5 @@ export function formatIntention(
 ): string {
   const { SourceDatacenter, DestinationName } = intention
   const source = SourceDatacenter === '' ? sourceOf(intention) : `${sourceOf(intention)} of ${SourceDatacenter}`
-  return `${source} => ${DestinationName} (${formatIntentionAction(intention)})`
+  return escapeLine(`${source} => ${DestinationName} (${formatIntentionAction(intention)})`)
 }

@@ -3,7 +3,7 @@
  * and their report.
  */
 import { isIP } from 'node:net'
-import { foldCase, formatHostPort } from '#base'
+import { escapeLine, foldCase, formatHostPort } from '#base'
 import { type ServiceDefaults, TerminatingGateway, type TrafficSummary } from '#codec'
 import type { EgressDecision, EgressSuggestion, IntentionSuggestionInputs, KnownService, NamedHost } from '#mesh'
 import { describeEgressGaps, displayServiceName } from '../traffic/text.ts'
@@ -180,7 +180,7 @@ export function egressSections(
       : `Calls that were blocked from leaving the mesh: ${blockedCount}. See "hanse traffic -egress"; to allow them, pass -blocked.`,
     unused.map(({ name }) => `-host ${name} matches no observed call.`).join('\n'),
     [...warnings, ...(warnings.length > 0 ? ['enforcing egress now can break calls'] : [])]
-      .map((text) => `WARNING: ${text}`)
+      .map((text) => `WARNING: ${escapeLine(text)}`)
       .join('\n'),
   ].filter(Boolean)
 }

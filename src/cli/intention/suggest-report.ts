@@ -1,7 +1,7 @@
 /**
  * The report of `hanse intention suggest`: the observed period, the changes, unused intentions and warnings.
  */
-import { foldCase, intentionNamespace } from '#base'
+import { escapeLine, foldCase, intentionNamespace, joinLines } from '#base'
 import type { NamespacePolicy, TrafficSummary } from '#codec'
 import type {
   ExplainedCalls,
@@ -249,10 +249,10 @@ export function formatSuggestionReport(
   const needsNothing =
     changes.length + audited.length + unknown.length === 0 && !summaries.some(({ Egress }) => Egress?.length)
   return [
-    [
+    joinLines([
       `Observed ${periods.join(', and ')}. Calls at other times may be missing.`,
       ...findPartialTrafficCoverage(summaries).map(formatPartialTrafficCoverage),
-    ].join('\n'),
+    ]),
     ...(needsNothing ? ['The observed calls need no further intentions.'] : []),
     ...section('Suggested intentions:', [...ends, 'Reason'], observed),
     ...section(
@@ -286,7 +286,7 @@ export function formatSuggestionReport(
             ...warnings,
             `${namespace?.policy.Audit ? 'ending audit mode' : 'switching to default-deny'} now can break calls`,
           ]
-            .map((text) => `WARNING: ${text}`)
+            .map((text) => `WARNING: ${escapeLine(text)}`)
             .join('\n'),
         ]),
   ].join('\n\n')

@@ -1,6 +1,7 @@
 /**
  * `hanse kv get`: prints a raw value, all entries with a prefix, or only their keys.
  */
+import { escapeLine } from '#base'
 import { nonNullList, type QueryParams } from '#client'
 import { type DirEntry, string } from '#codec'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
@@ -16,7 +17,7 @@ const NEWLINE = Buffer.of(10)
 
 async function printKeys(agent: AgentApi, key: string, query: QueryParams, context: CommandContext): Promise<number> {
   const keys = await agent.find(KV_ERROR_PREFIX, { path: kvPath(key), kind: Keys }, query)
-  for (const each of keys ?? []) context.print(each)
+  for (const each of keys ?? []) context.print(escapeLine(each))
   return 0
 }
 
@@ -49,7 +50,7 @@ async function printTree(agent: AgentApi, key: string, query: QueryParams, conte
   const entries = await fetchKvEntries(agent, key, query)
   for (const [index, entry] of entries.entries()) {
     if (index > 0 && context.flags.bool('detailed')) context.print('')
-    context.stdout.write(lineOf(entry, context, `${entry.Key}:`))
+    context.stdout.write(lineOf(entry, context, `${escapeLine(entry.Key)}:`))
   }
   return 0
 }

@@ -1,7 +1,7 @@
 /**
  * `hanse operator autopilot …`: shows server health and configures the automatic cleanup of dead servers.
  */
-import { formatDuration } from '#base'
+import { formatDuration, joinLines } from '#base'
 import { AutopilotState } from '#client'
 import { AutopilotConfig } from '#codec'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
@@ -131,7 +131,7 @@ export function formatAutopilotState(state: AutopilotState): string {
         .map(([key, value]) => `         ${JSON.stringify(key)}: ${JSON.stringify(value)}`),
     )
   }
-  return `${lines.join('\n')}\n`
+  return `${joinLines(lines)}\n`
 }
 
 export const state: Command = {

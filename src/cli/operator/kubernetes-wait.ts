@@ -1,7 +1,7 @@
 /**
  * `hanse operator kubernetes wait`: waits until the servers have everything that is in a Kubernetes cluster.
  */
-import { errorMessageOf, escapeControlCharacters, MINUTE_MS, systemClock } from '#base'
+import { errorMessageOf, escapeLine, MINUTE_MS, systemClock } from '#base'
 import { waitForCatchUp } from '#client'
 import { ControllerWaitResult } from '#codec'
 import { API_FLAGS, createApiClient } from '../api-flags.ts'
@@ -34,7 +34,7 @@ NAME -wait" does the same, and then also checks the custom resources' conditions
       const result = await waitForCatchUp(client, { cluster, sinceMs, deadlineMs, signal, onError })
       if (isJson) context.print(JSON.stringify(ControllerWaitResult.toJson(result), undefined, 2))
       else if (result.Obstacle === '') context.print('The controller has caught up.')
-      else context.warn(escapeControlCharacters(`Not confirmed: ${result.Obstacle}`))
+      else context.warn(escapeLine(`Not confirmed: ${result.Obstacle}`))
       return result.Obstacle === '' ? 0 : NOT_CAUGHT_UP
     } finally {
       client.close()

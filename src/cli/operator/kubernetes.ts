@@ -1,7 +1,7 @@
 /**
  * `hanse operator kubernetes list` and `remove`: the Kubernetes clusters that use this datacenter's servers.
  */
-import { errorMessageOf, escapeControlCharacters, SECOND_MS } from '#base'
+import { errorMessageOf, SECOND_MS } from '#base'
 import { KUBERNETES_CLUSTERS_RESOURCE, readControllers } from '#client'
 import type { ControllerStatus } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
@@ -26,9 +26,7 @@ function controllerCells(status: ControllerStatus | undefined): readonly string[
   const watches = FailingWatches?.length
     ? `failing: ${FailingWatches.map(({ Kind }) => Kind).join(', ')}`
     : formatAge(WatchAgeMs)
-  return [Pod, Rival === '' ? State : `${State}, conflict`, formatAge(RenewalAgeMs), watches].map((cell) =>
-    escapeControlCharacters(cell),
-  )
+  return [Pod, Rival === '' ? State : `${State}, conflict`, formatAge(RenewalAgeMs), watches]
 }
 
 export const list: Command = {

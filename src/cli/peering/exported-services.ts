@@ -1,7 +1,7 @@
 /**
  * `hanse peering exported-services`: lists what a peer may see.
  */
-import { escapeControlCharacters } from '#base'
+import { escapeLine } from '#base'
 import { withAgentApi } from '../agent-api.ts'
 import type { Command } from '../command.ts'
 import { FORMAT_FLAG, PEER_FLAGS, peerName, readPeering, wantsJson } from './peerings.ts'
@@ -15,7 +15,7 @@ export const command: Command = {
     return withAgentApi(context, async (agent) => {
       const services = (await readPeering(agent, name)).StreamStatus.ExportedServices ?? []
       if (isJson) print(JSON.stringify(services))
-      else for (const service of services) print(escapeControlCharacters(service))
+      else for (const service of services) print(escapeLine(service))
       return 0
     })
   },

@@ -1,7 +1,7 @@
 /**
  * The flags and requests that the `hanse peering` commands share.
  */
-import { escapeControlCharacters } from '#base'
+import { escapeLine } from '#base'
 import { PeeringInfo, PeeringWriteReply } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
@@ -35,7 +35,7 @@ export const readPeering = (agent: AgentApi, name: string): Promise<PeeringInfo>
 
 export const metaPairs = ({ Meta }: PeeringInfo): readonly string[] =>
   Object.entries(Meta ?? {})
-    .map(([key, value]) => escapeControlCharacters(`${key}=${value}`))
+    .map(([key, value]) => escapeLine(`${key}=${value}`))
     .sort()
 
 /** Generates a token or establishes a peering, and prints the server's warnings. @throws REQUEST_FAILED */
@@ -48,6 +48,6 @@ export async function writePeering(
   const doing = action === 'token' ? 'Error generating peering token' : 'Error establishing peering'
   const body = { PeerName: peerName(flags), Meta: Object.fromEntries(flags.pairs('meta')), ...fields }
   const reply = await agent.write(doing, 'POST', { path: `/v1/peering/${action}`, kind: PeeringWriteReply }, body)
-  for (const each of reply.Warnings ?? []) warn(escapeControlCharacters(`Warning: ${each}`))
+  for (const each of reply.Warnings ?? []) warn(escapeLine(`Warning: ${each}`))
   return reply
 }

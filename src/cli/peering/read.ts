@@ -1,7 +1,7 @@
 /**
  * `hanse peering read`: shows a peering, in Consul's format.
  */
-import { escapeControlCharacters } from '#base'
+import { escapeLine } from '#base'
 import { PeeringInfo, ZERO_TIME } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
 import type { Command } from '../command.ts'
@@ -45,7 +45,7 @@ export const command: Command = {
     return withAgentApi(context, async (agent) => {
       const peering = await readPeering(agent, name)
       if (isJson) print(JSON.stringify(PeeringInfo.toJson(peering)))
-      else for (const line of linesOf(peering)) print(escapeControlCharacters(line).trimEnd())
+      else for (const line of linesOf(peering)) print(escapeLine(line).trimEnd())
       return 0
     })
   },

@@ -1,12 +1,12 @@
 /**
  * Describes the import of a Consul snapshot, for `snapshot restore` and `snapshot inspect`.
  */
-import { escapeControlCharacters } from '#base'
+import { escapeLine } from '#base'
 import type { RestoreReport } from '#codec'
 import type { ConsulSnapshotSummary } from '#endpoints'
 
 const listed = (title: string, items: readonly string[] | null): readonly string[] =>
-  items?.length ? [`${title}:`, ...items.map((item) => `  - ${escapeControlCharacters(item)}`)] : []
+  items?.length ? [`${title}:`, ...items.map((item) => `  - ${escapeLine(item)}`)] : []
 
 /** Returns no lines for a Hanse snapshot. */
 export function importLines(report: RestoreReport['Import'], isPlanned: boolean): readonly string[] {
@@ -23,7 +23,7 @@ export function consulLines(summary: ConsulSnapshotSummary): readonly string[] {
   const { version, datacenter, role, servers, agents, peerings, counts, skipped, refusals } = summary
   const origin = `Created by Consul ${version || '(unknown version)'} in datacenter "${datacenter}" (role: ${role})`
   return [
-    `${escapeControlCharacters(origin)}. Servers: ${servers.length}, client agents: ${agents.length}`,
+    `${escapeLine(origin)}. Servers: ${servers.length}, client agents: ${agents.length}`,
     ...(summary.vault
       ? ["The CA's keys are in Vault, so the servers request an intermediate CA after the import"]
       : []),

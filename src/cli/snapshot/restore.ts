@@ -5,7 +5,7 @@
  * again.
  */
 import { createReadStream } from 'node:fs'
-import { escapeControlCharacters, HOUR_MS } from '#base'
+import { escapeLine, HOUR_MS } from '#base'
 import { RESTORE_REPORT_HEADER, RestoreReport } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
@@ -82,7 +82,7 @@ export const command: Command = {
 function trustLines({ Trust, Kept, Discarded }: RestoreReport, kept: string, discarded: string): readonly string[] {
   const list = (verb: string, items: readonly string[] | null) =>
     items?.length
-      ? [`${verb} these changes since the snapshot:`, ...items.map((item) => `  - ${escapeControlCharacters(item)}`)]
+      ? [`${verb} these changes since the snapshot:`, ...items.map((item) => `  - ${escapeLine(item)}`)]
       : []
   const summary = TRUST_TEXTS[Trust]
   return summary === undefined ? [] : [summary, ...list(kept, Kept), ...list(discarded, Discarded)]
@@ -90,9 +90,6 @@ function trustLines({ Trust, Kept, Discarded }: RestoreReport, kept: string, dis
 
 function changeTable({ Changes }: RestoreReport): string {
   if (!Changes?.length) return 'No record would change.'
-  const rows = Changes.map(({ Table, Added, Changed, Removed }) => [
-    escapeControlCharacters(Table),
-    ...[Added, Changed, Removed].map(String),
-  ])
+  const rows = Changes.map(({ Table, Added, Changed, Removed }) => [Table, ...[Added, Changed, Removed].map(String)])
   return formatColumns([['Records', 'Added', 'Changed', 'Removed'], ...rows])
 }

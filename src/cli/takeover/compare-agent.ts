@@ -70,7 +70,7 @@ export async function compareAgent(
   if (services.size + checks.size === 0) findings.push(['unknown', 'agent', 'it shows this token no service or check'])
 
   const shown = findings.filter(([verdict]) => !context.flags.bool('quiet') || ['problem', 'unknown'].includes(verdict))
-  if (shown.length > 0) print(formatColumns(shown.map((row) => row.map((cell) => escapeControlCharacters(cell)))))
+  if (shown.length > 0) print(formatColumns(shown))
   const verdicts = new Set(findings.map(([verdict]) => verdict))
   if (verdicts.has('problem')) return 1
   return verdicts.has('unknown') ? 2 : 0

@@ -4,7 +4,7 @@
  * The steps are in plan.ts (checks), follow-consul.ts (imports until Consul stops) and switch-over.ts (join and
  * verification). Each run reads its starting point from the Hanse servers.
  */
-import { escapeControlCharacters, MINUTE_MS, systemClock, systemRandom, uuid } from '#base'
+import { escapeLine, MINUTE_MS, systemClock, systemRandom, uuid } from '#base'
 import { TakeoverPlan, type TakeoverStatus } from '#codec'
 import { LOCAL_AGENT_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
@@ -57,7 +57,7 @@ Both tokens must be management tokens. See docs/guides/migrate-from-consul.md.`,
     const consul = new ConsulApi(context)
     const hanse = new HanseApi(context, consul.token)
     // Names come from Consul's catalog and KV store, where any client may have chosen them.
-    const print = (line: string) => context.print(escapeControlCharacters(line))
+    const print = (line: string) => context.print(escapeLine(line))
     const options = { overwrite: flags.bool('overwrite'), dropPeerings: flags.bool('drop-peerings') }
     const assumedStopped = flags.list('assume-stopped')
     try {

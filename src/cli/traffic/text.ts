@@ -1,7 +1,7 @@
 /**
  * Renders observed traffic as tables, with notes about gaps in the data.
  */
-import { splitQualifiedName } from '#base'
+import { joinLines, splitQualifiedName } from '#base'
 import type { EgressCall, TrafficCoverage, TrafficEdge, TrafficStats, TrafficSummary } from '#codec'
 import { formatColumns } from '../columns.ts'
 import { humanDuration } from '../human-duration.ts'
@@ -289,5 +289,5 @@ export function formatTrafficSummary(summary: TrafficSummary, options: TrafficTe
     ...describeTrafficDataGaps(summary),
     ...findPartialTrafficCoverage([summary]).map(formatPartialTrafficCoverage),
   ]
-  return [table, ...(appendsEgress ? egressSection(summary) : []), notes.join('\n')].filter(Boolean).join('\n\n')
+  return [table, ...(appendsEgress ? egressSection(summary) : []), joinLines(notes)].filter(Boolean).join('\n\n')
 }

@@ -2,7 +2,7 @@
  * `hanse troubleshoot call`: diagnoses a call between two services hop by hop, and suggests a fix for the first broken
  * hop.
  */
-import { escapeControlCharacters } from '#base'
+import { joinLines } from '#base'
 import { CALL_DIAGNOSIS_RESOURCE, type CallDiagnosis } from '#client'
 import { encodeGoJson } from '#codec'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
@@ -55,7 +55,7 @@ function formatCallDiagnosis(found: CallDiagnosis): string {
   const rest = Hops.flatMap((hop) => (hop === first ? hopLines(hop).slice(0, 1) : hopLines(hop)))
   const basis = describeBasis(found)
   const foreign = foreignEntryLines(ForeignEntries)
-  return escapeControlCharacters([...head, '', ...rest, ...foreign, ...(basis ? ['', basis] : [])].join('\n'))
+  return joinLines([...head, '', ...rest, ...foreign, ...(basis ? ['', basis] : [])])
 }
 
 /** Formats a diagnosis for the terminal, or as JSON. */

@@ -1,7 +1,7 @@
 /**
  * `hanse troubleshoot proxy`: checks that an Envoy has the configuration needed to call an upstream.
  */
-import { escapeControlCharacters, systemClock } from '#base'
+import { joinLines, systemClock } from '#base'
 import type { Command, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { ENVOY_ADMIN_FLAGS, type EnvoyAdminState, queryEnvoyAdmin } from './envoy-admin.ts'
@@ -95,7 +95,7 @@ export const command: Command = {
         ? [`✓ ${text}`]
         : [`! ${text}${mayBeOver ? ' since it started' : ''}`, ...(remedy === undefined ? [] : [`  -> ${remedy}`])],
     )
-    context.print(escapeControlCharacters(['==> Validation', ...lines].join('\n')))
+    context.print(joinLines(['==> Validation', ...lines]))
     return found.every(({ isGood, mayBeOver }) => isGood || mayBeOver) ? 0 : 1
   },
 }

@@ -1,7 +1,7 @@
 /**
  * `hanse troubleshoot upstreams`: lists the upstream services in an Envoy's configuration.
  */
-import { escapeControlCharacters } from '#base'
+import { joinLines } from '#base'
 import type { Command } from '../command.ts'
 import { ENVOY_ADMIN_FLAGS, queryEnvoyAdmin } from './envoy-admin.ts'
 
@@ -21,7 +21,7 @@ list as -upstream-envoy-id. In transparent proxy mode, pass an IP address from t
       `==> Upstream IPs (transparent proxy only) (${caught.length})`,
       ...caught.map(({ ips, clusters }) => `${ips.join(' ')}  ${clusters.join(' ')}`),
     ]
-    context.print(escapeControlCharacters(lines.join('\n')))
+    context.print(joinLines(lines))
     return 0
   },
 }

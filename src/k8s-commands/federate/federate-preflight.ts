@@ -1,7 +1,7 @@
 /**
  * The checks that `hanse k8s install` and `federate` run on all clusters before they change anything.
  */
-import { type Clock, resolveNaming } from '#base'
+import { type Clock, continueLines, resolveNaming } from '#base'
 import {
   type ControllerSettings,
   decodeSecretValue,
@@ -34,7 +34,9 @@ import { planPlatformValues } from './federate-platform.ts'
 import { invitedSecondaryHelmValues, secondaryHelmValues } from './federation-values.ts'
 
 export const describeFinding = ({ what, text, hint }: Finding, { name }: ClusterTools): string =>
-  `${name}: ${what}: ${text}${hint === undefined ? '' : `\n  hint: ${hint}`}`
+  [`${name}: ${what}: ${text}`, ...(hint === undefined ? [] : [`  hint: ${hint}`])]
+    .map((field) => continueLines(field, '  '))
+    .join('\n')
 
 /** Counts the injected pods in a cluster. */
 async function injectedPodCount(tools: ClusterTools): Promise<number> {
