@@ -254,6 +254,33 @@ test('a read that the member credential answers in full has no note about the lo
   assert.deepEqual([stdout, stderr], ['q_api\n', ''])
 })
 
+test('a member replicates a signing key, which its read-only tokens get from neither datacenter', async () => {
+  const JWKS = btoa(JSON.stringify({ keys: [{ kty: 'oct', alg: 'HS256', k: 'YWFh'.repeat(11) }] }))
+  await put(dc1, 'config', { Kind: 'jwt-provider', Name: 'login', JSONWebKeySet: { Local: { JWKS } } })
+  await put(dc1, 'acl/policy', { Name: 'status', Rules: 'operator = "read"' })
+  const read = async (token: string, datacenter: string) =>
+    (await hanse(`config read -datacenter ${datacenter} -kind jwt-provider -name login`, dc2, token)).stdout
+  const SecretID = randomUUID()
+  await eventually('dc2 has the policy', () =>
+    put(dc2, 'acl/token', { SecretID, Local: true, Policies: [{ Name: 'status' }] }),
+  )
+  for (const datacenter of ['dc1', 'dc2']) {
+    await eventually(`${datacenter} has the key`, async () => (await read(TOKENS.local, datacenter)).includes(JWKS))
+    assert.match(await read(SecretID, datacenter), /"JWKS": ".{1,6}hidden/)
+  }
+})
+
+test("another datacenter's acknowledgements are available with a local token, but not without a token", async () => {
+  const SecretID = randomUUID()
+  await put(dc1, 'acl/token', { SecretID, Local: true, Policies: [{ Name: 'anonymous-read' }] })
+  const statusOf = async (token: string, dc: string) => {
+    const query = { dc, kind: 'service-intentions', name: 'billing', denied: '/web' }
+    return (await dc1.client.request('GET', '/v1/internal/proxies/acknowledgements', { token, query })).status
+  }
+  const statuses = [statusOf(SecretID, 'dc2'), statusOf('anonymous', 'dc2'), statusOf('anonymous', 'dc1')]
+  assert.deepEqual(await Promise.all(statuses), [200, 403, 403])
+})
+
 type Calls = readonly { readonly Source: string; readonly Destination: string }[]
 
 async function suggest(at: Datacenter, token: string, flags: string) {

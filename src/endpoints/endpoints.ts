@@ -546,6 +546,8 @@ export class RpcEndpoints implements Endpoints {
     { signal, remoteAddress, internal: own = false }: CallOptions,
   ): Promise<Buffer> {
     operation.checkSent?.(args, datacenter, this.#options.ports)
+    if (operation.needsTokenAtOrigin)
+      (await this.permissionsOf(tokenFromArgs(args), remoteAddress)).needMoreThanCatalog()
     this.#members.rejectEmbeddedSecrets(args, datacenter)
     const credential = this.#delegatingCredential(operation, args, datacenter)
     if (credential !== undefined) {

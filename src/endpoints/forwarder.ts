@@ -49,6 +49,7 @@ export interface ForwardableOperation<A> {
   readonly access: string
   readonly args: Struct<A>
   readonly route?: DatacenterFieldAccessors<A>
+  readonly needsTokenAtOrigin?: boolean
   authorize?(args: A, permissions: AclPermissions, facts: AuthorizationContext): void
   checkSent?(args: A, datacenter: string, ports: OperationDependencies): void
 }

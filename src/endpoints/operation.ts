@@ -88,6 +88,8 @@ export interface OperationBase<A extends OperationArgs, R> {
   callers?(args: A, here: Pick<ReadContext, 'datacenter' | 'primaryDatacenter'>): string | undefined
   /** Rejects forwarding to a datacenter whose servers would misinterpret the arguments. @throws HanseError */
   checkSent?(args: A, datacenter: string, ports: OperationDependencies): void
+  /** Whether a server refuses to forward the call for a token that is limited to the catalog. */
+  readonly needsTokenAtOrigin?: boolean
   /** Whether only the leader can serve the operation. Other servers forward it to the leader. */
   readonly onLeader?: boolean
   /** The reason why no permission is required, for an operation without `authorize` or `filter`. */

@@ -99,6 +99,7 @@ export const proxyAcknowledgements = defineCallOperation({
   reply: AcknowledgementsReply,
   scope: 'datacenter',
   authorize,
+  needsTokenAtOrigin: true,
   async run(context, args) {
     // The reply tells which calls intentions allow. Another datacenter's server sends no token for a client with a local one.
     if (!isOtherDatacenter(context.callerDatacenter, context.datacenter)) context.permissions.needMoreThanCatalog()
