@@ -1,3 +1,6 @@
+/**
+ * The changes that remove identity headers keep the connections that are open during an upgrade.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PLAINTEXT_STAT_PREFIX } from '../plaintext.ts'
