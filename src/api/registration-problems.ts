@@ -38,7 +38,9 @@ export function rejectInvalidProxies({ services, held }: RegistrationToAuthorize
   for (const service of services) {
     const problem = findIntroducedRegistrationProblem(service, held.services(service.ID)[0], datacenter)
     if (problem === undefined) continue
-    throw apiError('INVALID_DEFINITION', { text: `Invalid proxy "${service.ID}": ${problem}` })
+    throw apiError('INVALID_DEFINITION', {
+      text: `Invalid ${service.Kind ? 'proxy' : 'service'} "${service.ID}": ${problem}`,
+    })
   }
 }
 

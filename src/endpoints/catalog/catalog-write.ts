@@ -109,7 +109,7 @@ export function normalizeServiceRegistration(service: NodeService): NodeService 
  */
 export function rejectInvalidProxy(service: NodeService, before: NodeService | undefined, datacenter: string): void {
   const problem = findIntroducedRegistrationProblem(service, before, datacenter)
-  if (problem !== undefined) throw invalid(`Invalid proxy "${service.ID}": ${problem}`)
+  if (problem !== undefined) throw invalid(`Invalid ${service.Kind ? 'proxy' : 'service'} "${service.ID}": ${problem}`)
 }
 
 /**

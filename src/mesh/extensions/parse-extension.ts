@@ -79,8 +79,10 @@ export function findAmbiguousProxyTypes(extension: ConfiguredExtension): readonl
 export function findAmbiguousArguments(extension: ConfiguredExtension): readonly string[] {
   const { ListenerType, Listener } = decodeArguments(LuaArguments, extension).value
   const schema = schemaOf(extension.Name)
+  const { conflicts, fractions } = schema ? decodeArguments(schema, extension) : newDecodeProblems()
   return [
-    ...(schema ? decodeArguments(schema, extension).conflicts : []),
+    ...conflicts,
+    ...fractions,
     ...(ListenerType && Listener && ListenerType !== Listener ? ['ListenerType and Listener differ'] : []),
   ]
 }

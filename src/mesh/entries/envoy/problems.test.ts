@@ -155,6 +155,13 @@ test('findIntroducedRegistrationProblem() rejects values that Envoy would reject
     ],
     [upstreams({ LocalBindSocketPath: '/a', LocalBindSocketMode: 'rw' }), /LocalBindSocketMode must be an octal mode/],
     [upstreams({ Config: { passive_health_check: { max_ejection_percent: '200' } } }), /max_ejection_percent/],
+    [{ Config: { max_inbound_connections: '10k' } }, /max_inbound_connections must be a whole number/],
+    [{ Config: { max_request_headers_kb: 10_000 } }, /max_request_headers_kb must be from 0 to 8192/],
+    [upstreams({ Config: { passive_health_check: { interval: '10' } } }), /interval must be a duration/],
+    [
+      { EnvoyExtensions: [{ Name: 'builtin/http/localratelimit', Arguments: { MaxTokens: 1.5 } }] },
+      /1.5 is not a whole/,
+    ],
     [{ Config: { bind_address: 'not an address' } }, /^Proxy.Config.bind_address is neither/],
     [{ Expose: { Paths: [{ ListenerPort: 1 }, { ListenerPort: 1 }] } }, /ListenerPort 1 is used by another path/],
   ]
@@ -162,6 +169,8 @@ test('findIntroducedRegistrationProblem() rejects values that Envoy would reject
     assert.match(findIntroducedRegistrationProblem(proxy(config), proxy({}), 'dc1') ?? '', message)
     assert.equal(findIntroducedRegistrationProblem(proxy(config), proxy(config), 'dc1'), undefined)
   }
+  const service = { ...proxy({}), Kind: '', Port: 70_000 }
+  assert.match(findIntroducedRegistrationProblem(service, undefined, 'dc1') ?? '', /^Port must be from 0 to 65535/)
 })
 
 const lua = (more: object) => ({ Name: 'builtin/lua', Arguments: { Listener: 'inbound', Script: 'a', ...more } })

@@ -54,6 +54,12 @@ const PROXY_BOUNDS: Bounds = {
   localrequesttimeoutms: [NO_MINIMUM, MAX_ENVOY_DURATION_MS],
   localidletimeoutms: [NO_MINIMUM, MAX_ENVOY_DURATION_MS],
   maxinboundconnections: [-MAX_UINT32, MAX_UINT32],
+  maxrequestheaderskb: [0, 8_192],
+  // The limits of Linux.
+  envoytcpusertimeoutms: [0, 2 ** 31 - 1],
+  envoygatewayremotetcpkeepalivetime: [0, 32_767],
+  envoygatewayremotetcpkeepaliveinterval: [0, 32_767],
+  envoygatewayremotetcpkeepaliveprobes: [0, 127],
 }
 const UPSTREAM_BOUNDS: Bounds = { connecttimeoutms: [0, MAX_ENVOY_DURATION_MS] }
 const LIMIT_BOUNDS: Bounds = {
@@ -77,11 +83,10 @@ function* numberProblems(name: string, config: unknown, bounds: Bounds): Validat
   for (const [key, at, value] of members(name, config)) {
     const bound = Object.hasOwn(bounds, key) ? bounds[key] : undefined
     const number = ['string', 'number', 'bigint'].includes(typeof value) ? Number(value) : Number.NaN
-    // Proxies ignore non-numeric values.
-    if (bound === undefined || Number.isNaN(number)) continue
+    if (bound === undefined || value === null || value === undefined) continue
     yield* yieldFirstFieldProblem(
       at,
-      findIntegerRangeProblem(number, ...bound),
+      Number.isNaN(number) ? undefined : findIntegerRangeProblem(number, ...bound),
       Number.isInteger(number) ? undefined : 'must be a whole number',
     )
   }
@@ -128,6 +133,7 @@ export function* findPassiveHealthCheckProblems(name: string, check: unknown): V
   for (const [key, at, value] of members(name, check)) {
     if (key !== 'interval' && key !== 'baseejectiontime') continue
     const ns = typeof value === 'string' ? parseNanoseconds(value) : value
+    if (ns === undefined && value) yield `${at} must be a duration, such as "10s"`
     if ((typeof ns === 'number' || typeof ns === 'bigint') && ns > 0) {
       yield* yieldFirstFieldProblem(at, findDurationProblem(typeof ns === 'number' ? Math.ceil(ns) : ns))
     }
@@ -238,11 +244,11 @@ export function* findMeshEntryProblems({ TLS }: MeshConfigEntry): ValidationProb
 export type ProxyRegistration = Pick<NodeService, 'Kind' | 'Port' | 'Proxy'>
 
 /**
- * Finds values that Envoy would reject in a sidecar or gateway registration. Other kinds of service are not checked.
+ * Finds values that Envoy would reject in a sidecar or gateway registration. Of other services, only the port is checked.
  */
 export function* findRegistrationForEnvoyProblems(service: ProxyRegistration, datacenter: string): ValidationProblems {
-  if (service.Kind === '') return
   yield* yieldFirstFieldProblem('Port', findPortNumberProblem(service.Port, { optional: true }))
+  if (service.Kind === '') return
   const proxy = service.Proxy
   const check = new EntryValidationContext(datacenter)
   yield* proxyConfigProblems('Proxy.Config', proxy.Config)
