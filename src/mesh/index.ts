@@ -12,7 +12,15 @@ export {
   UNLISTED_SOURCE_PLACEHOLDER,
 } from './calls/caller-matrix.ts'
 export { type DialAttempt, pickWeighted, planDialAttempts, repeatedAddressesLast } from './calls/dial-plan.ts'
-export { MAX_HEADER_VALUES, type MatchableRequest, routeHeaderValues } from './calls/request-headers.ts'
+export { inAnyPathSpelling, rateLimitPathRegex } from './calls/path-spellings.ts'
+export {
+  dashedHeaderName,
+  hasOtherHeaderSpellings,
+  inAnyHeaderCase,
+  MAX_HEADER_VALUES,
+  type MatchableRequest,
+  routeHeaderValues,
+} from './calls/request-headers.ts'
 export {
   type NormalizedRequest,
   needsRequestNormalization,
@@ -21,7 +29,7 @@ export {
 } from './calls/request-normalization.ts'
 export { buildPathMatchers, MAX_PERCENT_DECODE_PASSES } from './calls/request-path.ts'
 export { applyChainRouter, KNOWN_RETRY_CONDITIONS, type RequestRoute, routeRequest } from './calls/route.ts'
-export { isFullRegexMatch, resolveTextMatch, type TextMatch } from './calls/text-match.ts'
+export { isFullRegexMatch, resolveTextMatch, type StringMatchCondition, type TextMatch } from './calls/text-match.ts'
 export { compileDiscoveryChain } from './chains/compile.ts'
 export { DEFAULT_CONNECT_TIMEOUT_NS, serviceProtocol } from './chains/context.ts'
 export { compileServiceChain, L7_KINDS } from './chains/port-chains.ts'

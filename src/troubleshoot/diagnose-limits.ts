@@ -10,6 +10,7 @@ import {
   isFullRegexMatch,
   isL7Protocol,
   type RateLimit,
+  rateLimitPathRegex,
   sidecarRateLimits,
   slowStartOf,
   type TokenRate,
@@ -25,8 +26,10 @@ function limitFor({ question }: CallFacts, defaults: EffectiveEntry | undefined,
   const entry = defaults?.Entry
   if (entry?.Kind !== 'service-defaults' || !entry.RateLimits) return undefined
   const [path = ''] = question.request.target.split('?')
-  return limitsOf(entry.RateLimits).find(({ PathExact, PathPrefix, PathRegex }) => {
-    if (PathRegex !== '') return isFullRegexMatch(PathRegex, path, false)
+  return limitsOf(entry.RateLimits).find((limit) => {
+    const { PathExact, PathPrefix } = limit
+    const regex = rateLimitPathRegex(limit) ?? limit.PathRegex
+    if (regex !== '') return isFullRegexMatch(regex, path, false)
     return PathExact === '' ? path.startsWith(PathPrefix) : path === PathExact
   })
 }

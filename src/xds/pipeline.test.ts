@@ -427,13 +427,14 @@ testBothForms('the first matching path sets the rate limit, and all other reques
       return [match, bucket]
     })
   }
+  const slow = { safe_regex: { regex: '(?i:(?:(?:(?:;[^/?]*)?(?:/|%2f|%5c))+)slow.*)' } }
   const bucket = (max_tokens: number, tokens_per_fill: number) => ({ max_tokens, tokens_per_fill, fill_interval: '1s' })
   assert.deepEqual(await limits({ RequestsPerSecond: 100, Routes: [one] }), [
-    [{ prefix: '/slow' }, bucket(9, 5)],
+    [slow, bucket(9, 5)],
     [{ prefix: '/' }, bucket(100, 100)],
   ])
   assert.deepEqual(await limits({ Routes: [one] }), [
-    [{ prefix: '/slow' }, bucket(9, 5)],
+    [slow, bucket(9, 5)],
     [{ prefix: '/' }, undefined],
   ])
 })

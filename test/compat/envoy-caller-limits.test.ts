@@ -92,6 +92,7 @@ async function limitsCallers(name: string, binary: string): Promise<void> {
   await assertAccepts(5, b)
   await assertAccepts(20, vip)
   await assertAccepts(2, { ...vip, path: '/report' })
+  await assertAccepts(2, { ...a, path: '//Report' })
 
   await limit(name, {
     ...burst(12),
@@ -159,6 +160,7 @@ async function limitsAddresses(age: string, binary: string): Promise<void> {
   await assertAccepts(5, from(2, { path: '/wide' }))
   // Another spelling of a path takes from the same bucket.
   await assertAccepts(2, from(6, { path: '/a/../%6cogin' }))
+  await assertAccepts(2, from(7, { path: '//Login;x/?again' }))
   const forwarded = (address: string) => ({ headers: { 'x-forwarded-for': address } })
   await assertAccepts(5, from(9, forwarded('192.0.2.1')))
   await assertAccepts(5, from(9, forwarded('192.0.2.2')))

@@ -193,7 +193,16 @@ test('a rule that requires a token responds with 401 or 403, and passes a good t
 })
 
 test('no other spelling of a protected path reaches an open rule', async () => {
-  for (const path of ['//admin', '/admin;x', '/admin%2Fusers', '/x/..%2Fadmin', '//admin/%', '//lost'])
+  for (const path of [
+    '//admin',
+    '/admin;x',
+    '/admin%2Fusers',
+    '/x/..%2Fadmin',
+    '//admin/%',
+    '//lost',
+    '/Admin/users',
+    '//ADMIN',
+  ])
     assert.equal(await statusOf(path), 403, path)
   for (const path of ['/x/../admin', '/%61dmin', '/admin/a%2Fb']) assert.equal(await statusOf(path), 401, path)
   for (const path of ['/a%2Fb', '//administrator', '/x;y?to=//admin']) assert.equal(await statusOf(path), 200, path)

@@ -49,7 +49,7 @@ const RULE_PATHS = [
   '/%c3%bc',
   '/admin;',
 ]
-const PATH_PATTERNS = ['/admin.*', '/[^/]+', '/public/[a-z]*', '.*/admin', '/(a|public)/.*']
+const PATH_PATTERNS = ['/admin.*', '/[^/]+', '/public/[a-z]*', '.*/admin', '/(a|public)/.*', '^/admin$']
 const METHODS = ['GET', 'POST', 'DELETE']
 const VALUES = ['admin', 'admin', 'user', 'Admin', 'admin-2', '', 'user, admin', 'user,admin', 'José']
 /** Header values are sent as bytes: UTF-8, and one that is malformed. */
@@ -138,7 +138,7 @@ async function compareIntentions(world: ParityWorld, cases: Cases, statuses: num
   for (const source of sources) {
     const [as, agent] = [world.leaf(source.Name), new TlsAgent({ keepAlive: true })]
     for (let count = 0; count < 15; count++) {
-      const sent = cases.request(['x-role', 'x-team'])
+      const sent = cases.request(['x-role', 'x-team', ...(cases.oneIn(3) ? ['x_role'] : [])])
       const [builtIn, ...envoys] = await Promise.all(
         [world.builtIn, world.envoy, world.oldEnvoy, world.gateway].map(async (to) => ({
           name: to.name,

@@ -49,6 +49,9 @@ const DISGUISES = [
   '/public/..;/admin/keys',
   '/admin;x=1/keys',
   '/admin/keys;x',
+  '/Admin/KEYS',
+  '/admin/keys/',
+  '//%41dmin/keys//',
 ]
 
 test('authorizeRequest() applies path rules regardless of how the path is encoded', () => {
@@ -58,6 +61,44 @@ test('authorizeRequest() applies path rules regardless of how the path is encode
   const allBut = proxyConfig([{ Action: 'deny', HTTP: { PathExact: '/admin/keys' } }], { allow: true })
   assert.ok(asks(allBut, '/admin/keysmith'))
   for (const target of ['/admin/keys', ...DISGUISES]) assert.equal(asks(allBut, target), false, target)
+})
+
+test('a deny matches a path in any case, with or without a final slash, and an allow only as it is written', () => {
+  const cases: readonly (readonly [object, string, string])[] = [
+    [{ PathPrefix: '/admin' }, '/Admin/users /ADMINS', '/adm /'],
+    [{ PathPrefix: '/admin/' }, '/admin /Admin/x', '/admins'],
+    [{ PathExact: '/getKey/' }, '/getkey /GETKEY/', '/getKey/x'],
+    [{ PathPrefix: '//' }, '', '/ /a'],
+    [{ PathRegex: '^/export$|^/keys/[^/$]+$' }, '/Export /export/ /KEYS/a/', '/keys /keys/a/b'],
+    [{ PathRegex: '/users/\\d+/.*' }, '/users/1 /Users/1/x', '/users /users/'],
+    [{ PathRegex: '\\Q/a.b$' }, '/A.b$/', '/a.b'],
+    [{ PathRegex: '.*//.*|(.*)/' }, '', '/a /a/b'],
+    [{ PathRegex: '(?-i).*[A-Z].*' }, '', '/a'],
+  ]
+  for (const [HTTP, respelled, others] of cases) {
+    const [deny, allow] = [
+      proxyConfig([{ Action: 'deny', HTTP }], { allow: true }),
+      proxyConfig([{ Action: 'allow', HTTP }]),
+    ]
+    const about = (target: string) => `${target} under ${JSON.stringify(HTTP)}`
+    for (const target of respelled.match(/\S+/g) ?? [])
+      assert.deepEqual([asks(deny, target), asks(allow, target)], [false, false], about(target))
+    for (const target of others.split(' ')) assert.ok(asks(deny, target), about(target))
+  }
+  assert.equal(asks(proxyConfig([{ Action: 'deny', HTTP: { PathRegex: '/[^a-z]+' } }], { allow: true }), '/A'), false)
+})
+
+test('a deny matches a header name with underscores for dashes, and a host in any case', () => {
+  const permitting = (Action: string, header: object) =>
+    proxyConfig([{ Action, HTTP: { Header: [{ Name: 'X-User-Role', ...header }] } }], { allow: Action === 'deny' })
+  const passes = (Action: string, header: object, headers: Record<string, string[]>) =>
+    asks(permitting(Action, header), '/', 'GET', headers)
+  assert.equal(passes('deny', { Exact: 'admin' }, { 'x_user-role': ['user, admin'] }), false)
+  assert.equal(passes('deny', { Exact: 'admin' }, { x_user_role: ['user'] }), true)
+  assert.equal(passes('deny', { Present: true }, { x_user_role: [''] }), false)
+  assert.equal(passes('allow', { Exact: 'user' }, { x_user_role: ['user'] }), false)
+  assert.equal(passes('allow', { Exact: 'user' }, { 'x-user-role': ['user'], x_user_role: ['admin'] }), false)
+  assert.equal(passes('deny', { Name: 'Host', Exact: 'admin.test' }, { host: ['Admin.Test'] }), false)
 })
 
 test('authorizeRequest() denies malformed request targets even if all paths are allowed', () => {

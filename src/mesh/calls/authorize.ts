@@ -13,7 +13,14 @@ import type { HttpPermission, IntentionPermission } from '#codec'
 import { pickHighestPrecedenceRule } from '../intentions/view.ts'
 import { inCurrentTrustDomain, isL7Protocol, parseServiceSpiffeId } from '../names.ts'
 import type { IntentionRule, PublicListener, SidecarConfig } from '../proxy-config/types.ts'
-import { headerValues, type MatchableRequest, matchesAllHeaderForms, matchesAnyHeaderForm } from './request-headers.ts'
+import {
+  headerValues,
+  inAnyHeaderCase,
+  type MatchableRequest,
+  matchesAllHeaderForms,
+  matchesAnyHeaderForm,
+  respelledHeaderValues,
+} from './request-headers.ts'
 import { buildPathMatchers, computePathInterpretations, type PathInterpretations } from './request-path.ts'
 import { isPresenceOnly, matchesStringCondition, type StringMatchCondition } from './text-match.ts'
 
@@ -95,7 +102,7 @@ function permissionMatches(permission: IntentionPermission, request: MatchableRe
   return (
     (methods.length === 0 || methods.map(spelled).includes(spelled(request.method))) &&
     pathMatches(HTTP, paths, grants) &&
-    (HTTP.Header ?? []).every((header) => headerMatches(header, headerValues(request, header.Name), grants))
+    (HTTP.Header ?? []).every((header) => headerMatches(header, request, grants))
   )
 }
 
@@ -107,8 +114,8 @@ function pathMatches(http: HttpPermission, paths: Paths, grants: boolean): boole
   const conditions = buildPathMatchers(http, grants)
   if (!conditions) return true
   const { literal, exact, generous, deniesDecoded, deniesDots } = conditions
-  const match = (condition: StringMatchCondition, texts: readonly string[]) =>
-    texts.map((text) => matchesStringCondition(condition, text, !grants))
+  const match = (alternatives: readonly StringMatchCondition[], texts: readonly string[]) =>
+    texts.map((text) => alternatives.some((condition) => matchesStringCondition(condition, text, !grants)))
   const results = [
     ...match(exact, paths.exact),
     ...match(generous, deniesDecoded ? [...paths.generous, ...paths.exact] : paths.generous),
@@ -124,12 +131,17 @@ type HeaderPermission = NonNullable<HttpPermission['Header']>[number]
  * Whether a header satisfies a permission's condition. A missing header matches an inverted condition, so that omitting
  * the header does not bypass a "deny unless" rule.
  */
-function headerMatches(condition: HeaderPermission, values: readonly string[] | undefined, grants: boolean): boolean {
-  const { Invert } = condition
-  if (!values || isPresenceOnly(condition)) return (values !== undefined) !== Invert
-  const found =
-    grants === Invert
-      ? matchesAnyHeaderForm(values, (value) => matchesStringCondition(condition, value, true))
-      : matchesAllHeaderForms(values, (value) => matchesStringCondition(condition, value, false))
+function headerMatches(condition: HeaderPermission, request: MatchableRequest, grants: boolean): boolean {
+  const { Name, Invert } = condition
+  const [values, respelled] = [headerValues(request, Name), respelledHeaderValues(request, Name)]
+  const denies = grants === Invert
+  if (isPresenceOnly(condition)) return (values !== undefined || (denies && respelled.length > 0)) !== Invert
+  const tested = denies ? inAnyHeaderCase(condition) : condition
+  const matches = (value: string) => matchesStringCondition(tested, value, denies)
+  const found = denies
+    ? [...(values ? [values] : []), ...respelled.map((each) => [each])].some((each) =>
+        matchesAnyHeaderForm(each, matches),
+      )
+    : values !== undefined && respelled.length === 0 && matchesAllHeaderForms(values, matches)
   return found !== Invert
 }

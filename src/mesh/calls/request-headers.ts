@@ -28,6 +28,23 @@ export function headerValues(
   return key === ':method' ? [method] : key === ':path' ? [target] : headers.get(key)
 }
 
+/** Returns the name under which CGI and WSGI applications see a header: they cannot distinguish `_` from `-`. */
+export const dashedHeaderName = (name: string): string => name.toLowerCase().replaceAll('_', '-')
+
+/** Whether a header's name has other spellings that an application may read as the same. */
+export const hasOtherHeaderSpellings = (name: string): boolean => /[-_]/.test(name)
+
+/** Returns the values of the headers whose names differ from `name` only in dashes and underscores. */
+export function respelledHeaderValues({ headers }: MatchableRequest, name: string): readonly string[] {
+  if (!hasOtherHeaderSpellings(name)) return []
+  const [own, dashed] = [name.toLowerCase(), dashedHeaderName(name)]
+  return [...headers].flatMap(([other, values]) => (other !== own && dashedHeaderName(other) === dashed ? values : []))
+}
+
+/** Returns a header condition as it applies where a match denies. Host names are case-insensitive. */
+export const inAnyHeaderCase = <T extends { readonly Name: string; readonly IgnoreCase: boolean }>(condition: T): T =>
+  /^(?:host|:authority)$/i.test(condition.Name) ? { ...condition, IgnoreCase: true } : condition
+
 /**
  * Whether every value of a repeated header matches, both individually and joined with commas. All forms are checked,
  * because the application may read any of them.

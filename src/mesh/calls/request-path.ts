@@ -10,6 +10,7 @@
  */
 import { ObjectIdentityMemo } from '#base'
 import type { HttpPermission } from '#codec'
+import { inAnyPathSpelling } from './path-spellings.ts'
 import type { StringMatchCondition } from './text-match.ts'
 
 /** Maximum number of times that a lenient server is assumed to percent-decode a path. */
@@ -63,15 +64,18 @@ export function computePathInterpretations(target: string): PathInterpretations 
   return { literal: [...new Set([...forwarded, ...unescaped])], exact: [...exact], generous: [...generous] }
 }
 
-/** A permission's path condition, in one form for each interpretation of the request path (see PathInterpretations). */
-export interface PathMatchers {
+/**
+ * A permission's path condition, in one form for each interpretation of the request path (see PathInterpretations). Each
+ * form is a list of alternatives.
+ */
+export interface PathMatchers<Condition = readonly StringMatchCondition[]> {
   /**
    * The condition for the path as the application receives it. Used for deny permissions, and when normalization is
    * disabled.
    */
-  readonly literal: StringMatchCondition
-  readonly exact: StringMatchCondition
-  readonly generous: StringMatchCondition
+  readonly literal: Condition
+  readonly exact: Condition
+  readonly generous: Condition
   /**
    * Whether the `generous` (leniently decoded) condition is also matched against the `exact` (RFC 3986) form of the
    * request path. For example, a permission that denies `/a%40b` must also deny `/a@b`, and that path has only an
@@ -94,13 +98,22 @@ const cached = new ObjectIdentityMemo<readonly (PathMatchers | undefined)[]>()
  * @param grants - whether a match allows the request
  */
 export function buildPathMatchers(http: HttpPermission, grants: boolean): PathMatchers | undefined {
-  return cached.get([http], () => [conditionsOf(http, false), conditionsOf(http, true)])[Number(grants)]
+  return cached.get([http], () => [matchersOf(http, false), matchersOf(http, true)])[Number(grants)]
 }
 
-function conditionsOf(http: HttpPermission, grants: boolean): PathMatchers | undefined {
-  const { PathExact, PathPrefix, PathRegex: Regex } = http
+function matchersOf(http: HttpPermission, grants: boolean): PathMatchers | undefined {
+  const spellings = (condition: StringMatchCondition) => (grants ? [condition] : inAnyPathSpelling(condition))
+  if (http.PathExact === '' && http.PathPrefix === '') {
+    if (http.PathRegex === '') return undefined
+    const regexes = spellings({ Regex: http.PathRegex })
+    return { literal: regexes, exact: regexes, generous: regexes }
+  }
+  const { literal, exact, generous, ...flags } = conditionsOf(http, grants)
+  return { literal: spellings(literal), exact: spellings(exact), generous: spellings(generous), ...flags }
+}
+
+function conditionsOf({ PathExact, PathPrefix }: HttpPermission, grants: boolean): PathMatchers<StringMatchCondition> {
   const path = PathExact || PathPrefix
-  if (path === '') return Regex === '' ? undefined : { literal: { Regex }, exact: { Regex }, generous: { Regex } }
   const condition = (reading: (path: string) => string): StringMatchCondition =>
     PathExact === '' ? { Prefix: prefixReading(path, reading) } : { Exact: reading(path) }
   const literal = PathExact === '' ? { Prefix: path } : { Exact: path }

@@ -4,10 +4,26 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { RateLimits } from '#codec'
+import { rateLimitPathRegex } from '../calls/path-spellings.ts'
+import { isFullRegexMatch } from '../calls/text-match.ts'
 import { gatewayRateLimits, rateLimitProblems, sidecarRateLimits, withoutKeyedRateLimits } from './rate-limits.ts'
 
 const limitsOf = (InstanceLevel: object) => RateLimits.fromJson({ InstanceLevel }, '', { unknownKeys: 'refuse' })
 const rate = { RequestsPerSecond: 5 }
+
+test("a route's limit counts every ordinary spelling of its path", () => {
+  const cases: readonly (readonly [object, string, string])[] = [
+    [{ PathExact: '/a/login' }, '/a/login //a//Login/ /a;x/login;y /a%2Flogin', '/a/logins /a/login/x'],
+    [{ PathPrefix: '/a.b' }, '/a.bc //A.B/c', '/axb'],
+    [{ PathPrefix: '/a/' }, '/a /A//b', '/ab'],
+    [{ PathRegex: '^/users/[0-9]+$' }, '/users/1 //Users//1/', '/users /users/1/x'],
+  ]
+  for (const [route, counted, others] of cases) {
+    const regex = sidecarRateLimits(limitsOf({ Routes: [{ ...route, ...rate }] })).map(rateLimitPathRegex)[0] ?? ''
+    const matching = `${counted} ${others}`.split(' ').filter((path) => isFullRegexMatch(regex, path, false))
+    assert.equal(matching.join(' '), counted)
+  }
+})
 
 test('rateLimitProblems() rejects the limits that Envoy could not apply', () => {
   const problems = (limits: object) => [...rateLimitProblems(limitsOf(limits))].join('\n')

@@ -6,6 +6,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { HttpPermission, IntentionPermission, type JwtRequirement } from '#codec'
+import { inAnyPathSpelling } from '../calls/path-spellings.ts'
 
 type Jwt = JwtRequirement | null
 
@@ -58,7 +59,17 @@ function covers(first: IntentionPermission, second: IntentionPermission): boolea
 function mayOverlap(first: IntentionPermission, second: IntentionPermission): boolean {
   const [a, b] = [matcherOf(first), matcherOf(second)]
   if (a.Methods?.length && b.Methods?.length && !a.Methods.some((each) => b.Methods?.includes(each))) return false
-  return Boolean(a.PathRegex || b.PathRegex) || coversPath(a, b) || coversPath(b, a)
+  if (a.PathRegex || b.PathRegex) return true
+  const [pathsOfA, pathsOfB] = [spellingsOf(first), spellingsOf(second)]
+  return pathsOfA.some((one) => pathsOfB.some((other) => coversPath(one, other) || coversPath(other, one)))
+}
+
+/** Returns the paths that a permission matches, in lower case, because a deny matches every case. */
+function spellingsOf(permission: IntentionPermission): readonly HttpPermission[] {
+  const http = matcherOf(permission)
+  const own = { Exact: http.PathExact.toLowerCase(), Prefix: http.PathPrefix.toLowerCase() }
+  const all = canDeny(permission) ? inAnyPathSpelling(own) : [own]
+  return all.map(({ Exact = '', Prefix = '' }) => ({ ...http, PathExact: Exact, PathPrefix: Prefix }))
 }
 
 /** The comparison takes cubic time. */

@@ -143,6 +143,12 @@ function canonicalize(value: unknown): unknown {
     // Has no effect on an aggregate cluster.
     if (key === 'outlier_detection' && 'cluster_type' in value) continue
     if (key === 'google_re2' || HANSE_ONLY_FIELDS.has(key)) continue
+    // Consul's denies match a path only in the case in which it is written.
+    if (key === 'url_path') {
+      const { ignore_case: _, ...path } = each.path
+      result[key] = canonicalize({ path })
+      continue
+    }
     // Hanse uses Envoy's default DNS refresh rate, and falls back to IPv6 if there is no IPv4 address.
     if (key === 'dns_refresh_rate') continue
     // Consul gives up on a connection after one address fails.

@@ -542,7 +542,7 @@ Listener public_listener:10.1.0.2:20000:
     on_no_match.action: {name: local_app_api_8080_http, typed_config: {value: local_app_api_8080_http, "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000: absent
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_api_8080_http:
-  xds: {version: 5b0a8ac591ca, bytes: c60e935f4d68}
+  xds: {version: 6f1168538ae8, bytes: fa28fdd144c6}
   virtual_hosts:
   - name: public_listener
     domains: ["*"]
@@ -657,9 +657,9 @@ RouteConfiguration public_listener:10.1.0.2:20000#local_app_api_8080_http:
           policies.consul-intentions-layer7-0:
             permissions:
             - or_rules.rules:
-              - {url_path.path.prefix: /admin}
-              - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: exact}], value.string_match.prefix: /admin}
-              - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: generous}], value.string_match.prefix: /admin}
+              - {url_path.path: {prefix: /admin, ignore_case: true}}
+              - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: exact}], value.string_match: {prefix: /admin, ignore_case: true}}
+              - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: generous}], value.string_match: {prefix: /admin, ignore_case: true}}
             - {sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: invalid}], value.present_match: true}}
             principals: [{authenticated.principal_name.safe_regex.regex: "^spiffe://ID.consul/ns/default/dc/[^/]+/svc/(?i:web)$"}]
         "@type": RBACPerRoute

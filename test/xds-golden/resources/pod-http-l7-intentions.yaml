@@ -59,7 +59,7 @@ Listener lanes:http:local_app_shop_api_8080_http:
       on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: 73f292448e6f, bytes: 334296b2425b}
+  xds: {version: acbd60a967f0, bytes: 90f16754718b}
   same: request_headers_to_remove
   virtual_hosts:
   - name: public_listener
@@ -169,6 +169,30 @@ RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
             -- Envoy lets a request continue when its script fails.
             if not pcall(read, handle) then set(handle, "invalid", true) end
           end
+
+          local RESPELLED, NONE = { ["x-team"] = { "x-team" } }, {}
+
+          local function read_respelled(handle)
+            local found = {}
+            for name, sent in pairs(handle:headers()) do
+              for _, own in ipairs(RESPELLED[(name:gsub("_", "-"))] or NONE) do
+                if own ~= name then
+                  local some, value = found[own] or {}, well_formed(sent)
+                  found[own], some[#some + 1] = some, value
+                  for element in value:gmatch("[^, \t][^,]*") do some[#some + 1] = element:match("^.*[^ \t]") end
+                end
+              end
+            end
+            for own, some in pairs(found) do
+              set(handle, "respelled:" .. own, { some = some })
+            end
+          end
+
+          local read_own = read
+          read = function(handle)
+            read_own(handle)
+            read_respelled(handle)
+          end
         "@type": LuaPerRoute
       envoy.filters.http.rbac:
         rbac.rules.policies:
@@ -186,20 +210,26 @@ RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
                       - or_rules.rules:
                         - not_rule.sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: generous}], value.present_match: true}
                         - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: generous}], value.string_match.prefix: /items}
-                  - or_rules.rules:
-                    - and_rules.rules:
-                      - not_rule.sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: header:x-team}, {key: some}], value.present_match: true}
-                      - {header: {name: x-team, string_match.exact: a}}
-                    - and_rules.rules:
-                      - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: header:x-team}, {key: every0}], value.string_match.exact: a}
-                      - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: header:x-team}, {key: every1}], value.string_match.exact: a}
-                      - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: header:x-team}, {key: every2}], value.string_match.exact: a}
-                      - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: header:x-team}, {key: every3}], value.string_match.exact: a}
+                  - and_rules.rules:
+                    - or_rules.rules:
+                      - and_rules.rules:
+                        - not_rule.sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: header:x-team}, {key: some}], value.present_match: true}
+                        - {header: {name: x-team, string_match.exact: a}}
+                      - and_rules.rules:
+                        - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: header:x-team}, {key: every0}], value.string_match.exact: a}
+                        - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: header:x-team}, {key: every1}], value.string_match.exact: a}
+                        - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: header:x-team}, {key: every2}], value.string_match.exact: a}
+                        - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: header:x-team}, {key: every3}], value.string_match.exact: a}
+                    - not_rule.sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: respelled:x-team}, {key: some}], value.present_match: true}
                   - {header: {name: :method, string_match.safe_regex.regex: GET}}
                 - not_rule.or_rules.rules:
-                  - {url_path.path.exact: /items/all}
-                  - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: exact}], value.string_match.exact: /items/all}
-                  - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: generous}], value.string_match.exact: /items/all}
+                  - or_rules.rules: [{url_path.path: {exact: /items/all, ignore_case: true}}, {url_path.path: {exact: /items/all/, ignore_case: true}}]
+                  - or_rules.rules:
+                    - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: exact}], value.string_match: {exact: /items/all, ignore_case: true}}
+                    - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: exact}], value.string_match: {exact: /items/all/, ignore_case: true}}
+                  - or_rules.rules:
+                    - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: generous}], value.string_match: {exact: /items/all, ignore_case: true}}
+                    - sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: generous}], value.string_match: {exact: /items/all/, ignore_case: true}}
               - not_rule.sourced_metadata.metadata_matcher: {filter: hanse.request_readings, path: [{key: invalid}], value.present_match: true}
             principals: [{authenticated.principal_name.safe_regex.regex: "^spiffe://ID.consul/ns/default/dc/[^/]+/svc/(?i:shop_jobs)$"}]
           consul-intentions-layer4:

@@ -7,7 +7,16 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { HttpPermission } from '#codec'
-import { buildPathMatchers, resolveMethodMatch, resolveTextMatch, resolveValueMatch, type ValueMatch } from '#mesh'
+import {
+  buildPathMatchers,
+  hasOtherHeaderSpellings,
+  inAnyHeaderCase,
+  resolveMethodMatch,
+  resolveTextMatch,
+  resolveValueMatch,
+  type StringMatchCondition,
+  type ValueMatch,
+} from '#mesh'
 import type { Message } from '../../messages.ts'
 import { toHeaderMatcher, toStringMatcher } from '../routes/matches.ts'
 import { INTENTION_LUA_FILTER_NAME, REQUEST_METADATA_KEYS } from './request-reader.ts'
@@ -42,22 +51,32 @@ export function toRbacPermission(http: HttpPermission | null, grants: boolean, i
   if (http === null) return { any: true }
   const rules = [
     ...pathRules(http, grants, isNormalized),
-    ...(http.Header ?? []).map((condition) => headerRule(resolveValueMatch(condition), grants)),
+    ...(http.Header ?? []).map((condition) =>
+      headerRule(resolveValueMatch(grants === condition.Invert ? inAnyHeaderCase(condition) : condition), grants),
+    ),
     ...(http.Methods?.length ? [{ header: toHeaderMatcher(resolveMethodMatch(http.Methods, !grants)) }] : []),
   ]
   return rules.length === 0 ? { any: true } : allOfPermissions(rules)
 }
 
+/** Returns Envoy's matchers for the alternatives of a path condition. */
+export const toPathMatchers = (alternatives: readonly StringMatchCondition[]) =>
+  alternatives.map(resolveTextMatch).map((text) => (text ? toStringMatcher(text) : {}))
+
+const oneOf = (rules: readonly RbacPermission[]): RbacPermission => (rules.length === 1 ? rules[0]! : anyRule(rules))
+const isSentAs = (alternatives: readonly StringMatchCondition[]) =>
+  oneOf(toPathMatchers(alternatives).map((path) => ({ url_path: { path } })))
+const readsAs = (key: string, alternatives: readonly StringMatchCondition[]) =>
+  oneOf(toPathMatchers(alternatives).map((string_match) => reading([key], { string_match })))
+
 function pathRules(http: HttpPermission, grants: boolean, isNormalized: boolean): RbacPermission[] {
   const conditions = buildPathMatchers(http, grants)
   if (!conditions) return []
-  const [literal = {}, exact = {}, generous = {}] = [conditions.literal, conditions.exact, conditions.generous]
-    .map(resolveTextMatch)
-    .map((text) => text && toStringMatcher(text))
-  const plain = allOfPermissions([not(has(REQUEST_METADATA_KEYS.exact)), { url_path: { path: exact } }])
-  const exactly = reading([REQUEST_METADATA_KEYS.exact], { string_match: exact })
-  const generously = reading([REQUEST_METADATA_KEYS.generous], { string_match: generous })
-  const literally = { url_path: { path: literal } }
+  const { literal, exact, generous } = conditions
+  const plain = allOfPermissions([not(has(REQUEST_METADATA_KEYS.exact)), isSentAs(exact)])
+  const exactly = readsAs(REQUEST_METADATA_KEYS.exact, exact)
+  const generously = readsAs(REQUEST_METADATA_KEYS.generous, generous)
+  const literally = isSentAs(literal)
   if (grants) {
     const rule = anyRule([
       plain,
@@ -67,8 +86,8 @@ function pathRules(http: HttpPermission, grants: boolean, isNormalized: boolean)
   }
   const decoded = conditions.deniesDecoded
     ? [
-        allOfPermissions([not(has(REQUEST_METADATA_KEYS.exact)), { url_path: { path: generous } }]),
-        reading([REQUEST_METADATA_KEYS.exact], { string_match: generous }),
+        allOfPermissions([not(has(REQUEST_METADATA_KEYS.exact)), isSentAs(generous)]),
+        readsAs(REQUEST_METADATA_KEYS.exact, generous),
       ]
     : []
   return [anyRule([literally, ...(isDeepStrictEqual(literal, exact) ? [] : [plain]), exactly, generously, ...decoded])]
@@ -80,16 +99,22 @@ function pathRules(http: HttpPermission, grants: boolean, isNormalized: boolean)
  */
 function headerRule(condition: ValueMatch, grants: boolean): RbacPermission {
   const string_match = condition.text && toStringMatcher(condition.text)
-  if (!string_match) return { header: toHeaderMatcher(condition) }
+  const denies = grants === condition.invert
+  const respelled = hasOtherHeaderSpellings(condition.name) ? [REQUEST_METADATA_KEYS.respelled(condition.name)] : []
+  const own = { header: toHeaderMatcher({ ...condition, invert: false }) }
+  const inverted = (rule: RbacPermission) => (condition.invert ? not(rule) : rule)
+  if (!string_match) {
+    if (!denies || respelled.length === 0) return { header: toHeaderMatcher(condition) }
+    return inverted(anyRule([own, ...respelled.map((key) => has(key, REQUEST_METADATA_KEYS.some))]))
+  }
   const key = REQUEST_METADATA_KEYS.header(condition.name)
-  const plain = allOfPermissions([
-    not(has(key, REQUEST_METADATA_KEYS.some)),
-    { header: toHeaderMatcher({ ...condition, invert: false }) },
-  ])
-  const ambiguous =
-    grants === condition.invert
-      ? reading([key, REQUEST_METADATA_KEYS.some], { list_match: { one_of: { string_match } } })
-      : allOfPermissions(REQUEST_METADATA_KEYS.every.map((field) => reading([key, field], { string_match })))
-  const matches = anyRule([plain, ambiguous])
-  return condition.invert ? not(matches) : matches
+  const plain = allOfPermissions([not(has(key, REQUEST_METADATA_KEYS.some)), own])
+  if (denies) {
+    const some = (each: string) =>
+      reading([each, REQUEST_METADATA_KEYS.some], { list_match: { one_of: { string_match } } })
+    return inverted(anyRule([plain, ...[key, ...respelled].map(some)]))
+  }
+  const every = allOfPermissions(REQUEST_METADATA_KEYS.every.map((field) => reading([key, field], { string_match })))
+  const isAlone = respelled.map((each) => not(has(each, REQUEST_METADATA_KEYS.some)))
+  return inverted(allOfPermissions([anyRule([plain, every]), ...isAlone]))
 }

@@ -6,7 +6,13 @@
  * own normalization settings would change what the application receives. This filter does not modify the request, and
  * writes no metadata for an unambiguous request. It mirrors mesh/calls/request-path.ts and request-headers.ts.
  */
-import { type IntentionRule, MAX_HEADER_VALUES, MAX_PERCENT_DECODE_PASSES } from '#mesh'
+import {
+  dashedHeaderName,
+  hasOtherHeaderSpellings,
+  type IntentionRule,
+  MAX_HEADER_VALUES,
+  MAX_PERCENT_DECODE_PASSES,
+} from '#mesh'
 import { packAny } from '../../messages.ts'
 import type { HttpFilter } from '../kinds.ts'
 
@@ -29,6 +35,8 @@ export const REQUEST_METADATA_KEYS = {
    * metadata value has the fields `some` and `every0`, `every1` and so on.
    */
   header: (name: string) => `header:${name.toLowerCase()}`,
+  /** The metadata key for the headers whose names differ only in dashes and underscores. Its value has only `some`. */
+  respelled: (name: string) => `respelled:${name.toLowerCase()}`,
   /** The field that lists all interpretations of a header's value. */
   some: 'some',
   /**
@@ -59,7 +67,8 @@ export function intentionLuaFilter(rules: readonly IntentionRule[]): HttpFilter 
   const headers = [...names]
     .sort()
     .map((name) => `[${quoted(REQUEST_METADATA_KEYS.header(name))}] = ${quoted(name === 'host' ? ':authority' : name)}`)
-  const inline_string = `local HEADERS = { ${headers.join(', ')} }\n${SCRIPT}`
+  const respellable = conditions.map(({ Name }) => Name.toLowerCase()).filter(hasOtherHeaderSpellings)
+  const inline_string = `local HEADERS = { ${headers.join(', ')} }\n${SCRIPT}${respelledHeadersScript(respellable)}`
   return { name: INTENTION_LUA_FILTER_NAME, typed_config: packAny(type, { default_source_code: { inline_string } }) }
 }
 
@@ -155,6 +164,39 @@ function envoy_on_request(handle)
   if not pcall(read, handle) then set(handle, "${REQUEST_METADATA_KEYS.invalid}", true) end
 end
 `
+
+/** Returns the continuation of SCRIPT that reads these headers under their other names. It visits every header. */
+function respelledHeadersScript(names: readonly string[]): string {
+  if (names.length === 0) return ''
+  const table = [...Map.groupBy([...new Set(names)].sort(), dashedHeaderName)].map(
+    ([dashed, own]) => `[${quoted(dashed)}] = { ${own.map(quoted).join(', ')} }`,
+  )
+  return String.raw`
+local RESPELLED, NONE = { ${table.join(', ')} }, {}
+
+local function read_respelled(handle)
+  local found = {}
+  for name, sent in pairs(handle:headers()) do
+    for _, own in ipairs(RESPELLED[(name:gsub("_", "-"))] or NONE) do
+      if own ~= name then
+        local some, value = found[own] or {}, well_formed(sent)
+        found[own], some[#some + 1] = some, value
+        for element in value:gmatch("[^, \t][^,]*") do some[#some + 1] = element:match("^.*[^ \t]") end
+      end
+    end
+  end
+  for own, some in pairs(found) do
+    set(handle, "${REQUEST_METADATA_KEYS.respelled('')}" .. own, { ${REQUEST_METADATA_KEYS.some} = some })
+  end
+end
+
+local read_own = read
+read = function(handle)
+  read_own(handle)
+  read_respelled(handle)
+end
+`
+}
 
 /** The script for a filter that reads only the path. */
 export const PATH_READER_SCRIPT = `local HEADERS = {}\n${SCRIPT}`

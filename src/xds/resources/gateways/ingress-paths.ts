@@ -1,8 +1,10 @@
 /**
- * Denies other spellings of a gateway's protected paths. Envoy would give `//admin` or `/admin;x` to the rule for `/`,
- * although many applications read them as `/admin`.
+ * Denies other spellings of a gateway's protected paths. Envoy would give `//admin`, `/admin;x` or `/Admin` to the rule
+ * for `/`, although many applications read them as `/admin`.
  */
+import { inAnyPathSpelling } from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
+import { toPathMatchers } from '../authorization/request-conditions.ts'
 import {
   INTENTION_LUA_FILTER_NAME,
   PATH_READER_SCRIPT,
@@ -49,6 +51,15 @@ const distinctPaths = (routes: readonly Route[]) => [
   ...new Map(routes.map(pathsOf).map((paths) => [JSON.stringify(paths), paths])).values(),
 ]
 
+const inAnySpelling = (paths: readonly StringMatcher[]): readonly StringMatcher[] =>
+  paths.flatMap(({ exact: Exact, prefix: Prefix, safe_regex }) =>
+    toPathMatchers(inAnyPathSpelling({ Exact, Prefix, Regex: safe_regex?.regex })),
+  )
+
+/** Returns the same text for routes whose paths differ only in case or a final slash. */
+const spellingKey = (paths: readonly StringMatcher[]): string =>
+  JSON.stringify(paths.map((each) => (each.exact ? { exact: each.exact.replace(/\/$/, '') } : each))).toLowerCase()
+
 /** Matches the requests that leave an open prefix for a protected path, as `/public/..%2Fadmin` does. */
 function leavingOpenPrefixes(open: readonly Route[], guarded: readonly (readonly StringMatcher[])[]): Permission[] {
   // No reading would match a prefix that is itself ambiguous.
@@ -61,7 +72,7 @@ function leavingOpenPrefixes(open: readonly Route[], guarded: readonly (readonly
     )
   if (leaving.length === 0 || guarded.length === 0) return []
   const guardsAll = guarded.some(({ length }) => length === 0)
-  return [guardsAll ? anyOf(leaving) : allOf(anyOf(leaving), readsAs(READINGS, guarded.flat()))]
+  return [guardsAll ? anyOf(leaving) : allOf(anyOf(leaving), readsAs(READINGS, inAnySpelling(guarded.flat())))]
 }
 
 /** Returns the fields of a virtual host with these protected routes, and these routes that forward without a check. */
@@ -71,10 +82,16 @@ export function protectedPathFields(
 ): Pick<Route, 'typed_per_filter_config'> {
   const { invalid } = REQUEST_METADATA_KEYS
   const guarded = distinctPaths(routes)
+  // A spelling that has a rule of its own gets that rule.
+  const listed = Map.groupBy(distinctPaths([...routes, ...open]), spellingKey)
   const respelled = [
     ...guarded
       .filter(({ length }) => length > 0)
-      .map((paths) => allOf(readsAs(READINGS, paths), { not_rule: isSentAs(paths) })),
+      .map((paths) => {
+        const spellings = inAnySpelling(paths)
+        const isListed = isSentAs(listed.get(spellingKey(paths))?.flat() ?? paths)
+        return allOf(anyOf([isSentAs(spellings), readsAs(READINGS, spellings)]), { not_rule: isListed })
+      }),
     ...leavingOpenPrefixes(open, guarded),
   ]
   if (respelled.length === 0) return {}

@@ -2,7 +2,7 @@
  * Local rate limits for the requests to one instance: in total, for each caller, and at a gateway for each client
  * address. Excess requests get status 429. The limits are in the route tables, so that an edit changes no listener.
  */
-import { isKeyedRateLimit, type RateLimit, type TokenRate } from '#mesh'
+import { isKeyedRateLimit, type RateLimit, rateLimitPathRegex, type TokenRate } from '#mesh'
 import { type AnyMessage, packAny } from '../../messages.ts'
 import { typedStruct } from '../authorization/issuer-rbac.ts'
 import type { HttpFilter, Route, RouteConfiguration } from '../kinds.ts'
@@ -80,7 +80,10 @@ function limitedRoutes(route: Route, limits: readonly RateLimit[]): readonly Rou
 }
 
 /** Returns the route match for a per-path limit, or undefined for the instance-wide limit. */
-function matchOf({ PathExact, PathPrefix, PathRegex }: RateLimit): Route['match'] | undefined {
+function matchOf(limit: RateLimit): Route['match'] | undefined {
+  const { PathExact, PathPrefix, PathRegex } = limit
+  const regex = rateLimitPathRegex(limit)
+  if (regex !== undefined) return { safe_regex: { regex } }
   if (PathExact !== '') return { path: PathExact }
   if (PathPrefix !== '') return { prefix: PathPrefix }
   return PathRegex === '' ? undefined : { safe_regex: { regex: PathRegex } }
@@ -168,19 +171,37 @@ export const limitsCallers = ({ route_config }: AnyMessage & HttpConnectionManag
     routes.some((route) => route.typed_per_filter_config?.[RATE_LIMIT_FILTER_NAME]?.['type_url']),
   )
 
+/**
+ * Returns the action that selects a limit if its path is the first that matches. Envoy's CEL takes only tiny regexes.
+ *
+ * @param paths - the regex of each limit; undefined for the limit of all other requests
+ */
+function firstPathAction(paths: readonly (string | undefined)[], index: number): object {
+  const pathIs = (regex: string) => ({
+    name: ':path',
+    string_match: { safe_regex: { regex: `(?:${regex})(?:\\?\\C*)?` } },
+  })
+  const headers = [
+    ...(paths[index] ? [pathIs(paths[index])] : []),
+    ...(index > 0 ? [{ ...pathIs(paths.slice(0, index).join('|')), invert_match: true }] : []),
+  ]
+  const rule = { descriptor_key: RULE, descriptor_value: String(index) }
+  return headers.length === 0 ? { generic_key: rule } : { header_value_match: { ...rule, headers } }
+}
+
 /** Adds a gateway's limits to a route table. All hosts and routes of the table share the buckets. */
 export function withGatewayRateLimits(routes: RouteConfiguration, limits: readonly RateLimit[]): RouteConfiguration {
   if (limits.length === 0) return routes
-  const conditions = limits.flatMap(({ PathExact, PathPrefix }) => {
-    if (PathExact !== '') return `request.url_path == ${JSON.stringify(PathExact)}`
-    return PathPrefix === '' ? [] : `request.url_path.startsWith(${JSON.stringify(PathPrefix)})`
+  const paths = limits.map(rateLimitPathRegex)
+  const actions = limits.flatMap((limit, index) => {
+    const rule = firstPathAction(paths, index)
+    return [...(limit.PerAddress ? [[rule, { remote_address: {} }]] : []), ...(limit.PerSecond > 0 ? [[rule]] : [])]
   })
-  const rule = celAction(RULE, firstTrue(conditions))
   // Envoy tries the slower bucket first, so an address's rejected requests do not use up the total.
   const descriptors = limits.flatMap((limit, index) => [
     ...(limit.PerAddress ? [descriptor(index, limit.PerAddress, 'remote_address')] : []),
     ...(limit.PerSecond > 0 ? [descriptor(index, limit)] : []),
   ])
-  const config = keyedLimits(UNLIMITED, [[rule, { remote_address: {} }], [rule]], descriptors)
+  const config = keyedLimits(UNLIMITED, actions, descriptors)
   return { ...routes, typed_per_filter_config: { ...routes.typed_per_filter_config, [RATE_LIMIT_FILTER_NAME]: config } }
 }
