@@ -232,6 +232,13 @@ export const kubernetesError = errorTable({
     hint: () =>
       'set server.backup.recipients. Backups in a bucket need no download: pass s3://BUCKET/PREFIX to "hanse k8s restore"',
   },
+  NO_CURRENT_BACKUP: {
+    status: 404,
+    message: ({ name }: { name: string; series: string | undefined }) =>
+      `Found no backup of the last change of keys or settings: "${name}" may need an earlier private key`,
+    hint: ({ series }: { name: string; series: string | undefined }) =>
+      `see "hanse k8s status", or take that backup with -prefix ${series}`,
+  },
   SEVERAL_BACKUP_SERIES: {
     status: 400,
     message: ({ names }: { names: readonly string[] }) => `Found backups of several data stores: ${names.join(', ')}`,

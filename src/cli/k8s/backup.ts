@@ -11,7 +11,7 @@ export const command: Command = {
   name: 'k8s backup',
   usage: 'FILE',
   help: `Copies the newest scheduled backup from the servers' volumes to FILE. The backup stays encrypted.
-After a change of keys or settings, waits up to three minutes for a backup that has it, and otherwise warns. With -prefix, it does not wait.`,
+After a change of keys or settings, waits up to three minutes for a backup that has it, and otherwise fails. With -prefix, it does not wait.`,
   args: [1, 1],
   flags: {
     ...KUBERNETES_CLUSTER_FLAGS,

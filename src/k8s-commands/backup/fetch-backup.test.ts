@@ -82,8 +82,8 @@ test('an older backup does not end the wait when the newest becomes unreachable'
   assert.deepEqual(await fetched(t, steps), ['second', 'Waiting'])
 })
 
-test('an outdated backup is downloaded with a warning if no other follows, and at once with a prefix', async (t) => {
+test('an outdated backup is downloaded only with a prefix', async (t) => {
   const outdated = { ...CURRENT, ...changeAt('08:16:10') }
-  assert.deepEqual(await fetched(t, [outdated]), ['first', 'Waiting', 'Warning:'])
+  await assert.rejects(fetched(t, [outdated]), { code: 'NO_CURRENT_BACKUP' })
   assert.deepEqual(await fetched(t, [outdated], 'dc1-1a2b3c4d'), ['first'])
 })

@@ -33,7 +33,7 @@ const wallMsOf = (stamp: string) => Date.parse(stamp.replace(/(....)(..)(..T..)(
 /**
  * Returns the backup's file name and content. Without a prefix, first waits for the backup of a recent change, because
  * an earlier one may be for another key, or restore revoked ones.
- * @throws NO_BACKUP, SEVERAL_BACKUP_SERIES, SERVERS_EXTERNAL, RELEASE_UNKNOWN, TOOL_*
+ * @throws NO_BACKUP, NO_CURRENT_BACKUP, SEVERAL_BACKUP_SERIES, SERVERS_EXTERNAL, RELEASE_UNKNOWN, TOOL_*
  */
 export async function fetchNewestBackup(
   { release, prefix = '' }: { readonly release: string | undefined; readonly prefix: string | undefined },
@@ -59,8 +59,7 @@ export async function fetchNewestBackup(
       // A server records a change only some seconds after the kubelet has mounted it.
       newest = next.stamp > outdatedStamp ? next : { ...next, isOutdated: true }
     }
-    if (newest.isOutdated)
-      warn(`Warning: ${newest.name} predates ${change}, so it may need an earlier private key. See "hanse k8s status"`)
+    if (newest.isOutdated) throw kubernetesError('NO_CURRENT_BACKUP', { name: newest.name, series: newest.series })
   }
   const { pod, path, name } = newest
   const chunks: Buffer[] = []
