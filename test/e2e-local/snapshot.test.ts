@@ -93,7 +93,7 @@ test('snapshot restore rolls a datacenter back, wakes blocking queries, and does
   assert.notEqual(next.SerialNumber, before.SerialNumber)
   const replaced = join(bed.root, 'dc1', 'data', 'replaced.snap')
   assert.equal(statSync(replaced).mode & 0o777, 0o600)
-  await hanse(dc1, 'snapshot', 'restore', replaced)
+  await hanse(dc1, 'snapshot', 'restore', '-rollback-tokens', replaced)
   assert.deepEqual([await dc1.get('k'), await dc1.get('new')], ['after', 'x'], 'the restore is undone')
   await dc1.put('k', 'written after')
   await readEachOther([dc1, dc2])

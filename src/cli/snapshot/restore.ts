@@ -31,9 +31,11 @@ export const command: Command = {
   usage: 'FILE',
   help: [
     "Rolls a datacenter's data back to a snapshot file. Membership, evictions, promotions, CAs and the credentials between",
-    'datacenters keep their newer live values, which the command lists. A new, empty datacenter gets everything from the',
-    'snapshot. The restore is atomic: if the file is invalid, nothing changes. The snapshot must come from a datacenter',
-    'with the same name.',
+    'datacenters keep their newer live values, which the command lists. In the store that the snapshot came from, deleted',
+    'tokens stay deleted, newer privileged ones stay valid, and no token or login regains a permission. A new, empty',
+    'datacenter gets everything from the snapshot. The restore is atomic: if the file is invalid, nothing changes. The',
+    'snapshot must come from a datacenter with the same name. The server first saves the replaced state as replaced.snap',
+    'in its data directory.',
     '',
     'A snapshot from Consul is imported: its data, ACLs and CA replace the live ones, and the command lists what it skipped.',
   ].join('\n'),
@@ -41,6 +43,10 @@ export const command: Command = {
   flags: {
     ...API_FLAGS,
     'dry-run': { kind: 'bool', help: 'Show what the restore would change and keep, and change nothing' },
+    'rollback-tokens': {
+      kind: 'bool',
+      help: 'Roll back tokens, auth methods and their permissions too. Deleted tokens are valid again',
+    },
     'rollback-trust': {
       kind: 'bool',
       help: 'Roll back membership, CAs and credentials too. This can stop all calls between datacenters',
@@ -54,7 +60,9 @@ export const command: Command = {
     return withAgentApi(context, async (agent) => {
       const [path = ''] = context.args
       await verifyHanseOrConsulSnapshotFile(path)
-      const chosen = ['dry-run', 'rollback-trust', 'drop-peerings'].filter((flag) => context.flags.bool(flag))
+      const chosen = ['dry-run', 'rollback-tokens', 'rollback-trust', 'drop-peerings'].filter((flag) =>
+        context.flags.bool(flag),
+      )
       const query = Object.fromEntries(chosen.map((flag) => [flag, true]))
       const upload = { query, body: createReadStream(path), timeoutMs: TIMEOUT_MS }
       // Consul would ignore the parameters on its route, and carry out a dry run for real.
