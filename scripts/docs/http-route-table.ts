@@ -331,7 +331,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'acl:write',
     ],
     'PUT /v1/snapshot/restore': [
-      'Restores a snapshot, and returns what it kept. `?dry-run` changes nothing, and `?rollback-trust` keeps nothing.',
+      'Restores a snapshot, and returns what it kept. Takes `?dry-run`, `?rollback-tokens` and `?rollback-trust`.',
       'acl:write',
     ],
     'GET /v1/operator/keyring': ['Lists the gossip encryption keys.', 'keyring:read'],
