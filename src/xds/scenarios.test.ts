@@ -24,6 +24,7 @@ import { readScenario, replay, SCENARIOS, type Scenario } from './testing/scenar
  * - Hanse's default log format omits a request's query.
  * - Consul appends to the XFCC header that a caller wrote.
  * - Hanse rediscovers the gateways of other datacenters after they move.
+ * - Consul lets calls pass an unavailable authorization service, unless its extension has `Required`.
  */
 function expected(scenario: Scenario, kind: BaseResourceKind): readonly object[] {
   const recorded =
@@ -54,6 +55,8 @@ function expected(scenario: Scenario, kind: BaseResourceKind): readonly object[]
     return JSON.parse(JSON.stringify(resources).replace('"api.example.com:8080"', '$&,"api.example.com:*"'))
   }
   if (scenario.name === 'access-logs-default') return withoutLoggedQueries(resources)
+  if (scenario.name === 'extension-ext-authz-http')
+    return JSON.parse(JSON.stringify(resources), (key, value) => (key === 'failure_mode_allow' ? undefined : value))
   if (scenario.name === 'inbound-l7-permissions') return withoutEarlierAllow(resources)
   if (scenario.name === 'inbound-expose-checks') return withGrpcCheck(resources, kind)
   if (scenario.name !== 'api-gateway-two-hosts' || kind !== 'routes') return resources
