@@ -23,9 +23,7 @@ export {
 } from './calls/request-headers.ts'
 export {
   type NormalizedRequest,
-  needsRequestNormalization,
   normalizeRequest,
-  XFCC_HEADER,
 } from './calls/request-normalization.ts'
 export { buildPathMatchers, MAX_PERCENT_DECODE_PASSES } from './calls/request-path.ts'
 export { applyChainRouter, KNOWN_RETRY_CONDITIONS, type RequestRoute, routeRequest } from './calls/route.ts'

@@ -25,11 +25,6 @@ export interface NormalizedRequest {
   readonly response?: 'reject' | 'redirect'
 }
 
-export { XFCC_HEADER }
-/** Whether the settings can modify or reject a request. */
-export const needsRequestNormalization = ({ Normalization }: InboundHttpSettings): boolean =>
-  changesPaths(Normalization) || UNDERSCORE_ACTIONS.has(Normalization.HeadersWithUnderscoresAction)
-
 const changesPaths = ({ MergeSlashes, PathWithEscapedSlashesAction }: InboundHttpSettings['Normalization']): boolean =>
   MergeSlashes || SLASH_ACTIONS.has(PathWithEscapedSlashesAction)
 
