@@ -165,21 +165,23 @@ test('callers leave out a cluster with another main port or protocol, but not on
   assert.deepEqual([reached(a, IP), a.Unsupported], ['10.1.0.2,10.2.0.2', []])
 })
 
-test("a host name leads to one pod, that of the caller's cluster if it has one", async (context) => {
+test('a host name leads to one pod, and never leaves a cluster that has the Service', async (context) => {
   const headless = { ClusterIPs: [], DialedDirectly: true }
-  const { a, b, state } = await mesh(
+  const { a, b, state, configOf } = await mesh(
     context,
     ...API_PODS,
+    pod('c', 'web-0', '10.3.0.1'),
     pod('b', 'api-1', '10.2.0.3'),
     service('a', 'api', { ...headless, Hosts: ['api-0'] }),
     service('b', 'api', { ...headless, Hosts: ['api-0', 'api-1'] }),
   )
+  const withoutService = await configOf('c')
   const byHost = (host: string) => {
     const { Address = '' } = state.read((tx) => tx.virtualAddresses.get(`api?host=${host}`)).value ?? {}
-    return [reached(a, Address), reached(b, Address)]
+    return [a, b, withoutService].map((config) => reached(config, Address))
   }
-  assert.deepEqual(byHost('api-0'), ['10.1.0.2', '10.2.0.2'])
-  assert.deepEqual(byHost('api-1'), ['10.2.0.3', '10.2.0.3'])
+  assert.deepEqual(byHost('api-0'), ['10.1.0.2', '10.2.0.2', '10.1.0.2'])
+  assert.deepEqual(byHost('api-1'), ['', '10.2.0.3', '10.2.0.3'])
 })
 
 test('a Service without pods has the main port that the pods of the other cluster chose', async (context) => {

@@ -16,6 +16,7 @@ import {
   slowStartOf,
 } from '#mesh'
 import type { ReadTx } from '#state'
+import { withOwnHostNames } from './host-names.ts'
 import { withoutPortConflicts } from './port-conflicts.ts'
 import { RetainedSubsets, type Subsets } from './retained-subsets.ts'
 import { filterInstancesBySubset } from './subset-instances.ts'
@@ -35,6 +36,8 @@ interface Inputs {
   /** The name as the first instance spells it. */
   readonly service: string
   readonly instances: readonly CheckServiceNode[]
+  /** The instances with the host names that other datacenters can call. */
+  readonly hosts: readonly CheckServiceNode[]
   readonly resolver: ServiceResolver | undefined
 }
 
@@ -158,7 +161,7 @@ export class GatewayServicesWatch implements WatchHandle {
     countRecomputation(dependencies.metrics, 'gateway_service')
     const entry = this.#entries.get(name) ?? this.#add(name)
     const links = this.#links.get(name) ?? NO_LINKS
-    const { service, instances, resolver } = entry.inputs.get([links], (tx) => this.#read(tx, name, links))
+    const { service, instances, hosts, resolver } = entry.inputs.get([links], (tx) => this.#read(tx, name, links))
     const subsets = entry.subsets.get(resolver, (subset) => this.#exists(foldCase(`${subset}.${name}`)))
     const of = {
       datacenter: here.datacenter,
@@ -166,7 +169,7 @@ export class GatewayServicesWatch implements WatchHandle {
       service,
       slowStart: slowStartOf(resolver?.LoadBalancer),
     }
-    const targets = instances.length > 0 ? withSubsets(of, instances, subsets, resolver?.DefaultSubset) : []
+    const targets = instances.length > 0 ? withSubsets(of, instances, hosts, subsets, resolver?.DefaultSubset) : []
     if (entry.position !== positionOf(instances[0])) this.#targets = undefined
     entry.position = positionOf(instances[0])
     entry.targets = targets.map((target, at) => reuseIfEqual(entry.targets[at], target))
@@ -190,9 +193,11 @@ export class GatewayServicesWatch implements WatchHandle {
       ({ service, instance: { Node, Service } }) =>
         service !== '' && allows.nodeRead(Node?.Node ?? '') && allows.serviceRead(Service?.Service ?? ''),
     )
+    const usable = visible.map(({ instance }) => instance)
     return {
       service: visible[0]?.service ?? name,
-      instances: visible.map(({ instance }) => instance),
+      instances: usable,
+      hosts: withOwnHostNames(tx, name, '', usable),
       resolver: configEntrySourceForReads(tx).get('service-resolver', name),
     }
   }
@@ -210,6 +215,7 @@ export class GatewayServicesWatch implements WatchHandle {
 function withSubsets(
   of: Pick<MeshGatewayServiceInputs, 'datacenter' | 'trustDomain' | 'service' | 'slowStart'>,
   instances: readonly CheckServiceNode[],
+  hosts: readonly CheckServiceNode[],
   all: Subsets,
   defaultSubset = '',
 ): readonly MeshGatewayServiceTarget[] {
@@ -220,7 +226,7 @@ function withSubsets(
     instances: definition ? filterInstancesBySubset(instances, definition.Filter) : instances,
   }))
   const everything = { ...of, subset: '', host: '', onlyPassing: false, instances }
-  const pods = [...Map.groupBy(instances, podHostName)]
+  const pods = [...Map.groupBy(hosts, podHostName)]
     .filter(([host]) => host !== '')
     .map(([host, own]) => ({ ...everything, host, instances: own }))
   const ports = [...new Set(instances.flatMap(({ Service }) => namedPorts(Service).map(({ Name }) => Name)))].sort()

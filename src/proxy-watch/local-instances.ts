@@ -7,6 +7,7 @@ import { errorMessageOf } from '#base'
 import type { CheckServiceNode, DiscoveryTarget } from '#codec'
 import { applyFilterExpression, checkServiceNodeFilterFields, listMeshCapableInstances } from '#endpoints'
 import type { ReadTx } from '#state'
+import { withOwnHostNames } from './host-names.ts'
 import { withoutPortConflicts } from './port-conflicts.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import type { StateWatch, WatchHandle } from './watches.ts'
@@ -54,7 +55,8 @@ export class LocalInstancesWatch implements WatchHandle {
       allows.nodeRead(Node?.Node ?? '') && allows.serviceRead(Service?.Service ?? '')
     const visible = readsEverything ? all : all.filter(isVisible)
     try {
-      return applyFilterExpression(visible, Subset.Filter, checkServiceNodeFilterFields)
+      const selected = applyFilterExpression(visible, Subset.Filter, checkServiceNodeFilterFields)
+      return withOwnHostNames(tx, service, this.#cluster, selected)
     } catch (error) {
       dependencies.log.debug('failed to filter the instances of a subset', { service, error: errorMessageOf(error) })
       return this.#last
