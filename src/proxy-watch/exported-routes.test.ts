@@ -3,13 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { configEntryFromJson, NodeService, Peering, ServiceResolver } from '#codec'
+import { configEntryFromJson, NodeService, Peering, ServiceResolver, ServiceSplit, ServiceSplitter } from '#codec'
 import { normalizeAndHashEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { NODE, proxyWatcherFor, registerSidecar, watchOptions } from './testing/watcher-fixture.ts'
 
-test("a mesh gateway routes only a peer's exports, by their resolvers", async (t) => {
+test("a mesh gateway routes only a peer's exports, by their resolvers, and not to a subset without weight", async (t) => {
   const datacenters = await federation(['dc1'])
   const dc1 = datacenters.of('dc1')
   const { proxies } = proxyWatcherFor(dc1)
@@ -20,7 +20,8 @@ test("a mesh gateway routes only a peer's exports, by their resolvers", async (t
   await registerSidecar(dc1, 'web', { port: 1, meta: { version: '1' } })
   await registerSidecar(dc1, 'db', { port: 2 })
   await registerSidecar(dc1, 'shop_cart', { port: 3 })
-  const Services = ['web', 'old', 'far', 'shop_*'].map((Name) => ({
+  await registerSidecar(dc1, 'api', { port: 4, meta: { version: '2' } })
+  const Services = ['api', 'web', 'old', 'far', 'shop_*'].map((Name) => ({
     Name,
     Consumers: [{ Peer: 'acme' }, { Peer: 'pending' }],
   }))
@@ -37,6 +38,10 @@ test("a mesh gateway routes only a peer's exports, by their resolvers", async (t
     tx.putConfigEntry(
       ServiceResolver.of({ Name: 'web', DefaultSubset: 'v2', Subsets: { v1: subset(1), v2: subset(2) } }),
     )
+    tx.putConfigEntry(ServiceResolver.of({ Name: 'api', Subsets: { v1: subset(1), v2: subset(2) } }))
+    tx.putConfigEntry(
+      ServiceSplitter.of({ Name: 'api', Splits: [ServiceSplit.of({ Weight: 100, ServiceSubset: 'v1' })] }),
+    )
     tx.putConfigEntry(redirect('old', { Service: 'web', ServiceSubset: 'v1' }))
     tx.putConfigEntry(redirect('far', { Service: 'db', Datacenter: 'dc2' }))
     tx.putConfigEntry(redirect('shop_old', { Service: 'shop_cart' }))
@@ -51,6 +56,7 @@ test("a mesh gateway routes only a peer's exports, by their resolvers", async (t
       Endpoints.map(({ Port }) => Port),
     ]),
     [
+      ['api.default.default.acme.external.one.consul', []],
       ['old.default.default.acme.external.one.consul', [1]],
       ['shop_cart.default.default.acme.external.one.consul', [3]],
       ['web.default.default.acme.external.one.consul', []],

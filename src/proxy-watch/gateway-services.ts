@@ -13,6 +13,7 @@ import {
   type MeshGatewayServiceTarget,
   namedPorts,
   podHostName,
+  resolverForUnsplitCalls,
   slowStartOf,
 } from '#mesh'
 import type { ReadTx } from '#state'
@@ -198,7 +199,7 @@ export class GatewayServicesWatch implements WatchHandle {
       service: visible[0]?.service ?? name,
       instances: usable,
       hosts: withOwnHostNames(tx, name, '', usable),
-      resolver: configEntrySourceForReads(tx).get('service-resolver', name),
+      resolver: resolverForUnsplitCalls(configEntrySourceForReads(tx), name),
     }
   }
 

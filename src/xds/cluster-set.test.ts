@@ -188,3 +188,22 @@ test('with session affinity, callers prefer the local datacenter and spread over
   )
   assert.deepEqual([...new Set(orders)].sort(), ['dc1,dc2,dc3', 'dc1,dc3,dc2'])
 })
+
+test("an import leaves out the own cluster's subset without weight, and other clusters choose for themselves", async (t) => {
+  const Subsets = { stable: { Filter: 'Service.Port == 1' }, canary: { Filter: 'Service.Port == 20000' } }
+  const endpointsWith = async (stable: number) => {
+    const Splits = [
+      { ServiceSubset: 'stable', Weight: stable },
+      { ServiceSubset: 'canary', Weight: 100 - stable },
+    ]
+    const routing = [
+      { Kind: 'service-resolver', Name: Service, Subsets },
+      { Kind: 'service-splitter', Name: Service, Splits },
+    ]
+    const { cluster, upstream } = await importing(t, { dc1: 'http', dc2: 'http' }, { entries: [ALLOW, ...routing] })
+    const remote = Object.values(upstream?.Upstream.Chain.Targets ?? {}).find((each) => each?.Datacenter === 'dc2')
+    assert.equal(remote?.ServiceSubset, '')
+    return cluster?.Targets.flatMap(({ Endpoints }) => Endpoints.map(({ Port }) => Port))
+  }
+  assert.deepEqual([await endpointsWith(100), await endpointsWith(90)], [[], [20_000]])
+})

@@ -16,7 +16,13 @@ import {
   RoutableInstancesRequest,
   type WatchedTarget,
 } from '#codec'
-import { acceptsInstanceSni, instanceKey, instancesToEndpoints, sidecarServesNamedPort } from '#mesh'
+import {
+  acceptsInstanceSni,
+  instanceKey,
+  instancesToEndpoints,
+  resolverForUnsplitCalls,
+  sidecarServesNamedPort,
+} from '#mesh'
 import type { ReadTx, Watch } from '#state'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
@@ -112,7 +118,7 @@ function withinLimit({ metrics, limitedLog }: Context, service: string, instance
 
 /** Selects the same instances as a mesh gateway does for the target's SNI. Returns null if callers cannot choose. */
 function endpointsOf(tx: ReadTx, { Service, Subset, Port }: WatchedTarget) {
-  const resolver = configEntrySourceForReads(tx).get('service-resolver', Service)
+  const resolver = resolverForUnsplitCalls(configEntrySourceForReads(tx), Service)
   const name = Subset || (Port === '' && resolver?.DefaultSubset) || ''
   const subsets = resolver?.Subsets ?? {}
   const subset = Object.hasOwn(subsets, name) ? subsets[name] : undefined

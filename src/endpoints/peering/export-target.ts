@@ -3,7 +3,14 @@
  */
 import { foldCase, intentionNamespace } from '#base'
 import type { CheckServiceNode, DiscoveryTarget } from '#codec'
-import { type ConfigEntrySource, compileDiscoveryChain, instancesToEndpoints, L7_KINDS, meshError } from '#mesh'
+import {
+  type ConfigEntrySource,
+  compileDiscoveryChain,
+  instancesToEndpoints,
+  L7_KINDS,
+  meshError,
+  resolverForUnsplitCalls,
+} from '#mesh'
 import type { ReadTx } from '#state'
 import { linkedGatewayInstances } from '../catalog/gateway-links.ts'
 import { compileWithFallback } from '../config/chain-fallback.ts'
@@ -32,7 +39,11 @@ export function readExportTarget(
 ): ExportTarget | undefined {
   const request = { service, datacenter: tx.datacenter, trustDomain }
   const compile = (source: ConfigEntrySource) => {
-    const get: ConfigEntrySource['get'] = (kind, name) => (L7_KINDS.has(kind) ? undefined : source.get(kind, name))
+    const get: ConfigEntrySource['get'] = (kind, name) => {
+      // The cast is safe: the kind is service-resolver.
+      if (kind === 'service-resolver') return resolverForUnsplitCalls(source, name) as never
+      return L7_KINDS.has(kind) ? undefined : source.get(kind, name)
+    }
     return compileDiscoveryChain({ ...source, get }, request)
   }
   try {
