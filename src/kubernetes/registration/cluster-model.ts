@@ -24,7 +24,7 @@ import { type PodRegistrationPlan, planPodRegistration, shouldRegisterPod } from
 import { endpointAddressKeys, endpointSliceServiceKey, hasSelector, ServiceIndex } from './service-index.ts'
 import { EMPTY_SERVICE_RECORD_PLAN, planServiceRecords, type ServiceRecordPlan } from './service-records.ts'
 import { SetMap } from './set-map.ts'
-import { withStablePorts } from './stable-ports.ts'
+import { mainTargetOf, type PortTarget, withStablePorts } from './stable-ports.ts'
 import {
   type EndpointSlice,
   type MeshPod,
@@ -76,6 +76,8 @@ export class DesiredCatalogModel {
   readonly #shared = new Set<string>()
   readonly #noLongerShared = new Set<string>()
   readonly #outcomes = new Map<string, ServiceRecordPlan>()
+  /** The targets of the Services' main ports, which their records lack. */
+  readonly #mainTargets = new Map<string, PortTarget>()
   readonly #servicesByName = new SetMap<string>()
   /** ServiceAccounts by namespace and name. Includes deleted ServiceAccounts that running pods still use. */
   readonly #accounts = new Map<string, Map<string, KubeObject>>()
@@ -240,8 +242,11 @@ export class DesiredCatalogModel {
   update(servers: ServerState): ChangedPodsAndServices {
     for (const key of this.#staleServices) {
       const service = this.services.get(key)
-      const ordered = service && withStablePorts(service, servers.recordsOf(key))
+      const ordered = service && withStablePorts(service, servers.recordsOf(key), this.#mainTargets.get(key))
       if (ordered !== service) this.onService(ordered, service)
+      const mainTarget = ordered && mainTargetOf(ordered)
+      if (mainTarget) this.#mainTargets.set(key, mainTarget)
+      else if (!ordered) this.#mainTargets.delete(key)
     }
     this.#findAffectedPods(servers.rights !== this.#rights)
     this.#rights = servers.rights

@@ -65,6 +65,28 @@ test('calls to a removed main port reach no other port until the Service has a n
   assert.deepEqual(cluster.sidecarTexts('a/api-2'), ['a_api:9090 grpc-api*/grpc=9090'])
 })
 
+test('the main port keeps its calls while it is renamed, renumbered, or replaced by a port with its target', () => {
+  const web = { ...HTTP, name: 'web', port: 81 }
+  for (const edits of [
+    [[GRPC, { ...HTTP, name: 'web' }]],
+    [[GRPC, { ...HTTP, port: 81 }]],
+    [[GRPC, web]],
+    [[{ name: 'admin', port: 99 }, web]],
+    [
+      [HTTP, GRPC, web],
+      [GRPC, web],
+    ],
+    [[GRPC], [GRPC, HTTP]],
+    [[GRPC], [GRPC, web]],
+  ]) {
+    const cluster = newCluster()
+    cluster.put(testService('a/api', [HTTP, GRPC]), testPod('a/api-1')).sync()
+    for (const ports of edits) cluster.put(testService('a/api', ports)).sync()
+    assert.match(cluster.sidecarTexts('a/api-1').join(), /^a_api:8080 /, JSON.stringify(edits))
+    assert.match(cluster.records('a/api').join(), /^a_api 10.2.0.1 8[01]>\*/, JSON.stringify(edits))
+  }
+})
+
 test('sidecars keep their name for a renamed port until another port takes it', () => {
   const cluster = newCluster()
   cluster.put(testService('a/api', [HTTP, GRPC]), testPod('a/api-1')).sync()

@@ -24,6 +24,17 @@ function currentPortOf(service: TrimmedKubeService, known: KubernetesServicePort
 /** No container port can have this name. */
 const NO_TARGET = '(removed)'
 
+export type PortTarget = NonNullable<ServicePortSpec['targetPort']>
+
+const targetOf = ({ targetPort, port }: ServicePortSpec): PortTarget => targetPort || port
+
+/** Returns the main port's target in a result of withStablePorts(), unless that port was removed. */
+export const mainTargetOf = (service: TrimmedKubeService): PortTarget | undefined =>
+  tcpPortsOf(service)
+    .slice(0, 1)
+    .map(targetOf)
+    .find((each) => each !== NO_TARGET)
+
 /**
  * Returns a stand-in for a removed main port, which leads nowhere. Otherwise its callers would reach the next port, such as
  * an admin port. A new first port replaces the main port, and a headless Service offers every port of its pods anyway.
@@ -41,14 +52,24 @@ function removedMainPortOf(
 /**
  * Moves the main port of the Service's stored record to the front, and gives renamed ports their `sidecarName`. Returns
  * the same object if nothing changes.
+ *
+ * @param mainTarget - the main port's last known target. A port with that target succeeds a removed main port.
  */
-export function withStablePorts(service: TrimmedKubeService, stored: readonly KubernetesService[]): TrimmedKubeService {
+export function withStablePorts(
+  service: TrimmedKubeService,
+  stored: readonly KubernetesService[],
+  mainTarget: PortTarget | undefined,
+): TrimmedKubeService {
   // A stored record may lack port names. The Service's first port is then its main port.
   const known = stored.find(({ AppliesToVirtualIPs }) => AppliesToVirtualIPs)?.Ports?.filter(({ PortName }) => PortName)
   if (!known?.length) return service
   const ports = service.spec?.ports ?? []
   const knownMain = known.find(({ Default }) => Default)
-  const main = knownMain && (currentPortOf(service, knownMain) ?? removedMainPortOf(service, known, knownMain))
+  const main =
+    knownMain &&
+    (currentPortOf(service, knownMain) ??
+      tcpPortsOf(service).find((each) => targetOf(each) === mainTarget) ??
+      removedMainPortOf(service, known, knownMain))
   const ordered = !main || main === tcpPortsOf(service)[0] ? ports : [main, ...ports.filter((each) => each !== main)]
   const stable = ordered.map((spec) => {
     const before =
