@@ -148,9 +148,16 @@ for (const filter of ['nftables', 'iptables'] as const) {
 }
 
 test('a kernel that cannot filter IPv6 is an error only where there is an IPv6 address', async () => {
-  const open = await redirectWithout('table ip6', 'nftables', WITH_IPV6)
-  assert.equal(open.code, 1)
-  assert.match(open.output, /not supported/)
+  for (const [filter, unsupported] of [
+    ['iptables', '.'],
+    ['nftables', 'table ip6'],
+  ] as const) {
+    const open = await redirectWithout(unsupported, filter, WITH_IPV6)
+    assert.equal(open.code, 1)
+    assert.match(open.output, /IPv4 is redirected, but IPv6 bypasses the sidecar .*not supported/)
+    assert.equal(ask('next', 'tcp', OWN, 8080), 'here:20000')
+    removeRules(filter)
+  }
   ip('here', 'link set eth0 addrgenmode none')
   inside('here', ['ip', '-6', 'addr', 'flush', 'dev', 'eth0'])
   assert.equal((await redirectWithout('table ip6', 'nftables', WITH_IPV6)).code, 0)

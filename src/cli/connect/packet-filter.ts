@@ -24,8 +24,17 @@ const OUTPUT_BYTES = 4_096
 const ACTIONS = ['redirect', 'block'] as const
 const IPV4: IpFamilyAction = { family: 'ip', action: 'redirect' }
 const IPTABLES = { ip: 'iptables', ip6: 'ip6tables' } as const
+const IPV6_IS_OPEN =
+  'IPv4 is redirected, but IPv6 bypasses the sidecar until you install nftables or ip6tables, or disable IPv6'
 /** Shell test that succeeds if the kernel has no IPv6 support, or if only the loopback interface has IPv6 addresses. */
 const HAS_NO_IPV6 = 'test ! -e /proc/net/if_inet6 || { grep -qv " lo$" /proc/net/if_inet6; test $? = 1; }'
+
+/** Only a pod can leave IPv6 out: the webhook then omits its `-ipv6`. */
+export interface RedirectScope {
+  readonly ipv6: boolean
+  /** A failure keeps a pod from starting. A machine's application may run anyway, so it still gets the IPv4 rules. */
+  readonly isMachine?: boolean
+}
 
 /**
  * Replaces the redirection rules in the network namespace given by `-netns`, or in this process's namespace.
@@ -36,16 +45,17 @@ const HAS_NO_IPV6 = 'test ! -e /proc/net/if_inet6 || { grep -qv " lo$" /proc/net
 export async function installRedirectRules(
   context: CommandContext,
   wanted: TrafficRedirectConfig,
-  { ipv6 }: { readonly ipv6: boolean },
+  { ipv6, isMachine }: RedirectScope,
 ): Promise<IpFamilyAction['action'] | undefined> {
   const filter = new PacketFilter(context, wanted)
   if (ipv6) {
     for (const action of ACTIONS) if (await filter.install([{ family: 'ip6', action }, IPV4])) return action
   }
-  if ((!ipv6 || (await filter.hasNoIPv6())) && (await filter.install([IPV4]))) return undefined
-  throw cliError('REDIRECT_FAILED', {
-    reason: [...filter.problems].join('; ') || 'neither nft nor iptables is in PATH',
-  })
+  const suffices = !ipv6 || (await filter.hasNoIPv6())
+  const hasIPv4Rules = (suffices || isMachine) && (await filter.install([IPV4]))
+  if (hasIPv4Rules && suffices) return undefined
+  const problems = [...filter.problems].join('; ') || 'neither nft nor iptables is in PATH'
+  throw cliError('REDIRECT_FAILED', { reason: hasIPv4Rules ? `${IPV6_IS_OPEN}: ${problems}` : problems })
 }
 
 /**

@@ -8,7 +8,7 @@ import { LOCAL_API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { type AgentPorts, fetchClientAgentPorts } from './agent-ports.ts'
-import { installRedirectRules } from './packet-filter.ts'
+import { installRedirectRules, type RedirectScope } from './packet-filter.ts'
 import { describePodRuleFailures, installPodRules } from './pod-rules.ts'
 import type { TrafficRedirectConfig } from './redirect-rules.ts'
 import { fetchExposedCheckPorts, findProxy, type ProxyService } from './registered-proxy.ts'
@@ -37,11 +37,7 @@ const network = (flag: string, text: string): string => {
   })
 }
 
-/** Only a pod can leave IPv6 out: the webhook then omits its `-ipv6`. */
-interface RedirectScope {
-  readonly ipv6: boolean
-}
-const BOTH_FAMILIES: RedirectScope = { ipv6: true }
+const MACHINE: RedirectScope = { ipv6: true, isMachine: true }
 
 /** Ports taken from a proxy's registration. */
 interface RegisteredPorts {
@@ -201,12 +197,12 @@ iptables. A second run replaces the rules of the first.`,
       for (const line of describePodRuleFailures(results)) context.warn(line)
       return 0
     }
-    if (id === undefined) return finish(await redirect(context, BOTH_FAMILIES))
+    if (id === undefined) return finish(await redirect(context, MACHINE))
     return withAgentApi(context, async (agent) => {
       const node = context.flags.string('node-name')
       const isBesideAgent = node === undefined && !context.flags.has('netns')
       const ofAgent = isBesideAgent ? await fetchClientAgentPorts(agent) : undefined
-      return finish(await redirectToProxy(context, agent, id, node, ofAgent, BOTH_FAMILIES))
+      return finish(await redirectToProxy(context, agent, id, node, ofAgent, MACHINE))
     })
   },
 }
