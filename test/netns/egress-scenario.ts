@@ -309,7 +309,10 @@ test('without enforcement, a deny or a block closes the direct way', async () =>
   await expectCalls('shop', { [plain]: 'closed' })
   await write('service-intentions', 'shop_direct', { Sources: [{ Name: 'shop_web', Action: 'allow' }] })
   await expectCalls('shop', { [plain]: 'direct' })
-  assert.match(await hanse('intention', 'block', '-wait', 'shop_web', 'shop_direct'), /Acknowledged by all/)
+  assert.match(
+    await hanse('intention', 'block', '-wait', 'shop_web', 'shop_direct'),
+    /Acknowledged by all.*without its gateway, that connection stays open/s,
+  )
   assert.equal(await call('shop', plain), 'closed')
   assert.match(await hanse('intention', 'unblock', 'shop_web', 'shop_direct'), /Unblocked/)
 })

@@ -189,6 +189,9 @@ function describeUnserved(results: readonly AcknowledgementsReply[], { kind, nam
 
 const BLOCK_HINT = 'To shut a caller out whatever the intentions say, run: hanse intention block SOURCE [DESTINATION]'
 
+const DIRECT_CONNECTIONS_NOTE =
+  'if a caller connected to a Destination without its gateway, that connection stays open until you restart the caller or enforce egress'
+
 const ignoresBlock = ({ Index, ChecksCalls }: AcknowledgementsReply, { isBlock, denied }: Change): boolean =>
   !!isBlock && !!denied?.length && Index > 0 && !ChecksCalls
 
@@ -231,7 +234,9 @@ export function reportAcknowledgements(
     const gaps = results.flatMap((each) =>
       [...(each.Gaps ?? []), ...hidingOf(each)].map((gap) => `${each.Datacenter}: ${gap}`),
     )
-    for (const note of [...unserved, ...gaps, ...openCalls]) warn(escapeLine(`Note: ${note}`))
+    const keepsDirect = change.effect === 'deny' && results.some((each) => each.MayKeepDirectConnections)
+    for (const note of [...unserved, ...gaps, ...openCalls, ...(keepsDirect ? [DIRECT_CONNECTIONS_NOTE] : [])])
+      warn(escapeLine(`Note: ${note}`))
     return 0
   }
   const lines = results.flatMap((result) => {

@@ -225,6 +225,8 @@ export const AcknowledgementsReply = struct('AcknowledgementsReply', {
   HiddenBy: list(HidingEntry),
   /** Describes where a caller in `Denied` can still call. Waiting does not change that. */
   OpenCalls: list(string),
+  /** Whether a denied caller may have connections to a Destination that bypass its gateway. Nothing closes those. */
+  MayKeepDirectConnections: bool,
   /** Always true. The CLI of 0.6.0 reads it. */
   ChecksCalls: bool,
   /** How many of the affected proxies do not serve `Name`, such as those of its callers. */

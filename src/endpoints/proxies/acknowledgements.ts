@@ -11,11 +11,12 @@ import type { ReadTx } from '#state'
 import { canReadInstance } from '../acl-filters.ts'
 import { isDefaultIntentionAllow } from '../acl-settings.ts'
 import { logicalServiceName } from '../catalog/service-topology.ts'
+import { readEgressMode } from '../config/egress-mode.ts'
 import { endpointError } from '../errors.ts'
 import { type CallContext, defineCallOperation } from '../operation.ts'
 import type { AclPermissions } from '../permissions.ts'
 import { isOtherDatacenter } from '../routing.ts'
-import { affectedBy, servesNameOf } from './affected-proxies.ts'
+import { affectedBy, deniedDestinationBy, servesNameOf } from './affected-proxies.ts'
 import { type EnforcementGap, findEnforcementGaps } from './enforcement-gaps.ts'
 import { findHidingEntries } from './hiding-entries.ts'
 import { findOpenCalls, namesakesOf, type OpenCall, requestedBlock } from './open-calls.ts'
@@ -116,23 +117,29 @@ export const proxyAcknowledgements = defineCallOperation({
       })
     const Index = args.Index || Math.max(1, state.index)
     const found = await surveyDatacenter(ports, { Index, Keys: null })
-    const { affected, serving, gaps, HiddenBy, OpenCalls, SimilarNames } = state.read((tx) => {
-      const states = resolveProxyStates(tx, found, ports.proxies, clock.wallMs()).filter(affectedBy(tx, args))
-      const all = oncePerProcess(states)
-      const servesName = servesNameOf(tx, args)
-      const serving = oncePerProcess(states.filter((proxy) => isRunning(proxy) && servesName(proxy.service))).length
-      return {
-        affected: all.filter(isRunning),
-        serving,
-        gaps: findEnforcementGaps(tx, found, args, all),
-        OpenCalls: describeOpenCalls(context, tx, args),
-        HiddenBy:
-          args.IsLocal || args.IsBlock
-            ? []
-            : findHidingEntries(tx, args, permissions, isDefaultIntentionAllow(context.acl)),
-        SimilarNames: serving === 0 ? similarNames(tx, args, permissions) : [],
-      }
-    }).value
+    const { affected, serving, gaps, HiddenBy, OpenCalls, MayKeepDirectConnections, SimilarNames } = state.read(
+      (tx) => {
+        const states = resolveProxyStates(tx, found, ports.proxies, clock.wallMs()).filter(affectedBy(tx, args))
+        const all = oncePerProcess(states)
+        const servesName = servesNameOf(tx, args)
+        const serving = oncePerProcess(states.filter((proxy) => isRunning(proxy) && servesName(proxy.service))).length
+        const isDeniedDestination = deniedDestinationBy(tx, args)
+        return {
+          affected: all.filter(isRunning),
+          serving,
+          gaps: findEnforcementGaps(tx, found, args, all),
+          OpenCalls: describeOpenCalls(context, tx, args),
+          MayKeepDirectConnections: states.some(
+            ({ service }) => isDeniedDestination(service) && readEgressMode(tx, service) !== 'enforce',
+          ),
+          HiddenBy:
+            args.IsLocal || args.IsBlock
+              ? []
+              : findHidingEntries(tx, args, permissions, isDefaultIntentionAllow(context.acl)),
+          SimilarNames: serving === 0 ? similarNames(tx, args, permissions) : [],
+        }
+      },
+    ).value
     const pending = affected.filter((proxy) => proxy.state !== 'current')
     const holdsRoutes = args.Kind !== 'service-intentions' && found.surveys.some(({ survey }) => survey.HoldsRoutes)
     return AcknowledgementsReply.of({
@@ -148,6 +155,7 @@ export const proxyAcknowledgements = defineCallOperation({
       Gaps: describeGaps(gaps, args, permissions),
       HiddenBy,
       OpenCalls,
+      MayKeepDirectConnections,
       ChecksCalls: true,
       NotServing: affected.length - serving,
       SimilarNames,

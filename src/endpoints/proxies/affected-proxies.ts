@@ -71,6 +71,20 @@ function mayDeny(tx: ReadTx, { Callers, Sources, Denied }: Change, caller: strin
   return mayHaveChanged && !Callers?.some(covers)
 }
 
+const isTransparentIn = (tx: ReadTx, { Proxy: { Mode, DestinationServiceName } }: NodeService) =>
+  (Mode || defaultProxyMode(configEntrySourceForReads(tx), DestinationServiceName)) === 'transparent'
+
+/** Returns a filter for the sidecars that a change may deny a linked Destination. */
+export function deniedDestinationBy(tx: ReadTx, change: Change): (service: NodeService) => boolean {
+  if (change.Kind !== 'service-intentions') return () => false
+  const hasDestination = linkedDestinationPredicate(tx, change.Name)
+  return (service) =>
+    service.Kind === 'connect-proxy' &&
+    hasDestination(service) &&
+    isTransparentIn(tx, service) &&
+    mayDeny(tx, change, logicalServiceName(service))
+}
+
 /** Returns a filter for the proxies that must acknowledge a change. */
 export function affectedBy(
   tx: ReadTx,
@@ -79,18 +93,16 @@ export function affectedBy(
   const { Kind, Name, Callers } = change
   const name = foldCase(Name)
   const isOwn = (service: NodeService) => foldCase(logicalServiceName(service)) === name
-  const isTransparent = ({ Proxy: { Mode, DestinationServiceName } }: NodeService) =>
-    (Mode || defaultProxyMode(configEntrySourceForReads(tx), DestinationServiceName)) === 'transparent'
+  const isTransparent = (service: NodeService) => isTransparentIn(tx, service)
   const isDestination = enforcesFor(tx, Name)
   if (Kind === 'service-intentions') {
-    const hasExternalDestination = linkedDestinationPredicate(tx, Name)
+    const isDeniedDestination = deniedDestinationBy(tx, change)
     return ({ service, server }) => {
       if (isDestination(service)) return true
       if (service.Kind !== 'connect-proxy') return false
       const own = logicalServiceName(service)
       // Until it has the deny, a caller may connect to an external destination directly.
-      if (hasExternalDestination(service) && isTransparent(service) && mayDeny(tx, change, own))
-        return server !== undefined || readEgressMode(tx, service) !== 'enforce'
+      if (isDeniedDestination(service)) return server !== undefined || readEgressMode(tx, service) !== 'enforce'
       // Otherwise only the destination enforces an intention, so a caller without a server delays nothing.
       return (
         server !== undefined && isTransparent(service) && !!Callers?.some((each) => intentionPatternCovers(each, own))
