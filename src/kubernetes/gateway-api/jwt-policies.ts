@@ -6,9 +6,10 @@
  */
 import { errorMessageOf } from '#base'
 import { type ConfigEntry, JwtRequirement, type KubernetesGateway, type KubernetesListener } from '#codec'
-import { findJwtRequirementProblem, jwtProviderNames, sealListener, UNMEETABLE_JWT, unsealListener } from '#mesh'
+import { findJwtRequirementProblem, jwtProviderNames, sealListener, UNMEETABLE_JWT } from '#mesh'
 import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
 import { CONSUL_API_GROUP } from '../definitions/custom-resources.ts'
+import { isHttpListener } from './listeners.ts'
 import { acceptedCondition, type Condition, compareOldestFirst, createCondition, type Gateway } from './objects.ts'
 import type { UnknownKindInputs } from './unknown-kinds.ts'
 
@@ -118,10 +119,13 @@ function requirementsOf({ spec }: GatewayPolicy, part: 'override' | 'default'): 
   return spec[part] || (isEmpty && part === 'override') ? [translate(`spec.${part}.jwt`, spec[part]?.jwt)] : []
 }
 
-const coversHttp = (policy: GatewayPolicy, plan: GatewayPlan): boolean =>
-  (plan.record?.Listeners ?? []).some(
-    (each) => appliesTo(policy, plan, each) && unsealListener(each).Protocol !== 'TCP',
-  )
+/** Reads only the Gateway's spec, so that a missing Secret or another namespace's ListenerSet closes no listener. */
+function coversHttp(policy: GatewayPolicy, plan: GatewayPlan): boolean {
+  const { listeners, allowedListeners } = plan.gateway.spec
+  const section = listeners.find(({ name }) => name === policy.spec.targetRef.sectionName)
+  if (section) return isHttpListener(section)
+  return listeners.some(isHttpListener) || (allowedListeners?.namespaces?.from ?? 'None') !== 'None'
+}
 
 /**
  * Adds the requirements of a Gateway's policies to its listeners. If several policies apply, all must be met. A policy
@@ -136,8 +140,11 @@ export function withGatewayPolicies<T extends GatewayPlan>(
   const stored = unknown?.consult(GATEWAY_POLICIES.kind) ? unknown.storedGateway(plan.name) : undefined
   const own = gatewayPolicies.filter((policy) => isFor(policy, plan)).sort(compareOldestFirst)
   const unmet = own.filter((policy) => !coversHttp(policy, plan))
-  const closed = (record.Listeners ?? []).filter((listener) =>
-    unmet.some((policy) => appliesTo(policy, plan, listener)),
+  // While the policies are unknown, one of them may be the reason why the stored record lacks a listener.
+  const wasClosed = ({ Name, Protocol }: KubernetesListener) =>
+    stored !== undefined && Protocol === 'TCP' && !stored.Listeners?.some((each) => each.Name === Name)
+  const closed = (record.Listeners ?? []).filter(
+    (listener) => wasClosed(listener) || unmet.some((policy) => appliesTo(policy, plan, listener)),
   )
   const served = (record.Listeners ?? []).filter((listener) => !closed.includes(listener))
   const Listeners = served.map((listener) => {

@@ -58,6 +58,22 @@ test('a GatewayPolicy closes its target if that has no listener that can check t
   assert.deepEqual(servedWith('db'), [[80], [80]])
 })
 
+test('a GatewayPolicy for a whole Gateway closes no TCP listener while its HTTP listeners are not served', () => {
+  const db = { name: 'db', port: 5432, protocol: 'TCP' }
+  const spec = { targetRef: { name: 'api' }, override: { jwt: { providers: [{ name: 'login' }] } } }
+  const gatewayPolicies = [{ metadata: { name: 'tokens', namespace: 'edge' }, spec }]
+  const servesDb = (one: Gateway) =>
+    planned({ gateways: [one], gatewayPolicies }).records[0]?.Listeners?.some(({ Name }) => Name === 'db')
+  const withoutSecret = { ...HTTP, protocol: 'HTTPS', tls: { certificateRefs: [{ name: 'missing' }] } }
+  const onlyDb = gateway('api', [db])
+  assert.equal(servesDb(gateway('api', [withoutSecret, db])), true)
+  assert.equal(
+    servesDb({ ...onlyDb, spec: { ...onlyDb.spec, allowedListeners: { namespaces: { from: 'All' } } } }),
+    true,
+  )
+  assert.equal(servesDb(onlyDb), false)
+})
+
 test('of two Gateways with the same name, the older is served and the newer reports why it is not', () => {
   const gateways = [gateway('api', [HTTP], 'b', 2), gateway('api', [HTTP], 'a', 1)]
   assert.deepEqual(

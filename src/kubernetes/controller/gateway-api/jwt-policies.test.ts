@@ -170,3 +170,18 @@ test("a GatewayPolicy protects its listener, all listeners if that one is missin
   cluster.delete(POLICY)
   assert.deepEqual(await cluster.listeners(), [])
 })
+
+test('a listener that a GatewayPolicy has closed stays closed while the policies cannot be listed', async (context) => {
+  const cluster = await start(context)
+  const servesTcp = async (forbidden = '') => {
+    await cluster.restart(forbidden)
+    const { Gateways } = await cluster.client.get(RECORD_APIS.gatewayApi)
+    return Gateways!.find(({ Name }) => Name === 'plain')!.Listeners!.some(({ Name }) => Name === 'tcp')
+  }
+  assert.equal(await servesTcp('GatewayPolicy'), true)
+  cluster.put(POLICY, {
+    spec: { targetRef: { kind: 'Gateway', name: 'plain', sectionName: 'tcp' }, override: { jwt } },
+  })
+  assert.equal(await servesTcp(), false)
+  assert.equal(await servesTcp('GatewayPolicy'), false)
+})
