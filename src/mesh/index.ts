@@ -95,6 +95,7 @@ export {
 } from './entries/rate-limits.ts'
 export { slowStartOf } from './entries/resolver.ts'
 export { findProxyTypeWarnings } from './entries/spellings.ts'
+export { findUnenforceableProtections } from './entries/unenforceable.ts'
 export { MAX_ENTRY_LIST_ITEMS, validateEntry } from './entries/validate.ts'
 export {
   ENVOY_MEMORY_LIMIT_VARIABLE,

@@ -14,6 +14,7 @@ import { addressRangeOf, mayCompete, sortedRangesOf } from './destination-ranges
 import { type ConfigEntryChange, type ConfigEntrySource, overlayConfigEntryChange } from './entry-source.ts'
 import { findIntroducedEnvoyProblem } from './envoy/new-problems.ts'
 import { normalizeAndHashEntry } from './normalize.ts'
+import { findUnenforceableProtections } from './unenforceable.ts'
 import { validateEntry } from './validate.ts'
 
 /** The entry kinds that discovery chains are compiled from. */
@@ -51,11 +52,17 @@ export function validateConfigEntryWrite(
   return stored
 }
 
-/** Returns why a write would have rejected a valid entry that is among `all`, apart from its discovery chains. */
+/**
+ * Returns why a write would have rejected a valid entry that is among `all`, apart from its discovery chains and the
+ * protections that close what they guard.
+ */
 export function findProblemInUse(all: ConfigEntrySource, entry: ConfigEntry, datacenter: string): string | undefined {
   const place = { kind: entry.Kind, name: configEntryName(entry) }
   const without = overlayConfigEntryChange(all, { ...place, entry: undefined })
-  return findProblemIntroducedByWrite(without, all, place) ?? findIntroducedEnvoyProblem(entry, undefined, datacenter)
+  return (
+    findProblemIntroducedByWrite(without, all, place) ??
+    findIntroducedEnvoyProblem(entry, undefined, datacenter, findUnenforceableProtections(entry))
+  )
 }
 
 /**

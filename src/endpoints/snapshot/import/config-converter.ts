@@ -16,7 +16,14 @@ import {
   ServiceIntentions,
   SourceIntention,
 } from '#codec'
-import { bindApiGateway, ConfigEntrySet, findProblemInUse, normalizeAndHashEntry, validateEntry } from '#mesh'
+import {
+  bindApiGateway,
+  ConfigEntrySet,
+  findProblemInUse,
+  findUnenforceableProtections,
+  normalizeAndHashEntry,
+  validateEntry,
+} from '#mesh'
 import type { ImportWriters } from '#state'
 import { isDefaultsEntry } from '../../config/unchanged-defaults.ts'
 import { type ImportFindings, named } from './findings.ts'
@@ -113,6 +120,8 @@ export class ConfigConverter {
       const problem = findProblemInUse(all, entry, datacenter)
       if (problem !== undefined && restrictsAccess(entry)) this.#findings.refuse(describe(entry), problem)
       else if (problem !== undefined) this.#findings.explain(`a part of ${describe(entry)}`, problem)
+      for (const conflict of findUnenforceableProtections(entry))
+        this.#findings.explain(`the traffic that ${describe(entry)} protects`, conflict)
       this.#write.configEntry(entry)
       this.#findings.count('config entries')
     }

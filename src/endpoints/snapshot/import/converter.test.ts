@@ -129,6 +129,15 @@ test('a record whose loss only narrows access is reported', async () => {
     [intentions({ Name: 'a*', Action: 'allow' }), /service-intentions "x"/],
     [intentions(badRegex('allow')), /a part of service-intentions "x"/],
     [configEntry({ Kind: 'service-resolver', Name: 'x', Later: 1 }), /Hanse ignores Later/],
+    [
+      configEntry({
+        Kind: 'service-defaults',
+        Name: 'x',
+        Protocol: 'tcp',
+        EnvoyExtensions: [{ Name: 'builtin/lua', Required: true, Arguments: { Listener: 'inbound', Script: 'x' } }],
+      }),
+      /traffic that service-defaults "x" protects: EnvoyExtensions\[0\] is required/,
+    ],
     [instance({ Kind: 'mesh-gateway' }), /without mesh:write: .*edge on n/],
     [instance({ Kind: 'connect-proxy', Proxy: { Config: { envoy_public_listener_json: '{' } } }), /invalid: edge on n/],
   ]
