@@ -105,11 +105,18 @@ const NO_RULES = {
 
 const sets = new ObjectIdentityMemo<UpstreamSet>()
 
+/** Such a check closes or filters every TCP chain, and a table's chain also carries the requests to HTTP Destinations. */
+const authorizesOutboundCalls = (extension: ProxyExtension): boolean =>
+  extension.Required &&
+  extension.Name === 'builtin/ext-authz' &&
+  extensionAffectedDirections(extension).includes('outbound')
+
 /** Returns a proxy's upstreams: the same object for all configs that have the same ones. */
 export function upstreamSetOf(config: CallerConfig, { envoy }: Pick<RenderContext, 'envoy'>): UpstreamSet {
   if (config.Kind === 'connect-proxy') {
     const { Upstreams, Collector } = config
-    const Transparent = envoy.addressTables ? listenerRulesOf(config.Transparent) : config.Transparent
+    const hasTables = envoy.addressTables && !config.Services[0].Extensions.some(authorizesOutboundCalls)
+    const Transparent = hasTables ? listenerRulesOf(config.Transparent) : config.Transparent
     return sets.get([...Upstreams, Transparent, ...(Collector ? [Collector] : [])], () => ({
       Upstreams,
       Collector,

@@ -181,6 +181,24 @@ test('a new outbound network filter also drains the retained chains of address t
   )
 })
 
+test('an outbound authorization check leaves the way to an HTTP Destination open, and checks it once', async () => {
+  const { connect, encoder } = await server()
+  const Target = BASE.Clusters[0]!.Targets[0]!
+  const Destinations = [{ Address: 'example.com', Port: 80, Protocol: 'http', RequestTimeoutMs: 0, Target }]
+  const config = { ...podOf('a'), Transparent: { ...rulesWithPods(1), Destinations } }
+  for (const service of ['HttpService', 'GrpcService']) {
+    const render = connect()
+    render(config)
+    const Arguments = { ListenerType: 'outbound', Config: { [service]: { Target: { URI: '127.0.0.1:9191' } } } }
+    const guarded = extended(config, { Name: 'builtin/ext-authz', Required: true, EnvoyVersion: '', Arguments })
+    const { listeners } = render(guarded).resources
+    const textOf = (name: string) => JSON.stringify(encoder.decode('listeners', listeners.get(name)!))
+    assert.doesNotMatch(textOf(OUTBOUND), /addresses~/)
+    assert.match(textOf(OUTBOUND), /"80":\{"action":\{"name":"named_destinations"/)
+    assert.match(textOf('named_destinations'), /http\.ext_authz/)
+  }
+})
+
 test('a new leaf certificate renders nothing else', async () => {
   const { connect, takeStages } = await server()
   const [render, config] = [connect(), podOf('a')]
