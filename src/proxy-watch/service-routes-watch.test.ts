@@ -222,6 +222,9 @@ test('a sidecar gets the endpoints of a backend without sidecars only if nothing
       await expect(restriction, false)
       await expect(allow, true)
     }
+    const guard = { Name: 'builtin/lua', Required: true, Arguments: { Listener: 'inbound', Script: 'x' } }
+    await expect({ Kind: 'service-defaults', Name, EnvoyExtensions: [guard] }, false)
+    await expect({ Kind: 'service-defaults', Name, EnvoyExtensions: [{ ...guard, Required: false }] }, true)
   }
   await expect({ Kind: 'mesh', TransparentProxy: { MeshDestinationsOnly: true } }, false)
 })
