@@ -49,8 +49,7 @@ export const storeError = errorTable({
   STORE_CHANGED: {
     status: 503,
     message: (_: Record<never, never>) => 'Cannot replace the data: records that must be kept have changed meanwhile',
-    hint: () =>
-      'Nothing was written: try again when no rotation is running and fewer pods log in or out, or pass -rollback-tokens',
+    hint: () => 'Nothing was written: try again when no rotation is running',
   },
   STORE_CLOSED: {
     status: 500,

@@ -3,9 +3,11 @@
  * datacenter.
  */
 import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
 import { after, test } from 'node:test'
+import { GLOBAL_MANAGEMENT_ID } from '#acl'
 import { silentLogger, systemClock, systemRandom } from '#base'
-import { openEtcdEngine } from '#store'
+import { openEtcdEngine, type StoreEngine } from '#store'
 import { EtcdCluster } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
 import { restoreByAnotherServer } from '../support/restore-scenario.ts'
@@ -47,4 +49,42 @@ test('a datacenter of one server moves to three on etcd with a snapshot', async 
     assert.equal(String(answer.body), 'value 299')
     assert.ok(answer.index >= index, `index ${answer.index} is behind ${index}`)
   }
+})
+
+test('token writes during a restore neither fail it nor revive a token', async (context) => {
+  const [token, successor] = [randomUUID(), randomUUID()]
+  const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: token, agent: token } }
+  let duringRestore = async () => {}
+  const open = async (name: string): Promise<StoreEngine> => {
+    const engine = await on('tokens/')(name)
+    const replaceAll = engine.replaceAll.bind(engine)
+    engine.replaceAll = (records, guard) =>
+      replaceAll(
+        (async function* () {
+          yield* records
+          await duringRestore()
+        })(),
+        guard,
+      )
+    return engine
+  }
+  const servers = await testServers(context, { acl }, open)
+  const [one, other] = [await servers.start('t1'), await servers.start('t2'), await servers.start('t3')]
+  const create = (AccessorID: string, fields = {}) =>
+    other.client.expect('PUT', '/v1/acl/token', { token, body: JSON.stringify({ AccessorID, ...fields }) })
+  const [deleted, unchanged, newer] = [randomUUID(), randomUUID(), randomUUID()]
+  await eventually('ACLs are ready', () => create(deleted))
+  await create(unchanged)
+  const { body } = await one.client.expect('GET', '/v1/snapshot', { token })
+  duringRestore = async () => {
+    await create(newer)
+    await create(successor, { Policies: [{ ID: GLOBAL_MANAGEMENT_ID }] })
+    await other.client.expect('DELETE', `/v1/acl/token/${deleted}`, { token })
+  }
+  await one.client.expect('PUT', '/v1/snapshot', { token, body })
+  const tokens = String((await one.client.expect('GET', '/v1/acl/tokens', { token })).body)
+  assert.deepEqual(
+    [deleted, newer, unchanged, successor].map((id) => tokens.includes(id)),
+    [false, false, true, true],
+  )
 })

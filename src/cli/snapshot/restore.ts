@@ -82,6 +82,8 @@ export const command: Command = {
       // Scripts compare the standard output.
       for (const line of [...trustLines(report, 'Kept', 'Discarded'), ...importLines(report.Import, false)])
         context.warn(line)
+      if (report.SaveError)
+        context.warn(`Warning: replaced.snap cannot undo this restore: ${escapeLine(report.SaveError)}`)
       return 0
     })
   },

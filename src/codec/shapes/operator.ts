@@ -82,6 +82,8 @@ export const RestoreReport = struct('RestoreReport', {
   /** The changes since the snapshot that stay in effect, and the changes of trust that a rollback undoes. */
   Kept: list(string),
   Discarded: list(string),
+  /** Why the server could not save the state that it has replaced. */
+  SaveError: wireOmitEmpty(jsonOmitEmpty(string)),
   /** Only after a dry run. */
   Changes: list(struct('RestoreChanges', { Table: string, Added: uint, Changed: uint, Removed: uint })),
   /** Only for a Consul snapshot: the number of imported objects by kind, and descriptions of what was skipped. */

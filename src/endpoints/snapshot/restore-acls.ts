@@ -6,7 +6,7 @@ import { ANONYMOUS_ACCESSOR, parsePolicyRules, policyHash, roleHash } from '#acl
 import { foldCase, tokenLookupHash } from '#base'
 import { activeFederationMembers, findActiveFederationMember } from '#ca'
 import type { ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
-import { type ReadTx, type RestoreDraft, readLastingTrustSecrets } from '#state'
+import { type ReadTx, type RestoreDraft, readLastingTrustSecrets, type State } from '#state'
 import { createPrivilegedTokenChecker, readCompromiseCutoff } from '../acl/compromise-cutoff.ts'
 import { LOCAL_MANAGEMENT_TOKEN_DESCRIPTION } from '../acl/configured-tokens.ts'
 import { aclObjectsOfDatacenter } from '../acl/datacenter-objects.ts'
@@ -229,7 +229,7 @@ function keepPrivilegedTokens(draft: RestoreDraft, decided: readonly ACLToken[])
  */
 function keepAccess(draft: RestoreDraft): readonly ACLToken[] {
   const { live, saved } = draft
-  draft.relyOn(...ACL_TABLES)
+  draft.relyOn(...ACL_TABLES.filter((name) => name !== 'aclTokens'))
   const isPrivileged = createPrivilegedTokenChecker(live)
   const kept = draft.keep('aclTokens', (token, found) => found !== 'live' || isPrivileged(token))
   draft.keep('aclAuthMethods')
@@ -243,6 +243,23 @@ function keepAccess(draft: RestoreDraft): readonly ACLToken[] {
   }
   keepLinks(draft, [...draft.records('aclTokens').values(), logins], 'all')
   return kept
+}
+
+/**
+ * On etcd, tokens change between the merge and the switch to its result. Pods log in and out too often to merge again
+ * each time. Instead, `draft.live` follows the replaced data to its end.
+ *
+ * @returns a function that repeats the writes since this call, as far as keepAccess() would have kept them
+ */
+export function trackTokenWrites({ live }: RestoreDraft): (state: State) => Promise<void> {
+  const before = new Set(live.aclTokens.all())
+  return async (state) => {
+    const isPrivileged = createPrivilegedTokenChecker(live)
+    for (const token of live.aclTokens.all().filter((each) => !before.has(each)))
+      await state.write((tx) => (tx.aclTokens.get(token.AccessorID) || isPrivileged(token)) && tx.putAclToken(token))
+    for (const { AccessorID } of before)
+      if (!live.aclTokens.get(AccessorID)) await state.write((tx) => tx.deleteAclToken(AccessorID))
+  }
 }
 
 /** A variable in the rule's name can stand for any text. */

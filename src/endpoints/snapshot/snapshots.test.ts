@@ -3,6 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
+import { mkdirSync, mkdtempDisposableSync, readdirSync, readFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { duplexPair, Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
@@ -232,4 +235,27 @@ test('a snapshot stream from another server gets the recorded response, and erro
   ours.end(Buffer.from([0xc1]))
   await serveSnapshot(world.of('dc1').endpoints.snapshots, theirs, silentLogger)
   assert.ok(theirs.destroyed)
+})
+
+test('a failed restore keeps the previous replaced state, and a failure to save it prevents no restore', async (t) => {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'hanse-replaced-'))
+  const own = await federation(['dc1'], { ports: () => ({ spoolDirectory: directory.path }) })
+  t.after(() => own.close())
+  const { state, endpoints } = own.of('dc1')
+  const path = join(directory.path, 'replaced.snap')
+  const restore = (bytes: Buffer) => endpoints.snapshots.restore(options(), Readable.from([bytes]))
+  const hasKey = () => state.read((tx) => tx.kv.get('k') !== undefined).value
+  const empty = await buffer((await endpoints.snapshots.save(options())).archive)
+  await state.write((tx) => tx.putKv(DirEntry.of({ Key: 'k' })))
+  await restore(empty)
+  const replaced = readFileSync(path)
+
+  t.mock.method(state, 'restoreMerged', () => Promise.reject(new Error('refused')), { times: 1 })
+  await assert.rejects(restore(replaced), /refused/)
+  assert.deepEqual([hasKey(), readFileSync(path), readdirSync(directory.path)], [false, replaced, ['replaced.snap']])
+
+  mkdirSync(`${path}.new`)
+  assert.match(String((await restore(replaced))?.SaveError), /EISDIR/)
+  assert.ok(hasKey())
+  await assert.rejects(endpoints.snapshots.keepReplacedState(), { code: 'SNAPSHOT_NO_SPACE' })
 })

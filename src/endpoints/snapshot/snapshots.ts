@@ -6,10 +6,18 @@
  * reader does not block writes. A restore is spooled and fully verified first, so that a bad archive changes nothing.
  */
 import { createHash } from 'node:crypto'
-import { rm } from 'node:fs/promises'
+import { rename, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type Clock, errorMessageOf, type Logger, type Metrics, REPLACEMENT_SUFFIX, replaceFileAsync } from '#base'
+import {
+  type Clock,
+  errorCodeOf,
+  errorMessageOf,
+  type Logger,
+  type Metrics,
+  REPLACEMENT_SUFFIX,
+  replaceFileAsync,
+} from '#base'
 import { type RestoreReport, SNAPSHOT_OP, SnapshotRequest } from '#codec'
 import {
   buildSnapshotMeta,
@@ -31,6 +39,7 @@ import type { AclPermissions } from '../permissions.ts'
 import { awaitsImport, isNewSecondary, isOperatorSecret } from './import/first-import.ts'
 import { mergeImport } from './import/import-merge.ts'
 import { type ReceivedSnapshot, receiveSnapshot } from './received-snapshot.ts'
+import { trackTokenWrites } from './restore-acls.ts'
 import { mergeRestore } from './restore-merge.ts'
 import { type RestoreMode, requestRemoteSnapshot, restoreOp, type SavedSnapshot } from './snapshot-call.ts'
 import { SnapshotJob, withIdleTimeout } from './snapshot-run.ts'
@@ -38,6 +47,8 @@ import { SnapshotJob, withIdleTimeout } from './snapshot-run.ts'
 /** Maximum concurrent saves and restores. */
 export const MAX_CONCURRENT_SNAPSHOTS = 2
 const REPLACED_STATE_FILE = 'replaced.snap'
+/** After these errors, the state may have been replaced. */
+const UNKNOWN_OUTCOMES: ReadonlySet<unknown> = new Set(['STORE_FAILED', 'STORE_UNREACHABLE', 'STATE_STREAM_LOST'])
 
 export interface SnapshotManagerDependencies {
   readonly datacenter: string
@@ -108,32 +119,56 @@ export class SnapshotManager {
   }
 
   /**
-   * Saves the state in the data directory before a command replaces it, in place of the previously kept one. It takes no
-   * concurrency slot, because a restore already has one.
+   * Saves the state in the data directory before a command replaces it, in place of the previously kept one.
    *
    * @throws HanseError SNAPSHOT_TOO_LARGE, SNAPSHOT_NO_SPACE
    */
-  async keepReplacedState(): Promise<void> {
-    const { directory, state, log } = this.#dependencies
-    if (!directory) return
+  keepReplacedState(): Promise<void> {
+    return this.#afterSavingState((failure) => (failure ? Promise.reject(failure) : Promise.resolve()))
+  }
+
+  /**
+   * The previous file stays until `replace` has succeeded, because it may be the one that is being restored.
+   *
+   * @param replace - gets the error if the state could not be saved
+   */
+  #afterSavingState<T>(replace: (failure?: unknown) => Promise<T>): Promise<T> {
+    const { directory, log } = this.#dependencies
+    if (!directory) return replace()
     const path = join(directory, REPLACED_STATE_FILE)
+    const pending = `${path}.new`
     const done = this.#lastKept.then(async () => {
-      await state.consistent()
-      const { archive } = await this.#dump(new SnapshotJob(await SpoolFile.open(directory), () => {}))
-      // The archive can fail before the file is open. The write then gets the error.
-      archive.on('error', () => {})
-      try {
-        await replaceFileAsync(path, archive)
-      } catch (error) {
-        await rm(path + REPLACEMENT_SUFFIX, { force: true }).catch(() => {})
-        throw snapshotError('SNAPSHOT_NO_SPACE', { directory, reason: errorMessageOf(error) }, error)
-      } finally {
-        archive.destroy()
-      }
+      const failure = await this.#saveTo(directory, pending).catch((error: unknown) => error)
+      const result = await replace(failure).catch(async (error: unknown) => {
+        if (!UNKNOWN_OUTCOMES.has(errorCodeOf(error))) await rm(pending, { force: true }).catch(() => {})
+        throw error
+      })
+      if (failure) return result
+      const isRenamed = await rename(pending, path).then(
+        () => true,
+        () => false,
+      )
+      log.info('saved the replaced state', { path: isRenamed ? path : pending })
+      return result
     })
     this.#lastKept = done.catch(() => {})
-    await done
-    log.info('saved the state that is about to be replaced', { path })
+    return done
+  }
+
+  /** Takes no concurrency slot, because a restore already has one. */
+  async #saveTo(directory: string, path: string): Promise<void> {
+    await this.#dependencies.state.consistent()
+    const { archive } = await this.#dump(new SnapshotJob(await SpoolFile.open(directory), () => {}))
+    // The archive can fail before the file is open. The write then gets the error.
+    archive.on('error', () => {})
+    try {
+      await replaceFileAsync(path, archive)
+    } catch (error) {
+      await rm(path + REPLACEMENT_SUFFIX, { force: true }).catch(() => {})
+      throw snapshotError('SNAPSHOT_NO_SPACE', { directory, reason: errorMessageOf(error) }, error)
+    } finally {
+      archive.destroy()
+    }
   }
 
   async #dump(run: SnapshotJob): Promise<SavedSnapshot> {
@@ -219,13 +254,16 @@ export class SnapshotManager {
       const { state, log, metrics } = this.#dependencies
       const received = await this.#receive(run, archive, mode)
       const { meta, consul, records } = received
-      // A takeover replaces only its own earlier import, while Consul's writes wait.
-      if (!mode.dryRun && mode.takeoverRun === undefined) await this.keepReplacedState()
       // The token may have lost its permission during the upload.
       if (admission === 'token' || consul === undefined) await this.#authorize(options)
+      let repeatTokenWrites: ReturnType<typeof trackTokenWrites> | undefined
       const merge = (draft: RestoreDraft) => {
         if (mode.takeoverRun !== undefined) requireCurrentTakeoverRun(draft, mode.takeoverRun)
-        if (consul === undefined) return mergeRestore(draft, mode, received)
+        if (consul === undefined) {
+          const report = mergeRestore(draft, mode, received)
+          repeatTokenWrites = report.Trust === 'live' ? trackTokenWrites(draft) : undefined
+          return report
+        }
         if (admission !== 'token') this.#authorizeFirstImport(draft, options.token, admission.denial)
         return mergeImport(draft, consul)
       }
@@ -234,7 +272,16 @@ export class SnapshotManager {
         const { value, changes } = await state.previewRestore(records, merge, origin)
         return { ...value, Changes: changes }
       }
-      const report = await state.restoreMerged(records, received.index, merge, origin)
+      // A full disk or an oversized state can be the reason for the restore, so neither may prevent it.
+      const replace = async (failure?: unknown) => {
+        const report = await state.restoreMerged(records, received.index, merge, origin)
+        if (!failure) return report
+        log.warn('failed to save the replaced state', { error: errorMessageOf(failure) })
+        return { ...report, SaveError: errorMessageOf(failure) }
+      }
+      // A takeover replaces only its own earlier import, while Consul's writes wait.
+      const report = await (mode.takeoverRun === undefined ? this.#afterSavingState(replace) : replace())
+      await repeatTokenWrites?.(state)
       metrics.count('hanse.snapshot.restored')
       const count = isHanseSnapshot(meta) ? { records: meta.Records } : {}
       log.warn('snapshot restored', { id: meta.ID, index: state.index, ...count, trust: report.Trust })
