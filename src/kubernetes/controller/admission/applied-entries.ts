@@ -18,7 +18,7 @@ import {
   serviceHealthResource,
 } from '#client'
 import { anyConfigEntry, type ConfigEntry, configEntryFromJson, configEntryName, string } from '#codec'
-import { findNoEffectOnService, normalizeEntry } from '#mesh'
+import { findNoEffectOnService, normalizeEntry, withoutOrigin } from '#mesh'
 import { RECORD_APIS } from '../../record-apis.ts'
 import { type FederationMembersReply, readFederationMembers } from '../federation/trust-api.ts'
 
@@ -57,7 +57,9 @@ function outlineOf(stored: ConfigEntry): ConfigEntry {
     ...(entry.Kind === 'service-defaults' && { Protocol: entry.Protocol }),
     ...(entry.Kind === 'proxy-defaults' && { Config: { protocol: entry.Config?.['protocol'] ?? 'tcp' } }),
   }
-  return { ...configEntryFromJson(entry.Kind, outline).entry, Meta: entry.Meta }
+  const own = withoutOrigin(entry).Meta ?? {}
+  const origin = Object.entries(entry.Meta ?? {}).filter(([key]) => !Object.hasOwn(own, key))
+  return { ...configEntryFromJson(entry.Kind, outline).entry, Meta: Object.fromEntries(origin) }
 }
 
 async function readEntry(client: HttpClient, kind: string, name: string, signal: AbortSignal): Promise<AppliedEntry> {

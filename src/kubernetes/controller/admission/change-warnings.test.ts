@@ -149,6 +149,7 @@ test('a forged review neither quotes a stored entry nor confirms a guess of it',
   for (const entry of [
     { Kind: 'service-defaults', Protocol: 'grpc', EnvoyExtensions },
     { Kind: 'service-intentions', Sources },
+    { Kind: 'ingress-gateway', Name: 'edge', Meta: { ...Meta, 'hanse/trusted-proxies': '2' } },
   ])
     await dc1.client.expect('PUT', '/v1/config', { body: { Name: 'api', Meta, ...entry } })
   await dc2.client.expect('PUT', '/v1/local-config', {
@@ -197,6 +198,10 @@ test('a forged review neither quotes a stored entry nor confirms a guess of it',
     return review('ServiceDefaults', 'api', undefined, { protocol: 'grpc', envoyExtensions })
   }
   assert.equal(await guess('return 1'), await guess('return 2'))
+  await eventually("only a gateway's origin is compared", async () => {
+    const applied = await readAppliedEntries(connect, 'ingress-gateway', ['edge'])
+    assert.deepEqual(applied?.byName.get('edge')?.effective?.Meta, Meta)
+  })
 
   await dc1.server?.stop()
   await warnsOfAll()
