@@ -73,6 +73,7 @@ test('config entries and their keys reach only the tokens that need them', { tim
       'internal/ui/service-topology/bank?kind=',
       'internal/port-protocols?service=bank',
       'internal/gateway-api',
+      'internal/proxy-snapshot/mesh-gateway?kind=mesh-gateway',
     ]
     for (const address of [ofServer, ofClient]) {
       await eventually('the catalog is readable', async () =>
