@@ -2,6 +2,7 @@
  * Diagnoses a call that an intention allows only with a JWT: which token it needs, and whether the destination's
  * proxies have reported that they lack the keys to verify one.
  */
+import { isDeepStrictEqual } from 'node:util'
 import type { JwtClaim, JwtRequirement } from '#codec'
 import { type AuthorizationConfig, authorizeRequest, type MatchableRequest } from '#mesh'
 import type { TargetFacts } from './facts.ts'
@@ -18,9 +19,12 @@ export function findTokenRequirements(
 ): readonly JwtRequirement[] {
   const { Public } = config
   for (const rule of Public.Rules) {
-    for (const [index, permission] of rule.Permissions.entries()) {
+    for (const permission of rule.Permissions) {
       if (permission.JWT === null) continue
-      const waived = { ...rule, Permissions: rule.Permissions.with(index, { ...permission, JWT: null }) }
+      const Permissions = rule.Permissions.map((each) =>
+        isDeepStrictEqual(each.JWT, permission.JWT) ? { ...each, JWT: null } : each,
+      )
+      const waived = { ...rule, Permissions }
       const Rules = Public.Rules.map((each) => (each === rule ? waived : each))
       if (authorizeRequest({ ...config, Public: { ...Public, Rules } }, spiffeId, request))
         return [rule.JWT ?? [], permission.JWT].flat()

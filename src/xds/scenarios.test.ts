@@ -122,6 +122,7 @@ function withGrpcCheck(resources: readonly object[], kind: BaseResourceKind): re
  * - A transparent proxy closes connections to unlisted virtual IPs.
  * - Proxies remove identity headers, and so parse the requests to a permissive HTTP port.
  * - An `http-route` with a rewrite matches whole path segments.
+ * - A permission with a JWT keeps only the requests without that token from later allows.
  */
 function withoutOwnDefaults(resources: readonly object[], recorded: readonly object[]): readonly object[] {
   const nameOf = (each: object) => Object(each).name
@@ -140,6 +141,8 @@ function withoutOwnDefaults(resources: readonly object[], recorded: readonly obj
         if (value?.typed_config?.stat_prefix === PERMISSIVE_STAT_PREFIX)
           return tcpProxyFilter('application', PERMISSIVE_STAT_PREFIX, { cluster: 'local_app' })
         if (key === 'allow_renegotiation') return undefined
+        const [covered, tokenless] = (key === 'not_rule' && value.and_rules?.rules) || []
+        if (JSON.stringify(tokenless?.not_rule)?.includes('jwt_authn')) return covered
         if (originates && key === 'match_typed_subject_alt_names' && unset('sni')) return undefined
         if (key === 'filter_chains') return value.filter(({ name }: { name?: string }) => name !== 'denied')
         if (key !== 'match' || !value.path_separated_prefix) return value

@@ -29,6 +29,7 @@ const needs = (PathExact: string, VerifyClaims: object[] = [], Name = 'login') =
 const contains = (path: string, Value: string) => [{ Path: path.split('.'), Value, Match: 'contains' }]
 const PERMISSIONS = [
   needs('/any'),
+  needs('/any/'),
   needs('/exact', [{ Path: ['groups'], Value: 'admin' }]),
   needs('/groups', contains('groups', 'admin')),
   needs('/roles', contains('realm.roles', 'admin')),
@@ -155,6 +156,8 @@ test('a request gets 401 only if a token would have admitted it', async () => {
     assert.equal((await respond(to, expired, world.leaf('stranger'))).status, 403)
   }
   await assertStatus(403, '/unlisted', expired)
+  await assertStatus(200, '/any/', await bearer())
+  await assertStatus(403, '/Any', await bearer())
   const session = connect(`https://${LOOPBACK}:${world.envoy.port}`, tlsOptions(world.envoy, partner))
   const call = session.request({ ':method': 'POST', ':path': '/any', 'content-type': 'application/grpc', ...expired })
   const [headers] = await once(call.end(), 'response')
@@ -187,6 +190,7 @@ test('a proxy without keys denies, and troubleshoot names the cause', async () =
   })
   const troubleshoot = async () => (await world.hanse('troubleshoot call -path /groups partner api')).output
   assert.match(await troubleshoot(), /only with a JWT from "login" in which groups contains "admin"/)
+  assert.match((await world.hanse('troubleshoot call -path /any/ partner api')).output, /only with a JWT from "login"/)
   const { output } = await world.hanse('troubleshoot call -path /exact partner api')
   assert.match(output, /groups is the string "admin".*A list, boolean or scope needs Match = "contains"/s)
   await world.write(issuer.entry('login', { URI: `${issuer.url}/misspelt` }))

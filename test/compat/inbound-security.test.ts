@@ -141,14 +141,13 @@ test('a path that needs a JWT needs it in all its spellings', async () => {
   await permit({ ...allow({ PathPrefix: '/admin' }), JWT }, allow({ PathPrefix: '/' }))
   const envoys: readonly Listener[] = [world.envoy, world.oldEnvoy, world.gateway]
   for (const to of envoys) await responds(to, { path: '/admin/a%2Fb', headers: bearer(secret) }, web, 200)
-  for (const path of ['/admin', '//admin', '/%2561dmin', '/x/..%2fadmin', '/;x/admin', '/admin/..%2fx']) {
+  for (const path of ['/admin', '/Admin', '//admin', '/%2561dmin', '/x/..%2fadmin', '/;x/admin', '/admin/..%2fx']) {
     for (const to of world.inbound) {
       const statuses = []
       for (const headers of [{}, bearer(randomBytes(32)), bearer(secret)])
         statuses.push((await send(to, { path, headers }, web)).status)
-      // No token admits an ambiguous spelling, and the built-in sidecar verifies none.
-      const isAdmissible = path === '/admin' && envoys.includes(to)
-      assert.deepEqual(statuses, isAdmissible ? [401, 401, 200] : [403, 403, 403], `${to.name}: ${path}`)
+      // The built-in sidecar verifies no token.
+      assert.deepEqual(statuses, envoys.includes(to) ? [401, 401, 200] : [403, 403, 403], `${to.name}: ${path}`)
     }
   }
   await assertStatus(200, { path: '/x/a%2Fb' })

@@ -178,6 +178,17 @@ for (const isDefaultAllow of [false, true]) {
     assert.equal(read('//c', '/c'), true)
   })
 
+  test(`with a JWT, each listed spelling of a path passes, and no other: ${by}`, () => {
+    const Permissions = [
+      ...['/a', '/a/', '/A'].map((PathExact) => ({ Action: 'allow', HTTP: { PathExact } })),
+      { Action: 'deny', HTTP: { PathPrefix: '/' } },
+    ]
+    const asks = client([intentions([{ Name: 'web', Permissions }], OF_ADMIN)])
+    for (const path of ['/a', '/a/', '/A'])
+      assert.deepEqual([asks(path), asks(path, GUEST), asks(path, ADMIN)], [false, false, true], path)
+    assert.equal(asks('/A/', ADMIN), false)
+  })
+
   test(`if both the service and the permission require a JWT, both are needed: ${by}`, () => {
     const Permissions = [{ Action: 'allow', HTTP: { PathPrefix: '/a' }, ...needs({ Name: 'far' }) }]
     const asks = client([intentions([{ Name: 'web', Permissions }], OF_ADMIN)])

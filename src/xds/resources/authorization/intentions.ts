@@ -159,16 +159,10 @@ function permissionsOf(
     if (tokens.length > 0) {
       // For a request without a valid JWT, the permission acts as a deny. Like any deny, the permission then matches an
       // ambiguous request if at least one interpretation of the request matches.
-      const covered = matching(false)
-      const granted = [matching(true), ...tokens]
-      listed.push(
-        allOfPermissions(
-          DefaultAllow
-            ? [covered, ...excluded, { not_rule: allOfPermissions(granted) }]
-            : [matching(true), ...excluded, ...tokens],
-        ),
-      )
-      excluded.unshift({ not_rule: covered })
+      // With the JWT, it is an ordinary allow, so that a later permission can admit `/a/` after one for `/a`.
+      const denied = [matching(false), { not_rule: allOfPermissions(tokens) }]
+      listed.push(allOfPermissions(DefaultAllow ? [...denied, ...excluded] : [matching(true), ...excluded, ...tokens]))
+      excluded.unshift({ not_rule: DefaultAllow ? matching(true) : allOfPermissions(denied) })
     } else if (isAllow === DefaultAllow) excluded.unshift({ not_rule: matching(isAllow) })
     else listed.push(allOfPermissions([matching(isAllow), ...excluded]))
   }

@@ -63,9 +63,10 @@ function permits(permission: Permission, request: RbacRequest): boolean {
 }
 
 /** Whether a string matches a StringMatcher. */
-export function matchesString({ exact, prefix, safe_regex: pattern }: Text, text: string): boolean {
-  if (exact !== undefined) return text === exact
-  if (prefix !== undefined) return text.startsWith(prefix)
+export function matchesString({ exact, prefix, safe_regex: pattern, ignore_case }: Text, text: string): boolean {
+  const folded = (either: string) => (ignore_case ? either.toLowerCase() : either)
+  if (exact !== undefined) return folded(text) === folded(exact)
+  if (prefix !== undefined) return folded(text).startsWith(folded(prefix))
   // V8 loses the flag of a group such as `(?i:…)` once a process has compiled so many patterns that it stops optimizing.
   return pattern?.regex !== undefined && proxyRegexMatches(pattern.regex, text)
 }
