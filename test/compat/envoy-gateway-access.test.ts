@@ -210,6 +210,15 @@ test('no other spelling of a protected path reaches an open rule', async () => {
   assert.equal(await statusOf('/admin/a%2Fb', await bearer(okta, { groups: ['admin'] })), 200)
 })
 
+test("a rule's own path is no other spelling of a protected one", async () => {
+  const Matches = [{ Path: { Type: 'regex', Value: '/users/.*' } }]
+  await publish('users', [{ ...rule('', { JWT: [jwt('okta')] }), Matches }])
+  await becomes(403, '/users')
+  await publish('list', [{ ...rule(''), Matches: [{ Path: { Type: 'exact', Value: '/users' } }] }])
+  await becomes(200, '/users')
+  for (const path of ['/Users', '//users', '/Users/1']) assert.equal(await statusOf(path), 403, path)
+})
+
 test('no path leaves an open prefix for the protected one around it', async () => {
   await publish('around', [rule('/site', { JWT: [jwt('okta')] }), rule('/site/public')])
   await becomes(401, '/site')

@@ -42,6 +42,7 @@ const reading = (key: string, value: Message<'envoy.type.matcher.v3.ValueMatcher
 })
 const anyOf = <T>(rules: readonly T[]) => ({ or_rules: { rules } })
 
+const AMBIGUOUS = /[%;]|\/\//
 const READINGS = [REQUEST_METADATA_KEYS.exact, REQUEST_METADATA_KEYS.generous]
 const readsAs = (keys: readonly string[], paths: readonly StringMatcher[]) =>
   anyOf(keys.flatMap((key) => paths.map((string_match) => reading(key, { string_match }))))
@@ -64,7 +65,7 @@ const spellingKey = (paths: readonly StringMatcher[]): string =>
 function leavingOpenPrefixes(open: readonly Route[], guarded: readonly (readonly StringMatcher[])[]): Permission[] {
   // No reading would match a prefix that is itself ambiguous.
   const leaving = distinctPaths(open)
-    .filter((paths) => paths.some(({ prefix }) => prefix && !/[%;]|\/\//.test(prefix)))
+    .filter((paths) => paths.some(({ prefix }) => prefix && !AMBIGUOUS.test(prefix)))
     .flatMap((paths) =>
       READINGS.map((key) =>
         allOf(reading(key, { present_match: true }), isSentAs(paths), { not_rule: readsAs([key], paths) }),
@@ -83,15 +84,19 @@ export function protectedPathFields(
   const { invalid } = REQUEST_METADATA_KEYS
   const guarded = distinctPaths(routes)
   // A spelling that has a rule of its own gets that rule.
-  const listed = Map.groupBy(distinctPaths([...routes, ...open]), spellingKey)
+  const all = distinctPaths([...routes, ...open])
+  const listed = Map.groupBy(all, spellingKey)
+  const others = guarded
+    .filter(({ length }) => length > 0)
+    .map((paths) => {
+      const spellings = inAnySpelling(paths)
+      const isListed = isSentAs(listed.get(spellingKey(paths))?.flat() ?? paths)
+      return allOf(anyOf([isSentAs(spellings), readsAs(READINGS, spellings)]), { not_rule: isListed })
+    })
+  // So does the very path of any other rule, such as `/users` beside the regex `/users/.*`.
+  const named = all.flat().filter(({ exact }) => exact && !AMBIGUOUS.test(exact))
   const respelled = [
-    ...guarded
-      .filter(({ length }) => length > 0)
-      .map((paths) => {
-        const spellings = inAnySpelling(paths)
-        const isListed = isSentAs(listed.get(spellingKey(paths))?.flat() ?? paths)
-        return allOf(anyOf([isSentAs(spellings), readsAs(READINGS, spellings)]), { not_rule: isListed })
-      }),
+    ...(others.length > 0 && named.length > 0 ? [allOf(anyOf(others), { not_rule: isSentAs(named) })] : others),
     ...leavingOpenPrefixes(open, guarded),
   ]
   if (respelled.length === 0) return {}
