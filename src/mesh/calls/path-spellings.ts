@@ -62,6 +62,6 @@ export function rateLimitPathRegex({ PathExact, PathPrefix, PathRegex }: RateLim
   if (path === '' && PathRegex === '') return undefined
   const segments = path.replace(/\/$/, '').split('/').map(escapeRegex).join(SEPARATOR)
   const rest = PathExact ? `${SEPARATOR}?(?:;[^/?]*)?` : path.endsWith('/') ? `(?:${SEPARATOR}.*|;[^/?]*)?` : '.*'
-  const regex = path === '' ? widenedRegex(PathRegex, SEPARATOR) : `(?i:${segments}${rest})`
+  const regex = path === '' ? `(?:${PathRegex})|${widenedRegex(PathRegex, SEPARATOR)}` : `(?i:${segments}${rest})`
   return isUsable(regex) ? regex : undefined
 }
