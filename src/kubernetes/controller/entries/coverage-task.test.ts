@@ -140,6 +140,10 @@ test('the condition says whether anything enforces a ServiceIntentions', { timeo
         const own = stored?.status?.conditions?.find(({ type }) => type === 'Enforceable')
         return `${own?.status} ${own?.message}`.trim()
       }
+      await client.expect('PUT', '/v1/catalog/deregister', { body: { Node: 'n1' } })
+      assert.match(await conditionWith('http'), /^Unknown the service "shop_api" has no instance/)
+      const body = { Node: 'n1', Address: '::1', Service: { Service: 'shop_api' } }
+      await client.expect('PUT', '/v1/catalog/register', { body })
       assert.equal(await conditionWith('http'), 'True')
       assert.match(await conditionWith(''), /^False RateLimits has no effect: port 80 is TCP, .* set its appProtocol/)
       assert.match(await conditionWith('http', ''), /^False .* port 81 is TCP/)

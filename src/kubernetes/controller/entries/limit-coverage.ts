@@ -24,12 +24,17 @@ export async function reportLimitCoverage(
   for (const object of objects) {
     if (!isConcerned(object) || isMarkedForDeletion(object) || !currentCondition(object, 'Synced')) continue
     const problems = new Set<string>()
+    let verdict = succeeded([])
     for (const { name, entry, isAlias } of buildDesiredConfigEntries({ kind, object }, '', naming).entries) {
       if (isAlias || entry?.Kind !== 'service-defaults' || !entry.RateLimits) continue
       const [instances, ports] = await Promise.all([
         client.get(serviceHealthResource(name)),
         client.get(PORT_PROTOCOLS_RESOURCE, { query: { service: name } }),
       ])
+      if (instances.length === 0) {
+        const message = `the service ${JSON.stringify(name)} has no instance in the mesh`
+        verdict = { status: 'Unknown', reason: 'NotObserved', message }
+      }
       // With the protocol "tcp", a further port can still serve HTTP.
       const ofEntry = ports.length > 0 && !entry.Destination ? [] : findNoEffectWarnings(entry)
       for (const each of ofEntry) if (each.startsWith('RateLimits')) problems.add(each)
@@ -37,7 +42,7 @@ export async function reportLimitCoverage(
     }
     const message = [...problems].join('; ')
     status.note(object, {
-      Enforceable: message ? { status: 'False', reason: 'LimitNotApplied', message } : succeeded([]),
+      Enforceable: message ? { status: 'False', reason: 'LimitNotApplied', message } : verdict,
     })
     await status.write(object).catch((error: unknown) => failures.push(error))
   }
