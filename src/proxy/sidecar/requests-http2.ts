@@ -96,12 +96,14 @@ async function forwardStream(
     // Errors are handled by the 'close' event that follows.
   })
   let hasResponse = false
-  forwarded.on('response', ({ [REFUSED_HEADER]: marker, ...response }) => {
+  forwarded.on('response', ({ [REFUSED_HEADER]: marker, ...response }, flags) => {
     hasResponse = true
     if (isRefusalMark(marker) && socket) destination.onRefused?.(socket)
     if (stream.destroyed || stream.headersSent) return
     try {
-      stream.respond(outgoing(response, destination.responseHeaders), { waitForTrailers: true })
+      // gRPC reads an error's status from the headers only if they end the stream.
+      const endStream = (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0
+      stream.respond(outgoing(response, destination.responseHeaders), { endStream, waitForTrailers: !endStream })
       timer?.responded(response[':status'])
       timer?.grpcStatus(response['grpc-status'])
       forwarded.pipe(stream)

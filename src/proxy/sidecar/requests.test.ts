@@ -7,6 +7,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { Agent, createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
 import {
   connect as connectHttp2,
+  constants,
   createServer as createHttp2Server,
   type IncomingHttpHeaders,
   type ServerHttp2Stream,
@@ -196,6 +197,35 @@ test('the application gets no identity header that the caller wrote', async () =
   assert.deepEqual(heard, { 'x-user': 'root' })
 })
 
+test("a stream's headers arrive before its first event, also large ones", async () => {
+  const large = 'x'.repeat(30_000)
+  const { upstreamPort } = await service((_, response) => response.setHeader('x-large', large).flushHeaders())
+  const [response] = await once(
+    request({ host: LOOPBACK, port: upstreamPort, path: '/public', maxHeaderSize: 60_000 }).end(),
+    'response',
+  )
+  assert.equal(response.headers['x-large'], large)
+  response.destroy()
+})
+
+test('the application decides whether a client that expects 100 sends its body', async () => {
+  const app = createServer().on('checkContinue', (asked, answer) => {
+    if (asked.url === '/full') return void answer.writeHead(413).end()
+    answer.writeContinue()
+    asked.pipe(answer)
+  })
+  const { upstreamPort: port } = await pair({ app, protocol: 'http' })
+  for (const [path, expected] of Object.entries({ '/full': [413, false, ''], '/': [200, true, 'ab'] })) {
+    const headers = { expect: '100-continue', 'content-length': 2 }
+    const asked = request({ host: LOOPBACK, port, path, method: 'PUT', headers, agent: false })
+    const [response] = await once(
+      asked.on('continue', () => asked.end('ab')),
+      'response',
+    )
+    assert.deepEqual([response.statusCode, asked.writableEnded, (await response.toArray()).join('')], expected)
+  }
+})
+
 async function webSocket(port: number): Promise<Socket> {
   const asked = request({
     host: LOOPBACK,
@@ -256,6 +286,17 @@ test('HTTP/2: each stream is authorized separately, and forwarded with its body 
   assert.deepEqual(answers[1]?.slice(0, 2), [403, 'RBAC: access denied'])
   assert.deepEqual(seen, ['/public.Api/Get'])
   session.destroy()
+})
+
+test("HTTP/2: the headers with a gRPC error's status still end their stream", async (context) => {
+  const app = createHttp2Server().on('stream', (stream: ServerHttp2Stream) =>
+    stream.respond({ ':status': 200, 'grpc-status': '5' }, { endStream: true }),
+  )
+  const { upstreamPort } = await pair({ app, protocol: 'grpc' })
+  const session = connectHttp2(`http://${LOOPBACK}:${upstreamPort}`)
+  context.after(() => session.destroy())
+  const [headers, flags] = await once(session.request({ ':method': 'POST', ':path': '/' }).end('x'), 'response')
+  assert.deepEqual([headers['grpc-status'], flags & constants.NGHTTP2_FLAG_END_STREAM], ['5', 1])
 })
 
 /** Builds an HTTP/2 frame, by default on stream 1. */

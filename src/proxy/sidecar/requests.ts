@@ -131,7 +131,9 @@ export class Http1Proxy {
       shouldUpgradeCallback: (request) => isWebSocket(request) && !hasBody(request),
     })
     this.#server.maxRequestsPerSocket = 0
-    this.#server.on('request', (request, response) => this.#orClose(request, () => this.#onRequest(request, response)))
+    // The destination decides whether it wants a body, so Node must not answer `Expect` itself.
+    for (const event of ['request', 'checkContinue'] as const)
+      this.#server.on(event, (request, response) => this.#orClose(request, () => this.#onRequest(request, response)))
     this.#server.on('upgrade', (request, socket: Socket, head) =>
       this.#orClose(request, () => this.#onUpgrade(request, socket, head)),
     )
@@ -253,7 +255,12 @@ function proxyRequest(
   const { served, destination, retries, refusalRetries } = way
   const { timer } = destination
   const { context } = served.connection
-  const forwarded = forward(request, served, destination, framingOf(request))
+  const { expect } = request.headers
+  const forwarded = forward(request, served, destination, [
+    ...framingOf(request),
+    ...(expect ? ['Expect', expect] : []),
+  ])
+  if (expect) forwarded.once('continue', () => response.headersSent || response.writeContinue())
   response.once('close', () => forwarded.destroy())
   let [hasConnected, isRetried] = [false, false]
   forwarded.once('socket', () => {
@@ -281,6 +288,8 @@ function proxyRequest(
       request.socket.destroy()
       return
     }
+    // The first event of a stream may come much later.
+    if (upstreamResponse.headers['content-length'] === undefined) response.flushHeaders()
     timer?.responded(upstreamResponse.statusCode)
     upstreamResponse.on('end', () => {
       if (upstreamResponse.rawTrailers.length > 0) response.addTrailers(toHeaderPairs(upstreamResponse.rawTrailers))
@@ -348,7 +357,15 @@ function forward(
   const agent = agents.get(name) ?? new Http1ConnectionPool(destination)
   agents.set(name, agent)
   const headers = [...applyHeaderModifiers(withoutHopByHopHeaders(request.rawHeaders), requestHeaders), ...more]
-  const forwarded = requestHttp({ agent, method: request.method ?? 'GET', path: target, headers, setHost: false })
+  const { method = 'GET' } = request
+  const forwarded = requestHttp({
+    agent,
+    method,
+    path: target,
+    headers,
+    setHost: false,
+    maxHeaderSize: MAX_HEADER_BYTES,
+  })
   return timer ? forwarded.once('socket', timer.attempted) : forwarded
 }
 
