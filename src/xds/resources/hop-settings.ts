@@ -10,7 +10,7 @@ import { faithfulManagerFields } from './faithful-http.ts'
 import { withFaithfulHttp2 } from './faithful-http2.ts'
 import { clientFlowControl, type FlowScope, retryBufferBytes } from './flow-control.ts'
 import { withServerSettings } from './hop-clusters.ts'
-import { HOP_TAG, HOPS, type Hop, type HopTag, HTTP_1_0, type Tagged, TLS_HANDSHAKE_TIMEOUT_MS } from './hops.ts'
+import { HOP_TAG, HOPS, type Hop, type HopTag, type Tagged, TLS_HANDSHAKE_TIMEOUT_MS } from './hops.ts'
 import { isExposedPathListener } from './inbound/pod-listeners.ts'
 import { UNSENT_REPLIES } from './inbound/unsent-requests.ts'
 import type { Filter, FilterChain, Listener, ProxyResources, RouteConfiguration } from './kinds.ts'
@@ -37,7 +37,9 @@ export function withHopSettings(
   const withSettings = memoized(context, 'hop', (chain: FilterChain): FilterChain => {
     const { filters = [], transport_socket } = chain
     const terminal = withRemovedInlineHeaders(filters.at(-1)!)
-    if (!envoy.clientSettings) return { ...chain, filters: filters.with(-1, untagged(terminal)) }
+    // Consul forwards plaintext as bytes, so its callers must not meet Envoy's limits, or its 403 for an offer of h2c.
+    if (!envoy.clientSettings && hopOf(terminal) !== 'plaintextCaller')
+      return { ...chain, filters: filters.with(-1, untagged(terminal)) }
     return {
       ...(transport_socket && { transport_socket_connect_timeout: msToProtoDuration(TLS_HANDSHAKE_TIMEOUT_MS) }),
       ...chain,
@@ -114,7 +116,9 @@ function untagged(filter: Filter, fields: object = {}): Filter {
 }
 
 const HTTP1: HttpConnectionManagerConfig['http_protocol_options'] = {
-  ...HTTP_1_0,
+  accept_http_10: true,
+  // HTTP/1.1 requires a host. This name is reserved, so no application or intention trusts it.
+  default_host_for_http_10: 'unknown.invalid',
   enable_trailers: true,
   // Envoy removes these offers instead of responding with 403. Forwarding them would let h2c, SPDY or TLS tunnel
   // requests past L7 intentions. RE2 has no negation, but `websocket` is the only registered upgrade with a "w".

@@ -197,3 +197,12 @@ test('the kernel drops a stalled client only at the HTTP listeners of a gateway 
   for (const scenario of ['api-gateway-tcp', 'terminating-tls', 'inbound-expose-paths'])
     assert.deepEqual(await timeoutsOf(scenario, true), [], scenario)
 })
+
+test("a permissive HTTP port has none of Envoy's default limits, also in an Envoy that Consul started", async () => {
+  const config = await proxyConfigOf(readScenario('inbound-permissive-mtls'))
+  const resources = renderResources(config, { envoy: OLD, messages, onProblem: ({ reason }) => assert.fail(reason) })
+  const manager = terminalFilters(resources).find((each) => each['stat_prefix'] === 'permissive_public_listener')
+  assert.deepEqual([manager?.['stream_idle_timeout'], manager?.['max_request_headers_kb']], ['0s', 1_024])
+  assert.match(JSON.stringify(manager), /"accept_http_10":true.*ignore_http_11_upgrade/)
+  assert.match(JSON.stringify(manager), /x-envoy-external-address/)
+})

@@ -185,8 +185,6 @@ const GATEWAY = { client: MESH_CLIENT, server: NETWORK_SERVER }
 /** As many attempts as in the built-in proxy. An instance may have just moved, or a resolved address be unreachable. */
 const RETRIES = { max_connect_attempts: 4 }
 const PROXIED = { tracing: { random_sampling: {} }, upgrade_configs: [{ upgrade_type: 'websocket' }] }
-/** HTTP/1.1 requires a host. This name is reserved, so no application or intention trusts it. */
-export const HTTP_1_0 = { accept_http_10: true, default_host_for_http_10: 'unknown.invalid' }
 const HTTP1 = { explicit_http_config: { http_protocol_options: {} } }
 
 /** A destination cannot recognize a gateway, so the sidecars of all other callers remove the client's address. */
@@ -210,8 +208,8 @@ const TABLE = {
     server: APPLICATION,
     retriesSafeRequests: true,
     ...FROM_OUTSIDE,
-    // Also in an Envoy that Consul started: nginx sends HTTP/1.0, and the timer would cut off a slow download.
-    manager: { ...PROXIED, delayed_close_timeout: '0s', http_protocol_options: HTTP_1_0 },
+    // Also in an Envoy that Consul started: the timer would cut off a slow download.
+    manager: { ...PROXIED, delayed_close_timeout: '0s' },
   },
   /** The last part of `application`, from the caller's IP. Conntrack would forget a silent, half-closed connection. */
   applicationAsCaller: {
