@@ -5,15 +5,17 @@
  *     permissive port:           connection manager → copy of the port's cluster
  *     audited or excepted port:  TCP proxy → internal listener → connection manager → ORIGINAL_DST cluster
  *
- * The second keeps its TCP proxy, because a connection manager would log every request to the servers.
+ * The second keeps its TCP proxy, because a connection manager would log every request to the servers. It passes TLS on,
+ * because a port with the application's own TLS can be an HTTP port by its name or by the mesh's default.
  */
 import { isL7Protocol, type ProxyConfig, primaryService } from '#mesh'
 import { CALLER_IP_EXIT } from './caller-ip.ts'
 import { PLAINTEXT_HTTP_NAME, PLAINTEXT_NAME } from './denials/log-entries.ts'
 import { PLAINTEXT_STAT_PREFIX, plaintextChainName } from './plaintext.ts'
 import { buildCluster, internalUpstreamSocket } from './resources/cluster.ts'
+import { matches, selectFilterChainAction } from './resources/connection-matchers.ts'
 import { HOP_TAG, type Tagged } from './resources/hops.ts'
-import { httpConnectionManager, luaFilter, singleClusterRoutes } from './resources/http-manager.ts'
+import { httpConnectionManager, luaFilter, singleClusterRoutes, tcpProxyFilter } from './resources/http-manager.ts'
 import { PERMISSIVE_STAT_PREFIX } from './resources/inbound/inbound.ts'
 import { inboundPortClusterName, servedInboundPorts } from './resources/inbound/inbound-groups.ts'
 import {
@@ -26,7 +28,7 @@ import {
 } from './resources/kinds.ts'
 import { type HttpConnectionManagerConfig, mapFilterChains } from './resources/listener-settings.ts'
 import type { RenderContext } from './resources/render-context.ts'
-import { INTERNAL_BUFFERS, NO_TIMEOUTS, originalDstOverride } from './resources/values.ts'
+import { INTERNAL_BUFFERS, NO_TIMEOUTS, originalDstOverride, TLS_INSPECTOR } from './resources/values.ts'
 
 /** Without a sidecar, the client would lose its connection in both cases, and its next one could reach another pod. */
 const CLOSE_WITH_APPLICATION = luaFilter(`
@@ -73,9 +75,25 @@ function throughInternalListener({ filters = [], ...chain }: FilterChain): Filte
   return { ...chain, filters: [sharingAddress(dialing), { ...proxy, typed_config }] }
 }
 
-function internalListenerFor(plaintext: Cluster, context: RenderContext): { listener: Listener; clusters: Cluster[] } {
-  const [name, requests] = [PLAINTEXT_HTTP_NAME, httpCopyOf(plaintext)]
-  const filter_chains = [{ filters: [managerFor(PLAINTEXT_STAT_PREFIX, requests.name!, context)] }]
+function internalListenerFor(context: RenderContext): { listener: Listener; entry: Cluster } {
+  const name = PLAINTEXT_HTTP_NAME
+  const selection: Listener = {
+    listener_filters: [TLS_INSPECTOR],
+    // A client may connect long before its first request.
+    listener_filters_timeout: '0s',
+    filter_chains: [
+      { name: 'http', filters: [managerFor(PLAINTEXT_STAT_PREFIX, PLAINTEXT_NAME, context)] },
+      { name: 'tls', filters: [tcpProxyFilter('application', 'plaintext_tls', { cluster: PLAINTEXT_NAME })] },
+    ],
+    filter_chain_matcher: {
+      matcher_list: {
+        matchers: [
+          { predicate: matches('TransportProtocol', { exact: 'tls' }), on_match: selectFilterChainAction('tls') },
+        ],
+      },
+      on_no_match: selectFilterChainAction('http'),
+    },
+  }
   const entry = buildCluster('internal', {
     name,
     endpoints: [{ address: { envoy_internal_address: { server_listener_name: name } } }],
@@ -84,8 +102,8 @@ function internalListenerFor(plaintext: Cluster, context: RenderContext): { list
   })
   return {
     // A terminating pod asks the clients of its inbound listeners to reconnect.
-    listener: { name, internal_listener: {}, traffic_direction: 'INBOUND', ...INTERNAL_BUFFERS, filter_chains },
-    clusters: [entry, requests],
+    listener: { name, internal_listener: {}, traffic_direction: 'INBOUND', ...INTERNAL_BUFFERS, ...selection },
+    entry,
   }
 }
 
@@ -117,10 +135,10 @@ export function withPlaintextHttp(
   }
   const { Name } = primaryService(config).Public
   const listeners = resources.listeners.map((each) => (each.name === Name ? mapFilterChains(each, parsed) : each))
-  const internal = plaintext && internalListenerFor(plaintext, context)
+  const internal = plaintext && internalListenerFor(context)
   return {
     ...resources,
-    clusters: [...resources.clusters, ...distinctByName(added), ...(internal?.clusters ?? [])],
+    clusters: [...resources.clusters, ...distinctByName(added), ...(internal ? [internal.entry] : [])],
     listeners: internal ? [internal.listener, ...listeners] : listeners,
   }
 }

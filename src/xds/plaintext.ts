@@ -37,10 +37,8 @@ const PLAINTEXT_CLUSTER: ClusterOptions = {
   name: PLAINTEXT_NAME,
   discovery: { type: 'ORIGINAL_DST' },
   lb_policy: 'CLUSTER_PROVIDED',
-  http: {
-    ...ONE_REQUEST,
-    use_downstream_protocol_config: { http_protocol_options: { enable_trailers: true }, http2_protocol_options: {} },
-  },
+  protocol: 'http',
+  http: { use_downstream_protocol_config: {} },
 }
 
 const plaintextCluster = ({ envoy }: RenderContext) =>

@@ -22,7 +22,8 @@ const PORTS = [7001, 7002, 7003, 7004, 7005]
 const APPLICATION = `const open = new Map()
   const greet = (s) => s.on('error', () => {}).on('data', (name) => open.set(s, name)).on('close', () => open.delete(s)).write(s.localPort + '\\n')
   for (const port of [${PORTS}]) net.createServer(greet).listen(port, port === 7005 ? '127.0.0.1' : '0.0.0.0')
-  http.createServer(({ url, rawHeaders }, response) => response.end((url === '/headers' ? rawHeaders : [...open.values()].sort()).join())).listen(8080)
+  http.createServer(({ url, rawHeaders }, response) => response.end((url === '/headers' ? rawHeaders : [...open.values()].sort()).join()))
+    .on('clientError', ({ rawPacket }, s) => { if (rawPacket?.[0] === 22) fs.writeFileSync('client-hello', ''); s.destroy() }).listen(8080)
   http2.createServer(({ url, stream }, response) => url === '/' ? response.end('h2') : open.set(stream.on('close', () => open.delete(stream)), url)).listen(9000)`
 const programs = new Programs()
 let pod: Machine
@@ -163,6 +164,11 @@ test('a plaintext caller of an HTTP port cannot write an identity header', async
     assert.match(seen, /X-Own,kept/)
     assert.doesNotMatch(seen, /forged/)
   }
+})
+
+test("an audited HTTP port passes the application's own TLS on", async () => {
+  await client.try(`curl -sS --interface ${JOINING} https://${POD}:8080`)
+  assert.equal((await pod.try('test -e client-hello')).status, 0)
 })
 
 test('suggest gives outside callers exceptions, and a pod of the mesh an intention', async () => {

@@ -37,7 +37,7 @@ Cluster lane:6:dc1/shop_*:shop_db:5432:
     http_health_check: {host: held_checks, path: /6}
     no_traffic_interval: 0.500s
 Cluster plaintext:
-  xds: {version: 6a9c34967b7a, bytes: 362950ae265f}
+  xds: {version: cada103c3aac, bytes: 9cfb034f34dd}
   type: ORIGINAL_DST
   lb_policy: CLUSTER_PROVIDED
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
@@ -49,8 +49,20 @@ Cluster plaintext:
       socket_options.socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}]
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 6, keepalive_time: 30, keepalive_interval: 10}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
-    common_http_protocol_options.max_requests_per_connection: 1
-    use_downstream_protocol_config: {http_protocol_options.enable_trailers: true, http2_protocol_options: {}}
+    common_http_protocol_options: {idle_timeout: 1.500s, max_headers_count: 10000, max_response_headers_kb: 1024}
+    use_downstream_protocol_config:
+      http_protocol_options:
+        header_key_format.stateful_formatter: {name: preserve_case, typed_config: {forward_reason_phrase: true, "@type": PreserveCaseFormatterConfig}}
+        enable_trailers: true
+      http2_protocol_options:
+        max_concurrent_streams: 255
+        initial_stream_window_size: 1048576
+        initial_connection_window_size: 2147483647
+        max_outbound_frames: 250000
+        max_consecutive_inbound_frames_with_empty_payload: 1000
+        max_inbound_priority_frames_per_stream: 10000
+        override_stream_error_on_invalid_http_message: true
+        max_header_field_size_kb: 256
     "@type": HttpProtocolOptions
 Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
   xds: {version: e155b82dcdda, bytes: b95c6f18e49c}
