@@ -1,7 +1,7 @@
 /**
  * Lists what changes in a cluster when its resources begin to govern it.
  */
-import { errorMessageOf, foldCase, intentionPatternCovers, intentionWildcardRank } from '#base'
+import { foldCase, intentionPatternCovers, intentionWildcardRank } from '#base'
 import { nonNullList } from '#client'
 import { ServiceIntentions, type SourceIntention } from '#codec'
 import {
@@ -20,8 +20,9 @@ import {
   serviceNamingFromSettings,
 } from '#kubernetes'
 import { intentionSourcesOf, LOCAL_KINDS } from '#mesh'
+import { notChecked, shortened } from './warning-lists.ts'
 
-const MAX_LISTED = { findings: 50, callers: 10 } as const
+const MAX_LISTED_CALLERS = 10
 const INTENTIONS = { path: '/v1/config/service-intentions', kind: nonNullList(ServiceIntentions) }
 
 const covers = (own: SourceIntention, other: SourceIntention): boolean =>
@@ -80,8 +81,8 @@ async function findChanges(settings: ControllerSettings, tools: ClusterTools): P
     const ending = intentions.flatMap(({ label, entry }): readonly UpgradeWarning[] => {
       const callers = omittedAllows(entry, stored.get(foldCase(entry.Name)))
       if (callers.length === 0) return []
-      const more = callers.length > MAX_LISTED.callers ? ` and ${callers.length - MAX_LISTED.callers} more` : ''
-      const text = `${label} omits ${callers.slice(0, MAX_LISTED.callers).join(', ')}${more}, so the federation's allows for these callers of "${entry.Name}" will end in this cluster`
+      const more = callers.length > MAX_LISTED_CALLERS ? ` and ${callers.length - MAX_LISTED_CALLERS} more` : ''
+      const text = `${label} omits ${callers.slice(0, MAX_LISTED_CALLERS).join(', ')}${more}, so the federation's allows for these callers of "${entry.Name}" will end in this cluster`
       return [{ level: 'warning', text, hint: 'add the callers that this cluster needs to the resource first' }]
     })
     return [...ending, ...starting]
@@ -90,21 +91,11 @@ async function findChanges(settings: ControllerSettings, tools: ClusterTools): P
   }
 }
 
-function notChecked(question: string, error: unknown, { signal }: ClusterTools): UpgradeWarning {
-  signal.throwIfAborted()
-  return { level: 'warning', text: `could not determine ${question} in this cluster: ${errorMessageOf(error)}` }
-}
-
 /** Warns of the resources that will begin to apply, and of the allows that will end. */
 export async function localEntryWarnings({ before, after, tools }: ReleaseUpgrade): Promise<readonly UpgradeWarning[]> {
   if (!before.customResources || !after.customResources) return []
   const all = await findChanges(before, tools).catch((error: unknown) => [
     notChecked('which resources will begin to apply', error, tools),
   ])
-  const others = all.length - MAX_LISTED.findings
-  if (others <= 0) return all
-  return [
-    ...all.slice(0, MAX_LISTED.findings),
-    { level: 'warning', text: `further resources whose effect will change: ${others}` },
-  ]
+  return shortened(all, 'resources whose effect will change')
 }

@@ -26,6 +26,7 @@ const matching = (texts: readonly string[], pattern: RegExp) => texts.filter((te
 
 test('a release is warned of the changes since its generation, and of no others', async () => {
   const cluster = new FakeCluster({ qualifiedNames: true })
+  cluster.api = () => []
   const changes = [/permissive services/, /arrive from 127/, /terminating gateways verify/, /URLRewrite/]
   for (const [index, defaults] of ['0.2', '0.3', '0.4', '0.5'].entries()) {
     const denying = matching(await warnings(cluster, defaults), /^\[can deny calls\]/)
@@ -124,10 +125,11 @@ test('the resources that will begin to apply and the allows that will end are li
     ['job', 'allow'],
     ['bad', 'deny'],
   ].map(([Name, Action]) => ({ Name, Action }))
-  cluster.api = async () => [
+  const stored = [
     { Name: 'api', Sources: [web, job, bad] },
     { Name: 'same', Sources: [web] },
   ]
+  cluster.api = ({ path }) => (path === '/v1/config/service-intentions' ? stored : [])
   const listed = async (defaults = '0.4') =>
     matching(await warnings(cluster, defaults), /default\/|^could not/).join('\n')
   assert.match(
@@ -146,4 +148,49 @@ test('the resources that will begin to apply and the allows that will end are li
   assert.match(await listed(), /ServiceDefaults default\/bad is not synced .* will fail closed/)
   cluster.api = () => Promise.reject(new Error('no server'))
   assert.match(await listed(), /^could not determine which of the federation's allows will end/)
+})
+
+test('the entries, routes and policies that will fail closed are named, and no others', async () => {
+  const cluster = new FakeCluster({ qualifiedNames: true })
+  const service = (Name: string, fields: object) => ({ Kind: 'service-defaults', Name, ...fields })
+  const destination = (Name: string) => service(Name, { Destination: { Addresses: [`${Name}.test`], Port: 80 } })
+  const authorized = (Name: string, more: object) => {
+    const Config = { HttpService: { Target: { URI: '127.0.0.1:9191' } }, ...more }
+    return service(Name, { Protocol: 'http', EnvoyExtensions: [{ Name: 'builtin/ext-authz', Arguments: { Config } }] })
+  }
+  const intentions = (Name: string, source: object) => ({
+    ...{ Kind: 'service-intentions', Name },
+    Sources: [{ Name: 'web', ...source }],
+  })
+  const path = (Name: string, Action: string, HTTP: object) => intentions(Name, { Permissions: [{ Action, HTTP }] })
+  const links = [{ Name: 'tls', CAFile: '/ca.pem' }, { Name: 'denied' }, { Name: 'plain' }]
+  const entries = [
+    ...['tls', 'denied', 'plain', 'unlinked'].map(destination),
+    ...[authorized('authz', {}), authorized('open', { StatusOnError: 200 })],
+    ...['denied', 'unlinked'].map((name) => intentions(name, { Action: 'deny' })),
+    ...[path('regex', 'deny', { PathRegex: '.*[A-Z].*' }), path('class', 'deny', { PathRegex: '/a\\D' })],
+    ...[path('slash', 'deny', { PathPrefix: '/a/' }), path('root', 'deny', { PathPrefix: '/' })],
+    path('allowed', 'allow', { PathPrefix: '/A/' }),
+    { Kind: 'terminating-gateway', Name: 'egress', Services: links },
+    { Kind: 'ingress-gateway', Name: 'sds', TLS: { SDS: { ClusterName: 'sds' } }, Listeners: [{ Port: 80 }] },
+  ]
+  cluster.api = (request) => entries.filter(({ Kind }) => request.path.endsWith(Kind)).map((Entry) => ({ Entry }))
+  cluster.objects['httproutes.gateway.networking.k8s.io'] = [
+    resource('HTTPRoute', 'port', {}, condition('ResolvedRefs', 'api has no port 81; requests go to its main port')),
+    resource('HTTPRoute', 'fine', {}, condition('ResolvedRefs')),
+  ]
+  const named = async () => (await warnings(cluster, '0.6')).map((text) => text.split(':')[0])
+  assert.deepEqual(
+    await named(),
+    [
+      ...['tls', 'denied', 'authz'].map((name) => `service-defaults "${name}"`),
+      ...['regex', 'slash'].map((name) => `service-intentions "${name}"`),
+      ...['ingress-gateway "sds"', 'HTTPRoute default/port'],
+    ].map((object) => `[can deny calls] ${object}`),
+  )
+  cluster.api = () => Promise.reject(new Error('no server'))
+  assert.deepEqual(await named(), [
+    'could not determine which config entries will deny more calls in this cluster',
+    '[can deny calls] HTTPRoute default/port',
+  ])
 })

@@ -7,9 +7,8 @@
 import { resolveNaming } from '#base'
 import type { ReleaseUpgrade, UpgradeCheck, UpgradeWarning } from '#k8s-commands'
 import type { ControllerSettings } from '#kubernetes'
+import { type DenyingChange, GENERATIONS, type Generation, MESH_CHANGES } from './generations.ts'
 
-const GENERATIONS = ['0.2', '0.3', '0.4', '0.5', '0.6'] as const
-type Generation = (typeof GENERATIONS)[number]
 type Condition = (settings: ControllerSettings) => boolean
 
 const hasFlatPods: Condition = ({ injection }) => injection.enabled && resolveNaming(injection).hasFlatNames
@@ -18,13 +17,9 @@ const hasResources: Condition = ({ customResources }) => customResources
 const hasEntryGateways: Condition = ({ apiGateways, gateways }) =>
   apiGateways.enabled || gateways.some(({ kind }) => kind === 'ingress-gateway')
 
-/** The changes that can deny calls, with the generation that brought each, and the releases that it concerns. */
-const DENYING_CHANGES: readonly (readonly [Generation, string, Condition?])[] = [
-  [
-    '0.3',
-    'callers in the mesh need an intention for permissive services too, reach pod IPs over mTLS, and obey internalTrafficPolicy; DialedDirectly also applies between the instances of one service',
-  ],
-  ['0.3', 'a pod without ports, Services or config entries is no upstream of other pods'],
+/** The changes that can deny calls only in Kubernetes, with the releases that each concerns. */
+const DENYING_CHANGES: readonly (readonly [...DenyingChange, Condition?])[] = [
+  ['0.3', 'callers in the mesh reach pod IPs over mTLS, and obey internalTrafficPolicy'],
   [
     '0.3',
     'a call to a ClusterIP port that the Service does not define fails, instead of reaching the main port',
@@ -50,10 +45,6 @@ const DENYING_CHANGES: readonly (readonly [Generation, string, Condition?])[] = 
     'ingress and API gateways remove X-Forwarded-* headers; behind a load balancer that terminates TLS, set the annotation hanse/trusted-proxies first',
     hasEntryGateways,
   ],
-  [
-    '0.4',
-    'callers no longer arrive from 127.0.0.1, so applications that trust loopback ask them to authenticate; the pod annotation consul.hashicorp.com/sidecar-proxy-loopback-source keeps that address',
-  ],
   ['0.4', "new pods of a Job take their identity from the Job's owner", hasQualifiedPods],
   [
     '0.5',
@@ -62,29 +53,8 @@ const DENYING_CHANGES: readonly (readonly [Generation, string, Condition?])[] = 
   ],
   [
     '0.5',
-    "connections without TLS to a TCP Destination's host name go through the terminating gateway, and need an intention",
-  ],
-  [
-    '0.5',
     "a Destination outside the release's namespace applies only to its own namespace's pods, and cannot reach loopback or link-local addresses",
     hasQualifiedPods,
-  ],
-  [
-    '0.5',
-    'terminating gateways verify the host of a service that has a CA file without SNI, and use TLS for one that has only SNI',
-  ],
-  ['0.5', 'HTTP/2 bodies over 4 MiB, instead of 16, are not retried, and fail with Lua or Lambda'],
-  [
-    '0.6',
-    'a call to a virtual IP that no intention allows fails at once; so does one to an address outside the mesh in the allocated part of 240.0.0.0/12',
-  ],
-  [
-    '0.6',
-    'an http-route rule with a URLRewrite matches and replaces whole path segments: the prefix /v1 no longer takes /v1beta',
-  ],
-  [
-    '0.6',
-    'most HTTP/2 stream windows fall from 4 MiB to 1 or less, Envoy resets streams from 60% of its memory limit, and gateways refuse requests from 70%',
   ],
 ]
 
@@ -131,7 +101,6 @@ const LOOPBACK_FIRST: UpgradeWarning = {
 const warning = (text: string): UpgradeWarning => ({ level: 'warning', text })
 
 async function findAffectedObjects(upgrade: ReleaseUpgrade, lacks: (generation: Generation) => boolean) {
-  // Imported on demand, because the commands for machines load this folder too.
   const { identityWarnings } = await import('./kubernetes-identities.ts')
   const { localEntryWarnings } = await import('./kubernetes-resources.ts')
   return [
@@ -146,10 +115,13 @@ export const checkKubernetesUpgrade: UpgradeCheck = async (upgrade) => {
   const installed = GENERATIONS.findIndex((each) => each === (before.defaults || GENERATIONS[0]))
   const lacks = (generation: Generation) => installed < GENERATIONS.indexOf(generation)
   const loopback = !lacks('0.3') && hasFlatPods(before) && hasFlatPods(after) ? [LOOPBACK_FIRST] : []
-  if (!lacks('0.6')) return loopback
+  // Imported on demand, like the other checks of objects, because the commands for machines load this folder too.
+  const protections = await (await import('./kubernetes-protections.ts')).protectionWarnings(upgrade)
+  if (!lacks('0.6')) return [...loopback, ...protections]
   const { at } = await import('#k8s-commands')
   const movesGossipPort = lacks('0.3') && Number(at(values, 'server.ports.serflan.port') ?? 8301) !== 8301
-  const denying = DENYING_CHANGES.filter(([since, , concerns]) => lacks(since) && (concerns?.(after) ?? true))
+  const own = DENYING_CHANGES.filter(([, , concerns]) => concerns?.(after) ?? true)
+  const denying = [...MESH_CHANGES, ...own].filter(([since]) => lacks(since))
   return [
     {
       ...warning(`the release has defaults ${before.defaults || GENERATIONS[0]}, and gets the behavior that 0.6 had`),
@@ -160,5 +132,6 @@ export const checkKubernetesUpgrade: UpgradeCheck = async (upgrade) => {
     ...(movesGossipPort ? [warning("server.ports.serflan.port takes effect: the servers' gossip port changes")] : []),
     ...loopback,
     ...(await findAffectedObjects(upgrade, lacks)),
+    ...protections,
   ]
 }

@@ -1,0 +1,82 @@
+/**
+ * Finds the config entries under which 0.6.0 passed calls that this release closes.
+ */
+import { foldCase, intentionPatternCovers } from '#base'
+import { type ConfigEntry, configEntryName, type ServiceDefaults, type ServiceIntentions } from '#codec'
+import {
+  findServiceGuard,
+  findUnenforceableProtections,
+  intentionSourcesOf,
+  isRequiredExtension,
+  linksToDestination,
+} from '#mesh'
+
+/** The kinds that `findClosingEntries()` needs. */
+export const CHECKED_KINDS = [
+  'proxy-defaults',
+  'service-defaults',
+  'service-intentions',
+  'terminating-gateway',
+  'ingress-gateway',
+  'api-gateway',
+] as const
+
+/** What changes, and how to keep the calls. */
+type Change = readonly [effect: string, remedy: string]
+
+interface Others {
+  readonly terminatingGateways: readonly ConfigEntry[]
+  /** The destinations of the intentions that deny a caller. */
+  readonly denying: readonly string[]
+}
+
+function* serviceChanges(entry: ServiceDefaults, { terminatingGateways, denying }: Others): Generator<Change> {
+  const links = linksToDestination(entry.Name, terminatingGateways)
+  const guard = findServiceGuard(entry)
+  if (guard && links.length > 0)
+    yield [`calls through its terminating gateway cannot pass "${guard.Name}", and will fail`, 'remove the extension']
+  if (!entry.Destination || links.length === 0) return
+  const remedy = 'allow each caller that needs this Destination'
+  if (links.some(({ link }) => link.CAFile || link.SNI))
+    yield ['its gateway adds TLS, so callers without an intention will no longer connect directly', remedy]
+  else if (denying.some((pattern) => intentionPatternCovers(pattern, entry.Name)))
+    yield ['denied callers will no longer connect directly', remedy]
+}
+
+function* intentionChanges(entry: ServiceIntentions): Generator<Change> {
+  const permissions = intentionSourcesOf(entry).flatMap(({ Permissions }) => Permissions ?? [])
+  const paths = permissions.flatMap((each) => (each?.HTTP && (each.Action === 'deny' || each.JWT) ? each.HTTP : []))
+  if (paths.some(({ PathRegex }) => /[A-Z]/.test(PathRegex.replaceAll(/\\./g, '')) && !PathRegex.startsWith('(?-i)')))
+    yield ['a PathRegex that denies or needs a JWT will ignore case', 'if the case matters, begin it with (?-i)']
+  if (paths.some(({ PathPrefix, PathExact }) => /.\/$/.test(PathPrefix || PathExact)))
+    yield ['a path that denies or needs a JWT will also match without its final slash', 'list an allow for it first']
+}
+
+function* changesOf(entry: ConfigEntry, others: Others): Generator<Change> {
+  for (const conflict of findUnenforceableProtections(entry))
+    yield [`${conflict}, so that traffic will be closed`, 'correct or remove the setting']
+  if (entry.Kind === 'service-intentions') yield* intentionChanges(entry)
+  if (entry.Kind !== 'service-defaults' && entry.Kind !== 'proxy-defaults') return
+  if (entry.EnvoyExtensions?.some((each) => !each.Required && isRequiredExtension(each)))
+    yield [
+      'builtin/ext-authz will deny while its service fails, and close the ports that it cannot check',
+      'to let those calls pass, set its Config.StatusOnError to 200',
+    ]
+  if (entry.Kind === 'service-defaults') yield* serviceChanges(entry, others)
+}
+
+/** @param entries - what a datacenter applies, of the `CHECKED_KINDS` */
+export function findClosingEntries(entries: readonly ConfigEntry[]): readonly { text: string; hint: string }[] {
+  const isDenying = (entry: ConfigEntry): entry is ServiceIntentions =>
+    entry.Kind === 'service-intentions' && intentionSourcesOf(entry).some(({ Action }) => foldCase(Action) === 'deny')
+  const others = {
+    terminatingGateways: entries.filter(({ Kind }) => Kind === 'terminating-gateway'),
+    denying: entries.filter(isDenying).map(({ Name }) => Name),
+  }
+  return entries.flatMap((entry) =>
+    [...changesOf(entry, others)].map(([effect, hint]) => ({
+      text: `${entry.Kind} "${configEntryName(entry)}": ${effect}`,
+      hint,
+    })),
+  )
+}

@@ -1,0 +1,57 @@
+/**
+ * Names the objects of a cluster whose protections begin to fail closed.
+ */
+import { readEffectiveEntries } from '#client'
+import { listGatewayApiObjects, type ReleaseUpgrade, type UpgradeWarning, withClusterConnection } from '#k8s-commands'
+import { GATEWAY_POLICIES, type KubeObject, type KubeResourceType, routeResource } from '#kubernetes'
+import { ROUTE_KINDS } from '#mesh'
+import { CHECKED_KINDS, findClosingEntries } from './closing-entries.ts'
+import { notChecked, shortened } from './warning-lists.ts'
+
+interface Closing {
+  readonly text: string
+  readonly hint: string
+}
+
+/** What 0.6.0 writes into the status of an object that it lets fail open. */
+const REPORTED: readonly (Closing & { readonly type: KubeResourceType; readonly status: string })[] = [
+  ...ROUTE_KINDS.map((kind) => ({
+    type: routeResource(kind),
+    status: 'requests go to its main port',
+    text: "requests to a port that its backend's Service lacks will fail",
+    hint: 'correct the port',
+  })),
+  {
+    type: GATEWAY_POLICIES,
+    status: 'so no token is checked',
+    text: 'it can check no token, so its target will be closed',
+    hint: 'delete the policy, or give it a target with HTTP',
+  },
+]
+
+async function findReported({ tools }: ReleaseUpgrade): Promise<readonly Closing[]> {
+  const lists = REPORTED.map(async ({ type, status, text, hint }) => {
+    const objects = await listGatewayApiObjects<KubeObject & { status?: object }>(tools, type.plural, type.group)
+    return (objects ?? [])
+      .filter((each) => JSON.stringify(each.status ?? {}).includes(status))
+      .map(({ metadata }) => ({ text: `${type.kind} ${metadata.namespace}/${metadata.name}: ${text}`, hint }))
+  })
+  return (await Promise.all(lists)).flat()
+}
+
+async function findEntries({ before, tools }: ReleaseUpgrade): Promise<readonly Closing[]> {
+  const lists = await withClusterConnection(tools, { release: before }, ({ client }) =>
+    Promise.all(CHECKED_KINDS.map((kind) => readEffectiveEntries(client, kind))),
+  )
+  return findClosingEntries(lists.flat().map(({ Entry }) => Entry))
+}
+
+export async function protectionWarnings(upgrade: ReleaseUpgrade): Promise<readonly UpgradeWarning[]> {
+  const list = (objects: string, closing: Promise<readonly Closing[]>): Promise<readonly UpgradeWarning[]> =>
+    closing.then(
+      (all) => all.map(({ text, hint }) => ({ level: 'warning', text: `[can deny calls] ${text}`, hint })),
+      (error: unknown) => [notChecked(`which ${objects} will deny more calls`, error, upgrade.tools)],
+    )
+  const lists = [list('config entries', findEntries(upgrade)), list('routes and policies', findReported(upgrade))]
+  return shortened((await Promise.all(lists)).flat(), 'objects that will deny more calls')
+}
