@@ -55,7 +55,7 @@ test("install() leaves another program's lock, also one that has inherited the l
 
 test("install() removes an interrupted command's lock once it has expired, and says so", async (t) => {
   for (const [label, atMs] of [
-    ['2-900', 1_000_000],
+    ['2-900', 1_030_000],
     ['2-1100', 1_100_000],
     ['2-99999', 1_140_000],
   ] as const) {
@@ -65,6 +65,12 @@ test("install() removes an interrupted command's lock once it has expired, and s
     assert.match(labels.join(), /^--labels=hanse\/lock-expiry=2-\d+$/)
     assert.match(lines.join(), /Deleted revision 2 of release "consul"/)
   }
+})
+
+test('install() waits for a running command whose clock is behind', async (t) => {
+  const { done, deletedAtMs } = installOverLock(t, '2-500', 1_020_000)
+  await done
+  assert.deepEqual(deletedAtMs, [])
 })
 
 test('install() waits for another command that is still running', async (t) => {

@@ -13,6 +13,8 @@ import type { InstallDependencies } from './install.ts'
 /** Its value is `REVISION-UNIX_SECONDS`. It names the revision, because Helm copies labels to all later ones. */
 const EXPIRY_LABEL = 'hanse/lock-expiry'
 const POLL_MS = 2 * SECOND_MS
+/** These commands' Helm waits for no pods, so it normally ends within seconds. */
+const MIN_WAIT_MS = 30 * SECOND_MS
 
 /**
  * Waits until the release is not locked.
@@ -39,12 +41,11 @@ export async function waitForReleaseLock(
       throw kubernetesError('RELEASE_LOCKED', { release, cluster: tools.name, revision, status, removal })
     }
     if (awaited?.label !== label) {
-      // The label's writer may have another clock.
-      const leftMs = Math.min(Number(expiry) * SECOND_MS - clock.wallMs(), MAX_TOOL_LIFETIME_MS)
+      // The clock of the label's writer may be ahead or behind.
+      const leftMs = Math.min(Math.max(Number(expiry) * SECOND_MS - clock.wallMs(), MIN_WAIT_MS), MAX_TOOL_LIFETIME_MS)
       awaited = { label, untilMs: clock.nowMs() + leftMs }
       const seconds = Math.ceil(leftMs / SECOND_MS)
-      if (leftMs > 0)
-        print(`   Another "hanse k8s" command has locked release "${release}"; waiting up to ${seconds} s`)
+      print(`   Another "hanse k8s" command has locked release "${release}"; waiting up to ${seconds} s`)
     }
     if (clock.nowMs() >= awaited.untilMs) {
       // The selector spares a revision that has just been completed.
