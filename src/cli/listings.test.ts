@@ -21,6 +21,7 @@ async function output(line: string, request: string, body: unknown): Promise<str
 }
 
 for (const [line, request, body] of [
+  ['catalog datacenters', 'catalog/datacenters', [TEXT]],
   ['catalog services', 'catalog/services', { [TEXT]: [] }],
   ['catalog services -tags', 'catalog/services', { shop: [TEXT] }],
   ['catalog nodes -detailed', 'catalog/nodes', [{ Node: 'n1', Meta: { rack: TEXT } }]],
@@ -44,6 +45,11 @@ test('JSON, values and the rules of a policy stay exact', async () => {
   assert.equal(await output('kv get a', 'kv/a', [ENTRY]), 'one\ntwo\n')
   const policy = await output(`acl policy read -id ${ID}`, `acl/policy/${ID}`, { Description: TEXT, Rules: RULES })
   assert.ok(policy.includes(ESCAPED) && policy.endsWith(`Rules:\n${RULES}\n`), policy)
+})
+
+test('ordinary text in a listing stays exact', async () => {
+  const keys = ['größe/日本語/👩‍💻', 'C:\\new\\table', 'a\tb']
+  assert.equal(await output('kv get -keys', 'kv/?keys&separator=%2F', keys), `${keys.join('\n')}\n`)
 })
 
 test('formatColumns() aligns the escaped cells', () => {

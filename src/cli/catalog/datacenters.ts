@@ -1,6 +1,7 @@
 /**
  * `hanse catalog datacenters`: the names of all datacenters that the agent knows, one per line.
  */
+import { escapeLine } from '#base'
 import { nonNullList } from '#client'
 import { string } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
@@ -15,7 +16,7 @@ export const command: Command = {
   flags: API_FLAGS,
   run(context) {
     return withAgentApi(context, async (agent) => {
-      for (const name of await agent.get('Error listing datacenters', DATACENTERS)) context.print(name)
+      for (const name of await agent.get('Error listing datacenters', DATACENTERS)) context.print(escapeLine(name))
       return 0
     })
   },

@@ -3,6 +3,7 @@
  * failover after the primary is lost.
  */
 
+import { joinLines } from '#base'
 import { PromoteDatacenterReply } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
 import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
@@ -23,7 +24,7 @@ function outcomeText(
     ...(Pending ?? []).map(({ Datacenter, Reason }) => `Not following yet: ${Datacenter}: ${Reason}`),
     ...(Warning ? Warning.split('\n').map((line) => `WARNING: ${line}`) : []),
   ]
-  if (From === '') return lines.join('\n')
+  if (From === '') return joinLines(lines)
   lines.push(
     KeepsMeshRoot
       ? 'The mesh root stays in Vault. If the old primary issued the server certificates, the new primary replaces that CA. To see the progress, run: hanse federation members'
@@ -31,7 +32,7 @@ function outcomeText(
     `Auth methods are not replicated. If "${From}" has auth methods that issue global tokens, recreate them in "${Primary}".`,
   )
   if (isLost) lines.push(`If "${From}" will not return, run: hanse federation evict ${From}`)
-  return lines.join('\n')
+  return joinLines(lines)
 }
 
 export const command: Command = {

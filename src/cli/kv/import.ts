@@ -2,7 +2,7 @@
  * `hanse kv import`: writes the entries of an export into the key/value store.
  */
 
-import { errorMessageOf } from '#base'
+import { errorMessageOf, escapeLine } from '#base'
 import { bytes, list, parseGoJson, string, struct, uint64 } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
@@ -49,7 +49,7 @@ export const command: Command = {
           query: { flags: String(bits) },
           body: value ?? Buffer.alloc(0),
         })
-        print(`Imported: ${key}`)
+        print(`Imported: ${escapeLine(key)}`)
       }
       return 0
     })
