@@ -273,6 +273,10 @@ export const ANNOTATIONS_SET_BY_HANSE: PlacedAnnotations = {
     'The ConfigMap `consul-release`',
     'You set this one: the objects that `hanse k8s status` does not compare with the release, as `KIND/NAME,…`.',
   ],
+  'hanse/lock-expiry': [
+    "Helm's revisions (label)",
+    'When the lock of an interrupted `hanse k8s` command may be removed.',
+  ],
   'hanse/replicas': [
     "The chart's Deployments, with Helm 4",
     'The count in the Helm values. An upgrade keeps a manual scale until that count changes.',

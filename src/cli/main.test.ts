@@ -82,12 +82,12 @@ test('every command shows its help for -h, -help and `help <command>`, with each
   }
 })
 
-test('control characters in a name are escaped for a terminal, but not for a file', async () => {
+test('control characters are escaped in a listing, and in an error on a terminal', async () => {
   const name = 'web\u001b]0;owned\u0007\u009b2J'
   const answers = { 'GET /v1/catalog/services': { body: { [name]: [] } } }
   const shown = await runCommand(['catalog', 'services'], { answers, isTerminal: true })
   assert.equal(shown.stdout, 'web\\u001b]0;owned\\u0007\\u009b2J\n')
-  assert.equal((await runCommand(['catalog', 'services'], { answers })).stdout, `${name}\n`)
+  assert.equal((await runCommand(['catalog', 'services'], { answers })).stdout, shown.stdout)
   const failing = { 'GET /v1/catalog/services': { status: 500, body: name } }
   const failed = await runCommand(['catalog', 'services'], { answers: failing, isTerminal: true })
   assert.match(failed.stderr, /web\\u001b/)

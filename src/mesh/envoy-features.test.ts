@@ -20,7 +20,13 @@ test('each option begins with its Envoy version', () => {
   ])
   assert.deepEqual(added('1.36.1', '1.36.2'), ['hybridKeyExchange'])
   assert.deepEqual(added('1.36.9', '1.37.0'), ['handshakeFilters', 'gracefulReconnect', 'defaultsToNghttp2'])
-  assert.deepEqual(added('1.37.9', '1.38.0'), ['acceptsBootstrap', 'lanes', 'holdsChecks', 'selectsInstances'])
+  assert.deepEqual(added('1.37.9', '1.38.0'), [
+    'acceptsBootstrap',
+    'lanes',
+    'holdsChecks',
+    'selectsInstances',
+    'formatsSpanTags',
+  ])
   assert.deepEqual(added('1.38.9', '1.39.0'), ['wasm'])
   assert.deepEqual(added('1.39.9', '1.40.0'), ['filtersResolvedAddresses', 'http2Limits', 'watchedDirectory'])
   assert.deepEqual(at('2.0.0'), at('1.40.0'))

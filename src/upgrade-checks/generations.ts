@@ -1,6 +1,7 @@
 /**
  * The generations of defaults that 0.6.0 had, and what each changed on machines and in Kubernetes alike.
  */
+
 export const GENERATIONS = ['0.2', '0.3', '0.4', '0.5', '0.6'] as const
 export type Generation = (typeof GENERATIONS)[number]
 

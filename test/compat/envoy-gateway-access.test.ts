@@ -216,7 +216,7 @@ test("a rule's own path is no other spelling of a protected one", async () => {
   await becomes(403, '/users')
   await publish('list', [{ ...rule(''), Matches: [{ Path: { Type: 'exact', Value: '/users' } }] }])
   await becomes(200, '/users')
-  for (const path of ['/Users', '//users', '/Users/1']) assert.equal(await statusOf(path), 403, path)
+  for (const path of ['/Users', '//users', '/USERS/1']) assert.equal(await statusOf(path), 403, path)
 })
 
 test('no path leaves an open prefix for the protected one around it', async () => {

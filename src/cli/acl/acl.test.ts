@@ -186,7 +186,10 @@ test('hanse acl token read -expanded shows the rules of all effective policies t
   assert.equal(status, 0, both)
   assert.ok(ExpandedPolicies.length >= 3)
   for (const { ID, Rules } of ExpandedPolicies) {
-    assert.ok(stdout.includes(`   ID:           ${ID}\n`) && stdout.includes(`   Rules:\n${Rules.replace(/^/gm, '   ')}\n`), ID)
+    assert.ok(
+      stdout.includes(`   ID:           ${ID}\n`) && stdout.includes(`   Rules:\n${Rules.replace(/^/gm, '   ')}\n`),
+      ID,
+    )
   }
 })
 

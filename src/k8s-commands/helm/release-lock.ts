@@ -4,11 +4,10 @@
  * Nothing in it says whether its Helm still runs. These commands therefore label their own revisions with the time by
  * which their Helm has ended, and remove no other lock.
  */
-import { SECOND_MS, shellQuote, sleep } from '#base'
+import { type Clock, SECOND_MS, shellQuote, sleep } from '#base'
 import { type KubeObject, kubernetesError } from '#kubernetes'
 import { type ClusterTools, MAX_TOOL_LIFETIME_MS } from '../cluster/cluster-tools.ts'
 import { findRelease } from '../cluster/releases.ts'
-import type { InstallDependencies } from './install.ts'
 
 /** Its value is `REVISION-UNIX_SECONDS`. It names the revision, because Helm copies labels to all later ones. */
 const EXPIRY_LABEL = 'hanse/lock-expiry'
@@ -24,7 +23,7 @@ const MIN_WAIT_MS = 30 * SECOND_MS
 export async function waitForReleaseLock(
   release: string,
   tools: ClusterTools,
-  { clock, signal, print }: Pick<InstallDependencies, 'clock' | 'signal' | 'print'>,
+  { clock, signal, print }: { clock: Clock; signal: AbortSignal; print: (line: string) => void },
 ): Promise<string> {
   let awaited: { readonly label: string; readonly untilMs: number } | undefined
   for (;;) {

@@ -70,7 +70,7 @@ test('a deny matches a path in any case, with or without a final slash, and an a
     [{ PathExact: '/getKey/' }, '/getkey /GETKEY/', '/getKey/x'],
     [{ PathPrefix: '//' }, '', '/ /a'],
     [{ PathRegex: '^/export$|^/keys/[^/$]+$' }, '/Export /export/ /KEYS/a/', '/keys /keys/a/b'],
-    [{ PathRegex: '/users/\\d+/.*' }, '/users/1 /Users/1/x', '/users /users/'],
+    [{ PathRegex: '/users/\\d+/.*' }, '/users/1 /USERS/1/x', '/users /users/'],
     [{ PathRegex: '\\Q/a.b$' }, '/A.b$/', '/a.b'],
     [{ PathRegex: '.*//.*|(.*)/' }, '', '/a /a/b'],
     [{ PathRegex: '(?-i).*[A-Z].*' }, '', '/a'],
