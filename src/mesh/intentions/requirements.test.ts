@@ -5,6 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
 import { HttpPermission, IntentionPermission, type JwtRequirement } from '#codec'
+import { authorizeRequest } from '../calls/authorize.ts'
+import type { IntentionRule } from '../proxy-config/types.ts'
 import { bothJwtRequirements, restrictedPermissions } from './requirements.ts'
 
 const jwt = (Name: string, ...values: string[]): JwtRequirement => ({
@@ -67,6 +69,20 @@ test("editing the allows ahead of a catch-all deny, on either side, keeps the ot
   assert.deepEqual(allowed(edited, shared), ['/a/x', '/a/y'])
   assert.deepEqual(allowed([rule('allow', '/a/x')], shared), ['/a/x'])
   assert.equal(restrictedPermissions(shared, edited).isNarrowed, false)
+})
+
+test("a local allow whose dot segments leave the federation's allow stays behind its deny", () => {
+  const shared = [rule('allow', '/a'), rule('deny', '/')]
+  const admits = (prefix: string, target: string) => {
+    const { permissions: Permissions } = restrictedPermissions([rule('allow', prefix)], shared)
+    const Rules = [{ Source: 'web', SourceDatacenter: '', Action: '', Permissions } as IntentionRule]
+    const config = { TrustDomain: 'x.consul', Public: { Rules, DefaultAllow: false, Protocol: 'http' } } as const
+    const caller = 'spiffe://x.consul/ns/default/dc/dc1/svc/web'
+    return authorizeRequest(config, caller, { method: 'GET', target, headers: new Map() })
+  }
+  for (const prefix of ['/a/../b', '/a/%2e%2e/b', '/a/..%2fb', '/a/..;/b'])
+    for (const target of ['/b', prefix]) assert.equal(admits(prefix, target), false, `${prefix}: ${target}`)
+  for (const prefix of ['/a/x', '/a/x%2Fy', '/a/.git']) assert.equal(admits(prefix, prefix), true, prefix)
 })
 
 test('two JWT requirements need a provider of both, and the claims of both', () => {

@@ -7,6 +7,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { HttpPermission, IntentionPermission, type JwtRequirement } from '#codec'
 import { inAnyPathSpelling } from '../calls/path-spellings.ts'
+import { buildPathMatchers } from '../calls/request-path.ts'
 
 type Jwt = JwtRequirement | null
 
@@ -44,12 +45,23 @@ function coversPath(wide: HttpPermission, narrow: HttpPermission): boolean {
   return prefixOf(wide) === '/' || prefixOf(narrow).startsWith(wide.PathPrefix)
 }
 
+/** Whether a path that begins with a prefix also does as proxies read it. `/a/../b` leaves `/a`. */
+function staysInPrefix(wide: HttpPermission, narrow: HttpPermission): boolean {
+  if (wide.PathPrefix.length <= 1) return true
+  const [outer, inner] = [buildPathMatchers(wide, true), buildPathMatchers(narrow, true)]
+  return (['exact', 'generous'] as const).every((reading) => {
+    const { Exact, Prefix } = inner?.[reading][0] ?? {}
+    return (Exact || Prefix || '').startsWith(outer?.[reading][0]?.Prefix ?? '')
+  })
+}
+
 /** Whether the first permission is known to match every request that the second matches. */
 function covers(first: IntentionPermission, second: IntentionPermission): boolean {
   const [wide, narrow] = [matcherOf(first), matcherOf(second)]
   const methods = narrow.Methods ?? []
   return (
     coversPath(wide, narrow) &&
+    staysInPrefix(wide, narrow) &&
     (!wide.Methods?.length || (methods.length > 0 && methods.every((each) => wide.Methods?.includes(each)))) &&
     (wide.Header ?? []).every((header) => narrow.Header?.some((each) => isDeepStrictEqual(each, header)))
   )
