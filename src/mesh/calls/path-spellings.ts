@@ -26,11 +26,14 @@ export function inAnyPathSpelling(condition: StringMatchCondition): readonly Str
 /** The parts of an RE2 pattern in which `/` and `$` can occur: quoted text, a class, an escape, or themselves. */
 const REGEX_TOKEN = /\\Q.*?(?:\\E|$)|\[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]\\])*\]|\\.|[/$]/gs
 
+/** Ends a final `\Q`, which would quote whatever is appended to the pattern. */
+const withClosedQuote = (pattern: string): string =>
+  pattern.replace(REGEX_TOKEN, (token) => (token.startsWith('\\Q') && !token.endsWith('\\E') ? `${token}\\E` : token))
+
 /** @param slash - the pattern for each slash */
 function widenedRegex(pattern: string, slash: string): string {
-  const body = pattern.replace(REGEX_TOKEN, (token, at: number) => {
+  const body = withClosedQuote(pattern).replace(REGEX_TOKEN, (token, at: number) => {
     if (token === '$' || token === '\\z') return `(?:${slash}?${token})`
-    if (token.startsWith('\\Q')) return token.endsWith('\\E') ? token : `${token}\\E`
     if (token !== '/' && token !== '\\/') return token
     // `.*/` and `.*//.*` are about slashes, and would match every path without them.
     const isMeant = /(?:\/|\.[*+]\??\)?)$/.test(pattern.slice(Math.max(0, at - 4), at))
@@ -62,6 +65,7 @@ export function rateLimitPathRegex({ PathExact, PathPrefix, PathRegex }: RateLim
   if (path === '' && PathRegex === '') return undefined
   const segments = path.replace(/\/$/, '').split('/').map(escapeRegex).join(SEPARATOR)
   const rest = PathExact ? `${SEPARATOR}?(?:;[^/?]*)?` : path.endsWith('/') ? `(?:${SEPARATOR}.*|;[^/?]*)?` : '.*'
-  const regex = path === '' ? `(?:${PathRegex})|${widenedRegex(PathRegex, SEPARATOR)}` : `(?i:${segments}${rest})`
+  const regex =
+    path === '' ? `(?:${withClosedQuote(PathRegex)})|${widenedRegex(PathRegex, SEPARATOR)}` : `(?i:${segments}${rest})`
   return isUsable(regex) ? regex : undefined
 }

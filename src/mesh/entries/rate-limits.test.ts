@@ -18,6 +18,7 @@ test("a route's limit counts every ordinary spelling of its path", () => {
     [{ PathPrefix: '/a/' }, '/a /A//b', '/ab'],
     [{ PathRegex: '^/users/[0-9]+$' }, '/users/1 //Users//1/', '/users /users/1/x'],
     [{ PathRegex: '/[^a-z]+' }, '/A //1/', '/a'],
+    [{ PathRegex: '\\Q/a.b' }, '/a.b /A.b/', '/axb'],
   ]
   for (const [route, counted, others] of cases) {
     const regex = sidecarRateLimits(limitsOf({ Routes: [{ ...route, ...rate }] })).map(rateLimitPathRegex)[0] ?? ''
