@@ -178,6 +178,12 @@ export class DesiredCatalogModel {
     for (const key of keys) this.#staleServices.add(key)
   }
 
+  /** Makes the next update() plan every Service again. A main port that was chosen without the records was a guess. */
+  onFirstRecords(): void {
+    this.#mainTargets.clear()
+    this.touchServices(this.services.keys())
+  }
+
   /**
    * Removes the per-namespace named ports from pods whose service name is no longer used in several namespaces. Call
    * this once no stored record refers to those ports.

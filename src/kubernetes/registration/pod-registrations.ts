@@ -238,8 +238,7 @@ export class PodRegistrationReconciler {
     try {
       const wasKnown = this.#records.isKnown
       this.#model.touchServices(await this.#records.read(client))
-      // Services that were planned without their records are planned again.
-      if (!wasKnown) this.#model.touchServices(this.#model.services.keys())
+      if (!wasKnown) this.#model.onFirstRecords()
       this.#recordsError = undefined
     } catch (error) {
       this.#recordsError = error

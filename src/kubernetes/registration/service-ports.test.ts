@@ -87,6 +87,27 @@ test('the main port keeps its calls while it is renamed, renumbered, or replaced
   }
 })
 
+test('a new controller neither revives a removed main port nor loses its successor', () => {
+  const web = { ...HTTP, name: 'web', port: 81 }
+  for (const [ports, expected] of [
+    [[GRPC], /^a_api:0 /],
+    [[GRPC, web], /^a_api:8080 /],
+  ] as const) {
+    const old = newCluster()
+    old.put(testService('a/api', [HTTP, GRPC]), testPod('a/api-1')).sync()
+    old.put(testService('a/api', ports)).sync()
+    for (const areRecordsLate of [false, true]) {
+      const next = newCluster().put(testService('a/api', ports), testPod('a/api-1'))
+      if (areRecordsLate) next.sync()
+      next.published.set('a/api', old.published.get('a/api')!)
+      next.model.onFirstRecords()
+      assert.match(next.sidecarTexts('a/api-1').join(), expected)
+      assert.deepEqual(next.sidecarTexts('a/api-1'), old.sidecarTexts('a/api-1'))
+      assert.deepEqual(next.records('a/api'), old.records('a/api'))
+    }
+  }
+})
+
 test('sidecars keep their name for a renamed port until another port takes it', () => {
   const cluster = newCluster()
   cluster.put(testService('a/api', [HTTP, GRPC]), testPod('a/api-1')).sync()
