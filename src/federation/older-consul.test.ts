@@ -217,6 +217,22 @@ test('a secondary does not receive an extension that it does not know, and a req
   assert.match(problems().join(), /"edge" sets EnvoyExtensions \(api-gateway\)/)
 })
 
+test('an authorization check without Required does not stop the replication of Consul 1.15', async (t) => {
+  const { wan, write, replicate, problems } = await setUp(t)
+  const Config = { GrpcService: { Target: { URI: '127.0.0.1:1' } } }
+  const EnvoyExtensions = [{ Name: 'builtin/ext-authz', Arguments: { Config } }]
+  await write({ Kind: 'proxy-defaults', Name: 'global', EnvoyExtensions })
+  await write({ Kind: 'service-defaults', Name: 'db', Protocol: 'tcp', EnvoyExtensions })
+  wan.push(server('old', '1.15.4:abc'), server('new', '1.16.0:abc'))
+  const required = async (datacenter: string) =>
+    (await replicate(datacenter)).flatMap((each) =>
+      'EnvoyExtensions' in each ? [(each.EnvoyExtensions ?? []).map(({ Required }) => Required)] : [],
+    )
+  assert.deepEqual(await required('old'), [[], []])
+  assert.deepEqual(await required('new'), [[true], [true]])
+  assert.match(problems().join(), /"db" sets EnvoyExtensions \(builtin\/ext-authz\).*do not enforce it/)
+})
+
 test('a secondary compares its downgraded replicas again after its last server is upgraded', async (t) => {
   const { wan, write, replicate } = await setUp(t)
   await write(intentions(admin('web')))

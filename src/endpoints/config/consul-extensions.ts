@@ -13,12 +13,13 @@ const REJECT_REQUESTS =
 export const findInvalidExtensions = (version: string, entry: ConfigEntry): readonly EnvoyExtension[] =>
   (('EnvoyExtensions' in entry && entry.EnvoyExtensions) || []).filter((each) => isExtensionInvalidIn(version, each))
 
-const guardsTraffic = ({ Name, Required }: EnvoyExtension) => Required && Name !== 'builtin/otel-access-logging'
+const guardsTraffic = (each: EnvoyExtension) => isRequiredExtension(each) && each.Name !== 'builtin/otel-access-logging'
 
 function substitutesFor(extension: EnvoyExtension, isHttp: boolean): readonly EnvoyExtension[] {
   if (!guardsTraffic(extension) || selectsApiGateways(extension)) return []
-  // Lua cannot reject TCP connections, so a substitute would open the service.
-  if (!isHttp) return [extension]
+  // Lua cannot reject TCP connections, so a substitute would open the service. The extension itself stops replication,
+  // also of later denies, which only an explicit `Required` justifies.
+  if (!isHttp) return extension.Required ? [extension] : []
   const Listener = targetsOutboundListeners(extension) ? 'outbound' : 'inbound'
   const Arguments = { ProxyType: 'connect-proxy', Listener, Script: REJECT_REQUESTS }
   return [EnvoyExtension.of({ Name: 'builtin/lua', Required: true, Arguments })]

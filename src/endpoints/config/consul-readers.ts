@@ -108,7 +108,8 @@ export function forReplicatingServer(
       : adapterFor(replicasOf, version)
   return (reply: IndexedGenericConfigEntries) => {
     const entries = state.read((tx) => withReplicatedDefaultsSkipped(tx, reply.Entries, clock.wallMs())).value
-    const forced = { ...reply, Entries: entries.map(withForcedComparison).map(withExplicitRequired) }
-    return adapt?.(forced) ?? forced
+    const forced = { ...reply, Entries: entries.map(withForcedComparison) }
+    const adapted = adapt?.(forced) ?? forced
+    return { ...adapted, Entries: adapted.Entries.map(withExplicitRequired) }
   }
 }
