@@ -32,7 +32,7 @@ export { compileDiscoveryChain } from './chains/compile.ts'
 export { DEFAULT_CONNECT_TIMEOUT_NS, serviceProtocol } from './chains/context.ts'
 export { compileServiceChain, L7_KINDS } from './chains/port-chains.ts'
 export { defaultProxyMode, resolveServiceConfig } from './chains/service-config.ts'
-export { resolverForUnsplitCalls } from './chains/unsplit-calls.ts'
+export { filterForUnsplitCalls } from './chains/unsplit-calls.ts'
 export * from './cluster-names.ts'
 export {
   advertisedAddress,

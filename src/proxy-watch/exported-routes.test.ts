@@ -21,7 +21,8 @@ test("a mesh gateway routes only a peer's exports, by their resolvers, and not t
   await registerSidecar(dc1, 'db', { port: 2 })
   await registerSidecar(dc1, 'shop_cart', { port: 3 })
   await registerSidecar(dc1, 'api', { port: 4, meta: { version: '2' } })
-  const Services = ['api', 'web', 'old', 'far', 'shop_*'].map((Name) => ({
+  await registerSidecar(dc1, 'cart', { port: 5, meta: { version: '2' } })
+  const Services = ['api', 'cart', 'web', 'old', 'far', 'shop_*'].map((Name) => ({
     Name,
     Consumers: [{ Peer: 'acme' }, { Peer: 'pending' }],
   }))
@@ -42,6 +43,9 @@ test("a mesh gateway routes only a peer's exports, by their resolvers, and not t
     tx.putConfigEntry(
       ServiceSplitter.of({ Name: 'api', Splits: [ServiceSplit.of({ Weight: 100, ServiceSubset: 'v1' })] }),
     )
+    tx.putConfigEntry(ServiceResolver.of({ Name: 'cart', Subsets: { v1: subset(1), v2: subset(2), v3: subset(3) } }))
+    const Splits = [60, 40, 0].map((Weight, at) => ServiceSplit.of({ Weight, ServiceSubset: `v${at + 1}` }))
+    tx.putConfigEntry(ServiceSplitter.of({ Name: 'cart', Splits }))
     tx.putConfigEntry(redirect('old', { Service: 'web', ServiceSubset: 'v1' }))
     tx.putConfigEntry(redirect('far', { Service: 'db', Datacenter: 'dc2' }))
     tx.putConfigEntry(redirect('shop_old', { Service: 'shop_cart' }))
@@ -57,6 +61,7 @@ test("a mesh gateway routes only a peer's exports, by their resolvers, and not t
     ]),
     [
       ['api.default.default.acme.external.one.consul', []],
+      ['cart.default.default.acme.external.one.consul', [5]],
       ['old.default.default.acme.external.one.consul', [1]],
       ['shop_cart.default.default.acme.external.one.consul', [3]],
       ['web.default.default.acme.external.one.consul', []],

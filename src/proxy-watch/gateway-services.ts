@@ -8,12 +8,12 @@ import type { CheckServiceNode, NodeService, ServiceResolver } from '#codec'
 import { configEntrySourceForReads, listGatewayLinks, MeshInstanceNames } from '#endpoints'
 import {
   buildMeshGatewayService,
+  filterForUnsplitCalls,
   filterToUniqueValidSnis,
   type MeshGatewayServiceInputs,
   type MeshGatewayServiceTarget,
   namedPorts,
   podHostName,
-  resolverForUnsplitCalls,
   slowStartOf,
 } from '#mesh'
 import type { ReadTx } from '#state'
@@ -40,6 +40,7 @@ interface Inputs {
   /** The instances with the host names that other datacenters can call. */
   readonly hosts: readonly CheckServiceNode[]
   readonly resolver: ServiceResolver | undefined
+  readonly unsplitFilter: string
 }
 
 interface Entry {
@@ -162,7 +163,8 @@ export class GatewayServicesWatch implements WatchHandle {
     countRecomputation(dependencies.metrics, 'gateway_service')
     const entry = this.#entries.get(name) ?? this.#add(name)
     const links = this.#links.get(name) ?? NO_LINKS
-    const { service, instances, hosts, resolver } = entry.inputs.get([links], (tx) => this.#read(tx, name, links))
+    const inputs = entry.inputs.get([links], (tx) => this.#read(tx, name, links))
+    const { service, instances, resolver } = inputs
     const subsets = entry.subsets.get(resolver, (subset) => this.#exists(foldCase(`${subset}.${name}`)))
     const of = {
       datacenter: here.datacenter,
@@ -170,7 +172,7 @@ export class GatewayServicesWatch implements WatchHandle {
       service,
       slowStart: slowStartOf(resolver?.LoadBalancer),
     }
-    const targets = instances.length > 0 ? withSubsets(of, instances, hosts, subsets, resolver?.DefaultSubset) : []
+    const targets = instances.length > 0 ? withSubsets(of, inputs, subsets) : []
     if (entry.position !== positionOf(instances[0])) this.#targets = undefined
     entry.position = positionOf(instances[0])
     entry.targets = targets.map((target, at) => reuseIfEqual(entry.targets[at], target))
@@ -195,11 +197,13 @@ export class GatewayServicesWatch implements WatchHandle {
         service !== '' && allows.nodeRead(Node?.Node ?? '') && allows.serviceRead(Service?.Service ?? ''),
     )
     const usable = visible.map(({ instance }) => instance)
+    const entries = configEntrySourceForReads(tx)
     return {
       service: visible[0]?.service ?? name,
       instances: usable,
       hosts: withOwnHostNames(tx, name, '', usable),
-      resolver: resolverForUnsplitCalls(configEntrySourceForReads(tx), name),
+      resolver: entries.get('service-resolver', name),
+      unsplitFilter: filterForUnsplitCalls(entries, name),
     }
   }
 
@@ -215,24 +219,22 @@ export class GatewayServicesWatch implements WatchHandle {
 /** Returns SNI targets for the service, each subset and each pod, on the default port and on every named port. */
 function withSubsets(
   of: Pick<MeshGatewayServiceInputs, 'datacenter' | 'trustDomain' | 'service' | 'slowStart'>,
-  instances: readonly CheckServiceNode[],
-  hosts: readonly CheckServiceNode[],
+  { instances, hosts, resolver, unsplitFilter }: Inputs,
   all: Subsets,
-  defaultSubset = '',
 ): readonly MeshGatewayServiceTarget[] {
+  const unsplit = filterInstancesBySubset(instances, unsplitFilter)
   // A request without a subset gets the resolver's default subset.
-  const wanted = [['', all[defaultSubset]] as const, ...Object.entries(all)]
+  const wanted = [['', all[resolver?.DefaultSubset ?? '']] as const, ...Object.entries(all)]
   const subsets = wanted.map(([subset, definition]) => ({
     ...{ ...of, subset, host: '', onlyPassing: definition?.OnlyPassing ?? false },
-    instances: definition ? filterInstancesBySubset(instances, definition.Filter) : instances,
+    instances: definition ? filterInstancesBySubset(instances, definition.Filter) : unsplit,
   }))
-  const everything = { ...of, subset: '', host: '', onlyPassing: false, instances }
+  const everything = { ...of, subset: '', host: '', onlyPassing: false, instances: unsplit }
   const pods = [...Map.groupBy(hosts, podHostName)]
     .filter(([host]) => host !== '')
     .map(([host, own]) => ({ ...everything, host, instances: own }))
   const ports = [...new Set(instances.flatMap(({ Service }) => namedPorts(Service).map(({ Name }) => Name)))].sort()
-  // A named port without a subset reaches all instances. A caller that wants the default subset includes the subset's
-  // name in the SNI.
+  // A named port has no default subset. A caller that wants it includes the subset's name in the SNI.
   const named = [everything, ...subsets.slice(1), ...pods].flatMap((each) => ports.map((port) => ({ ...each, port })))
   return [...[...subsets, ...pods].map((each) => ({ ...each, port: '' })), ...named].map(buildMeshGatewayService)
 }

@@ -18,9 +18,9 @@ import {
 } from '#codec'
 import {
   acceptsInstanceSni,
+  filterForUnsplitCalls,
   instanceKey,
   instancesToEndpoints,
-  resolverForUnsplitCalls,
   sidecarServesNamedPort,
 } from '#mesh'
 import type { ReadTx, Watch } from '#state'
@@ -118,7 +118,8 @@ function withinLimit({ metrics, limitedLog }: Context, service: string, instance
 
 /** Selects the same instances as a mesh gateway does for the target's SNI. Returns null if callers cannot choose. */
 function endpointsOf(tx: ReadTx, { Service, Subset, Port }: WatchedTarget) {
-  const resolver = resolverForUnsplitCalls(configEntrySourceForReads(tx), Service)
+  const entries = configEntrySourceForReads(tx)
+  const resolver = entries.get('service-resolver', Service)
   const name = Subset || (Port === '' && resolver?.DefaultSubset) || ''
   const subsets = resolver?.Subsets ?? {}
   const subset = Object.hasOwn(subsets, name) ? subsets[name] : undefined
@@ -127,7 +128,8 @@ function endpointsOf(tx: ReadTx, { Service, Subset, Port }: WatchedTarget) {
   const all = listMeshCapableInstances(tx, Service)
   if (!all.every(acceptsInstanceSni)) return null
   try {
-    const selected = applyFilterExpression(all, subset?.Filter ?? '', checkServiceNodeFilterFields)
+    const filter = subset?.Filter ?? filterForUnsplitCalls(entries, Service)
+    const selected = applyFilterExpression(all, filter, checkServiceNodeFilterFields)
     const serving = selected.filter((each) => sidecarServesNamedPort(each.Service, Port))
     return instancesToEndpoints(serving, 'plain', subset?.OnlyPassing ?? false)
   } catch (error) {

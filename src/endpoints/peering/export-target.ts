@@ -6,14 +6,15 @@ import type { CheckServiceNode, DiscoveryTarget } from '#codec'
 import {
   type ConfigEntrySource,
   compileDiscoveryChain,
+  filterForUnsplitCalls,
   instancesToEndpoints,
   L7_KINDS,
   meshError,
-  resolverForUnsplitCalls,
 } from '#mesh'
 import type { ReadTx } from '#state'
 import { linkedGatewayInstances } from '../catalog/gateway-links.ts'
 import { compileWithFallback } from '../config/chain-fallback.ts'
+import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { checkServiceNodeFilterFields } from '../filter-fields.ts'
 import { proxyKey } from '../proxies/survey.ts'
 import { applyFilterExpression } from '../selection.ts'
@@ -39,11 +40,7 @@ export function readExportTarget(
 ): ExportTarget | undefined {
   const request = { service, datacenter: tx.datacenter, trustDomain }
   const compile = (source: ConfigEntrySource) => {
-    const get: ConfigEntrySource['get'] = (kind, name) => {
-      // The cast is safe: the kind is service-resolver.
-      if (kind === 'service-resolver') return resolverForUnsplitCalls(source, name) as never
-      return L7_KINDS.has(kind) ? undefined : source.get(kind, name)
-    }
+    const get: ConfigEntrySource['get'] = (kind, name) => (L7_KINDS.has(kind) ? undefined : source.get(kind, name))
     return compileDiscoveryChain({ ...source, get }, request)
   }
   try {
@@ -65,7 +62,7 @@ export function readExportTarget(
  */
 export function readExportHealth(
   tx: ReadTx,
-  { Service, Subset }: DiscoveryTarget,
+  { Service, ServiceSubset, Subset }: DiscoveryTarget,
   refusing: ReadonlySet<string>,
 ): 'healthy' | 'failing' | 'absent' {
   const own = tx.instances(Service, { connect: true })
@@ -73,9 +70,10 @@ export function readExportHealth(
     ({ Node, Service: proxy }) =>
       proxy?.Kind === 'connect-proxy' && !refusing.has(proxyKey(Node?.Node ?? '', proxy.ID)),
   )
+  const filter = ServiceSubset === '' ? filterForUnsplitCalls(configEntrySourceForReads(tx), Service) : Subset.Filter
   let inSubset: readonly CheckServiceNode[] = []
   try {
-    inSubset = applyFilterExpression(sidecars, Subset.Filter, checkServiceNodeFilterFields)
+    inSubset = applyFilterExpression(sidecars, filter, checkServiceNodeFilterFields)
   } catch {
     // One resolver's invalid filter must not end the stream that carries every service.
   }

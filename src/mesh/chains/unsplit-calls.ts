@@ -1,23 +1,26 @@
 /**
- * The subset for calls that skip a service's splitter, such as those of peers and those through a ServiceImport.
+ * Selects the instances for calls that skip a service's splitter, such as those of peers and those through a ServiceImport.
  */
 import { foldCase } from '#base'
-import type { ServiceResolver } from '#codec'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 
+const anyOf = (filters: readonly string[]) => filters.map((each) => `(${each})`).join(' or ')
+
 /**
- * Returns a service's resolver as such calls use it. Without a default subset they would reach all instances, so if the
- * splitter gives a subset no weight, the subset with the most weight becomes the default.
+ * Returns the filter for such a call that names no subset: it leaves out the instances that only subsets without weight
+ * select. It is empty if the resolver has a default subset, or if the splitter gives none of the subsets any weight.
  */
-export function resolverForUnsplitCalls(source: ConfigEntrySource, service: string): ServiceResolver | undefined {
+export function filterForUnsplitCalls(source: ConfigEntrySource, service: string): string {
   const resolver = source.get('service-resolver', service)
-  const subsets = Object.keys(resolver?.Subsets ?? {})
-  if (resolver?.DefaultSubset !== '' || subsets.length === 0) return resolver
-  const weights = new Map<string, number>()
-  for (const { Service, ServiceSubset, Weight } of source.get('service-splitter', service)?.Splits ?? [])
-    if (Weight > 0 && foldCase(Service || service) === foldCase(service))
-      weights.set(ServiceSubset, (weights.get(ServiceSubset) ?? 0) + Weight)
-  if (weights.has('') || subsets.every((name) => weights.has(name))) return resolver
-  const [heaviest] = [...weights].filter(([name]) => subsets.includes(name)).sort(([, a], [, b]) => b - a)
-  return heaviest ? { ...resolver, DefaultSubset: heaviest[0] } : resolver
+  const subsets = Object.entries(resolver?.Subsets ?? {})
+  if (resolver?.DefaultSubset !== '' || subsets.length === 0) return ''
+  const names = (source.get('service-splitter', service)?.Splits ?? [])
+    .filter(({ Service, Weight }) => Weight > 0 && foldCase(Service || service) === foldCase(service))
+    .map(({ ServiceSubset }) => ServiceSubset)
+  const filtersOf = (hasWeight: boolean) =>
+    subsets.filter(([name]) => names.includes(name) === hasWeight).map(([, { Filter }]) => Filter.trim())
+  const [weighted, weightless] = [filtersOf(true), filtersOf(false)]
+  // An empty name or filter selects all instances.
+  if (weighted.length === 0 || weightless.length === 0 || names.includes('') || weighted.includes('')) return ''
+  return weightless.includes('') ? anyOf(weighted) : `${anyOf(weighted)} or not (${anyOf(weightless)})`
 }

@@ -13,7 +13,7 @@ import {
   type DiscoveryTarget,
   MeshGatewayMode,
 } from '#codec'
-import { resolverForUnsplitCalls } from '../chains/unsplit-calls.ts'
+import { filterForUnsplitCalls } from '../chains/unsplit-calls.ts'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { findSniProblem } from '../entries/envoy/values.ts'
 import { discoveryTargetId, serviceSni, sniForEndpointSelector } from '../names.ts'
@@ -117,12 +117,11 @@ export function compileServiceImportChain(
   const local = base.Targets![resolver.Target]!
   const isLocal = ({ Datacenter }: Exporter) => Number(Datacenter === here)
   // Another exporter has its own splitter, which its mesh gateways consider in the same way.
-  const { DefaultSubset: ServiceSubset = '', Subsets } = resolverForUnsplitCalls(entries, service) ?? {}
-  const own =
-    ServiceSubset === '' ? local : { ...local, ServiceSubset, Subset: Subsets?.[ServiceSubset] ?? local.Subset }
+  const Filter = local.Subset.Filter || filterForUnsplitCalls(entries, service)
+  const own = { ...local, Subset: { ...local.Subset, Filter } }
   const usable = exporters
     .toSorted((a, b) => isLocal(b) - isLocal(a))
-    .map((exporter) => exporterTarget(isLocal(exporter) && exporter.Name === '' ? own : local, exporter, trustDomain))
+    .map((exporter) => exporterTarget(isLocal(exporter) ? own : local, exporter, trustDomain))
     .filter(({ SNI }) => !findSniProblem(SNI))
   // A chain needs at least one target, so fall back to the local target. That target has no endpoints unless this
   // datacenter exports the port.
