@@ -254,11 +254,12 @@ function keepAccess(draft: RestoreDraft): readonly ACLToken[] {
 export function trackTokenWrites({ live }: RestoreDraft): (state: State) => Promise<void> {
   const before = new Set(live.aclTokens.all())
   return async (state) => {
+    // Deletions come first, because their tokens are valid until then.
+    for (const { AccessorID } of before)
+      if (!live.aclTokens.get(AccessorID)) await state.write((tx) => tx.deleteAclToken(AccessorID))
     const isPrivileged = createPrivilegedTokenChecker(live)
     for (const token of live.aclTokens.all().filter((each) => !before.has(each)))
       await state.write((tx) => (tx.aclTokens.get(token.AccessorID) || isPrivileged(token)) && tx.putAclToken(token))
-    for (const { AccessorID } of before)
-      if (!live.aclTokens.get(AccessorID)) await state.write((tx) => tx.deleteAclToken(AccessorID))
   }
 }
 
