@@ -4,7 +4,8 @@
 import assert from 'node:assert/strict'
 import { generateKeyPairSync } from 'node:crypto'
 import { test } from 'node:test'
-import { createCertificate, createCertificateAuthority } from '#codec'
+import { ConfigEntryListAllRequest, createCertificate, createCertificateAuthority } from '#codec'
+import { configEntry } from '#endpoints'
 import { eventually } from '../support/eventually.ts'
 import { guardedClientAgent, MANAGEMENT, on, putTeam, SERVER, send, Tokens } from '../support/rights-world.ts'
 
@@ -143,6 +144,11 @@ test('config entries and their keys reach only the tokens that need them', { tim
     }
 
     const reader = await tokens.with('operator = "read"')
+    const replicateAsConsul = (Token: string, Kinds = ['inline-certificate']) =>
+      server.agent.core.endpoints.call(configEntry.listAll, ConfigEntryListAllRequest.of({ Token, Kinds }))
+    await assert.rejects(replicateAsConsul(reader), /may not replicate the private keys/)
+    await assert.doesNotReject(replicateAsConsul(reader, ['api-gateway']))
+    assert.equal((await replicateAsConsul(await tokens.with('operator = "write"'))).Entries?.length, 1)
     const filter = encodeURIComponent('PrivateKey contains "PRIVATE"')
     assert.doesNotMatch((await get(`config/inline-certificate?filter=${filter}`, reader)).body, /shop/)
     for (const path of single.slice(0, 2)) {

@@ -44,7 +44,7 @@ import { forOlderConsul, forReplicatingServer } from './consul-readers.ts'
 import { requireMembersKnowRestrictions, requirePrimaryKnowsEntry } from './consul-writes.ts'
 import { requireMembersServeDestination, requirePrimaryServesDestination } from './destination-support.ts'
 import { configEntrySourceForReads, configEntrySourceForWrites } from './entry-source.ts'
-import { rejectHiddenKey, withoutForbiddenKey } from './private-keys.ts'
+import { rejectHiddenKey, requireKeysForReplica, withoutForbiddenKey } from './private-keys.ts'
 import { validateResolverSubsets } from './subset-checks.ts'
 import { requirePrimaryStoresTrafficPolicies, withoutTrafficPolicies } from './traffic-policy-support.ts'
 import { hasCurrentDefaults, keepHashIfUnchanged, resolveDefaults } from './unchanged-defaults.ts'
@@ -242,8 +242,10 @@ export const listAll = defineReadOperation({
     const Entries = NamespaceWildcards ? all : downgradeNamespaceDestinations(all).map(withoutLocality)
     return { ...IndexedGenericConfigEntries.zero(), Entries }
   },
-  filter(reply, permissions, _, tx) {
+  filter(reply, permissions, { NamespaceWildcards }, tx) {
     const { items, filtered } = filterConfigEntries(reply.Entries ?? [], permissions, tx)
+    // Only Hanse sets this field, and its secondaries reject a filtered list themselves.
+    if (filtered && !NamespaceWildcards) requireKeysForReplica(items)
     return { reply: { ...reply, Entries: items }, filtered }
   },
   select: (reply, { Filter }) => ({ ...reply, Entries: applyFilter(reply.Entries, Filter) }),

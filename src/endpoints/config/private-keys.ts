@@ -2,9 +2,9 @@
  * Hides the private keys in config entries from tokens that may only read them. The entry stays visible, with a
  * placeholder that no server or Consul accepts as a key, so writing the entry back fails instead of replacing the key.
  */
-import { HIDDEN_SECRET } from '#acl'
+import { aclError, HIDDEN_SECRET } from '#acl'
 import { foldCase, isWildcardName } from '#base'
-import { type ConfigEntry, hasSigningKey, type ServiceIntentions } from '#codec'
+import { type ConfigEntry, configEntryName, hasSigningKey, type ServiceIntentions } from '#codec'
 import { jwtProviderNames } from '#mesh'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
@@ -64,12 +64,20 @@ export function withoutForbiddenKey(
   return { ...entry, JSONWebKeySet: keys?.Local ? { ...keys, Local: { ...keys.Local, JWKS: HIDDEN_SECRET } } : keys }
 }
 
+const hasHiddenKey = (entry: ConfigEntry): boolean =>
+  (entry.Kind === 'inline-certificate' && entry.PrivateKey === HIDDEN_SECRET) ||
+  (entry.Kind === 'jwt-provider' && entry.JSONWebKeySet?.Local?.JWKS === HIDDEN_SECRET)
+
+/** Refuses a list for a Consul secondary, which would store the placeholder. @throws HanseError PERMISSION_REFUSED */
+export function requireKeysForReplica(entries: readonly ConfigEntry[]): void {
+  if (!entries.some(hasHiddenKey)) return
+  const reason = 'the token may not replicate the private keys in config entries: use one with operator:write'
+  throw aclError('PERMISSION_REFUSED', { reason })
+}
+
 /** Rejects an entry that was read without its key. @throws HanseError INVALID_REQUEST */
 export function rejectHiddenKey(entry: ConfigEntry): void {
-  const isHidden =
-    (entry.Kind === 'inline-certificate' && entry.PrivateKey === HIDDEN_SECRET) ||
-    (entry.Kind === 'jwt-provider' && entry.JSONWebKeySet?.Local?.JWKS === HIDDEN_SECRET)
-  if (!isHidden) return
-  const text = `Cannot write ${entry.Kind} ${JSON.stringify(entry.Name)}: its key is "${HIDDEN_SECRET}", because it was read with a token that may not see the key`
+  if (!hasHiddenKey(entry)) return
+  const text = `Cannot write ${entry.Kind} ${JSON.stringify(configEntryName(entry))}: its key is "${HIDDEN_SECRET}", because it was read with a token that may not see the key`
   throw endpointError('INVALID_REQUEST', { text })
 }
