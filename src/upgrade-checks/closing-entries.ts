@@ -2,29 +2,28 @@
  * Finds the config entries under which 0.6.0 passed calls that this release closes.
  */
 import { foldCase, intentionPatternCovers } from '#base'
-import { type ConfigEntry, configEntryName, type ServiceDefaults, type ServiceIntentions } from '#codec'
+import { type ConfigEntry, configEntryName, NodeService, type ServiceDefaults, type ServiceIntentions } from '#codec'
 import {
+  ConfigEntrySet,
   findServiceGuard,
+  findSkippedGatewayExtension,
   findUnenforceableProtections,
   intentionSourcesOf,
+  isL7Protocol,
   isRequiredExtension,
   linksToDestination,
+  serviceProtocol,
 } from '#mesh'
 
+const GATEWAY_KINDS = ['terminating-gateway', 'ingress-gateway', 'api-gateway'] as const
 /** The kinds that `findClosingEntries()` needs. */
-export const CHECKED_KINDS = [
-  'proxy-defaults',
-  'service-defaults',
-  'service-intentions',
-  'terminating-gateway',
-  'ingress-gateway',
-  'api-gateway',
-] as const
+export const CHECKED_KINDS = ['proxy-defaults', 'service-defaults', 'service-intentions', ...GATEWAY_KINDS] as const
 
 /** What changes, and how to keep the calls. */
 type Change = readonly [effect: string, remedy: string]
 
 interface Others {
+  readonly all: ConfigEntrySet
   readonly terminatingGateways: readonly ConfigEntry[]
   /** The destinations of the intentions that deny a caller. */
   readonly denying: readonly string[]
@@ -33,8 +32,12 @@ interface Others {
 function* serviceChanges(entry: ServiceDefaults, { terminatingGateways, denying }: Others): Generator<Change> {
   const links = linksToDestination(entry.Name, terminatingGateways)
   const guard = findServiceGuard(entry)
-  if (guard && links.length > 0)
-    yield [`calls through its terminating gateway cannot pass "${guard.Name}", and will fail`, 'remove the extension']
+  // findUnenforceableProtections() reports the guard of a Destination.
+  if (guard && !entry.Destination && [...links, ...linksToDestination('*', terminatingGateways)].length > 0)
+    yield [
+      `any calls to it through a terminating gateway cannot pass "${guard.Name}", and will fail`,
+      'if the service has no sidecar, remove the extension',
+    ]
   if (!entry.Destination || links.length === 0) return
   const remedy = 'allow each caller that needs this Destination'
   if (links.some(({ link }) => link.CAFile || link.SNI))
@@ -43,20 +46,33 @@ function* serviceChanges(entry: ServiceDefaults, { terminatingGateways, denying 
     yield ['denied callers will no longer connect directly', remedy]
 }
 
+/** An escape, or a class with letters of both cases. */
+const CASELESS = /\\.|\[(?=[^\]]*a-)(?=[^\]]*A-)[^\]]*\]/g
+const dependsOnCase = (regex: string): boolean =>
+  !/^\(\?-?i\)/.test(regex) && /[A-Z]/.test(regex.replaceAll(CASELESS, ''))
+
 function* intentionChanges(entry: ServiceIntentions): Generator<Change> {
   const permissions = intentionSourcesOf(entry).flatMap(({ Permissions }) => Permissions ?? [])
   const paths = permissions.flatMap((each) => (each?.HTTP && (each.Action === 'deny' || each.JWT) ? each.HTTP : []))
-  if (paths.some(({ PathRegex }) => /[A-Z]/.test(PathRegex.replaceAll(/\\./g, '')) && !PathRegex.startsWith('(?-i)')))
+  if (paths.some(({ PathRegex }) => dependsOnCase(PathRegex)))
     yield ['a PathRegex that denies or needs a JWT will ignore case', 'if the case matters, begin it with (?-i)']
   if (paths.some(({ PathPrefix, PathExact }) => /.\/$/.test(PathPrefix || PathExact)))
     yield ['a path that denies or needs a JWT will also match without its final slash', 'list an allow for it first']
+  if (paths.some(({ Header }) => Header?.some(({ Name }) => Name.includes('_'))))
+    yield ['a header name with "_" that denies or needs a JWT will also match with "-"', 'check what its callers send']
 }
 
 function* changesOf(entry: ConfigEntry, others: Others): Generator<Change> {
   for (const conflict of findUnenforceableProtections(entry))
     yield [`${conflict}, so that traffic will be closed`, 'correct or remove the setting']
   if (entry.Kind === 'service-intentions') yield* intentionChanges(entry)
+  const Service = configEntryName(entry)
+  const Kind = GATEWAY_KINDS.find((each) => each === entry.Kind)
+  const skipped = Kind && findSkippedGatewayExtension(others.all, NodeService.of({ Kind, Service }))
+  if (skipped) yield [`it cannot apply the ${skipped}`, 'correct or remove the extension']
   if (entry.Kind !== 'service-defaults' && entry.Kind !== 'proxy-defaults') return
+  if (entry.MutualTLSMode === 'permissive' && isL7Protocol(serviceProtocol(others.all, Service)))
+    yield ['its permissive ports will accept only HTTP from outside the mesh', 'for TLS there, set the protocol tcp']
   if (entry.EnvoyExtensions?.some((each) => !each.Required && isRequiredExtension(each)))
     yield [
       'builtin/ext-authz will deny while its service fails, and close the ports that it cannot check',
@@ -70,6 +86,7 @@ export function findClosingEntries(entries: readonly ConfigEntry[]): readonly { 
   const isDenying = (entry: ConfigEntry): entry is ServiceIntentions =>
     entry.Kind === 'service-intentions' && intentionSourcesOf(entry).some(({ Action }) => foldCase(Action) === 'deny')
   const others = {
+    all: new ConfigEntrySet(entries),
     terminatingGateways: entries.filter(({ Kind }) => Kind === 'terminating-gateway'),
     denying: entries.filter(isDenying).map(({ Name }) => Name),
   }

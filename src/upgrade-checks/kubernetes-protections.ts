@@ -1,12 +1,16 @@
 /**
  * Names the objects of a cluster whose protections begin to fail closed.
  */
+import { SECOND_MS } from '#base'
 import { readEffectiveEntries } from '#client'
 import { listGatewayApiObjects, type ReleaseUpgrade, type UpgradeWarning, withClusterConnection } from '#k8s-commands'
 import { GATEWAY_POLICIES, type KubeObject, type KubeResourceType, routeResource } from '#kubernetes'
 import { ROUTE_KINDS } from '#mesh'
 import { CHECKED_KINDS, findClosingEntries } from './closing-entries.ts'
 import { notChecked, shortened } from './warning-lists.ts'
+
+/** The upgrade may be meant to repair servers that do not respond. */
+const READ_TIMEOUT_MS = 15 * SECOND_MS
 
 interface Closing {
   readonly text: string
@@ -24,7 +28,7 @@ const REPORTED: readonly (Closing & { readonly type: KubeResourceType; readonly 
   {
     type: GATEWAY_POLICIES,
     status: 'so no token is checked',
-    text: 'it can check no token, so its target will be closed',
+    text: 'it can check no token, so its target will be closed, unless it has an HTTP listener that is merely invalid',
     hint: 'delete the policy, or give it a target with HTTP',
   },
 ]
@@ -41,7 +45,7 @@ async function findReported({ tools }: ReleaseUpgrade): Promise<readonly Closing
 
 async function findEntries({ before, tools }: ReleaseUpgrade): Promise<readonly Closing[]> {
   const lists = await withClusterConnection(tools, { release: before }, ({ client }) =>
-    Promise.all(CHECKED_KINDS.map((kind) => readEffectiveEntries(client, kind))),
+    Promise.all(CHECKED_KINDS.map((kind) => readEffectiveEntries(client, kind, { timeoutMs: READ_TIMEOUT_MS }))),
   )
   return findClosingEntries(lists.flat().map(({ Entry }) => Entry))
 }

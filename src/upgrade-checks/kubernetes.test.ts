@@ -167,11 +167,16 @@ test('the entries, routes and policies that will fail closed are named, and no o
   const entries = [
     ...['tls', 'denied', 'plain', 'unlinked'].map(destination),
     ...[authorized('authz', {}), authorized('open', { StatusOnError: 200 })],
+    ...['http', 'tcp'].map((Protocol) => service(Protocol, { Protocol, MutualTLSMode: 'permissive' })),
+    service('exit', { EnvoyExtensions: [{ Name: 'builtin/lua', Required: true }] }),
     ...['denied', 'unlinked'].map((name) => intentions(name, { Action: 'deny' })),
     ...[path('regex', 'deny', { PathRegex: '.*[A-Z].*' }), path('class', 'deny', { PathRegex: '/a\\D' })],
     ...[path('slash', 'deny', { PathPrefix: '/a/' }), path('root', 'deny', { PathPrefix: '/' })],
+    path('both', 'deny', { PathRegex: '/[a-zA-Z]+/[A-F0-9a-f]+' }),
+    path('header', 'deny', { Header: [{ Name: 'x_role', Present: true }] }),
     path('allowed', 'allow', { PathPrefix: '/A/' }),
     { Kind: 'terminating-gateway', Name: 'egress', Services: links },
+    { Kind: 'terminating-gateway', Name: 'exit', Services: [{ Name: '*' }] },
     { Kind: 'ingress-gateway', Name: 'sds', TLS: { SDS: { ClusterName: 'sds' } }, Listeners: [{ Port: 80 }] },
   ]
   cluster.api = (request) => entries.filter(({ Kind }) => request.path.endsWith(Kind)).map((Entry) => ({ Entry }))
@@ -183,9 +188,9 @@ test('the entries, routes and policies that will fail closed are named, and no o
   assert.deepEqual(
     await named(),
     [
-      ...['tls', 'denied', 'authz'].map((name) => `service-defaults "${name}"`),
-      ...['regex', 'slash'].map((name) => `service-intentions "${name}"`),
-      ...['ingress-gateway "sds"', 'HTTPRoute default/port'],
+      ...['tls', 'denied', 'authz', 'authz', 'http', 'exit'].map((name) => `service-defaults "${name}"`),
+      ...['regex', 'slash', 'header'].map((name) => `service-intentions "${name}"`),
+      ...['terminating-gateway "exit"', 'ingress-gateway "sds"', 'HTTPRoute default/port'],
     ].map((object) => `[can deny calls] ${object}`),
   )
   cluster.api = () => Promise.reject(new Error('no server'))
@@ -193,4 +198,6 @@ test('the entries, routes and policies that will fail closed are named, and no o
     'could not determine which config entries will deny more calls in this cluster',
     '[can deny calls] HTTPRoute default/port',
   ])
+  cluster.failures['httproutes.gateway.networking.k8s.io'] = 'Error from server (Forbidden)'
+  assert.equal((await named())[1], 'could not determine which routes and policies will deny more calls in this cluster')
 })
