@@ -3,8 +3,21 @@
  */
 import { SECOND_MS } from '#base'
 import { readEffectiveEntries } from '#client'
-import { listGatewayApiObjects, type ReleaseUpgrade, type UpgradeWarning, withClusterConnection } from '#k8s-commands'
-import { GATEWAY_POLICIES, type KubeObject, type KubeResourceType, routeResource } from '#kubernetes'
+import {
+  listGatewayApiObjects,
+  listObjects,
+  type ReleaseUpgrade,
+  type UpgradeWarning,
+  withClusterConnection,
+} from '#k8s-commands'
+import {
+  AUDIT_LABEL,
+  GATEWAY_POLICIES,
+  type KubeObject,
+  type KubeResourceType,
+  PORT_EXCEPTIONS,
+  routeResource,
+} from '#kubernetes'
 import { ROUTE_KINDS } from '#mesh'
 import { CHECKED_KINDS, findClosingEntries } from './closing-entries.ts'
 import { notChecked, shortened } from './warning-lists.ts'
@@ -43,6 +56,20 @@ async function findReported({ tools }: ReleaseUpgrade): Promise<readonly Closing
   return (await Promise.all(lists)).flat()
 }
 
+async function findPlaintextPorts({ tools }: ReleaseUpgrade): Promise<readonly Closing[]> {
+  const [exceptions = [], audited] = await Promise.all([
+    listGatewayApiObjects<KubeObject>(tools, PORT_EXCEPTIONS.plural, PORT_EXCEPTIONS.group),
+    listObjects<KubeObject>(tools, 'namespaces', '--selector', `${AUDIT_LABEL}=true`),
+  ])
+  return [
+    ...exceptions.map(({ metadata }) => `PortException ${metadata.namespace}/${metadata.name}`),
+    ...audited.map(({ metadata }) => `namespace ${metadata.name}, in audit mode`),
+  ].map((object) => ({
+    text: `${object}: its HTTP ports will accept only HTTP and TLS from outside the mesh`,
+    hint: 'give a port with another protocol appProtocol: tcp',
+  }))
+}
+
 async function findEntries({ before, tools }: ReleaseUpgrade): Promise<readonly Closing[]> {
   const lists = await withClusterConnection(tools, { release: before }, ({ client }) =>
     Promise.all(CHECKED_KINDS.map((kind) => readEffectiveEntries(client, kind, { timeoutMs: READ_TIMEOUT_MS }))),
@@ -56,6 +83,10 @@ export async function protectionWarnings(upgrade: ReleaseUpgrade): Promise<reado
       (all) => all.map(({ text, hint }) => ({ level: 'warning', text: `[can deny calls] ${text}`, hint })),
       (error: unknown) => [notChecked(`which ${objects} will deny more calls`, error, upgrade.tools)],
     )
-  const lists = [list('config entries', findEntries(upgrade)), list('routes and policies', findReported(upgrade))]
+  const lists = [
+    list('config entries', findEntries(upgrade)),
+    list('routes and policies', findReported(upgrade)),
+    list('plaintext ports', findPlaintextPorts(upgrade)),
+  ]
   return shortened((await Promise.all(lists)).flat(), 'objects that will deny more calls')
 }

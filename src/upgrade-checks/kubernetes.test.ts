@@ -201,3 +201,14 @@ test('the entries, routes and policies that will fail closed are named, and no o
   cluster.failures['httproutes.gateway.networking.k8s.io'] = 'Error from server (Forbidden)'
   assert.equal((await named())[1], 'could not determine which routes and policies will deny more calls in this cluster')
 })
+
+test('port exceptions and audited namespaces are named, because their HTTP ports begin to parse plaintext', async () => {
+  const cluster = new FakeCluster({ qualifiedNames: true })
+  cluster.api = () => []
+  cluster.objects[`portexceptions.${CONSUL_API_GROUP}`] = [resource('PortException', 'web', {})]
+  cluster.objects['namespaces'] = [{ metadata: { name: 'shop' } }]
+  assert.deepEqual(
+    (await warnings(cluster, '0.6')).map((text) => text.split(':')[0]),
+    ['[can deny calls] PortException default/web', '[can deny calls] namespace shop, in audit mode'],
+  )
+})
