@@ -66,6 +66,8 @@ export interface DialTlsOptions extends DialOptions {
    * instead.
    */
   readonly alpn?: string
+  /** Accepts a server that selects no protocol. */
+  readonly isAlpnOptional?: boolean
   /** Sends a protocol byte before the handshake, as local-datacenter connections do. `true` means 3 (TLS). */
   readonly tlsByte?: boolean | number
 }
@@ -178,7 +180,7 @@ export async function dialTls(options: DialTlsOptions): Promise<TLSSocket> {
   const timeoutMs = Math.max(1, (options.timeoutMs ?? DIAL_TIMEOUT_MS) - spentMs)
   const socket = startTls(tcp, options)
   return await awaitConnected(socket, 'secureConnect', 'TLS handshake', where, { ...options, timeoutMs }, () => {
-    if (options.alpn && socket.alpnProtocol !== options.alpn)
+    if (options.alpn && !options.isAlpnOptional && socket.alpnProtocol !== options.alpn)
       throw netError('DIAL_ALPN', { ...where, alpn: options.alpn })
     return socket
   })

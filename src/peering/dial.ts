@@ -3,7 +3,7 @@
  * otherwise, or if they all fail, directly.
  */
 import { type Clock, errorMessageOf, parseHostPort, type Random, shuffled } from '#base'
-import { type Peering, summarizeCertificate } from '#codec'
+import { asTrustAnchor, type Peering, summarizeCertificate } from '#codec'
 import { acceptorAddressesOf } from '#endpoints'
 import { dialTls, GrpcClientConnection, type TlsIdentity } from '#net'
 import { peeringError } from './errors.ts'
@@ -24,7 +24,8 @@ async function connect(peering: Peering, address: string, identity: TlsIdentity,
   const { PeerServerName: servername } = peering
   const target = parseHostPort(address)
   if (!target) throw new Error('an address is not of the form host:port')
-  const options = { ...target, identity, servername, verifyName: servername, alpn: 'h2' }
+  // Consul's gRPC TLS port selects no protocol, and then speaks HTTP/2.
+  const options = { ...target, identity, servername, verifyName: servername, alpn: 'h2', isAlpnOptional: true }
   const socket = await dialTls({ ...options, timeoutMs: DIAL_TIMEOUT_MS, clock, signal })
   // A service of the peer might get a certificate with the DNS name, but not with a server's identity.
   const { trustDomain, datacenter } = parseServerName(servername)
@@ -49,7 +50,7 @@ export async function dialAcceptor(
   exits: readonly string[],
   context: DialContext,
 ): Promise<GrpcClientConnection> {
-  const identity = { caPem: (peering.PeerCAPems ?? []).join('\n'), certPem: '', keyPem: '' }
+  const identity = { caPem: (peering.PeerCAPems ?? []).map(asTrustAnchor).join('\n'), certPem: '', keyPem: '' }
   const reasons: string[] = []
   for (const address of [exits, acceptorAddressesOf(peering)].flatMap((each) => shuffled(each, context.random))) {
     if (context.signal.aborted) break

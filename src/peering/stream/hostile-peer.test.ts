@@ -78,6 +78,13 @@ test("a bundle needs CA certificates, and a trust domain that is the peer's alon
   assert.deepEqual([peering()?.PeerTrustDomain, peering()?.PeerCAPems], [DOMAIN, [ca.certPem]])
 })
 
+test('the certificates that follow a root in its text are not trusted', async (t) => {
+  const { offer, peering } = await openDialer(t)
+  const withParent = ca.certPem + createCertificateAuthority().certPem
+  assert.equal(await offer('trustBundle', 'roots', bundle(DOMAIN, [withParent])), '')
+  assert.deepEqual(peering()?.PeerCAPems, [ca.certPem])
+})
+
 test("a peer is no longer admitted once this datacenter has the peer's trust domain", async (t) => {
   const { state, offer, read } = await openDialer(t)
   await offer('trustBundle', 'roots', bundle(DOMAIN))

@@ -20,7 +20,8 @@ export function parseTrustBundle(value: Buffer): PeeringUpdate | string {
   if (value.length > PEER_LIMITS.bundleBytes) return 'it is too large'
   const { TrustDomain: domain, RootPEMs } = PeerTrustBundle.decode(value)
   if (!TRUST_DOMAIN.test(domain)) return `the trust domain ${quoted(domain)} is invalid`
-  const roots = (RootPEMs ?? []).flatMap((pem) => certificatesFromPem(pem, "the peer's trust bundle"))
+  // Consul appends a subordinate root's parents, which also sign for others than the peer.
+  const roots = (RootPEMs ?? []).flatMap((pem) => certificatesFromPem(pem, "the peer's trust bundle").slice(0, 1))
   if (roots.length === 0 || roots.length > PEER_LIMITS.roots) return `it must have 1 to ${PEER_LIMITS.roots} roots`
   if (!roots.every(({ ca }) => ca)) return 'a root is not a CA certificate'
   // Proxies get only what was parsed, because Envoy would reject the whole secret for one malformed block.
