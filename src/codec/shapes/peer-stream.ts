@@ -56,7 +56,9 @@ export const PeerStreamRequest = message({
   PeerID: textField(1),
   Nonce: textField(2),
   TypeURL: textField(3),
-  /** Hanse extension: why the resource was rejected. No rejection by Consul has been recorded. */
+  /** Present if the resource was rejected. `Code` is a gRPC status. */
+  Error: optional(5, message({ Code: uintField(1), Message: textField(2) })),
+  /** Hanse 0.6 sends and reads the reason for a rejection only here. */
   Rejection: textField(100),
 })
 export type PeerStreamRequest = InferProtobufMessage<typeof PeerStreamRequest>

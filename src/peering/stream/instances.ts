@@ -1,5 +1,5 @@
 /**
- * The form in which an instance crosses between meshes. The same filters apply in both directions.
+ * The form in which an instance crosses between meshes. Both directions share most filters.
  */
 import { type CheckServiceNode, DEFAULT_WEIGHTS, type PeerInstance } from '#codec'
 
@@ -20,6 +20,17 @@ export const isSharedAddressTag = (tag: string): boolean => /^(lan|wan)(_ipv[46]
 /** Removes the keys that change how a mesh treats an instance. */
 export const sharedMeta = (meta: Values<string>): Values<string> =>
   filterValues(meta, (key) => !/^(hanse[-_./]|consul-wan-federation$)/i.test(key))
+
+const CONSUL_META_LIMITS = { pairs: 64, key: /^[\w-]{1,128}$/, valueBytes: 512 }
+
+/** Keeps what Consul accepts, because it rejects a whole service for the metadata of one instance. */
+function exportedMeta(meta: Values<string>): Values<string> {
+  const { pairs, key, valueBytes } = CONSUL_META_LIMITS
+  const kept = Object.entries(sharedMeta(meta) ?? {})
+    .filter(([name, value]) => key.test(name) && Buffer.byteLength(value) <= valueBytes)
+    .slice(0, pairs)
+  return kept.length > 0 ? Object.fromEntries(kept) : null
+}
 
 /** Returns the worst status. An unknown one counts as critical. */
 export function overallStatus(checks: Checks): 'passing' | 'warning' | 'critical' {
@@ -72,7 +83,7 @@ export function toPeerInstance({ Node, Service, Checks }: CheckServiceNode): rea
         Address: Node.Address,
         Datacenter: Node.Datacenter,
         TaggedAddresses: filterValues(Node.TaggedAddresses, isSharedAddressTag),
-        Meta: sharedMeta(Node.Meta),
+        Meta: exportedMeta(Node.Meta),
       },
       Service: {
         Kind,
@@ -80,7 +91,7 @@ export function toPeerInstance({ Node, Service, Checks }: CheckServiceNode): rea
         Service: Service.Service,
         Tags,
         Address,
-        Meta: sharedMeta(Service.Meta),
+        Meta: exportedMeta(filterValues(Service.Meta, (key) => !key.startsWith('consul-'))),
         Port,
         Weights: Service.Weights ?? DEFAULT_WEIGHTS,
         Proxy: null,

@@ -38,12 +38,14 @@ export type StreamEvent =
 const TYPES = ['service', 'serviceList', 'trustBundle', 'serverAddresses'] as const
 const MAX_NONCE_CHARACTERS = 64
 const MAX_REQUEST_BYTES = 16_384
+/** The gRPC status INTERNAL, with which Consul rejects a resource. */
+const REJECTION_CODE = 13
 
 const typeOf = (url: string) => TYPES.find((type) => PEER_RESOURCE_TYPE[type] === url)
 const violation = (reason: string): StreamEvent => ({ kind: 'violation', reason })
 
 /** Quotes a peer's text for an error or a log line. */
-export const quoted = (text: string): string => JSON.stringify(text.slice(0, 200))
+export const quoted = (text: string, maxCharacters = 200): string => JSON.stringify(text.slice(0, maxCharacters))
 
 export class StreamProtocol {
   readonly #wanted: readonly ResourceType[]
@@ -90,19 +92,19 @@ export class StreamProtocol {
       this.#subscribed.add(type)
       return { kind: 'subscribed' }
     }
-    // Consul's rejections have not been recorded, so an answer with any further field counts as one.
-    const isPlain = PeerStreamRequest.encode({ ...request, Rejection: '' }).length === bytes.length
-    return { kind: 'answer', type, nonce: request.Nonce, ...(!isPlain && { rejection: request.Rejection }) }
+    const rejection = request.Error?.Message ?? (request.Rejection || undefined)
+    return { kind: 'answer', type, nonce: request.Nonce, ...(rejection !== undefined && { rejection }) }
   }
 
   #request(type: ResourceType, given: Partial<PeerStreamRequest>): void {
-    const request = { PeerID: '', Nonce: '', Rejection: '', TypeURL: PEER_RESOURCE_TYPE[type], ...given }
+    const request = { PeerID: '', Nonce: '', Error: null, Rejection: '', TypeURL: PEER_RESOURCE_TYPE[type], ...given }
     this.#requests.push(encodePeerStreamMessage({ Request: PeerStreamRequest.encode(request) }))
   }
 
   /** Acknowledges a resource, or rejects it if there is a problem. */
   answer({ type, nonce }: ReceivedResource, problem = ''): void {
-    this.#request(type, { Nonce: nonce, Rejection: problem })
+    const error = problem === '' ? null : { Code: REJECTION_CODE, Message: problem }
+    this.#request(type, { Nonce: nonce, Error: error, Rejection: problem })
   }
 
   isSubscribed(type: ResourceType): boolean {

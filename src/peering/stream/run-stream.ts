@@ -44,6 +44,7 @@ interface SharedByStreams {
 
 const sharedByState = new WeakMap<State, SharedByStreams>()
 const MAX_BUDGETS = 4096
+const MAX_REASON_CHARACTERS = 1024
 const TERMINATION_TIMEOUT_MS = 5000
 /** How long a loop runs before it lets the server do other work. */
 const SLICE_MS = 5
@@ -262,7 +263,7 @@ class PeerStream {
     const [problems, key] = id === undefined ? [this.#problems, `sent ${type}`] : [this.#rejectedServices, id]
     if (rejection !== undefined) {
       const subject = id === undefined ? RESOURCE_NAMES[type] : `the service ${quoted(id)}`
-      problems.set(key, `The peer rejected ${subject}: ${quoted(rejection)}`)
+      problems.set(key, `The peer rejected ${subject}: ${quoted(rejection, MAX_REASON_CHARACTERS)}`)
       this.#reportProblem()
       return
     }

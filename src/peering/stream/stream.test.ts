@@ -12,11 +12,14 @@ import {
   PEER_RESOURCE_TYPE,
   type PeerInstance,
   PeerStreamMessage,
+  PeerStreamRequest,
   PeerTrustBundle,
 } from '#codec'
 import { PEERING_HEARTBEAT_MS } from '#mesh'
 import type { ReadTx, WriteTx } from '#state'
 import { check, node, service } from '../../state/testing/test-state.ts'
+import { toPeerInstance } from './instances.ts'
+import { StreamProtocol } from './protocol.ts'
 import {
   CLUSTER_IDS,
   instancesIn,
@@ -205,6 +208,27 @@ test('a new root counts as acknowledged once the peer has stored it, and not if 
   await exporter.state.write((tx) => putRoots(tx, 'acceptor', [...rootsOf('dialer'), 'no PEM']))
   await exporter.until((tx) => statusOf(tx)?.LastError.startsWith('The peer rejected the trust bundle'))
   assert.deepEqual(exporter.read(statusOf)?.AcknowledgedRootIDs, ['root-0', 'root-1'])
+})
+
+test('a rejection carries its reason in the field of Consul, and in that of Hanse 0.6', () => {
+  const protocol = new StreamProtocol('dialer', '', 0)
+  const TypeURL = PEER_RESOURCE_TYPE.service
+  const ack = PeerStreamRequest.encode({ PeerID: '', Nonce: '1', TypeURL, Error: null, Rejection: '' })
+  // Field 5 with the code 13 and the text "no", and field 100 with that text.
+  const fields = ['2a06080d12026e6f', 'a206026e6f'].map((hex) => Buffer.from(hex, 'hex'))
+  const answer = (...more: Buffer[]) => encodePeerStreamMessage({ Request: Buffer.concat([ack, ...more]) })
+  const accepted = { kind: 'answer', type: 'service', nonce: '1' }
+  assert.deepEqual(protocol.receive(answer(), 0), accepted)
+  for (const field of fields) assert.deepEqual(protocol.receive(answer(field), 0), { ...accepted, rejection: 'no' })
+  protocol.answer({ type: 'service', id: 'web', nonce: '1', value: ack }, 'no')
+  assert.deepEqual(protocol.takeControlMessages().at(-1), answer(...fields))
+})
+
+test('metadata for which Consul would reject a service is not exported', () => {
+  const valid = Object.fromEntries(Array.from({ length: 65 }, (_, at) => [`key-${at}`, 'v']))
+  const Meta = { 'consul-x': 'v', 'a.b': 'v', long: 'é'.repeat(257), ...valid }
+  const [exported] = toPeerInstance({ Node: node('n'), Service: service('api', { Meta }), Checks: [] })
+  assert.deepEqual(Object.keys(exported?.Service.Meta ?? {}), Object.keys(valid).slice(0, 64))
 })
 
 test('while the peer does not read, changes coalesce and its resources are still imported', async (t) => {

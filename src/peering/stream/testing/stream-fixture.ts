@@ -143,7 +143,8 @@ export async function openSide(t: TestContext, role: Role, serverAddress = '10.1
     /** Sends a resource, and returns the reason for its rejection or an empty string. */
     async function offer(type: ResourceType, id: string, value: Buffer): Promise<string> {
       const [from, expected] = [sent.length, push(type, id, value)]
-      return (await untilSent(() => requestsOf(sent.slice(from)).find(({ Nonce }) => Nonce === expected))).Rejection
+      const answer = await untilSent(() => requestsOf(sent.slice(from)).find(({ Nonce }) => Nonce === expected))
+      return answer.Error?.Message ?? ''
     }
     const list = (Names: readonly string[]) => offer('serviceList', 'list', PeerServiceList.encode({ Names }))
     const subscribe = () => {
