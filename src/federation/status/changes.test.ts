@@ -95,6 +95,20 @@ test('a datacenter reports its own gateways and certificates, and only the prima
   assert.deepEqual(told(rooted('one', 'dc2'), rooted('two', 'dc2')), [])
 })
 
+test('of two leaves with one name, only a replaced one counts as renewed', () => {
+  const leaves = (...ends: string[]) =>
+    view(
+      [],
+      ends.map((end) => certificate('leaf', 'spiffe://x/svc/web', end)),
+    )
+  assert.deepEqual(told(leaves('1'), leaves('1', '2')), [])
+  assert.deepEqual(told(leaves('1', '2'), leaves('1', '2')), [])
+  assert.deepEqual(told(leaves('1', '2'), leaves('2')), [])
+  assert.deepEqual(told(leaves('1', '2'), leaves('2', '3')), [
+    '10:00:00 CERTIFICATE_RENEWED Certificate renewed: leaf of web',
+  ])
+})
+
 test('the history is bounded, and evicts certificate renewals first', () => {
   const dependencies = { clock: new ManualClock(), metrics: new Metrics(), log: silentLogger, datacenters: () => [] }
   const history = new FederationHistory(dependencies)

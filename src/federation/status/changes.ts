@@ -92,11 +92,15 @@ function certificateChanges(before: FederationView, after: FederationView, chang
     Certificates.filter(({ Kind, Active }) => Active && Kind === kind)
   const kinds = [...new Set(after.Certificates.map(({ Kind }) => Kind))]
   return kinds.flatMap((kind) => {
-    const old = new Map(active(before, kind).map((each) => [kind === 'root' ? '' : each.Name, each]))
-    const renewed = active(after, kind).filter((each) => {
-      const last = old.get(kind === 'root' ? '' : each.Name)
-      return last !== undefined && last.NotAfter !== each.NotAfter
-    })
+    const nameOf = ({ Name }: CertificateStatus) => (kind === 'root' ? '' : Name)
+    const keyOf = (certificate: CertificateStatus) => `${certificate.NotAfter} ${nameOf(certificate)}`
+    const onlyIn = (view: FederationView, other: FederationView) => {
+      const known = new Set(active(other, kind).map(keyOf))
+      return active(view, kind).filter((each) => !known.has(keyOf(each)))
+    }
+    // Several leaves can have one name, so a renewal needs one that has gone and one that is new.
+    const replaced = new Set(onlyIn(before, after).map(nameOf))
+    const renewed = onlyIn(after, before).filter((each) => replaced.has(nameOf(each)))
     if (renewed.length === 0) return []
     // All datacenters share the primary's CA roots, so only the primary reports a CA rotation.
     if (kind === 'root') {
