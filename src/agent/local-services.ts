@@ -107,6 +107,7 @@ function makeProxyConfigWatcher(
     { datacenter, domain, altDomain, nodeName, defaultAllow: isDefaultIntentionAllow(acl) },
     {
       ...core,
+      sidecars: core.proxies.states,
       presence: new SidecarLivenessMonitor(nodeName, { board: local, clock, log }),
       leafs: leafs ?? { get: () => Promise.reject(agentError('CONNECT_OFF', {})) },
       clock,

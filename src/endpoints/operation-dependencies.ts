@@ -198,7 +198,7 @@ export interface ConnectedProxy {
   upstreams(): readonly ProxyUpstream[]
   /** Returns a service's application ports in the last configuration that Envoy acknowledged. */
   acknowledgedPorts?(service: string): readonly number[]
-  /** Whether the proxy serves an exported service, but admits no peer. */
+  /** Whether the proxy admits no peer. An Envoy shows that only while it serves an exported service. */
   refusesPeers?(): boolean
   /** Returns an API gateway's `FailingChecks`. */
   failingChecks?(): readonly string[] | undefined
@@ -216,6 +216,8 @@ export interface ProxyDirectory {
   holdsRoutes(): boolean
   /** Whether the node has an agent of Consul, which configures its proxies itself. */
   runsConsul(node: string): boolean
+  /** Returns the keys of the datacenter's sidecars that admit no peer. */
+  refusingPeers?(): ReadonlySet<string>
   /** Returns when this server first found a registered proxy connected to no server. */
   missingSinceMs(key: string): number | undefined
 }

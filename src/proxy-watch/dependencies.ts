@@ -50,12 +50,21 @@ export interface SidecarPresenceTracker {
   markStopping(proxyId: string): Promise<void>
 }
 
+/** The sidecars of the datacenter that admit no cluster peer. */
+export interface RefusingSidecars {
+  /** Returns their keys. The set stays the same object until it changes. */
+  refusingPeers(): ReadonlySet<string>
+  /** @returns a function that removes the listener */
+  onRefusingPeersChange(listener: () => void): () => void
+}
+
 /** The sources that proxy config inputs are read from. */
 export interface ProxyWatchDependencies {
   readonly state: State
   readonly endpoints: RpcEndpoints
   readonly leafs: LeafCertSource
   readonly presence: SidecarPresenceTracker
+  readonly sidecars: RefusingSidecars
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger

@@ -4,15 +4,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { configEntryFromJson, NodeService, Peering, ServiceResolver, ServiceSplit, ServiceSplitter } from '#codec'
+import { proxyKey } from '#endpoints'
 import { normalizeAndHashEntry } from '#mesh'
 import { StoredRoots } from '#state'
+import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { NODE, proxyWatcherFor, registerSidecar, watchOptions } from './testing/watcher-fixture.ts'
 
 test("a mesh gateway routes only a peer's exports, by their resolvers, and not to a subset without weight", async (t) => {
   const datacenters = await federation(['dc1'])
   const dc1 = datacenters.of('dc1')
-  const { proxies } = proxyWatcherFor(dc1)
+  const { proxies, setRefusing } = proxyWatcherFor(dc1)
   t.after(() => {
     proxies.close()
     return datacenters.close()
@@ -69,4 +71,16 @@ test("a mesh gateway routes only a peer's exports, by their resolvers, and not t
       ['shop_open.default.default.acme.external.one.consul', []],
     ],
   )
+
+  const portsOfCart = async () => {
+    const { proxyConfig: current } = await proxies.get({ id: 'gw' }, watchOptions(''))
+    assert.ok(current.Kind === 'mesh-gateway')
+    const targets = current.Services.filter(({ SNI }) => SNI.startsWith('shop_cart.'))
+    return targets.map(({ Endpoints }) => Endpoints.map(({ Port }) => Port))
+  }
+  const native = NodeService.of({ ID: 'native', Service: 'shop_cart', Port: 6 })
+  await dc1.state.write((tx) => tx.putService(NODE, { ...native, Connect: { ...native.Connect, Native: true } }))
+  await eventually('peers skip a native instance', async () => assert.deepEqual(await portsOfCart(), [[3, 6], [3]]))
+  setRefusing([proxyKey(NODE, 'shop_cart-sidecar-proxy')])
+  await eventually('peers skip a refusing sidecar', async () => assert.deepEqual(await portsOfCart(), [[3, 6], []]))
 })

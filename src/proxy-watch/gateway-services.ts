@@ -3,9 +3,9 @@
  * of an instance, a check or a resolver builds only its own service again.
  */
 
-import { countRecomputation, foldCase } from '#base'
+import { countRecomputation, foldCase, ObjectIdentityMemo } from '#base'
 import type { CheckServiceNode, NodeService, ServiceResolver } from '#codec'
-import { configEntrySourceForReads, listGatewayLinks, MeshInstanceNames } from '#endpoints'
+import { admitsPeers, configEntrySourceForReads, listGatewayLinks, MeshInstanceNames } from '#endpoints'
 import {
   buildMeshGatewayService,
   filterForUnsplitCalls,
@@ -15,6 +15,7 @@ import {
   namedPorts,
   podHostName,
   slowStartOf,
+  targetWithout,
 } from '#mesh'
 import type { ReadTx } from '#state'
 import { withOwnHostNames } from './host-names.ts'
@@ -47,6 +48,7 @@ interface Entry {
   readonly inputs: StateWatch<Inputs>
   readonly subsets: RetainedSubsets
   position: string
+  instances: readonly CheckServiceNode[]
   targets: readonly MeshGatewayServiceTarget[]
 }
 
@@ -80,6 +82,7 @@ export class GatewayServicesWatch implements WatchHandle {
   /** By case-folded name, because names are case-insensitive in the catalog and in SNI. */
   readonly #entries = new Map<string, Entry>()
   readonly #stale: Set<string>
+  readonly #forPeers = new ObjectIdentityMemo<MeshGatewayServiceTarget>()
   #links: ReadonlyMap<string, readonly Link[]> = new Map()
   #targets: readonly MeshGatewayServiceTarget[] | undefined
 
@@ -120,6 +123,14 @@ export class GatewayServicesWatch implements WatchHandle {
     return this.#targets
   }
 
+  /** Restricts one of a service's targets to the instances that admit peers. */
+  forPeers(target: MeshGatewayServiceTarget, service: string, refusing: ReadonlySet<string>): MeshGatewayServiceTarget {
+    const instances = this.#entries.get(foldCase(service))?.instances
+    if (!instances) return target
+    const closed = () => instances.filter((instance) => !admitsPeers(instance, refusing))
+    return this.#forPeers.get([target, instances, refusing], () => targetWithout(target, closed()))
+  }
+
   end(): void {
     this.#names.end()
     this.#linksWatch.end()
@@ -148,6 +159,7 @@ export class GatewayServicesWatch implements WatchHandle {
       inputs: factory.stateWatch<Inputs>(),
       subsets: new RetainedSubsets(factory),
       position: '',
+      instances: [],
       targets: [],
     }
     this.#entries.set(name, entry)
@@ -175,6 +187,7 @@ export class GatewayServicesWatch implements WatchHandle {
     const targets = instances.length > 0 ? withSubsets(of, inputs, subsets) : []
     if (entry.position !== positionOf(instances[0])) this.#targets = undefined
     entry.position = positionOf(instances[0])
+    entry.instances = instances
     entry.targets = targets.map((target, at) => reuseIfEqual(entry.targets[at], target))
     return entry.targets
   }

@@ -6,7 +6,7 @@
  * - defaults: proxy-defaults, service-defaults
  * - servers: the health of the `consul` service
  * - gateways: the federation states of all datacenters, and the local gateways that accept tunnels
- * - exports: the peerings, exported-services, service-resolvers
+ * - exports: the peerings, exported-services, service-resolvers, and the sidecars that admit no peer
  * - services and their subsets: see gateway-services.ts
  */
 import { trustDomainForClusterId } from '#ca'
@@ -74,6 +74,7 @@ export class MeshGatewayWatch {
   readonly #gateways: QueryWatch<DatacenterIndexedCheckServiceNodes>
   readonly #datacenters: DistinctStateWatch<ReturnType<typeof readDatacenters>>
   readonly #exports: DistinctStateWatch<ReturnType<typeof readExports>>
+  readonly #unwatchSidecars: () => void
   /** Has one entry, for the current trust domain. */
   readonly #services = new WatchMap<WatchRef<GatewayServicesWatch>>()
 
@@ -89,6 +90,9 @@ export class MeshGatewayWatch {
       () => factory.notify(),
     )
     this.#exports = new DistinctStateWatch(factory.dependencies.state, readExports, () => factory.notify())
+    this.#unwatchSidecars = factory.dependencies.sidecars.onRefusingPeersChange(() => {
+      if (this.#exports.get().length > 0) factory.notify()
+    })
     this.#servers = factory.read(
       health.serviceNodes,
       ServiceSpecificRequest.of({ Datacenter, ServiceName: SERVER_SERVICE }),
@@ -116,8 +120,15 @@ export class MeshGatewayWatch {
         (shared) => new GatewayServicesWatch(shared, trustDomain),
       )
     this.#services.keepOnly([trustDomain])
-    const local = this.#services.of(trustDomain, watchServices).part.get()
-    const exported = exportedGatewayTargets(this.#exports.get(), local, { trustDomain, datacenter })
+    const { part } = this.#services.of(trustDomain, watchServices)
+    const local = part.get()
+    const refusing = this.#factory.dependencies.sidecars.refusingPeers()
+    const exported = exportedGatewayTargets(
+      this.#exports.get(),
+      local,
+      { trustDomain, datacenter },
+      (target, service) => part.forPeers(target, service, refusing),
+    )
     const services = exported.length === 0 ? local : [...local, ...exported]
     const relays = this.#relays.get(proxy.Address || node.Address)
     const [servers, gateways] = await Promise.all([this.#servers.get(), this.#gateways.get()])
@@ -142,6 +153,7 @@ export class MeshGatewayWatch {
 
   /** Stops all watches. */
   end(): void {
+    this.#unwatchSidecars()
     for (const part of [
       this.#relays,
       this.#caRoots,

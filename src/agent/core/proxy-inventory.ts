@@ -106,6 +106,10 @@ export class ProxyInventory implements ProxyDirectory {
     return member !== undefined && !isHanseBuild(member.tags)
   }
 
+  refusingPeers(): ReadonlySet<string> {
+    return this.states.refusingPeers()
+  }
+
   missingSinceMs(key: string): number | undefined {
     return this.states.missingSinceMs(key)
   }
@@ -188,9 +192,7 @@ function ofBuiltIn(subscriber: ProxySubscriber, outdatedSinceMs: number | undefi
     },
     certificateEnds: () => certificateEndOf(proxyConfig),
     upstreams: () => upstreamsOf(proxyConfig),
-    refusesPeers: () =>
-      proxyConfig?.Kind === 'connect-proxy' &&
-      proxyConfig.Unsupported.some((each) => each.startsWith(CALLS_FROM_PEERS)),
+    refusesPeers: () => proxyConfig?.Kind === 'connect-proxy',
   }
 }
 

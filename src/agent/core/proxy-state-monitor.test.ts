@@ -64,11 +64,12 @@ test('a sidecar that has lost its server refuses peers until it is seen to admit
       refusesPeers: () => refuses,
     }))
     await monitor.check()
-    return monitor.refusingPeers()
+    return [...monitor.refusingPeers()]
   }
   const refusing = [proxyKey('n1', 'sidecar')]
   assert.deepEqual(
     [await refusingWith(), await refusingWith(true), await refusingWith(), await refusingWith(false)],
     [[], refusing, refusing, []],
   )
+  assert.deepEqual(await refusingWith(false, true), [])
 })

@@ -81,7 +81,8 @@ export class ProxyStateMonitor {
   readonly #dependencies: Dependencies
   #missingSinceMs: ReadonlyMap<string, number> = new Map()
   #problems: readonly FederationProblem[] = []
-  #refusingPeers: readonly string[] = []
+  #refusingPeers: ReadonlySet<string> = new Set()
+  readonly #refusalListeners = new Set<() => void>()
   #timer: Timer | undefined
 
   constructor(dependencies: Dependencies) {
@@ -89,7 +90,10 @@ export class ProxyStateMonitor {
   }
 
   start(): void {
-    const waitMs = this.#problems.length > 0 ? INTERVAL_WITH_PROBLEMS_MS : PROXY_CHECK_INTERVAL_MS
+    // Mesh gateways send a peer's calls to a sidecar only once a check has found that it no longer refuses them.
+    const affectsPeers =
+      this.#refusingPeers.size > 0 && this.#dependencies.state.readUntracked((tx) => tx.peerings.all().length > 0)
+    const waitMs = this.#problems.length > 0 || affectsPeers ? INTERVAL_WITH_PROBLEMS_MS : PROXY_CHECK_INTERVAL_MS
     this.#timer = this.#dependencies.clock.after(waitMs, async () => {
       try {
         await this.check()
@@ -109,9 +113,15 @@ export class ProxyStateMonitor {
     return this.#problems
   }
 
-  /** Returns the sorted keys of the proxies that, when last seen, admitted no peer to an exported service. */
-  refusingPeers(): readonly string[] {
+  /** Returns the sorted keys of the proxies that, when last seen, admitted no peer. */
+  refusingPeers(): ReadonlySet<string> {
     return this.#refusingPeers
+  }
+
+  /** @returns a function that removes the listener */
+  onRefusingPeersChange(listener: () => void): () => void {
+    this.#refusalListeners.add(listener)
+    return () => this.#refusalListeners.delete(listener)
   }
 
   missingSinceMs(key: string): number | undefined {
@@ -126,11 +136,11 @@ export class ProxyStateMonitor {
     const all = found ? state.read((tx) => resolveProxyStates(tx, found, proxies, clock.wallMs())).value : []
     const lagging = all.filter((proxy) => proxy.state !== 'current')
     // A sidecar that has lost its server, or whose server is silent, still refuses peers.
-    const refused = new Set(this.#refusingPeers)
-    this.#refusingPeers = [
+    const unseen = lagging.filter(({ server }) => server === undefined)
+    this.#setRefusingPeers([
       ...(found?.surveys.flatMap(({ survey }) => survey.RefusingPeers ?? []) ?? []),
-      ...lagging.flatMap(({ key, server }) => (server === undefined && refused.has(key) ? key : [])),
-    ].sort()
+      ...unseen.flatMap(({ key, node }) => (this.#refusingPeers.has(key) || proxies.runsConsul(node.Node) ? key : [])),
+    ])
     // The time for which a pod was starting does not count against it.
     const missing = lagging.filter(({ server, phase }) => server === undefined && phase === '')
     this.#missingSinceMs = new Map(missing.map(({ key }) => [key, this.#missingSinceMs.get(key) ?? startedMs]))
@@ -139,6 +149,13 @@ export class ProxyStateMonitor {
     const processes = oncePerProcess(all)
     this.#measure(processes)
     this.#problems = findProxyProblems(processes.filter((proxy) => proxy.needsAttention))
+  }
+
+  #setRefusingPeers(keys: readonly string[]): void {
+    const refusing = new Set(keys.toSorted())
+    if (refusing.symmetricDifference(this.#refusingPeers).size === 0) return
+    this.#refusingPeers = refusing
+    for (const listener of this.#refusalListeners) listener()
   }
 
   #measure(proxies: readonly RegisteredProxyState[]): void {

@@ -257,7 +257,7 @@ export async function startServerCore(
   const usage = new UsageGauges(datacenter, { state, lan: gossip.lan, proxies, clock, metrics })
   started.add(usage, (running) => running.stop()).start()
   started.add(proxies.states, (running) => running.stop()).start()
-  const refusingPeers = () => proxies.states.refusingPeers()
+  const refusingPeers = () => [...proxies.refusingPeers()]
   const streams = { state, clock, random, metrics, refusingPeers, log: logSink.logger('agent.peering') }
   const peering = new PeeringAcceptor(streams)
   await registerLeaderTasks(leadership, options, dependencies, {

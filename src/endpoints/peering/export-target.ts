@@ -57,19 +57,20 @@ export function readExportTarget(
 }
 
 /**
- * Returns whether a target has a healthy sidecar that admits peers. Native instances and terminating gateways admit none.
+ * Whether a peer can call an instance. Native instances and terminating gateways admit no peer.
  * @param refusing - the keys of the sidecars that admit none either
  */
+export const admitsPeers = ({ Node, Service }: CheckServiceNode, refusing: ReadonlySet<string>): boolean =>
+  Service?.Kind === 'connect-proxy' && !refusing.has(proxyKey(Node?.Node ?? '', Service.ID))
+
+/** Returns whether a target has a healthy sidecar that admits peers. */
 export function readExportHealth(
   tx: ReadTx,
   { Service, ServiceSubset, Subset }: DiscoveryTarget,
   refusing: ReadonlySet<string>,
 ): 'healthy' | 'failing' | 'absent' {
   const own = tx.instances(Service, { connect: true })
-  const sidecars = own.filter(
-    ({ Node, Service: proxy }) =>
-      proxy?.Kind === 'connect-proxy' && !refusing.has(proxyKey(Node?.Node ?? '', proxy.ID)),
-  )
+  const sidecars = own.filter((instance) => admitsPeers(instance, refusing))
   const filter = ServiceSubset === '' ? filterForUnsplitCalls(configEntrySourceForReads(tx), Service) : Subset.Filter
   let inSubset: readonly CheckServiceNode[] = []
   try {

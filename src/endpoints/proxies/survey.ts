@@ -39,7 +39,7 @@ function surveyOwn({ proxies }: Ports, { Index, Keys }: ProxySurveyRequest): Pro
   const isWanted = (key: string) => !wanted || wanted.has(key) || key.startsWith(UNMATCHED_GATEWAY_PREFIX)
   const CurrentKeys: string[] = []
   const ConnectedMs: number[] = []
-  const RefusingPeers: string[] = []
+  const [refusing, admitting] = [new Set<string>(), new Set<string>()]
   const Lagging: NonNullable<ProxySurvey['Lagging']>[number][] = []
   for (const proxy of proxies?.list() ?? []) {
     const { state, sinceMs, reason } = proxy.status(Index)
@@ -47,7 +47,8 @@ function surveyOwn({ proxies }: Ports, { Index, Keys }: ProxySurveyRequest): Pro
     for (const { id } of [proxy, ...(proxy.additional?.() ?? [])]) {
       const Key = proxyKey(proxy.node, id)
       if (!isWanted(Key)) continue
-      if (proxy.isAuthorized && proxy.refusesPeers?.()) RefusingPeers.push(Key)
+      const verdicts = proxy.refusesPeers?.() ? refusing : admitting
+      if (proxy.isAuthorized) verdicts.add(Key)
       if (state === 'current') {
         CurrentKeys.push(Key)
         ConnectedMs.push(connectedMs)
@@ -62,7 +63,8 @@ function surveyOwn({ proxies }: Ports, { Index, Keys }: ProxySurveyRequest): Pro
     Lagging,
     Disconnections,
     Deregistered,
-    RefusingPeers,
+    // Any reader of an Envoy's proxy config over HTTP looks like a built-in sidecar with the same key.
+    RefusingPeers: [...refusing.difference(admitting)],
     HoldsRoutes: proxies?.holdsRoutes() ?? false,
   }
 }

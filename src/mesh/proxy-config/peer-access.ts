@@ -4,13 +4,14 @@
  * policy, from audit mode or from the pod's other services.
  */
 import { foldCase, matchingIntentionPatterns } from '#base'
-import type { Intention, JwtProvider } from '#codec'
+import type { CheckServiceNode, Intention, JwtProvider } from '#codec'
 import { deepFreeze } from '../entries/deep-freeze.ts'
 import { intentionsOfPeer } from '../intentions/view.ts'
 import { sniForEndpointSelector } from '../names.ts'
 import { exportedServiceSni } from '../peering.ts'
+import { instancesToEndpoints, withTerminatingFallback } from './endpoints.ts'
 import { buildIntentionRules } from './intention-rules.ts'
-import type { InboundPeer, InboundService, MeshGatewayServiceTarget, SidecarConfig } from './types.ts'
+import type { InboundPeer, InboundService, MeshGatewayServiceTarget, ResolvedEndpoint, SidecarConfig } from './types.ts'
 
 /** Where a resolver sends the calls to an exported name. `service` is empty if they would leave the datacenter. */
 export interface ExportRedirect {
@@ -74,16 +75,30 @@ function underSni(target: MeshGatewayServiceTarget, SNI: string): MeshGatewaySer
   return copy
 }
 
+/** Returns a target without the endpoints of some instances. */
+export function targetWithout(
+  target: MeshGatewayServiceTarget,
+  instances: readonly CheckServiceNode[],
+): MeshGatewayServiceTarget {
+  if (instances.length === 0) return target
+  const addressOf = ({ Address, Port }: ResolvedEndpoint) => `${Address} ${Port}`
+  const omitted = new Set(instancesToEndpoints(instances, 'plain', false).map(addressOf))
+  const Endpoints = target.Endpoints.filter((endpoint) => !omitted.has(addressOf(endpoint)))
+  return deepFreeze(withTerminatingFallback([{ ...target, Endpoints }])[0]!)
+}
+
 /**
  * Returns a mesh gateway's routes for the calls of peers.
  *
  * @param exports - each with the names that are exported now
  * @param local - the gateway's routes to this datacenter's services
+ * @param forPeers - restricts such a route to the instances that admit peers
  */
 export function exportedGatewayTargets(
   exports: readonly (PeerExports & { readonly names: readonly string[] })[],
   local: readonly MeshGatewayServiceTarget[],
   { trustDomain, datacenter }: { readonly trustDomain: string; readonly datacenter: string },
+  forPeers: (target: MeshGatewayServiceTarget, service: string) => MeshGatewayServiceTarget,
 ): readonly MeshGatewayServiceTarget[] {
   if (exports.length === 0) return []
   const bySni = new Map(local.map((each) => [each.SNI.toLowerCase(), each]))
@@ -93,7 +108,7 @@ export function exportedGatewayTargets(
       const { service, subset } = redirected.get(name) ?? { service: name, subset: '' }
       const sni = sniForEndpointSelector(trustDomain, { datacenter, service, subset, host: '', port: '' })
       const target = bySni.get(sni.toLowerCase())
-      return target ? underSni(target, exportedServiceSni(trustDomain, peer.Name, name)) : []
+      return target ? underSni(forPeers(target, service), exportedServiceSni(trustDomain, peer.Name, name)) : []
     })
   })
 }

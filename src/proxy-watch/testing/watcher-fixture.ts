@@ -30,10 +30,18 @@ export function proxyWatcherFor(
   readonly followed: ReadonlySet<string>
   /** Functions that run before a service's leaf certificate is issued, and delay it. */
   readonly beforeLeaf: Map<string, () => Promise<unknown>>
+  /** Replaces the keys of the sidecars that admit no peer. */
+  readonly setRefusing: (keys: readonly string[]) => void
 } {
   const presence: string[] = []
   const followed = new Set<string>()
   const beforeLeaf = new Map<string, () => Promise<unknown>>()
+  const listeners = new Set<() => void>()
+  let refusing = new Set<string>()
+  const setRefusing = (keys: readonly string[]) => {
+    refusing = new Set(keys)
+    for (const listener of listeners) listener()
+  }
   const proxies = new ProxyConfigWatcher(
     { datacenter: name, domain: 'consul', nodeName: NODE, defaultAllow },
     {
@@ -56,12 +64,19 @@ export function proxyWatcherFor(
         },
         markStopping: async (id) => void presence.push(`${id} stops`),
       },
+      sidecars: {
+        refusingPeers: () => refusing,
+        onRefusingPeersChange(listener) {
+          listeners.add(listener)
+          return () => listeners.delete(listener)
+        },
+      },
       clock,
       random: seededRandom(1),
       log: silentLogger,
     },
   )
-  return { proxies, presence, followed, beforeLeaf }
+  return { proxies, presence, followed, beforeLeaf, setRefusing }
 }
 
 /** Registers a sidecar for `service`. */
