@@ -26,6 +26,7 @@ import {
 import { findCertificateExpiryProblems, toCertificateStatus } from './certificates.ts'
 import { readExpectedDatacenters } from './expected-datacenters.ts'
 import { FederationGauges } from './gauges.ts'
+import { readLocalGatewayStatuses } from './local-gateways.ts'
 import { withMemberHint } from './member-hints.ts'
 import {
   type DiagnosisContext,
@@ -301,12 +302,15 @@ export class FederationDiagnostics {
   }
 
   #datacenter(name: string, stopped: readonly FederationProblem[]): DatacenterStatus {
-    const { locator, reachability, router } = this.#dependencies
+    const { locator, reachability, router, activation, state: stored } = this.#dependencies
     const { datacenter, primaryDatacenter } = this.#options
     const local = name === datacenter
     const path = reachability.path(name)
     const gossip = this.#gossip(name)
-    const gateways = (local ? locator.local() : locator.of(name)).map((gateway) => this.#gateway(name, gateway))
+    const gateways =
+      local && !activation.isActive
+        ? stored.readUntracked(readLocalGatewayStatuses)
+        : (local ? locator.local() : locator.of(name)).map((gateway) => this.#gateway(name, gateway))
     const rpcOk = local || (path?.reachable ?? false)
     const silentMs = reachability.silentMs(name)
     const failure = path && !path.reachable ? this.#fitted(this.#failure(name, path), name) : undefined
