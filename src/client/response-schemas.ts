@@ -19,6 +19,7 @@ import {
   string,
   struct,
   TunnelPeerReport,
+  UncallableExport,
   uint,
 } from '#codec'
 
@@ -114,6 +115,9 @@ export const PeeringStatus = struct('PeeringStatus', {
   LocalGateways: uint,
   /** Whether calls in the mode `local` pass those gateways. */
   HasRelay: bool,
+  UncallableExports: nonNullList(UncallableExport),
+  /** Settings and wildcard exports that have no effect on this peer. */
+  Warnings: nonNullList(string),
 })
 export type PeeringStatus = ReturnType<typeof PeeringStatus.of>
 

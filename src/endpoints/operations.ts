@@ -25,6 +25,7 @@ import * as operator from './operator/operator.ts'
 import * as status from './operator/status.ts'
 import * as takeover from './operator/takeover.ts'
 import { listPeerings, readPeering } from './peering/peerings.ts'
+import { listUncallableExports } from './peering/uncallable-exports.ts'
 import { proxyAcknowledgements } from './proxies/acknowledgements.ts'
 import * as proxies from './proxies/proxies.ts'
 import { ownProxySurvey } from './proxies/survey.ts'
@@ -174,6 +175,7 @@ export const allRpcOperations: readonly AnyOperation[] = [
   operator.autopilotState,
   listPeerings,
   readPeering,
+  listUncallableExports,
   proxies.listDatacenterProxies,
   proxies.listLocalProxies,
   ownProxySurvey,

@@ -153,6 +153,7 @@ export {
   withRouteTable,
 } from './gateway-api/route-targets.ts'
 export * from './gateway-api/service-routes.ts'
+export * from './ignored-gateway-modes.ts'
 export {
   ANY_INSTANCE,
   acceptsInstanceSni,

@@ -12,7 +12,13 @@ import {
   PeeringWriteReply,
   PeeringWriteRequest,
 } from '#codec'
-import { type CallContext, defineWriteOperation, findPeerTrustDomainProblem, peeringExitAddresses } from '#endpoints'
+import {
+  type CallContext,
+  defineWriteOperation,
+  findPeerTrustDomainProblem,
+  peeringExitAddresses,
+  readIgnoredGatewayModes,
+} from '#endpoints'
 import { PEER_RELAY_KEY, relaysToPeer } from '#mesh'
 import { frameGrpcMessage, GRPC_STATUS, type GrpcClientConnection, GrpcError, readGrpcResponses } from '#net'
 import type { WriteTx } from '#state'
@@ -132,9 +138,10 @@ export const establishPeering = defineWriteOperation({
     const { value: Warnings } = await state.write((tx) => {
       const current = tx.peerings.get(name)
       if (current?.ID !== ID) throw notPossible(name, 'the peering was deleted meanwhile. Generate a new token')
-      tx.putPeering({ ...current, ...established, IsTerminated: false })
+      const peering = { ...current, ...established, IsTerminated: false }
+      tx.putPeering(peering)
       tx.putPeeringSecrets(PeeringSecrets.of({ PeeringID: ID, StreamSecret }))
-      return ID === newId ? inheritanceWarnings(tx, name) : []
+      return [...(ID === newId ? inheritanceWarnings(tx, name) : []), ...readIgnoredGatewayModes(tx, peering)]
     })
     return PeeringWriteReply.of({ Warnings })
   },

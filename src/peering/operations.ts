@@ -17,6 +17,7 @@ import {
   defineWriteOperation,
   peeringServerAddresses,
   peersThroughMeshGateways,
+  readIgnoredGatewayModes,
 } from '#endpoints'
 import { peeringServerSni } from '#mesh'
 import type { ReadTx } from '#state'
@@ -83,7 +84,8 @@ export const generatePeeringToken = defineWriteOperation({
         EstablishmentSecret,
         Remote: { Partition: '', Datacenter: datacenter },
       })
-      return PeeringWriteReply.of({ PeeringToken, Warnings: known ? [] : inheritanceWarnings(tx, Name) })
+      const Warnings = [...(known ? [] : inheritanceWarnings(tx, Name)), ...readIgnoredGatewayModes(tx, peering)]
+      return PeeringWriteReply.of({ PeeringToken, Warnings })
     })
     return value
   },

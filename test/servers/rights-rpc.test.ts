@@ -378,6 +378,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Hanse.PeeringGenerateToken': { needs: [peering('write')], shows: /not a valid peer name/ },
   'Hanse.PeeringList': { needs: [peering('read')] },
   'Hanse.PeeringRead': { needs: [peering('read')], args: { PeerName: 'payroll' } },
+  'Hanse.UncallableExports': { needs: [mesh('read')], shows: DONE },
   'Hanse.MergePlan': { needs: [operator('write')], shows: DONE },
   'Hanse.FollowPrimary': { needs: [operator('write')], args: { ClusterID: 'none' }, shows: FAILED },
   'Hanse.History': {

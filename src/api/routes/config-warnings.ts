@@ -19,8 +19,22 @@ import {
   readOpaqueString,
 } from '#mesh'
 import type { ApiRequest } from '../http/request.ts'
-import { readExportedRoutingWarnings, readUnknownPeerWarnings } from './export-warnings.ts'
+import {
+  readExportedRoutingWarnings,
+  readIgnoredModeWarnings,
+  readUncallableExportWarnings,
+  readUnknownPeerWarnings,
+} from './export-warnings.ts'
 import type { RouteContext } from './read-route.ts'
+
+const READERS = [
+  readServiceWarnings,
+  readEgressWarnings,
+  readExportedRoutingWarnings,
+  readUncallableExportWarnings,
+  readUnknownPeerWarnings,
+  readIgnoredModeWarnings,
+]
 
 /** It reads with the request's token, so a warning reveals nothing that the token may not read. */
 export async function findWriteWarnings(
@@ -29,7 +43,7 @@ export async function findWriteWarnings(
   entry: ConfigEntry,
 ): Promise<readonly string[]> {
   const found = await Promise.all(
-    [readServiceWarnings, readEgressWarnings, readExportedRoutingWarnings, readUnknownPeerWarnings].map((read) =>
+    READERS.map((read) =>
       read(context, request, entry).catch((error) => {
         // The write has succeeded, and must not look failed.
         if (!(error instanceof HanseError)) throw error

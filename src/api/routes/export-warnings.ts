@@ -1,14 +1,14 @@
 /**
- * Warns of exports that will not work as their author may expect.
+ * Warns of exports and gateway modes that will not work as their author may expect.
  */
 import { foldCase, intentionPatternCovers } from '#base'
 import { type ConfigEntry, configEntryName, DCSpecificRequest, LocalEntryQuery } from '#codec'
-import { configEntry, listPeerings } from '#endpoints'
-import { exportPatternOf } from '#mesh'
+import { configEntry, listPeerings, listUncallableExports } from '#endpoints'
+import { exportPatternOf, findIgnoredGatewayModes, GATEWAY_MODE_KINDS } from '#mesh'
 import type { ApiRequest } from '../http/request.ts'
 import type { RouteContext } from './read-route.ts'
 
-const ROUTING_KINDS = ['service-router', 'service-splitter', 'service-resolver']
+const ROUTING_KINDS = ['service-router', 'service-splitter']
 const MAX_NAMES = 10
 
 const listed = (names: readonly string[]) => {
@@ -36,18 +36,48 @@ export async function readExportedRoutingWarnings(
   const exported = all.filter((each) =>
     patterns.some((pattern) => intentionPatternCovers(foldCase(pattern), foldCase(configEntryName(each)))),
   )
-  const routed = exported.filter(({ Kind }) => Kind === 'service-router' || Kind === 'service-splitter')
-  const here = request.datacenter || endpoints.datacenter
-  const redirected = exported.filter((each) => {
-    const redirect = each.Kind === 'service-resolver' && each.Redirect
-    return redirect && (redirect.Peer !== '' || !['', here].includes(redirect.Datacenter))
-  })
-  const warning = (entries: readonly ConfigEntry[], text: string, reason: string) =>
-    entries.length === 0 ? [] : [`${text} ${listed(entries.map(configEntryName))}, because ${reason}`]
-  return [
-    ...warning(routed, 'Calls from peers skip the routers and splitters of', 'mesh gateways do not decrypt them'),
-    ...warning(redirected, 'Peers cannot call', 'a resolver redirects the calls to another datacenter or peer'),
-  ]
+  const routed = exported.filter(({ Kind }) => ROUTING_KINDS.includes(Kind))
+  if (routed.length === 0) return []
+  const names = listed(routed.map(configEntryName))
+  return [`Calls from peers skip the routers and splitters of ${names}, because mesh gateways do not decrypt them`]
+}
+
+/** Finds the exports that no peer can call, after a write of the exports, a resolver or a terminating gateway. */
+export async function readUncallableExportWarnings(
+  { endpoints }: RouteContext,
+  request: ApiRequest,
+  entry: ConfigEntry,
+): Promise<readonly string[]> {
+  const patterns = servicesAffectedBy(entry)
+  if (patterns.length === 0) return []
+  const query = DCSpecificRequest.of({ Datacenter: request.datacenter })
+  const { Exports } = await endpoints.call(listUncallableExports, query, request)
+  const affected = (Exports ?? []).filter(({ Name }) =>
+    patterns.some((pattern) => intentionPatternCovers(foldCase(pattern), foldCase(Name))),
+  )
+  return [...Map.groupBy(affected, ({ Reason }) => Reason)].map(
+    ([reason, all]) => `Peers cannot call ${listed(all.map(({ Name }) => Name))}, because ${reason}`,
+  )
+}
+
+function servicesAffectedBy(entry: ConfigEntry): readonly string[] {
+  if (entry.Kind === 'exported-services') return ['*']
+  if (entry.Kind === 'terminating-gateway') return (entry.Services ?? []).map(({ Name }) => Name)
+  return entry.Kind === 'service-resolver' && entry.Redirect ? [entry.Name] : []
+}
+
+/** Finds the peerings to which an entry's gateway mode does not apply. Without `peering:read`, it finds none. */
+export async function readIgnoredModeWarnings(
+  { endpoints }: RouteContext,
+  request: ApiRequest,
+  entry: ConfigEntry,
+): Promise<readonly string[]> {
+  if (!GATEWAY_MODE_KINDS.some((kind) => kind === entry.Kind)) return []
+  const query = DCSpecificRequest.of({ Datacenter: request.datacenter, AllowStale: true })
+  const { Peerings } = await endpoints.call(listPeerings, query, request)
+  return (Peerings ?? [])
+    .flatMap((peering) => (peering.State === 'TERMINATED' ? [] : findIgnoredGatewayModes(peering, [entry])))
+    .slice(0, MAX_NAMES)
 }
 
 /** Finds the consumers without a peering, unless the token may not list peerings. */

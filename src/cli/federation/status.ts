@@ -65,10 +65,17 @@ function gatewayCount({ Gateways, Local, Tunnel }: DatacenterStatus): string {
   return healthy === 0 && known.length < Gateways.length ? 'unknown' : `${healthy}/${Gateways.length}`
 }
 
-function overview({ Datacenters }: FederationStatus): string {
-  const rows = Datacenters.map((each) => [
+/** Only a federation has protections, even before its first secondary joins. */
+const isStandalone = ({ Datacenters, DirectGossip, Protections }: FederationStatus): boolean =>
+  Datacenters.length === 1 &&
+  Datacenters.every(({ Local, Primary }) => Local && Primary) &&
+  !DirectGossip &&
+  !Protections?.length
+
+function overview(status: FederationStatus): string {
+  const rows = status.Datacenters.map((each) => [
     each.Name,
-    role(each),
+    isStandalone(status) ? 'standalone (local)' : role(each),
     each.State,
     ifKnown(each.Unknown, 'Since', orNothing(each.Since)),
     gatewayCount(each),
@@ -184,8 +191,9 @@ function problems(found: readonly NamedProblem[]): string {
   return joinLines(['Problems:', ...texts, ...omittedConsequences(found.length - causes.length)])
 }
 
-function certificateWarnings({ Certificates }: FederationStatus): string {
-  const lines = Certificates.flatMap(({ Warning }) => (Warning ? `  ${Warning}` : []))
+function warnings({ Certificates, Peerings }: FederationStatus): string {
+  const texts = [...Certificates.map(({ Warning }) => Warning), ...(Peerings ?? []).flatMap(({ Warnings }) => Warnings)]
+  const lines = texts.flatMap((text) => (text ? `  ${text}` : []))
   return lines.length === 0 ? '' : joinLines(['Warnings:', ...lines])
 }
 
@@ -214,7 +222,10 @@ function rpcErrors({ Datacenters }: FederationStatus): string {
 function pretty(status: FederationStatus): string {
   const encryption = `gossip ${status.GossipEncrypted ? 'encrypted' : 'not encrypted'}`
   const direct = status.DirectGossip ? ` (over ${status.DirectGossip.toUpperCase()}), without mesh gateways` : ''
-  const head = `Federation of primary datacenter ${status.PrimaryDatacenter}, domain ${status.Domain}, ${encryption}${direct}
+  const subject = isStandalone(status)
+    ? `Datacenter ${status.Datacenter} without a federation`
+    : `Federation of primary datacenter ${status.PrimaryDatacenter}`
+  const head = `${subject}, domain ${status.Domain}, ${encryption}${direct}
 As seen by ${status.Node} in ${status.Datacenter}`
   const blocks = [
     head,
@@ -232,7 +243,7 @@ As seen by ${status.Node} in ${status.Datacenter}`
     formatPromotionReadiness(status.Promotion),
     rpcErrors(status),
     reachedLimits(status),
-    certificateWarnings(status),
+    warnings(status),
     problems(problemsOf(status)),
   ]
   return blocks.filter((block) => block !== '').join('\n\n')

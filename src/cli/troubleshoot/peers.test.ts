@@ -65,10 +65,30 @@ test("peers appear in the diagnostics, and a peer's service is never taken for a
     ),
   )
   await says('troubleshoot call web store', /calls fail over to db in peer "east"/)
-  await put('config', { Kind: 'proxy-defaults', Name: 'global', MeshGateway: { Mode: 'local' } })
+  const warningsOf = async (entry: object) => JSON.stringify((await put('config', entry)).headers)
+  const ignored = /mode \\?"local\\?".* does not apply to peer \\?"east[\s\S]*hanse\/relay=true/
+  assert.match(await warningsOf({ Kind: 'proxy-defaults', Name: 'global', MeshGateway: { Mode: 'local' } }), ignored)
+  for (const line of ['federation status', 'troubleshoot call web far', 'peering generate-token -name east'])
+    await says(line, ignored)
   await says('troubleshoot call web far', /^[^✗]*peer "east" redirects db[^✗]*$/)
   await state.write((tx) => tx.putPeering({ ...peering, Meta: { 'hanse/relay': 'true' } }))
   await says('troubleshoot call web far', /✗ dc1 has no healthy mesh gateway/)
+  assert.doesNotMatch((await run('federation status')).stdout, ignored)
+
+  const exporting = (...names: string[]) =>
+    warningsOf({
+      Kind: 'exported-services',
+      Name: 'default',
+      Services: names.map((Name) => ({ Name, Consumers: [{ Peer: 'east' }] })),
+    })
+  await put('agent/service/register', { Kind: 'terminating-gateway', Name: 'exit', Port: 82 })
+  await put('config', { Kind: 'terminating-gateway', Name: 'exit', Services: [{ Name: 'billing' }] })
+  assert.match(await exporting('billing', 'consul'), /billing.*behind a terminating gateway.*consul.*never exported/)
+  await says('federation status', /cannot call "billing": it is behind a terminating .*PEERING_EXPORT_UNCALLABLE/)
+  await says('troubleshoot call peer:east/web billing', /✗ no peer can call billing: it is behind a terminating/)
+  assert.match(await exporting('*'), /Peers cannot call .*api.*no instance has one/)
+  await says('federation status', /Warnings:\n {2}Peer "east" cannot call "api": only a sidecar/)
+  assert.doesNotMatch(await exporting('web'), /cannot call/)
 
   await says('troubleshoot call peer:east/web api', /api is not exported to peer "east"/)
   await put('config', {
@@ -110,6 +130,10 @@ test("peers appear in the diagnostics, and a peer's service is never taken for a
   })
   await state.write((tx) => tx.putPeering({ ...peering, IsTerminated: true }))
   await says('federation status', /PEERING_TERMINATED/)
+
+  const Check = { TTL: '1h', Status: 'passing' }
+  await put('agent/service/register', { Kind: 'mesh-gateway', Name: 'gw', Address: '127.0.0.1', Port: 83, Check })
+  await says('federation status', /^Datacenter dc1 without a federation[\s\S]*standalone .* 1\/1 [\s\S]*:83 +healthy/)
 
   await put('acl/policy', { Name: 'agent', Rules: 'agent_prefix "" { policy = "read" }' })
   const SecretID = TOKEN.replace('6', '7')

@@ -74,5 +74,16 @@ export const PeeringWriteReply = struct('PeeringWriteReply', {
 })
 export type PeeringWriteReply = ReturnType<typeof PeeringWriteReply.of>
 
+/** An exported service that no peer can call. */
+export const UncallableExport = struct('UncallableExport', {
+  Name: string,
+  Reason: string,
+  /** False if only a wildcard exports it. */
+  IsNamed: bool,
+})
+export type UncallableExport = ReturnType<typeof UncallableExport.of>
+
+export const UncallableExports = struct('UncallableExports', { Exports: list(UncallableExport) })
+
 /** Whether the peering existed. */
 export const PeeringDeleteReply = struct('PeeringDeleteReply', { Deleted: bool })

@@ -66,7 +66,7 @@ const FORWARDED: ReadonlySet<string> = new Set(
     ConfigEntry.ResolveServiceConfig Coordinate.ListDatacenters Coordinate.ListNodes Coordinate.Node DiscoveryChain.Get
     FederationState.Get FederationState.ListMeshGateways
     Hanse.ACLPreview Hanse.FederationStatus Hanse.GatewayTraffic Hanse.KubernetesServiceList Hanse.Proxies
-    Hanse.ExceptionBypassList Hanse.PeeringList Hanse.PeeringRead
+    Hanse.ExceptionBypassList Hanse.PeeringList Hanse.PeeringRead Hanse.UncallableExports
     Hanse.GatewayAPIList Hanse.LocalIntentionsList Hanse.NamespacePolicyList Hanse.PortProtocols Hanse.RouteBackends
     Hanse.EffectiveEntryList Hanse.EntryResources Hanse.LocalEntryList Hanse.ServiceLocations
     Hanse.ControllerList Hanse.DatacenterTraffic Hanse.KubernetesClusterList Hanse.RoutableInstances

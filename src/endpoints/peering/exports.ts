@@ -31,6 +31,9 @@ function readPatterns(tx: ReadTx): Patterns {
   return !entry || (owner && owner !== tx.datacenter) ? new Map() : indexes.get([entry], () => indexOf(entry))
 }
 
+/** Returns the peers that the exported-services entry names. */
+export const consumersOfExports = (tx: ReadTx): readonly string[] => [...readPatterns(tx).keys()]
+
 /** Returns the names that the exported-services entry lists for a peer. They may include `*` and `<namespace>_*`. */
 export const exportPatternsOf = (tx: ReadTx, peer: string): readonly string[] => [
   ...(readPatterns(tx).get(peer)?.values() ?? []),

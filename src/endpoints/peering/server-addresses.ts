@@ -2,8 +2,14 @@
  * Where peers reach this datacenter's servers, and whether peering streams pass through mesh gateways.
  */
 import { formatHostPort } from '#base'
-import type { CheckServiceNode, Peering } from '#codec'
-import { instancesToEndpoints, isControllerNode, relaysToPeer } from '#mesh'
+import type { CheckServiceNode, ConfigEntry, Peering } from '#codec'
+import {
+  findIgnoredGatewayModes,
+  GATEWAY_MODE_KINDS,
+  instancesToEndpoints,
+  isControllerNode,
+  relaysToPeer,
+} from '#mesh'
 import type { ReadTx } from '#state'
 import { listLocalMeshGateways } from '../catalog/local-mesh-gateways.ts'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
@@ -40,6 +46,14 @@ export function peeringServerAddresses(tx: ReadTx): readonly string[] {
  */
 export const dialsThroughMeshGateways = (tx: ReadTx, peering: Peering): boolean =>
   relaysToPeer(peering) && configuredChoice(tx) === true
+
+/** Warns of the settings that need a relay, if the peering has none. */
+export function readIgnoredGatewayModes(tx: ReadTx, peering: Peering): readonly string[] {
+  const source = configEntrySourceForReads(tx)
+  const entries = GATEWAY_MODE_KINDS.flatMap((kind): readonly ConfigEntry[] => source.all(kind))
+  const sidecars = tx.services.ofKind('connect-proxy').map(({ service }) => service)
+  return findIgnoredGatewayModes(peering, entries, sidecars)
+}
 
 /** Returns the local mesh gateways through which a dialer leaves. */
 export const peeringExitAddresses = (tx: ReadTx, peering: Peering): readonly string[] =>

@@ -3,23 +3,43 @@
  */
 import { SECOND_MS } from '#base'
 import type { PeeringStatus } from '#client'
-import type { CheckServiceNode } from '#codec'
-import { listLocalMeshGateways, servicesExportedTo } from '#endpoints'
+import type { CheckServiceNode, UncallableExport } from '#codec'
+import { listLocalMeshGateways, readIgnoredGatewayModes, readUncallableExports, servicesExportedTo } from '#endpoints'
 import { isRedirectedImport, peeringStateOf, relaysToPeer } from '#mesh'
 import type { ReadTx } from '#state'
 import type { FederationProblem } from './status.ts'
 
+const MAX_NAMES = 3
+
 const countHealthy = (instances: readonly CheckServiceNode[] | null): number =>
   (instances ?? []).filter(({ Checks }) => !Checks?.some(({ Status }) => Status === 'critical')).length
 
-/** Returns the status of each peering, by name. */
-export function readPeeringStatuses(tx: ReadTx, nowMs: number): readonly PeeringStatus[] {
+/** Returns one text for each reason. */
+function describeUncallable(peer: string, exports: readonly UncallableExport[]): readonly string[] {
+  return [...Map.groupBy(exports, ({ Reason }) => Reason)].map(([reason, all]) => {
+    const names = all.slice(0, MAX_NAMES).map(({ Name }) => JSON.stringify(Name))
+    const more = all.length > names.length ? ` and ${all.length - names.length} more` : ''
+    return `Peer "${peer}" cannot call ${names.join(', ')}${more}: ${reason}`
+  })
+}
+
+/**
+ * Returns the status of each peering, by name.
+ * @param refusing - the keys of the sidecars that admit no peer
+ */
+export function readPeeringStatuses(
+  tx: ReadTx,
+  nowMs: number,
+  refusing: ReadonlySet<string>,
+): readonly PeeringStatus[] {
   return tx.peerings
     .all()
     .toSorted((one, other) => (one.Name < other.Name ? -1 : 1))
     .map((peering) => {
       const stream = tx.peerings.streamOf(peering.ID)
       const receivedMs = peering.IsTerminated ? 0 : Date.parse(stream?.LastReceive ?? '')
+      const UncallableExports = peering.IsTerminated ? [] : readUncallableExports(tx, peering.Name, refusing)
+      const byWildcard = UncallableExports.filter(({ IsNamed }) => !IsNamed)
       return {
         Name: peering.Name,
         State: peeringStateOf(peering, stream, nowMs),
@@ -40,6 +60,10 @@ export function readPeeringStatuses(tx: ReadTx, nowMs: number): readonly Peering
         Exports: peering.IsTerminated ? [] : servicesExportedTo(tx, peering.Name),
         LocalGateways: countHealthy(listLocalMeshGateways(tx)),
         HasRelay: relaysToPeer(peering),
+        UncallableExports,
+        Warnings: peering.IsTerminated
+          ? []
+          : [...describeUncallable(peering.Name, byWildcard), ...readIgnoredGatewayModes(tx, peering)],
       }
     })
 }
@@ -67,6 +91,13 @@ export function findPeeringProblems(peering: PeeringStatus): readonly Federation
       Code: 'PEERING_GATEWAY_MISSING',
       Message: `Peer "${Name}" cannot call the services that are exported to it: this datacenter has no healthy mesh gateway`,
       Hint: 'start one: hanse connect envoy -gateway=mesh -register -address LAN-ADDRESS:8443 -wan-address WAN-ADDRESS:8443',
+    })
+  const named = peering.UncallableExports.filter(({ IsNamed }) => IsNamed)
+  for (const Message of describeUncallable(Name, named))
+    problems.push({
+      Code: 'PEERING_EXPORT_UNCALLABLE',
+      Message,
+      Hint: 'remove the cause, or remove the service from the exported-services entry',
     })
   return problems
 }

@@ -31,7 +31,8 @@ export function createFederationStatusOperation(
     authorize: (_, rights) => rights.need(rights.allows.agentRead(node), 'agent:read', node),
     run: async (context, { Token }) => {
       const [view, reached] = await Promise.all([status(), traffic.collectReachedLimits(context, Token)])
-      const peerings = context.state.read((tx) => readPeeringStatuses(tx, context.wallMs())).value
+      const refusing = context.ports.proxies?.refusingPeers?.() ?? new Set<string>()
+      const peerings = context.state.read((tx) => readPeeringStatuses(tx, context.wallMs(), refusing)).value
       const shown = context.permissions.allows.peeringRead() ? peerings : []
       return {
         ...toStatusReply({ ...view, Problems: [...view.Problems, ...shown.flatMap(findPeeringProblems)] }),

@@ -391,7 +391,10 @@ async function federationFindings(connection: ClusterConnection): Promise<readon
       return State === 'ok' || Unknown.includes('Since') ? wrong : wrong.map((each) => ({ ...each, since: Since }))
     }),
     ...listTunnels(status).flatMap(tunnelFindings),
-    ...(status.Peerings ?? []).map(peeringFinding),
+    ...(status.Peerings ?? []).flatMap((peering) => [
+      peeringFinding(peering),
+      ...peering.Warnings.map((text): Finding => ({ level: 'warning', what: `peer ${peering.Name}`, text })),
+    ]),
     ...(status.Unknown.includes('Peerings') ? [PEERINGS_HIDDEN] : []),
   ]
 }

@@ -73,6 +73,8 @@ export async function diagnoseCallFromPeer(
       diagnoseLocalGateways(peering, Datacenter),
     )
   }
+  const uncallable = peering?.UncallableExports.find(({ Name }) => foldCase(Name) === foldCase(Service))
+  if (uncallable) Hops.push(brokenHop('peering', `no peer can call ${Service}: ${uncallable.Reason}`))
   const Command = `hanse config explain ${shellQuote(Service)}`
   if (resolver?.Entry.Kind === 'service-resolver' && resolver.Entry.Redirect)
     Hops.push(
@@ -100,16 +102,17 @@ function serviceHops(end: TargetFacts, nowMs: number): readonly HopDiagnosis[] {
   const registered = diagnoseRegistration(end.service)
   if (registered.some(({ State }) => State !== 'works')) return registered
   const { name, meshEndpoints, proxies } = end.service
-  const hasSidecar = fetchedValueOr(meshEndpoints, []).flatMap(sidecarRegistrationOf).length > 0
-  if (!hasSidecar || fetchedValueOr(proxies, undefined)?.Proxies?.some(({ DataPlane }) => DataPlane === 'built-in'))
-    return [
-      ...registered,
-      brokenHop('sidecar', `only an Envoy sidecar admits peers, and an instance of ${name} has none`),
-    ]
+  const sidecars = fetchedValueOr(meshEndpoints, []).flatMap(sidecarRegistrationOf)
+  const connected = fetchedValueOr(proxies, undefined)?.Proxies ?? []
+  const builtIn = connected.filter(({ DataPlane }) => DataPlane === 'built-in').length
+  if (builtIn >= sidecars.length)
+    return [...registered, brokenHop('sidecar', `only an Envoy sidecar admits peers, and ${name} has none`)]
+  const text = `a peer's calls skip ${pluralize(builtIn, 'instance')} of ${name} with the built-in sidecar`
+  const skipped = builtIn > 0 ? [warningHop('sidecar', text, { Hint: 'only an Envoy sidecar admits peers' })] : []
   const health = diagnoseTargetHealth(end)
   if (health.State !== 'works') return [...registered, health]
   const needs = { nowMs, concerns: (resource: string) => /^public_listener|^local_app/.test(resource), isServing: true }
-  return [...registered, ...diagnoseSidecars(end.service, healthyInstancesOf(end), needs), health]
+  return [...registered, ...skipped, ...diagnoseSidecars(end.service, healthyInstancesOf(end), needs), health]
 }
 
 function intentionHop({ source, request }: CallDiagnosisQuery, caller: PeerService, end: TargetFacts, nowMs: number) {

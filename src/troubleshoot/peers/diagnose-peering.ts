@@ -4,6 +4,7 @@
 import { foldCase } from '#base'
 import type { FederationStatus, PeeringStatus } from '#client'
 import type { DiscoveryTarget } from '#codec'
+import { PEER_RELAY_HINT } from '#mesh'
 import { diagnoseFailedQuery } from '../diagnose-service.ts'
 import { type FetchResult, fetchedValueOr } from '../facts.ts'
 import {
@@ -67,13 +68,18 @@ export const diagnoseLocalGateways = ({ LocalGateways }: PeeringStatus, datacent
         Command: 'hanse connect envoy -gateway=mesh -register -address LAN-ADDRESS:8443 -wan-address WAN-ADDRESS:8443',
       })
 
+function diagnoseRelay(peering: PeeringStatus, source: string, datacenter: string): HopDiagnosis {
+  if (peering.HasRelay) return diagnoseLocalGateways(peering, datacenter)
+  const text = `the mesh gateway mode "local" does not apply to peer "${peering.Name}", so ${source} must reach the peer's gateways itself`
+  return warningHop('gateway', text, { Hint: PEER_RELAY_HINT })
+}
+
 /** Diagnoses a discovery chain target in a peer. */
 export function diagnosePeerTarget(status: Status, target: DiscoveryTarget, source: string, datacenter: string) {
   const { Peer, Service } = target
   const { hop, peering } = diagnosePeering(status, Peer)
   if (!peering) return [hop]
-  const local =
-    target.MeshGateway.Mode === 'local' && peering.HasRelay ? [diagnoseLocalGateways(peering, datacenter)] : []
+  const local = target.MeshGateway.Mode === 'local' ? [diagnoseRelay(peering, source, datacenter)] : []
   const text = `the intentions of peer "${Peer}" cannot be seen from here`
   const Hint = `its operator can run: hanse troubleshoot call peer:NAME/${source} ${Service}, where NAME is the peer's name for this mesh`
   const hops = [hop, ...local, ...importHops(findImport(status, target), target)]
@@ -93,9 +99,13 @@ function importHops(imported: ReturnType<typeof findImport>, { Peer, Service }: 
   const Hint = "only the peer's operator can fix this"
   if (HealthyInstances === 0 && !IsRedirected) return [brokenHop('endpoints', health, { Hint })]
   const gateways = `${peer} announces ${HealthyGateways} healthy of ${pluralize(Gateways, 'mesh gateway')} for ${Service}`
-  const remedy = { Hint: `the peer needs a healthy mesh gateway, and ${Service} a healthy sidecar` }
+  // A peer also marks healthy gateways as critical if no instance behind them admits the call.
+  const closed = `${peer} announces no working route to ${Service} through its mesh gateways`
+  const remedy = {
+    Hint: `the peer needs a healthy mesh gateway, and ${Service} a healthy Envoy sidecar. The peer's status tells which is missing`,
+  }
   return [
     workingHop('endpoints', IsRedirected ? `${peer} redirects ${Service} to another of its services` : health),
-    HealthyGateways > 0 ? workingHop('gateway', gateways) : brokenHop('gateway', gateways, remedy),
+    HealthyGateways > 0 ? workingHop('gateway', gateways) : brokenHop('gateway', closed, remedy),
   ]
 }
