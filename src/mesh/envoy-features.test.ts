@@ -19,7 +19,12 @@ test('each option begins with its Envoy version', () => {
     'acceptsInstanceSni',
   ])
   assert.deepEqual(added('1.36.1', '1.36.2'), ['hybridKeyExchange'])
-  assert.deepEqual(added('1.36.9', '1.37.0'), ['handshakeFilters', 'gracefulReconnect', 'defaultsToNghttp2'])
+  assert.deepEqual(added('1.36.9', '1.37.0'), [
+    'flatOtelConfig',
+    'handshakeFilters',
+    'gracefulReconnect',
+    'defaultsToNghttp2',
+  ])
   assert.deepEqual(added('1.37.9', '1.38.0'), [
     'acceptsBootstrap',
     'lanes',
@@ -28,12 +33,18 @@ test('each option begins with its Envoy version', () => {
     'formatsSpanTags',
   ])
   assert.deepEqual(added('1.38.9', '1.39.0'), ['wasm'])
-  assert.deepEqual(added('1.39.9', '1.40.0'), ['filtersResolvedAddresses', 'http2Limits', 'watchedDirectory'])
-  assert.deepEqual(at('2.0.0'), at('1.40.0'))
+  assert.deepEqual(added('1.39.9', '1.40.0'), [
+    'filtersResolvedAddresses',
+    'restrictsWasmVm',
+    'http2Limits',
+    'watchedDirectory',
+  ])
+  assert.deepEqual(added('1.41.0', '1.40.9'), ['flushesBeforeReset'])
+  assert.deepEqual(at('2.0.0'), at('1.41.0'))
 })
 
-test('an Envoy that reports nothing is only assumed to watch directories and bind any loopback address', () => {
-  assert.deepEqual(optionsOf({ version: '' }), ['watchedDirectory', 'hasLoopbackRange'])
+test('an Envoy that reports nothing is only assumed to flush before a reset, watch directories and bind any loopback address', () => {
+  assert.deepEqual(optionsOf({ version: '' }), ['flushesBeforeReset', 'watchedDirectory', 'hasLoopbackRange'])
 })
 
 test('all profiles are supported, and lanes need both the version and the bootstrap', () => {

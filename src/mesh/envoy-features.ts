@@ -47,6 +47,8 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
     version,
     /** Whether Hanse may start this version. Servers also serve older ones. */
     acceptsBootstrap: since(...OLDEST_FOR_BOOTSTRAP),
+    /** Whether the bootstrap can make a TCP proxy deliver the bytes before a reset. 1.41 has no runtime guard for that. */
+    flushesBeforeReset: !since(1, 41),
     /** Why operators must upgrade this Envoy. Empty if it is supported, or reports no version. */
     unsupportedReason:
       version === '' || since(...OLDEST_MINOR_VERSION)
@@ -93,6 +95,12 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
     avoidsLoopbackSource: stableListeners,
     /** A mesh gateway's filter chains depend neither on the local servers nor on whether it advertises instance SNIs. */
     constantGatewayChains: stableListeners,
+    /** The OpenTelemetry logger gets the successors of `common_config`. That change needs retained chains. */
+    flatOtelConfig: stableListeners && since(1, 37),
+    /** The `ext_authz` filter has its allowed request headers at its top level. That change needs retained chains. */
+    movesAuthzHeaders: stableListeners,
+    /** Wasm's allowed capabilities move from the plugin to its VM. An earlier Envoy would then allow all of them. */
+    restrictsWasmVm: stableListeners && since(1, 40),
 
     /** The local rate limit filter keeps a bucket for each caller or address. */
     keyedRateLimits: since(1, 36),

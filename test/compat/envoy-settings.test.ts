@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, request, type Server } from 'node:http'
+import { createServer as createHttp2Server } from 'node:http2'
 import { get as getTls } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
@@ -17,6 +18,7 @@ import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 
 const LOOPBACK = '127.0.0.1'
+const DEPRECATED_USES = 'runtime.deprecated_feature_use'
 const bed = new TestBed()
 let datacenter: Datacenter
 let application: Server
@@ -76,10 +78,15 @@ before(async () => {
     ...common,
     id: 'api-sidecar-proxy',
     binary: OLD_ENVOY,
-    extraStats: ['*.ssl.curves.*'],
+    extraStats: ['*.ssl.curves.*', DEPRECATED_USES],
   })
   // This Envoy resolves AWS host names, and the lookups must return nothing.
-  web = await startEnvoy(bed.programs, { ...common, id: 'web-sidecar-proxy', dnsPort: dns })
+  web = await startEnvoy(bed.programs, {
+    ...common,
+    id: 'web-sidecar-proxy',
+    dnsPort: dns,
+    extraStats: [DEPRECATED_USES],
+  })
   await answers(/^200 from api$/)
 })
 
@@ -251,6 +258,43 @@ for (const [name, filter, Arguments, isOfCallers = false] of kinds) {
   })
 }
 
-test('no Envoy logs a deprecation warning', () => {
-  for (const { program } of [web, api]) assert.doesNotMatch(program.output, /deprecated/i, program.name)
+test('an authorization service gets the allowed request headers, and no others', async (t) => {
+  const service = createServer(({ headers }, response) =>
+    response.writeHead(403).end(`${headers['x-allowed']} ${headers['x-other']}`),
+  )
+  t.after(() => service.close().closeAllConnections())
+  await once(service.listen(0, LOOPBACK), 'listening')
+  const Target = { URI: `${LOOPBACK}:${(service.address() as AddressInfo).port}` }
+  const HttpService = { Target, AuthorizationRequest: { AllowedHeaders: [{ Exact: 'x-allowed' }] } }
+  await extend({ Name: 'builtin/ext-authz', Arguments: { ...inMesh, Config: { HttpService } } })
+  await answers(/^403 a undefined$/, { 'x-allowed': 'a', 'x-other': 'b' })
+  await extend()
+})
+
+test('the newest Envoy sends access logs to an OpenTelemetry collector', async (t) => {
+  let received = ''
+  const collector = createHttp2Server(async (request, response) => {
+    for await (const chunk of request) received += chunk
+    response.end()
+  })
+  collector.on('session', (session) => t.after(() => session.destroy()))
+  t.after(() => collector.close())
+  await once(collector.listen(0, LOOPBACK), 'listening')
+  const GrpcService = { Target: { URI: `${LOOPBACK}:${(collector.address() as AddressInfo).port}` } }
+  const Arguments = { ListenerType: 'outbound', Config: { LogName: 'calls-of-web', GrpcService } }
+  const defaults = { Kind: 'service-defaults', Name: 'web' }
+  await write({ ...defaults, EnvoyExtensions: [{ Name: 'builtin/otel-access-logging', Arguments }] })
+  await eventually('the collector gets a log', async () => {
+    await ask()
+    assert.match(received, /calls-of-web/)
+  })
+  await write(defaults)
+})
+
+test('no Envoy logs or counts the use of a deprecated field', async () => {
+  for (const { program, admin } of [web, api]) {
+    assert.doesNotMatch(program.output, /deprecated/i, program.name)
+    const { body } = await admin.request('GET', `/stats?filter=${DEPRECATED_USES}`)
+    assert.equal(String(body), `${DEPRECATED_USES}: 0\n`, program.name)
+  }
 })

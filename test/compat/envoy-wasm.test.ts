@@ -52,8 +52,8 @@ const IDENTITY = 'web'
 
 /** Starts a service whose requests pass through a module, once one is configured. */
 async function extendable(name: string, binary?: string) {
-  const extend = (Code?: object, more: object = {}) => {
-    const PluginConfig = { Name: 'marking', VmConfig: { Code } }
+  const extend = (Code?: object, more: object = {}, plugin: object = {}) => {
+    const PluginConfig = { Name: 'marking', VmConfig: { Code }, ...plugin }
     const wasm = { Name: 'builtin/wasm', Arguments: { ListenerType: 'inbound', PluginConfig }, ...more }
     const body = { Kind: 'service-defaults', Name: name, Protocol: 'http', EnvoyExtensions: Code ? [wasm] : [] }
     return datacenter.client.expect('PUT', '/v1/config', { body })
@@ -80,7 +80,7 @@ const status = async () => {
 const tells = (expected: RegExp) =>
   eventually(`the status reports ${expected}`, async () => assert.match(await status(), expected))
 
-test('requests pass through a local module and a remote module', async () => {
+test('requests pass through a local module and a remote module, which has only its allowed capabilities', async () => {
   const { extend, answers, envoy } = await extendable('api')
   const Filename = join(bed.root, 'first.wasm')
   writeFileSync(Filename, modules.get('/first')!)
@@ -88,6 +88,19 @@ test('requests pass through a local module and a remote module', async () => {
   await answers('200 from api first')
   await extend(remote('/second', hash('sha256', modules.get('/second')!)))
   await answers('200 from api second')
+  const allow = (...calls: string[]) => {
+    const names = ['on_context_create', 'on_vm_start', 'on_configure', 'on_response_headers', ...calls]
+    const AllowedCapabilities = Object.fromEntries(names.map((name) => [`proxy_${name}`, {}]))
+    return extend(
+      { Local: { Filename } },
+      { Required: true },
+      { CapabilityRestrictionConfiguration: { AllowedCapabilities } },
+    )
+  }
+  await allow()
+  await answers('200 from api')
+  await allow('add_header_map_value')
+  await answers('200 from api first')
   assert.doesNotMatch(envoy.program.output, /deprecated/i)
 })
 

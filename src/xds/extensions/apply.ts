@@ -272,18 +272,18 @@ function extensionOf(read: ParsedExtension, isRequired: boolean, scope: Scope): 
     case 'builtin/lua':
       return createLuaExtension(read.arguments)
     case 'builtin/ext-authz':
-      return createExtAuthzExtension(read.arguments, proxy, isRequired)
+      return createExtAuthzExtension(read.arguments, proxy, context.envoy, isRequired)
     case 'builtin/http/localratelimit':
       return createLocalRateLimitExtension(read.arguments)
     case 'builtin/wasm':
-      return createWasmExtension(read.arguments, proxy, isRequired)
+      return createWasmExtension(read.arguments, proxy, context.envoy, isRequired)
     case 'builtin/aws/lambda':
       return createLambdaExtension(
         read.arguments,
         proxy.upstreams.filter((each) => each.Name === upstream && peerOfUpstream(each) === ''),
       )
     case 'builtin/otel-access-logging':
-      return createOtelAccessLogExtension(read.arguments, proxy)
+      return createOtelAccessLogExtension(read.arguments, proxy, context.envoy)
     default:
       return createPropertyOverrideExtension(read.arguments.Patches ?? [], context.messages)
   }

@@ -3,7 +3,7 @@
  * allowed it.
  */
 import type { ExtAuthzArguments, ExtensionStringMatcher } from '#codec'
-import { resolveTextMatch } from '#mesh'
+import { type EnvoyFeatures, resolveTextMatch } from '#mesh'
 import { type Message, packAny } from '../messages.ts'
 import type { HttpFilter, Listener } from '../resources/kinds.ts'
 import { toStringMatcher } from '../resources/routes/matches.ts'
@@ -34,6 +34,7 @@ const STAT_PREFIX = 'response'
 export function createExtAuthzExtension(
   { ListenerType, InsertOptions, Config }: ExtAuthzArguments,
   proxy: ExtensionContext,
+  envoy: EnvoyFeatures,
   isRequired: boolean,
 ): Extension {
   const target = Config.GrpcService?.Target ?? Config.HttpService?.Target
@@ -42,7 +43,8 @@ export function createExtAuthzExtension(
     local: LOCAL_CLUSTER,
     protocol: Config.GrpcService ? 'grpc' : 'http',
   })
-  const filter = requestFilter(Config, service, isRequired)
+  const likeConsuls = requestFilter(Config, service, isRequired)
+  const filter = envoy.movesAuthzHeaders ? withOwnAllowedHeaders(likeConsuls) : likeConsuls
   const insert = (filters: readonly HttpFilter[]) => inserted(filters, filter, InsertOptions)
   const change = (listener: Listener): Listener => {
     const changed = updateHttpFilters(listener, insert)
@@ -85,6 +87,15 @@ function requestFilter(config: Config, service: ExtensionTargetCluster, isRequir
       stat_prefix: config.StatPrefix || STAT_PREFIX,
     }),
   }
+}
+
+/** Moves the allowed request headers from their deprecated place in the HTTP service to the filter itself. */
+export function withOwnAllowedHeaders(filter: HttpFilter): HttpFilter {
+  const service = filter.typed_config?.['http_service'] as HttpService | undefined
+  const { allowed_headers, ...authorization_request } = service?.authorization_request ?? {}
+  if (!filter.typed_config || !allowed_headers) return filter
+  const http_service = { ...service, authorization_request }
+  return { ...filter, typed_config: { ...filter.typed_config, http_service, allowed_headers } }
 }
 
 function httpService(

@@ -4,6 +4,7 @@
 import type { ExtensionRetryPolicy, WasmArguments } from '#codec'
 import { type EnvoyFeatures, isL7Protocol, type ProxyExtension } from '#mesh'
 import { type Message, packAny, packString } from '../messages.ts'
+import { typedStruct } from '../resources/authorization/issuer-rbac.ts'
 import { msToProtoDuration } from '../resources/values.ts'
 import {
   createListenerExtension,
@@ -36,6 +37,7 @@ export const supportsWasm = (envoy: EnvoyFeatures, extension: ProxyExtension): b
 export function createWasmExtension(
   { Protocol, ListenerType, PluginConfig }: WasmArguments,
   proxy: ExtensionContext,
+  envoy: EnvoyFeatures,
   isRequired: boolean,
 ): Extension {
   const remote = PluginConfig.VmConfig.Code.Remote
@@ -45,9 +47,13 @@ export function createWasmExtension(
   const config = pluginOf(PluginConfig, source, isRequired)
   const isHttp = Protocol === '' ? isL7Protocol(proxy.protocol) : Protocol === 'http'
   const layer = isHttp ? 'http' : 'network'
+  const type = `envoy.extensions.filters.${layer}.wasm.v3.Wasm` as const
   const filter = {
     name: `envoy.filters.${layer}.wasm`,
-    typed_config: packAny(`envoy.extensions.filters.${layer}.wasm.v3.Wasm`, { config }),
+    typed_config:
+      envoy.restrictsWasmVm && config.capability_restriction_config
+        ? typedStruct(type, { config: withVmRestriction(config) })
+        : packAny(type, { config }),
   }
   const includesL7 = ListenerType !== 'outbound' && proxy.filtersL7Connections
   const change = createListenerExtension(ListenerType, (listener) =>
@@ -55,6 +61,12 @@ export function createWasmExtension(
   )
   return { ...change, clusters: source?.clusters ?? [] }
 }
+
+/** Moves a plugin's allowed capabilities to its VM, which Envoy 1.40 also does when it reads the deprecated field. */
+export const withVmRestriction = ({ capability_restriction_config, ...plugin }: Plugin): object =>
+  capability_restriction_config
+    ? { ...plugin, vm_config: { ...plugin.vm_config, capability_restriction_config } }
+    : plugin
 
 function pluginOf(plugin: PluginArguments, source: ExtensionTargetCluster | undefined, isRequired: boolean): Plugin {
   const { Name, RootID, VmConfig, Configuration, CapabilityRestrictionConfiguration: capabilities } = plugin

@@ -1,9 +1,11 @@
 /**
- * The changes that remove identity headers keep the connections that are open during an upgrade.
+ * The changes that remove identity headers or deprecated fields keep the connections that are open during an upgrade.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { packAny } from '../messages.ts'
 import { PLAINTEXT_STAT_PREFIX } from '../plaintext.ts'
+import { typedStruct } from '../resources/authorization/issuer-rbac.ts'
 import { httpConnectionManager, luaFilter, tcpProxyFilter } from '../resources/http-manager.ts'
 import { PERMISSIVE_STAT_PREFIX } from '../resources/inbound/inbound.ts'
 import type { Filter } from '../resources/kinds.ts'
@@ -28,4 +30,23 @@ test('plaintext connections stay when their port begins to parse requests, but n
 test('connections stay when their routes begin to remove an identity header, but not for any other header', () => {
   assert.ok(isHarmless([parser('exposed')], [parser('exposed', ['x-envoy-external-address'])]))
   assert.ok(!isHarmless([parser('exposed')], [parser('exposed', ['x-role'])]))
+})
+
+test('HTTP connections stay when an extension leaves a deprecated field, but not when the value changes', () => {
+  const manager = (typed_config: Filter['typed_config']): Filter[] => {
+    const filter = parser('public_listener')
+    return [{ ...filter, typed_config: { ...filter.typed_config!, http_filters: [{ name: 'own', typed_config }] } }]
+  }
+  const WASM = 'envoy.extensions.filters.http.wasm.v3.Wasm'
+  const allowing = (name: string) => ({ capability_restriction_config: { allowed_capabilities: { [name]: {} } } })
+  const plugin = manager(packAny(WASM, { config: { vm_config: {}, ...allowing('a') } }))
+  const vm = (name: string) => manager(typedStruct(WASM, { config: { vm_config: allowing(name) } }))
+  assert.deepEqual([isHarmless(plugin, vm('a')), isHarmless(plugin, vm('b'))], [true, false])
+
+  const AUTHZ = 'envoy.extensions.filters.http.ext_authz.v3.ExtAuthz'
+  const headers = (exact: string) => ({ allowed_headers: { patterns: [{ exact }] } })
+  const nested = manager(packAny(AUTHZ, { http_service: { authorization_request: headers('a') } }))
+  const own = (name: string) =>
+    manager(packAny(AUTHZ, { http_service: { authorization_request: {} }, ...headers(name) }))
+  assert.deepEqual([isHarmless(nested, own('a')), isHarmless(nested, own('b'))], [true, false])
 })

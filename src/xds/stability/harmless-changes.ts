@@ -5,6 +5,8 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { IDENTITY_HEADERS } from '#codec'
+import { withOwnAllowedHeaders } from '../extensions/ext-authz.ts'
+import { withVmRestriction } from '../extensions/wasm.ts'
 import { typeUrlOf } from '../messages.ts'
 import { PLAINTEXT_STAT_PREFIX } from '../plaintext.ts'
 import { ISSUER_FILTER_NAME } from '../resources/authorization/issuer-rbac.ts'
@@ -112,7 +114,7 @@ const onlyRoutes = (filter: Filter): boolean =>
 
 function filterEssence(filter: Filter, matters: (filter: Filter) => boolean, scope: ChangeScope): object {
   const manager = connectionManagerOf(filter)
-  if (!manager && configTypeOf(filter.typed_config) !== TCP_PROXY) return filter
+  if (!manager && configTypeOf(filter.typed_config) !== TCP_PROXY) return extensionEssence(filter)
   const ignored = {
     access_log: null,
     access_log_options: null,
@@ -156,7 +158,20 @@ const identityEssence = ({ forward_client_cert_details: xfcc, route_config: rout
 })
 
 const httpFilterEssence = (filter: Filter): object =>
-  filter.name === ROUTER ? { ...filter, typed_config: { ...settingsOf(filter), suppress_envoy_headers: null } } : filter
+  filter.name === ROUTER
+    ? { ...filter, typed_config: { ...settingsOf(filter), suppress_envoy_headers: null } }
+    : extensionEssence(filter)
+
+/** Release 0.6.0 had Wasm's capabilities and the headers of `ext_authz` in deprecated fields. */
+function extensionEssence(filter: Filter): object {
+  const type = configTypeOf(filter.typed_config)
+  if (!type.endsWith('.wasm.v3.Wasm')) return withOwnAllowedHeaders(filter)
+  const settings = settingsOf(filter)
+  return {
+    ...filter,
+    typed_config: { ...settings, '@type': type, config: withVmRestriction(Object(settings['config'])) },
+  }
+}
 
 function socketEssence(socket: FilterChain['transport_socket'], isOutbound: boolean, ignoresIssuer: boolean) {
   if (!socket) return undefined

@@ -142,7 +142,7 @@ function canonicalize(value: unknown): unknown {
     if (key === 'retry_budget') continue
     // Has no effect on an aggregate cluster.
     if (key === 'outlier_detection' && 'cluster_type' in value) continue
-    if (key === 'google_re2' || HANSE_ONLY_FIELDS.has(key)) continue
+    if (key === 'google_re2' || key === 'total_weight' || HANSE_ONLY_FIELDS.has(key)) continue
     // Consul's denies match a path only in the case in which it is written.
     if (key === 'url_path') {
       const { ignore_case: _, ...path } = each.path
@@ -159,7 +159,11 @@ function canonicalize(value: unknown): unknown {
     }
     // Consul does not pass these to Envoy even if they are configured.
     if (key === 'clock_skew_seconds' || key === 'jwt_cache_config') continue
-    if (matcher !== undefined) result['string_match'] = { [matcher]: canonicalize(each) }
+    if (key === 'allowed_headers' && 'http_service' in value) continue
+    if (key === 'http_service' && 'allowed_headers' in value) {
+      const authorization_request = { ...each.authorization_request, allowed_headers: value.allowed_headers }
+      result[key] = canonicalize({ ...each, authorization_request })
+    } else if (matcher !== undefined) result['string_match'] = { [matcher]: canonicalize(each) }
     else if (key === 'append' && 'header' in value)
       result['append_action'] = each ? 'APPEND_IF_EXISTS_OR_ADD' : 'OVERWRITE_IF_EXISTS_OR_ADD'
     else if (key === 'match_subject_alt_names') {

@@ -52,8 +52,7 @@ function withClusters(group: RenderedBranch[], isPool: boolean): readonly Route[
   const { name, weight: _, ...headers } = clusters[0] ?? {}
   if (name === undefined) return routes
   const isPlain = !isPool && clusters.length === 1 && Object.keys(headers).length === 0
-  const weighted_clusters = isPool ? { clusters, total_weight: totalWeight(group) } : { clusters }
-  const destination: Action = isPlain ? { cluster: name } : { weighted_clusters }
+  const destination: Action = isPlain ? { cluster: name } : { weighted_clusters: { clusters } }
   return routes.map((each) => ({ ...each, route: { ...destination, ...each.route } }))
 }
 
