@@ -175,7 +175,7 @@ When one end resets a TCP connection, the other gets the bytes that the proxies 
 set \`envoy_forwards_tcp_resets = true\` in the \`Config\` of every proxy on the path, or in \`proxy-defaults\`, and restart them. It needs Envoy 1.40.
 
 **Those proxies then discard the bytes that arrive just before a reset**, on all their ports. An application's last error message is usually lost,
-and an HTTP response that precedes a reset can become status 503.
+and an HTTP response can become status 503. Envoy 1.41 always does so, which is why 1.40 is the default.
 
 ## Envoys that Consul started
 

@@ -478,3 +478,10 @@ test('an Envoy before 1.38 is replaced, with a warning', async () => {
   assert.match(String(await warning('v1.37.1')), /requires Envoy 1\.38 or later, so envoy:v1\.\d+\.\d+ is used/)
   assert.deepEqual(await warning('v1.38.0'), [])
 })
+
+test('the notes warn that Envoy 1.41 discards the bytes before a TCP reset', async () => {
+  const notes = async (global: object) =>
+    (await render({ global })).find(({ kind }) => kind === 'Notes')!.data!['text']!
+  assert.match(await notes({ imageEnvoy: 'envoyproxy/envoy:distroless-v1.41.0' }), /WARNING: .*Envoy 1\.41 discards/)
+  assert.doesNotMatch(await notes({}), /TCP reset/)
+})

@@ -27,9 +27,12 @@ release: {{ .Release.Name }}
 {{- if include "hanse.isOldEnvoy" . -}}{{- regexReplaceAll "[^/]*$" .Values.global.imageEnvoy (printf "envoy:%s" $newest) -}}
 {{- else -}}{{- .Values.global.imageEnvoy | default (printf "envoyproxy/envoy:%s" $newest) -}}{{- end -}}
 {{- end -}}
+{{/* The minor version in the tag of global.imageEnvoy, if it has one. */}}
+{{- define "hanse.envoyVersion" -}}
+{{- regexFind ":(?:[a-z-]*)v[0-9]+\\.[0-9]+" (toString .Values.global.imageEnvoy) | regexFind "[0-9]+\\.[0-9]+" -}}
+{{- end -}}
 {{- define "hanse.isOldEnvoy" -}}
-{{- $version := regexFind ":(?:[a-z-]*)v[0-9]+\\.[0-9]+" (toString .Values.global.imageEnvoy) | regexFind "[0-9]+\\.[0-9]+" -}}
-{{- if $version -}}{{- if semverCompare "<1.38" $version -}}true{{- end -}}{{- end -}}
+{{- with include "hanse.envoyVersion" . -}}{{- if semverCompare "<1.38" . -}}true{{- end -}}{{- end -}}
 {{- end -}}
 {{- define "hanse.isConsulImage" -}}
 {{- $name := regexReplaceAll "(@.*|:[^/]*)$" (toString .Values.global.image) "" -}}

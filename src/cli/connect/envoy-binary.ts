@@ -42,17 +42,24 @@ function isExecutable(path: string): boolean {
 }
 
 /**
- * Returns the version that `envoy --version` prints. Versions newer than the supported ones are accepted.
+ * Returns the version that `envoy --version` prints. Versions newer than the supported ones are accepted, with a warning.
  *
  * @throws ENVOY_VERSION
  */
-export async function checkEnvoyVersion(program: string, { env, signal }: Pick<CommandContext, 'env' | 'signal'>) {
+export async function checkEnvoyVersion(program: string, context: Pick<CommandContext, 'env' | 'signal' | 'warn'>) {
+  const { env, signal } = context
   const [stdout, stderr] = [new TruncatingOutputBuffer(VERSION_BYTES), new TruncatingOutputBuffer(VERSION_BYTES)]
   await runChildProcess({ words: [program, '--version'], env, stdout, stderr, signal, graceMs: 0 })
   signal.throwIfAborted()
   const version = /\/(\d+\.\d+\.\d+)[^/]*\//.exec(stdout.text)?.[1]
-  if (version !== undefined && resolveEnvoyFeatures({ version }).acceptsBootstrap) return version
-  throw cliError('ENVOY_VERSION', { program, version: version ?? '(unknown)', versions: supported() })
+  const envoy = resolveEnvoyFeatures({ version: version ?? '' })
+  if (!envoy.acceptsBootstrap)
+    throw cliError('ENVOY_VERSION', { program, version: version ?? '(unknown)', versions: supported() })
+  if (!envoy.flushesBeforeReset)
+    context.warn(
+      `Envoy ${version} discards the bytes just before a TCP reset, such as an application's last error message. To keep them, use a supported version: ${supported()}`,
+    )
+  return envoy.version
 }
 
 /**

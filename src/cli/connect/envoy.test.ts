@@ -210,3 +210,19 @@ test('a missing or outdated Envoy is reported with the supported versions, befor
     rmSync(folder, { recursive: true })
   }
 })
+
+test('Envoy 1.41 is accepted, with a warning about the bytes before a TCP reset', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'hanse-envoy-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const stderrWith = async (version: string) => {
+    const script = `#!/bin/sh\necho "envoy  version: 0123abc/${version}/Clean/RELEASE/BoringSSL"\n`
+    writeFileSync(join(folder, 'envoy'), script, { mode: 0o755 })
+    // The unknown service ends the command before it becomes Envoy.
+    const words = ['connect', 'envoy', '-sidecar-for', 'unknown']
+    const { stderr, asked } = await runCommand(words, { answers: ANSWERS, env: { PATH: folder } })
+    assert.notDeepEqual(asked, [])
+    return stderr
+  }
+  assert.match(await stderrWith('1.41.0'), /Envoy 1\.41\.0 discards the bytes just before a TCP reset.*1\.40\./)
+  assert.doesNotMatch(await stderrWith('1.40.9'), /TCP reset/)
+})
