@@ -28,7 +28,7 @@ export const agentError = errorTable({
     message: ({ host, reason }: { host: string; reason: string; remedy: string }) =>
       `Cannot run an etcd member advertised at "${host}": ${reason}. In a datacenter with multiple servers, each server runs an etcd member to store the data`,
     hint: ({ remedy }: { host: string; reason: string; remedy: string }) =>
-      `the server needs a certificate with its address, or another address in store.etcd.advertise_host. If the datacenter has no CA yet, \`hanse tls ca create\` creates it. ${remedy}`,
+      `the server needs a server certificate of its datacenter. If the datacenter has no CA yet, \`hanse tls ca create\` creates it. ${remedy}`,
   },
   ETCD_ADDRESS_TAKEN: {
     status: 500,

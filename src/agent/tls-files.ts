@@ -2,7 +2,6 @@
  * Loads and validates a listener's certificate, key and trusted CAs from files, at startup and on reload.
  */
 import { readdirSync, readFileSync } from 'node:fs'
-import { isIP } from 'node:net'
 import { join } from 'node:path'
 import { type Clock, errorMessageOf } from '#base'
 import { checkTlsIdentity, decodePemFileText, type PemCertAndKey } from '#codec'
@@ -102,15 +101,11 @@ export function loadTlsIdentity(
  * Returns the advice for a server whose RPC certificate lacks a name. The command has every name that the server needs, so
  * that its certificate does not fail the next check.
  */
-export function describeServerCertificateRemedy(
-  { connect, datacenter, domain, nodeName, store, advertiseAddress }: RuntimeConfig,
-  etcdHost = store.kind === 'own-etcd' ? store.advertiseHost || advertiseAddress : '',
-): string {
+export function describeServerCertificateRemedy({ connect, datacenter, domain, nodeName }: RuntimeConfig): string {
   const flags = [
     `-dc ${datacenter}`,
     domain !== 'consul' && `-domain ${domain}`,
     connect.enableMeshGatewayWanFederation && `-node ${nodeName}`,
-    etcdHost && `-additional-${isIP(etcdHost) ? 'ipaddress' : 'dnsname'}=${etcdHost}`,
   ]
   return `To create the certificate, run this in the directory with ${domain}-agent-ca.pem and its key: hanse tls cert create -server ${flags.filter(Boolean).join(' ')}`
 }

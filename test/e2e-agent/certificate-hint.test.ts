@@ -15,8 +15,7 @@ const ETCD = { bootstrap_expect: 3, retry_join: ['127.0.0.2'], store: { etcd: { 
 
 for (const [what, settings, error] of [
   ['its node name', GATEWAYS, /for "new\.server\.dc2\.corp"/],
-  ['its address', ETCD, /not valid for that address/],
-  ['both', { ...GATEWAYS, ...ETCD }, /for "new\.server\.dc2\.corp"/],
+  ['its node name, with managed etcd', { ...GATEWAYS, ...ETCD }, /for "new\.server\.dc2\.corp"/],
 ] as const) {
   test(`one hint is enough for a server whose certificate lacks ${what}`, (t) => {
     const cwd = mkdtempSync(join(tmpdir(), 'hanse-hint-'))

@@ -17,7 +17,7 @@ test("three servers that start together bootstrap etcd, and each serves the othe
   await s2?.has('a', '1')
   await s3?.has('a', '1')
   for (const { dataDir, program } of dc.servers) {
-    for (const name of ['etcd.json', 'etcd.pid', 'etcd.log']) {
+    for (const name of ['etcd.json', 'etcd-config.json', 'etcd.pid', 'etcd.log']) {
       assert.equal(statSync(join(dataDir, name)).mode & 0o777, 0o600, name)
     }
     assert.equal(statSync(join(dataDir, 'etcd')).mode & 0o777, 0o700)

@@ -3,7 +3,7 @@
  * operator API reports the servers correctly.
  */
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
@@ -85,7 +85,7 @@ test('a leader that is paused for three seconds keeps its term', async () => {
   process.kill(leader.program.pid, 'SIGCONT')
   await leader.client.json('PUT', '/v1/kv/resumed', { body: '1' })
   assert.deepEqual(terms(), before)
-  assert.equal(programs.running().filter((line) => line.includes('--election-timeout=2000')).length, servers.length)
+  assert.match(readFileSync(join(root, leader.name, 'etcd-config.json'), 'utf8'), /"election-timeout": 2000,/)
 })
 
 test('a killed leader is replaced, and all servers report the new leader', async () => {

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
 import { EtcdMembership } from '#store'
+import { etcdBinary, oldEtcd } from '../support/etcd.ts'
 import {
   EtcdDatacenter,
   identityOf,
@@ -50,10 +51,8 @@ function askPeer(port: number, paths: TlsPaths): Promise<number> {
   })
 }
 
-test("only the datacenter's servers can access or join its etcd", async (context) => {
-  const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3', 's4'])
-  await dc.start(['s1', 's2', 's3'])
-  const [s1, s4] = [dc.server('s1'), dc.server('s4')]
+async function assertAdmitsOnlyServers(dc: EtcdDatacenter): Promise<void> {
+  const s1 = dc.server('s1')
   const client = `https://127.0.0.1:${s1.place.client}`
   const own = dc.tls
   assert.ok(own)
@@ -73,7 +72,24 @@ test("only the datacenter's servers can access or join its etcd", async (context
     }),
   )
   await assert.rejects(listThrough(client.replace('https', 'http'), undefined), /is not responding/)
+}
 
+for (const [which, binary] of Object.entries({ 'the newest etcd': etcdBinary(), ...oldEtcd() })) {
+  test(`${which} runs on certificates without the servers' addresses, and admits only servers`, async (context) => {
+    const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3'], { bootstrap_expect: 2 })
+    makeCertificate(dc.root, dc.ca, 'server.dc1.consul', [], [])
+    for (const server of dc.servers) server.useEtcd(binary)
+    await dc.start(['s1', 's2'])
+    await dc.start(['s3'])
+    await dc.assertVoters(['s1', 's2', 's3'])
+    await assertAdmitsOnlyServers(dc)
+  })
+}
+
+test("only the datacenter's servers can join its etcd", async (context) => {
+  const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3', 's4'])
+  await dc.start(['s1', 's2', 's3'])
+  const [s1, s4] = [dc.server('s1'), dc.server('s4')]
   const otherKey = Buffer.alloc(32, 9).toString('base64')
   const dc2 = tlsOf(makeCertificate(dc.root, dc.ca, 'server.dc2.consul'))
   for (const settings of [{ encrypt: otherKey }, { datacenter: 'dc2', ...dc2 }]) {
@@ -130,10 +146,6 @@ test('a server that the other members would reject fails to start', async (conte
   const { settings } = s1
   const { etcd } = settings.store as { etcd: object }
   const refused: readonly { settings: Settings; says: RegExp }[] = [
-    {
-      settings: { store: { etcd: { ...etcd, advertise_host: '127.0.0.2' } } },
-      says: /advertised at "127\.0\.0\.2": the certificate .* is not valid for that address/,
-    },
     {
       settings: tlsOf(makeCertificate(dc.root, dc.ca, 'server.dc2.consul')),
       says: /is not valid for "server\.dc1\.consul"/,

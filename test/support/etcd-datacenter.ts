@@ -38,13 +38,19 @@ export function makeCa(): PemCertAndKey {
 }
 
 /** @param name - for example "server.dc1.consul" or "client.dc1.consul" */
-export function makeCertificate(folder: string, ca: PemCertAndKey, name: string, addresses = [LOOPBACK]): TlsPaths {
+export function makeCertificate(
+  folder: string,
+  ca: PemCertAndKey,
+  name: string,
+  addresses = [LOOPBACK],
+  otherNames = ['localhost'],
+): TlsPaths {
   const paths = { ca: join(folder, 'ca.pem'), cert: join(folder, `${name}.pem`), key: join(folder, `${name}-key.pem`) }
   const pair = createCertificate(
     {
       ca,
       commonName: name,
-      dnsNames: [name, 'localhost'],
+      dnsNames: [name, ...otherNames],
       ipAddresses: addresses,
       days: 30,
       serverAuth: true,
@@ -102,6 +108,12 @@ export class EtcdServer {
     writeFileSync(this.#file, JSON.stringify(this.settings))
     this.#program = this.#programs.start(this.name, [this.command, 'agent', '-config-file', this.#file], { env })
     return this.#program
+  }
+
+  /** Selects the etcd binary of later starts. */
+  useEtcd(binary: string): void {
+    const { etcd } = this.settings['store'] as { etcd: object }
+    this.settings = { ...this.settings, store: { etcd: { ...etcd, binary } } }
   }
 
   /** @returns milliseconds until the server was serving */

@@ -30,13 +30,11 @@ const { config } = loadConfig({ args: ['-server', '-data-dir', '/d', '-bind', '1
 const { config: bare } = loadConfig({ args: ['-server', '-data-dir', '/d', '-bind', '10.0.0.1'] })
 const name = 'server.dc1.consul'
 
-test("validatedEtcdTlsFiles() accepts a certificate with the server name and this server's address or DNS name", () => {
+test('validatedEtcdTlsFiles() accepts a certificate with the server name, at any address', () => {
   const paths = { ca: '/ca', cert: '/c', key: '/k', allowedName: name }
   assert.equal(datacenterServerDnsName(config), name)
-  assert.deepEqual(validatedEtcdTlsFiles(config, '10.0.0.1', identity([name], ['10.0.0.1'])), paths)
-  assert.deepEqual(validatedEtcdTlsFiles(config, 'fd00::1', identity([name], ['fd00::1'])), paths)
-  assert.deepEqual(validatedEtcdTlsFiles(config, 's1.hanse.svc', identity([name, 's1.hanse.svc'], [])), paths)
-  assert.deepEqual(validatedEtcdTlsFiles(config, 's1.hanse.svc', identity([name, '*.hanse.svc'], [])), paths)
+  for (const host of ['10.0.0.1', 'fd00::1', 's1.hanse.svc'])
+    assert.deepEqual(validatedEtcdTlsFiles(config, host, identity([name, 'localhost'], ['127.0.0.1'])), paths)
 })
 
 test('validatedEtcdTlsFiles() requires no certificate on loopback', () => {
@@ -45,20 +43,6 @@ test('validatedEtcdTlsFiles() requires no certificate on loopback', () => {
 })
 
 const REFUSED = [
-  {
-    what: 'a certificate without the address',
-    host: '10.0.0.2',
-    config,
-    shown: identity([name], ['10.0.0.1']),
-    says: /"\/c" is not valid for that address/,
-  },
-  {
-    what: 'a certificate without the DNS name',
-    host: 's2.hanse.svc',
-    config,
-    shown: identity([name], ['10.0.0.1']),
-    says: /"\/c" is not valid for that address/,
-  },
   {
     what: "another datacenter's name",
     host: '10.0.0.1',
@@ -103,7 +87,7 @@ for (const { what, host, config: given, shown, says } of REFUSED) {
         assert.ok(error instanceof HanseError)
         assert.equal(error.code, 'ETCD_CERTIFICATE')
         assert.match(error.message, says)
-        assert.ok(error.hint?.includes(host))
+        assert.match(error.hint ?? '', /hanse tls cert create -server -dc dc1$/)
         return true
       },
     )

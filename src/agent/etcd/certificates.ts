@@ -4,7 +4,6 @@
  * etcd has its own TLS settings.
  */
 import { X509Certificate } from 'node:crypto'
-import { isIP } from 'node:net'
 import { isLoopback } from '#base'
 import { privateKeyFromPem } from '#codec'
 import type { TlsIdentity } from '#net'
@@ -34,14 +33,12 @@ export function validatedEtcdTlsFiles(
 ): EtcdTlsFiles | undefined {
   const { caFile, certFile, keyFile } = config.tls.internalRpc
   const unfit = (reason: string) =>
-    agentError('ETCD_CERTIFICATE', { host, reason, remedy: describeServerCertificateRemedy(config, host) })
+    agentError('ETCD_CERTIFICATE', { host, reason, remedy: describeServerCertificateRemedy(config) })
   if (identity === undefined || caFile === '') {
     if (identity === undefined && isLoopback(host)) return undefined
     throw unfit('tls.internal_rpc must set ca_file, cert_file and key_file')
   }
   const certificate = new X509Certificate(identity.certPem)
-  const names = isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)
-  if (names === undefined) throw unfit(`the certificate "${certFile}" is not valid for that address`)
   const serverName = datacenterServerDnsName(config)
   if (certificate.checkHost(serverName) === undefined)
     throw unfit(`the certificate "${certFile}" is not valid for "${serverName}"`)

@@ -29,7 +29,7 @@ joins the federation at startup, so start it before the invitation expires. The 
 - with ACLs, the datacenter's local management token, in ${MANAGEMENT_TOKEN_FILE}
 - the settings, with ACLs and gossip encryption as in the primary
 
-If the datacenter has several servers, pass their addresses with -additional-ipaddress, and copy the directory to each server.
+If the datacenter has several servers, copy the directory to each server.
 Run the command again with -force to renew the certificate; the CA, gossip key and token stay the same.
 
 Without -config-dir, the running datacenter at -http-addr redeems the invitation. Use this to switch a secondary from the

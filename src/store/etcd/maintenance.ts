@@ -12,7 +12,7 @@
 import { errorMessageOf, type Logger, sleep, type Timer } from '#base'
 import { ETCD_ALARM_ACTION, ETCD_ALARM_NO_SPACE, type EtcdStatus } from '#codec'
 import { EtcdClient, type EtcdClientOptions, isCompactedRevisionError } from './client.ts'
-import { ETCD_BACKEND_QUOTA_BYTES } from './member-arguments.ts'
+import { ETCD_BACKEND_QUOTA_BYTES } from './member-config.ts'
 import {
   alarmRpc,
   compactRpc,

@@ -1,5 +1,5 @@
 /**
- * Tests validation of the etcd executable, and the environment and arguments that it is started with.
+ * Tests validation of the etcd executable, and the environment and configuration that it is started with.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { HanseError } from '#base'
-import { buildEtcdArguments, type EtcdMemberOptions } from './member-arguments.ts'
 import { buildEtcdEnvironment, inspectEtcdBinary } from './member-binary.ts'
+import { buildEtcdConfig, type EtcdMemberOptions } from './member-config.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'hanse-etcd-binary-'))
 after(() => rmSync(root, { recursive: true }))
@@ -114,42 +114,45 @@ const OPTIONS: EtcdMemberOptions = {
   electionTimeoutMs: 1_000,
   token: 'hanse-1',
 }
-const OLD = { version: '3.5.1', help: '  --experimental-peer-skip-client-san-verification ' }
+const helpOf = (text: string) => `  --peer-cert-allowed-hostname ''\n    ${text}\n`
+const OLD = { version: '3.5.13', help: helpOf('Allowed TLS hostname for inter peer authentication.') }
 
-test('buildEtcdArguments() requires mTLS with a server certificate on both ports', () => {
-  const args = buildEtcdArguments(OPTIONS, OLD)
-  for (const expected of [
-    '--data-dir=/var/lib/hanse/etcd',
-    '--listen-client-urls=https://[::]:2379',
-    '--listen-peer-urls=https://[::]:2380',
-    '--initial-cluster=s1=https://s1:2380,s2=https://s2:2380',
-    '--initial-cluster-state=new',
-    '--client-cert-auth=true',
-    '--peer-client-cert-auth=true',
-    '--client-cert-allowed-hostname=server.dc1.consul',
-    '--peer-cert-allowed-hostname=server.dc1.consul',
-    '--experimental-peer-skip-client-san-verification=true',
+test('buildEtcdConfig() requires the server name on both ports, in the form that the binary reads', () => {
+  const name = 'server.dc1.consul'
+  const security = { 'trusted-ca-file': '/ca', 'cert-file': '/c', 'key-file': '/k', 'client-cert-auth': true }
+  assert.partialDeepStrictEqual(buildEtcdConfig(OPTIONS, OLD), {
+    'listen-peer-urls': 'https://[::]:2380',
+    'client-transport-security': security,
+    'peer-transport-security': security,
+    ClientTLSInfo: { AllowedHostname: name },
+    PeerTLSInfo: { AllowedHostname: name, ServerName: name },
+  })
+  for (const binary of [
+    { version: '3.5.15', help: helpOf('Comma-separated list of allowed SAN hostnames') },
+    { version: '3.9.0', help: '' },
   ]) {
-    assert.ok(args.includes(expected), expected)
+    const config = buildEtcdConfig(OPTIONS, binary)
+    assert.partialDeepStrictEqual(config, {
+      'client-transport-security': { ...security, 'allowed-hostname': [name] },
+      'peer-transport-security': { ...security, 'allowed-hostname': [name] },
+      PeerTLSInfo: { ServerName: name },
+    })
+    assert.doesNotMatch(JSON.stringify(config), /"AllowedHostname"/)
   }
 })
 
-test('buildEtcdArguments() raises the quota for a member whose database is already full', () => {
-  const quota = (fileBytes: number) =>
-    buildEtcdArguments({ ...OPTIONS, fileBytes }, OLD).find((each) => each.startsWith('--quota-backend-bytes='))
-  assert.equal(quota(0), `--quota-backend-bytes=${8 * 2 ** 30}`)
-  assert.equal(quota(8 * 2 ** 30), `--quota-backend-bytes=${8.5 * 2 ** 30}`)
+test('buildEtcdConfig() raises the quota for a member whose database is already full', () => {
+  const quota = (fileBytes: number) => buildEtcdConfig({ ...OPTIONS, fileBytes }, OLD)['quota-backend-bytes']
+  assert.equal(quota(0), 8 * 2 ** 30)
+  assert.equal(quota(8 * 2 ** 30), 8.5 * 2 ** 30)
 })
 
-test('buildEtcdArguments() uses only flags that the binary supports, and no TLS flags without TLS', () => {
-  const newer = buildEtcdArguments(
-    { ...OPTIONS, isNew: false },
-    { version: '3.6.0', help: ' --peer-skip-client-san-verification ' },
-  )
-  assert.ok(newer.includes('--peer-skip-client-san-verification=true'))
-  assert.ok(newer.includes('--initial-cluster-state=existing'))
-  assert.ok(!newer.some((each) => each.includes('experimental')))
-  const plain = buildEtcdArguments({ ...OPTIONS, tls: undefined }, OLD)
-  assert.ok(plain.includes('--listen-client-urls=http://[::]:2379'))
-  assert.ok(!plain.some((each) => /cert|key-file/.test(each)))
+test('buildEtcdConfig() has no TLS settings without TLS', () => {
+  const config = buildEtcdConfig({ ...OPTIONS, tls: undefined, isNew: false }, OLD)
+  assert.partialDeepStrictEqual(config, {
+    'listen-client-urls': 'http://[::]:2379',
+    'initial-cluster': 's1=https://s1:2380,s2=https://s2:2380',
+    'initial-cluster-state': 'existing',
+  })
+  assert.doesNotMatch(Object.keys(config).join(), /security|TLS/)
 })

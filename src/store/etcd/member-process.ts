@@ -7,10 +7,19 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { Backoff, type BackoffLimits, type Clock, errorMessageOf, type Logger, type Random, type Timer } from '#base'
+import {
+  Backoff,
+  type BackoffLimits,
+  type Clock,
+  errorMessageOf,
+  type Logger,
+  type Random,
+  replaceFile,
+  type Timer,
+} from '#base'
 import { storeError } from '../errors.ts'
-import { buildEtcdArguments, dataDirArgument, type EtcdMemberOptions } from './member-arguments.ts'
 import { buildEtcdEnvironment, type EtcdBinary } from './member-binary.ts'
+import { buildEtcdConfig, dataDirArgument, type EtcdMemberOptions } from './member-config.ts'
 import { EtcdOutputTailer, parseEtcdLogLine } from './member-output.ts'
 import { removeMemberPidFile, stopOrphanedMember, writeMemberPidFile } from './orphaned-member.ts'
 import { withTimerSlack } from './timer-slack.ts'
@@ -50,7 +59,7 @@ export interface EtcdMemberDependencies {
 export class EtcdMemberProcess {
   readonly #options: EtcdMemberOptions
   readonly #dependencies: EtcdMemberDependencies
-  readonly #arguments: readonly string[]
+  readonly #config: string
   #child: ChildProcess | undefined
   #startedMs = 0
   /** Restart backoff. Its failure count is the number of consecutive exits. */
@@ -68,7 +77,7 @@ export class EtcdMemberProcess {
     this.#options = options
     this.#dependencies = dependencies
     this.#restarts = new Backoff(RESTART_BACKOFF, dependencies.random)
-    this.#arguments = buildEtcdArguments(options, binary)
+    this.#config = `${JSON.stringify(buildEtcdConfig(options, binary), undefined, 2)}\n`
   }
 
   /**
@@ -110,10 +119,13 @@ export class EtcdMemberProcess {
     const { binary, dataDir } = this.#options
     this.#launched = true
     this.#startedMs = clock.nowMs()
+    const configFile = join(dataDir, '..', 'etcd-config.json')
+    replaceFile(configFile, this.#config, { flush: false })
     const output = new EtcdOutputTailer(join(dataDir, '..', 'etcd.log'), clock, (line) => this.#onOutputLine(line))
     const { descriptor } = output
     const child = withTimerSlack(() =>
-      spawn(binary, this.#arguments, {
+      // etcd ignores other flags beside the file. The data directory only identifies the process.
+      spawn(binary, [dataDirArgument(dataDir), `--config-file=${configFile}`], {
         stdio: ['ignore', descriptor, descriptor],
         env: buildEtcdEnvironment(),
         // Run etcd in a separate process group. Ctrl-C in a terminal signals the whole group, but etcd must keep

@@ -9,7 +9,7 @@ import { get as getHttps } from 'node:https'
 import { type Clock, errorMessageOf, type Logger, MINUTE_MS, tlsServerName, trustSystemCas } from '#base'
 import type { StoreUsage } from '../engine.ts'
 import type { EtcdClient, EtcdTlsCredentials } from './client.ts'
-import { ETCD_BACKEND_QUOTA_BYTES } from './member-arguments.ts'
+import { ETCD_BACKEND_QUOTA_BYTES } from './member-config.ts'
 import { statusRpc } from './methods.ts'
 
 const TIMEOUT_MS = 3_000

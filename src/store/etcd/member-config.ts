@@ -1,5 +1,8 @@
 /**
- * Builds the command line of a server's managed etcd member. Pure.
+ * Builds the configuration file of a server's managed etcd member. Pure.
+ *
+ * A file, because no flag makes etcd verify its peers by a name other than their address. etcd ignores a key that it
+ * does not know, so try every change with the oldest and the newest etcd.
  */
 import { formatHostPort } from '#base'
 import type { EtcdBinary } from './member-binary.ts'
@@ -16,13 +19,14 @@ const DELETE_HEADROOM_BYTES = 536_870_912
  * store.
  */
 const COMPACTION_RETENTION = '10m'
+const BACKEND_BATCH_INTERVAL_NS = 1_000_000_000
 
 /** The mTLS files, used for both client and peer connections. */
 export interface EtcdTlsFiles {
   readonly ca: string
   readonly cert: string
   readonly key: string
-  /** Only clients and peers whose certificate is issued for this name may connect. */
+  /** The name that every client and peer must have in its certificate. None needs its address there. */
   readonly allowedName: string
 }
 
@@ -56,13 +60,14 @@ export function dataDirArgument(dataDir: string): string {
   return `--data-dir=${dataDir}`
 }
 
-/** Returns a member's command-line arguments. `help` is used to detect which flags this etcd version supports. */
-export function buildEtcdArguments(options: EtcdMemberOptions, { help }: EtcdBinary): string[] {
+/** Returns the content of a member's `--config-file`. */
+export function buildEtcdConfig(options: EtcdMemberOptions, binary: EtcdBinary): Record<string, unknown> {
   const { name, dataDir, bindAddress, clientPort, peerPort, clientUrl, peerUrl, tls, cluster, isNew, token } = options
   const { fileBytes = 0 } = options
   const scheme = tls ? 'https' : 'http'
-  const given: Record<string, string> = {
+  return {
     name,
+    'data-dir': dataDir,
     'listen-client-urls': `${scheme}://${formatHostPort(bindAddress, clientPort)}`,
     'advertise-client-urls': clientUrl,
     'listen-peer-urls': `${scheme}://${formatHostPort(bindAddress, peerPort)}`,
@@ -72,37 +77,42 @@ export function buildEtcdArguments(options: EtcdMemberOptions, { help }: EtcdBin
     'initial-cluster-token': token,
     'auto-compaction-mode': 'periodic',
     'auto-compaction-retention': COMPACTION_RETENTION,
-    'quota-backend-bytes': String(Math.max(ETCD_BACKEND_QUOTA_BYTES, fileBytes + DELETE_HEADROOM_BYTES)),
-    'heartbeat-interval': '100',
-    'election-timeout': String(options.electionTimeoutMs),
+    'quota-backend-bytes': Math.max(ETCD_BACKEND_QUOTA_BYTES, fileBytes + DELETE_HEADROOM_BYTES),
+    'heartbeat-interval': 100,
+    'election-timeout': options.electionTimeoutMs,
     // Without a pre-vote, which etcd 3.4 lacks by default, a member that was slow deposes a healthy leader.
-    'pre-vote': 'true',
+    'pre-vote': true,
     // The WAL makes writes durable. The backend file is flushed once a second instead of every 100 ms, and sooner under
     // load.
-    'backend-batch-interval': '1s',
-    'backend-batch-limit': '1000',
+    'backend-batch-interval': BACKEND_BATCH_INTERVAL_NS,
+    'backend-batch-limit': 1_000,
     // A member holds every write batch since its last snapshot in memory, plus 5,000 more, so take snapshots often. The
     // default of etcd 3.5 is 100,000.
-    'snapshot-count': '2000',
+    'snapshot-count': 2_000,
     logger: 'zap',
     'log-level': 'info',
     // The JSON gateway is unused, and would need its own certificate to connect to etcd.
-    'enable-grpc-gateway': 'false',
+    'enable-grpc-gateway': false,
+    ...(tls && buildTlsConfig(tls, binary)),
   }
-  if (tls) {
-    for (const prefix of ['', 'peer-']) {
-      given[`${prefix}trusted-ca-file`] = tls.ca
-      given[`${prefix}cert-file`] = tls.cert
-      given[`${prefix}key-file`] = tls.key
-      given[`${prefix}client-cert-auth`] = 'true'
-    }
-    given['client-cert-allowed-hostname'] = tls.allowedName
-    given['peer-cert-allowed-hostname'] = tls.allowedName
-    // Do not require a peer's source IP address to appear in its certificate. The certificate alone identifies the
-    // server.
-    for (const flag of ['experimental-peer-skip-client-san-verification', 'peer-skip-client-san-verification']) {
-      if (help.includes(`--${flag} `)) given[flag] = 'true'
-    }
+}
+
+/** The capitalized keys are fields of etcd's `embed.Config`, which the file sets although its manual omits them. */
+function buildTlsConfig({ ca, cert, key, allowedName }: EtcdTlsFiles, binary: EtcdBinary): Record<string, unknown> {
+  const security = { 'trusted-ca-file': ca, 'cert-file': cert, 'key-file': key, 'client-cert-auth': true }
+  const isSingle = allowsSingleHostname(binary)
+  const allowed = isSingle ? {} : { 'allowed-hostname': [allowedName] }
+  const allowedField = isSingle ? { AllowedHostname: allowedName } : { AllowedHostnames: [allowedName] }
+  return {
+    'client-transport-security': { ...security, ...allowed },
+    // The certificate alone identifies a peer, whatever its source address. etcd 3.4 and 3.5 have only the field.
+    'peer-transport-security': { ...security, ...allowed, 'skip-client-san-verification': true },
+    ClientTLSInfo: allowedField,
+    PeerTLSInfo: { ...allowedField, SkipClientSANVerify: true, ServerName: allowedName },
   }
-  return [dataDirArgument(dataDir), ...Object.entries(given).map(([flag, value]) => `--${flag}=${value}`)]
+}
+
+/** Early patches of 3.4 and 3.5 ignore `allowed-hostname`, and later ones refuse it beside the field that it replaced. */
+function allowsSingleHostname({ version, help }: EtcdBinary): boolean {
+  return /^3\.[45]\./.test(version) && !/--peer-cert-allowed-hostname .*\s+Comma-separated/.test(help)
 }
