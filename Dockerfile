@@ -6,8 +6,8 @@
 
 FROM debian:bookworm-slim AS base
 
-# In a highly available datacenter, each server runs a managed etcd member.
-FROM quay.io/coreos/etcd:v3.5.21 AS etcd
+# In a highly available datacenter, each server runs a managed etcd member. Read docs/decisions/0056-etcd-versions.md before leaving 3.5.
+FROM quay.io/coreos/etcd:v3.5.37 AS etcd
 
 # The files that packages and the runtime user add to the base image. nftables redirects the traffic of injected pods, and Node needs libatomic.
 # dpkg cannot run another architecture's install scripts, so this unpacks the packages, and records them for vulnerability scanners.

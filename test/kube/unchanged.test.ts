@@ -202,7 +202,7 @@ if (LONG) {
     const local = {
       'http://frontend': SHOP_PAGE,
       'postgres://postgres-read:5432': 'authenticated',
-      'http://etcd:2379/version': '{"etcdserver":"3.5.21","etcdcluster":"3.5.0"}',
+      'http://etcd:2379/version': '{"etcdserver":"3.5.37","etcdcluster":"3.5.0"}',
     }
     const across = {
       'http://api.virtual.team-a.ns.dc1.dc.consul': 'team-a:8080',

@@ -1,5 +1,5 @@
 # Redis, PostgreSQL and etcd in one image, so that the test clusters load their common layers once.
-FROM quay.io/coreos/etcd:v3.5.21 AS etcd
+FROM quay.io/coreos/etcd:v3.5.37 AS etcd
 
 FROM debian:bookworm-slim
 # The packages are only unpacked: their installation scripts would set up databases and change apt's configuration.
