@@ -10,6 +10,8 @@ import { fileURLToPath } from 'node:url'
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 /** Limit on the output of `git archive`. */
 const MAX_ARCHIVE_BYTES = 268_435_456
+/** npm can wait for ever on a stalled download. The suite repeats a preparation that has failed. */
+const INSTALL_TIMEOUT_MS = 4 * 60_000
 const INSTALL = [
   'ci',
   '--ignore-scripts',
@@ -81,7 +83,7 @@ export function unpackRelease(release: string, folder: string): string {
   mkdirSync(place, { recursive: true })
   const archive = execFileSync('git', ['archive', release], { cwd: ROOT, maxBuffer: MAX_ARCHIVE_BYTES })
   execFileSync('tar', ['-x', '-C', place], { input: archive })
-  execFileSync('npm', INSTALL, { cwd: place })
+  execFileSync('npm', INSTALL, { cwd: place, timeout: INSTALL_TIMEOUT_MS, killSignal: 'SIGKILL' })
   // Releases with Envoy support generate the Envoy API definitions at install time.
   callScript(place, 'envoy-messages.mjs', 'ensureEnvoyMessages')
   return program
