@@ -30,7 +30,7 @@ const AUTHZ_HEADERS = 'deprecated envoy.extensions.filters.http.ext_authz.v3.Aut
 const REMAINING = [
   // The user's own `envoy_tracing_json`.
   'deprecated envoy.config.bootstrap.v3.Bootstrap.tracing',
-  // JWT claims and a gateway's paths. Their successor, `sourced_metadata`, is not rendered yet.
+  // JWT claims. A server of 0.6.0 could not encode a principal's `sourced_metadata` in a chain that it retains.
   'deprecated envoy.config.rbac.v3.Principal.metadata',
   'deprecated envoy.config.rbac.v3.Permission.metadata',
 ]

@@ -38,7 +38,7 @@ function pathsOf({ match = {} }: Route): readonly StringMatcher[] {
 }
 
 const reading = (key: string, value: Message<'envoy.type.matcher.v3.ValueMatcher'>) => ({
-  metadata: { filter: INTENTION_LUA_FILTER_NAME, path: [{ key }], value },
+  sourced_metadata: { metadata_matcher: { filter: INTENTION_LUA_FILTER_NAME, path: [{ key }], value } },
 })
 const anyOf = <T>(rules: readonly T[]) => ({ or_rules: { rules } })
 
