@@ -8,6 +8,8 @@ metadata:
     component: crd
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
 spec:
   group: consul.hashicorp.com
   scope: Namespaced
@@ -190,6 +192,8 @@ metadata:
     component: crd
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
 spec:
   group: consul.hashicorp.com
   scope: Namespaced
@@ -331,6 +335,8 @@ metadata:
     component: crd
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
 spec:
   group: consul.hashicorp.com
   scope: Namespaced
@@ -708,6 +714,8 @@ metadata:
     component: crd
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
 spec:
   group: consul.hashicorp.com
   scope: Namespaced
@@ -925,6 +933,8 @@ metadata:
     component: crd
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
 spec:
   group: consul.hashicorp.com
   scope: Namespaced
@@ -1126,6 +1136,8 @@ metadata:
     component: crd
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
 spec:
   group: consul.hashicorp.com
   scope: Namespaced
@@ -1254,6 +1266,8 @@ metadata:
     component: crd
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
 spec:
   group: consul.hashicorp.com
   scope: Namespaced
@@ -1466,6 +1480,8 @@ metadata:
     component: crd
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
 spec:
   group: consul.hashicorp.com
   scope: Namespaced
@@ -1572,6 +1588,8 @@ metadata:
     component: crd
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
 spec:
   group: consul.hashicorp.com
   scope: Namespaced
@@ -1822,6 +1840,8 @@ metadata:
     component: crd
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
 spec:
   group: consul.hashicorp.com
   scope: Namespaced
@@ -1928,6 +1948,8 @@ metadata:
     component: crd
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
 spec:
   group: consul.hashicorp.com
   scope: Namespaced
@@ -2122,6 +2144,8 @@ metadata:
     component: crd
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
 spec:
   group: consul.hashicorp.com
   scope: Namespaced
@@ -2220,6 +2244,8 @@ metadata:
     component: crd
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
 spec:
   group: consul.hashicorp.com
   scope: Namespaced
@@ -2322,6 +2348,8 @@ metadata:
     component: crd
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
 spec:
   group: consul.hashicorp.com
   scope: Namespaced
@@ -2473,6 +2501,8 @@ metadata:
     component: crd
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
 spec:
   group: consul.hashicorp.com
   scope: Namespaced
@@ -2580,6 +2610,8 @@ metadata:
     component: crd
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
 spec:
   group: consul.hashicorp.com
   scope: Namespaced

@@ -259,9 +259,13 @@ function manifestOf(
     metadata: {
       name: `${plural}.${CONSUL_API_GROUP}`,
       labels: { component: 'crd' },
-      // Make Helm retain the CRD when the release is uninstalled, because deleting a CRD deletes all the users' custom
-      // resources of that kind.
-      annotations: { 'helm.sh/resource-policy': 'keep' },
+      // Deleting a CRD deletes all the users' custom resources of that kind. Argo CD honors Helm's annotation when it
+      // deletes an application, but not when it prunes. A retained CRD must not keep the application out of sync.
+      annotations: {
+        'helm.sh/resource-policy': 'keep',
+        'argocd.argoproj.io/sync-options': 'Prune=false',
+        'argocd.argoproj.io/compare-options': 'IgnoreExtraneous',
+      },
     },
     spec: {
       group: CONSUL_API_GROUP,

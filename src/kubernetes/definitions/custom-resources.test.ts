@@ -2,6 +2,7 @@
  * Tests converting custom resources to config entries, and their CRDs.
  */
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { admitCustomResource } from '../controller/admission/resource-review.ts'
 import { crdManifest, gatewayJwtManifests, portExceptionManifest, toCrdFieldName } from './crd-manifests.ts'
@@ -198,6 +199,17 @@ test('every CRD has the printer columns that the guide shows, and the names that
     ...['proxydefaults', 'meshes', 'servicedefaults', 'serviceresolvers', 'servicerouters', 'servicesplitters'],
     ...['serviceintentions', 'exportedservices', 'ingressgateways', 'terminatinggateways', 'jwtproviders'],
   ])
+})
+
+test("neither Helm nor Argo CD's pruning deletes one of the chart's CRDs", () => {
+  const template = readFileSync(
+    new URL('../../../charts/hanse/templates/custom-resources.yaml', import.meta.url),
+    'utf8',
+  )
+  const definitions = template.split('kind: CustomResourceDefinition').slice(1)
+  assert.ok(definitions.length > CUSTOM_RESOURCE_KINDS.length)
+  for (const text of definitions)
+    assert.match(text, /helm.sh\/resource-policy: keep\n +argocd.argoproj.io\/sync-options: Prune=false\n/)
 })
 
 test('the protocol of ProxyDefaults becomes config.protocol, unless that is set', () => {
