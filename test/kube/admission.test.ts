@@ -3,174 +3,31 @@
  * real webhook with the chart's configuration and permissions.
  */
 import assert from 'node:assert/strict'
-import { after, test } from 'node:test'
+import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { silentLogger, systemClock, systemRandom } from '#base'
-import { ClusterTools, listPodsWithoutSidecar } from '#k8s-commands'
+import { listPodsWithoutSidecar } from '#k8s-commands'
 import {
   checkAdmission,
   checkFailedCreates,
   checkUninjectedPods,
-  dryRunPod,
   type Finding,
   previewNamespace,
-  readReleaseSettings,
   renderChart,
-  withInjection,
 } from '../../src/k8s-commands/testing/commands-fixture.ts'
-import {
-  AdmissionWebhook,
-  CONNECT_INJECT_KEY,
-  type InjectablePod,
-  inject,
-  KubeApi,
-  NO_SERVERS,
-  PodAdmissionController,
-} from '../../src/kubernetes/testing/admission-fixture.ts'
-import { freePort } from '../e2e-agent/server-process.ts'
+import { CONNECT_INJECT_KEY } from '../../src/kubernetes/testing/admission-fixture.ts'
 import { eventually } from '../support/eventually.ts'
-import { BareApiServers } from './bare-api-servers.ts'
+import { APP, testInjectedResources } from './injected-resources.ts'
+import { create, createNamespace, LABELED, object, quota, range, startInjector, tools, toolsIn } from './injector.ts'
 import { CHART, render } from './rendering.ts'
 
 const BASELINE = { 'pod-security.kubernetes.io/enforce': 'baseline' }
-const LABELED = { [CONNECT_INJECT_KEY]: 'true' }
 const PATIENCE = { timeoutMs: 40_000, pollMs: 300 }
-const servers = new BareApiServers()
-after(() => servers.stop())
-const { server, caPem, certificate } = await servers.start('dc1', 'privileged', { createsPods: true })
-const toolsIn = (namespace: string, context = 'dc1') =>
-  new ClusterTools({ context, namespace, signal: new AbortController().signal })
-const tools = toolsIn('mesh')
-
-const create = (namespace: string, ...items: readonly object[]) =>
-  toolsIn(namespace).kubectl(['create', '--validate=false', '--filename=-'], {
-    input: JSON.stringify({ apiVersion: 'v1', kind: 'List', items }),
-  })
-const object = (kind: string, spec: object, name = 'team', apiVersion = 'v1') => ({
-  apiVersion,
-  kind,
-  metadata: { name },
-  spec,
-})
-const range = (limit: object, type = 'Container') => object('LimitRange', { limits: [{ type, ...limit }] })
-const quota = (fields = {}) =>
-  object('ResourceQuota', { hard: { 'limits.cpu': '100', 'limits.memory': '100Gi' }, ...fields })
 const lines = (findings: readonly Finding[]) =>
   findings.map(({ level, what, text, hint }) => `${level} ${what}: ${text} => ${hint}`).join('\n')
 
-async function createNamespace(name: string, labels = {}, ...policies: readonly { readonly kind: string }[]) {
-  await create(name, { apiVersion: 'v1', kind: 'Namespace', metadata: { name, labels } }, ...policies)
-  // The API server enforces a quota once the quota has a status.
-  if (policies.some(({ kind }) => kind === 'ResourceQuota'))
-    await toolsIn(name).kubectl(['wait', 'quota/team', '--for=jsonpath={.status.used}'])
-}
+const { settings } = await startInjector('1.34')
 
-/** Installs what the injector needs of the chart. */
-async function startInjector() {
-  const port = await freePort()
-  const objects = await render({ global: { name: 'consul', defaults: '0.6' } }, ['--kube-version=1.34'])
-  const needed = objects.filter(({ kind }) => /^(?:ConfigMap|ServiceAccount|ClusterRole|Mutating)/.test(kind))
-  const clientConfig = { url: `https://127.0.0.1:${port}/mutate`, caBundle: btoa(caPem) }
-  await createNamespace('mesh')
-  await create(
-    'mesh',
-    ...JSON.parse(JSON.stringify(needed), (key, value) => (key === 'clientConfig' ? clientConfig : value)),
-  )
-  const settings = await readReleaseSettings(undefined, tools)
-  const token = (await tools.kubectl(['create', 'token', 'consul-controller'])).trim()
-  const api = new KubeApi({ server, caPem, token: () => token })
-  const ending = new AbortController()
-  const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal: ending.signal }
-  const injector = new PodAdmissionController({ settings: settings.injection, servers: () => NO_SERVERS }, dependencies)
-  const webhook = new AdmissionWebhook({
-    port,
-    datacenter: 'dc1',
-    log: silentLogger,
-    probes: { isReady: () => true, stuck: () => [] },
-    admitPod: (pod, namespace) => injector.admit(pod, namespace),
-  })
-  await webhook.useCertificate(certificate)
-  after(() => {
-    ending.abort(new Error('the tests have ended'))
-    api.close()
-    return webhook.close()
-  })
-  return settings
-}
-const settings = await startInjector()
-
-const SIZE = { cpu: '200m', memory: '128Mi' }
-const APP = { name: 'db', image: 'db', resources: { requests: SIZE, limits: SIZE } }
-const sidecarOf = ({ spec }: InjectablePod) => {
-  const { requests, limits } = spec.initContainers?.[1]?.resources ?? {}
-  return `${requests?.cpu}/${limits?.cpu ?? '-'} ${requests?.memory}/${limits?.memory ?? '-'}`
-}
-const annotated = (name: string, value: string) => ({
-  annotations: { [`consul.hashicorp.com/sidecar-proxy-${name}`]: value },
-})
-const BURSTABLE = {
-  spec: { containers: [{ ...APP, resources: { requests: { ...SIZE, cpu: '100m' }, limits: SIZE } }] },
-}
-const UNCHANGED = '100m/- 32Mi/-'
-
-/** By namespace: its policies, the sidecar's requests and limits or the rejection, and the pod's fields. */
-const CASES: Record<
-  string,
-  [{ kind: string }[], string | RegExp, { annotations?: Record<string, string>; spec?: object }?]
-> = {
-  none: [[], UNCHANGED, BURSTABLE],
-  quota: [[quota()], '100m/200m 32Mi/128Mi', BURSTABLE],
-  'other-scope': [[quota({ scopes: ['Terminating'] })], UNCHANGED, BURSTABLE],
-  defaults: [[quota(), range({ default: { cpu: '300m', memory: '100Mi' } })], '100m/300m 32Mi/100Mi', BURSTABLE],
-  'low-default': [[range({ default: { cpu: '20m' } })], '100m/200m 32Mi/-', BURSTABLE],
-  min: [
-    [range({ min: { cpu: '150m', memory: '64Mi' } })],
-    '150m/- 64Mi/-',
-    { spec: { containers: [{ ...APP, resources: { requests: SIZE } }] } },
-  ],
-  max: [[range({ max: { memory: '128Mi' } })], '100m/- 32Mi/128Mi', BURSTABLE],
-  'too-low': [
-    [range({ max: { memory: '40Mi' } })],
-    /maximum memory usage/,
-    { spec: { containers: [{ name: 'db', image: 'db' }] } },
-  ],
-  ratio: [
-    [range({ max: { memory: '8Gi' }, maxLimitRequestRatio: { cpu: '3', memory: '2' } })],
-    '100m/200m 64Mi/128Mi',
-    BURSTABLE,
-  ],
-  'pod-max': [[quota(), range({ max: { cpu: '350m', memory: '220Mi' } }, 'Pod')], '100m/150m 32Mi/92Mi', BURSTABLE],
-  'pod-ratio': [
-    [quota(), range({ maxLimitRequestRatio: { memory: '1.28' } }, 'Pod')],
-    '100m/200m 100Mi/128Mi',
-    BURSTABLE,
-  ],
-  'memory-limit': [[quota()], '100m/200m 32Mi/1Gi', { ...BURSTABLE, ...annotated('memory-limit', '1Gi') }],
-  contradicted: [[range({ min: { memory: '64Mi' } })], /minimum memory usage/, annotated('memory-request', '40Mi')],
-  'pod-level': [[quota()], UNCHANGED, { spec: { resources: APP.resources } }],
-  'pod-limits': [[], UNCHANGED, { spec: { resources: { limits: { cpu: '1', memory: '170Mi' } } } }],
-  guaranteed: [[range({ max: { cpu: '8' } })], '200m/200m 128Mi/128Mi'],
-  annotated: [[], '10m/- 32Mi/-', annotated('cpu-request', '10m')],
-}
-
-for (const [namespace, [policies, expected, { annotations = {}, spec = {} } = {}]] of Object.entries(CASES)) {
-  test(`the injected containers' resources in the namespace "${namespace}"`, async () => {
-    await createNamespace(namespace, LABELED, ...policies)
-    const pod = { metadata: { name: 'db', namespace, annotations }, spec: { containers: [APP], ...spec } }
-    const result = await dryRunPod(pod, tools)
-    const outcome = result.is === 'admitted' ? sidecarOf(result.pod) : result.message
-    if (typeof expected !== 'string') return assert.match(outcome, expected)
-    assert.equal(outcome, expected)
-    assert.ok(result.is === 'admitted')
-    if (['guaranteed', 'pod-level'].includes(namespace))
-      return assert.match(JSON.stringify(result.pod.status), /Guaranteed/)
-    // A pod that is admitted without any fitting must not change.
-    const context = { settings: settings.injection, servers: () => NO_SERVERS, labelsOf: () => ({}) }
-    const unfitted = await dryRunPod(withInjection(inject(pod, context).injected, false), tools)
-    const resourcesOf = (each: InjectablePod) => each.spec.initContainers?.map(({ resources }) => resources)
-    if (unfitted.is === 'admitted') assert.deepEqual(resourcesOf(result.pod), resourcesOf(unfitted.pod))
-  })
-}
+testInjectedResources(settings)
 
 test('Windows pods are admitted without a sidecar, and are not reported as lacking one', async () => {
   await createNamespace('windows', LABELED)

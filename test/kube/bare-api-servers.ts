@@ -29,9 +29,10 @@ export class BareApiServers {
    *
    * @param enforce - the Pod Security level of all namespaces except kube-system
    * @param options.createsPods - also runs the workload controllers, calls webhooks and requires ServiceAccounts
+   * @param options.program - another kube-apiserver than the one in PATH, with any further flags
    * @returns the address, and a certificate that is valid for any server on 127.0.0.1
    */
-  async start(context: string, enforce: string, { createsPods = false } = {}) {
+  async start(context: string, enforce: string, { createsPods = false, program = 'kube-apiserver' } = {}) {
     process.env.KUBECONFIG = join(this.#folder, 'kubeconfig')
     process.env.KUBECACHEDIR = join(this.#folder, 'cache')
     const path = (name: string) => join(this.#folder, `${context}-${name}`)
@@ -60,7 +61,7 @@ export class BareApiServers {
     for (const command of [
       `etcd --data-dir=${path('data')} --listen-client-urls=${etcd} --advertise-client-urls=${etcd}
         --listen-peer-urls=http://127.0.0.1:0 --unsafe-no-fsync`,
-      `kube-apiserver --etcd-servers=${etcd} --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --secure-port=${port}
+      `${program} --etcd-servers=${etcd} --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --secure-port=${port}
         --endpoint-reconciler-type=none --token-auth-file=${path('tokens')}
         --tls-cert-file=${path('tls-cert')} --tls-private-key-file=${path('tls-key')}
         --authorization-mode=RBAC --allow-privileged --admission-control-config-file=${path('admission')}

@@ -54,10 +54,19 @@ const SMALL = { cpu: '200m', memory: '64Mi' }
 const GUARANTEED = { requests: SMALL, limits: SMALL }
 
 /** `cpu` has the request and the limit of the init container, and then of the sidecar. */
-function injectUnder(hard: Record<string, string>, resources: Resources, range = {}, annotations = {}) {
+function injectUnder(
+  hard: Record<string, string>,
+  resources: Resources,
+  range = {},
+  annotations = {},
+  own?: Resources,
+) {
   const initResources = { requests: { cpu: '50m', memory: '25Mi' }, limits: { memory: '200Mi' } }
   const { injected, warnings } = inject(
-    { metadata: { ...metadata, annotations }, spec: { containers: [{ name: 'db', resources }] } },
+    {
+      metadata: { ...metadata, annotations },
+      spec: { containers: [{ name: 'db', resources }], ...(own && { resources: own }) },
+    },
     {
       settings: InjectionSettings.of({
         nativeSidecars: true,
@@ -74,7 +83,7 @@ function injectUnder(hard: Record<string, string>, resources: Resources, range =
   )
   const all = injected.spec.initContainers?.map((container) => container.resources) ?? []
   const cpu = all.map((each) => `${each?.requests?.cpu}/${each?.limits?.cpu ?? '-'}`).join(' ')
-  return { cpu, init: all[0], sidecar: all[1], warnings: warnings.join() }
+  return { cpu, init: all[0], sidecar: all[1], own: injected.spec.resources, warnings: warnings.join() }
 }
 
 test("an added limit follows the application's and the quota, and the init container's follows their total", () => {
@@ -105,4 +114,30 @@ test("nothing is reserved for a pod or template that only a LimitRange's default
   assert.equal(injectUnder({}, {}, range).cpu, '50m/- 100m/-')
   assert.equal(injectUnder({}, GUARANTEED, range, set('cpu, memory')).cpu, '50m/- 100m/-')
   assert.equal(injectUnder({}, GUARANTEED, range, set('ephemeral-storage')).cpu, '400m/400m 200m/200m')
+})
+
+test("no injected limit exceeds the pod's, be it from the values, a LimitRange or an annotation", () => {
+  const own = { limits: { memory: '128Mi' } }
+  const { init, sidecar, warnings } = injectUnder({}, {}, {}, {}, own)
+  assert.deepEqual([init?.limits, sidecar?.limits, warnings], [own.limits, {}, ''])
+  const small = { requests: { memory: '8Mi' }, ...own }
+  assert.deepEqual(injectUnder({}, small, { default: { memory: '1Gi' } }, {}, own).sidecar, { requests, ...own })
+  const annotated = injectUnder({}, {}, {}, { 'consul.hashicorp.com/sidecar-proxy-memory-limit': '1Gi' }, own)
+  assert.deepEqual(annotated.sidecar?.limits, own.limits)
+  assert.match(annotated.warnings, /memory-limit exceeds .* gets 128Mi/)
+})
+
+test("a pod's omitted request still defaults to its limit, or to what its containers request", () => {
+  const limits = { memory: '128Mi' }
+  const ownFor = (resources: Resources) => injectUnder({}, resources, {}, {}, { limits }).own
+  assert.deepEqual(ownFor({}), { requests: limits, limits })
+  assert.deepEqual(ownFor({ requests: { memory: '64Mi' } }), { limits })
+  assert.deepEqual(ownFor({ limits }), { requests: { memory: '384Mi' }, limits: { memory: '384Mi' } })
+})
+
+test("a quota requires of the injected containers what the pod's spec.resources omit", () => {
+  const hard = { 'limits.cpu': '10', 'limits.memory': '10Gi' }
+  const cpu = { requests: { cpu: '100m' }, limits: { cpu: '500m' } }
+  const { sidecar } = injectUnder(hard, cpu, {}, {}, { limits: { memory: '512Mi' } })
+  assert.deepEqual(sidecar, { requests, limits: { cpu: '500m' } })
 })

@@ -1,19 +1,26 @@
 /**
  * Fits the requests and limits of the injected containers to the namespace's policies and to the pod. No I/O.
  *
- * Except to keep a pod Guaranteed, an amount changes only if the API server would otherwise reject the pod.
+ * Except to keep a pod Guaranteed, an amount changes only if a supported API server would otherwise reject the pod.
  */
 import { ENVOY_MEMORY_LIMIT_VARIABLE } from '#mesh'
 import { AnnotationReader } from './annotations.ts'
 import { type Container, INIT_CONTAINER_NAME, type InjectablePod, isNativeSidecar } from './pods.ts'
-import { amountOf, formatAmount, MIB, type Quantities, RESOURCE_NAMES, type ResourceName } from './quantities.ts'
+import {
+  amountOf,
+  formatAmount,
+  MIB,
+  type Quantities,
+  RESOURCE_NAMES,
+  type ResourceName,
+  type Resources,
+} from './quantities.ts'
 import {
   type Amounts,
   amountsOf,
   type Bounds,
   boundsOf,
   fitResources,
-  hasPodResources,
   isWithin,
   NO_RESOURCE_POLICIES,
   quotaSizeOf,
@@ -53,9 +60,11 @@ export const containersOf = ({ spec }: InjectablePod): readonly Container[] => [
 export function fitInjectedResources(injected: InjectablePod, fitting: Fitting) {
   const { written, policies } = fitting
   const fit = (isReserved: boolean) =>
-    RESOURCE_NAMES.reduce((pod, resource) => fitPod(pod, resource, fitting, isReserved), injected)
-  // A pod's own resources decide its class, whatever its containers have.
-  const wasGuaranteed = !hasPodResources(written) && isGuaranteed(written, policies)
+    RESOURCE_NAMES.reduce(
+      (pod, resource) => fitPod(pod, resource, fitting, isReserved && podLimitOf(pod, resource) === undefined),
+      injected,
+    )
+  const wasGuaranteed = isGuaranteed(written, policies)
   // An annotated request was not chosen to be a limit too.
   const mayReserve = RESOURCE_NAMES.map((resource) => annotatedAmounts(written, resource)).every(
     ({ request, limit }) => request === undefined || request === limit,
@@ -65,7 +74,7 @@ export function fitInjectedResources(injected: InjectablePod, fitting: Fitting) 
     !DEFAULTED_AMOUNT.test(written.metadata.annotations?.[LIMIT_RANGER_KEY] ?? '')
   const reserved = wasGuaranteed && isChosen && mayReserve ? fit(true) : undefined
   const pod = reserved && isGuaranteed(reserved, policies) && fitsNamespace(reserved, policies) ? reserved : fit(false)
-  const warnings = [...lowLimitWarnings(injected, pod)]
+  const warnings = [...lowLimitWarnings(injected, pod), ...podResourceWarnings(written, pod)]
   if (wasGuaranteed && !isGuaranteed(pod, policies)) {
     const remedy = reserved
       ? 'raise the ResourceQuota or widen the LimitRange'
@@ -74,8 +83,6 @@ export function fitInjectedResources(injected: InjectablePod, fitting: Fitting) 
         : "set the pod's requests and limits without a LimitRange's defaults"
     warnings.push(`${BURSTABLE_WARNING}: to keep it, ${remedy}`)
   }
-  if (pod.spec.resources !== injected.spec.resources)
-    warnings.push("the pod's spec.resources leave no room for the sidecar's requests, so injection raises them")
   return { pod, warnings }
 }
 
@@ -136,24 +143,27 @@ function fitToBounds(
     return fitContainers(withSidecars, [INIT_CONTAINER_NAME], upTo(max), sizesUpTo(usual, free))
   }
   const fitted = fitWithin(Number.POSITIVE_INFINITY, bounds.ratio)
-  if (amountsOf(pod.spec.resources, resource).request !== undefined) return withRoomForSidecars(fitted, bounds)
   const ofPod = boundsOf(pod, policies, resource, 'Pod')
-  return isTotalWithin(totalOf(fitted, bounds), ofPod)
-    ? fitted
-    : fitWithin(ofPod.max, Math.min(bounds.ratio, ofPod.ratio))
+  const isDone = podLimitOf(pod, resource) !== undefined || isTotalWithin(totalOf(fitted, bounds), ofPod)
+  const sized = isDone ? fitted : fitWithin(ofPod.max, Math.min(bounds.ratio, ofPod.ratio))
+  return withinPodLimit(withRoomForSidecars(sized, written, bounds), [INIT_CONTAINER_NAME, ...sidecars], bounds)
 }
 
-function fitContainers(
+const fitContainers = (
   pod: InjectablePod,
   names: readonly string[],
   bounds: Bounds,
   sizes: Sizes,
   fixed?: Amounts,
+): InjectablePod => withResources(pod, names, (resources) => fitResources(resources, bounds, sizes, fixed))
+
+function withResources(
+  pod: InjectablePod,
+  names: readonly string[],
+  change: (resources: Resources | undefined) => Resources | undefined,
 ): InjectablePod {
   const fit = (container: Container): Container =>
-    names.includes(container.name)
-      ? { ...container, resources: fitResources(container.resources, bounds, sizes, fixed) }
-      : container
+    names.includes(container.name) ? { ...container, resources: change(container.resources) } : container
   const { containers, initContainers = [] } = pod.spec
   return { ...pod, spec: { ...pod.spec, containers: containers.map(fit), initContainers: initContainers.map(fit) } }
 }
@@ -175,19 +185,43 @@ export function annotatedQuantities(annotations: AnnotationReader, kind: 'reques
   return { ...(cpu !== undefined && { cpu }), ...(memory !== undefined && { memory }) }
 }
 
+const podLimitOf = ({ spec }: InjectablePod, resource: ResourceName) => amountOf(spec.resources?.limits, resource)
+
+/**
+ * A pod's `spec.resources`, with the default request for its limit. The API server sets that default before it calls
+ * webhooks until Kubernetes 1.36, and afterwards since 1.37.
+ */
+function podAmountsOf(pod: InjectablePod, bounds: Bounds): Amounts {
+  const limit = podLimitOf(pod, bounds.resource)
+  const request = amountOf(pod.spec.resources?.requests, bounds.resource)
+  return { request: request ?? (limit && (totalOf(pod, bounds).request || limit)), limit }
+}
+
 /** Raises the pod's own resources. Dropping the sidecar's requests instead would let the application starve Envoy. */
-function withRoomForSidecars(pod: InjectablePod, bounds: Bounds): InjectablePod {
+function withRoomForSidecars(pod: InjectablePod, written: InjectablePod, bounds: Bounds): InjectablePod {
   const { resource } = bounds
-  const { request = 0, limit } = amountsOf(pod.spec.resources, resource)
+  const { request, limit } = podAmountsOf(written, bounds)
+  if (request === undefined) return pod
   const needed = totalOf(pod, bounds).request ?? 0
-  if (needed <= request) return pod
   const raised =
     limit !== undefined && limit < needed ? Math.max(needed, limit + CONTAINER_SIZES[resource].reservedLimit) : limit
+  const stated = amountOf(written.spec.resources?.requests, resource)
+  // An omitted request that defaults to the limit must be written, or it would default to the sidecar's request.
   const resources = withAmounts(pod.spec.resources, resource, {
-    request: request === limit ? raised : needed,
+    request: request === limit ? raised : stated === undefined ? undefined : Math.max(stated, needed),
     limit: raised,
   })
   return { ...pod, spec: { ...pod.spec, resources } }
+}
+
+/** The API server rejects a container's limit above the pod's, which the container could not reach anyway. */
+function withinPodLimit(pod: InjectablePod, names: readonly string[], { resource, defaults }: Bounds): InjectablePod {
+  const most = podLimitOf(pod, resource)
+  if (most === undefined) return pod
+  return withResources(pod, names, (resources) => {
+    const { request, limit = 0 } = amountsOf(resources, resource, defaults)
+    return limit > most ? withAmounts(resources, resource, { request, limit: most }) : resources
+  })
 }
 
 /** The most that a pod's containers have at one time. As in Kubernetes, a missing limit counts as 0. */
@@ -214,13 +248,15 @@ function runningLimitOf(pod: InjectablePod, bounds: Bounds): number | undefined 
 }
 
 /** What a quota charges for a pod, apart from the overhead of its RuntimeClass. */
-export const chargeOf = (
+export function chargeOf(
   pod: InjectablePod,
   policies: ResourcePolicies,
   resource: ResourceName,
   field: keyof Amounts,
-): number =>
-  amountsOf(pod.spec.resources, resource)[field] ?? totalOf(pod, boundsOf(pod, policies, resource))[field] ?? 0
+): number {
+  const bounds = boundsOf(pod, policies, resource)
+  return podAmountsOf(pod, bounds)[field] ?? totalOf(pod, bounds)[field] ?? 0
+}
 
 const fitsQuotas = (
   pod: InjectablePod,
@@ -236,18 +272,43 @@ const isTotalWithin = ({ request = 0, limit }: Amounts, bounds: Bounds): boolean
 const fitsNamespace = (pod: InjectablePod, policies: ResourcePolicies): boolean =>
   RESOURCE_NAMES.every(
     (resource) =>
-      isTotalWithin(totalOf(pod, boundsOf(pod, policies, resource)), boundsOf(pod, policies, resource, 'Pod')) &&
+      isTotalWithin(
+        {
+          request: chargeOf(pod, policies, resource, 'request'),
+          limit: chargeOf(pod, policies, resource, 'limit') || undefined,
+        },
+        boundsOf(pod, policies, resource, 'Pod'),
+      ) &&
       fitsQuotas(pod, policies, resource, 'request') &&
       fitsQuotas(pod, policies, resource, 'limit'),
   )
 
+/** The pod's own limit of a resource decides. Without one, Kubernetes derives it from the containers'. */
 const isGuaranteed = (pod: InjectablePod, policies: ResourcePolicies): boolean =>
   pod.spec.containers.length > 0 &&
   RESOURCE_NAMES.every((resource) => {
-    const { defaults } = boundsOf(pod, policies, resource)
-    const amounts = containersOf(pod).map(({ resources }) => amountsOf(resources, resource, defaults))
+    const bounds = boundsOf(pod, policies, resource)
+    const amounts =
+      podLimitOf(pod, resource) === undefined
+        ? containersOf(pod).map(({ resources }) => amountsOf(resources, resource, bounds.defaults))
+        : [podAmountsOf(pod, bounds)]
     return amounts.every(({ request, limit }) => limit && request === limit)
   })
+
+function* podResourceWarnings(written: InjectablePod, pod: InjectablePod) {
+  const isRaised = (resource: ResourceName) =>
+    (['requests', 'limits'] as const).some((field) => {
+      const [before, after] = [written, pod].map(({ spec }) => amountOf(spec.resources?.[field], resource))
+      return before !== undefined && before !== after
+    })
+  if (RESOURCE_NAMES.some(isRaised))
+    yield "the pod's spec.resources leave no room for the sidecar's requests, so injection raises them"
+  for (const resource of RESOURCE_NAMES) {
+    const most = podLimitOf(pod, resource)
+    if (most !== undefined && (annotatedAmounts(written, resource).limit ?? 0) > most)
+      yield `sidecar-proxy-${resource}-limit exceeds the limit in the pod's spec.resources, so the sidecar gets ${formatAmount(most, resource)}`
+  }
+}
 
 function* lowLimitWarnings(before: InjectablePod, after: InjectablePod) {
   const earlier = containersOf(before)

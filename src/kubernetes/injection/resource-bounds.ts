@@ -8,7 +8,6 @@ import {
   formatAmount,
   parseQuantity,
   type Quantities,
-  RESOURCE_NAMES,
   type ResourceName,
   type Resources,
 } from './quantities.ts'
@@ -74,22 +73,21 @@ export function boundsOf(
   const all = (field: LimitField) => items.flatMap((item) => amountOf(item[field], resource) ?? [])
   const max = Math.min(...all('max'))
   const ratio = Math.min(...items.flatMap((item) => parseQuantity(item.maxLimitRequestRatio?.[resource]) ?? []))
-  // Quotas require nothing of the containers of a pod that has its own resources.
-  const applying = type === 'Pod' || hasPodResources(pod) ? [] : quotas.filter((quota) => appliesTo(pod, quota))
+  const applying = type === 'Pod' ? [] : quotas.filter((quota) => appliesTo(pod, quota))
   const counted = new Set(applying.flatMap(({ spec }) => Object.keys(spec?.hard ?? {})))
+  // A quota requires of each container only the amounts that the pod does not set for itself.
+  const own = amountsOf(pod.spec.resources, resource)
   return {
     resource,
     min: Math.max(0, ...all('min')),
     max,
     ratio,
     defaults: { request: all('defaultRequest')[0], limit: all('default')[0] },
-    needsRequest: counted.has(resource) || counted.has(`requests.${resource}`),
-    needsLimit: counted.has(`limits.${resource}`) || Number.isFinite(max) || Number.isFinite(ratio),
+    needsRequest: own.request === undefined && (counted.has(resource) || counted.has(`requests.${resource}`)),
+    needsLimit:
+      (own.limit === undefined && counted.has(`limits.${resource}`)) || Number.isFinite(max) || Number.isFinite(ratio),
   }
 }
-
-export const hasPodResources = ({ spec: { resources } }: InjectablePod): boolean =>
-  RESOURCE_NAMES.some((resource) => amountsOf(resources, resource).request !== undefined)
 
 /** What a quota allows of the requests or the limits of one resource, and how much of that is taken. */
 export function allowancesOf({ spec, status }: ResourceQuota, resource: ResourceName) {
