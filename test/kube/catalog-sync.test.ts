@@ -72,23 +72,32 @@ test("the guide's values sync both ways, and the ExternalName Services go with t
     { apiVersion: 'discovery.k8s.io/v1', kind: 'EndpointSlice', ...syncedSlice('shop', 'web', { '10.1.0.1': true }) },
   )
   const { agent, client } = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
-  for (const Service of ['db', 'old'])
+  // This API server is too old for a name that begins with a digit.
+  for (const Service of ['3scale', 'db', 'old'])
     await client.expect('PUT', '/v1/catalog/register', {
       body: { Node: 'vm', Address: '10.9.0.1', Service: { Service } },
     })
   const kube = { server, caPem, token: kubectl('create token consul-controller --namespace=mesh') }
   const { catalogSync } = settingsOf(objects)
-  startCatalogSync({ kube, servers: { address: agent.ports.http[0] ?? '' }, settings: { catalogSync } }, context.signal)
+  const { errors } = startCatalogSync(
+    { kube, servers: { address: agent.ports.http[0] ?? '' }, settings: { catalogSync } },
+    context.signal,
+  )
 
   const shows = (words: string, text: string) => eventually(words, () => assert.equal(kubectl(words), text), PATIENCE)
   const services = 'get services --namespace=mesh --output=jsonpath='
   await shows(`${services}{..ownerReferences[*].kind}`, 'Role Role Role')
-  await shows('get events --namespace=shop --output=jsonpath={..reason}', 'AnnotationInvalid')
+  // The API server's repair loop may report a Service that is being created.
+  await shows(
+    'get events --namespace=shop --field-selector=reason!=ClusterIPNotAllocated --output=jsonpath={..reason}',
+    'AnnotationInvalid',
+  )
   const isRegistered = async () =>
     assert.match(String((await client.expect('GET', '/v1/health/service/web-shop?passing')).body), /10\.1\.0\.1/)
   await eventually('web-shop is registered', isRegistered, PATIENCE)
   await client.expect('PUT', '/v1/catalog/deregister', { body: { Node: 'vm', ServiceID: 'old' } })
   await shows(`${services}{..externalName}`, 'consul.service.consul db.service.consul')
+  assert.doesNotMatch(String([...errors.values()]), /3scale/)
   kubectl('delete role consul-catalog-sync --namespace=mesh')
   await shows(`${services}{.items}`, '[]')
 })

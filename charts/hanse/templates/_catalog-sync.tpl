@@ -25,7 +25,8 @@ Catalog sync, a task of the controller. The section's values are checked only if
 {{- if and .Values.global.enableConsulNamespaces .Values.syncCatalog.consulNamespaces -}}
 {{- $ignored = append $ignored "syncCatalog.consulNamespaces: synced services are in the namespace \"default\"" -}}
 {{- end -}}
-{{- range $key, $form := dict "k8sPrefix" "^[a-z][a-z0-9-]{0,61}$" "consulPrefix" "^[A-Za-z0-9][\\w.-]{0,63}$" "consulNodeName" "^[A-Za-z0-9][\\w.-]{0,127}$" "k8sTag" "^.{1,255}$" -}}
+{{- $prefixForm := ternary "^[a-z0-9][a-z0-9-]{0,61}$" "^[a-z][a-z0-9-]{0,61}$" (semverCompare ">=1.36-0" $.Capabilities.KubeVersion.Version) -}}
+{{- range $key, $form := dict "k8sPrefix" $prefixForm "consulPrefix" "^[A-Za-z0-9][\\w.-]{0,63}$" "consulNodeName" "^[A-Za-z0-9][\\w.-]{0,127}$" "k8sTag" "^.{1,255}$" -}}
 {{- with get $sync $key -}}
 {{- if not (regexMatch $form (toString .)) -}}{{- $errors = append $errors (printf "syncCatalog.%s must match %s" $key $form) -}}{{- end -}}
 {{- end -}}

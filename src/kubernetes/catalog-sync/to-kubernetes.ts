@@ -16,7 +16,8 @@ import type { ServiceNameCache } from './service-names.ts'
 /** Kubernetes is tested with 5,000 Services in a namespace, and the chart and Gateways need some. */
 const MAX_SERVICES = 4_000
 const MAX_LOGGED_NAMES = 20
-const SERVICE_NAME = /^[a-z](?:[a-z0-9-]{0,61}[a-z0-9])?$/
+/** Only Kubernetes 1.36 and newer accept a leading digit, which the API server is left to decide. */
+const SERVICE_NAME = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/
 /** The Services that the chart can render, now or after a change of values, without the release's prefix. */
 const CHART_SERVICES = `server ui dns expose-servers controller-webhook
   mesh-gateway ingress-gateway terminating-gateway`.split(/\s+/)
@@ -40,6 +41,9 @@ function isReserved(name: string, { name: prefix, catalogSync, gateways }: Contr
   if (!catalogSync.k8sPrefix.startsWith(`${prefix}-`)) return true
   return [...CHART_SERVICES, ...gateways.map((each) => each.name)].includes(name.slice(prefix.length + 1))
 }
+
+const isInvalidName = (error: unknown): boolean =>
+  kubernetesError.is(error, 'KUBE_STATUS') && errorMessageOf(error).includes('metadata.name: Invalid value')
 
 /** Syncs from the catalog to Kubernetes. */
 export class ToKubernetesReconciler {
@@ -73,7 +77,8 @@ export class ToKubernetesReconciler {
     if (!this.#names.isCurrent) return
     for (const [name, { atMs }] of this.#rejected)
       if (clock.nowMs() - atMs >= CATALOG_RESYNC_MS) this.#rejected.delete(name)
-    const changes = this.#plan().filter(({ name }) => !this.#rejected.has(name))
+    const { planned, skipped } = this.#plan()
+    const changes = planned.filter(({ name }) => !this.#rejected.has(name))
     if (changes.length > 0) {
       const uid = (await api.get(ROLES, this.#role, this.#settings.namespace))?.metadata.uid
       // Sync is being turned off.
@@ -86,15 +91,16 @@ export class ToKubernetesReconciler {
         }),
       )
     }
+    this.#logSkipped(new Set([...skipped, ...this.#invalidNames()]))
     for (const [name, { error }] of this.#rejected)
-      throw kubernetesError('SYNC_SERVICE_REJECTED', { name, reason: errorMessageOf(error) })
+      if (!isInvalidName(error)) throw kubernetesError('SYNC_SERVICE_REJECTED', { name, reason: errorMessageOf(error) })
   }
 
   readonly #isOwn = ({ metadata, spec }: ExternalNameService): boolean =>
     spec.type === 'ExternalName' &&
     metadata.ownerReferences?.some(({ kind, name }) => kind === ROLES.kind && name === this.#role) === true
 
-  /** @returns the Services to write, and without a target those to delete */
+  /** @returns the Services to write, and without a target those to delete; the skipped names, with their reasons */
   #plan() {
     const { catalogSync, domain } = this.#settings
     const own = this.#services.all.filter(this.#isOwn)
@@ -116,8 +122,11 @@ export class ToKubernetesReconciler {
       else skipped.add(`${name} (limit of ${MAX_SERVICES} Services)`)
     }
     for (const [name, existing] of unwanted) changes.push({ name, existing })
-    this.#logSkipped(skipped)
-    return changes
+    return { planned: changes, skipped }
+  }
+
+  #invalidNames(): string[] {
+    return [...this.#rejected].filter(([, { error }]) => isInvalidName(error)).map(([name]) => `${name} (invalid name)`)
   }
 
   #logSkipped(skipped: ReadonlySet<string>): void {
