@@ -204,6 +204,7 @@ export {
   type Container,
   INIT_CONTAINER_NAME,
   type InjectablePod,
+  isIsolatedPod,
   PROBE_KINDS,
   resolveContainerPort,
 } from './injection/pods.ts'

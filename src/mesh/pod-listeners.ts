@@ -14,15 +14,15 @@ export const POD_LISTENERS_CONFIG_KEY = 'pod_listeners'
  */
 export const POD_HOOK_KEY = { header: 'x-hanse-hook-key', variable: 'HANSE_HOOK_KEY' } as const
 
-const KINDS: readonly string[] = ['request', 'connect', 'scrape']
+const KINDS: readonly string[] = ['request', 'connect', 'grpc', 'scrape']
 const MAX_LISTENERS = 256
 const MAX_PORT = 65_535
 
 /** A plaintext sidecar listener for one probe, lifecycle hook or metrics endpoint of a pod. */
 export const PodListener = struct('PodListener', {
   /**
-   * `request`: an `httpGet` probe or hook. `connect`: a `tcpSocket` probe, which Envoy answers itself. `scrape`: the
-   * application's metrics.
+   * `request`: an `httpGet` probe or hook. `connect`: a `tcpSocket` probe, which Envoy answers itself. `grpc`: a gRPC
+   * probe with TLS. `scrape`: the application's metrics.
    */
   kind: string,
   listenerPort: int,
@@ -30,7 +30,7 @@ export const PodListener = struct('PodListener', {
   port: int,
   /** The path and query that the listener serves. No other request is served. */
   target: string,
-  /** `https` if the application expects TLS; otherwise empty. */
+  /** `https` if the application expects TLS, `http2` if it expects cleartext HTTP/2; otherwise empty. */
   protocol: string,
   /** Lowercase names of additional request headers to forward to the application. */
   headers: list(string),

@@ -8,6 +8,7 @@ import { createServer, type IncomingMessage, request, type ServerResponse } from
 import {
   connect,
   createServer as createHttp2Server,
+  createSecureServer,
   type Http2ServerRequest,
   type Http2ServerResponse,
 } from 'node:http2'
@@ -102,13 +103,14 @@ for (const [Name, binary] of Object.entries({ old: OLDEST_STARTED_ENVOY, new: EN
     const at = (target: string) => ports.get(target) ?? 0
 
     before(async () => {
-      const free = [...(await findFreePorts(26))]
-      const grpc = free.pop() ?? 0
+      const free = [...(await findFreePorts(30))]
+      const [grpc = 0, secureGrpc = 0] = free.splice(0, 2)
       await listening(createHttp2Server(grpcApplication), grpc)
       ;[app = 0, tls = 0, tcp = 0, admin = 0, inbound = 0, upstream = 0] = free.splice(0, 6)
       const ca = createCertificateAuthority({ days: 1 }, { clock: systemClock, random: systemRandom })
       await listening(createServer(application), app)
       await listening(createHttpsServer({ cert: ca.certPem, key: ca.keyPem }, application), tls)
+      await listening(createSecureServer({ cert: ca.certPem, key: ca.keyPem }, grpcApplication), secureGrpc)
       const httpHeaders = [{ name: 'X-Token', value: 'probe' }]
       const containers = [
         {
@@ -118,7 +120,12 @@ for (const [Name, binary] of Object.entries({ old: OLDEST_STARTED_ENVOY, new: EN
           readinessProbe: { tcpSocket: { port: tcp }, periodSeconds: 1 },
           lifecycle: { preStop: { httpGet: { path: '/drain', port: app } } },
         },
-        { name: 'grpc', livenessProbe: { grpc: { port: grpc } } },
+        {
+          name: 'grpc',
+          livenessProbe: { grpc: { port: grpc } },
+          readinessProbe: { grpc: { port: secureGrpc, mode: 'TLS' } },
+          startupProbe: { httpGet: { path: '/h2c', port: grpc, protocol: 'HTTP2' } },
+        },
         ...[...REDIRECTS, '/large', '/chunks'].map((path, index) => ({
           name: `c${index}`,
           livenessProbe: { httpGet: { path, port: app } },
@@ -209,20 +216,27 @@ for (const [Name, binary] of Object.entries({ old: OLDEST_STARTED_ENVOY, new: EN
       }
     })
 
-    test("a gRPC probe's port returns the health status, and no metadata or page", async (context) => {
-      const session = connect(`http://${LOOPBACK}:${grpcProbe}`)
-      context.after(() => session.destroy())
-      for (const [method, expected] of Object.entries({ POST: SERVING, GET: '' })) {
-        const stream = session.request({ ':method': method, ':path': GRPC_HEALTH_CHECK_PATH }).end()
-        const [[headers], [trailers], body] = await Promise.all([
-          once(stream, 'response'),
-          once(stream, 'trailers'),
-          text(stream),
-        ])
-        assert.deepEqual([headers[':status'], body, trailers['grpc-status']], [200, expected, '0'], method)
-        assert.doesNotMatch(JSON.stringify([headers, trailers]), /secret/, method)
-      }
+    test('an HTTP/2 probe reaches an application that speaks nothing else', async () => {
+      assert.equal(await ask(at('/h2c'), '/h2c'), '200')
     })
+
+    for (const mode of ['Plaintext', 'TLS'])
+      test(`the port of a gRPC probe in mode ${mode} returns the health status, and no metadata or page`, async (context) => {
+        const session = connect(`http://${LOOPBACK}:${mode === 'TLS' ? at(GRPC_HEALTH_CHECK_PATH) : grpcProbe}`)
+        context.after(() => session.destroy())
+        const [other] = await once(session.request({ ':path': '/admin' }).end().resume(), 'response')
+        assert.equal(other[':status'], 404)
+        for (const [method, expected] of Object.entries({ POST: SERVING, GET: '' })) {
+          const stream = session.request({ ':method': method, ':path': GRPC_HEALTH_CHECK_PATH }).end()
+          const [[headers], [trailers], body] = await Promise.all([
+            once(stream, 'response'),
+            once(stream, 'trailers'),
+            text(stream),
+          ])
+          assert.deepEqual([headers[':status'], body, trailers['grpc-status']], [200, expected, '0'], method)
+          assert.doesNotMatch(JSON.stringify([headers, trailers]), /secret/, method)
+        }
+      })
 
     test("a TCP probe follows the application's port, which receives no bytes", async () => {
       const statusIs = (status: RegExp) =>

@@ -98,7 +98,7 @@ metadata:
   {{- include "hanse.webhookAnnotations" . | nindent 2 }}
 webhooks:
   {{- /*
-  There are three webhooks: for new pods in other namespaces, for new pods in the release namespace, and for ephemeral containers of
+  There are three webhooks: for new pods in other namespaces, for new pods in the release namespace, and for containers added to
 injected pods. A matchCondition cannot read namespace labels, so each of the first two has a variant for namespaces labeled for injection.
   */}}
   {{- $aks := include "hanse.aksTerms" (list "MutatingWebhookConfiguration" (print $name "-connect-injector") $limits) | fromJsonArray }}
@@ -124,7 +124,7 @@ injected pods. A matchCondition cannot read namespace labels, so each of the fir
       - apiGroups: [""]
         apiVersions: [v1]
         operations: [{{ ternary "UPDATE" "CREATE" $isEphemeral }}]
-        resources: [{{ ternary "pods/ephemeralcontainers" "pods" $isEphemeral }}]
+        resources: [{{ ternary "pods/ephemeralcontainers, pods/dynamic" "pods" $isEphemeral }}]
     {{- $expressions := $limits }}
     {{- if not $isEphemeral }}
     {{- $expressions = append $limits (dict "key" $byName "operator" (ternary "In" "NotIn" $isOwn) "values" (list $own)) }}

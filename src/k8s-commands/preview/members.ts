@@ -120,7 +120,7 @@ export function probedPorts({ spec }: MeshPod): readonly { readonly port: number
       if (action === undefined || ('host' in action && action.host)) return []
       return {
         port: resolveContainerPort([container, ...containers], action.port),
-        isHttps: httpGet?.scheme === 'HTTPS',
+        isHttps: httpGet?.scheme === 'HTTPS' || grpc?.mode === 'TLS',
       }
     }),
   )

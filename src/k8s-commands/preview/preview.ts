@@ -12,6 +12,7 @@ import {
   type InjectionContext,
   indexJobs,
   inject,
+  isIsolatedPod,
   isSelectedForInjection,
   isServiceIgnored,
   isWindowsPod,
@@ -152,6 +153,7 @@ function dryRun(
 ): { readonly pod?: MeshPod; readonly findings: readonly Finding[] } {
   const { namespace = '' } = pod.metadata
   if (hasSidecar(pod)) return { pod, findings: [] }
+  if (isIsolatedPod(pod)) return { findings: [] }
   const what = describeWorkload(pod)
   const warning = (text: string): Finding => ({ level: 'warning', what, text })
   try {

@@ -44,12 +44,16 @@ export function listUninjectedPods(tools: ClusterTools, onlyNamespace?: string):
   const selectors = ['--selector', `!${INJECTED_METADATA_KEYS.status}`, '--field-selector', UNFINISHED_PODS_SELECTOR]
   return tools.listTrimmed<InjectablePod>(
     ['pods', ...scope, ...selectors],
-    ({ metadata, spec: { hostNetwork = false, os = {}, nodeSelector = {}, affinity, serviceAccountName = '' } }) => ({
+    ({
+      metadata,
+      spec: { hostNetwork = false, podNetwork = '', os = {}, nodeSelector = {}, affinity, serviceAccountName = '' },
+    }) => ({
       metadata,
       spec: {
         containers: [],
         serviceAccountName,
         hostNetwork,
+        podNetwork,
         os,
         nodeSelector,
         affinity: { nodeAffinity: affinity?.nodeAffinity ?? {} },

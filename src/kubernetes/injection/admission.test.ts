@@ -59,6 +59,8 @@ test('containers that are added after injection are checked too', () => {
   const debugged = changed({ ephemeralContainers: [first] })
   assert.match(admitEphemeralContainers(debugged, pod).status?.message ?? '', /"debug" runs as/)
   assert.ok(admitEphemeralContainers(changed({ ephemeralContainers: [first, { name: 'next' }] }), debugged).allowed)
+  const grown = changed({ containers: [...pod.spec.containers, first] })
+  assert.match(admitEphemeralContainers(grown, pod).status?.message ?? '', /"debug" runs as/)
 })
 
 function isSelected(pod: Partial<InjectablePod['metadata']>, label: string, settings = {}, namespace = 'shop') {

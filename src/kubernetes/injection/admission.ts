@@ -13,6 +13,7 @@ import { type InjectionWarningContext, injectedPodWarnings, uninjectedPodWarning
 import type { InjectablePod } from './pods.ts'
 import { assertNoContainerUsesProxyUid, DEFAULT_SIDECAR_UIDS, pickOpenShiftSidecarUids } from './proxy-user.ts'
 import { NO_RESOURCE_POLICIES, type ResourcePolicies } from './resource-bounds.ts'
+import { unknownFieldWarnings } from './unknown-fields.ts'
 import { isWindowsPod } from './windows-pods.ts'
 
 /** The inputs of pod admission other than the pod. */
@@ -53,7 +54,11 @@ export function admitPod(written: InjectablePod, namespace: string, context: Inj
       // The API server reinvokes the webhook for an injected pod if a later webhook has changed it.
       assertNoContainerUsesProxyUid(pod)
       const isInjected = pod.metadata.annotations?.[INJECTED_METADATA_KEYS.status] !== undefined
-      if (isInjected) return patched(pod, adaptAddedContainers(pod, context.settings))
+      if (isInjected) {
+        const adapted = adaptAddedContainers(pod, context.settings)
+        const warnings = unknownFieldWarnings(pod, adapted)
+        return { ...patched(pod, adapted), ...(warnings.length > 0 ? { warnings } : {}) }
+      }
       const warnings = isWindowsPod(pod) ? uninjectedPodWarnings(pod, context.labelsOf(namespace), context) : []
       return { allowed: true, ...(warnings.length > 0 ? { warnings } : {}) }
     }
@@ -80,7 +85,11 @@ export function inject(written: InjectablePod, context: InjectionContext) {
   assertNoContainerUsesProxyUid(injected)
   const fitting = { written: pod, policies }
   const fitted = fitInjectedResources(injected, fitting)
-  const warnings = [...injectedPodWarnings(withoutJobOwner(pod), options, context), ...fitted.warnings]
+  const warnings = [
+    ...injectedPodWarnings(withoutJobOwner(pod), options, context),
+    ...unknownFieldWarnings(pod, injected),
+    ...fitted.warnings,
+  ]
   return { injected: withMemoryLimitVariable(fitted.pod, fitting), warnings }
 }
 
@@ -131,16 +140,20 @@ export function podTemplateWarnings(
 }
 
 /**
- * Validates the ephemeral containers being added to a pod. The pod's existing ephemeral containers cannot be removed,
- * so they are not checked.
+ * Validates the containers being added to a running pod: ephemeral ones, or regular ones through `pods/dynamic`. The
+ * pod's existing containers are not checked, because ephemeral ones cannot be removed.
  */
 export function admitEphemeralContainers(
   pod: InjectablePod,
   before: InjectablePod | null | undefined,
 ): AdmissionResponse {
-  const known = new Set(before?.spec.ephemeralContainers?.map(({ name }) => name))
+  const addable = ({ spec }: InjectablePod) => [...spec.containers, ...(spec.ephemeralContainers ?? [])]
+  const known = new Set(before ? addable(before).map(({ name }) => name) : [])
   try {
-    assertNoContainerUsesProxyUid(pod, pod.spec.ephemeralContainers?.filter(({ name }) => !known.has(name)) ?? [])
+    assertNoContainerUsesProxyUid(
+      pod,
+      addable(pod).filter(({ name }) => !known.has(name)),
+    )
     return { allowed: true }
   } catch (error) {
     return rejection(error)

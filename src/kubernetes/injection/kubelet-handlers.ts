@@ -7,6 +7,7 @@ import { GRPC_HEALTH_CHECK_PATH } from '#codec'
 import { POD_HOOK_KEY, PodListener } from '#mesh'
 import {
   type Container,
+  HOOK_KINDS,
   type InjectablePod,
   isNativeSidecar,
   PROBE_KINDS,
@@ -14,7 +15,6 @@ import {
   resolveContainerPort,
 } from './pods.ts'
 
-const HOOKS = ['postStart', 'preStop'] as const
 const DEFAULT_PERIOD_SECONDS = 10
 
 /** A probe or hook that is rewritten to use a port of the sidecar. */
@@ -23,7 +23,7 @@ export interface RewrittenProbeOrHook {
   readonly field: keyof typeof PROBE_AND_HOOK_BASE_PORTS
   /** The whole probe or hook after the rewrite. */
   readonly handler: ProbeOrHookHandler
-  /** The sidecar's plaintext listener for this probe or hook. Unset for a gRPC probe, which uses only `exposedPath`. */
+  /** The sidecar's plaintext listener for this probe or hook. Unset for a plaintext gRPC probe, which uses only `exposedPath`. */
   readonly listener?: PodListener
   /** The probe's `Expose.Paths` entry, as Consul registers it; unset for hooks. `listener` overrides it. */
   readonly exposedPath?: { path: string; port: number; listenerPort: number; protocol: string }
@@ -59,7 +59,7 @@ export function findProbesAndHooksToRewrite(
     used.add(port)
     return port
   }
-  return [...PROBE_KINDS, ...HOOKS].flatMap((field) =>
+  return [...PROBE_KINDS, ...HOOK_KINDS].flatMap((field) =>
     containers.flatMap((container, index): RewrittenProbeOrHook[] => {
       const isHook = field === 'postStart' || field === 'preStop'
       const written = isHook ? container.lifecycle?.[field] : container[field]
@@ -71,7 +71,12 @@ export function findProbesAndHooksToRewrite(
       if (port === 0 || isDirect || (field === 'preStop' && !options.exposesPreStop)) return []
       const ports = { port, listenerPort: allocate(PROBE_AND_HOOK_BASE_PORTS[field] + index) }
       const delayMs = field === 'preStop' && index < spec.containers.length ? options.drainSeconds * 1_000 : 0
-      const { exposedPath, ...change } = rewrite(isHook ? withKey(written, options.hookKey) : written, ports, delayMs)
+      const { exposedPath, ...change } = rewrite(
+        isHook ? withKey(written, options.hookKey) : written,
+        ports,
+        delayMs,
+        isHook,
+      )
       return [{ container: container.name, field, ...change, ...(isHook ? {} : { exposedPath }) }]
     }),
   )
@@ -83,13 +88,23 @@ function withKey(hook: ProbeOrHookHandler, value: string | undefined): ProbeOrHo
   return { ...hook, httpGet: { ...hook.httpGet, httpHeaders: [...own, { name: POD_HOOK_KEY.header, value }] } }
 }
 
-function rewrite(written: ProbeOrHookHandler, ports: { port: number; listenerPort: number }, delayMs: number) {
+function rewrite(
+  written: ProbeOrHookHandler,
+  ports: { port: number; listenerPort: number },
+  delayMs: number,
+  isHook: boolean,
+) {
   const { tcpSocket: _, ...rest } = written
   const { httpGet, grpc, periodSeconds = DEFAULT_PERIOD_SECONDS } = written
   const { listenerPort } = ports
   if (grpc) {
     const exposedPath = { path: GRPC_HEALTH_CHECK_PATH, ...ports, protocol: 'http2' }
-    return { handler: { ...rest, grpc: { ...grpc, port: listenerPort } }, exposedPath }
+    if (grpc.mode !== 'TLS') return { handler: { ...rest, grpc: { ...grpc, port: listenerPort } }, exposedPath }
+    return {
+      handler: { ...rest, grpc: { ...grpc, port: listenerPort, mode: 'Plaintext' } },
+      listener: PodListener.of({ kind: 'grpc', ...ports, target: GRPC_HEALTH_CHECK_PATH, protocol: 'https' }),
+      exposedPath,
+    }
   }
   if (!httpGet) {
     // Convert a TCP probe to an HTTP probe. Envoy accepts connections itself, so a TCP probe would pass even while the
@@ -100,11 +115,14 @@ function rewrite(written: ProbeOrHookHandler, ports: { port: number; listenerPor
       exposedPath: { path: '/ready', port: SIDECAR_PORTS.ready, listenerPort, protocol: '' },
     }
   }
-  const protocol = httpGet.scheme === 'HTTPS' ? 'https' : ''
+  // The kubelet ignores the `protocol` of a hook.
+  const isHttp2 = httpGet.protocol === 'HTTP2' && !isHook
+  const protocol = httpGet.scheme === 'HTTPS' ? 'https' : isHttp2 ? 'http2' : ''
+  const toEnvoy = { ...(protocol && { scheme: 'HTTP' }), ...(protocol === 'http2' && { protocol: 'HTTP1' }) }
   const target = kubeletRequestTarget(httpGet.path ?? '')
   const headers = httpGet.httpHeaders?.map(({ name }) => name.toLowerCase()) ?? null
   return {
-    handler: { ...rest, httpGet: { ...httpGet, ...(protocol ? { scheme: 'HTTP' } : {}), port: listenerPort } },
+    handler: { ...rest, httpGet: { ...httpGet, ...toEnvoy, port: listenerPort } },
     listener: PodListener.of({ kind: 'request', ...ports, target, protocol, headers, delayMs }),
     exposedPath: { path: target.split('?')[0] ?? '/', ...ports, protocol },
   }

@@ -16,7 +16,7 @@ import {
   type MetricsEndpoint,
   servesMetricsByDefault,
 } from './pod-metrics.ts'
-import { type InjectablePod, resolveContainerPort } from './pods.ts'
+import { type InjectablePod, isIsolatedPod, resolveContainerPort } from './pods.ts'
 import { appShutdownDelaySeconds } from './termination.ts'
 import { resolveTransparency } from './transparency.ts'
 import { type PodUpstream, parseUpstreamsAnnotation } from './upstream-annotation.ts'
@@ -117,7 +117,7 @@ export function shouldInject(
   if (!isNamespaceAllowed(namespace, settings)) return false
   // Never inject a hostNetwork pod: it shares the node's addresses, so its proxy would intercept other pods' traffic.
   if (spec.hostNetwork || metadata.annotations?.[INJECTED_METADATA_KEYS.status]) return false
-  if (isWindowsPod({ metadata, spec })) return false
+  if (isWindowsPod({ metadata, spec }) || isIsolatedPod({ metadata, spec })) return false
   // Do not accept other spellings of true or false, because the webhook's namespaceSelector matches the label's exact
   // value.
   const label = honorsNamespaceInjectLabel(settings) ? new AnnotationReader(namespaceLabels).text('connect-inject') : ''

@@ -15,7 +15,7 @@ import {
   type PodMeshOptions,
   servicesWithDedicatedSidecar,
 } from './pod-options.ts'
-import { type InjectablePod, isNativeSidecar, resolveContainerPort } from './pods.ts'
+import { type InjectablePod, isIsolatedPod, isNativeSidecar, resolveContainerPort } from './pods.ts'
 import { appShutdownDelaySeconds, canDelayShutdown } from './termination.ts'
 import { isWindowsPod } from './windows-pods.ts'
 
@@ -164,6 +164,8 @@ export function uninjectedPodWarnings(
   namespaceLabels: Readonly<Record<string, string>>,
   { settings, releaseNamespace }: InjectionWarningContext,
 ): readonly string[] {
+  // A pod without a network has nothing that a sidecar could protect.
+  if (isIsolatedPod({ metadata, spec })) return []
   const { namespace = '', annotations = {}, labels = {} } = metadata
   const annotation = annotations[CONNECT_INJECT_KEY]?.trim()
   const isRequested = annotation ? isTrueString(annotation) : namespaceLabels[CONNECT_INJECT_KEY] === 'true'

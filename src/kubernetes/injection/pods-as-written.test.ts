@@ -95,6 +95,42 @@ test('probes and hooks get listeners that bypass redirection, and that the store
     assert.ok(commandOf(pod, 0).includes(`-exclude-inbound-port=${port}`))
 })
 
+test("Envoy takes over a probe's HTTP/2 or TLS, but not the protocol that the kubelet ignores in a hook", () => {
+  const httpGet = { port: 8080, protocol: 'HTTP2' }
+  const written = podWith({
+    livenessProbe: { httpGet },
+    readinessProbe: { grpc: { port: 9090, mode: 'TLS' } },
+    lifecycle: { postStart: { httpGet } },
+  })
+  const pod = stored(written)
+  const { listeners } = resolvePodMeshOptions(pod, {}, SETTINGS)
+  assert.deepEqual(
+    listeners.map(({ kind, protocol }) => `${kind} ${protocol}`),
+    ['request http2', 'grpc https', 'request '],
+  )
+  assert.deepEqual(pod.spec.containers[0]?.readinessProbe, { grpc: { port: 20_400, mode: 'Plaintext' } })
+  assert.equal(warningsOf(written), '')
+})
+
+test('an unknown field or value causes a warning, if its probe or hook is rewritten', () => {
+  const container = JSON.parse(`{
+    "livenessProbe": { "httpGet": { "port": 8080, "protocol": "HTTP3", "method": "PUT" } },
+    "readinessProbe": { "exec": { "command": ["true"], "user": 1 } },
+    "lifecycle": { "preStop": { "sleep": { "seconds": 1, "jitter": 1 } } }
+  }`)
+  const fieldsIn = (warnings: unknown) => String(warnings).match(/(?<=" has ).*?(?=, which injection rewrites)/g)
+  const ofProbe = ['livenessProbe.httpGet.protocol: "HTTP3"', 'livenessProbe.httpGet.method']
+  assert.deepEqual(fieldsIn(warningsOf(podWith(container))), [...ofProbe, 'preStop.sleep.jitter'])
+  const { metadata, spec } = stored(podWith({}))
+  const added = { metadata, spec: { ...spec, containers: [...spec.containers, { name: 'added', ...container }] } }
+  assert.deepEqual(fieldsIn(admitPod(added, 'shop', contextOf()).warnings), ofProbe)
+})
+
+test('an isolated pod gets no sidecar', () => {
+  assert.deepEqual(admitPod(podWith({}, {}, { podNetwork: 'Isolated' }), 'shop', contextOf()), { allowed: true })
+  assert.ok(admitPod(podWith({}, {}, { podNetwork: 'Default' }), 'shop', contextOf()).patch)
+})
+
 test("a pod's hooks get a key of their own, unless the kubelet may be too old to send it", () => {
   const keyOf = (nativeSidecars: boolean) => {
     const pod = stored(

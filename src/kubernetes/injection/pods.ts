@@ -14,10 +14,11 @@ export interface ProbeOrHookHandler {
     readonly port: number | string
     readonly scheme?: string
     readonly host?: string
+    readonly protocol?: string
     readonly httpHeaders?: readonly { readonly name: string; readonly value: string }[]
   }
   readonly tcpSocket?: { readonly port: number | string; readonly host?: string }
-  readonly grpc?: { readonly port: number; readonly service?: string }
+  readonly grpc?: { readonly port: number; readonly service?: string; readonly mode?: string }
   readonly exec?: { readonly command?: readonly string[] }
   readonly sleep?: { readonly seconds: number }
   readonly periodSeconds?: number
@@ -34,6 +35,7 @@ export interface Container {
   readonly securityContext?: { readonly runAsUser?: number; readonly [field: string]: unknown }
   readonly resources?: Resources | undefined
   readonly restartPolicy?: string
+  readonly restartPolicyRules?: readonly { readonly action: string }[]
   readonly lifecycle?: { readonly preStop?: ProbeOrHookHandler; readonly postStart?: ProbeOrHookHandler }
   readonly livenessProbe?: ProbeOrHookHandler
   readonly readinessProbe?: ProbeOrHookHandler
@@ -64,6 +66,7 @@ export interface InjectablePod extends Pod {
     readonly securityContext?: { readonly runAsUser?: number }
     readonly imagePullSecrets?: readonly { readonly name?: string }[]
     readonly hostNetwork?: boolean
+    readonly podNetwork?: string
     readonly hostIPC?: boolean
     readonly os?: { readonly name?: string }
     readonly nodeSelector?: Readonly<Record<string, string>>
@@ -77,6 +80,12 @@ export interface InjectablePod extends Pod {
 
 /** Whether an init container is a native sidecar, which runs alongside the other containers and can have probes. */
 export const isNativeSidecar = ({ restartPolicy }: Container): boolean => restartPolicy === 'Always'
+
+/** Whether a pod has only a loopback interface. An API server that cannot isolate pods rejects such a pod. */
+export const isIsolatedPod = ({ spec }: InjectablePod): boolean => spec.podNetwork === 'Isolated'
+
+/** The lifecycle hooks that have a handler. */
+export const HOOK_KINDS = ['postStart', 'preStop'] as const
 
 /** The probe kinds, in the order of their exposed port ranges. */
 export const PROBE_KINDS = ['livenessProbe', 'readinessProbe', 'startupProbe'] as const

@@ -43,4 +43,7 @@ test('a sidecar has either the hook or a startup probe', () => {
     assert.equal(gatesOf({ envoyImage }), 'probe')
   assert.equal(gatesOf({ nativeSidecars: false }), 'probe')
   assert.equal(gatesOf({}, { hostIPC: true }), 'probe')
+  const restarting = (action: string) => ({ containers: [{ name: 'db', restartPolicyRules: [{ action }] }] })
+  assert.equal(gatesOf({}, restarting('Restart')), 'hook')
+  assert.equal(gatesOf({}, restarting('RestartAllContainers')), 'probe')
 })

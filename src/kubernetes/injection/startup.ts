@@ -23,7 +23,11 @@ export function buildSidecarPostStartHook(
   index: number,
   { nativeSidecars, envoyImage }: InjectionSettings,
 ): ProbeOrHookHandler | undefined {
-  const isPossible = nativeSidecars && IMAGE_WITH_BASH.test(envoyImage) && !spec.hostIPC
+  // When all containers restart in the same sandbox, the marker below would let the application start before Envoy.
+  const restartsAll = [...spec.containers, ...(spec.initContainers ?? [])].some(({ restartPolicyRules }) =>
+    restartPolicyRules?.some(({ action }) => action === 'RestartAllContainers'),
+  )
+  const isPossible = nativeSidecars && IMAGE_WITH_BASH.test(envoyImage) && !spec.hostIPC && !restartsAll
   if (!isPossible) return undefined
   // A restarted Envoy holds nothing back, and must not fail its hook while the servers are down. /dev/shm is writable,
   // and lasts as long as the pod's sandbox.

@@ -203,7 +203,7 @@ async function podReview(text: string, admitPod: PodAdmissionHandler): Promise<o
   if (!request?.object) throw new Error('the admission review has no pod')
   const { uid, namespace, subResource, object, oldObject } = request
   const result =
-    subResource === 'ephemeralcontainers'
+    subResource === 'ephemeralcontainers' || subResource === 'dynamic'
       ? admitEphemeralContainers(object, oldObject)
       : await admitPod(object, namespace)
   return { apiVersion, kind: 'AdmissionReview', response: { uid, ...result } }

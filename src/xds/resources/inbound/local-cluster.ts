@@ -29,7 +29,7 @@ export function localAppCluster(
   }
   const options = { name, endpoints: [endpoint], connectTimeoutMs: app.ConnectTimeoutMs, protocol }
   const usesTls = protocol === 'https' && hop !== 'application'
-  const tls = usesTls && { protocol: 'http', transport_socket: UNVERIFIED_TLS_SOCKET }
+  const tls = usesTls && { protocol: 'http', transport_socket: unverifiedTlsSocket() }
   return buildCluster(hop, { ...options, ...tls }, more)
 }
 
@@ -37,6 +37,10 @@ export function localAppCluster(
  * Skips certificate verification, because the application is local and the SANs in its certificate do not match the
  * local address.
  */
-const UNVERIFIED_TLS_SOCKET: TransportSocket = upstreamTlsSocket({
-  common_tls_context: { tls_params: { tls_maximum_protocol_version: 'TLSv1_3' } },
-})
+export const unverifiedTlsSocket = (alpn?: string): TransportSocket =>
+  upstreamTlsSocket({
+    common_tls_context: {
+      tls_params: { tls_maximum_protocol_version: 'TLSv1_3' },
+      ...(alpn && { alpn_protocols: [alpn] }),
+    },
+  })

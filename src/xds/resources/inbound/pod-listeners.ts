@@ -2,6 +2,7 @@
  * The listeners and clusters through which the kubelet and Prometheus reach a pod's application without mTLS. Each
  * listener serves a single path.
  */
+import { GRPC_HEALTH_CHECK_PATH } from '#codec'
 import {
   type LocalApp,
   POD_LISTENERS_CONFIG_KEY,
@@ -16,8 +17,8 @@ import { httpConnectionManager } from '../http-manager.ts'
 import type { Cluster, Filter, HttpFilter, Listener } from '../kinds.ts'
 import { buildEnvoyAddress, msToProtoDuration, NO_TIMEOUTS } from '../values.ts'
 import { podListenerLuaFilter } from './kubelet-filter.ts'
-import { localAppAtPort, localAppCluster } from './local-cluster.ts'
-import { HTTP_STATUS_FILTER } from './status-filters.ts'
+import { localAppAtPort, localAppCluster, unverifiedTlsSocket } from './local-cluster.ts'
+import { GRPC_STATUS_FILTER, HTTP_STATUS_FILTER } from './status-filters.ts'
 
 /**
  * Minimum interval between Envoy's connection attempts for a TCP probe. Envoy also uses this interval while the port is
@@ -25,13 +26,23 @@ import { HTTP_STATUS_FILTER } from './status-filters.ts'
  */
 const MIN_CONNECT_INTERVAL_MS = 250
 
+/** gRPC servers require ALPN. */
+const GRPC_OVER_TLS = { transport_socket: unverifiedTlsSocket('h2') }
+
 /** Returns the probe, lifecycle hook and metrics listeners in a sidecar's `Config`. */
 export const configuredPodListeners = ({ Config }: SidecarConfig): readonly PodListener[] =>
   parsePodListeners(Config[POD_LISTENERS_CONFIG_KEY])
 
 /** Returns the name of the cluster for a probe, lifecycle hook or metrics listener. */
-export const podListenerClusterName = ({ kind, port, protocol }: PodListener): string =>
-  `exposed_cluster_${port}_${kind === 'connect' ? 'tcp' : protocol === 'https' ? 'https' : 'http'}`
+export const podListenerClusterName = (listener: PodListener): string =>
+  `exposed_cluster_${listener.port}_${appProtocolOf(listener)}`
+
+/** Like the kubelet, Envoy uses the probe's protocol, regardless of the service's. */
+function appProtocolOf({ kind, protocol }: PodListener): string {
+  if (kind === 'connect') return 'tcp'
+  if (kind === 'grpc') return 'grpcs'
+  return protocol === 'https' || protocol === 'http2' ? protocol : 'http'
+}
 
 /** Returns the Envoy clusters for the pod's probe, lifecycle hook and metrics listeners. */
 export function podListenerClusters(proxyConfig: SidecarConfig): Cluster[] {
@@ -40,8 +51,8 @@ export function podListenerClusters(proxyConfig: SidecarConfig): Cluster[] {
   return [...new Map(listeners.map((each) => [podListenerClusterName(each), each]))].map(([name, listener]) => {
     const app = localAppAtPort(primaryService(proxyConfig).Public.LocalApp, listener.port)
     if (listener.kind === 'connect') return connectCluster(name, app, listener)
-    // Like the kubelet, Envoy uses HTTP/1.1 regardless of the service's protocol.
-    return localAppCluster('kubelet', name, app, listener.protocol === 'https' ? 'https' : 'http')
+    if (listener.kind === 'grpc') return localAppCluster('kubelet', name, app, 'grpc', GRPC_OVER_TLS)
+    return localAppCluster('kubelet', name, app, appProtocolOf(listener))
   })
 }
 
@@ -94,7 +105,7 @@ export const exposedPathListenerName = (path: string, address: string, port: num
 export const isExposedPathListener = ({ name = '' }: Listener): boolean => name.startsWith('exposed_path_')
 
 function managerOf(listener: PodListener): Filter {
-  const { kind, listenerPort, delayMs } = listener
+  const { kind, listenerPort } = listener
   const name = `exposed_path_filter_${kind}_${listenerPort}`
   const cluster = podListenerClusterName(listener)
   const request_headers_to_remove = ['x-forwarded-proto'].filter((header) => !listener.headers?.includes(header))
@@ -105,26 +116,30 @@ function managerOf(listener: PodListener): Filter {
     route: { cluster, ...NO_TIMEOUTS },
     request_headers_to_remove,
   }))
-  const filters =
-    kind === 'connect'
-      ? [clusterHealthFilter(cluster)]
-      : [
-          ...(kind === 'request' ? [HTTP_STATUS_FILTER] : []),
-          ...(delayMs > 0 ? [delayFilter(delayMs)] : []),
-          podListenerLuaFilter(listener, cluster),
-        ]
   return httpConnectionManager('kubelet', {
     statPrefix: name,
-    protocol: 'http',
-    filters,
+    protocol: kind === 'grpc' ? 'http2' : 'http',
+    filters: filtersOf(listener, cluster),
     routes: { name, virtual_hosts: [{ name, domains: ['*'], routes }] },
   })
+}
+
+function filtersOf(listener: PodListener, cluster: string): HttpFilter[] {
+  const { kind, delayMs } = listener
+  if (kind === 'connect') return [clusterHealthFilter(cluster)]
+  if (kind === 'grpc') return [GRPC_STATUS_FILTER]
+  return [
+    ...(kind === 'request' ? [HTTP_STATUS_FILTER] : []),
+    ...(delayMs > 0 ? [delayFilter(delayMs)] : []),
+    podListenerLuaFilter(listener, cluster),
+  ]
 }
 
 const READS = { name: ':method', string_match: { safe_regex: { regex: 'GET|HEAD' } } }
 
 function matchesOf({ kind, target }: PodListener) {
   if (kind === 'connect') return []
+  if (kind === 'grpc') return [{ path: GRPC_HEALTH_CHECK_PATH }]
   if (kind === 'request') return [{ prefix: '/', headers: [READS, { name: ':path', string_match: { exact: target } }] }]
   // Web frameworks often redirect the metrics path to the same path with a trailing slash, so serve both.
   return [target, `${target}/`].map((path) => ({ path, headers: [READS] }))
