@@ -34,6 +34,14 @@ export const FLAGGER = {
   variable: 'HANSE_FLAGGER',
   onlyFor: 'test/kube/manual-automated-canary.test.ts',
 }
+/** The newest kube-apiserver, which takes longer still. conda-forge has only older ones. */
+export const NEWEST_API_SERVER = {
+  from: 'test/kube/newest-api-server',
+  package: 'k8s.io/kubernetes/cmd/kube-apiserver',
+  command: ['build', ...UNOPTIMIZED],
+  variable: 'HANSE_NEWEST_API_SERVER',
+  onlyFor: 'test/kube/newest-kubernetes.test.ts',
+}
 
 /** Prevents Go from downloading another toolchain or modifying go.mod and go.sum. */
 const ENVIRONMENT = ['CGO_ENABLED=0', 'GOFLAGS=-mod=readonly', 'GOTOOLCHAIN=local']

@@ -22,6 +22,7 @@ const kubeTests = (...names) => names.map((name) => `test/kube/${name}.test.ts`)
 /** Tests that need the harness: they partition or create clusters, kill containers, build images or run its programs. */
 export const OF_THE_HARNESS = kubeTests(
   'admission',
+  'newest-kubernetes',
   'autonomy',
   'changes',
   'client-agents',
@@ -66,6 +67,7 @@ export const OF_ONE_CLUSTER = kubeTests(
 /** Tests that need no cluster. They use the CPU time that the other tests leave while they wait for pods. */
 export const OF_NO_CLUSTER = kubeTests(
   'admission',
+  'newest-kubernetes',
   'credential-plugins',
   'helm-versions',
   'upgrade-command',

@@ -2,7 +2,7 @@
  * The test suites that consist of files, and what each needs.
  */
 import { ACTIONLINT, CONSUL, COSIGN, ECOSYSTEM, HELM, HELM_4, OAUTH2_PROXY, SEAWEEDFS } from './conda.mjs'
-import { CERT_MANAGER, FLAGGER, GO_PEER, NEWEST_ETCD, PORCUPINE } from './go-builds.mjs'
+import { CERT_MANAGER, FLAGGER, GO_PEER, NEWEST_API_SERVER, NEWEST_ETCD, PORCUPINE } from './go-builds.mjs'
 import { endToEndTests } from './node-tests.mjs'
 import { testFiles } from './test-runs.mjs'
 import { ENVOY, PATRONI } from './wheels.mjs'
@@ -113,7 +113,7 @@ export const SUITES = {
       pip3: 'python3-pip',
     },
     wheels: { envoy: NEWEST_ENVOY },
-    builds: { 'cert-manager': CERT_MANAGER, flagger: FLAGGER },
+    builds: { 'cert-manager': CERT_MANAGER, flagger: FLAGGER, 'kube-apiserver': NEWEST_API_SERVER },
     conda: [CONSUL, HELM_4, OAUTH2_PROXY, ...ECOSYSTEM.filter(({ program }) => program === 'vault')],
     runs: 'in clusters',
   },
