@@ -178,6 +178,7 @@ function filtersOf(
     else if (type !== 'URLRewrite' || path === undefined) throw inexpressible(`filter "${type}"`)
   }
   if (backendRequest !== undefined) throw inexpressible('timeouts.backendRequest')
+  if (retry?.attempts === 0) throw inexpressible('retry.attempts: 0')
   return {
     Filters: {
       Headers: requests,
@@ -185,7 +186,7 @@ function filtersOf(
       ...(request === undefined
         ? {}
         : { TimeoutFilter: { RequestTimeout: ZERO_DURATION.test(request) ? NO_TIMEOUT : request } }),
-      ...(retry === undefined || retry.attempts === 0 ? {} : { RetryFilter: retryFilterOf(retry) }),
+      ...(retry === undefined ? {} : { RetryFilter: retryFilterOf(retry) }),
     },
     ResponseFilters: { Headers: responses },
   }

@@ -114,6 +114,7 @@ test('filters, timeouts and retries reach the record with the defaults of the Ga
         { type: 'RequestRedirect', requestRedirect: { path: { type: 'ReplaceFullPath', replaceFullPath: '/a' } } },
       ],
     },
+    { retry: { attempts: 0 } },
   ])
   assert.equal(status, 'Accepted, ResolvedRefs=False RefNotPermitted')
   assert.deepEqual(
@@ -126,6 +127,7 @@ test('filters, timeouts and retries reach the record with the defaults of the Ga
       ...{ RequestTimeoutMs: -1, BackendTimeoutMs: 60_500, Retry: { Attempts: 1, BackoffMs: 2_000 } },
     },
     { Filters: { Redirect: { StatusCode: 302, Path: { Type: 'full', Value: '/a' } } } },
+    { Retry: { Attempts: 0 } },
   ])
 })
 

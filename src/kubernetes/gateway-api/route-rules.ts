@@ -96,7 +96,7 @@ export function buildGatewayRule(
     ...{ Name, Matches, Filters, Backends },
     RequestTimeoutMs: timeoutOf(timeouts.request),
     BackendTimeoutMs: timeoutOf(timeouts.backendRequest),
-    Retry: retry && attempts > 0 ? { Attempts: attempts, Codes: codes, BackoffMs: millisecondsOf(backoff) } : null,
+    Retry: retry ? { Attempts: attempts, Codes: codes, BackoffMs: millisecondsOf(backoff) } : null,
   })
   return checks ? sealRule(built, checks) : built
 }

@@ -29,6 +29,10 @@ const TOTAL_WEIGHT = 1_000_000
 /** The Gateway API's default for how long browsers may cache a preflight response. */
 const CORS_MAX_AGE_SECONDS = 5
 const DEFAULT_IDLE_TIMEOUT_MS = 300_000
+/** The retry conditions under which no backend has processed the request. */
+const UNPROCESSED = ['connect-failure', 'refused-stream']
+/** Envoy's own statuses after a protocol error, a reset and a timeout. Its condition `reset` covers all three. */
+const LOST_RESPONSE_CODES = [502, 503, 504]
 
 /** Returns an upstream's routes in match order: from its route table if it has one, and otherwise from its chain. */
 export function resolveUpstreamRoutes(upstream: ResolvedUpstream): ResolvedRoute[] {
@@ -151,7 +155,7 @@ function redirectOf(filter: GatewayRedirect, entry: RouteTableEntry, table: Tabl
  */
 function timeoutsOf(entry: RouteTableEntry, { Untimed }: Table, resolverMs: number) {
   const { RequestTimeoutMs: request, BackendTimeoutMs: backend, Retry, IsGrpc } = entry
-  const limits = [request, Retry ? 0 : backend].filter((ms) => ms > 0)
+  const limits = [request, Retry?.Attempts ? 0 : backend].filter((ms) => ms > 0)
   const ruleMs = limits.length > 0 ? Math.min(...limits) : 0
   const defaultMs = resolveTimeout(resolverMs) ?? (Untimed || IsGrpc ? 0 : undefined)
   const timeoutMs = request === 0 && backend === 0 ? defaultMs : ruleMs
@@ -165,8 +169,11 @@ function timeoutsOf(entry: RouteTableEntry, { Untimed }: Table, resolverMs: numb
 function retryOf({ Retry, BackendTimeoutMs, Backends }: RouteTableEntry, { upstreams }: Table, byDefault: RetryPolicy) {
   const isImport = ({ Upstream }: Backend) => isServiceImportUpstream(upstreams.get(Upstream))
   if (!Retry) return Backends.some(isImport) ? SERVICE_IMPORT_RETRY : byDefault
+  const repeatsLost = LOST_RESPONSE_CODES.every((code) => Retry.Codes?.includes(code))
   return {
-    ...resolveRetry(['connect-failure', 'refused-stream', 'reset'], Retry.Attempts, Retry.Codes),
+    ...resolveRetry([...UNPROCESSED, repeatsLost ? 'reset' : 'reset-before-request'], Retry.Attempts, Retry.Codes),
+    // Zero disables retries, whereas in a config entry it means unset.
+    retries: Retry.Attempts,
     perTryTimeoutMs: BackendTimeoutMs > 0 ? BackendTimeoutMs : undefined,
     backoffMs: Retry.BackoffMs > 0 ? Retry.BackoffMs : undefined,
   }
