@@ -284,7 +284,7 @@ test('config entries require tokens by listener, rule and service', async () => 
 const OAUTH2 = asking('oauth2', { ResponseHeaders: ['X-Auth-Request-Email', 'X-Auth-Request-Groups'] })
 
 test('oauth2-proxy decides, and clients cannot supply its headers', async () => {
-  await publish('external', [rule('/sso', OAUTH2), rule('/all', asking('oauth2'))])
+  await publish('external', [rule('/sso', OAUTH2), rule('/none', asking('oauth2'))])
   await becomes(302, '/sso')
   assert.ok((await call('/sso')).headers.location?.startsWith(`${okta.url}/login`))
   const own = { 'x-auth-request-email': 'eve', 'x-auth-request-groups': 'admin', x_auth_request_groups: 'admin' }
@@ -294,8 +294,20 @@ test('oauth2-proxy decides, and clients cannot supply its headers', async () => 
     ['ada@example.com', undefined, undefined, 'order'],
   )
   assert.notEqual(await statusOf('/sso', await bearer(okta, { email: 'eve@other.test' })), 200)
-  const all = (await call('/all', ADA, { body: 'order' })).seen
-  assert.deepEqual([all['x-auth-request-email'], all.body, all['content-length']], ['ada@example.com', 'order', '5'])
+  const none = (await call('/none', ADA, { body: 'order' })).seen
+  assert.deepEqual([none['x-auth-request-email'], none.body, none['content-length']], [undefined, 'order', '5'])
+})
+
+test('an HTTP service gets a body of exactly its limit, and no larger one', async () => {
+  const limits = [1024, 2 * 1024 * 1024]
+  await publish('bodies', [
+    ...limits.map((MaxBodyBytes) => rule(`/body-${MaxBodyBytes}`, asking('app', { MaxBodyBytes }))),
+    rule('/published', asking('')),
+  ])
+  await becomes(500, '/published')
+  const post = (limit: number, bytes: number) => call(`/body-${limit}`, {}, { body: 'a'.repeat(bytes) })
+  for (const limit of limits) assert.equal((await post(limit, limit)).seen.body?.length, limit)
+  assert.equal((await post(1024, 1025)).status, 413)
 })
 
 test('a gRPC service gets the allowed headers and the body', async () => {

@@ -19,6 +19,24 @@ export type ListenerTokens = Pick<GatewayListenerAccess, 'Override' | 'Default'>
 /** A requirement that no token meets. */
 export const UNMEETABLE_JWT: JwtRequirement = { Providers: null }
 
+/** The headers that an authorization service must not set, because they allow request smuggling (Gateway API 1.7.1). */
+export const AUTH_CONTROL_HEADERS: readonly string[] = [
+  'authority',
+  'connection',
+  'content-length',
+  'expect',
+  'host',
+  'http2-settings',
+  'keep-alive',
+  'proxy-authenticate',
+  'proxy-authorization',
+  'proxy-connection',
+  'te',
+  'trailer',
+  'transfer-encoding',
+  'upgrade',
+]
+
 /** Returns the stored form of a rule with checks. */
 export const sealRule = (rule: GatewayRule, checks: Pick<GatewayRuleAccess, 'JWT' | 'ExternalAuth'>): GatewayRule => ({
   ...rule,

@@ -42,6 +42,15 @@ test('a rule that Envoy would reject is refused', () => {
   )
 })
 
+test('an authorization service may set no control header, and gets a body of at most 16 MiB', () => {
+  const ofAuth = (ExternalAuth: object) => ofRule({ Access: { ExternalAuth } })
+  for (const name of ['Transfer-Encoding', 'content_length', 'TE', 'Expect', 'Proxy-Authorization', 'Authority'])
+    assert.match(ofAuth({ ResponseHeaders: ['X-User', name] }) ?? '', /ResponseHeaders\[1\] .* request smuggling/)
+  assert.match(ofAuth({ ResponseHeaders: [':authority'] }) ?? '', /pseudo-headers/)
+  assert.equal(ofAuth({ ResponseHeaders: ['Authorization'], MaxBodyBytes: 2 ** 24 }), undefined)
+  assert.match(ofAuth({ MaxBodyBytes: 2 ** 24 + 1 }) ?? '', /MaxBodyBytes/)
+})
+
 test('a gateway that Envoy would reject is refused', () => {
   const { certPem: Certificate, keyPem } = createCertificate({ ca, commonName: 'a', dnsNames: ['a.test'] })
   const withKey = (PrivateKey: string) => ({ Certificates: [{ Name: 'a', Certificate, PrivateKey }] })

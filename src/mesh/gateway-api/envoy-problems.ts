@@ -41,7 +41,7 @@ import {
   findPortNumberProblem,
 } from '../entries/field-checks.ts'
 import { findHeaderSecretLeak } from '../entries/format-string.ts'
-import { unsealRule } from './access.ts'
+import { AUTH_CONTROL_HEADERS, unsealRule } from './access.ts'
 
 /**
  * Maximum number of headers that one filter adds. It keeps a rule's filter plus a backend's filter below Envoy's limit
@@ -62,8 +62,8 @@ const MAX_BACKOFF_MS = MAX_ENVOY_DURATION_MS / 100
  * Size limit for one route's Envoy configuration, in which filters are repeated for each hostname, match and backend.
  */
 const MAX_EXPANDED_BYTES = 16 * 1024 * 1024
-/** The Gateway API's limit on `forwardBody.maxSize`. */
-const MAX_AUTH_BODY_BYTES = 65_535
+/** The Gateway API allows 2 GiB for `forwardBody.maxSize`, but a shared gateway holds each body in memory. */
+const MAX_AUTH_BODY_BYTES = 16 * 1024 * 1024
 const REDIRECT_CODES: readonly number[] = [0, 301, 302, 303, 307, 308]
 
 /** Returns the first reason why Envoy would reject a route, starting with the field's name, or undefined. */
@@ -191,12 +191,18 @@ function* accessProblems(name: string, { JWT, ExternalAuth: auth }: GatewayRuleA
   )
   for (const [list, nameProblem] of [
     ['RequestHeaders', findMatchedHeaderNameProblem],
-    ['ResponseHeaders', findModifiedHeaderNameProblem],
+    ['ResponseHeaders', copiedHeaderProblem],
   ] as const) {
     for (const [at, header] of itemsWithFieldPaths(`${field}.${list}`, auth[list]))
       yield* yieldFirstFieldProblem(at, findRequiredProblem(header), textProblem(header), nameProblem(header))
   }
 }
+
+/** A gateway removes a copied header from the client's request in both spellings, so an underscore counts as a dash. */
+const copiedHeaderProblem = (name: string): string | undefined =>
+  AUTH_CONTROL_HEADERS.includes(name.toLowerCase().replaceAll('_', '-'))
+    ? `must not be ${JSON.stringify(name)}: copying a control header would allow request smuggling`
+    : findModifiedHeaderNameProblem(name)
 
 function* matchProblems(
   name: string,

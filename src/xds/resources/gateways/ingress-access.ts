@@ -6,7 +6,13 @@
  */
 import { escapeRegex } from '#base'
 import type { JwtProvider, JwtRequirement } from '#codec'
-import { jwtProviderNames, largestClusterOf, type ResolvedUpstream, type RouteTableExternalAuth } from '#mesh'
+import {
+  AUTH_CONTROL_HEADERS,
+  jwtProviderNames,
+  largestClusterOf,
+  type ResolvedUpstream,
+  type RouteTableExternalAuth,
+} from '#mesh'
 import { type AnyMessage, type Message, packAny, typeUrlOf } from '../../messages.ts'
 import { discoveredFilter } from '../../stability/filter-discovery.ts'
 import {
@@ -189,8 +195,6 @@ function tokenFilters(
 
 /** The authorization service needs the client's credentials, even if it replaces them. */
 const CREDENTIALS = ['authorization', 'cookie']
-/** Headers that describe the service's own response, and would corrupt the request. */
-const RESPONSE_ONLY = 'content-.*|transfer-encoding|connection|keep-alive|upgrade|date|server|set-cookie'
 
 function authFilters(auth: RouteTableExternalAuth, cluster: string): Record<string, AnyMessage> {
   // CGI and WSGI applications cannot distinguish underscores from dashes.
@@ -232,14 +236,13 @@ function extAuthz(auth: RouteTableExternalAuth, cluster: string): ExtAuthz {
   }
   return {
     ...common,
-    decoder_header_mutation_rules: { disallow_expression: { regex: RESPONSE_ONLY } },
+    // A stored rule may list a header that a write no longer can.
+    decoder_header_mutation_rules: { disallow_expression: { regex: AUTH_CONTROL_HEADERS.join('|') } },
     http_service: {
       server_uri: { uri: 'http://ext-authz', cluster, timeout: AUTH_TIMEOUT },
       path_prefix: PathPrefix,
       authorization_response: {
-        allowed_upstream_headers: ResponseHeaders?.length
-          ? named(ResponseHeaders)
-          : { patterns: [{ safe_regex: { regex: '[^:].*' } }] },
+        ...(ResponseHeaders?.length && { allowed_upstream_headers: named(ResponseHeaders) }),
         // A service that has refreshed a session must be able to store it.
         allowed_client_headers_on_success: named(['set-cookie']),
       },
