@@ -50,6 +50,9 @@ export function planGatewayAddresses(
   assigned: readonly string[],
   { mayRequest, isRunning }: { readonly mayRequest: boolean; readonly isRunning: boolean },
 ): GatewayAddressPlan {
+  // Ignoring it could give a public address to a gateway that is meant for the cluster alone.
+  const routability = spec.addresses?.find((each) => each.routability)?.routability
+  if (routability) return { rejection: `the address routability "${routability}" is not supported` }
   const wanted = (spec.addresses ?? []).map(({ type = 'IPAddress', value = '' }) => ({ type, value: canonical(value) }))
   const missing = wanted.filter(({ value }) => !assigned.map(canonical).includes(value))
   const other = missing.find(({ type }) => type !== 'IPAddress' && type !== 'Hostname')

@@ -96,7 +96,7 @@ export interface Gateway extends KubeObject {
   readonly spec: {
     readonly gatewayClassName: string
     readonly listeners: readonly GatewayListener[]
-    readonly addresses?: readonly { readonly type?: string; readonly value?: string }[]
+    readonly addresses?: readonly { readonly type?: string; readonly value?: string; readonly routability?: string }[]
     readonly allowedListeners?: { readonly namespaces?: { readonly from?: string; readonly selector?: LabelSelector } }
     readonly tls?: {
       readonly backend?: { readonly clientCertificateRef?: ObjectReference }

@@ -32,7 +32,8 @@ const FRONTEND: FieldAllowlist = { validation: { caCertificateRefs: OBJECT_REFER
 
 const GATEWAY: FieldAllowlist = {
   // `defaultScope` is not implemented but is safe to accept: ignoring it attaches fewer routes, never more.
-  ...allowFields('gatewayClassName', 'listeners', 'addresses', 'defaultScope'),
+  ...allowFields('gatewayClassName', 'listeners', 'defaultScope'),
+  addresses: allowFields('type', 'value', 'routability'),
   allowedListeners: { namespaces: NAMESPACES },
   infrastructure: allowFields('labels', 'annotations'),
   // The experimental predecessor of `tls.backend`.
