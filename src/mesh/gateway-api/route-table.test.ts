@@ -110,11 +110,12 @@ test('a ServiceImport is a valid backend only on its own ports', () => {
   assert.equal(called({ ...imported, Port: 80, Service: 'unexported' }), undefined)
 })
 
+const attached = (name: string, hostnames: readonly string[]) => ({
+  hostnames,
+  routes: tableOf(route(name, '', path('prefix', `/${name}`))),
+})
+
 function hostsOf(left: number) {
-  const attached = (name: string, hostnames: readonly string[]) => ({
-    hostnames,
-    routes: tableOf(route(name, '', path('prefix', `/${name}`))),
-  })
   const all = [attached('any', []), attached('wild', ['*.a.test']), attached('x', ['x.a.test', 'b.test'])]
   const hosts = buildVirtualHosts('*', all, new Set(['*', 'b.test']), { left })
   return hosts.map(({ Name, Routes = [] }) => `${Name}: ${Routes.map(({ Match }) => Match.Path.Value).join(' ')}`)
@@ -123,4 +124,16 @@ function hostsOf(left: number) {
 test("a host inherits the routes of less specific hostnames within a limit, and never gets another listener's", () => {
   assert.deepEqual(hostsOf(3), ['*: /any', '*.a.test: /wild /any', 'x.a.test: /x /wild /any'])
   assert.deepEqual(hostsOf(2), ['*: /any', '*.a.test: /wild /any', 'x.a.test: /x'])
+})
+
+test("a route's own hostname decides before its path, also if the listener's hostname is narrower", () => {
+  const orderOf = (listener: string, ...all: ReturnType<typeof attached>[]) =>
+    buildVirtualHosts(listener, all, new Set([listener]), { left: 0 }).flatMap(({ Routes = [] }) =>
+      Routes.map(({ Match }) => Match.Path.Value),
+    )
+  const [wide, wild] = [attached('x/y/z', ['*.test']), attached('x/y', ['*.a.test', 'other.test'])]
+  assert.deepEqual(orderOf('w.a.test', wide, wild, attached('x', ['w.a.test'])), ['/x', '/x/y', '/x/y/z'])
+  assert.deepEqual(orderOf('*.a.test', wide, wild), ['/x/y', '/x/y/z'])
+  assert.deepEqual(orderOf('w.a.test', attached('x', ['w.a.test']), attached('x/y', [])), ['/x/y', '/x'])
+  assert.deepEqual(orderOf('w.a.test', attached('x', []), wild), ['/x/y', '/x'])
 })

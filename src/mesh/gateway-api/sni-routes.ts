@@ -5,9 +5,7 @@
  */
 import type { KubernetesRoute } from '#codec'
 import { intersectHostnames } from '../entries/bind-api-gateways.ts'
-import { ANY_HOST, coveringNames } from './virtual-hosts.ts'
-
-const specificity = (hostname: string): number => (hostname.startsWith('*') ? hostname.length : Number.MAX_SAFE_INTEGER)
+import { ANY_HOST, coveringNames, specificity } from './virtual-hosts.ts'
 
 /**
  * Returns the route of each hostname of one listener. If several routes yield the same hostname, the one that names it

@@ -29,6 +29,10 @@ export function coveringNames(hostname: string): readonly string[] {
   return [...new Set([hostname, ...wildcards, ANY_HOST])]
 }
 
+/** Ranks the hostnames that match the same request: an exact one is highest, and then the longest wildcard. */
+export const specificity = (hostname: string): number =>
+  hostname.startsWith('*') ? hostname.length : Number.MAX_SAFE_INTEGER
+
 /**
  * Limits the routes that the virtual hosts of one gateway inherit from less specific hostnames. Without a limit, the
  * count would grow as hostnames times wildcard routes.
@@ -102,9 +106,7 @@ export function buildVirtualHosts(
       byHost.set(host, (byHost.get(host) ?? new Set()).add(route))
     }
   }
-  const tables = new Map(
-    [...byHost].map(([host, all]) => [host, [...all].flatMap(({ routes }) => routes).sort(compareMatchPrecedence)]),
-  )
+  const tables = new Map([...byHost].map(([host, all]) => [host, routesInOrder(host, [...all])]))
   const weightOf = ({ routes, bytes = 0 }: AttachedRoute) => Math.max(routes.length, bytes / BYTES_PER_MATCH)
   const weights = new Map(
     [...byHost].map(([host, all]) => [host, [...all].reduce((sum, each) => sum + weightOf(each), 0)]),
@@ -124,6 +126,22 @@ export function buildVirtualHosts(
     for (const route of byHost.get(host) ?? []) budget.refused?.add(route)
     return hostOf(host, [host], table)
   })
+}
+
+/**
+ * Orders the routes of one virtual host by the hostnames that they name, which the listener's may have narrowed, and then
+ * by their matches. A route without hostnames ranks with the most specific, so that naming the listener's hostname in
+ * another route does not hide it.
+ */
+function routesInOrder(host: string, attached: readonly AttachedRoute[]): VirtualHostRoute[] {
+  const covering = coveringNames(host)
+  const ranks = attached.map(({ hostnames }) =>
+    Math.max(0, ...hostnames.filter((name) => covering.includes(name.toLowerCase())).map(specificity)),
+  )
+  const highest = Math.max(0, ...ranks)
+  return [...Map.groupBy(attached, (_, at) => ranks[at] || highest)]
+    .sort(([a], [b]) => b - a)
+    .flatMap(([, same]) => same.flatMap(({ routes }) => routes).sort(compareMatchPrecedence))
 }
 
 const matchesEverything = ({ Match: { Path, Method, Headers, Query } }: VirtualHostRoute): boolean =>
