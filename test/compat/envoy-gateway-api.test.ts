@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
-import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
+import { connect as connectHttp2, createServer as createHttp2Server, createSecureServer } from 'node:http2'
 import { createServer as createHttpsServer } from 'node:https'
 import { type AddressInfo, connect, type Server, type Socket } from 'node:net'
 import { join } from 'node:path'
@@ -33,7 +33,7 @@ const bed = new TestBed()
 const servers: Server[] = []
 let datacenter: Datacenter
 let envoy: Envoy
-let ports: Record<'http' | 'https' | 'mutual' | 'lenient' | 'late' | 'tcp', number>
+let ports: Record<'http' | 'https' | 'mutual' | 'lenient' | 'late' | 'tcp' | 'tls', number>
 
 const [ca, otherCa] = ['one', 'other'].map((commonName) => createCertificateAuthority({ commonName, days: 1 })) as [
   PemCertAndKey,
@@ -47,12 +47,13 @@ const lateMount = () => join(bed.root, 'late')
 /** The requests that the applications have received, as `<application> <URL>`. */
 const received: string[] = []
 
-/** Describes the request. It fails `?fail=N` N times, and never responds to `?hang`. */
+/** Describes the request. It fails `?fail=N` N times, never responds to `?hang`, and drops `?drop`. */
 const echo = (name: string) => (asked: IncomingMessage, answer: ServerResponse) => {
   const { url = '', headers, socket } = asked
   const seen = received.filter((each) => each === `${name} ${url}`).length
   received.push(`${name} ${url}`)
   if (url.endsWith('?hang')) return
+  if (url.endsWith('?drop')) return void socket.destroy()
   answer.statusCode = seen < Number(/fail=(\d+)/.exec(url)?.[1]) ? 502 : 200
   const { servername: sni, getPeerCertificate } = socket as Partial<TLSSocket>
   const client = getPeerCertificate?.call(socket).subject?.CN
@@ -109,8 +110,8 @@ const rewrite = (Type: string, Value: string, Hostname = '') => ({
   Filters: { Rewrite: { Hostname, Path: { Type, Value } } },
 })
 const redirect = (Redirect: object) => ({ Filters: { Redirect }, Backends: [] })
-const secure = (TLS: object) => ({
-  Backends: [to('secure', {}, { TLS: { Hostname: 'app.test', CACertificates: ca.certPem, ...TLS } })],
+const secure = (TLS: object, service = 'secure') => ({
+  Backends: [to(service, {}, { TLS: { Hostname: 'app.test', CACertificates: ca.certPem, ...TLS } })],
 })
 
 const RULES = [
@@ -167,6 +168,8 @@ const RULES = [
     },
   }),
   at('/retry', { Retry: { Attempts: 2, Codes: [502], BackoffMs: 1 } }),
+  at('/retry-lost', { Retry: { Attempts: 2, Codes: [502, 503, 504] } }),
+  at('/retry-off', { Retry: { Attempts: 0, Codes: [502, 503, 504] } }),
   at('/timeout', { RequestTimeoutMs: 50 }),
   at('/backend-timeout', { BackendTimeoutMs: 50, Retry: { Attempts: 1 } }),
   at('/tls', secure({})),
@@ -191,6 +194,8 @@ function gatewayRecord(): object {
       { Name: 'http', Port: ports.http, Protocol: 'HTTP' },
       { Name: 'isolated', Port: ports.http, Protocol: 'HTTP', Hostname: '*.isolated.test' },
       { Name: 'tcp', Port: ports.tcp, Protocol: 'TCP' },
+      { Name: 'terminate', Port: ports.tls, Protocol: 'TCP', Hostname: 'any.test', Certificates: ['any.test'] },
+      { Name: 'passthrough', Port: ports.tls, Protocol: 'TCP', Hostname: 'app.test' },
       https('any', ports.https, {}),
       https('wild', ports.https, { Hostname: '*.shop.test', Certificates: ['*.shop.test'] }),
       https('broken', ports.https, { Hostname: 'broken.shop.test', Certificates: [] }),
@@ -253,9 +258,9 @@ async function askHttp2(socket: Socket, sent: Record<string, string>) {
 }
 
 before(async () => {
-  const free = [...(await findFreePorts(13))]
+  const free = [...(await findFreePorts(14))]
   const next = () => free.pop() ?? 0
-  ports = { http: next(), https: next(), mutual: next(), lenient: next(), late: next(), tcp: next() }
+  ports = { http: next(), https: next(), mutual: next(), lenient: next(), late: next(), tcp: next(), tls: next() }
   const own = { http: next(), dns: next(), server: next(), serf_lan: next(), serf_wan: next(), grpc: next() }
   datacenter = await bed.make({ name: 'dc1', ports: own })
   datacenter.startServer()
@@ -272,9 +277,17 @@ before(async () => {
   )
   const mutual = { ...asOptions(issue('app.test')), ca: ca.certPem, requestCert: true }
   await backend('secure', createHttpsServer(mutual, echo('secure')))
+  await backend(
+    'secure-grpc',
+    createSecureServer(mutual, (_, answer) => answer.end('over TLS')),
+  )
   mountLate('..empty')
 
-  const grpc = [at('/shop.Cart', { Backends: [to('grpc')] }), at('/shop.Gone', { Backends: [to('')] })]
+  const grpc = [
+    at('/shop.Cart', { Backends: [to('grpc')] }),
+    at('/shop.Gone', { Backends: [to('')] }),
+    at('/shop.Tls', secure({}, 'secure-grpc')),
+  ]
   await publish({
     PutGateways: [gatewayRecord()],
     PutRoutes: [
@@ -283,6 +296,7 @@ before(async () => {
       route('exact', ['http'], [at('/w', { Backends: [] }), at('/e', { Backends: [to('b')] })], ['www.shop.test']),
       route('sni', ['wild'], [{ Backends: [to('b')] }]),
       route('cart', ['http'], grpc, ['grpc.test'], 'GRPCRoute'),
+      route('tls', ['terminate', 'passthrough'], [secure({})], [], 'TLSRoute'),
       route('tcp', ['tcp'], [{ Backends: [to('a'), to('b'), to('')] }], [], 'TCPRoute'),
     ],
   })
@@ -368,6 +382,15 @@ test('retries and timeouts have the limits of the rule', async () => {
   assert.deepEqual(await Promise.all(paths.map(async (path) => (await ask(path)).status)), [200, 502, 504, 504])
 })
 
+test('a retry repeats a processed request only if its status is listed, and zero attempts repeat nothing', async () => {
+  const outcome = async (path: string, method = 'POST') =>
+    `${(await ask(path, {}, { method })).status} after ${received.filter((each) => each === `a ${path}`).length}`
+  assert.equal(await outcome('/retry?drop'), '503 after 1')
+  assert.equal(await outcome('/retry-lost?drop'), '503 after 3')
+  assert.equal(await outcome('/retry-off?fail=1'), '502 after 1')
+  assert.equal(await outcome('/retry-off?drop', 'GET'), '503 after 1')
+})
+
 test('WebSocket and gRPC reach their backends, and gRPC without one is UNAVAILABLE', async () => {
   const headers = { connection: 'upgrade', upgrade: 'websocket' }
   const [answer, socket] = await once(request({ host: LOOPBACK, port: ports.http, headers }).end(), 'upgrade')
@@ -403,6 +426,17 @@ test('the gateway verifies an application that has TLS, and presents its client 
   assert.deepEqual([sni, client], ['app.test', 'edge.test'])
   const outcomes = await Promise.all(['/tls-san', '/tls-name', '/tls-ca', '/tls-invalid'].map((path) => who(path)))
   assert.deepEqual(outcomes, ['secure', 503, 503, 500])
+})
+
+test("a backend's TLS applies to a GRPCRoute, and to a TLSRoute unless its listener passes TLS through", async () => {
+  const sent = { ':authority': 'grpc.test', ':method': 'POST', 'content-type': 'application/grpc' }
+  assert.equal((await askHttp2(connect(ports.http, LOOPBACK), { ...sent, ':path': '/shop.Tls/Add' })).body, 'over TLS')
+  const clientAt = async (servername: string) => {
+    const options = { host: LOOPBACK, port: ports.tls, servername, ca: ca.certPem, ...asOptions(issue('client')) }
+    const [answer] = await once(request({ createConnection: () => connectTls(options) }).end(), 'response')
+    return JSON.parse(await text(answer)).client
+  }
+  assert.deepEqual([await clientAt('any.test'), await clientAt('app.test')], ['edge.test', 'client'])
 })
 
 test('a TCPRoute splits connections, and closes the share of an invalid backend', async () => {

@@ -193,7 +193,9 @@ function withRetainedBackends(
     const results = origins.map((ref) => references.targetOf(ref).Service)
     if (results.length > 0 && results.every((service) => service === '')) return GatewayTarget.of({})
     const origin = origins[results.indexOf(target.Service)]
-    return usesPolicies && origin ? { ...target, ...references.tlsOf(origin) } : target
+    return (usesPolicies || target.TLS || target.InvalidTLS) && origin
+      ? { ...target, ...references.tlsOf(origin) }
+      : target
   }
   const filtersOf = (filters: GatewayFilters): GatewayFilters => ({
     ...filters,

@@ -259,6 +259,9 @@ function referencesOf(
   const { hasJwtProvider = () => true } = context.objects
   const gateways = accepted.flatMap(({ parent }) => parent ?? [])
   const grantless = gateways.length > 0 ? [] : accepted.flatMap((each) => each.grantless ?? [])
+  const originators = accepted.flatMap(({ parent, listeners }) =>
+    parent && originatesTls(kind, listeners) ? parent : [],
+  )
   const resolved = new Map<RouteBackendRef, ResolvedBackend>()
   const problems: Condition[] = []
   const pending: string[] = []
@@ -318,9 +321,8 @@ function referencesOf(
       if (problem !== undefined && !isKnown) problems.push(problem)
       checkFinalTargets(target)
       checkEndpoints(found)
-      // BackendTLSPolicy does not apply to an L4 route: it forwards the client's raw bytes, which may already be TLS.
-      if (service === undefined || gateways.length === 0 || ROUTE_KIND_TRAITS[kind].layer === 'L4') return target
-      const TLS = context.policies.use(service, port, gateways)
+      if (service === undefined || originators.length === 0) return target
+      const TLS = context.policies.use(service, port, originators)
       return TLS === 'invalid' ? { ...target, InvalidTLS: true } : { ...target, TLS }
     },
     /** Returns the TLS settings for a backend that targetOf() has resolved; undefined if they are not known. */
@@ -335,6 +337,12 @@ function referencesOf(
       return found?.fitsEntry ? found.target.Service : undefined
     },
   }
+}
+
+/** Whether a BackendTLSPolicy applies. TCPRoutes and passthrough listeners forward raw bytes, which may already be TLS. */
+function originatesTls(kind: RouteKind, listeners: readonly ParentListener[]): boolean {
+  const { layer, matchesSni } = ROUTE_KIND_TRAITS[kind]
+  return layer === 'L7' || (matchesSni && listeners.some(({ plan }) => plan.listener.tls?.mode !== 'Passthrough'))
 }
 
 function resolvedCondition(problems: readonly Condition[], hasPlaintext: boolean): Condition {

@@ -153,3 +153,17 @@ test("a namespace with too many hostnames loses its own routes, and not another'
     ['Accepted', 'Accepted', 'Accepted', 'LimitExceeded', 'LimitExceeded', 'Accepted'],
   )
 })
+
+test('a BackendTLSPolicy applies to a TLSRoute whose listener terminates TLS, and to no other L4 route', () => {
+  const metadata = { name: 'db', namespace: 'shop' }
+  const validation = { hostname: 'db.test', wellKnownCACertificates: 'System' }
+  const hostnameOf = (own: GatewayListener, kind: string) =>
+    planned([own], {
+      routes: { [kind]: [route([])] },
+      services: [{ metadata, spec: { ports: [{ port: 443 }] } }],
+      policies: [{ metadata, spec: { targetRefs: [{ kind: 'Service', name: 'db' }], validation } }],
+    }).routes[0]?.record?.Rules?.[0]?.Backends?.map(({ Target }) => Target.TLS?.Hostname)
+  assert.deepEqual(hostnameOf(terminating(), 'TLSRoute'), ['db.test'])
+  assert.deepEqual(hostnameOf(passthrough(), 'TLSRoute'), [undefined])
+  assert.deepEqual(hostnameOf(terminating(), 'TCPRoute'), [undefined])
+})

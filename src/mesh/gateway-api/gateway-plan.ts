@@ -216,7 +216,7 @@ class Planner {
       const [TLS, hostname] = [this.#tlsOf([listener]), hostnameOf(listener)]
       if (TLS.Enabled && TLS.Certificates.length === 0) continue
       for (const [name, route] of assignSniHostnames(hostname, this.#l4Routes(listener, true), names))
-        add(name, { TLS, Hosts: [l4Host(listener.Name, { Routes: this.#compile(route).routes })] })
+        add(name, { TLS, Hosts: [l4Host(listener.Name, { Routes: this.#compile(route, TLS.Enabled).routes })] })
       // A passthrough listener takes no TCPRoute.
       const rest = TLS.Enabled ? this.#tcpChain(listener) : undefined
       if (rest) add(hostname, rest)
@@ -303,13 +303,14 @@ class Planner {
     return [...records.map((record) => this.#compile(record)), ...entries.map((entry) => this.#entryRoute(entry))]
   }
 
-  #compile(record: KubernetesRoute): AttachedRoute {
-    const known = this.#compiled.get(record)
+  /** @param originatesTls - false for a passthrough listener, whose bytes are the client's own TLS */
+  #compile(record: KubernetesRoute, originatesTls = true): AttachedRoute {
+    const known = originatesTls && this.#compiled.get(record)
     if (known) return known
-    const { routes, queries } = compileRoutes([record], this.#inputs.resolve, { originatesTls: true })
+    const { routes, queries } = compileRoutes([record], this.#inputs.resolve, { originatesTls })
     for (const query of queries) this.#queries.set(query.id, query)
     const attached = attachedRouteOf(record, routes)
-    this.#compiled.set(record, attached)
+    if (originatesTls) this.#compiled.set(record, attached)
     return attached
   }
 
