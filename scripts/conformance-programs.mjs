@@ -23,18 +23,15 @@ const SUITES = {
   'the Multi-Cluster Services suite': suite('./mcs', 'HANSE_MCS_SUITE'),
 }
 const POD_PROGRAMS = {
-  'echo-basic': program('sigs.k8s.io/gateway-api/conformance/echo-basic'),
+  'echo-basic': program('sigs.k8s.io/gateway-api-conformance-images/echo-basic'),
   'echo-advanced': program('./echo-advanced'),
 }
 
 /** The names of each target of the module's Dockerfile. */
 const IMAGES = {
-  'echo-basic': ['v1.5.1', 'v1.6.0-dev.2', 'v1.6.0-dev.3'].map(
-    (tag) => `registry.k8s.io/gateway-api/echo-basic:${tag}`,
-  ),
-  'echo-advanced': ['registry.k8s.io/gateway-api/echo-advanced:v1.5.1'],
+  'echo-basic': ['v0.1.0', 'v0.2.0'].map((tag) => `registry.k8s.io/gateway-api/conformance/echo-basic:${tag}`),
+  'echo-advanced': ['registry.k8s.io/gateway-api/conformance/echo-advanced:v0.1.0'],
   'network-tools': ['docker.io/alpine/socat:1.7.4.4', 'docker.io/nicolaka/netshoot:v0.15'],
-  coredns: ['registry.k8s.io/coredns/coredns:v1.12.2'],
 }
 
 /**

@@ -2,7 +2,8 @@
  * `npm run test:conformance`: runs the official conformance suites of the Gateway API and of Multi-Cluster Services on
  * two clusters, and writes their reports to `.hanse/conformance/`.
  *
- * `--short` runs a few tests of each suite. `gateway`, `mesh` or `mcs` runs only that suite.
+ * `--short` runs a few tests of each suite. `gateway`, `mesh` or `mcs` runs only that suite, and `--tests A,B` only
+ * those of its tests.
  * `--contexts a,b` uses existing clusters instead of creating two. There, the test of static
  * addresses runs only with `--usable-address IP`, a free address of the first cluster's load balancer.
  */
@@ -21,6 +22,7 @@ const { values: options, positionals: suites } = parseArgs({
   allowPositionals: true,
   options: {
     short: { type: 'boolean' },
+    tests: { type: 'string' },
     contexts: { type: 'string' },
     'usable-address': { type: 'string' },
   },
@@ -43,6 +45,7 @@ if (clusters.isHarness) {
 rmSync(REPORTS, { recursive: true, force: true })
 mkdirSync(REPORTS, { recursive: true })
 const flags = options.short ? ['--short'] : []
+if (options.tests) flags.push('--tests', options.tests)
 if (options['usable-address']) flags.push('--usable-address', options['usable-address'])
 const code = await runPinnedNodeInGroup([join(root, 'test/conformance/run.ts'), REPORTS, ...flags, ...suites])
 const summary = join(REPORTS, 'summary.txt')

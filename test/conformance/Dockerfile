@@ -15,6 +15,3 @@ ENTRYPOINT ["/usr/local/bin/server"]
 # Stands in for alpine/socat and nicolaka/netshoot.
 FROM debian:bookworm-slim AS network-tools
 RUN apt-get update && apt-get install --yes --no-install-recommends socat netcat-openbsd bind9-dnsutils && rm -rf /var/lib/apt/lists/*
-
-# The harness's CoreDNS, which is newer than the one that the manifests name.
-FROM registry.k8s.io/coredns/coredns:latest AS coredns

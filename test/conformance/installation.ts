@@ -66,7 +66,7 @@ export async function install(clusters: Clusters): Promise<void> {
   clusters.sh(primary.kubectl('wait --for=condition=Synced serviceintentions/allow-all --timeout=120s'))
 }
 
-/** The experimental channel of the Gateway API is the only one that has `retry`. */
+/** The experimental channel of the Gateway API is the only one that has `ExternalAuth`. */
 function definitionFiles(clusters: Clusters): string {
   const folderOf = (module: string): string =>
     JSON.parse(clusters.sh(`GOTOOLCHAIN=local go -C ${MODULE} mod download -json ${module}`)).Dir

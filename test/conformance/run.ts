@@ -2,7 +2,7 @@
  * Installs Hanse, runs the conformance suites, and writes their reports, their logs and `summary.txt` to a directory.
  * `scripts/conformance.mjs` provides the clusters, the images and the test binaries.
  *
- *   run.ts DIRECTORY [--short] [--usable-address IP] [SUITE…]
+ *   run.ts DIRECTORY [--short | --tests A,B] [--usable-address IP] [SUITE…]
  */
 import { spawnSync } from 'node:child_process'
 import { closeSync, copyFileSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
@@ -18,7 +18,7 @@ const MAX_LINE_LENGTH = 400
 
 const { values: options, positionals } = parseArgs({
   allowPositionals: true,
-  options: { short: { type: 'boolean' }, 'usable-address': { type: 'string' } },
+  options: { short: { type: 'boolean' }, tests: { type: 'string' }, 'usable-address': { type: 'string' } },
 })
 const [reports = '', ...names] = positionals
 const unknown = names.filter((name) => !SUITES.some((suite) => suite.name === name))
@@ -39,7 +39,7 @@ function run(clusters: Clusters, suite: Suite): readonly Result[] {
   clusters.sh(`kubectl --kubeconfig ${kubeconfig} config use-context ${suite.context}`)
   say(`Running the suite "${suite.name}", with its log in ${logFile}`)
 
-  const tests = options.short ? suite.short : []
+  const tests = options.tests?.split(',') ?? (options.short ? suite.short : [])
   const number = clusters.harnessNumberOf(suite.context)
   const usableAddress = options['usable-address'] ?? (number && `172.30.${number}.200`)
   const output = openSync(logFile, 'w')

@@ -3,8 +3,6 @@ package gateway
 
 import (
 	"flag"
-	"io/fs"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,21 +14,8 @@ import (
 // The suite's own -run-test takes one name, and ignores the features of the GatewayClass.
 var only = flag.String("tests", "", "comma-separated names of the tests to run (default: all)")
 
-// Two lines in the Corefile of the suite's DNS forwarder, which only the UDPRoute tests query. `forward` names public
-// resolvers, and the harness's CoreDNS does not start with `whoami`, a plugin that it lacks.
-var forwarder = regexp.MustCompile(`(?m)^ *(forward \. .*|whoami)\n`)
-
-// withoutForwarder serves the suite's manifests, except for those two lines.
-type withoutForwarder struct{ fs.FS }
-
-func (manifests withoutForwarder) ReadFile(name string) ([]byte, error) {
-	text, err := fs.ReadFile(manifests.FS, name)
-	return forwarder.ReplaceAll(text, nil), err
-}
-
 func TestConformance(t *testing.T) {
 	options := conformance.DefaultOptions(t)
-	options.ManifestFS = []fs.FS{withoutForwarder{&conformance.Manifests}}
 	if *only != "" {
 		names := strings.Split(*only, ",")
 		for _, test := range tests.ConformanceTests {
