@@ -35,6 +35,7 @@ RUN set -e; \
 FROM --platform=$BUILDPLATFORM node:26-bookworm-slim AS bundle
 WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
+COPY scripts/pinned-node scripts/pinned-node
 RUN npm ci --ignore-scripts
 # Only the inputs of the bundle, so that a change to the manual does not rebuild it.
 COPY LICENSE README.md tsconfig.json ./
@@ -50,7 +51,7 @@ RUN node scripts/build.mjs --no-manual --out /opt/hanse && mkdir /opt/hanse/comp
 FROM bundle AS build
 ARG BUILDARCH
 ARG TARGETARCH
-RUN if [ "$TARGETARCH" != "$BUILDARCH" ]; then npm ci --ignore-scripts --omit dev --cpu "$(echo "$TARGETARCH" | sed s/amd64/x64/)"; fi \
+RUN if [ "$TARGETARCH" != "$BUILDARCH" ]; then npm ci --ignore-scripts --prefer-offline --cpu "$(echo "$TARGETARCH" | sed s/amd64/x64/)"; fi \
   && mkdir /node && cp node_modules/node-linux-*/bin/node node_modules/node-linux-*/LICENSE /node
 # Warm the compile cache by running a server and a gateway briefly. Node keeps the cache per user, so they run as the runtime user.
 # The cache is then made read-only for that user, because it contains executable code. It is specific to an architecture, so
@@ -66,7 +67,7 @@ RUN [ "$TARGETARCH" != "$BUILDARCH" ] || { \
 
 FROM base
 COPY --from=system /added /
-# Use the Node version pinned in package.json. On any other version, the HTTP fast path is disabled and worker threads serve only DNS.
+# Use the version in scripts/pinned-node. On an untested one, the HTTP fast path is disabled and worker threads serve only DNS.
 COPY --from=build /node/node /usr/local/bin/node
 COPY --from=build /node/LICENSE /usr/local/share/doc/node/LICENSE
 COPY --from=etcd /usr/local/bin/etcd /usr/local/bin/etcd

@@ -10,7 +10,7 @@
  *   npm run build -- --tarball     hanse-VERSION-linux-ARCH.tar.gz, which includes Node
  */
 import { hash } from 'node:crypto'
-import { copyFileSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { buildUi, UI_FOLDER } from './build-ui.mjs'
 import { bundledPackages, cycloneDx, licenseTexts } from './bundled-packages.mjs'
@@ -120,7 +120,7 @@ export async function buildRelease(out = join(root, 'dist'), { hasManual = true 
     copyFileSync(join(root, file), join(out, file))
   }
   for (const folder of [...COPIED_FOLDERS, ...(hasManual ? ['docs'] : [])])
-    cpSync(join(root, folder), join(out, folder), { recursive: true })
+    mirror(join(root, folder), join(out, folder))
   writeFileSync(join(out, 'package.json'), `${JSON.stringify(releasePackage(), undefined, 2)}\n`)
   const packages = bundledPackages([...output.flatMap(({ moduleIds }) => moduleIds), ...ui])
   writeFileSync(join(out, 'LICENSES-OF-PACKAGES.txt'), licenseTexts(packages))
@@ -144,6 +144,14 @@ async function buildTarball() {
   })
 }
 
+/** Copies a directory, and removes what only an earlier build had, which `npm pack` would otherwise ship. */
+function mirror(from, to) {
+  cpSync(from, to, { recursive: true })
+  for (const file of readdirSync(to, { recursive: true })) {
+    if (!existsSync(join(from, file))) rmSync(join(to, file), { recursive: true, force: true })
+  }
+}
+
 function escapeCharacters(file) {
   if (file.type !== 'chunk') return
   file.code = file.code.replace(OTHER_CHARACTERS, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`)
@@ -157,14 +165,10 @@ function nameReleasedFiles(source, path) {
   })
 }
 
-/**
- * Returns the release's package.json. Its only dependency is the pinned Node, because all other packages are bundled.
- */
+/** Returns the release's package.json. It has no dependencies, because all packages are bundled. */
 function releasePackage() {
-  const { name, version, description, license, engines, optionalDependencies } = JSON.parse(
-    readFileSync(join(root, 'package.json'), 'utf8'),
-  )
-  return { name, version, description, license, engines, bin: { hanse: 'bin/hanse' }, optionalDependencies }
+  const { name, version, description, license, engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  return { name, version, description, license, engines, bin: { hanse: 'bin/hanse' } }
 }
 
 if (process.argv[1] === import.meta.filename) {

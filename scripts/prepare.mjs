@@ -2,10 +2,10 @@
  * npm's `prepare` script, which builds the release into `dist/` when the repository is installed or packed.
  *
  * For `npm install -g URL`, npm also installs its temporary clone globally, as a symlink in place of the package
- * directory. The package and the pinned Node inside it would then be deleted with the clone. This script therefore
- * replaces the symlink with a directory before npm unpacks into it, and copies Node into the package.
+ * directory. The package would then be deleted with the clone. This script therefore replaces the symlink with a
+ * directory before npm unpacks into it.
  */
-import { cpSync, mkdirSync, readdirSync, readlinkSync, rmSync } from 'node:fs'
+import { mkdirSync, readlinkSync, rmSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { root, run } from './processes.mjs'
 
@@ -21,14 +21,7 @@ if (isTemporary) {
     mkdirSync(place)
   }
 }
-const code = await run(process.execPath, [join(root, 'scripts', 'build.mjs')])
-if (isTemporary && code === 0) {
-  const packages = join(root, 'node_modules')
-  for (const name of readdirSync(packages).filter((each) => /^node-(bin-)?[a-z]+-[a-z0-9]+$/.test(each))) {
-    cpSync(join(packages, name, 'bin'), join(root, 'dist', 'runtime', name, 'bin'), { recursive: true })
-  }
-}
-process.exit(code)
+process.exit(await run(process.execPath, [join(root, 'scripts', 'build.mjs')]))
 
 /** Returns the target of a symlink, or undefined if the path is not a symlink. */
 function targetOf(path) {

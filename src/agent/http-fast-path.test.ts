@@ -1,5 +1,5 @@
 /**
- * The HTTP fast path runs on the pinned Node only, and only while it is enabled.
+ * The HTTP fast path runs on tested Node versions only, and only while it is enabled.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -8,7 +8,7 @@ import { silentLogger } from '#base'
 import { shouldUseHttpFastPath } from './http-fast-path.ts'
 
 const pinned: Record<string, string> = JSON.parse(
-  readFileSync(new URL('../../package.json', import.meta.url), 'utf8'),
+  readFileSync(new URL('../../scripts/pinned-node/package.json', import.meta.url), 'utf8'),
 ).optionalDependencies
 
 test('the fast path is used on the pinned Node unless the setting turns it off', () => {
@@ -28,9 +28,11 @@ test('the container image runs the pinned Node', () => {
   assert.match(dockerfile, /^COPY --from=build \/node\/node \/usr\/local\/bin\/node$/m)
 })
 
-test('on any other Node the fast path is off, and the log says why', () => {
+test('the log says why the fast path is off: an untested Node, or the setting', () => {
   const lines: string[] = []
   const log = { ...silentLogger, info: (message: string) => void lines.push(message) }
-  for (const version of ['26.0.0', '99.0.0']) assert.equal(shouldUseHttpFastPath(true, log, version), false)
+  for (const version of ['26.99.0', '99.0.0']) assert.equal(shouldUseHttpFastPath(true, log, version), false)
   assert.equal(lines.filter((line) => /untested on this Node version/.test(line)).length, 2)
+  shouldUseHttpFastPath(false, log)
+  assert.match(lines[2] ?? '', /disabled by performance\.http_fast_path/)
 })

@@ -7,14 +7,12 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { basename, dirname } from 'node:path'
+import { dirname } from 'node:path'
 import { eventually } from '../support/eventually.ts'
 import type { CommandResult } from '../support/pages.ts'
 import { HANSE, type Programs } from '../support/programs.ts'
 
 const PACKAGE = '/usr/local/lib/node_modules/hanse'
-/** The package that contains this process's Node binary, which Hanse also runs on. */
-const NODE = dirname(dirname(process.execPath))
 const DEVICES = 'null zero full random urandom tty'
 const GROUP = `hanse-test-${process.pid}`
 /** Far longer than any command takes on a busy machine. */
@@ -39,9 +37,11 @@ mount -t tmpfs tmpfs /mnt
 mkdir /mnt/upper /mnt/work /mnt/root
 mount -t overlay overlay -o lowerdir=/,upperdir=/mnt/upper,workdir=/mnt/work /mnt/root
 cd /mnt/root
-mkdir -p .${PACKAGE}/node_modules/${basename(NODE)}
+mkdir -p .${PACKAGE}
 cp -a ${dirname(dirname(HANSE))}/. .${PACKAGE}
-mount --bind ${NODE} .${PACKAGE}/node_modules/${basename(NODE)}
+rm -f usr/local/bin/node
+touch usr/local/bin/node
+mount --bind ${process.execPath} usr/local/bin/node
 ln -sf ${PACKAGE}/bin/hanse usr/local/bin/hanse
 : > etc/fstab
 # Kernel settings are shared with the real host, so make them read-only for systemd.

@@ -34,3 +34,11 @@ export function projectFiles(): string[] {
   })
   return output.split('\0').filter((path) => path !== '' && existsSync(join(root, path)))
 }
+
+/** The npm packages that the decision record on dependencies lists for a place, such as `run` or `browser`. */
+export function packagesAt(place: string): string[] {
+  const record = readFileSync(join(root, 'docs/decisions/0001-runtime-and-dependencies.md'), 'utf8')
+  return [...record.matchAll(new RegExp(`^\\| (\`.+\`) \\| ${place} \\|`, 'gm'))].flatMap(([, names = '']) =>
+    [...names.matchAll(/`([^`]+)`/g)].map(([, name = '']) => name),
+  )
+}

@@ -5,16 +5,10 @@ import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { test } from 'node:test'
-import { readTree, root } from './checkout.ts'
+import { packagesAt, readTree, root } from './checkout.ts'
 import { aliasViolations, GLOBAL_EXCEPTIONS, LAYERS, layerViolations, uiViolations } from './layers.ts'
 
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-/** The decision record that lists the packages that production code may import. */
-const decided = readFileSync(join(root, 'docs/decisions/0001-runtime-and-dependencies.md'), 'utf8')
-const packagesAt = (place: string) =>
-  [...decided.matchAll(new RegExp(`^\\| (\`.+\`) \\| ${place} \\|`, 'gm'))].flatMap(([, names = '']) =>
-    [...names.matchAll(/`([^`]+)`/g)].map(([, name = '']) => name),
-  )
 const runtimePackages = packagesAt('run')
 
 const of = (files: Record<string, string>) => layerViolations(new Map(Object.entries(files)), ['yaml'])

@@ -2,14 +2,14 @@
  * The release that `npm run build` writes is self-contained and is a valid npm package.
  */
 import assert from 'node:assert/strict'
-import { execFileSync, spawnSync } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { builtinModules } from 'node:module'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { after, test } from 'node:test'
 import { parse } from 'yaml'
-import { root } from './checkout.ts'
+import { packagesAt, root } from './checkout.ts'
 
 /** The script's exports, declared here because scripts are plain JavaScript without types. */
 interface BuildScript {
@@ -38,23 +38,19 @@ test('the release needs no other package, and contains every file that it starts
 })
 
 test('the release is a package that contains its command and lists the bundled packages', () => {
-  const { name, version, bin, dependencies } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
-  assert.deepEqual([name, typeof version, dependencies], ['hanse', 'string', undefined])
+  const { name, version, bin } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
+  assert.deepEqual([name, typeof version], ['hanse', 'string'])
   assert.equal(join(folder, bin.hanse), program)
   assert.match(readFileSync(join(folder, 'LICENSES-OF-PACKAGES.txt'), 'utf8'), /^yaml [\d.]+ \(ISC\)$/m)
 })
 
-test('the SBOM of the release and `npm sbom --omit dev` both list every bundled package, and each has a license text', () => {
-  const refsOf = (json: string): string[] =>
-    JSON.parse(json).components.map((component: { 'bom-ref': string }) => component['bom-ref'])
-  const bundled = refsOf(readFileSync(join(folder, 'sbom.cdx.json'), 'utf8'))
-  const args = ['sbom', '--sbom-format', 'cyclonedx', '--omit', 'dev', '--package-lock-only']
-  const production = refsOf(execFileSync('npm', args, { cwd: root, encoding: 'utf8' }))
-  // The pinned Node is an optional dependency and is not bundled.
-  // The AWS SDK declares packages that it never loads on Node, and the build leaves out gRPC's parser of .proto files.
-  const unused =
-    /^(?:node-(?:linux|darwin|bin-darwin)-\w+|tslib|protobufjs|@aws-sdk\/types|@smithy\/fetch-http-handler)@/
-  assert.deepEqual(bundled.toSorted(), production.filter((ref) => !unused.test(ref)).sort())
+test('the SBOM lists the packages that production code may import, and each of its packages has a license text', () => {
+  const { components } = JSON.parse(readFileSync(join(folder, 'sbom.cdx.json'), 'utf8'))
+  const bundled: string[] = components.map((component: { 'bom-ref': string }) => component['bom-ref'])
+  const { devDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  const shipped = [...packagesAt('run'), ...packagesAt('browser')].map((name) => `${name}@${devDependencies[name]}`)
+  assert.ok(shipped.length > 10)
+  for (const ref of shipped) assert.ok(bundled.includes(ref), ref)
   const licenses = readFileSync(join(folder, 'LICENSES-OF-PACKAGES.txt'), 'utf8')
   for (const ref of bundled) assert.ok(licenses.includes(`${ref.replace(/@(?=\d)/, ' ')} (`), ref)
   assert.match(licenses, /^Copyright 2008 Google Inc\./m, 'the BSD notice in a source file of @bufbuild/protobuf')
@@ -78,16 +74,14 @@ test('the release, its command, the lock file, the chart and its default image h
   for (const [name, found] of Object.entries(versions)) assert.equal(found, version, name)
 })
 
-test('the command runs when npm has installed the pinned Node next to the package, as for a project dependency', () => {
-  const project = join(folder, 'project/node_modules')
-  mkdirSync(project, { recursive: true })
-  for (const part of ['bin', 'lib', 'scripts'])
-    cpSync(join(folder, part), join(project, 'hanse/dist', part), { recursive: true })
-  const pinned = readdirSync(join(root, 'node_modules')).filter((name) => /^node-[a-z]+-[a-z0-9]+$/.test(name))
-  for (const name of pinned) symlinkSync(join(root, 'node_modules', name), join(project, name))
-  const env = { HOME: folder, PATH: '/usr/bin:/bin' }
-  const { stdout, stderr } = spawnSync(join(project, 'hanse/dist/bin/hanse'), ['version'], { encoding: 'utf8', env })
-  assert.match(stdout, /^Hanse v\d/m, stderr)
+test('npm installs no other package with the release, nor with a package of the checkout', () => {
+  for (const place of [folder, root]) {
+    const fields = Object.keys(JSON.parse(readFileSync(join(place, 'package.json'), 'utf8')))
+    assert.deepEqual(
+      fields.filter((field) => /^(?!dev).*dependencies$/i.test(field)),
+      [],
+    )
+  }
 })
 
 test('npm pack includes only the release, whose systemd units start existing commands', async () => {
@@ -102,8 +96,11 @@ test('npm pack includes only the release, whose systemd units start existing com
 
 test('building a release over an earlier build leaves no stale files', async () => {
   const before = readdirSync(dependencies).sort()
+  const stale = [join(dependencies, 'removed.js'), join(folder, 'docs/guides/removed.md')]
+  for (const file of stale) writeFileSync(file, '')
   await buildRelease(folder)
   assert.deepEqual(readdirSync(dependencies).sort(), before)
+  assert.deepEqual(stale.filter(existsSync), [])
 })
 
 test("a client agent loads neither the server's code nor the probes before it starts gossip", () => {

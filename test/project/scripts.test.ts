@@ -88,15 +88,14 @@ test('testFiles() finds test files, recursively only on request, and none in a m
   assert.deepEqual(testFiles('test/nowhere'), [])
 })
 
-test('the lock file pins one Node version for Linux, the same major version for macOS, and has no registry URLs', () => {
+test('the lock file pins one Node version, and has no registry URLs', () => {
   const locked = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'))
   const nodes = Object.entries<LockedPackage>(locked.packages).filter(([path]) =>
     /^node_modules\/node-(bin-)?[a-z]+-(arm|x)64$/.test(path),
   )
-  assert.equal(nodes.length, 4)
-  assert.equal(new Set(nodes.filter(([path]) => path.includes('linux')).map(([, { version }]) => version)).size, 1)
-  assert.equal(new Set(nodes.map(([, { version }]) => version?.split('.')[0])).size, 1)
-  assert.ok(!JSON.stringify(locked).includes('"resolved"'))
+  assert.equal(nodes.length, 2)
+  assert.equal(new Set(nodes.map(([, { version }]) => version)).size, 1)
+  assert.deepEqual(JSON.stringify(locked).match(/"resolved":"[^"]*"/g), ['"resolved":"scripts/pinned-node"'])
 })
 
 /** Creates a minimal checkout: the launcher scripts, a CLI whose source is `main`, and optionally a Node in PATH. */
@@ -189,11 +188,8 @@ test('bin/hanse reports the Node version that it found, with a hint, when none i
   const old = madeUpCheckout(t, { pinned: false, systemNode: fakeNode('24.24.0') })
   const answer = old.hanse(join(old.folder, 'bin/hanse'))
   assert.equal(answer.status, 1)
-  assert.match(
-    answer.stderr,
-    /cannot find a Node that is 26 or newer: the package "node-.*" is not installed; Node found: 24\.24\.0/,
-  )
-  assert.match(answer.stderr, /hint: run "npm ci --ignore-scripts" in /)
+  assert.match(answer.stderr, /cannot find a Node that is 26 or newer: Node found: 24\.24\.0/)
+  assert.match(answer.stderr, /hint: install Node 26 or newer and put it in PATH/)
   const none = madeUpCheckout(t, { pinned: false })
   assert.match(none.hanse(join(none.folder, 'bin/hanse')).stderr, /Node found: none in PATH/)
 })
@@ -220,10 +216,7 @@ test('on a platform without a pinned Node, bin/hanse reports that the system Nod
   })
   const { status, stderr } = hanse(join(folder, 'bin/hanse'))
   assert.equal(status, 1)
-  assert.match(
-    stderr,
-    /the pinned Node is not available for FreeBSD arm64, so the system's Node must be 26 or newer; Node found: 22\.0\.0/,
-  )
+  assert.match(stderr, /cannot find a Node that is 26 or newer: Node found: 22\.0\.0/)
 })
 
 /** Starts a process that reports the signals it receives, under runPinnedNode() as `npm start` does. */
