@@ -10,8 +10,16 @@ import { replacingTable } from './redirect-rules.ts'
 const SIDECAR_TTL = 96
 const MAX_HOPS = 15
 const MAX_ELEMENTS = 4_096
-/** The last 16 bits of the IPv4 destination address. */
-const PORT_IN_ADDRESS = '@nh,144,16'
+
+/**
+ * A chain that changes the set by the port in the last 16 bits of the IPv4 destination address. nftables 1.1 accepts
+ * only a port field as the key, so the chain copies those bits there, and restores the field. It copies single bytes,
+ * which have no type.
+ */
+const changePortsChain = (change: 'update' | 'delete') => `chain ${change}_port {
+    @th,16,8 set @nh,144,8 @th,24,8 set @nh,152,8 ${change} @ports { tcp dport }
+    @th,16,8 set ${SYN_FILTER.port >> 8} @th,24,8 set ${SYN_FILTER.port & 0xff}
+  }`
 
 const leasedSet = (name: string, type: string, seconds: number) =>
   `set ${name} { type ${type}; flags dynamic, timeout; timeout ${seconds}s; size ${MAX_ELEMENTS}; }`
@@ -29,10 +37,12 @@ export function renderSynFilterRules(proxyUser: string): string {
   return replacingTable(
     'inet hanse_syn_filter',
     `  ${leasedSet('ports', 'inet_service', leaseSeconds)}
+  ${changePortsChain('update')}
+  ${changePortsChain('delete')}
   chain outbound {
     type filter hook output priority 0; policy accept;
-    ${fromSidecar} ip daddr ${add}.0.0/16 tcp dport ${port} update @ports { ${PORT_IN_ADDRESS} }
-    ${fromSidecar} ip daddr ${remove}.0.0/16 tcp dport ${port} delete @ports { ${PORT_IN_ADDRESS} }
+    ${fromSidecar} ip daddr ${add}.0.0/16 tcp dport ${port} jump update_port
+    ${fromSidecar} ip daddr ${remove}.0.0/16 tcp dport ${port} jump delete_port
     oifname "lo" accept
     ${fromSidecar} ip ttl set ${SIDECAR_TTL}
     ${fromSidecar} ip6 hoplimit set ${SIDECAR_TTL}
