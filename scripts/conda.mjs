@@ -8,7 +8,6 @@ import { capture, isInPath, root } from './processes.mjs'
 /** The S3 server for the backup tests. Debian does not ship one. */
 export const SEAWEEDFS = { from: 'seaweedfs', program: 'weed', variable: 'HANSE_WEED' }
 export const HELM = { from: 'kubernetes-helm', program: 'helm', variable: 'HANSE_HELM' }
-export const HELM_4 = { ...HELM, version: '4.2.0', variable: 'HANSE_HELM4', directory: 'helm-4' }
 /** The linter of GitHub Actions workflows. */
 export const ACTIONLINT = { from: 'actionlint', program: 'actionlint', variable: 'HANSE_ACTIONLINT' }
 /** Signs releases. Its major versions differ in their defaults and formats. */
@@ -40,12 +39,12 @@ export const ECOSYSTEM = [
  * Uses the program that the variable names, if it is set. Otherwise uses the program in PATH if there is one, unless
  * the version is pinned.
  *
- * @param {{ from: string, version?: string, program: string, variable: string, directory?: string }} conda - the package, and the program in it
+ * @param {{ from: string, version?: string, program: string, variable: string }} conda - the package, and the program in it
  * @param {(line: string) => void} say
  * @returns {Promise<{ path: string, problem?: string, hint: string }>} `problem` is set on failure
  */
-export async function installConda({ from, version, program, variable, directory = from }, say) {
-  const folder = join(root, '.hanse', 'conda', directory)
+export async function installConda({ from, version, program, variable }, say) {
+  const folder = join(root, '.hanse', 'conda', from)
   const path = join(folder, 'bin', program)
   const hint = `install micromamba, or set ${variable} to the path of "${program}"`
   const chosen = process.env[variable]

@@ -42,6 +42,14 @@ export const NEWEST_API_SERVER = {
   variable: 'HANSE_NEWEST_API_SERVER',
   onlyFor: 'test/kube/newest-kubernetes.test.ts',
 }
+/** The newest Helm of a major version. The other tests use the harness's Helm 3, which needs no build. */
+export const newestHelm = (major) => ({
+  from: 'test/kube/helm',
+  package: `helm.sh/helm/v${major}/cmd/helm`,
+  command: ['build', ...UNOPTIMIZED],
+  variable: `HANSE_HELM${major}`,
+  onlyFor: 'test/kube/helm-versions.test.ts',
+})
 
 /** Prevents Go from downloading another toolchain or modifying go.mod and go.sum. */
 const ENVIRONMENT = ['CGO_ENABLED=0', 'GOFLAGS=-mod=readonly', 'GOTOOLCHAIN=local']

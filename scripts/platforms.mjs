@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { HELM_4, installConda } from './conda.mjs'
+import { installBuild, newestHelm } from './go-builds.mjs'
 import { CLUSTERS, HARNESS, prepareClusters } from './kube-clusters.mjs'
 import { ensurePackages } from './packages.mjs'
 import { exitAfterOutput, run } from './processes.mjs'
@@ -30,9 +30,9 @@ if (unknown !== undefined) {
 }
 
 await ensurePackages()
-const helm = await installConda(HELM_4, (line) => process.stdout.write(`${line}\n`))
+const helm = await installBuild('Helm 4', newestHelm(4), (line) => process.stdout.write(`${line}\n`))
 if (helm.problem) throw new Error(`${helm.problem}: ${helm.hint}`)
-process.env[HELM_4.variable] = helm.path
+process.env.HANSE_HELM4 = helm.path
 let [passed, failed] = [0, 0]
 for (const name of positionals.length > 0 ? positionals : Object.keys(PAIRS)) {
   // A cluster that already runs would keep its own options.

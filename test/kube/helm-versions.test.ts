@@ -5,12 +5,13 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { delimiter, dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
 import { ClusterTools, checkClusterStatus, install, runPreflightChecks, uninstallRelease } from '#k8s-commands'
 import { PREVIOUS_RELEASE } from '../releases/released.ts'
 import { BareApiServers } from './bare-api-servers.ts'
+import { putHelmInPath } from './newest-helm.ts'
 
 const [release, chart] = ['consul', 'charts/hanse']
 const VALUES = ['global.name=consul', `global.defaults=0.6`, 'meshGateway.enabled=true']
@@ -18,7 +19,6 @@ const AKS_TERMS = [
   { key: 'control-plane', operator: 'NotIn', values: ['true'] },
   { key: 'kubernetes.azure.com/managedby', operator: 'NotIn', values: ['aks'] },
 ]
-const { PATH, HANSE_HELM4 = '' } = process.env
 const servers = new BareApiServers()
 const { signal } = new AbortController()
 const tools = new ClusterTools({ context: 'dc1', namespace: 'consul', signal })
@@ -28,7 +28,7 @@ before(() => servers.start('dc1', 'privileged'))
 after(() => servers.stop())
 
 async function useHelm(major: number): Promise<void> {
-  process.env.PATH = major === 4 ? `${dirname(HANSE_HELM4)}${delimiter}${PATH}` : PATH
+  putHelmInPath(major)
   assert.match(await tools.helm(['version', '--short']), new RegExp(`^v${major}`))
 }
 

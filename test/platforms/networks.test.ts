@@ -3,13 +3,13 @@
  * Helm 4 installs both.
  */
 import assert from 'node:assert/strict'
-import { dirname } from 'node:path'
 import { after, test } from 'node:test'
 import { Clusters } from '../kube/clusters.ts'
+import { putHelmInPath } from '../kube/newest-helm.ts'
 import { FEDERATE } from '../kube/shared-federation.ts'
 import { assertAllPassed, assertReadmeCalls, nameOf, setValues, VERIFY, verify } from './verification.ts'
 
-process.env.PATH = `${dirname(process.env.HANSE_HELM4 ?? '')}:${process.env.PATH}`
+putHelmInPath(4)
 const clusters = new Clusters()
 after(() => clusters.end())
 
