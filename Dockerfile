@@ -4,14 +4,14 @@
 #
 # Every RUN step executes on the builder's platform, so `--platform linux/arm64` and `linux/amd64` need no emulation.
 
-FROM debian:bookworm-slim AS base
+FROM debian:trixie-slim AS base
 
 # In a highly available datacenter, each server runs a managed etcd member. Read docs/decisions/0056-etcd-versions.md before leaving 3.5.
 FROM quay.io/coreos/etcd:v3.5.37 AS etcd
 
 # The files that packages and the runtime user add to the base image. nftables redirects the traffic of injected pods, and Node needs libatomic.
 # dpkg cannot run another architecture's install scripts, so this unpacks the packages, and records them for vulnerability scanners.
-FROM --platform=$BUILDPLATFORM node:26-bookworm-slim AS system
+FROM --platform=$BUILDPLATFORM node:26-trixie-slim AS system
 ARG TARGETARCH
 COPY --from=base /var/lib/dpkg/status /added/var/lib/dpkg/status
 COPY --from=base /etc/passwd /etc/group /etc/shadow /etc/gshadow /added/etc/
@@ -32,7 +32,7 @@ RUN set -e; \
   mkdir -p /added/home/node; \
   chown -R 1000:1000 /added/consul /added/home/node
 
-FROM --platform=$BUILDPLATFORM node:26-bookworm-slim AS bundle
+FROM --platform=$BUILDPLATFORM node:26-trixie-slim AS bundle
 WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
 COPY scripts/pinned-node scripts/pinned-node

@@ -27,7 +27,7 @@ export function api(clusters: Clusters, method: string, path: string, body?: obj
 
 function loadImage(clusters: Clusters): void {
   clusters.sh(`mkdir image && cp ${consulBinary()} image/consul`)
-  clusters.write('image/Dockerfile', 'FROM debian:bookworm-slim\nCOPY consul /usr/local/bin/consul\n')
+  clusters.write('image/Dockerfile', 'FROM debian:trixie-slim\nCOPY consul /usr/local/bin/consul\n')
   const image = '"$KUBE_HARNESS/image"'
   clusters.sh(`set -e; ${image} list | grep -q '${CONSUL_IMAGE.replace(':', '.*')}' || flock ${image} ${image} build -t ${CONSUL_IMAGE} image
     ${image} load \${HANSE_KUBE_CONTEXTS%%,*} -- ${CONSUL_IMAGE}`)

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { POD_RULE_FAILURES } from '#base'
 import { Page } from '../support/pages.ts'
 import { Clusters, RELEASE_IMAGE } from './clusters.ts'
 import { CALL } from './hello.ts'
@@ -32,6 +33,12 @@ test("the README's commands lead to a call between the clusters", { timeout: 900
     assert.deepEqual([...new Set(clusters.sh(images).split(' '))], [RELEASE_IMAGE])
     await clusters.until('all is well', `hanse k8s status -context ${context}`)
   }
+})
+
+test("the image's nft accepts the packet rules of an injected pod", () => {
+  const pods = clusters.sh('kubectl get pods --context dc2 --namespace hello --output json')
+  assert.match(pods, /syn-filter/)
+  for (const failure of Object.values(POD_RULE_FAILURES)) assert.ok(!pods.includes(failure), failure)
 })
 
 test('calls go on while a server and the controllers are replaced, and a block then ends them', async () => {

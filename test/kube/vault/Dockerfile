@@ -1,4 +1,4 @@
 # The Vault of test:ecosystem. The build's context is the directory of that binary.
-FROM debian:bookworm-slim
+FROM debian:trixie-slim
 COPY vault /usr/local/bin/vault
 USER 1000:1000
