@@ -14,6 +14,13 @@ export const UNOPTIMIZED = ['-gcflags', 'all=-N -l -dwarf=false']
 
 /** The newest etcd. The first build takes 100 seconds of CPU, later builds one second. */
 export const NEWEST_ETCD = { from: 'test/etcd/newest', package: 'go.etcd.io/etcd/server/v3', variable: 'HANSE_ETCD' }
+const olderEtcd = (from, variable) => ({ ...NEWEST_ETCD, from, variable, onlyFor: 'test/etcd/upgrade.test.ts' })
+/** The versions that a volume passes through on its way to the newest etcd. */
+export const OLDER_ETCDS = {
+  'the etcd of earlier images': olderEtcd('test/harness/src/etcd-3.5.21', 'HANSE_ETCD_RELEASED'),
+  "the image's etcd": olderEtcd('test/harness/src/etcd', 'HANSE_ETCD_IMAGE'),
+  'etcd 3.6': olderEtcd('test/etcd/3.6', 'HANSE_ETCD_3_6'),
+}
 /** The Porcupine linearizability checker. */
 export const PORCUPINE = { from: 'test/etcd/porcupine', package: '.', variable: 'HANSE_PORCUPINE' }
 /** gRPC's interop test cases and net/http, as clients and servers. */

@@ -2,7 +2,16 @@
  * The test suites that consist of files, and what each needs.
  */
 import { ACTIONLINT, CONSUL, COSIGN, ECOSYSTEM, HELM, OAUTH2_PROXY, SEAWEEDFS } from './conda.mjs'
-import { CERT_MANAGER, FLAGGER, GO_PEER, NEWEST_API_SERVER, NEWEST_ETCD, newestHelm, PORCUPINE } from './go-builds.mjs'
+import {
+  CERT_MANAGER,
+  FLAGGER,
+  GO_PEER,
+  NEWEST_API_SERVER,
+  NEWEST_ETCD,
+  newestHelm,
+  OLDER_ETCDS,
+  PORCUPINE,
+} from './go-builds.mjs'
 import { endToEndTests } from './node-tests.mjs'
 import { testFiles } from './test-runs.mjs'
 import { ENVOY, PATRONI } from './wheels.mjs'
@@ -55,7 +64,7 @@ export const SUITES = {
     },
     // Contract tests run on both the distribution's old etcd and the newest. Fault tests run only on the newest.
     oldEtcd: true,
-    builds: { 'newest etcd': NEWEST_ETCD, porcupine: PORCUPINE },
+    builds: { 'newest etcd': NEWEST_ETCD, porcupine: PORCUPINE, ...OLDER_ETCDS },
     // The contract tests are next to the store implementations.
     beside: 'src/store',
   },

@@ -11,10 +11,10 @@ import { join } from 'node:path'
 import { env } from 'node:process'
 import { findFreePorts } from '#local'
 
-/** Path of the etcd binary. @throws if `HANSE_ETCD` is not set */
-export function etcdBinary(): string {
-  const binary = env['HANSE_ETCD']
-  if (!binary) throw new Error('this test needs etcd: run "npm run test:etcd", or set HANSE_ETCD to its path')
+/** Path of the etcd binary. @throws if the variable is not set */
+export function etcdBinary(variable = 'HANSE_ETCD'): string {
+  const binary = env[variable]
+  if (!binary) throw new Error(`this test needs etcd: run "npm run test:etcd", or set ${variable} to its path`)
   return binary
 }
 
