@@ -41,6 +41,10 @@ test('a call is followed through the pod, the Service and the mesh, with advice 
   }
 
   assert.match(await trace('redis', 'a/new-1'), /^broken the pod is stuck in Init[^\n]*$/)
+  const offline = { metadata: { name: 'offline', namespace: 'a' }, spec: { containers: [], podNetwork: 'Isolated' } }
+  cluster.pods.push(offline)
+  assert.match(await trace('redis', 'a/offline'), /^broken the pod has no network \| remove podNetwork/)
+  cluster.pods.pop()
   const ofWorkload = (pod: string, kind: string, name: string, labels = {}) => {
     const { metadata, ...rest } = podIn('Pending', pod)
     cluster.pods.push({

@@ -9,6 +9,7 @@ import {
   hasExternalServers,
   INJECTED_METADATA_KEYS,
   INJECTED_STATUS,
+  isIsolatedPod,
   type KubeObject,
   kubernetesError,
   type MeshPod,
@@ -226,6 +227,8 @@ async function readNamespace(name: string, tools: ClusterTools): Promise<KubeObj
 }
 
 async function missingSidecar(pod: MeshPod, settings: ControllerSettings, tools: ClusterTools): Promise<PodDiagnosis> {
+  if (isIsolatedPod(pod))
+    return { text: 'the pod has no network', hint: 'remove podNetwork: Isolated from the pod, and recreate it' }
   const namespace = await readNamespace(pod.metadata.namespace ?? '', tools)
   const [finding] = diagnoseMissingSidecar(pod, namespace?.metadata.labels ?? {}, settings)
   const hint = 'give the pod the annotation consul.hashicorp.com/connect-inject: "true", and recreate it'
