@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import {
   ClusterSetService,
   GatewayTarget,
+  HttpRoute,
   KubernetesRoute,
   KubernetesService,
   NodeService,
@@ -14,9 +15,10 @@ import {
 import { decodeEntryValue } from '../entries/decode.ts'
 import { ConfigEntrySet } from '../entries/entry-source.ts'
 import { compileUpstreamChain } from '../proxy-config/upstream-chain.ts'
+import { convertHttpRouteEntry } from './entry-routes.ts'
 import { compileRoutes } from './route-table.ts'
 import { createRouteTargetResolver } from './route-targets.ts'
-import { buildVirtualHosts } from './virtual-hosts.ts'
+import { type AttachedRoute, buildVirtualHosts } from './virtual-hosts.ts'
 
 const route = (Name: string, CreatedAt: string, ...matches: readonly object[]) =>
   KubernetesRoute.fromJson(
@@ -110,12 +112,11 @@ test('a ServiceImport is a valid backend only on its own ports', () => {
   assert.equal(called({ ...imported, Port: 80, Service: 'unexported' }), undefined)
 })
 
-const attached = (name: string, hostnames: readonly string[]) => ({
-  hostnames,
-  routes: tableOf(route(name, '', path('prefix', `/${name}`))),
-})
-
 function hostsOf(left: number) {
+  const attached = (name: string, hostnames: readonly string[]) => ({
+    hostnames,
+    routes: tableOf(route(name, '', path('prefix', `/${name}`))),
+  })
   const all = [attached('any', []), attached('wild', ['*.a.test']), attached('x', ['x.a.test', 'b.test'])]
   const hosts = buildVirtualHosts('*', all, new Set(['*', 'b.test']), { left })
   return hosts.map(({ Name, Routes = [] }) => `${Name}: ${Routes.map(({ Match }) => Match.Path.Value).join(' ')}`)
@@ -126,14 +127,41 @@ test("a host inherits the routes of less specific hostnames within a limit, and 
   assert.deepEqual(hostsOf(2), ['*: /any', '*.a.test: /wild /any', 'x.a.test: /x'])
 })
 
+const FORWARD = { Backends: [{ Weight: 1 }] }
+/** A route with one rule for each path prefix. */
+function serving(hostnames: readonly string[], rules: Record<string, object>) {
+  const Rules = Object.entries(rules).map(([prefix, rule]) => ({ Matches: [path('prefix', prefix)], ...rule }))
+  const record = KubernetesRoute.fromJson({ Kind: 'HTTPRoute', Rules }, '', { unknownKeys: 'refuse' })
+  return { hostnames, routes: compileRoutes([record], () => undefined, { originatesTls: true }).routes }
+}
+const orderOf = (listener: string, ...all: AttachedRoute[]) =>
+  buildVirtualHosts(listener, all, new Set([listener]), { left: 0 }).flatMap(({ Routes = [] }) =>
+    Routes.map(({ Match }) => Match.Path.Value),
+  )
+
 test("a route's own hostname decides before its path, also if the listener's hostname is narrower", () => {
-  const orderOf = (listener: string, ...all: ReturnType<typeof attached>[]) =>
-    buildVirtualHosts(listener, all, new Set([listener]), { left: 0 }).flatMap(({ Routes = [] }) =>
-      Routes.map(({ Match }) => Match.Path.Value),
-    )
-  const [wide, wild] = [attached('x/y/z', ['*.test']), attached('x/y', ['*.a.test', 'other.test'])]
-  assert.deepEqual(orderOf('w.a.test', wide, wild, attached('x', ['w.a.test'])), ['/x', '/x/y', '/x/y/z'])
+  const open = (prefix: string, ...hostnames: string[]) => serving(hostnames, { [prefix]: FORWARD })
+  const [wide, wild] = [open('/x/y/z', '*.test'), open('/x/y', '*.a.test', 'other.test')]
+  assert.deepEqual(orderOf('w.a.test', wide, wild, open('/x', 'w.a.test')), ['/x', '/x/y', '/x/y/z'])
   assert.deepEqual(orderOf('*.a.test', wide, wild), ['/x/y', '/x/y/z'])
-  assert.deepEqual(orderOf('w.a.test', attached('x', ['w.a.test']), attached('x/y', [])), ['/x/y', '/x'])
-  assert.deepEqual(orderOf('w.a.test', attached('x', []), wild), ['/x/y', '/x'])
+  assert.deepEqual(orderOf('w.a.test', open('/x', 'w.a.test'), open('/x/y')), ['/x/y', '/x'])
+  assert.deepEqual(orderOf('w.a.test', open('/x'), wild), ['/x/y', '/x'])
+})
+
+test("naming the listener's hostname hides no route that checks or fails requests", () => {
+  const exact = serving(['w.a.test'], { '/': FORWARD })
+  const beside = (rule: object) =>
+    orderOf('w.a.test', exact, serving(['*.a.test'], { '/admin': rule, '/admin/login': FORWARD }))
+  const checked = (check: object) => ({ ...FORWARD, Access: { Weights: [1], ...check } })
+  const token = checked({ JWT: [{ Providers: [{ Name: 'okta' }] }] })
+  for (const rule of [token, checked({ ExternalAuth: {} }), {}])
+    assert.deepEqual(beside(rule), ['/admin/login', '/admin', '/'])
+  assert.deepEqual(beside({ Filters: { Redirect: { StatusCode: 302 } } }), ['/', '/admin/login', '/admin'])
+
+  const Rules = [{ Matches: [{ Path: { Match: 'prefix', Value: '/admin' } }] }]
+  const entry = HttpRoute.fromJson({ Hostnames: ['*.a.test'], Rules }, '', { unknownKeys: 'refuse' })
+  assert.deepEqual(orderOf('w.a.test', exact, convertHttpRouteEntry(entry)), ['/admin', '/'])
+
+  const wild = serving(['*.a.test'], { '/admin': FORWARD })
+  assert.deepEqual(orderOf('w.a.test', wild, serving(['w.a.test'], { '/': token })), ['/', '/admin'])
 })

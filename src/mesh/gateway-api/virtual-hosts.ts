@@ -130,8 +130,8 @@ export function buildVirtualHosts(
 
 /**
  * Orders the routes of one virtual host by the hostnames that they name, which the listener's may have narrowed, and then
- * by their matches. A route without hostnames ranks with the most specific, so that naming the listener's hostname in
- * another route does not hide it.
+ * by their matches. A route without hostnames, or one that may deny requests, ranks with the most specific, so that
+ * naming the listener's hostname in another route does not hide it.
  */
 function routesInOrder(host: string, attached: readonly AttachedRoute[]): VirtualHostRoute[] {
   const covering = coveringNames(host)
@@ -139,10 +139,16 @@ function routesInOrder(host: string, attached: readonly AttachedRoute[]): Virtua
     Math.max(0, ...hostnames.filter((name) => covering.includes(name.toLowerCase())).map(specificity)),
   )
   const highest = Math.max(0, ...ranks)
-  return [...Map.groupBy(attached, (_, at) => ranks[at] || highest)]
+  return [...Map.groupBy(attached, ({ routes }, at) => (routes.some(mayDeny) ? highest : ranks[at] || highest))]
     .sort(([a], [b]) => b - a)
     .flatMap(([, same]) => same.flatMap(({ routes }) => routes).sort(compareMatchPrecedence))
 }
+
+/** Whether a rule has a check or fails its requests. The checks of a config entry are not known here. */
+const mayDeny = (route: VirtualHostRoute): boolean =>
+  !('Backends' in route) ||
+  Boolean(route.JWT ?? route.ExternalAuth) ||
+  (route.Backends.length === 0 && !route.Filters.Redirect)
 
 const matchesEverything = ({ Match: { Path, Method, Headers, Query } }: VirtualHostRoute): boolean =>
   Path.Type === 'prefix' && Path.Value === '/' && Method === '' && !Headers?.length && !Query?.length
