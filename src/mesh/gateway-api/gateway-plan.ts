@@ -149,6 +149,7 @@ class Planner {
   readonly #configEntryBindings: ReadonlyMap<string, BoundListener>
   readonly #certificates: ReadonlySet<string>
   readonly #compiled = new Map<KubernetesRoute, AttachedRoute>()
+  readonly #compiledForPassthrough = new Map<KubernetesRoute, AttachedRoute>()
   readonly #entryRoutes = new Map<string, ConfigEntryRoute>()
   readonly #queries = new Map<string, UpstreamQuery>()
   readonly #budget: InheritedRouteBudget
@@ -305,12 +306,13 @@ class Planner {
 
   /** @param originatesTls - false for a passthrough listener, whose bytes are the client's own TLS */
   #compile(record: KubernetesRoute, originatesTls = true): AttachedRoute {
-    const known = originatesTls && this.#compiled.get(record)
+    const compiled = originatesTls ? this.#compiled : this.#compiledForPassthrough
+    const known = compiled.get(record)
     if (known) return known
     const { routes, queries } = compileRoutes([record], this.#inputs.resolve, { originatesTls })
     for (const query of queries) this.#queries.set(query.id, query)
     const attached = attachedRouteOf(record, routes)
-    if (originatesTls) this.#compiled.set(record, attached)
+    compiled.set(record, attached)
     return attached
   }
 
