@@ -41,9 +41,9 @@ function subordinate(name: string): PemCertAndKey {
   return { certPem, keyPem: String(privateKey.export({ type: 'pkcs8', format: 'pem' })) }
 }
 
-async function dial(t: TestContext, root: PemCertAndKey, issuer: PemCertAndKey): Promise<boolean> {
+async function dial(t: TestContext, root: PemCertAndKey, issuer: PemCertAndKey, name = SERVER_NAME): Promise<boolean> {
   const uris = ['spiffe://peer.consul/agent/server/dc/dc1']
-  const leaf = createCertificate({ ca: issuer, commonName: 'server', dnsNames: [SERVER_NAME], uris })
+  const leaf = createCertificate({ ca: issuer, commonName: 'server', dnsNames: [name], uris })
   const cert = [...new Set([leaf, issuer, company])].map(({ certPem }) => certPem).join('')
   const server = createServer({ cert, key: leaf.keyPem }, (socket) =>
     performServerHandshake(socket).on('error', () => socket.destroy()),
@@ -67,4 +67,5 @@ test('dialAcceptor() needs no ALPN protocol, and trusts a subordinate root but n
   assert.ok(await dial(t, root, root))
   await assert.rejects(dial(t, root, company), /signed by another CA/)
   await assert.rejects(dial(t, root, subordinate('sibling')), /signed by another CA/)
+  await assert.rejects(dial(t, root, root, 'web.peer.consul'), /"web\.peer\.consul"/)
 })

@@ -20,7 +20,7 @@ import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { HeldConnection, worksOnce } from '../support/held-connection.ts'
 import { assertEchoes, hasEnded, STREAM_APPLICATIONS, startStream } from '../support/held-stream.ts'
-import { leafOf } from '../support/mesh-issuers.ts'
+import { intermediateOf, leafOf } from '../support/mesh-issuers.ts'
 import { testServers } from '../support/servers.ts'
 
 const LOOPBACK = '127.0.0.1'
@@ -277,6 +277,17 @@ test('a peer calls only what is exported to it and allowed by its name', async (
       [],
     )
     assert.match(now.join(), /"max_connection_duration":"300s"/)
+  })
+
+  await t.test('a subordinate root admits its callers, and not those of its parent or sibling', async () => {
+    const { issuer, certPem } = newMesh('acme', acme.clusterId)
+    const company = { ...issuer, chain: certPem }
+    const root = intermediateOf(company, 'mesh', acme.domain)
+    const PeerCAPems = [acme.certPem, root.chain.replace(certPem, '')]
+    await state.write((tx) => tx.putPeering({ ...acme.peering, PeerCAPems }))
+    await eventually('the root applies', () => works('tcp', via(acme, 'tcp', leafOf(root, [acme.id('web')]))))
+    for (const other of [company, intermediateOf(company, 'sibling', acme.domain)])
+      await assertRefused(acme, leafOf(other, [acme.id('web')]))
   })
 
   await t.test("a deny and a block close only that caller's connections", async () => {

@@ -22,7 +22,7 @@ import { startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { greetAndEcho, HeldConnection, worksOnce } from '../support/held-connection.ts'
-import { leafOf } from '../support/mesh-issuers.ts'
+import { intermediateOf, leafOf, type TestIssuer } from '../support/mesh-issuers.ts'
 import { testServers } from '../support/servers.ts'
 
 const LOOPBACK = '127.0.0.1'
@@ -52,7 +52,7 @@ test('a sidecar calls a peer with the announced names, and trusts only its roots
     names.add(socket.servername)
     greetAndEcho(socket)
   })
-  const present = (root: typeof own, service = 'db') => {
+  const present = (root: TestIssuer, service = 'db') => {
     const { certPem: cert, keyPem: key } = leafOf(root, [serviceSpiffeId(PEER_DOMAIN, 'dc1', service)])
     peer.setSecureContext({ cert, key, ca: own.certPem })
   }
@@ -118,6 +118,19 @@ test('a sidecar calls a peer with the announced names, and trusts only its roots
   await state.write((tx) => tx.putPeering({ ...peering, PeerCAPems: [second.certPem] }))
   await expectCalls('the new root verifies the peer', true)
   assert.ok(await held.works())
+
+  const company = { ...first, chain: first.certPem }
+  const subordinate = intermediateOf(company, 'mesh', PEER_DOMAIN)
+  const PeerCAPems = [subordinate.chain.replace(company.chain, '')]
+  await state.write((tx) => tx.putPeering({ ...peering, PeerCAPems }))
+  for (const other of [company, intermediateOf(company, 'sibling', PEER_DOMAIN)]) {
+    present(subordinate)
+    await expectCalls('a subordinate root verifies the peer', true)
+    present(other)
+    await expectCalls("that root's parent and sibling do not", false)
+  }
+  present(subordinate)
+  await expectCalls('the calls work again', true)
 
   await state.write((tx) => tx.deletePeering(peering))
   await expectCalls('calls fail without the peering', false)
