@@ -134,11 +134,14 @@ test("peers appear in the diagnostics, and a peer's service is never taken for a
   const Check = { TTL: '1h', Status: 'passing' }
   await put('agent/service/register', { Kind: 'mesh-gateway', Name: 'gw', Address: '127.0.0.1', Port: 83, Check })
   await says('federation status', /^Datacenter dc1 without a federation[\s\S]*standalone .* 1\/1 [\s\S]*:83 +healthy/)
+  // A CA in Vault does this too, also in a datacenter that runs alone.
+  server.agent.core.federation.activate()
+  await says('federation status', / 1\/1 [\s\S]*:83 +healthy/)
 
   await put('acl/policy', { Name: 'agent', Rules: 'agent_prefix "" { policy = "read" }' })
   const SecretID = TOKEN.replace('6', '7')
   await put('acl/token', { SecretID, Policies: [{ Name: 'agent' }] })
   const { stdout } = await terminalOf(server, SecretID)('federation status')
   assert.match(stdout, /the token lacks peering:read/)
-  assert.doesNotMatch(stdout, /east/)
+  assert.doesNotMatch(stdout, /\beast/)
 })

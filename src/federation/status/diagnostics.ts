@@ -302,13 +302,13 @@ export class FederationDiagnostics {
   }
 
   #datacenter(name: string, stopped: readonly FederationProblem[]): DatacenterStatus {
-    const { locator, reachability, router, activation, state: stored } = this.#dependencies
+    const { locator, reachability, router, direct, state: stored } = this.#dependencies
     const { datacenter, primaryDatacenter } = this.#options
     const local = name === datacenter
     const path = reachability.path(name)
     const gossip = this.#gossip(name)
     const gateways =
-      local && !activation.isActive
+      local && direct
         ? stored.readUntracked(readLocalGatewayStatuses)
         : (local ? locator.local() : locator.of(name)).map((gateway) => this.#gateway(name, gateway))
     const rpcOk = local || (path?.reachable ?? false)

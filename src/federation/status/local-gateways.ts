@@ -1,5 +1,5 @@
 /**
- * Reports the mesh gateways of a datacenter without a federation. They carry the calls of peers, and no server dials them.
+ * Reports the mesh gateways of a datacenter whose servers dial none, such as one that has only peers.
  */
 import { formatHostPort } from '#base'
 import { listLocalMeshGateways } from '#endpoints'
