@@ -90,6 +90,7 @@ export class EtcdMemberProcess {
     const { dataDir } = this.#options
     await stopOrphanedMember(this.#pidFile, dataDirArgument(dataDir), this.#dependencies)
     await check()
+    replaceFile(this.#configFile, this.#config, { flush: false })
     this.#launch()
   }
 
@@ -110,6 +111,10 @@ export class EtcdMemberProcess {
     throw storeError('ETCD_ENDS', { binary: this.#options.binary, deaths, last: this.lastOutput })
   }
 
+  get #configFile(): string {
+    return join(this.#options.dataDir, '..', 'etcd-config.json')
+  }
+
   get #pidFile(): string {
     return join(this.#options.dataDir, '..', 'etcd.pid')
   }
@@ -119,13 +124,11 @@ export class EtcdMemberProcess {
     const { binary, dataDir } = this.#options
     this.#launched = true
     this.#startedMs = clock.nowMs()
-    const configFile = join(dataDir, '..', 'etcd-config.json')
-    replaceFile(configFile, this.#config, { flush: false })
     const output = new EtcdOutputTailer(join(dataDir, '..', 'etcd.log'), clock, (line) => this.#onOutputLine(line))
     const { descriptor } = output
     const child = withTimerSlack(() =>
       // etcd ignores other flags beside the file. The data directory only identifies the process.
-      spawn(binary, [dataDirArgument(dataDir), `--config-file=${configFile}`], {
+      spawn(binary, [dataDirArgument(dataDir), `--config-file=${this.#configFile}`], {
         stdio: ['ignore', descriptor, descriptor],
         env: buildEtcdEnvironment(),
         // Run etcd in a separate process group. Ctrl-C in a terminal signals the whole group, but etcd must keep
