@@ -20,7 +20,7 @@ const GATEWAY_KINDS = ['terminating-gateway', 'ingress-gateway', 'api-gateway'] 
 export const CHECKED_KINDS = ['proxy-defaults', 'service-defaults', 'service-intentions', ...GATEWAY_KINDS] as const
 
 /** What changes, and how to keep the calls. */
-type Change = readonly [effect: string, remedy: string]
+export type Change = readonly [effect: string, remedy: string]
 
 interface Others {
   readonly all: ConfigEntrySet

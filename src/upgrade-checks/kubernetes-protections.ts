@@ -12,14 +12,16 @@ import {
 } from '#k8s-commands'
 import {
   AUDIT_LABEL,
+  GATEWAY_CONTROLLER_NAME,
   GATEWAY_POLICIES,
   type KubeObject,
   type KubeResourceType,
   PORT_EXCEPTIONS,
+  type Route,
   routeResource,
 } from '#kubernetes'
 import { ROUTE_KINDS } from '#mesh'
-import { CHECKED_KINDS, findClosingEntries } from './closing-entries.ts'
+import { CHECKED_KINDS, type Change, findClosingEntries } from './closing-entries.ts'
 import { notChecked, shortened } from './warning-lists.ts'
 
 /** The upgrade may be meant to repair servers that do not respond. */
@@ -30,30 +32,44 @@ interface Closing {
   readonly hint: string
 }
 
-/** What 0.6.0 writes into the status of an object that it lets fail open. */
-const REPORTED: readonly (Closing & { readonly type: KubeResourceType; readonly status: string })[] = [
-  ...ROUTE_KINDS.map((kind) => ({
-    type: routeResource(kind),
-    status: 'requests go to its main port',
-    text: "requests to a port that its backend's Service lacks will fail",
-    hint: 'correct the port',
-  })),
-  {
-    type: GATEWAY_POLICIES,
-    status: 'so no token is checked',
-    text: 'it can check no token, so its target will be closed, unless it has an HTTP listener that is merely invalid',
-    hint: 'delete the policy, or give it a target with HTTP',
-  },
-]
+/** 0.6.0 writes into an object's status that it lets it fail open. */
+const reports = (object: KubeObject & { readonly status?: object }, text: string): boolean =>
+  JSON.stringify(object.status ?? {}).includes(text)
 
-async function findReported({ tools }: ReleaseUpgrade): Promise<readonly Closing[]> {
-  const lists = REPORTED.map(async ({ type, status, text, hint }) => {
-    const objects = await listGatewayApiObjects<KubeObject & { status?: object }>(tools, type.plural, type.group)
-    return (objects ?? [])
-      .filter((each) => JSON.stringify(each.status ?? {}).includes(status))
-      .map(({ metadata }) => ({ text: `${type.kind} ${metadata.namespace}/${metadata.name}: ${text}`, hint }))
-  })
-  return (await Promise.all(lists)).flat()
+function* routeChanges(route: Route): Generator<Change> {
+  const rules = route.spec.rules ?? []
+  if (reports(route, 'requests go to its main port'))
+    yield ["requests to a port that its backend's Service lacks will fail", 'correct the port']
+  const filters = rules.flatMap((rule) => rule.filters ?? [])
+  if (filters.some(({ externalAuth: auth }) => auth?.protocol === 'HTTP' && !auth.http?.allowedResponseHeaders?.length))
+    yield [
+      "its ExternalAuth will copy no response header, so the backend will read the client's own value of each",
+      'first list the headers that the backend trusts in allowedResponseHeaders, or clients can forge them',
+    ]
+  if (rules.some(({ retry }) => retry && ![502, 503, 504].every((code) => retry.codes?.includes(code))))
+    yield [
+      'its retry will not repeat a request after a reset or a timeout',
+      'if that is safe, list the codes 502, 503 and 504',
+    ]
+}
+
+function* policyChanges(policy: KubeObject): Generator<Change> {
+  if (reports(policy, 'so no token is checked'))
+    yield [
+      'it can check no token, so its target will be closed, unless it has an HTTP listener that is merely invalid',
+      'delete the policy, or give it a target with HTTP',
+    ]
+}
+
+async function findRoutes({ tools }: ReleaseUpgrade): Promise<readonly Closing[]> {
+  const find = async <T extends KubeObject>(type: KubeResourceType, changesOf: (object: T) => Iterable<Change>) =>
+    ((await listGatewayApiObjects<T>(tools, type.plural, type.group)) ?? []).flatMap((object) => {
+      const label = `${type.kind} ${object.metadata.namespace}/${object.metadata.name}`
+      return [...changesOf(object)].map(([effect, hint]) => ({ text: `${label}: ${effect}`, hint }))
+    })
+  const ownChanges = (route: Route) => (reports(route, GATEWAY_CONTROLLER_NAME) ? routeChanges(route) : [])
+  const routes = ROUTE_KINDS.map((kind) => find(routeResource(kind), ownChanges))
+  return (await Promise.all([...routes, find(GATEWAY_POLICIES, policyChanges)])).flat()
 }
 
 async function findPlaintextPorts({ tools }: ReleaseUpgrade): Promise<readonly Closing[]> {
@@ -85,7 +101,7 @@ export async function protectionWarnings(upgrade: ReleaseUpgrade): Promise<reado
     )
   const lists = [
     list('config entries', findEntries(upgrade)),
-    list('routes and policies', findReported(upgrade)),
+    list('routes and policies', findRoutes(upgrade)),
     list('plaintext ports', findPlaintextPorts(upgrade)),
   ]
   return shortened((await Promise.all(lists)).flat(), 'objects that will deny more calls')

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CONSUL_API_GROUP, ControllerSettings } from '#kubernetes'
+import { CONSUL_API_GROUP, ControllerSettings, GATEWAY_CONTROLLER_NAME } from '#kubernetes'
 import { FakeCluster, testJob } from '../k8s-commands/testing/fake-cluster.ts'
 import { testPod, testService } from '../kubernetes/registration/testing/cluster-fixture.ts'
 import { checkKubernetesUpgrade } from './kubernetes.ts'
@@ -180,23 +180,32 @@ test('the entries, routes and policies that will fail closed are named, and no o
     { Kind: 'ingress-gateway', Name: 'sds', TLS: { SDS: { ClusterName: 'sds' } }, Listeners: [{ Port: 80 }] },
   ]
   cluster.api = (request) => entries.filter(({ Kind }) => request.path.endsWith(Kind)).map((Entry) => ({ Entry }))
+  const route = (name: string, rule: object, message = '', controllerName = GATEWAY_CONTROLLER_NAME) => ({
+    ...resource('HTTPRoute', name, { rules: [rule] }),
+    status: { parents: [{ controllerName, conditions: [{ message }] }] },
+  })
+  const asks = (http: object) => ({ filters: [{ externalAuth: { protocol: 'HTTP', http } }] })
   cluster.objects['httproutes.gateway.networking.k8s.io'] = [
-    resource('HTTPRoute', 'port', {}, condition('ResolvedRefs', 'api has no port 81; requests go to its main port')),
-    resource('HTTPRoute', 'fine', {}, condition('ResolvedRefs')),
+    route('port', {}, 'api has no port 81; requests go to its main port'),
+    route('headers', asks({})),
+    route('retry', { retry: { codes: [503] } }),
+    route('fine', { ...asks({ allowedResponseHeaders: ['x-user'] }), retry: { codes: [502, 503, 504] } }),
+    route('foreign', asks({}), '', 'example.com/other'),
   ]
+  const routes = ['port', 'headers', 'retry'].map((name) => `HTTPRoute default/${name}`)
   const named = async () => (await warnings(cluster, '0.6')).map((text) => text.split(':')[0])
   assert.deepEqual(
     await named(),
     [
       ...['tls', 'denied', 'authz', 'authz', 'http', 'exit'].map((name) => `service-defaults "${name}"`),
       ...['regex', 'slash', 'header'].map((name) => `service-intentions "${name}"`),
-      ...['terminating-gateway "exit"', 'ingress-gateway "sds"', 'HTTPRoute default/port'],
+      ...['terminating-gateway "exit"', 'ingress-gateway "sds"', ...routes],
     ].map((object) => `[can deny calls] ${object}`),
   )
   cluster.api = () => Promise.reject(new Error('no server'))
   assert.deepEqual(await named(), [
     'could not determine which config entries will deny more calls in this cluster',
-    '[can deny calls] HTTPRoute default/port',
+    ...routes.map((object) => `[can deny calls] ${object}`),
   ])
   cluster.failures['httproutes.gateway.networking.k8s.io'] = 'Error from server (Forbidden)'
   assert.equal((await named())[1], 'could not determine which routes and policies will deny more calls in this cluster')
