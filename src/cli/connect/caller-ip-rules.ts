@@ -27,7 +27,7 @@ function tableOf(proxyUser: string, podIP: string): string {
   const marked = `meta skuid ${proxyUser} meta priority 0:${SOCKET_MARKS.callerIP} ${family} saddr ${CALLER_IP_SOURCES[family]}`
   return replacingTable(
     `${family} hanse_caller_ip`,
-    `  set ports { type inet_service; flags dynamic; size 65536; }
+    `  set ports { typeof tcp dport; flags dynamic; size 65536; }
   chain destination {
     type nat hook output priority -110; policy accept;
     ${marked} add @ports { tcp dport } dnat to ${podIP}

@@ -56,7 +56,10 @@ function nftDeletion(family: IpFamilyAction['family']): readonly string[] {
   return [`add table ${family} ${TABLE_NAME}`, `delete table ${family} ${TABLE_NAME}`]
 }
 
-/** Renders the input for `nft -f -` that creates or replaces a table, such as `inet hanse_syn_filter`. */
+/**
+ * Renders the input for `nft -f -` that creates or replaces a table, such as `inet hanse_syn_filter`. Declare its sets
+ * with `typeof`: nft 1.0 crashes in a network namespace that has a set which nft 1.1 declared with `type`.
+ */
 export const replacingTable = (table: string, body: string): string =>
   lines([`add table ${table}`, `delete table ${table}`, `table ${table} {`, body, '}'])
 

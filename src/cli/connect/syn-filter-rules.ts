@@ -21,8 +21,8 @@ const changePortsChain = (change: 'update' | 'delete') => `chain ${change}_port 
     @th,16,8 set ${SYN_FILTER.port >> 8} @th,24,8 set ${SYN_FILTER.port & 0xff}
   }`
 
-const leasedSet = (name: string, type: string, seconds: number) =>
-  `set ${name} { type ${type}; flags dynamic, timeout; timeout ${seconds}s; size ${MAX_ELEMENTS}; }`
+const leasedSet = (name: string, key: string, seconds: number) =>
+  `set ${name} { typeof ${key}; flags dynamic, timeout; timeout ${seconds}s; size ${MAX_ELEMENTS}; }`
 
 /**
  * Renders the input for `nft -f -`. The set holds the ports that accept plaintext, and the sidecar's own port as a
@@ -36,7 +36,7 @@ export function renderSynFilterRules(proxyUser: string): string {
   const marked = `${SIDECAR_TTL - MAX_HOPS}-${SIDECAR_TTL}`
   return replacingTable(
     'inet hanse_syn_filter',
-    `  ${leasedSet('ports', 'inet_service', leaseSeconds)}
+    `  ${leasedSet('ports', 'tcp dport', leaseSeconds)}
   ${changePortsChain('update')}
   ${changePortsChain('delete')}
   chain outbound {
@@ -56,13 +56,12 @@ export function renderSynFilterRules(proxyUser: string): string {
 }
 
 /** Each IP family has a set of whole addresses, and one of single ports. */
-const REFUSAL_SETS = Object.entries({ ip: 'ipv4_addr', ip6: 'ipv6_addr' }).flatMap(([family, type]) => {
+const REFUSAL_SETS = ['ip', 'ip6'].flatMap((family) => {
   const [checked, dialed] = [`${family} daddr`, `ct original ${family} daddr`]
   return [
-    { name: `${family}_addresses`, type, ports: `== ${REFUSALS.anyPort}`, checked, dialed },
+    { name: `${family}_addresses`, ports: `== ${REFUSALS.anyPort}`, checked, dialed },
     {
       name: `${family}_ports`,
-      type: `${type} . inet_service`,
       ports: `!= ${REFUSALS.anyPort}`,
       checked: `${checked} . tcp dport`,
       dialed: `${dialed} . ct original proto-dst`,
@@ -83,7 +82,7 @@ export function renderRefusalRules(proxyUser: string, outboundPort: number): str
   }
   return replacingTable(
     'inet hanse_refusals',
-    `  ${perSet(({ name, type }) => leasedSet(name, type, REFUSALS.leaseSeconds))}
+    `  ${perSet(({ name, checked }) => leasedSet(name, checked, REFUSALS.leaseSeconds))}
   chain checks {
     type filter hook output priority -300; policy accept;
     tcp flags & (syn | ack) != syn accept
