@@ -18,12 +18,12 @@ const BY_FOLDER = {
     access actions broken caller-datacenters invited k8s-ui keys many namespaces overfull service-traffic services
     single-sign-on site traffic-graph`,
   'test/compat': `
-    accepted-entries all-pairs backups chaos dashboard envoy-dead-gateway envoy-gateway-certificates
-    envoy-gateway-moves envoy-gateway-protocols envoy-kept-connections envoy-load-balancer envoy-lost-token
-    envoy-name-migration envoy-peer-callers envoy-rewrites envoy-service-returns envoy-settings
-    envoy-shared-sidecar envoy-slow-readers envoy-termination envoy-troubleshoot envoy-zones fidelity issuer-policy
-    join-in-use local-ca namespace-wildcards outbound-promotion pairs parity peering-survival proxy-states rotate
-    success-rate up-envoy`,
+    accepted-entries all-pairs backups chaos dashboard envoy-dead-gateway envoy-deprecations
+    envoy-gateway-certificates envoy-gateway-moves envoy-gateway-protocols envoy-kept-connections
+    envoy-load-balancer envoy-lost-token envoy-name-migration envoy-peer-callers envoy-rewrites
+    envoy-service-returns envoy-settings envoy-shared-sidecar envoy-slow-readers envoy-termination
+    envoy-troubleshoot envoy-zones fidelity issuer-policy join-in-use local-ca namespace-wildcards
+    outbound-promotion pairs parity peering-survival proxy-states rotate success-rate up-envoy`,
   'test/e2e-agent': `
     bad-start check-interruptions cloud-join direct-federation local-ca-agents peering-secondary signals switches
     trust-tokens`,
