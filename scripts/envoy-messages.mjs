@@ -70,6 +70,8 @@ const NEWER_FIELDS = {
   'envoy/config/rbac/v3/rbac.proto': [
     'message Permission {',
     'message SourcedMetadata { type.matcher.v3.MetadataMatcher metadata_matcher = 1; } SourcedMetadata sourced_metadata = 14;',
+    'message Principal {',
+    'Permission.SourcedMetadata sourced_metadata = 13;',
   ],
   'envoy/extensions/filters/network/tcp_proxy/v3/tcp_proxy.proto': [
     'message TcpProxy {',

@@ -8,11 +8,12 @@ import { ENVOY, OLD_ENVOY, OLDEST_STARTED_ENVOY } from '../support/envoy.ts'
 import { EnvoyApi } from '../support/envoy-api.ts'
 import { rounds } from '../support/long.ts'
 import { Choices } from '../xds-diff/choices.ts'
+import { currentEnvoy } from '../xds-diff/envoys.ts'
 import { playAll } from '../xds-diff/play.ts'
 import { bootstrapOptions } from '../xds-diff/random-bootstrap.ts'
 import type { Recording, Scenario } from '../xds-diff/scenario.ts'
 import { generatedScenario, recordedScenarios } from '../xds-diff/scenarios.ts'
-import { entry } from '../xds-golden/builders.ts'
+import { entry, intentions, register } from '../xds-golden/builders.ts'
 import { EnvoyState } from '../xds-golden/envoy-state.ts'
 import { goldenScenarios } from '../xds-golden/scenarios.ts'
 
@@ -21,18 +22,15 @@ const BINARIES = new Set([ENVOY, OLDEST_STARTED_ENVOY, OLD_ENVOY, ...(process.en
 const GOLDEN = goldenScenarios()
 
 const CUSTOM_METHODS = 'work in progress envoy.config.core.v3.Http1ProtocolOptions.allow_custom_methods'
-const OTEL_COMMON_CONFIG =
-  'deprecated envoy.extensions.access_loggers.open_telemetry.v3.OpenTelemetryAccessLogConfig.common_config'
-const PLUGIN_CAPABILITIES = 'deprecated envoy.extensions.wasm.v3.PluginConfig.capability_restriction_config'
-
-const AUTHZ_HEADERS = 'deprecated envoy.extensions.filters.http.ext_authz.v3.AuthorizationRequest.allowed_headers'
-/** The deprecated fields that any Envoy may get. */
-const REMAINING = [
-  // The user's own `envoy_tracing_json`.
-  'deprecated envoy.config.bootstrap.v3.Bootstrap.tracing',
-  // JWT claims. A server of 0.6.0 could not encode a principal's `sourced_metadata` in a chain that it retains.
+/** The user's own `envoy_tracing_json`. */
+const TRACING = 'deprecated envoy.config.bootstrap.v3.Bootstrap.tracing'
+/** These remain in filter chains that a change would drain, and for OpenTelemetry's buffer settings. */
+const REPLACED = [
   'deprecated envoy.config.rbac.v3.Principal.metadata',
   'deprecated envoy.config.rbac.v3.Permission.metadata',
+  'deprecated envoy.extensions.access_loggers.open_telemetry.v3.OpenTelemetryAccessLogConfig.common_config',
+  'deprecated envoy.extensions.wasm.v3.PluginConfig.capability_restriction_config',
+  'deprecated envoy.extensions.filters.http.ext_authz.v3.AuthorizationRequest.allowed_headers',
 ]
 
 const Target = { URI: '127.0.0.1:9191' }
@@ -68,10 +66,33 @@ const OTHER_EXTENSIONS = [
   extension('http/localratelimit', { MaxTokens: 9, FillInterval: 1, FilterEnabled: 50, FilterEnforced: 50 }),
   extension('aws/lambda', { ARN: 'arn:aws:lambda:us-east-1:111111111111:function:a' }),
 ]
+const JWT = { Providers: [{ Name: 'login', VerifyClaims: [{ Path: ['role'], Value: 'admin' }] }] }
+const CLAIMS: Scenario = {
+  name: 'JWT claims',
+  defaultAllow: false,
+  envoys: [...GOLDEN.find(({ name }) => name === 'pod-http')!.envoys, currentEnvoy('edge')],
+  bootstraps: [],
+  steps: [
+    [
+      ...GOLDEN.find(({ name }) => name === 'pod-http')!.steps[0]!,
+      entry('jwt-provider', 'login', { Issuer: 'a', JSONWebKeySet: { Remote: { URI: 'http://127.0.0.1:9191' } } }),
+      entry('service-defaults', 'shop_api', { Protocol: 'http' }),
+      // The first becomes an RBAC principal, and the second a permission.
+      intentions('shop_api', {
+        shop_web: [{ Action: 'allow', JWT }],
+        edge: [{ Action: 'allow', HTTP: { PathPrefix: '/items' }, JWT }],
+      }),
+      register('edge', '10.1.9.1', { Kind: 'api-gateway' }),
+      entry('api-gateway', 'edge', { Listeners: [{ Name: 'http', Port: 8080, Protocol: 'http', Default: { JWT } }] }),
+      entry('http-route', 'items', { Parents: [{ Name: 'edge' }], Rules: [{ Services: [{ Name: 'shop_api' }] }] }),
+    ],
+  ],
+}
 const choices = new Choices(1)
 const STRICT: readonly Scenario[] = [
   ...GOLDEN,
   ...EXTENDED,
+  CLAIMS,
   extended('caller', OTHER_EXTENSIONS),
   ...recordedScenarios(),
   { ...GOLDEN[0]!, name: 'bootstraps', bootstraps: Array.from({ length: 100 }, () => bootstrapOptions(choices)) },
@@ -92,23 +113,28 @@ function* warningsOf(api: EnvoyApi, recording: Recording): Generator<string> {
   }
 }
 
-for (const binary of BINARIES) {
-  const version = /\/(\d+\.\d+\.\d+)\//.exec(execFileSync(binary, ['--version'], { encoding: 'utf8' }))?.[1]
-  test(`Envoy ${version} gets no unknown field, and no deprecated one but those listed`, async () => {
+const versionOf = (binary: string) =>
+  /\/(\d+\.\d+\.\d+)\//.exec(execFileSync(binary, ['--version'], { encoding: 'utf8' }))![1]!
+const BUILDS = [
+  ...[...BINARIES].map((binary) => ({ binary, version: versionOf(binary) })),
+  // An Envoy that reports no version may be the oldest.
+  { binary: OLD_ENVOY, version: '' },
+]
+
+for (const { binary, version } of BUILDS) {
+  test(`Envoy ${version || 'of an unknown version'} gets no unknown field, and no deprecated one but those listed`, async () => {
     const api = new EnvoyApi(binary)
     const scenarios = [...STRICT, ...LENIENT]
     const recordings = await playAll(scenarios.map((each) => withEnvoy(each, { version, rejects: undefined })))
     /** Each warning, with a scenario that causes it. */
     const found = new Map<string, string>()
     for (const [at, scenario] of scenarios.entries()) {
-      const allowed = LENIENT.includes(scenario)
-        ? [...REMAINING, OTEL_COMMON_CONFIG, PLUGIN_CAPABILITIES, AUTHZ_HEADERS]
-        : REMAINING
+      const allowed = version === '' || LENIENT.includes(scenario) ? [TRACING, ...REPLACED] : [TRACING]
       for (const warning of warningsOf(api, recordings[at]!))
         if (!allowed.includes(warning)) found.set(warning, scenario.name)
     }
-    // docs/decisions/0052-http-fidelity.md says why this one stays.
-    assert.ok(found.delete(CUSTOM_METHODS))
+    // docs/decisions/0052-http-fidelity.md says why this one stays. It needs a known version.
+    assert.equal(found.delete(CUSTOM_METHODS), version !== '')
     // Later releases have finished the other fields that an older one marks so.
     const isFinished = (warning: string) => binary !== ENVOY && warning.startsWith('work in progress')
     assert.deepEqual(new Map([...found].filter(([warning]) => !isFinished(warning))), new Map())

@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { packAny } from '../messages.ts'
 import { PLAINTEXT_STAT_PREFIX } from '../plaintext.ts'
 import { typedStruct } from '../resources/authorization/issuer-rbac.ts'
+import { jwtMetadataMatcher } from '../resources/authorization/json-web-tokens.ts'
 import { httpConnectionManager, luaFilter, tcpProxyFilter } from '../resources/http-manager.ts'
 import { PERMISSIVE_STAT_PREFIX } from '../resources/inbound/inbound.ts'
 import type { Filter } from '../resources/kinds.ts'
@@ -32,7 +33,7 @@ test('connections stay when their routes begin to remove an identity header, but
   assert.ok(!isHarmless([parser('exposed')], [parser('exposed', ['x-role'])]))
 })
 
-test('HTTP connections stay when an extension leaves a deprecated field, but not when the value changes', () => {
+test('HTTP connections stay when a filter leaves a deprecated field, but not when the value changes', () => {
   const manager = (typed_config: Filter['typed_config']): Filter[] => {
     const filter = parser('public_listener')
     return [{ ...filter, typed_config: { ...filter.typed_config!, http_filters: [{ name: 'own', typed_config }] } }]
@@ -49,4 +50,15 @@ test('HTTP connections stay when an extension leaves a deprecated field, but not
   const own = (name: string) =>
     manager(packAny(AUTHZ, { http_service: { authorization_request: {} }, ...headers(name) }))
   assert.deepEqual([isHarmless(nested, own('a')), isHarmless(nested, own('b'))], [true, false])
+
+  const claim = (exact: string) => jwtMetadataMatcher(['role'], { string_match: { exact } })
+  const requiring = (condition: object) =>
+    manager(
+      packAny('envoy.extensions.filters.http.rbac.v3.RBAC', {
+        rules: { policies: { own: { permissions: [condition], principals: [condition] } } },
+      }),
+    )
+  const deprecated = requiring({ metadata: claim('a') })
+  const sourced = (role: string) => requiring({ sourced_metadata: { metadata_matcher: claim(role) } })
+  assert.deepEqual([isHarmless(deprecated, sourced('a')), isHarmless(deprecated, sourced('b'))], [true, false])
 })

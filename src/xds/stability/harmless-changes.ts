@@ -10,7 +10,7 @@ import { withVmRestriction } from '../extensions/wasm.ts'
 import { typeUrlOf } from '../messages.ts'
 import { PLAINTEXT_STAT_PREFIX } from '../plaintext.ts'
 import { ISSUER_FILTER_NAME } from '../resources/authorization/issuer-rbac.ts'
-import { DISCOVERED_JWT_PREFIX } from '../resources/authorization/token-checks.ts'
+import { DISCOVERED_JWT_PREFIX, withSourcedClaims } from '../resources/authorization/token-checks.ts'
 import { ACCESS_FILTER_NAMES } from '../resources/gateways/ingress-access.ts'
 import { HTTP2_WINDOWS } from '../resources/hops.ts'
 import { PERMISSIVE_STAT_PREFIX } from '../resources/inbound/inbound.ts'
@@ -114,7 +114,7 @@ const onlyRoutes = (filter: Filter): boolean =>
 
 function filterEssence(filter: Filter, matters: (filter: Filter) => boolean, scope: ChangeScope): object {
   const manager = connectionManagerOf(filter)
-  if (!manager && configTypeOf(filter.typed_config) !== TCP_PROXY) return extensionEssence(filter)
+  if (!manager && configTypeOf(filter.typed_config) !== TCP_PROXY) return withoutDeprecatedFields(filter)
   const ignored = {
     access_log: null,
     access_log_options: null,
@@ -160,11 +160,12 @@ const identityEssence = ({ forward_client_cert_details: xfcc, route_config: rout
 const httpFilterEssence = (filter: Filter): object =>
   filter.name === ROUTER
     ? { ...filter, typed_config: { ...settingsOf(filter), suppress_envoy_headers: null } }
-    : extensionEssence(filter)
+    : withoutDeprecatedFields(filter)
 
-/** Release 0.6.0 had Wasm's capabilities and the headers of `ext_authz` in deprecated fields. */
-function extensionEssence(filter: Filter): object {
+/** Release 0.6.0 had JWT claims, Wasm's capabilities and the headers of `ext_authz` in deprecated fields. */
+function withoutDeprecatedFields(filter: Filter): object {
   const type = configTypeOf(filter.typed_config)
+  if (type.endsWith('.http.rbac.v3.RBAC')) return withSourcedClaims(filter)
   if (!type.endsWith('.wasm.v3.Wasm')) return withOwnAllowedHeaders(filter)
   const settings = settingsOf(filter)
   return {

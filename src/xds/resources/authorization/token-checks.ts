@@ -4,6 +4,7 @@
  *
  * - The filter's configuration moves to ECDS, so that editing a provider drains nothing.
  * - RBAC shadow rules tell whether a token would have admitted a denied request, which then gets 401 instead of 403.
+ * - Conditions on claims use `sourced_metadata` instead of RBAC's deprecated `metadata`.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { ProxyConfig } from '#mesh'
@@ -57,6 +58,16 @@ export function withProviderDefaults(name: string, provider: Provider): Provider
   }
 }
 
+/** Replaces each RBAC permission and principal that reads the JWT filter's metadata. */
+const mapClaims = <T>(holder: T, change: (matcher: object) => object): T =>
+  JSON.parse(JSON.stringify(holder), (_, value) =>
+    value?.metadata?.filter === JWT_FILTER_NAME ? change(value.metadata) : value,
+  )
+
+/** Moves an RBAC filter's conditions on claims out of the deprecated `metadata` field. */
+export const withSourcedClaims = (filter: HttpFilter): HttpFilter =>
+  mapClaims(filter, (metadata_matcher) => ({ sourced_metadata: { metadata_matcher } }))
+
 /** Returns the rules as if the request had every token, provided that it has no valid one and Envoy has the keys. */
 function shadowRules(rules: Rules, providers: readonly Provider[]): Rules {
   const known = providers
@@ -65,15 +76,11 @@ function shadowRules(rules: Rules, providers: readonly Provider[]): Rules {
       jwtMetadataMatcher([failed_status_in_metadata, 'message'], { string_match: { exact: NO_KEYS_MESSAGE } }),
     ])
     .map((metadata) => ({ metadata }))
-  const replacing = <T>(conditions: T, instead: object): T =>
-    JSON.parse(JSON.stringify(conditions), (_, value) =>
-      value?.metadata?.filter === JWT_FILTER_NAME ? instead : value,
-    )
   const policies = Object.entries(rules.policies ?? {}).map(([name, { permissions, principals }]) => [
     name,
     {
-      permissions: replacing(permissions, { not_rule: { or_rules: { rules: known } } }),
-      principals: replacing(principals, { not_id: { or_ids: { ids: known } } }),
+      permissions: mapClaims(permissions, () => ({ not_rule: { or_rules: { rules: known } } })),
+      principals: mapClaims(principals, () => ({ not_id: { or_ids: { ids: known } } })),
     },
   ])
   return { ...rules, policies: Object.fromEntries(policies) }
@@ -150,7 +157,7 @@ export function withTokenChecks({ Kind }: ProxyConfig, resources: ProxyResources
     const readsFile = Object.values(providers).some(({ local_jwks }) => local_jwks?.filename)
     const replaced = new Map([
       [jwt, [readsFile ? { ...jwt, typed_config } : discovered(filterNameOf(chain, manager), typed_config)]],
-      [rbac, [challengeFilter(shadow_rules), rbac]],
+      [rbac, [challengeFilter(shadow_rules), rbac].map(withSourcedClaims)],
     ])
     const http_filters = filters.flatMap((each) => replaced.get(each) ?? each)
     return { ...manager, http_filters, local_reply_config: withChallenges(manager) }

@@ -181,7 +181,11 @@ function tokenFilters(
   requirement_name: string,
 ): Record<string, AnyMessage> {
   const ids = required.map((alternatives) => ({
-    or_ids: { ids: alternatives.map((all) => ({ and_ids: { ids: all.map((metadata) => ({ metadata })) } })) },
+    or_ids: {
+      ids: alternatives.map((all) => ({
+        and_ids: { ids: all.map((metadata_matcher) => ({ sourced_metadata: { metadata_matcher } })) },
+      })),
+    },
   }))
   const claims = { permissions: [{ any: true }], principals: [{ and_ids: { ids } }] }
   return {
