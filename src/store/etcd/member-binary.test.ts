@@ -115,15 +115,15 @@ const OPTIONS: EtcdMemberOptions = {
   token: 'hanse-1',
 }
 const helpOf = (text: string) => `  --peer-cert-allowed-hostname ''\n    ${text}\n`
-const OLD = { version: '3.5.13', help: helpOf('Allowed TLS hostname for inter peer authentication.') }
+const OLD = { version: '3.5.14', help: helpOf('Allowed TLS hostname for inter peer authentication.') }
 
 test('buildEtcdConfig() requires the server name on both ports, in the form that the binary reads', () => {
   const name = 'server.dc1.consul'
   const security = { 'trusted-ca-file': '/ca', 'cert-file': '/c', 'key-file': '/k', 'client-cert-auth': true }
   assert.partialDeepStrictEqual(buildEtcdConfig(OPTIONS, OLD), {
     'listen-peer-urls': 'https://[::]:2380',
-    'client-transport-security': security,
-    'peer-transport-security': security,
+    'client-transport-security': { ...security, 'allowed-hostname': name },
+    'peer-transport-security': { ...security, 'allowed-hostname': name },
     ClientTLSInfo: { AllowedHostname: name },
     PeerTLSInfo: { AllowedHostname: name, ServerName: name },
   })
@@ -135,7 +135,8 @@ test('buildEtcdConfig() requires the server name on both ports, in the form that
     assert.partialDeepStrictEqual(config, {
       'client-transport-security': { ...security, 'allowed-hostname': [name] },
       'peer-transport-security': { ...security, 'allowed-hostname': [name] },
-      PeerTLSInfo: { ServerName: name },
+      ClientTLSInfo: { AllowedHostnames: [name] },
+      PeerTLSInfo: { AllowedHostnames: [name], ServerName: name },
     })
     assert.doesNotMatch(JSON.stringify(config), /"AllowedHostname"/)
   }

@@ -97,22 +97,33 @@ export function buildEtcdConfig(options: EtcdMemberOptions, binary: EtcdBinary):
   }
 }
 
-/** The capitalized keys are fields of etcd's `embed.Config`, which the file sets although its manual omits them. */
+/**
+ * The capitalized keys are fields of etcd's `embed.Config`, which the file sets although its manual omits them.
+ *
+ * The allowed name must be in both places, or any certificate of the CA could connect: etcd before 3.5.14 reads only the
+ * field, and later versions overwrite the field with `allowed-hostname`, even if that key is missing.
+ */
 function buildTlsConfig({ ca, cert, key, allowedName }: EtcdTlsFiles, binary: EtcdBinary): Record<string, unknown> {
-  const security = { 'trusted-ca-file': ca, 'cert-file': cert, 'key-file': key, 'client-cert-auth': true }
   const isSingle = allowsSingleHostname(binary)
-  const allowed = isSingle ? {} : { 'allowed-hostname': [allowedName] }
-  const allowedField = isSingle ? { AllowedHostname: allowedName } : { AllowedHostnames: [allowedName] }
+  const allowed = isSingle ? allowedName : [allowedName]
+  const allowedField = { [isSingle ? 'AllowedHostname' : 'AllowedHostnames']: allowed }
+  const security = {
+    'trusted-ca-file': ca,
+    'cert-file': cert,
+    'key-file': key,
+    'client-cert-auth': true,
+    'allowed-hostname': allowed,
+  }
   return {
-    'client-transport-security': { ...security, ...allowed },
+    'client-transport-security': security,
     // The certificate alone identifies a peer, whatever its source address. etcd 3.4 and 3.5 have only the field.
-    'peer-transport-security': { ...security, ...allowed, 'skip-client-san-verification': true },
+    'peer-transport-security': { ...security, 'skip-client-san-verification': true },
     ClientTLSInfo: allowedField,
     PeerTLSInfo: { ...allowedField, SkipClientSANVerify: true, ServerName: allowedName },
   }
 }
 
-/** Early patches of 3.4 and 3.5 ignore `allowed-hostname`, and later ones refuse it beside the field that it replaced. */
+/** The allowed name became a list in etcd 3.5.15. An etcd that reads `allowed-hostname` refuses the other form. */
 function allowsSingleHostname({ version, help }: EtcdBinary): boolean {
   return /^3\.[45]\./.test(version) && !/--peer-cert-allowed-hostname .*\s+Comma-separated/.test(help)
 }
