@@ -32,11 +32,11 @@ function route(Namespace: string, Name: string, matches: number, Hostnames: read
   return KubernetesRoute.fromJson({ ...fields, Rules: [{ Matches, Filters }] }, '', LENIENT)
 }
 
-function planOf(routes: readonly KubernetesRoute[]) {
+function planOf(routes: readonly KubernetesRoute[], listener = {}) {
   const { listeners, unsupported } = planKubernetesGateway({
     ...{ datacenter: 'dc1', trustDomain: 'test', proxy: NodeService.of(), defaults: ServiceConfigResponse.of() },
     ...{ node: Node.of(), entries: NO_ENTRIES, resolve: () => undefined, routes },
-    gateway: gatewayOf(...[80, 81].map((Port) => ({ Name: String(Port), Port, Protocol: 'HTTP' }))),
+    gateway: gatewayOf(...[80, 81].map((Port) => ({ Name: String(Port), Port, Protocol: 'HTTP', ...listener }))),
   })
   const served = listeners.flatMap(({ Hosts }) => Hosts).flatMap(({ Routes = [] }) => Routes)
   return { unsupported, served: served.flatMap((each) => ('Route' in each ? each.Route : [])) }
@@ -62,4 +62,21 @@ test("one namespace's hostnames cannot use up the inherited matches of another's
   const { served } = planOf([route('base', 'any', 100), ...greedy, route('small', 'a', 1, ['small.test'])])
   const fallbacks = served.filter((_, at) => served[at - 1] === 'small/a')
   assert.deepEqual(fallbacks, ['base/any', 'base/any'])
+})
+
+test("a route's own JWT requirement does not take a path from the listener's default by its hostname", () => {
+  const JWT = [{ Providers: [{ Name: 'login' }] }]
+  const redirecting = (ID: string, hostname: string, Value: string, more: object) => {
+    const Rules = [{ Matches: [{ Path: { Type: 'prefix', Value } }], Filters: { Redirect: {} }, ...more }]
+    const Gateways = [{ Gateway: 'edge', Listener: '80' }]
+    return KubernetesRoute.fromJson({ ID, Kind: 'HTTPRoute', Hostnames: [hostname], Gateways, Rules }, '', LENIENT)
+  }
+  const routes = [
+    redirecting('admin', '*.a.test', '/admin', {}),
+    redirecting('rest', 'w.a.test', '/', { Access: { JWT } }),
+  ]
+  const orderWith = (policy: object) =>
+    planOf(routes, { Hostname: 'w.a.test', Access: { Protocol: 'HTTP', ...policy } }).served
+  assert.deepEqual(orderWith({ Default: JWT }), ['admin', 'rest'])
+  assert.deepEqual(orderWith({ Override: JWT }), ['rest', 'admin'])
 })

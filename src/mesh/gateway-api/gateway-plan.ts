@@ -254,12 +254,12 @@ class Planner {
     const names = new Set([...byHostname.keys(), ...foreign])
     const servers = [...byHostname].map(([Hostname, same]) => {
       const attached = [...new Set(same.flatMap(({ Name }) => this.#attachedTo(Name)))]
-      const hosts = buildVirtualHosts(Hostname, attached, names, this.#budget)
       const policies = same.flatMap(({ Access }) => Access ?? [])
       const JWT = {
         Override: policies.flatMap(({ Override }) => Override ?? []),
         Default: policies.flatMap(({ Default }) => Default ?? []),
       }
+      const hosts = buildVirtualHosts(Hostname, attached, names, this.#budget, JWT.Default.length > 0)
       return {
         Hostname,
         TLS: this.#tlsOf(same),

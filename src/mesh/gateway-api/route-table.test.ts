@@ -127,12 +127,13 @@ test("a host inherits the routes of less specific hostnames within a limit, and 
   assert.deepEqual(hostsOf(2), ['*: /any', '*.a.test: /wild /any', 'x.a.test: /x'])
 })
 
-const FORWARD = { Backends: [{ Weight: 1 }] }
+const FORWARD = { Backends: [{ Weight: 1, Target: { Service: 'app' } }] }
 /** A route with one rule for each path prefix. */
 function serving(hostnames: readonly string[], rules: Record<string, object>) {
   const Rules = Object.entries(rules).map(([prefix, rule]) => ({ Matches: [path('prefix', prefix)], ...rule }))
   const record = KubernetesRoute.fromJson({ Kind: 'HTTPRoute', Rules }, '', { unknownKeys: 'refuse' })
-  return { hostnames, routes: compileRoutes([record], () => undefined, { originatesTls: true }).routes }
+  const resolve = ({ Service }: GatewayTarget) => (Service ? { id: Service } : undefined)
+  return { hostnames, routes: compileRoutes([record], resolve, { originatesTls: true }).routes }
 }
 const orderOf = (listener: string, ...all: AttachedRoute[]) =>
   buildVirtualHosts(listener, all, new Set([listener]), { left: 0 }).flatMap(({ Routes = [] }) =>
@@ -154,7 +155,7 @@ test("naming the listener's hostname hides no route that checks or fails request
     orderOf('w.a.test', exact, serving(['*.a.test'], { '/admin': rule, '/admin/login': FORWARD }))
   const checked = (check: object) => ({ ...FORWARD, Access: { Weights: [1], ...check } })
   const token = checked({ JWT: [{ Providers: [{ Name: 'okta' }] }] })
-  for (const rule of [token, checked({ ExternalAuth: {} }), {}])
+  for (const rule of [token, checked({ ExternalAuth: {} }), {}, { Backends: [{ Weight: 1 }] }])
     assert.deepEqual(beside(rule), ['/admin/login', '/admin', '/'])
   assert.deepEqual(beside({ Filters: { Redirect: { StatusCode: 302 } } }), ['/', '/admin/login', '/admin'])
 

@@ -90,12 +90,14 @@ const hostOf = (Name: string, Domains: readonly string[], Routes: readonly Virtu
  *
  * @param attached - the listener's routes, oldest first
  * @param portHostnames - the hostnames of all listeners on the port
+ * @param hasDefaultJwt - whether the listener checks the rules that have no JWT requirement of their own
  */
 export function buildVirtualHosts(
   listenerHostname: string,
   attached: readonly AttachedRoute[],
   portHostnames: ReadonlySet<string>,
   budget: InheritedRouteBudget,
+  hasDefaultJwt = false,
 ): readonly IngressVirtualHost[] {
   const byHost = new Map<string, Set<AttachedRoute>>([[listenerHostname, new Set()]])
   for (const route of attached) {
@@ -106,7 +108,7 @@ export function buildVirtualHosts(
       byHost.set(host, (byHost.get(host) ?? new Set()).add(route))
     }
   }
-  const tables = new Map([...byHost].map(([host, all]) => [host, routesInOrder(host, [...all])]))
+  const tables = new Map([...byHost].map(([host, all]) => [host, routesInOrder(host, [...all], hasDefaultJwt)]))
   const weightOf = ({ routes, bytes = 0 }: AttachedRoute) => Math.max(routes.length, bytes / BYTES_PER_MATCH)
   const weights = new Map(
     [...byHost].map(([host, all]) => [host, [...all].reduce((sum, each) => sum + weightOf(each), 0)]),
@@ -133,21 +135,27 @@ export function buildVirtualHosts(
  * by their matches. A route without hostnames, or one that may deny requests, ranks with the most specific, so that
  * naming the listener's hostname in another route does not hide it.
  */
-function routesInOrder(host: string, attached: readonly AttachedRoute[]): VirtualHostRoute[] {
+function routesInOrder(host: string, attached: readonly AttachedRoute[], allMayDeny: boolean): VirtualHostRoute[] {
   const covering = coveringNames(host)
   const ranks = attached.map(({ hostnames }) =>
     Math.max(0, ...hostnames.filter((name) => covering.includes(name.toLowerCase())).map(specificity)),
   )
   const highest = Math.max(0, ...ranks)
-  return [...Map.groupBy(attached, ({ routes }, at) => (routes.some(mayDeny) ? highest : ranks[at] || highest))]
+  const rankOf = ({ routes }: AttachedRoute, at: number) =>
+    allMayDeny || routes.some(mayDeny) ? highest : ranks[at] || highest
+  return [...Map.groupBy(attached, rankOf)]
     .sort(([a], [b]) => b - a)
     .flatMap(([, same]) => same.flatMap(({ routes }) => routes).sort(compareMatchPrecedence))
 }
 
-/** Whether a rule has a check or fails its requests. The checks of a config entry are not known here. */
+/**
+ * Whether a rule has a check or fails its requests. The checks of a config entry are not known here. A backend with a
+ * check among its own filters is invalid.
+ */
 const mayDeny = (route: VirtualHostRoute): boolean =>
   !('Backends' in route) ||
   Boolean(route.JWT ?? route.ExternalAuth) ||
+  route.Backends.some(({ Upstream }) => Upstream === '') ||
   (route.Backends.length === 0 && !route.Filters.Redirect)
 
 const matchesEverything = ({ Match: { Path, Method, Headers, Query } }: VirtualHostRoute): boolean =>
