@@ -65,12 +65,14 @@ function gatewayCount({ Gateways, Local, Tunnel }: DatacenterStatus): string {
   return healthy === 0 && known.length < Gateways.length ? 'unknown' : `${healthy}/${Gateways.length}`
 }
 
-/** Only a federation has protections, even before its first secondary joins. */
+/**
+ * A federation through mesh gateways has protections even before its first secondary joins. Without gateways they prove
+ * nothing, because a CA in Vault also starts the federation tasks.
+ */
 const isStandalone = ({ Datacenters, DirectGossip, Protections }: FederationStatus): boolean =>
   Datacenters.length === 1 &&
   Datacenters.every(({ Local, Primary }) => Local && Primary) &&
-  !DirectGossip &&
-  !Protections?.length
+  (DirectGossip !== '' || !Protections?.length)
 
 function overview(status: FederationStatus): string {
   const rows = status.Datacenters.map((each) => [
@@ -221,7 +223,8 @@ function rpcErrors({ Datacenters }: FederationStatus): string {
 
 function pretty(status: FederationStatus): string {
   const encryption = `gossip ${status.GossipEncrypted ? 'encrypted' : 'not encrypted'}`
-  const direct = status.DirectGossip ? ` (over ${status.DirectGossip.toUpperCase()}), without mesh gateways` : ''
+  const over = isStandalone(status) ? '' : status.DirectGossip
+  const direct = over ? ` (over ${over.toUpperCase()}), without mesh gateways` : ''
   const subject = isStandalone(status)
     ? `Datacenter ${status.Datacenter} without a federation`
     : `Federation of primary datacenter ${status.PrimaryDatacenter}`

@@ -133,10 +133,12 @@ test("peers appear in the diagnostics, and a peer's service is never taken for a
 
   const Check = { TTL: '1h', Status: 'passing' }
   await put('agent/service/register', { Kind: 'mesh-gateway', Name: 'gw', Address: '127.0.0.1', Port: 83, Check })
-  await says('federation status', /^Datacenter dc1 without a federation[\s\S]*standalone .* 1\/1 [\s\S]*:83 +healthy/)
+  const alone = /^Datacenter dc1 without a federation.*encrypted\n[\s\S]*standalone .* 1\/1 [\s\S]*:83 +healthy/
+  await says('federation status', alone)
   // A CA in Vault does this too, also in a datacenter that runs alone.
   server.agent.core.federation.activate()
-  await says('federation status', / 1\/1 [\s\S]*:83 +healthy/)
+  await says('federation status', /Protections:/)
+  await says('federation status', alone)
 
   await put('acl/policy', { Name: 'agent', Rules: 'agent_prefix "" { policy = "read" }' })
   const SecretID = TOKEN.replace('6', '7')
