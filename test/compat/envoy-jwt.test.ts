@@ -60,6 +60,18 @@ async function respond(to: Listener, headers: Record<string, string>, as = partn
   return { status: response.statusCode, headers: response.headers, isReused: outgoing.reusedSocket }
 }
 
+/** Keys that a request has fetched expire, so this sends none and waits for a fetch in the background. */
+async function awaitBackgroundFetch(id: string) {
+  const { admin } = world.envoys.get(id)!
+  const fetches = async () => {
+    const { body } = await admin.expect('GET', '/stats', { query: { filter: 'jwks_fetch_success' } })
+    return String(body)
+  }
+  const earlier = await fetches()
+  assert.match(earlier, /jwks_fetch_success: [1-9]/)
+  await eventually(`${id} has refreshed its keys`, async () => (await fetches()) !== earlier)
+}
+
 before(async () => {
   issuer = await startTokenIssuer()
   await world.start('deny')
@@ -166,6 +178,7 @@ test('a request gets 401 only if a token would have admitted it', async () => {
 })
 
 test('proxies keep their keys while the key server fails and intentions change, and follow a rotation', async () => {
+  await Promise.all(['envoy-sidecar-proxy', 'exit'].map(awaitBackgroundFetch))
   for (const trouble of ['error', 'reset', 'silence'] as const) {
     issuer.trouble = trouble
     const earlier = issuer.keyRequests

@@ -170,7 +170,7 @@ export class ParityWorld {
 
   async startEnvoy(id: string, { binary = ENVOY, token = ROOT_TOKEN } = {}): Promise<Envoy> {
     const { bed, datacenter } = this
-    const extraStats = ['*.ssl.curves.*']
+    const extraStats = ['*.ssl.curves.*', '*.jwks_fetch_success']
     const envoy = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, binary, token, extraStats })
     this.envoys.set(id, envoy)
     return envoy
