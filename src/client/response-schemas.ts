@@ -115,6 +115,8 @@ export const PeeringStatus = struct('PeeringStatus', {
   LocalGateways: uint,
   /** Whether calls in the mode `local` pass those gateways. */
   HasRelay: bool,
+  /** Whether new connections reach the peer. `Source` is "gateway" for calls, and "server" for the stream alone. */
+  Addresses: nonNullList(Gateway),
   UncallableExports: nonNullList(UncallableExport),
   /** Settings and wildcard exports that have no effect on this peer. */
   Warnings: nonNullList(string),

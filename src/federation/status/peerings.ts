@@ -60,6 +60,7 @@ export function readPeeringStatuses(
         Exports: peering.IsTerminated ? [] : servicesExportedTo(tx, peering.Name),
         LocalGateways: countHealthy(listLocalMeshGateways(tx)),
         HasRelay: relaysToPeer(peering),
+        Addresses: [],
         UncallableExports,
         Warnings: peering.IsTerminated
           ? []
