@@ -53,7 +53,7 @@ import { checkIntentions, SIDECAR_HINT } from './intention-checks.ts'
 import { checkQualifiedNameMigration } from './migration-checks.ts'
 import { checkPeeringResources } from './peering-resources.ts'
 import { checkMeshPods, checkReleasePolicies } from './pod-checks.ts'
-import { checkPodsAndWorkloads, type KubeEvent, type Workload } from './pod-status.ts'
+import { checkKeptImages, checkPodsAndWorkloads, type KubeEvent, type Workload } from './pod-status.ts'
 import { checkReleaseObjects, checkReleaseWithoutSettings, INJECTOR_DIFFERS } from './release-objects.ts'
 import { explainServerFailure, lostDataFinding } from './server-failures.ts'
 import { RESTART_HINT } from './uninjected-pods.ts'
@@ -175,7 +175,11 @@ async function checkRelease(
   const parts = [
     run('pods of the release', async () => {
       const [workloads, pods] = await Promise.all([allWorkloads, listOwn<Pod>('pods')])
-      return [...checkPodsAndWorkloads(workloads, pods, await events), ...checkDnsProxy(settings, pods)]
+      return [
+        ...checkPodsAndWorkloads(workloads, pods, await events),
+        ...checkKeptImages(workloads, injection.image),
+        ...checkDnsProxy(settings, pods),
+      ]
     }),
     // Early, because a missing object is the likeliest cause of the other problems.
     run('objects of the release', () => recordFindings(settings, tools)),

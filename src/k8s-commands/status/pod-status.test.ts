@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { checkPodsAndWorkloads } from './pod-status.ts'
+import { checkKeptImages, checkPodsAndWorkloads } from './pod-status.ts'
 
 test('a gossip host port that a patch has opened only for TCP is reported', () => {
   const warningsOf = (udp: object) => {
@@ -37,4 +37,28 @@ test("the hint for a release's pod that was killed for lack of memory names the 
   }
   assert.match(hintOf('OOMKilled'), /raise the memory limit/)
   assert.match(hintOf('Error'), /kubectl logs/)
+})
+
+test('a kept image is named only while it differs from the image of the release', () => {
+  const template = { metadata: { annotations: { 'hanse/init-image': 'hanse:0.7.0' } }, spec: { containers: [] } }
+  const gateway = { kind: 'Deployment', metadata: { name: 'consul-mesh-gateway' }, spec: { selector: {}, template } }
+  const other = { ...gateway, spec: { selector: {} } }
+  const [kept, ...more] = checkKeptImages([gateway, other], 'hanse:0.7.1')
+  assert.deepEqual([kept?.level, more], ['ok', []])
+  assert.match(kept?.text ?? '', /hanse:0\.7\.0 .* must stay in the registry/)
+  assert.deepEqual(checkKeptImages([gateway], 'hanse:0.7.0'), [])
+})
+
+test('a gateway that waits for its connections does not stand in for a missing one', () => {
+  const labels = { component: 'mesh-gateway' }
+  const metadata = { name: 'old', labels, deletionTimestamp: '2027-01-02T00:00:00Z' }
+  const pod = { metadata, status: { conditions: [{ type: 'Ready', status: 'True' }] } }
+  const workload = { kind: 'Deployment', metadata: { name: 'gateway' }, spec: { selector: { matchLabels: labels } } }
+  assert.deepEqual(
+    checkPodsAndWorkloads([workload], [pod], []).map(({ text, code }) => [text, code]),
+    [
+      ['0 of 1 pods exist', 'NO_GATEWAY_READY'],
+      ['terminating', undefined],
+    ],
+  )
 })

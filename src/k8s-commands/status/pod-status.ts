@@ -34,7 +34,10 @@ export interface Workload {
   readonly spec: {
     readonly replicas?: number
     readonly selector: { readonly matchLabels?: Labels }
-    readonly template?: { readonly spec: { readonly containers: readonly { readonly ports?: readonly NamedPort[] }[] } }
+    readonly template?: {
+      readonly metadata?: { readonly annotations?: Labels }
+      readonly spec: { readonly containers: readonly { readonly ports?: readonly NamedPort[] }[] }
+    }
   }
   /** The number of nodes that should run a DaemonSet's pod. */
   readonly status?: { readonly desiredNumberScheduled?: number }
@@ -59,7 +62,9 @@ export function checkPodsAndWorkloads(
   pods: readonly Pod[],
   events: readonly KubeEvent[],
 ): readonly Finding[] {
-  const hasGateway = pods.some((pod) => pod.metadata.labels?.component === 'mesh-gateway' && isPodReady(pod))
+  // A replaced gateway can wait for its connections for a day, and takes no new ones.
+  const staying = pods.filter(({ metadata }) => metadata.deletionTimestamp === undefined)
+  const hasGateway = staying.some((pod) => pod.metadata.labels?.component === 'mesh-gateway' && isPodReady(pod))
   const codes: Labels = { ...POD_DOWN_CODES, ...(!hasGateway && { 'mesh-gateway': 'NO_GATEWAY_READY' }) }
   const coded = (finding: Finding, labels: Labels | undefined): Finding => {
     const code = finding.level === 'problem' ? codes[labels?.component ?? ''] : undefined
@@ -68,7 +73,8 @@ export function checkPodsAndWorkloads(
   const missing = workloads.flatMap(({ kind, metadata: { name, annotations }, spec, status }): readonly Finding[] => {
     const { replicas = status?.desiredNumberScheduled ?? 1, selector } = spec
     const own = Object.entries(selector.matchLabels ?? {})
-    const there = pods.filter(({ metadata }) => own.every(([key, value]) => metadata.labels?.[key] === value))
+    const counted = kind === 'Deployment' ? staying : pods
+    const there = counted.filter(({ metadata }) => own.every(([key, value]) => metadata.labels?.[key] === value))
     if (replicas > 0 && there.length >= replicas) return []
     const object = `${kind.toLowerCase()}/${name}`
     const text = replicas === 0 ? 'scaled to 0' : `${there.length} of ${replicas} pods exist`
@@ -87,6 +93,15 @@ export function checkPodsAndWorkloads(
   ]
 }
 
+/** Names the image that the mesh gateways have kept from an earlier upgrade (templates/_kept-image.tpl). */
+export function checkKeptImages(workloads: readonly Workload[], releaseImage: string): readonly Finding[] {
+  return workloads.flatMap(({ kind, metadata, spec }): readonly Finding[] => {
+    const image = spec.template?.metadata?.annotations?.['hanse/init-image'] ?? releaseImage
+    const text = `keeps the image ${image} for its init container, so that image must stay in the registry`
+    return image === releaseImage ? [] : [{ level: 'ok', what: `${kind} ${metadata.name}`, text }]
+  })
+}
+
 /** A patch identifies a container's port by its number alone, so it changes the TCP gossip port but not the UDP one. */
 function checkGossipHostPort({ kind, metadata, spec }: Workload): readonly Finding[] {
   const ports = spec.template?.spec.containers[0]?.ports ?? []
@@ -101,8 +116,8 @@ function checkGossipHostPort({ kind, metadata, spec }: Workload): readonly Findi
 function podFinding(pod: Pod, events: readonly KubeEvent[]): Finding {
   const { name, namespace = '', creationTimestamp, deletionTimestamp } = pod.metadata
   const what = `pod ${name}`
-  if (isPodReady(pod)) return { level: 'ok', what, text: 'ready' }
   if (deletionTimestamp !== undefined) return { level: 'ok', what, text: 'terminating' }
+  if (isPodReady(pod)) return { level: 'ok', what, text: 'ready' }
   const since = pod.status?.conditions?.find(({ type }) => type === 'Ready')?.lastTransitionTime ?? creationTimestamp
   const why = reasonOf(pod) ?? lastWarning(name, events)
   const isOnlyUnready =
