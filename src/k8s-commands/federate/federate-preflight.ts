@@ -18,6 +18,7 @@ import type { Finding } from '../cluster/finding.ts'
 import { isOmitted, isSwitchedOn, NAMESPACES, SWITCHES, TLS } from '../helm/switches.ts'
 import { readUserValues } from '../helm/user-values.ts'
 import { merged } from '../helm/values.ts'
+import { GATEWAYS_CHECK } from '../preflight/gateway-effects.ts'
 import { renderChart, runClusterPreflightChecks } from '../preflight/preflight.ts'
 import type { PendingCaReader } from '../preflight/server-cert-check.ts'
 import { SWITCHES_CHECK } from '../preflight/switch-check.ts'
@@ -80,7 +81,7 @@ async function describeErasedSwitches({ cluster }: ClusterPlan, values: HelmValu
 }
 
 /** The checks whose warnings an installation prints. */
-const PRINTED_CHECKS: readonly string[] = [SWITCHES_CHECK, CHANGES_CHECK, ADMISSION_CHECK, 'values']
+const PRINTED_CHECKS: readonly string[] = [SWITCHES_CHECK, CHANGES_CHECK, ADMISSION_CHECK, GATEWAYS_CHECK, 'values']
 
 /**
  * Checks one cluster with the values that it would get, and prints what is not a problem.

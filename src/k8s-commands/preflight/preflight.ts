@@ -57,6 +57,7 @@ import {
 } from '../upgrade/installed-version.ts'
 import { checkApiUrl } from './api-url-check.ts'
 import { checkGatewayApi } from './gateway-api-check.ts'
+import { checkGatewayEffects } from './gateway-effects.ts'
 import { checkInvitation } from './invitation-check.ts'
 import { findRenamedWorkloads } from './renamed-workloads.ts'
 import { checkRepetitions } from './repetition-check.ts'
@@ -406,7 +407,7 @@ async function checkUpgrade(
   })
   const ofVersion = before ? await checkInstalledVersion(upgradeFrom(before), options.upgradeCheck) : []
   if (!isManagedByHelm || ofVersion.some(({ level }) => level === 'problem')) return ofVersion
-  return [...ofVersion, ...(await checkHelmUpgrade(previous, next, options, tools, upgradeFrom))]
+  return [...ofVersion, ...(await checkHelmUpgrade(previous, next, options, tools, upgradeFrom, running))]
 }
 
 /** Returns undefined if the release does not run, or the user may not read its settings. */
@@ -420,6 +421,7 @@ async function checkHelmUpgrade(
   options: PreflightOptions,
   tools: ClusterTools,
   upgradeFrom: (before: ControllerSettings) => ReleaseUpgrade,
+  running: ControllerSettings | undefined,
 ): Promise<readonly Finding[]> {
   const { release, chart } = options
   const { args, input } = await toHelmArgsAndStdin(options)
@@ -459,8 +461,10 @@ async function checkHelmUpgrade(
   const [old, injection] = [before.settings.injection, next.settings.injection]
   const fixesIdentities = old.enabled && injection.enabled && recordsIdentity(injection) && !recordsIdentity(old)
   const renamed = fixesIdentities ? await findRenamedWorkloads(upgrade) : []
+  const applied = renderedIn(notes.split(/^MANIFEST:$/m)[1]?.split(/^NOTES:$/m)[0] ?? '')
   return [
     ok('upgrade', text),
+    ...(await checkGatewayEffects({ ...before, settings: running ?? before.settings }, applied, tools)),
     ...(await checkSwitches(upgrade, installed.servers)),
     ...renamed.map((each) => ({ ...each, what: CHANGES_CHECK })),
     ...losses,

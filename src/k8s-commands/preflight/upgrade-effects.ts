@@ -24,7 +24,7 @@ export function describeUpgradeEffects(before: ReleaseSnapshot, after: ReleaseSn
   if (!restarts) return 'the servers are not restarted'
   const effects = [
     before.servers === 1
-      ? `the only server restarts, so its API is unavailable for ${RESTART_DURATION}; mesh traffic is not interrupted`
+      ? `the only server restarts, so its API is unavailable for ${RESTART_DURATION}; running proxies do not need it`
       : `the servers restart one at a time, ${RESTART_DURATION} each (${HANDOVER_DURATION}), while the others continue to serve requests`,
   ]
   const [old, next] = [before.settings, after.settings]

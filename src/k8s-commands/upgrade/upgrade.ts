@@ -11,7 +11,9 @@ import { type InstallDependencies, install, waitFor } from '../helm/install.ts'
 import { shorthandAssignment } from '../helm/switches.ts'
 import { findUnrepeatableValues, readUserValues } from '../helm/user-values.ts'
 import { at, merged } from '../helm/values.ts'
+import { API_GATEWAY_STOPS } from '../preflight/gateway-effects.ts'
 import { type PreflightOptions, renderChart, renderUpgrade, runClusterPreflightChecks } from '../preflight/preflight.ts'
+import { describeDrainingGateways } from './draining-gateways.ts'
 import { findUpgradeObstacle } from './installed-chart.ts'
 import type { UpgradeCheck } from './installed-version.ts'
 import { imageForVersion, versionOfImage } from './pinned-image.ts'
@@ -76,9 +78,14 @@ export async function upgradeRelease(
 
   print('2. Applying the chart')
   await install({ tools, valuesFiles, set }, options, values, dependencies)
+  if (timeoutMs > 0) {
+    print("3. Waiting for the chart's pods")
+    await waitForRollouts(options, dependencies)
+  }
+  if (findings.some(({ code }) => code === API_GATEWAY_STOPS))
+    print('   The controller changes the API gateways, and this command does not wait for that')
+  for (const line of await describeDrainingGateways(release, tools)) print(`   ${line}`)
   if (timeoutMs === 0) return print(`Applied release "${release}", without waiting for its pods`)
-  print("3. Waiting for the chart's pods")
-  await waitForRollouts(options, dependencies)
   print(`Upgraded release "${release}" in ${tools.name}`)
 }
 
