@@ -78,16 +78,40 @@ const bySide = (onlyPassing: boolean) => ({
 })
 const endpointCaches = { strict: bySide(true), usual: bySide(false) }
 
-/**
- * Converts instances to endpoints, preserving their order.
- *
- * @param onlyPassing - whether an instance with a warning counts as unhealthy
- */
-export const instancesToEndpoints = (
+/** Converts instances to endpoints, preserving their order. An address may repeat, so a proxy must not get the result. */
+export const endpointPerInstance = (
   nodes: readonly CheckServiceNode[],
   side: AddressKind,
   onlyPassing: boolean,
 ): readonly ResolvedEndpoint[] => endpointCaches[onlyPassing ? 'strict' : 'usual'][side].get(nodes)
+
+const addressKeys = new ChunkedListMemo((endpoints: readonly ResolvedEndpoint[]) =>
+  endpoints.map((endpoint) => ({ key: `${endpoint.Address}:${endpoint.Port}`, endpoint })),
+)
+
+const healthRank = ({ Healthy, Terminating }: ResolvedEndpoint): number => (Healthy ? 2 : Terminating ? 1 : 0)
+
+/**
+ * Converts instances to one endpoint for each address, preserving their order. Of instances that share an address, such
+ * as gateways behind a load balancer, the healthiest counts: Envoy would keep the first, whatever its health.
+ *
+ * @param onlyPassing - whether an instance with a warning counts as unhealthy
+ */
+export function instancesToEndpoints(
+  nodes: readonly CheckServiceNode[],
+  side: AddressKind,
+  onlyPassing: boolean,
+): readonly ResolvedEndpoint[] {
+  const all = endpointPerInstance(nodes, side, onlyPassing)
+  if (all.length < 2) return all
+  const best = new Map<string, ResolvedEndpoint>()
+  for (const { key, endpoint } of addressKeys.get(all)) {
+    const rival = best.get(key)
+    if (!rival || healthRank(endpoint) > healthRank(rival)) best.set(key, endpoint)
+  }
+  // Only the original list remembers its chunks.
+  return best.size === all.length ? all : Object.freeze([...best.values()])
+}
 
 function addressOf({ Node, Service }: CheckServiceNode, side: AddressKind): ServiceAddress | undefined {
   if (Node === null || Service === null) return undefined

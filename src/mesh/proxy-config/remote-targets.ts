@@ -6,7 +6,7 @@ import type { CheckServiceNode, CompiledDiscoveryChain, DiscoveryTarget, Routabl
 import { routeToTarget } from '../datacenter-route.ts'
 import { ANY_INSTANCE, instanceSniWildcard } from '../instance-routing.ts'
 import { isL7Protocol } from '../names.ts'
-import { instancesToEndpoints, isServing, isVacant, MAX_WEIGHT } from './endpoints.ts'
+import { endpointPerInstance, isServing, isVacant, MAX_WEIGHT } from './endpoints.ts'
 import type { RemoteInstance, RemoteTarget, ResolvedTarget } from './types.ts'
 import { hasSessionAffinity } from './upstream-chain.ts'
 
@@ -43,7 +43,7 @@ export const targetsBehindGateways = (chain: CompiledDiscoveryChain, here: strin
 
 /** Identifies a set of healthy gateways. Both addresses count, because gateways may share a load balancer. */
 export function gatewayPathId(gateways: readonly CheckServiceNode[]): string {
-  const endpoints = (['lan', 'wan'] as const).flatMap((side) => instancesToEndpoints(gateways, side, false))
+  const endpoints = (['lan', 'wan'] as const).flatMap((side) => endpointPerInstance(gateways, side, false))
   const addresses = endpoints.flatMap(({ Address, Port, Healthy }) => (Healthy ? `${Address}:${Port}` : []))
   return hash('sha256', addresses.sort().join()).slice(0, 8)
 }

@@ -196,10 +196,9 @@ function leavingOneHealthyEndpoint(endpoints: Endpoints, detection: OutlierDetec
 
 /** The highest ejection percentage that still leaves one healthy endpoint. */
 const safePercent = (endpoints: Endpoints): number =>
-  Math.ceil((ALL * Math.max(healthyCount(endpoints), 1)) / Math.max(hostCounts(endpoints).all, 1)) - 1
+  Math.ceil((ALL * Math.max(healthyCount(endpoints), 1)) / Math.max(endpoints.length, 1)) - 1
 
-/** The number of healthy endpoints that Envoy sees. */
-const healthyCount = (endpoints: Endpoints): number => hostCounts(endpoints).healthy
+const healthyCount = (endpoints: Endpoints): number => healthy.get(endpoints).length
 
 /** Whether a cluster gets the settings for several healthy endpoints. Slow start is of use only with several. */
 export const mayHaveSeveral = (endpoints: Endpoints, hasSlowStart: boolean): boolean =>
@@ -210,31 +209,3 @@ const healthy = new ChunkedListMemo((endpoints: Endpoints) => endpoints.filter((
 /** The endpoints that a cluster lists. */
 export const listedEndpoints = (endpoints: Endpoints, hasSlowStart: boolean): Endpoints =>
   hasSlowStart ? healthy.get(endpoints) : endpoints
-
-interface HostCounts {
-  readonly all: number
-  readonly healthy: number
-}
-
-const counted = new WeakMap<Endpoints, HostCounts>()
-const addresses = new ChunkedListMemo((endpoints: Endpoints) =>
-  endpoints.map(({ Address, Port, Healthy }) => ({ address: `${Address}:${Port}`, Healthy })),
-)
-
-/**
- * Counts distinct addresses, because Envoy keeps only the first of several endpoints with the same address, such as
- * gateways behind a load balancer.
- */
-function hostCounts(endpoints: Endpoints): HostCounts {
-  const known = counted.get(endpoints)
-  if (known) return known
-  const seen = new Set<string>()
-  let healthy = 0
-  for (const { address, Healthy } of addresses.get(endpoints)) {
-    if (Healthy && !seen.has(address)) healthy++
-    seen.add(address)
-  }
-  const counts = { all: seen.size, healthy }
-  counted.set(endpoints, counts)
-  return counts
-}
